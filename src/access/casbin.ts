@@ -1,6 +1,6 @@
 /**
- * Casbin with Keva's model. It is loaded when there is a policy, so that other nodes and commands
- * need not load its code.
+ * Casbin with Keva's model. The library is imported only when there is a policy, so that nodes
+ * without one, and other commands, need not load it.
  *
  * Casbin's interface for rules is asynchronous, because they may come from a database. Here they
  * are in memory, so they are written to its model directly, and each decision is synchronous.
@@ -44,21 +44,21 @@ export function casbinRowsOf(rules: readonly Rule[]): CasbinRow[] {
   return rules.flatMap((rule) => {
     if (rule.kind === "role") return [];
     const { subject, prefix, actions, effect } = rule;
-    // Administrative commands look at the cluster before they change it.
+    // `admin` implies `inspect`, because admin commands look at the cluster before changing it.
     const implied = effect === "allow" && actions.includes("admin") ? ["inspect" as const] : [];
     const all = [...new Set([...actions, ...implied])];
     return all.map((action): CasbinRow => [subject, prefix, action, effect]);
   });
 }
 
-/** The subject that stands for the caller. It is unique, because no name has quotes. */
+/** The caller's name in requests to Casbin. No real name equals it, as none has quotes. */
 const CALLER = '"caller"';
 
 export class RuleEvaluator {
   readonly #enforcer: Enforcer;
   readonly #rows: { policy: string[][] };
   readonly #roles: { clear(): unknown; addLink(name: string, role: string): unknown };
-  /** The decision for each combination: bit 0 if a rule allows, bit 1 if a rule denies. */
+  /** Casbin's four decisions, indexed by bits: 1 if a rule allows, plus 2 if a rule denies. */
   readonly #decisions: readonly boolean[];
 
   constructor(casbin: typeof import("casbin")) {

@@ -38,7 +38,7 @@ export class KeyRangePermissions {
     return this.#decide(this.#allow.has(key), this.#deny.has(key));
   }
 
-  /** Whether all keys from `start` up to, but without, `end` are allowed. A null `end` is no limit. */
+  /** Whether all keys from `start` to before `end` are allowed. A null `end` is no limit. */
   allowsAll(start: string, end: string | null): boolean {
     const { bounds } = this;
     const first = boundAt(start);
@@ -69,7 +69,7 @@ export class KeyRangePermissions {
     for (let at: KeyBoundary | undefined = boundAt(""); at !== undefined;) {
       while (isUpTo(allow[allowAt], at)) allowAt++;
       while (isUpTo(deny[denyAt], at)) denyAt++;
-      // A key that follows an odd number of starts and ends is within a prefix.
+      // Starts and ends of prefixes alternate, so after an odd number of them a prefix applies.
       const isAllowed = this.#decide(allowAt % 2 === 1, denyAt % 2 === 1);
       if (isAllowed !== (bounds.length % 2 === 1)) bounds.push(at);
       const [a, b]: (KeyBoundary | undefined)[] = [allow[allowAt], deny[denyAt]];

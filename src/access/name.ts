@@ -3,8 +3,8 @@
  * spelling for rules, logs and errors: separators and invisible characters are escaped as in a URL,
  * as in `Doe%2C Jane`.
  *
- * Invariant: different common names have different spellings. So they are not normalised, which would
- * turn the Kelvin sign into the K of another caller.
+ * Invariant: different common names have different spellings. So they are not normalised, which
+ * would turn the Kelvin sign into the K of another caller.
  */
 
 import { err, limits, ok, type Result, utf8 } from "../base/mod.ts";
@@ -19,7 +19,7 @@ const INVISIBLE = /(?! )[\p{Cf}\p{Z}]/u;
 const ESCAPED = /[%,;"]|(?! )[\p{C}\p{Z}]|^ | $|^\*$/gu;
 const NOT_ASCII = /[^ -~]+/g;
 
-/** Whether `text` can be the name of a token or a role. Nodes of all levels know such names. */
+/** Whether `text` can be the name of a token or a role. Every version of Keva accepts these. */
 export function isPlainName(text: string): boolean {
   return PLAIN.test(text);
 }

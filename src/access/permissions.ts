@@ -28,9 +28,9 @@ export class Permissions {
   readonly #rows: readonly CasbinRow[];
   /** The rules in Casbin's form, grouped by the name or role that they apply to. */
   readonly #rowsOf: Rows;
-  /** The role subjects that rules give to each name. */
+  /** The roles that rules give to each name, written as `role:NAME`. */
   readonly #rolesOf: ReadonlyMap<string, readonly string[]>;
-  /** Caches permissions by names and roles, because many callers have only roles, and the same ones. */
+  /** Caches permissions by the set of subjects, because many callers have the same roles. */
   readonly #known = new Map<string, CallerPermissions>();
   /** Caches permissions by the caller object, which most requests reuse. */
   readonly #ofCaller = new WeakMap<CallerNames, CallerPermissions>();
@@ -84,7 +84,7 @@ export class Permissions {
     return permissions;
   }
 
-  /** The subjects that have rules and apply to the caller, sorted and without duplicates. */
+  /** Those of the caller's name and roles that have rules, sorted and without duplicates. */
   #subjectsOf({ name, roles }: CallerNames): string[] {
     // A name that is not in canonical spelling could be mistaken for another subject, such as a
     // role.
@@ -105,12 +105,12 @@ class CallerPermissions {
     this.#rows = rows;
   }
 
-  /** `key` is absent for actions that do not apply to keys. */
+  /** Whether `action` is allowed. `key` is absent for actions that do not apply to keys. */
   allows(action: Action, key?: Uint8Array): boolean {
     return this.#of(action).allows(key === undefined ? "" : latin1Text(key));
   }
 
-  /** Whether all keys from `start` up to, but without, `end` are allowed. A null `end` is no limit. */
+  /** Whether all keys from `start` to before `end` are allowed. A null `end` is no limit. */
   allowsAll(action: Action, start: Uint8Array, end: Uint8Array | null): boolean {
     return this.#of(action).allowsAll(latin1Text(start), end === null ? null : latin1Text(end));
   }

@@ -22,7 +22,7 @@ export const ACTIONS = ["read", "write", "watch", "inspect", "admin"] as const;
 
 export type Action = typeof ACTIONS[number];
 
-/** The accepted words for actions: their names, and the words of mökv. */
+/** The words for actions in rules: their names, and those of the older system mökv. */
 const WORDS: Readonly<Record<string, readonly Action[]>> = {
   ...Object.fromEntries(ACTIONS.map((action) => [action, [action]])),
   consume: ["read", "watch"],
@@ -48,7 +48,7 @@ const ROLE = "role:";
 /** The characters of a prefix that must be escaped. */
 const ESCAPED = /[^A-Za-z0-9._~:/?#[\]@!$&'()+;=|^`{}<>\\-]/g;
 
-/** Whether nodes below level 3 can parse the rule. They know only the names that tokens can have. */
+/** Whether the rule has only names that a token could have, as format levels below 3 need. */
 export function hasPlainNames(rule: Rule): boolean {
   return rule.kind === "role"
     ? isPlainName(rule.name)

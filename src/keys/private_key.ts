@@ -41,15 +41,13 @@ function fromPkcs8(bytes: Uint8Array): Result<Uint8Array, string> {
 
 const OTHER_KIND = "the private key is not of type Ed25519";
 
-/**
- * The format is described in PROTOCOL.key of OpenSSH. Files with several keys are not supported.
- */
+/** Reads the seed from a file of `ssh-keygen` with one key (see PROTOCOL.key of OpenSSH). */
 function fromOpenSsh(bytes: Uint8Array): Result<Uint8Array, string> {
   const outer = new SshReader(bytes);
   const magic = outer.take(OPENSSH_MAGIC.length);
   const cipher = outer.text();
   outer.string(); // key derivation function of the cipher
-  outer.string(); // its options
+  outer.string(); // options of the key derivation function
   const count = outer.number();
   outer.string(); // public key
   const list = outer.string();

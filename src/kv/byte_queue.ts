@@ -92,7 +92,7 @@ export class ByteQueue {
     return runsOf(chunks, this.#head, bytesMax, this.#lengthAt);
   }
 
-  /** An element that is larger than a chunk gets a chunk of its own. */
+  /** The chunk to append to. An element that is larger than a chunk gets one of its own. */
   #chunkFor(lengthBytes: number): Chunk {
     const open = this.#chunks.at(-1);
     if (open !== undefined && open.used + lengthBytes <= open.bytes.length) return open;

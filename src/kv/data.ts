@@ -43,11 +43,11 @@ export function digestOf(
 export class ReplicatedData {
   /** The index of the last applied entry. */
   applied = 0;
-  /** The cluster time: the highest time that a leader has written into a command, with corrections. */
+  /** Cluster time: the highest time that a leader has put into a command, plus corrections. */
   timeMs = 0;
   /** Clients of etcd's API cannot read or watch revisions before this one. */
   compacted = 0;
-  /** Whether `put` increments the version of an item. Otherwise it stores the version that it gets. */
+  /** Whether `put` increments an item's version, instead of storing the version it is given. */
   isCounting = false;
   /** Items and expiry times can be read here. Only the methods of this class may change them. */
   readonly items: Pick<Items, "sizeBytes" | "unusedBytes" | "range" | "count" | "deferOrder">;
@@ -58,7 +58,7 @@ export class ReplicatedData {
   readonly leases: Leases;
   /** Called when an item was stored or deleted. */
   onChange: (item: StoredItem | null, previous: StoredItem | null) => void = () => {};
-  /** The number of items with a version above 1 or a lease, which need the format of level 3. */
+  /** The number of items with a version above 1 or a lease, which need format level 3. */
   #countedItems = 0;
   #usedBytes = 0;
   readonly #hash: Hash;
@@ -82,7 +82,7 @@ export class ReplicatedData {
     return this.#items.size;
   }
 
-  /** The bytes that count towards the quota. Unlike the memory in use, all nodes agree on them. */
+  /** The bytes that count towards the quota. All nodes agree on this, unlike on memory use. */
   get usedBytes(): number {
     return this.#usedBytes;
   }
@@ -127,19 +127,22 @@ export class ReplicatedData {
     return true;
   }
 
-  /** The items in the order of {@link Expiries.beyond}. Change no item while iterating. */
+  /**
+   * The items that expire after `timeMs` if `isAscending`, or else before it; nearest first. No
+   * item may change while they are read.
+   */
   *expiringBeyond(timeMs: number, isAscending: boolean): Generator<StoredItem> {
     for (const slot of this.#expiries.beyond(timeMs, isAscending)) yield this.#items.at(slot);
   }
 
-  /** Changes when an item expires. This is no write: its revision stays, and watches see nothing. */
+  /** Changes an item's expiry time, without a new revision and without telling watches. */
   moveExpiry(key: Uint8Array, moved: (expiresMs: number) => number): void {
     const slot = this.#items.find(key);
     this.views.keep(slot, this.#items.at(slot));
     this.#setLifetime(slot, key, moved(this.#items.expiresMs(slot)), undefined);
   }
 
-  /** A checksum of the state, in 16 hexadecimal digits. It is equal on all nodes at the same index. */
+  /** A checksum of the state in 16 hexadecimal digits, equal on all nodes at the same index. */
   digest(): string {
     return digestOf(this, this.#digest, this.#expiries);
   }
@@ -162,7 +165,7 @@ export class ReplicatedData {
     });
   }
 
-  /** Sets the applied index and the time of an empty state, as the first step of loading a snapshot. */
+  /** Sets the applied index and time of an empty state: the first step of loading a snapshot. */
   restoreCounters(applied: number, timeMs: number): void {
     invariant("S2", this.applied === 0 && this.size === 0, () => "restoring into a used state");
     this.applied = applied;

@@ -1,6 +1,6 @@
 /**
- * The level of the cluster (`base/levels.ts`). It is a record of the kind `setting`, whose body is
- * the level as u8. Level 1 has no settings.
+ * The format level (format version) of the cluster (`base/levels.ts`). It is a record of the kind
+ * `setting`, whose body is the level as u8. Level 1 has no settings.
  */
 
 import { LEVELS } from "../base/mod.ts";
@@ -8,7 +8,7 @@ import { decodeCommand, WRITE } from "./commands/command.ts";
 import { SettingRecord } from "./record_table.ts";
 import type { StateRecord, Write } from "./types.ts";
 
-/** From this level on there are actions and leases, and the writes of each item are counted. */
+/** The first format level with actions (etcd's commands), leases and versions of items. */
 export const ACTIONS_LEVEL = 3;
 
 const LEVEL = new SettingRecord<number>({
@@ -26,20 +26,20 @@ export function levelOf(
   return readLevel(records.get("setting", LEVEL.name)?.body);
 }
 
-/** Raises the level of a cluster with these settings. Fails if another command was faster. */
+/** A command that raises the format level. It fails if the level has changed since `settings`. */
 export function raiseLevelCommand(settings: readonly StateRecord[], level: number): Write {
   const revision = settings.find(({ name }) => name === LEVEL.name)?.revision ?? 0;
   return { checks: [LEVEL.isAt(revision)], mutations: [LEVEL.set(level)] };
 }
 
-/** The record that {@link raiseLevelCommand} leaves. */
+/** The record that stores the format level, as {@link raiseLevelCommand} would write it. */
 export function levelRecord(level: number, revision: number): StateRecord {
   return LEVEL.toRecord(level, revision);
 }
 
-/** The level that an encoded command raises the cluster to, or 0 for any other command. */
+/** The format level that an encoded command raises the cluster to, or 0 for any other command. */
 export function levelSetBy(command: Uint8Array): number {
-  // Decoding every command would be slow, so two bytes rule out most of them.
+  // Decoding is slow, so first skip commands that are not writes beginning with a record check.
   if (command[0] !== WRITE || command[FIRST_CHECK_OFFSET] !== RECORD_CHECK) return 0;
   const decoded = decodeCommand(command);
   if (!decoded.ok || !("mutations" in decoded.value)) return 0;
@@ -50,7 +50,7 @@ export function levelSetBy(command: Uint8Array): number {
   return 0;
 }
 
-/** Why nodes that support levels up to `levelMax` could not apply an encoded command, or null. */
+/** Why a node that supports format levels up to `levelMax` cannot apply `command`, or null. */
 export function checkCommand(command: Uint8Array, levelMax: number): string | null {
   const decoded = decodeCommand(command);
   if (!decoded.ok) return decoded.error;

@@ -1,5 +1,6 @@
 /**
- * The quota: how much data the cluster accepts. Members announce theirs in records of the kind `setting`:
+ * The quota: how much data the cluster accepts. Each member announces its own quota in records of
+ * the kind `setting`:
  *
  * ```
  * quota            level 3: count u8, and for each member its data directory (text, in hexadecimal)
@@ -45,7 +46,7 @@ const OWN = new RecordTable<{ readonly directory: string; readonly bytes: number
   ignoresMalformed: true,
 });
 
-/** The overhead that each item counts towards the quota. It is fixed, as all nodes must count alike. */
+/** The overhead of an item in the quota. It is fixed, because all nodes must count alike. */
 const ITEM_BYTES = 64;
 const UTF8_BYTES_PER_UNIT_MAX = 3;
 
@@ -60,7 +61,7 @@ export function exceedsQuota(
   mutations: readonly Mutation[],
   quotaBytes: number,
 ): boolean {
-  // Far from the quota, no item has to be looked up.
+  // A cheap upper bound comes first: if even that fits the quota, no item has to be looked up.
   let bytesMax = data.usedBytes;
   for (const one of mutations) {
     if (one.kind !== "put") continue;
@@ -89,7 +90,7 @@ function growthOf(data: Data, mutations: readonly Mutation[]): number {
   return growth;
 }
 
-/** The quotas of all members. Level 3's shared record counts at level 4 too, until it is replaced. */
+/** The quotas of all members, from their own records and from format level 3's shared record. */
 export function memberQuotas(source: Source): MemberQuotas {
   return new Map([...SHARED.get(source) ?? [], ...ownQuotas(source)]);
 }
@@ -122,8 +123,8 @@ function ownQuotas(source: Source): MemberQuotas {
 }
 
 /**
- * The shared record has room for 97 members. Only the smallest quota applies, so the largest are left out.
- * All members choose the same ones, or else they would replace each other without end.
+ * Drops the largest quotas until the rest fit into one record (97 members); only the smallest
+ * applies anyway. All members must drop the same ones, or they would rewrite the record forever.
  */
 function smallestThatFit(quotas: MemberQuotas): MemberQuotas {
   const kept = [...quotas].sort(([a, aBytes], [b, bBytes]) => aBytes - bBytes || (a < b ? -1 : 1));
@@ -132,7 +133,7 @@ function smallestThatFit(quotas: MemberQuotas): MemberQuotas {
   return new Map(kept);
 }
 
-/** The directories whose quotas differ. */
+/** The members (by the id of their data directory) whose quotas differ between `a` and `b`. */
 function differences(a: MemberQuotas, b: MemberQuotas): string[] {
   return [...new Set([...a.keys(), ...b.keys()])].filter((one) => a.get(one) !== b.get(one));
 }

@@ -1,6 +1,7 @@
 /**
- * Typed access to the records of the cluster. A table says where its records are and how their bodies
- * are encoded. It reads them from a state, and makes the checks and mutations of commands about them.
+ * Typed access to records, the cluster's own data such as tokens. A table says where its records
+ * are and how their bodies are encoded. It reads them from a state, and makes the checks and
+ * mutations of commands about them.
  */
 
 import { assert, type ByteReader, ByteWriter, decode } from "../base/mod.ts";
@@ -21,13 +22,13 @@ type Codec<T> = {
   /** Decodes the body of a record. `name` is the record's name without the prefix of its table. */
   readonly read: (reader: ByteReader, name: string) => T;
   readonly write: (writer: ByteWriter, value: T) => void;
-  /** If true, a record that cannot be decoded counts as missing. Otherwise it fails an assertion. */
+  /** Whether an undecodable record counts as missing. Otherwise it fails an assertion. */
   readonly ignoresMalformed?: boolean;
 };
 
 type TableOptions<T> = Codec<T> & {
   readonly kind: RecordKind;
-  /** A name prefix that separates tables of the same kind. Methods take and return names without it. */
+  /** A name prefix that separates tables of one kind. Methods take and return names without it. */
   readonly prefix?: string;
   readonly nameOf: (value: T) => string;
 };
@@ -36,7 +37,7 @@ export class RecordTable<T extends object> {
   readonly #options: TableOptions<T>;
   readonly #kind: RecordKind;
   readonly #prefix: string;
-  /** Caches decoded records. A write replaces the record's object, so no entry is ever out of date. */
+  /** Caches decoded records. A write replaces the record's object, so no entry goes stale. */
   readonly #decoded = new WeakMap<StateRecord, Stored<T>>();
 
   constructor(options: TableOptions<T>) {
@@ -85,7 +86,7 @@ export class RecordTable<T extends object> {
     return { kind: "deleteRecord", of: this.#kind, name: this.#prefix + name };
   }
 
-  /** The record that {@link set} leaves when it is applied at `revision`. */
+  /** The record that {@link set} stores when it is applied at `revision`. */
   toRecord(value: T, revision: Revision): StateRecord {
     const writer = new ByteWriter();
     this.#options.write(writer, value);
@@ -151,7 +152,7 @@ export class SettingRecord<T> {
     return this.#table.toRecord({ value }, revision);
   }
 
-  /** Compare and swap: the command has no effect if another one was faster, or if it is repeated. */
+  /** A command that sets the value, unless the record has changed since `state`. */
   update(state: RecordSource, value: T): Write {
     return { checks: [this.isAt(this.revision(state))], mutations: [this.set(value)] };
   }

@@ -34,7 +34,7 @@ const MEMORY_BYTES = 512;
 export class Records {
   /** The log index at which any record was last written or deleted. */
   version = 0;
-  /** No record was deleted after this index. */
+  /** An upper bound for the log index at which a record was last deleted. */
   deletedAt = 0;
   readonly #hash: Hash;
   readonly #digest: ItemsDigest;
@@ -79,7 +79,7 @@ export class Records {
     return count <= limits.recordsMax;
   }
 
-  /** Returns whether the record existed before. */
+  /** Stores a record, and returns whether it replaced one. */
   set(record: StateRecord): boolean {
     const existed = this.#remove(keyOf(record.kind, record.name));
     this.#records.set(keyOf(record.kind, record.name), record);

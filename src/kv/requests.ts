@@ -71,7 +71,7 @@ export class Requests {
     return this.#queue.sizeBytes + this.size * INDEX_BYTES;
   }
 
-  /** Whether there ever was a request. Before that, requests are not part of the digest. */
+  /** Whether any request was ever stored. Until then, the state's digest leaves requests out. */
   get isUsed(): boolean {
     return this.size > 0 || this.#forgottenMs > 0;
   }
@@ -81,20 +81,20 @@ export class Requests {
     return this.#forgottenMs;
   }
 
-  /** Looks up a request by its name. All methods take names in UTF-8. */
+  /** Looks up a request by its name (caller and idempotency key), given in UTF-8. */
   get(name: Uint8Array): StoredRequest | undefined {
     const request = this.#find(this.#hash.crc32(name), name);
     return request && readKept(request);
   }
 
-  /** All present requests as a snapshot encodes them, oldest first, in batches of about `bytesMax`. */
+  /** All requests, encoded for a snapshot, oldest first, in batches of about `bytesMax`. */
   frozen(bytesMax: number): Iterable<ElementBatch> {
     return this.#queue.frozen(bytesMax);
   }
 
   /**
-   * The checksum of a command without its idempotency key. A CRC is enough, because it only detects
-   * mistakes: a client that forges it can only mislead itself.
+   * The checksum that detects an idempotency key being reused for another command. A CRC is enough,
+   * because a client that forges it can only mislead itself.
    */
   proofOf(command: Uint8Array): number {
     return this.#hash.crc32(command, command.length);
@@ -221,7 +221,7 @@ export function writeRequestName(writer: ByteWriter, name: string): void {
   writer.text(name);
 }
 
-/** Reads the name of a request as UTF-8 bytes, because applying a command does not need its text. */
+/** Reads a request's name as UTF-8 bytes, because applying a command does not need the text. */
 export function readRequestName(reader: ByteReader): Uint8Array {
   const name = reader.raw(reader.u16());
   if (name.length === 0 || name.length > limits.requestNameBytesMax) {

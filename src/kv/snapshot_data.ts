@@ -18,8 +18,8 @@
  * counts   flags u8; with flag 1 creation revision u64 and version u64; with flag 2 lease i64
  * ```
  *
- * A lease comes before its items, and an item before its expiry time. Empty kinds are left out. Keys,
- * values, bodies and outcomes are preceded by their length (u32).
+ * A lease comes before its items, and an item before its expiry time. Empty kinds are left out.
+ * Keys, values, bodies and outcomes are preceded by their length (u32).
  *
  * Invariant S5: a snapshot can be loaded only if the result has the digest of the original state.
  */
@@ -70,7 +70,7 @@ type Frozen = {
 export class SnapshotData {
   readonly applied: number;
   readonly digest: string;
-  /** The level (format version) of the cluster when the state was frozen. */
+  /** The format level of the cluster when the state was frozen. */
   readonly level: number;
   readonly #frozen: Frozen;
 
@@ -127,7 +127,7 @@ export class SnapshotData {
 type Block = readonly Uint8Array[];
 type Expiry = readonly [keyText: string, expiresMs: number];
 
-/** Buffers the expiry times of the latest items. Buffering all until the end would copy every key. */
+/** Buffers expiry times for a block or so. Keeping all until the end would copy every key. */
 class WaitingExpiries {
   bytes = 0;
   #expiries: Expiry[] = [];
@@ -165,7 +165,7 @@ export function recordBlocks(records: Iterable<StateRecord>): Iterable<Block> {
   return section(RECORDS, records, recordBytes, writeRecord);
 }
 
-/** The blocks for items that are not in a state, such as those from etcd. */
+/** Encodes snapshot blocks from items that come from elsewhere, such as an import from etcd. */
 export function itemBlocks(items: Iterable<readonly [Uint8Array, Item]>): Iterable<Block> {
   const sizeOf = ([key, { contentType, value }]: readonly [Uint8Array, Item]) =>
     18 + key.length + 3 * contentType.length + value.length + COUNTS_BYTES_MAX;
@@ -211,7 +211,8 @@ function writeItem(block: ByteWriter, stored: StoredItem): void {
   block.u32(keyBytes).part(bytes, offset, keyBytes);
   block.u16(typeBytes).part(bytes, offset + keyBytes, typeBytes);
   block.u64(stored.revision).u32(length);
-  if (isShared) block.part(bytes, stored.valueOffset, length); // copied, so no slab is lent
+  // Small values are copied, because a view would keep their slab from being freed early.
+  if (isShared) block.part(bytes, stored.valueOffset, length);
   else block.raw(stored.value);
 }
 

@@ -70,14 +70,14 @@ import type {
 } from "./types.ts";
 import type { View } from "./items/views.ts";
 
-/** Reading or writing this many bytes counts as much as accessing one item. */
+/** In `KvState.work`, reading or writing this many bytes counts like accessing one item. */
 const BYTES_PER_WORK = 4096;
 const NO_LEASES = ok({ kind: "leases", leases: [] } as const);
 
 export class KvState {
   readonly history: History;
   readonly #data: ReplicatedData;
-  /** One writer serves for all outcomes, because its content is copied immediately. */
+  /** A buffer that is reused to encode outcomes, which are copied from it immediately. */
   readonly #outcomeWriter = new ByteWriter();
   readonly #revisionViews: RevisionViews;
   #work = 0;
@@ -109,7 +109,7 @@ export class KvState {
     return this.#data.applied;
   }
 
-  /** The cluster time: the highest time that a leader has written into a command, with corrections. */
+  /** Cluster time: the highest time that a leader has put into a command, plus corrections. */
   get timeMs(): number {
     return this.#data.timeMs;
   }
@@ -118,7 +118,7 @@ export class KvState {
     return this.#timeSetting;
   }
 
-  /** The level of the cluster: the format version of its log, files and messages. */
+  /** The cluster's format level: the version of the format of its log, files and messages. */
   get level(): number {
     return levelOf(this.#data.records);
   }
@@ -157,7 +157,7 @@ export class KvState {
     return this.#data.usedBytes;
   }
 
-  /** The quota in bytes, or Infinity if there is none. Commands that would exceed it are refused. */
+  /** The quota in bytes, or Infinity. Commands that would exceed it are refused. */
   get quotaBytes(): number {
     return this.#quotaBytes;
   }
@@ -167,7 +167,7 @@ export class KvState {
     return this.#quotas;
   }
 
-  /** Estimates the memory for leases, records and remembered requests, which the quota leaves out. */
+  /** The approximate memory of leases, records and requests, which the quota leaves out. */
   get uncountedBytes(): number {
     const { leases, records, requests } = this.#data;
     return leases.sizeBytes + records.sizeBytes + requests.sizeBytes;
@@ -193,7 +193,7 @@ export class KvState {
     return this.#data.get(key)?.itemAlone;
   }
 
-  /** The items as of `revision`, which must have been applied; see {@link RevisionViews.at}. */
+  /** The items as of an applied `revision`, unless it is forgotten or still being indexed. */
   at(revision: Revision): RevisionView | "forgotten" | "indexing" {
     assert(revision <= this.applied, "a revision of the past");
     return this.#revisionViews.at(revision);
@@ -230,23 +230,23 @@ export class KvState {
     return this.#data.records.version;
   }
 
-  /** No record was deleted after this index. It may differ between nodes. */
+  /** An upper bound for the log index of the last deletion of a record. Nodes may differ in it. */
   get recordDeletedAt(): number {
     return this.#data.records.deletedAt;
   }
 
-  /** The outcome of the request `name`; undefined when it was not applied or is forgotten. */
+  /** The outcome of the request `name` (caller and idempotency key), if it is remembered. */
   request(name: string): { readonly outcome: FirstOutcome; readonly timeMs: number } | undefined {
     const kept = this.#data.requests.get(utf8(name));
     return kept && { outcome: outcomeOf(kept), timeMs: kept.timeMs };
   }
 
-  /** Requests that were applied up to this time may have been forgotten. It is 0 if none was. */
+  /** Idempotency keys used up to this cluster time may be forgotten. It is 0 if none is. */
   get requestsForgottenMs(): number {
     return this.#data.requests.forgottenMs;
   }
 
-  /** A checksum of the state, in 16 hexadecimal digits. It is equal on all nodes at the same index. */
+  /** A checksum of the state in 16 hexadecimal digits, equal on all nodes at the same index. */
   digest(): string {
     return this.#data.digest();
   }
@@ -262,8 +262,8 @@ export class KvState {
   }
 
   /**
-   * The items in `range`, in ascending or descending order of their keys. Read them within one
-   * turn, because the iterator follows later changes.
+   * The items in `range`, in ascending or descending order of their keys. Read them without
+   * awaiting, because the iterator follows later changes.
    */
   *items(range: KeyRange, reverse: boolean): Generator<[key: Uint8Array, item: Item]> {
     for (const { key, item } of this.#data.items.range(range, reverse)) yield [key, item];
@@ -274,7 +274,8 @@ export class KvState {
   /** Applies the command of the entry at `index`. */
   apply(index: number, payload: Uint8Array): Outcome {
     const command = decodeCommand(payload);
-    // Only commands that pass `checkCommand` enter the log, so the log is damaged or from a newer version.
+    // Commands are checked before they enter the log, so an undecodable one means that the log is
+    // damaged or from a newer version.
     invariant("S1", command.ok, () => `unreadable command at ${index}`);
     this.#advance(index);
     const timeMs = command.value.timeMs + this.#timeSetting.correctionMs;
@@ -305,7 +306,7 @@ export class KvState {
     this.#changesOfEntry = 0;
   }
 
-  /** A repeated request gets the outcome of the first one and is not executed again. */
+  /** Executes a command with an idempotency key. A repetition only gets the first outcome. */
   #executeOnce(command: StampedCommand, { name, plain }: NamedRequest): Outcome {
     const { requests } = this.#data;
     requests.forgetUntil(this.timeMs - undoableJumpsMs(this.#timeSetting, this.timeMs));
@@ -348,7 +349,7 @@ export class KvState {
     return { kind: "writeApplied", revision: this.applied, existed };
   }
 
-  /** Plans all steps before it changes anything (S3). */
+  /** Plans all steps before changing anything, so that all or none apply (invariant S3). */
   #transact({ checks, steps, elseSteps }: Transaction): FirstOutcome {
     const check = this.#firstFailed(checks);
     const isElse = check >= 0;
@@ -372,7 +373,7 @@ export class KvState {
     this.#work += cost.items + cost.bytes / BYTES_PER_WORK;
   }
 
-  /** Makes the planned changes, or none of them. */
+  /** Applies a draft's mutations, or none if they break a lease's limits or the quota. */
   #commit({ mutations }: Draft): Refusal | null {
     const reason = this.#checkLimits(mutations);
     if (reason === null) { for (const mutation of mutations) this.#mutate(mutation); }
@@ -443,8 +444,8 @@ export class KvState {
   }
 
   /**
-   * Starts to count the versions of items once the level allows it. Earlier revisions would show
-   * wrong versions, so they are marked as compacted, unless the cluster is still empty.
+   * Starts to count the versions of items once the format level allows it. Earlier revisions would
+   * show wrong versions, so they are marked as compacted, unless the cluster is still empty.
    */
   #followLevel(): void {
     const isCounting = this.level >= ACTIONS_LEVEL;
@@ -479,7 +480,7 @@ export class KvState {
     return found?.revision ?? 0;
   }
 
-  /** Returns whether the item or record existed before, or whether any item had expired. */
+  /** Applies a mutation. Returns whether its target existed, or whether any item expired. */
   #mutate(mutation: Mutation): boolean {
     const { records } = this.#data;
     switch (mutation.kind) {

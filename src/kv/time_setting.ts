@@ -1,7 +1,7 @@
 /**
- * Corrections of cluster time (level 4), in the setting `time`. Leaders write steady time into commands,
- * which is never corrected, so commands that are under way cannot undo a correction. Cluster time is
- * steady time plus the sum of all corrections.
+ * Corrections of cluster time, the replicated clock by which items expire. They are stored in the
+ * setting `time` (format level 4). Leaders write uncorrected ("steady") time into commands, so
+ * commands under way cannot undo a correction. Cluster time is steady time plus all corrections.
  *
  * ```
  * setting  sum of corrections i64 (ms), set back u64 (ms), count u16, then jumps, is moving u8,
@@ -31,8 +31,8 @@ export type TimeJump = {
 
 /**
  * The progress of shifting expiry times by `byMs` after a correction, so that lifetimes keep their
- * length. Items older than the jump that is undone are not shifted: they get their original
- * lifetime back.
+ * length. If the correction undoes a forward jump of time, items older than that jump are not
+ * shifted: they get their original lifetime back.
  */
 type Move = {
   readonly byMs: number;
@@ -40,7 +40,7 @@ type Move = {
   readonly sinceMs: number;
   /** The revision of the correction. It is 0 in the command, and is set when that is applied. */
   readonly untilRevision: Revision;
-  /** The expiry time of the last item shifted. Items are shifted in batches, in the order of expiry. */
+  /** The expiry time up to which the shift has got. Items are shifted in order of expiry. */
   readonly reachedMs: number;
 };
 
@@ -48,7 +48,7 @@ export type TimeSetting = {
   readonly correctionMs: number;
   /** How far the sum of the corrections is below its highest value. */
   readonly setBackMs: number;
-  /** The jumps that were not undone, oldest first. */
+  /** The forward jumps of cluster time that were not undone, oldest first. */
   readonly jumps: readonly TimeJump[];
   /** The shift of expiry times that is under way, or null. No item expires until it is complete. */
   readonly move: Move | null;
@@ -62,7 +62,7 @@ const TIME = new SettingRecord<TimeSetting>({
 });
 
 const JUMPS_MAX = 16;
-/** How many items a correction shifts at once. The commands that expire items shift the others. */
+/** How many expiry times a time correction shifts at once. `expire` commands shift the rest. */
 const FIRST_BATCH_ITEMS = 1_000;
 const NEVER_SET: TimeSetting = { correctionMs: 0, setBackMs: 0, jumps: [], move: null };
 
@@ -87,7 +87,7 @@ export function correctTimeCommand(state: RecordSource, nowMs: number, byMs: num
   const sinceMs = undone?.revision ? undone.toMs : 0;
   const others = old.jumps.slice(0, undone && -1);
   const last = undone ?? { revision: 0, fromMs: nowMs, toMs: nowMs };
-  // When all expiry times move, the times of the earlier jumps must stay comparable with them.
+  // If this correction shifts all expiry times, the earlier jumps' times are shifted with them.
   const shifted = (timeMs: number) => afterRevision === 0 ? movedBy(byMs, timeMs) : timeMs;
   const jumps = [
     ...others.map((one) => ({ ...one, fromMs: shifted(one.fromMs), toMs: shifted(one.toMs) })),
@@ -102,7 +102,7 @@ export function correctTimeCommand(state: RecordSource, nowMs: number, byMs: num
   });
 }
 
-/** How much of the time up to `nowMs` comes from jumps that the leader may still undo by itself. */
+/** The total size of the recent forward jumps of time that the leader may still undo unasked. */
 export function undoableJumpsMs({ jumps }: TimeSetting, nowMs: number): number {
   let sumMs = 0;
   let doubtedMs = 0;
@@ -114,7 +114,7 @@ export function undoableJumpsMs({ jumps }: TimeSetting, nowMs: number): number {
   return doubtedMs;
 }
 
-/** Carries out a correction that the present entry has written, and returns the setting after it. */
+/** Carries out a time correction that was just written, if any, and returns the new setting. */
 export function followTimeSetting(data: ReplicatedData, setting: TimeSetting): TimeSetting {
   if (setting.move?.untilRevision !== 0) return setting;
   const { byMs, sinceMs } = setting.move;
@@ -141,7 +141,8 @@ export function moveItems(data: ReplicatedData, setting: TimeSetting, count: num
     isDone = count-- > 0 || expiresMs === reachedMs;
     if (!isDone) break;
     reachedMs = expiresMs;
-    // A write may have kept the expiry time that the item had before, so in doubt it gets the later one.
+    // Items written before the correction are shifted. A rewritten item may have kept its old
+    // expiry time, so in doubt it gets the later of the two possible times.
     const isMoved = byMs < 0
       ? created > afterRevision && revision < untilRevision
       : created < untilRevision;

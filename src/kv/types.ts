@@ -2,7 +2,8 @@
  * The data types of the replicated state machine.
  *
  * There are three kinds of command: `Write` (HTTP API), `Transaction` (HTTP API and Deno KV) and
- * `Action` (etcd's API and leases). Each has its own encoding and outcome, which are released.
+ * `Action` (etcd's API and leases). Each has its own encoding and outcome, which are in released
+ * versions and must not change.
  */
 
 /** The index of the log entry that wrote an item. 0 means that there is no item. */
@@ -18,7 +19,7 @@ export type Item = {
   readonly expiresMs?: number | undefined;
   /**
    * The revision of the item's first write, and the number of its writes. Both are absent if it was
-   * written only once. Writes are counted from level 3 on.
+   * written only once. Writes are counted from format level 3 on.
    */
   readonly created?: Revision | undefined;
   readonly version?: number | undefined;
@@ -28,7 +29,7 @@ export type Item = {
 
 export type KeyValue = { readonly key: Uint8Array; readonly item: Item };
 
-/** The id of a lease: a signed 64-bit number, which clients of etcd may choose. 0 means no lease. */
+/** A lease's id: a signed 64-bit number, which clients of etcd may choose. 0 means no lease. */
 export type LeaseId = bigint;
 
 /**
@@ -38,8 +39,8 @@ export type LeaseId = bigint;
 export type Lease = { readonly id: LeaseId; readonly ttlMs: number; readonly expiresMs: number };
 
 /**
- * When an item expires: some time after its write, at a fixed time, or with a lease (level 3). Times
- * are at least 1, and below 2^53.
+ * When an item expires: some time after its write, at a fixed time, or with a lease (format level
+ * 3). Times are at least 1, and below 2^53.
  */
 export type Lifetime =
   | { readonly afterMs: number }
@@ -52,7 +53,7 @@ export type KeyRange = { readonly start: Uint8Array; readonly end: Uint8Array | 
 /** One key, or a range of them. */
 export type Keys = Uint8Array | KeyRange;
 
-/** The kind of a record. Level 1 has only access tokens and policy rules. */
+/** The kind of a record (the cluster's own data). Format level 1 has only tokens and policy. */
 export type RecordKind = "token" | "policy" | "setting" | "member" | "invitation" | "login";
 
 /**
@@ -96,8 +97,8 @@ export type Mutation =
   | { readonly kind: "put" } & PutRequest
   | { readonly kind: "delete"; readonly key: Uint8Array }
   /**
-   * Deletes at most `countMax` expired items. After a time correction, it shifts expiry times
-   * instead.
+   * Deletes at most `countMax` expired items. While a correction of cluster time is under way, it
+   * shifts the expiry times of that many items instead.
    */
   | { readonly kind: "expire"; readonly countMax: number }
   | { readonly kind: "setRecord"; readonly body: Uint8Array } & RecordName
@@ -117,8 +118,9 @@ export type Step =
   | { readonly kind: "get"; readonly key: Uint8Array }
   | { readonly kind: "deleteRange"; readonly range: KeyRange }
   /**
-   * The value is a signed 64-bit integer as decimal text. The new value is its sum with the
-   * operand, or the smaller or larger of the two. If there is no item, the operand is stored.
+   * Arithmetic on a stored value that is a signed 64-bit integer in decimal text. The new value is
+   * its sum with the operand, or the smaller or larger of the two. If there is no item, the operand
+   * is stored.
    */
   | {
     readonly kind: "sum" | "min" | "max";
@@ -134,7 +136,7 @@ export type Step =
   }
   /**
    * Like sum, min and max, but for the binary numbers of Deno KV, with `value` as the operand. The
-   * item loses its expiry time. It needs level 2.
+   * item loses its expiry time. It needs format level 2.
    */
   | {
     readonly kind: "combine";
@@ -143,7 +145,7 @@ export type Step =
     readonly value: Uint8Array;
     readonly contentType: string;
   }
-  /** A put that appends the versionstamp of the transaction to its key. It needs level 2. */
+  /** A put that appends Deno KV's versionstamp of this write to its key (format level 2). */
   | { readonly kind: "putStamped" } & PutRequest;
 
 /**
@@ -177,7 +179,7 @@ export type RangeQuery = {
   readonly sortBy: "key" | "version" | "created" | "revision" | "value";
   readonly descending: boolean;
   readonly returns: "items" | "keys" | "count";
-  /** Items whose last or creation revision is outside of these ranges are counted, but not returned. */
+  /** Items whose last or creation revision is outside these ranges are counted but left out. */
   readonly revisions: NumberRange;
   readonly created: NumberRange;
 };
@@ -191,7 +193,7 @@ export type ActionStep =
   | {
     readonly kind: "put";
     readonly key: Uint8Array;
-    /** If value or lease is null, the item keeps its own, and must exist. */
+    /** A null value or lease keeps the present one. The item must then exist. */
     readonly value: Uint8Array | null;
     readonly lease: LeaseId | null;
     readonly returnsPrevious: boolean;
@@ -204,7 +206,7 @@ export type ActionStep =
     readonly elseSteps: readonly ActionStep[];
   };
 
-/** The commands for etcd's API and for leases. They need level 3. */
+/** The commands for etcd's API and for leases. They need format level 3. */
 export type Action =
   | ActionStep
   /** Creates a lease. If `id` is 0, the state machine chooses the id. */
@@ -213,11 +215,11 @@ export type Action =
   /** Ends a lease and deletes its items. It is refused if one of them was written after `asOf`. */
   | { readonly kind: "revoke"; readonly id: LeaseId; readonly asOf: Revision }
   /**
-   * Ends those of the named leases that have expired. The leader names them, because it spares
-   * leases for a while after an interruption.
+   * Ends those of the named leases that have expired. The leader chooses the ids, so that it can
+   * give leases a grace period after an interruption of service.
    */
   | { readonly kind: "expireLeases"; readonly ids: readonly LeaseId[] }
-  /** Clients of etcd's API can no longer read or watch revisions before this one. */
+  /** etcd's compaction: its clients can then not read or watch revisions before `revision`. */
   | { readonly kind: "compact"; readonly revision: Revision };
 
 export type ActionStepResult<Items = readonly KeyValue[]> =
@@ -321,13 +323,13 @@ export type Outcome =
     readonly reason: StepFailure;
   }
   | { readonly kind: "actionApplied"; readonly revision: Revision; readonly result: ActionResult }
-  /** Nothing was changed by an action, or by a command that names a lease or exceeds the quota. */
+  /** Nothing was changed, because of `reason`, such as a missing lease or an exceeded quota. */
   | { readonly kind: "refused"; readonly reason: Refusal }
   /** Nothing was changed, because there would be more than `limits.recordsMax` records. */
   | { readonly kind: "recordsFull" }
   /** Nothing was changed, because the same request was applied before, with this outcome. */
   | { readonly kind: "repeated"; readonly first: FirstOutcome }
-  /** Nothing was changed, because another request with the same name was applied before. */
+  /** Nothing was changed, because another request has used the same idempotency key. */
   | { readonly kind: "requestReused" };
 
 /** The outcome of a command that is applied for the first time, and is not a repeated request. */

@@ -21,7 +21,7 @@ export type Caller = {
   readonly roles: readonly string[];
   /** The id of the token. */
   readonly token?: string;
-  /** The fingerprint of the caller's client certificate, if the cluster has issued that certificate. */
+  /** The fingerprint of the caller's client certificate, if the cluster has issued it. */
   readonly fingerprint?: string;
 };
 
@@ -49,7 +49,7 @@ export type VisibleKeys = {
   readonly includes: KeyFilter | null;
   /** The visible keys as ranges that are sorted and do not overlap. */
   ranges(): readonly KeyRange[];
-  /** The boundaries of the ranges, for a quick comparison. They are null if no rules apply. */
+  /** The starts and ends of `ranges()`, to compare permissions quickly. Null if no rules apply. */
   readonly bounds: readonly KeyBoundary[] | null;
 };
 
@@ -58,7 +58,7 @@ export type KeyFilter = (key: Uint8Array) => boolean;
 export interface Access {
   /** Whether access is controlled. If not, every client may do everything without credentials. */
   readonly guarded: boolean;
-  /** Finds out who sent a request. Invalid credentials are an error, even where none are required. */
+  /** Finds out who sent a request. Invalid credentials are an error, even if none are needed. */
   identify(credentials: Credentials): Result<Caller, ServiceError>;
   /** Returns why `caller` may not do `action`, or null. Actions such as `admin` take no `key`. */
   check(caller: Caller, action: Action, key?: Uint8Array): ServiceError | null;
@@ -79,8 +79,8 @@ export interface Access {
 }
 
 /**
- * Whether a caller may make one request. A node that was cut off has old rules, and would reveal what
- * is denied by now. So a request that waits for the cluster is checked before and after:
+ * Whether a caller may make one request. A node that was cut off has old rules, and would reveal
+ * what is denied by now. So a request that waits for the cluster is checked before and after:
  *
  *     permission.check() ?? await linearize(replica, deadlineAt) ?? permission.recheck()
  */

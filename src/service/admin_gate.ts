@@ -37,14 +37,17 @@ export type AdminParts = Omit<AdminGateOptions, "log"> & {
 };
 
 export type AdminOptions = RequestOptions & {
-  /** The stamp from an earlier `outdated` error. Any other text causes that error, with a new stamp. */
+  /**
+   * The stamp (revision known to the caller) that an earlier `outdated` error supplied. Any other
+   * text causes that error, with a new stamp.
+   */
   readonly asOf?: string | undefined;
 };
 
 /** An action as the log shows it: the command, and what it applies to. */
 export type AdminAction = { readonly action: string; readonly subject?: string };
 
-/** What the gate passes to a change that it has admitted. */
+/** What `AdminGate.change` passes to the function that makes the change. */
 export type AdminChangeContext = {
   /** The caller knew the cluster up to this revision. */
   readonly asOf: Revision;
@@ -58,13 +61,13 @@ const TOO_OLD = refusal(
 
 /**
  * The error for a change that is older than the state it would affect. The caller may send the
- * change again with a new stamp.
+ * change again with a new stamp (`asOf`), which names the present revision.
  */
 export const OUTDATED = refusal("outdated", "The cluster has changed since the request was made.");
 
 export class AdminGate {
   readonly #options: AdminGateOptions;
-  /** Identifies this process in stamps, so that stamps from before a restart are refused. */
+  /** Identifies this process in `asOf` values, so that those from before a restart are refused. */
   readonly #localScope: string;
   #localChanges = 0;
 
@@ -73,7 +76,7 @@ export class AdminGate {
     this.#localScope = `${options.replica.id}.${Math.floor(options.clock.wallTime())}`;
   }
 
-  /** Returns why the caller may not do the action. Otherwise it logs the action, and returns null. */
+  /** Returns why the caller may not do the action, or else logs the action and returns null. */
   admit(caller: Caller, action: AdminAction): ServiceError | null {
     const refused = this.#checkPermission(caller, action);
     if (refused === null) this.#options.log?.info("administration", fieldsOf(caller, action));
@@ -89,14 +92,17 @@ export class AdminGate {
     return refused === null ? look() : err(refused);
   }
 
-  /** Makes a change that needs no stamp, because `act` checks whether it still fits. */
+  /** Authorises, logs and runs a change that ignores `asOf`, as `act` checks that it still fits. */
   async run<T>(caller: Caller, action: AdminAction, act: () => Answer<T>): Answer<T> {
     const refused = this.#checkPermission(caller, action) ??
       (this.#options.replica.hasHung ? TOO_OLD : null);
     return refused === null ? await this.#logged(caller, action, act) : err(refused);
   }
 
-  /** Makes a change of the cluster. `act` must compare what it changes with `asOf`. */
+  /**
+   * Authorises, logs and runs a change of the cluster. `act` must not touch anything newer than
+   * `asOf`, the revision that the caller knew.
+   */
   async change<T>(
     caller: Caller,
     request: AdminAction & AdminOptions,
@@ -127,7 +133,7 @@ export class AdminGate {
     }
   }
 
-  /** Makes a change that affects only this node. Each such change invalidates all earlier stamps. */
+  /** Runs a change of this node only. Afterwards, requests with an earlier `asOf` are refused. */
   async changeNode<T>(
     caller: Caller,
     request: AdminAction & AdminOptions,
@@ -145,7 +151,10 @@ export class AdminGate {
     return await this.#logged(caller, request, counted);
   }
 
-  /** Logs denied callers, but not unauthenticated ones, which could otherwise fill the log. */
+  /**
+   * Checks the permission `admin`. It logs denied callers, but not unauthenticated ones, which
+   * could otherwise fill the log.
+   */
   #checkPermission(caller: Caller, action: AdminAction): ServiceError | null {
     const { access, log } = this.#options;
     const refused = access.check(caller, "admin");
@@ -166,7 +175,7 @@ export class AdminGate {
   }
 }
 
-/** Parses a stamp of the form `SCOPE.NUMBER`. Returns undefined if it has another scope. */
+/** The number in an `asOf` value `SCOPE.NUMBER`, or undefined if its scope is not `scope`. */
 function countIn(stamp: string, scope: string): number | undefined {
   const [, given, count] = /^(.*)\.(\d{1,16})$/.exec(stamp) ?? [];
   return given === scope ? Number(count) : undefined;

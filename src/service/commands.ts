@@ -1,4 +1,4 @@
-/** Sends commands to the replica, with deadlines and idempotency keys, and converts their errors. */
+/** Sends commands to the replica with deadlines and idempotency keys, and converts errors. */
 
 import { assert, type Clock, err, limits, ok, sleep } from "../base/mod.ts";
 import {
@@ -38,7 +38,7 @@ export type ExecutedCommand = {
 const REPLAYED = { replayed: true } as const;
 const NOT_REPLAYED = {};
 const RETRY_MS = 20;
-/** The time in which a leader with a full disk hands over to a node that has space. */
+/** How long to retry after `diskFull`, while the leader hands over to a node that has space. */
 const HAND_OVER_MS = 500;
 
 export class Commands {
@@ -57,8 +57,8 @@ export class Commands {
   }
 
   /**
-   * The last revision that clients of this node may know. A follower learns the outcome of an action
-   * before it has applied it, while clients of etcd expect a node to know their writes.
+   * The highest revision that this node has applied or acknowledged. A follower may acknowledge a
+   * write before applying it, and clients of etcd expect a node to know their writes.
    */
   get known(): Revision {
     return Math.max(this.#acknowledged, this.#replica.state.applied);
@@ -82,8 +82,8 @@ export class Commands {
   }
 
   /**
-   * Catches up with the cluster, and returns an error if its level is below `level`. A new cluster
-   * raises its level a moment after its first election, so the check waits for that.
+   * Catches up with the cluster, and returns an error if its format level is below `level`. A new
+   * cluster raises its level a moment after its first election, so the check waits for that.
    */
   async checkLevel(level: number, deadlineAt: number): Promise<ServiceError | null> {
     while (true) {
@@ -96,10 +96,10 @@ export class Commands {
   }
 
   /**
-   * A command with an idempotency key is executed once, however often the caller sends it.
+   * Executes a command. With an idempotency key it is applied once, however often it is sent.
    *
-   * A node starts with the tokens and rules that it had when it stopped, and the leader does not check
-   * permissions. So the first commands of known callers wait until this node has caught up.
+   * A node starts with the tokens and rules that it had when it stopped, and the leader does not
+   * check permissions. So the first commands of known callers wait until this node has caught up.
    */
   async execute(
     { caller, check }: PermissionCheck,
@@ -133,8 +133,8 @@ export class Commands {
   }
 
   /**
-   * Executes an action. After a change of leader it retries if that is safe, as etcd's clients do
-   * not.
+   * Executes an action (a command for etcd's API or leases). After a change of leader it retries if
+   * that is safe, because etcd's clients do not retry.
    */
   async act(
     permission: PermissionCheck,

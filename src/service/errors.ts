@@ -91,10 +91,7 @@ export type ServiceError = {
   readonly revision?: Revision;
   /** The request was sent before with the same idempotency key, and this was the answer then. */
   readonly replayed?: true;
-  /**
-   * With the code `outdated`: a stamp of the present revision, with which to send the request
-   * again.
-   */
+  /** With `outdated`: the present revision, to send as `Keva-As-Of` when retrying. */
   readonly asOf?: string;
   /** With `forbidden`: the permission that the caller lacks. */
   readonly permission?: Action;
@@ -138,7 +135,7 @@ function tooLarge(what: string): ServiceError {
   return refusal("stepFailed", `The write ${what}; divide it into several.`);
 }
 
-/** A read has no effect, even if the node reports that the effect is unknown. */
+/** The error for a failed read. Its effect is always `none`, whatever the node reports. */
 export function readFailure(failure: Failure): ServiceError {
   return withLeader(failure, "none");
 }

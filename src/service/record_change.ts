@@ -35,7 +35,7 @@ export async function updateRecords(
   return revisionOfOutcome(outcome);
 }
 
-/** The revision of a change of records; {@link OUTDATED} if one of its checks did not hold. */
+/** The revision at which records were changed, or {@link OUTDATED} if a check failed. */
 export function revisionOfOutcome(
   outcome: Result<Outcome, Failure>,
 ): Result<Revision, ServiceError> {

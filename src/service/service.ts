@@ -96,7 +96,7 @@ export type ServiceOptions =
     readonly requestTimeoutMs?: number;
     /** The access control. Without it, everybody may do everything. */
     readonly access?: Access | undefined;
-    /** What managing tokens and the policy needs. Without it, `Service.auth` must not be used. */
+    /** The parts needed to manage tokens and the policy. `Service.auth` requires them. */
     readonly auth?: Omit<TokensOptions & PoliciesOptions, keyof AdminParts>;
   };
 
@@ -107,8 +107,8 @@ type AuthServices = {
 };
 
 /**
- * How long a request waits for a leader. The 100 attempts of etcd's Go client then outlast an
- * election.
+ * How long a request waits for a leader before it is refused. etcd's Go client tries 100 times, so
+ * its attempts together outlast an election.
  */
 const LEADER_WAIT_MS = 250;
 const LEADER_POLL_MS = 20;
@@ -182,7 +182,7 @@ export class Service {
     return this.#replica.reachesLeader;
   }
 
-  /** Waits a moment for a link with the leader. Returns why the caller should ask another node, or null. */
+  /** Waits briefly to reach the leader. Returns why the caller should go elsewhere, or null. */
   async awaitLeader(): Promise<ServiceError | null> {
     const polling = { pollMs: LEADER_POLL_MS, deadlineAt: this.#clock.now() + LEADER_WAIT_MS };
     const isDecided = await pollUntil(this.#clock, () => this.isOut || this.reachesLeader, polling);
@@ -207,7 +207,7 @@ export class Service {
     return !this.#access.readable(nobody, "read").ok;
   }
 
-  /** The level (format version) of the cluster; see `base/levels.ts`. */
+  /** The cluster's format level: the version of the format of its log, files and messages. */
   get level(): number {
     return this.#replica.state.level;
   }
@@ -253,8 +253,8 @@ export class Service {
   }
 
   /**
-   * The items of several ranges at one revision, however long they are. Those that the caller may not
-   * read are left out, and a range in which it may read no key is refused.
+   * The items of several ranges at one revision, however long they are. Those that the caller may
+   * not read are left out, and a range in which it may read no key is refused.
    */
   async readRanges(caller: Caller, requests: readonly ListRequest[]): Answer<KeyValue[][]> {
     const failed = await linearize(this.#replica, this.#commands.deadline());
@@ -321,7 +321,7 @@ export class Service {
     );
   }
 
-  /** Executes a transaction: either all steps of one branch are applied as one revision, or none is. */
+  /** Executes a transaction: all steps of one branch are applied as one revision, or none is. */
   async transact(
     caller: Caller,
     request: TransactRequest,
@@ -333,7 +333,8 @@ export class Service {
     const permission = new PermissionCheck(this.#access, caller, check);
     const commands = this.#commands;
     const deadlineAt = commands.deadline(options);
-    // Rules name callers, so no rule applies to a caller without a name.
+    // An answer that reveals values needs current rules, unless the caller has no name: then no
+    // rule applies to it.
     const isGuarded = caller.name !== null && revealsValues(request);
     const level = requiredLevel(request);
     const refused = check() ??
@@ -461,11 +462,12 @@ export class Service {
     if (failed !== null) return err(failed);
     const status = await this.#replica.checkedStatus();
     const { id, trouble, leader } = status;
-    // A cluster that is still being bootstrapped serves requests, but stops if any node fails.
+    // A cluster that is still being bootstrapped serves requests, but stops if any node fails, so
+    // it does not count as ready.
     if (trouble !== undefined) {
       return err(readFailure({ code: "noLeader", effect: "none", reason: trouble, leader }));
     }
-    // The read has shown that there is a link with the leader.
+    // The linearizable read above has reached the leader, so only a stalled disk matters here.
     const problem = healthProblemOf({ id, status }, undefined);
     if (problem?.kind === "diskStalled") {
       return err(refusal("timeout", `This node ${problem.text}.`));

@@ -25,7 +25,7 @@ export function checkKey(key: Uint8Array): ServiceError | null {
   return refusal("keyTooLong", detail);
 }
 
-/** The bounds of a range may be one byte longer than a key, so that it can begin after any key. */
+/** Checks a key or a range. A bound may be one byte longer than a key, so as to follow any key. */
 export function checkKeys(keys: Keys): ServiceError | null {
   if (keys instanceof Uint8Array) return checkKey(keys);
   const long = [keys.start, keys.end].find((bound) =>

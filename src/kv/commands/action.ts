@@ -17,9 +17,10 @@ import type {
 type Put = Extract<ActionStep, { kind: "put" }>;
 type Planned = Result<ActionStepResult, Refusal>;
 
-/** Returns the result of the step, and leaves its mutations in `draft`. */
+/** Returns the step's result, and collects its mutations in `draft` without applying them. */
 export function planActionStep(step: ActionStep, draft: Draft): Planned {
-  // If item and lease are both missing, etcd names the lease for a put, but the item in a transaction.
+  // If item and lease are both missing, etcd reports the lease for a lone put, but the item within
+  // a transaction. So a lone put checks its lease first.
   if (step.kind === "put" && lacksLease(step, draft)) return err("leaseMissing");
   return planWithinLimits(step, draft);
 }
@@ -113,7 +114,7 @@ function oneOrNone(key: Uint8Array, item: Item | null): KeyValue[] {
   return item === null ? [] : [{ key, item }];
 }
 
-/** Counts the items towards the size of the result, and drops the fields that it cannot encode. */
+/** Counts the items towards the size of the result, and drops fields that results lack. */
 function returned(items: readonly KeyValue[], draft: Draft): KeyValue[] {
   return items.map(({ key, item: { value, revision, created, version, lease } }) => {
     draft.countReturned(KEY_VALUE_BYTES + key.length + value.length);

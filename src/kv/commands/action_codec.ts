@@ -1,6 +1,6 @@
 /**
- * The binary encoding of actions, which are the commands of level 3, and of their results. Enumerations
- * are positions in the lists of this file.
+ * The binary encoding of actions, the commands for etcd's API and leases (format level 3), and of
+ * their results. Enumerations are positions in the lists of this file.
  *
  * ```
  * action    kind u8 and
@@ -22,7 +22,7 @@
  *             3 leases         count u16, then leases
  * ```
  *
- * Counts and leases are as in a snapshot.
+ * Leases and counts (an item's creation revision, version and lease) are encoded as in a snapshot.
  */
 
 import { type ByteReader, type ByteWriter, DecodeError, limits } from "../../base/mod.ts";
@@ -238,7 +238,7 @@ function writeKeys(writer: ByteWriter, keys: Keys): void {
   else writeRange(writer.u8(1), keys);
 }
 
-/** The bounds of a range may be one byte longer than a key, so that it can begin after any key. */
+/** Reads a key or a range. A bound may be one byte longer than a key, so as to follow any key. */
 function readKeys(reader: ByteReader): Keys {
   return readBoolean(reader) ? readRange(reader, limits.keyBytesMax + 1) : readKey(reader);
 }

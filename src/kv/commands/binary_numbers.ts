@@ -1,6 +1,6 @@
 /**
- * Sums, minima and maxima of the numbers of Deno KV. V8's format is read and written here and not by
- * the runtime, because nodes of all versions must compute the same bytes.
+ * Sums, minima and maxima of the numbers of Deno KV. V8's serialisation format is read and written
+ * here and not by the runtime, because nodes of all versions must compute the same bytes.
  *
  * ```
  * value   ff, version, then  49 zigzag varint | 55 varint | 4e double | 5a bigint

@@ -164,7 +164,7 @@ const PRESENT = 1;
 const EXPIRING = 2;
 /** An upper bound for the encoded results of a transaction that has no `get` step. */
 const PLAIN_RESULTS_BYTES_MAX = 4 * 1024;
-/** `encodeLongCommand` copies values of at least this length last, over several turns. */
+/** `encodeLongCommand` copies values of at least this length in parts, with pauses between. */
 const LONG_VALUE_BYTES = 16 * 1024;
 
 // --- Commands ------------------------------------------------------------------------------------
@@ -175,7 +175,7 @@ export type StampedCommand = Command & {
   readonly named?: NamedRequest;
 };
 
-/** The idempotency key of a request in UTF-8, and the encoded command without it. Both are views. */
+/** A request's idempotency key in UTF-8, and its encoded command without that key, as views. */
 export type NamedRequest = { readonly name: Uint8Array; readonly plain: Uint8Array };
 
 /** Encodes without checking limits, so the result must pass `checkCommand` before it is logged. */
@@ -185,7 +185,7 @@ export function encodeCommand(command: Command): Uint8Array {
   return writer.finish();
 }
 
-/** Like `encodeCommand`, but avoids copying a long value, or copies it over several turns. */
+/** Like `encodeCommand`, but avoids copying a long value, or pauses while copying it. */
 export async function encodeLongCommand(
   command: Command,
   clock: Pick<Clock, "yield">,
@@ -245,7 +245,7 @@ export function outcomeBytesMax(command: Command): number {
   return PLAIN_RESULTS_BYTES_MAX + (gets ? limits.transactionResultBytesMax : 0);
 }
 
-/** The keys and values of the decoded command are views of `bytes`, not copies. */
+/** Decodes a command. Its keys and values are views of `bytes`, not copies. */
 export function decodeCommand(bytes: Uint8Array): Result<StampedCommand, string> {
   if (bytes.length > limits.commandBytesMax) return err(`command of ${bytes.length} bytes`);
   return decode(bytes, readCommand);

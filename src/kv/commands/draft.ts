@@ -40,7 +40,7 @@ export class Draft {
   #bytesCompared = 0;
   /** The changed items by their key as Latin-1 text. A deleted item is null. */
   readonly #changed = new Map<string, Item | null>();
-  /** The items of the last deleted range. To save time, they enter `#changed` only on a later read. */
+  /** The items of the last deleted range. To save time, only a later read marks them deleted. */
   #deleted: readonly KeyValue[] = [];
 
   constructor(before: StateBefore, revision: Revision) {
@@ -64,7 +64,7 @@ export class Draft {
     return this.#bytesRead > limits.transactionResultBytesMax ? "resultsTooLong" : null;
   }
 
-  /** Counts an item that was read from `before`. */
+  /** Counts an item that the caller read directly from `before` towards the limit on items. */
   countItem(): void {
     this.#items++;
   }
@@ -86,7 +86,7 @@ export class Draft {
     return changed === undefined ? this.before.get(key) ?? null : changed;
   }
 
-  /** The items in `range`, in order. It stops early once the transaction's item limit is exceeded. */
+  /** The items in `range`, in order. It stops once the transaction's item limit is exceeded. */
   range(range: KeyRange): KeyValue[] {
     this.#flushDeleted();
     const texts = new Set<string>();

@@ -27,7 +27,7 @@ const NUMBER_BYTES_MAX = 20;
 /** The content type of a number that a transaction creates. */
 const NUMBER_TYPE = "text/plain";
 
-/** Returns the results of the steps, and leaves their mutations in `draft`. */
+/** Returns the steps' results, and collects their mutations in `draft` without applying them. */
 export function planSteps(steps: readonly Step[], draft: Draft): Result<StepResult[], FailedStep> {
   const results: StepResult[] = [];
   for (const [step, one] of steps.entries()) {

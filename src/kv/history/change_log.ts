@@ -1,11 +1,12 @@
 /**
- * Stores the changes of the history, and knows how much memory they keep in use. Changes are numbered
- * in their order. They are kept in tables, because with an object for each of them garbage collection
- * would take longer.
+ * Stores the changes of the history, and knows how much memory they keep in use. Changes are
+ * numbered in their order. They are kept in tables, because with an object for each of them garbage
+ * collection would take longer.
  *
- * A new item is not copied: it stays in the state's slab, next to the items that were written with
- * it. A replaced item is copied, because it might otherwise keep a whole slab in memory. The key of
- * a deleted item is copied too, because it may be needed longer than the value.
+ * A new item is not copied: it stays in the state's slab (a buffer of many items), next to the
+ * items that were written with it. A replaced item is copied, because it might otherwise keep a
+ * whole slab in memory. The key of a deleted item is copied too, because it may be needed longer
+ * than the value.
  */
 
 import { limits } from "../../base/mod.ts";
@@ -14,11 +15,11 @@ import { ItemCopies, type Slab } from "../items/slabs.ts";
 import { PAGE_SLOTS, type Slot, Slots } from "../items/slots.ts";
 import type { KeyRange, Revision } from "../types.ts";
 
-/** A change has two slots: one for the new item or the deleted key, and one for the previous item. */
+/** The changes per page. Each takes two slots: its new item or deleted key, and the old item. */
 const PAGE_CHANGES = PAGE_SLOTS / 2;
 /** The memory that one change takes in these tables and in the index of `revision_view.ts`. */
 const CHANGE_BYTES = 256;
-/** The index of `revision_view.ts` copies each key. `CHANGE_BYTES` includes keys up to this length. */
+/** The key length that `CHANGE_BYTES` allows for. Longer keys count their extra bytes too. */
 const INDEXED_KEY_BYTES = 96;
 const TYPES = new ContentTypes();
 
@@ -52,7 +53,7 @@ class Page {
 }
 
 export class ChangeLog {
-  /** The log has the changes from `head` up to, but without, `end`. */
+  /** The log holds the changes numbered from `head` (inclusive) to `end` (exclusive). */
   head = 0;
   end = 0;
   /** The number of the oldest change whose previous item is still kept. */
@@ -108,7 +109,7 @@ export class ChangeLog {
     this.previousSizeBytes += more;
   }
 
-  /** Frees the oldest previous item. */
+  /** Frees the item that the change `pastHead` replaced, but keeps the change itself. */
   releasePrevious(): void {
     const [page, slot] = [this.#page(this.pastHead), slotOf(this.pastHead++) + 1];
     this.sizeBytes -= page.costs[slot] as number;
@@ -187,7 +188,7 @@ export class ChangeLog {
   }
 }
 
-/** Measures the memory of a sequence of items, of which the small ones fill one slab after another. */
+/** Measures the memory of a sequence of items that fill one slab (buffer) after another. */
 class SlabSequence {
   readonly copies = new ItemCopies();
   #slab: Slab | undefined;

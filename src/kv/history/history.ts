@@ -8,8 +8,8 @@
  *
  * Invariants:
  * - S9 no change after `floor` is missing. The oldest changes are removed first, and all changes of
- *   one entry together. The same holds for previous items after `pastFloor`.
- * - The memory that the changes keep in use is limited, unless all are of one entry.
+ *   one entry together. Likewise, no replaced item is missing after `pastFloor`.
+ * - The memory that the changes use is limited, unless they all belong to one log entry.
  */
 
 import { assert, EMPTY, hasPrefix, latin1Text, limits, partitionPoint } from "../../base/mod.ts";
@@ -40,7 +40,7 @@ export type ChangeBatch = {
   readonly more: boolean;
 };
 
-/** A query for whole log entries. Its limits are exceeded if that is needed to complete an entry. */
+/** A query for whole log entries. Its limits may be exceeded to complete an entry. */
 export type EntryQuery = Omit<ChangeQuery, "prefix"> & {
   readonly range: KeyRange;
   /** The last entry to examine. */
@@ -48,7 +48,7 @@ export type EntryQuery = Omit<ChangeQuery, "prefix"> & {
 };
 
 export type EntryBatch = {
-  /** There is at most one change for each key and entry. */
+  /** The changes found, with at most one for each key and log entry. */
   readonly changes: readonly Change[];
   /** The last entry that was examined. */
   readonly upTo: Revision;
@@ -60,7 +60,7 @@ export type EntryBatch = {
 /** One change of one key. */
 export class Change {
   readonly revision: Revision;
-  /** The position among the changes of the same entry. */
+  /** The number of this change among those of the same log entry. */
   readonly position: number;
   readonly deleted: boolean;
   readonly key: Uint8Array;
@@ -89,7 +89,7 @@ export class Change {
 
 export class History {
   readonly log = new ChangeLog();
-  /** The configured limit, which replaces the default limits. */
+  /** The configured size limit of the history. If set, it replaces the default limits. */
   bytesMax: number | undefined;
   /** Lowers the default limits on a node with little memory. */
   defaultBytesMax = Infinity;
@@ -97,7 +97,10 @@ export class History {
   #isSkipping = false;
   #floor: Revision;
   #pastFloor: Revision;
-  /** Changes before this revision are kept only within the smaller default limit. */
+  /**
+   * The revision of etcd's last compaction. Earlier changes are kept only while the history is
+   * within `limits.historyBytes`.
+   */
   #neededFrom: Revision = 0;
 
   /** Creates an empty history, which will have the changes after the log entry `floor`. */
@@ -110,7 +113,7 @@ export class History {
     return this.#floor;
   }
 
-  /** The oldest revision that can be read. The items replaced up to this entry are no longer kept. */
+  /** The oldest revision that can be read: items replaced up to it are no longer kept. */
   get pastFloor(): Revision {
     return this.#pastFloor;
   }
@@ -120,20 +123,20 @@ export class History {
     return this.log.sizeBytes;
   }
 
-  /** Switches to the larger default size limit, because clients of etcd expect minutes of history. */
+  /** Raises the default size limit, because clients of etcd expect minutes of history. */
   extend(): void {
     this.#isExtended = true;
   }
 
-  /** Clients of etcd no longer need the changes before `revision`. */
+  /** Lets the changes before `revision` go sooner, as clients of etcd have compacted them. */
   release(revision: Revision): void {
     this.#neededFrom = revision;
     this.#trim(revision);
   }
 
   /**
-   * Trims the newest entry too, which `add` keeps even beyond the limit. Call it after watches have
-   * read that entry.
+   * Trims the history to its size limit. Unlike `add`, this may remove the newest log entry, so
+   * call it after watches have read that entry.
    */
   tidy(): void {
     this.#trim(Infinity);
@@ -164,7 +167,7 @@ export class History {
     this.#trim(revision);
   }
 
-  /** The next changes after `cursor` whose keys have the prefix, or null if some are no longer kept. */
+  /** The next changes under the prefix after `cursor`, or null if some are no longer kept. */
   since(cursor: Cursor, { countMax, bytesMax, prefix = EMPTY }: ChangeQuery): ChangeBatch | null {
     if (!this.#hasAllAfter(cursor)) return null;
     const { log } = this;
@@ -184,7 +187,7 @@ export class History {
     return { changes, upTo, more: at < log.end };
   }
 
-  /** The changes of a key range in the entries after `revision`, or null if some are no longer kept. */
+  /** The changes of a key range after `revision`, or null if some are no longer kept. */
   entriesSince(revision: Revision, query: EntryQuery): EntryBatch | null {
     if (revision < this.#pastFloor) return null;
     const { log } = this;
@@ -207,7 +210,7 @@ export class History {
     return { changes, upTo: query.upTo, examined: at - first, bytes };
   }
 
-  /** Calls `visit` with the key of each change after `cursor`. Returns false if some are missing. */
+  /** Visits the key of each change after `cursor`. Returns false if some are no longer kept. */
   keysSince(cursor: Cursor, visit: (key: Uint8Array) => void): boolean {
     if (!this.#hasAllAfter(cursor)) return false;
     for (let at = this.firstAfter(cursor); at < this.log.end; at++) visit(this.log.key(at));
@@ -220,7 +223,7 @@ export class History {
     return partitionPoint(head, end, (at) => !this.#isAfter(at, revision, position));
   }
 
-  /** Adds one change per key, although a transaction may change it twice, or create and delete it. */
+  /** Adds the net change of each key to `changes`, as one entry may change a key twice. */
   #addEffects(changes: Change[], ofEntry: readonly number[]): void {
     const { log } = this;
     if (ofEntry.length === 1) return void changes.push(new Change(log, ofEntry[0] as number));

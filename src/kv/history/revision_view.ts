@@ -37,7 +37,8 @@ export class RevisionViews {
 
   /**
    * Returns a view that is valid until the next entry is applied. "forgotten" means that the
-   * history no longer reaches back to `revision`. After "indexing", ask again in a later turn.
+   * history no longer reaches back to `revision`. "indexing" means that the changes are still being
+   * indexed, so ask again in a later turn of the event loop.
    */
   at(revision: Revision): RevisionView | "forgotten" | "indexing" {
     const { log, pastFloor } = this.#history;
@@ -49,15 +50,15 @@ export class RevisionViews {
     return new RevisionView(this.#data, revision, { log, first, byKey: index?.byKey });
   }
 
-  /** Frees the index when the history has dropped most of its changes. */
+  /** Frees the index of changes by key once the history has dropped most of those changes. */
   dropStaleIndex(): void {
     const index = this.#index;
     if (index !== null && 2 * this.#history.log.head > index.from + index.end) this.#index = null;
   }
 
   /**
-   * Returns an index that includes change `first`. Each rebuild doubles its span, so few are
-   * needed.
+   * Returns an index of changes by key that starts at change `first` or earlier. A new index
+   * reaches back at least twice as far as the last, if it can, so rebuilds are rare.
    */
   #indexFrom(first: number): Index {
     const { head, end } = this.#history.log;
@@ -68,7 +69,7 @@ export class RevisionViews {
   }
 }
 
-/** Indexes as many further changes as one turn allows. Returns whether the index is complete. */
+/** Indexes a bounded number of further changes. Returns whether the index is complete. */
 function catchUp(index: Index, log: ChangeLog): boolean {
   const end = Math.min(log.end, index.end + limits.rangeChangesPerTurnMax);
   for (let bytes = 0; index.end < end && bytes < limits.turnBytesMax; index.end++) {
@@ -81,7 +82,7 @@ function catchUp(index: Index, log: ChangeLog): boolean {
   return index.end === log.end;
 }
 
-/** The changes that a view undoes: those in `log` from `first` on. Without `byKey` there are none. */
+/** The changes that a view undoes: those in `log` from `first` on, or none without `byKey`. */
 type Undone = {
   readonly log: ChangeLog;
   readonly first: number;
@@ -106,7 +107,7 @@ export class RevisionView {
     return at === undefined ? undefined : this.#undone.log.previous(at)?.item;
   }
 
-  /** Counts the items in as much of `range` as one turn allows, and returns the rest of the range. */
+  /** Counts the items in a bounded first part of `range`, and returns the rest of the range. */
   count(range: KeyRange): Part<{ readonly count: number }> {
     const { log } = this.#undone;
     const { changed, next } = this.#changedIn(range, false, limits.rangeChangesPerTurnMax);

@@ -2,7 +2,7 @@
  * A digest of a set of items, updated in constant time per change. It consists of two 32-bit sums
  * over a hash of each item, so it does not depend on the order of changes. It detects replicas that
  * differ and damaged snapshots, but not deliberate collisions. Nodes of different versions compare
- * their digests, so a change here needs a new level.
+ * their digests, so a change here needs a new format level.
  */
 
 import { type Hash, utf8 } from "../../base/mod.ts";
@@ -15,15 +15,15 @@ export type Digestible = {
   readonly length: number;
   readonly revision: number;
   /**
-   * The last three fields count only for rewritten or leased items, so digests of level 2 stay
-   * valid.
+   * `created`, `version` and `lease` enter the digest only for rewritten or leased items, so that
+   * digests from format level 2 stay valid.
    */
   readonly created?: number | undefined;
   readonly version?: number | undefined;
   readonly lease?: bigint | undefined;
 };
 
-/** Different seeds, so that the two sums are independent. */
+/** The seeds of the digest's two 32-bit sums. They differ so that the sums are independent. */
 const LOW_SEED = 0x6b657661;
 const HIGH_SEED = 0x9e3779b9;
 
@@ -39,7 +39,7 @@ export class ItemsDigest {
     this.#hash = hash;
   }
 
-  /** `keyCheck` is the CRC-32 of the key. */
+  /** Adds an item to the digest. `keyCheck` is the CRC-32 of its key. */
   add(keyCheck: number, keyBytes: number, item: Digestible): void {
     this.#change(1, keyCheck, keyBytes, item);
   }
@@ -53,7 +53,7 @@ export class ItemsDigest {
     return [this.#low, this.#high];
   }
 
-  /** 16 hexadecimal digits over the items and `numbers`, which describe the rest of the state. */
+  /** The digest as 16 hexadecimal digits. `numbers` describe the state apart from the items. */
   text(...numbers: readonly number[]): string {
     let low = this.#low;
     let high = this.#high;

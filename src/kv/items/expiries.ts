@@ -71,7 +71,7 @@ export class Expiries {
     return keys;
   }
 
-  /** The items that expire after `timeMs` in ascending order, or those before it in descending order. */
+  /** The items that expire after `timeMs` if `isAscending`, or else before it; nearest first. */
   beyond(timeMs: number, isAscending: boolean): Generator<Slot> {
     const boundMs = isAscending ? timeMs + 1 : timeMs;
     const compare = (slot: Slot) => boundMs > this.#items.expiresMs(slot) ? 1 : -1;

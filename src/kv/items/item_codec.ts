@@ -5,7 +5,7 @@ import { readLeaseId } from "./leases.ts";
 import type { Item, KeyRange } from "../types.ts";
 
 const TEXT_LENGTH_BYTES = 2;
-/** Flags that say which optional fields follow an item: creation revision and version, and lease. */
+/** Flags for the optional fields after an item: creation revision and version, and lease. */
 const REWRITTEN = 1;
 const LEASED = 2;
 
@@ -49,7 +49,7 @@ export function readRange(reader: ByteReader, boundBytesMax: number): KeyRange {
   return { start: readBound(), end: readBoolean(reader) ? readBound() : null };
 }
 
-/** Writes the counts of an item: its creation revision, version and lease, all new in level 3. */
+/** Writes an item's "counts": creation revision, version and lease (from format level 3 on). */
 export function writeCounts(
   writer: ByteWriter,
   { created = 0, version = 1, lease }: Pick<Item, "created" | "version" | "lease">,

@@ -28,7 +28,7 @@ export class Items {
   readonly #slabs = new Slabs(this.#slots);
   readonly #index = new KeyIndex();
   readonly #order = new KeyOrder();
-  /** New items that are not in `#order` yet. It is null unless sorting is deferred. */
+  /** New items that have yet to be sorted into `#order`. Null unless `deferOrder` is on. */
   #unordered: Set<Slot> | null = null;
   readonly #types = new ContentTypes();
   /** `fetch` stores its result here, only so that V8 does not optimise its reads away. */
@@ -58,8 +58,8 @@ export class Items {
   }
 
   /**
-   * While sorting is deferred, new keys are sorted in batches, or when their order is needed. That
-   * is faster in total, but blocks the event loop for longer.
+   * Turns deferred sorting on or off. While it is on, new keys are sorted in batches, or when their
+   * order is needed. That is faster in total, but blocks the event loop for longer.
    */
   deferOrder(isDeferred: boolean): void {
     if (!isDeferred) this.#completeOrder();
@@ -119,7 +119,7 @@ export class Items {
     this.#slots.setLifetime(slot, expiresMs, lease);
   }
 
-  /** A copy of the key in `slot`, which keeps no slab in memory. */
+  /** A copy of the key in `slot`. Unlike a view, it does not keep the item's buffer in memory. */
   keyAt(slot: Slot): Uint8Array {
     const start = this.#slots.offset(slot);
     const key = pooledBytes(this.#slots.keyBytes(slot));
@@ -132,12 +132,12 @@ export class Items {
     this.fetched = this.#slabs.fetch(run.slots.subarray(0, run.length));
   }
 
-  /** The item that is in `slot` now. Read it before other items change, or hold its slab. */
+  /** The item in `slot`. Its bytes may be freed by the next change, unless its slab is held. */
   at(slot: Slot): StoredItem {
     return new StoredItem(this.#slots, this.#slabs.of(slot), slot, this.#types);
   }
 
-  /** Like `at`, but the result stays valid, and keeps no other items of the state in memory. */
+  /** A copy of the item in `slot`, which stays valid and keeps no other items in memory. */
   copyAt(slot: Slot, copies: ItemCopies): StoredItem {
     const stored = this.at(slot);
     if (!stored.slab.isShared) return stored.lent();
@@ -147,8 +147,8 @@ export class Items {
   }
 
   /**
-   * The items in `range`, in ascending or descending order of their keys. Read them within one
-   * turn, because the iterator follows later changes.
+   * The items in `range`, in ascending or descending order of their keys. Read them without
+   * awaiting, because the iterator follows later changes.
    */
   *range({ start, end }: KeyRange, reverse: boolean): Generator<StoredItem> {
     const [low, high] = [this.comparison(start), end === null ? undefined : this.comparison(end)];
@@ -169,7 +169,7 @@ export class Items {
     return (slot) => this.#compare(key, slot);
   }
 
-  /** A function that compares the item in `own`, whose key is `key`, by its lifetime and then by its key. */
+  /** A function that compares the item in `own` with another, by lifetime and then by `key`. */
   lifetimeComparison(own: Slot, key: Uint8Array): (slot: Slot) => number {
     return (slot) => this.#slots.compareLifetimes(own, slot) || this.#compare(key, slot);
   }
@@ -238,12 +238,12 @@ export class StoredItem implements Digestible {
     this.#types = types;
   }
 
-  /** Whether the item has a version above 1 or a lease, which only level 3 can store. */
+  /** Whether the item has a version above 1 or a lease, which only format level 3 can store. */
   get isCounted(): boolean {
     return this.version > 1 || this.lease !== undefined;
   }
 
-  /** Leaves the item's slab to the garbage collector, so that the item stays valid while it is used. */
+  /** Keeps this item valid for good, by leaving its slab (buffer) to the garbage collector. */
   lent(): this {
     this.slab.lend();
     return this;
@@ -272,8 +272,9 @@ export class StoredItem implements Digestible {
   }
 
   /**
-   * The item with a copy of its value, unless the value is long. Single reads use this, because a
-   * view would leave the slab to the garbage collector (S6), and soon no slab could be freed early.
+   * The item with a copy of its value, unless the value is long. Single reads use this, because
+   * once a view of a slab (shared buffer) is handed out, only the garbage collector can free it
+   * (invariant S6).
    */
   get itemAlone(): Item {
     return this.#withValue(this.slab.valueCopy(this.valueOffset, this.length));
@@ -296,7 +297,7 @@ export class StoredItem implements Digestible {
   }
 }
 
-/** Converts content types and remembers the last one, because most items have the same. */
+/** Converts content types to and from UTF-8. It caches the last, as most items have the same. */
 export class ContentTypes {
   #text = "";
   #bytes: Uint8Array = new Uint8Array();

@@ -24,7 +24,7 @@ export class KeyIndex {
     return this.#size;
   }
 
-  /** The first slot with this hash for which `isIt` returns true, or NO_SLOT. */
+  /** The first slot stored under `hash` for which `isIt` returns true, or NO_SLOT. */
   find(hash: number, isIt: (slot: Slot) => boolean): Slot {
     return this.#table(hash).find(hash, isIt);
   }

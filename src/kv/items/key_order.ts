@@ -1,6 +1,7 @@
 /**
- * Slots in the order of their keys, or of their lifetimes and keys: a list of short sorted runs.
- * Freezing the order copies only the list. A run is copied when it first changes after that.
+ * Slots (numbers of items) in the order of their keys, or of their lifetimes and keys: a list of
+ * short sorted runs. Freezing the order copies only the list. A run is copied when it first changes
+ * after that.
  *
  * Invariants:
  * - S14 no run is empty, and all keys of a run are below those of the next. A run that becomes less
@@ -51,7 +52,7 @@ export class KeyOrder {
   /** Adds `slot`. `compare` compares its key, which must not be in the order yet. */
   add(slot: Slot, compare: Comparison): void {
     if (this.#runs.length === 0) this.#runs.push(new Run(this.#epoch));
-    // The keys of a snapshot come in ascending order, and need no search.
+    // A key above all others is appended without a search, as happens when a snapshot is loaded.
     const last = this.#runs.at(-1) as Run;
     const isLast = last.length === 0 || compare(last.at(last.length - 1)) > 0;
     let { run: at, position } = isLast
@@ -87,7 +88,7 @@ export class KeyOrder {
     return this.#runs[at] as Run;
   }
 
-  /** The run at `at`, replaced by a copy if a frozen order may contain it (S15). */
+  /** The run at `at`, for writing: copied first if a frozen order may share it (invariant S15). */
   #own(at: number): Run {
     const run = this.#run(at);
     if (run.epoch === this.#epoch) return run;
@@ -160,7 +161,7 @@ export function countBetween(runs: SortedRuns, from: Comparison, below?: Compari
 
 /** The place of the first key that is not below the searched one. */
 function placeOf(runs: SortedRuns, compare: Comparison): Place {
-  // The last run whose first key is not above the searched one, or else the first run.
+  // Binary search for the last run whose first key is not above the searched one, or else run 0.
   let run = 0;
   for (let end = runs.length; end - run > 1;) {
     const middle = (run + end) >>> 1;

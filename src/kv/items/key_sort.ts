@@ -1,6 +1,6 @@
 /**
- * Sorts many slots by their keys. Comparing two keys mostly waits for memory, so each key is read only
- * once for every four bytes that are needed to tell it from the others, and numbers are sorted instead.
+ * Sorts many slots (numbers of items) by their keys. Comparing keys directly mostly waits for
+ * memory, so four bytes of each key at a time are packed into a number, and these are sorted.
  */
 
 import { assert } from "../../base/mod.ts";
@@ -9,7 +9,7 @@ import type { Slot, Slots } from "./slots.ts";
 
 /** The most slots in one sort. A sort key has 33 bits for four key bytes, and 16 for a position. */
 export const SORTED_SLOTS_MAX = 2 ** 16;
-/** A digit is a byte plus one, or 0 after the end of the key. */
+/** Key bytes are packed as digits of this base: a byte plus one, or 0 after the key's end. */
 const BASE = 257;
 const DIGITS = 4;
 

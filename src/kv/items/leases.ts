@@ -1,8 +1,8 @@
 /**
- * Leases, and the keys of their items. Renewing a lease changes no item. As for the expiry of items,
- * only cluster time is used.
+ * Leases, and the keys of their items. Renewing a lease changes no item. Leases expire by cluster
+ * time (the time in the log's commands), never by a node's clock.
  *
- * Invariant S16: the lease of an item exists and has its key, and a lease has no other keys.
+ * Invariant S16: the lease of an item exists, and lists exactly the keys of its items.
  */
 
 import {
@@ -20,10 +20,10 @@ import { NO_SLOT, type Slot } from "./slots.ts";
 import { newTree } from "./tree.ts";
 import type { Lease, LeaseId, Lifetime, Mutation, Refusal, Revision } from "../types.ts";
 
-/** The ids that the cluster chooses begin far from the small numbers that people choose. */
+/** Lease ids that the cluster chooses begin here, far from the small ids that people choose. */
 const FIRST_CHOSEN_ID = 1n << 62n;
 
-/** Enough hexadecimal digits for any time, so that the texts sort like the numbers. */
+/** Expiry times are padded to this many hexadecimal digits, so that they sort as text. */
 const TIME_DIGITS = 14;
 
 /** The heap memory that one lease takes. */
@@ -63,7 +63,7 @@ export class Leases {
     return this.#byExpiry.clone().values();
   }
 
-  /** The leases that have expired at `timeMs`. Read them within one turn. */
+  /** The leases that have expired at `timeMs`. Read them without awaiting. */
   *due(timeMs: number): Generator<Lease> {
     for (const lease of this.#byExpiry.values()) {
       if (lease.expiresMs > timeMs) return;
@@ -75,7 +75,7 @@ export class Leases {
     return this.#itemCounts.get(id) ?? 0;
   }
 
-  /** The keys of a lease in ascending order. Read them within one turn, and change no item meanwhile. */
+  /** The keys of a lease in ascending order. No item may change while they are read. */
   *keys(id: LeaseId): Generator<Uint8Array> {
     const unsigned = (one: LeaseId | undefined) => BigInt.asUintN(64, one as LeaseId);
     const start = (slot: Slot) => unsigned(id) > unsigned(this.#items.lease(slot)) ? 1 : -1;
@@ -90,7 +90,7 @@ export class Leases {
    */
   unusedId(revision: Revision): LeaseId {
     let id = FIRST_CHOSEN_ID + BigInt(revision);
-    while (this.#byId.has(id)) id--; // a client has chosen it
+    while (this.#byId.has(id)) id--; // a client has chosen this id for another lease
     return id;
   }
 

@@ -6,16 +6,17 @@
  * block    slot u32, length u32 of the rest, then key, content type and value
  * ```
  *
- * Long values are not copied, because the memory for 8 MiB may take 50 ms to get. Such an item has a
- * slab of its own with key and content type, next to the value that came with the command.
+ * Long values are not copied, because allocating 8 MiB may take 50 ms. Such an item has a slab of
+ * its own with key and content type, next to the value that came with the command.
  *
- * Overwrites use up slabs quickly. If the garbage collector had to find them, it would go through the
- * whole heap twice a second, and delay requests each time. So a slab counts its users, and is freed
- * by the last one.
+ * Overwrites use up slabs quickly. If the garbage collector had to find them, it would go through
+ * the whole heap twice a second, and delay requests each time. So a slab counts its users, and is
+ * freed by the last one.
  *
  * Invariants:
  * - S6 written bytes never change, and an array that leaves this folder stays valid. Slabs are only
- *   appended to, and one that has lent a part of its memory is left to the garbage collector.
+ *   appended to, and one that has handed out ("lent") a view of its memory is left to the garbage
+ *   collector.
  * - S7 at most a fifth of a full slab is unused. When more is, the remaining items are moved to
  *   another slab. So a byte that is overwritten or deleted causes at most four to be moved.
  */
@@ -32,16 +33,14 @@ import {
 import { NO_SLAB, type Slot, type Slots } from "./slots.ts";
 
 const SLAB_BYTES = 64 * 1024;
-/**
- * Larger items have a slab of their own, so that little space remains unused at the end of a slab.
- */
+/** Items above this size get a slab of their own, so shared slabs waste little at their end. */
 const SHARED_BYTES_MAX = SLAB_BYTES / 8;
 const HEAD_BYTES = 8;
 const CACHE_LINE_BYTES = 64;
 const FETCHED_BYTES_MAX = 1024;
 
 export class Slab {
-  /** The memory may be freed by the next change, so read it at once, or `hold` the slab. */
+  /** The slab's memory. The next change of an item may free it, unless `hold` was called. */
   readonly bytes: Uint8Array;
   /** The memory that the slab takes, including a long value that it refers to. */
   readonly sizeBytes: number;
@@ -85,7 +84,7 @@ export class Slab {
     this.#isLent = true;
   }
 
-  /** Returns a view of some bytes, which stays valid because the slab is marked as lent. */
+  /** A view of some bytes. It stays valid, as the slab is then left to the garbage collector. */
   part(start: number, lengthBytes: number): Uint8Array {
     this.lend();
     return new Uint8Array(this.#memory, start, lengthBytes);
@@ -99,7 +98,7 @@ export class Slab {
     return this.#longValue ?? this.part(start, lengthBytes);
   }
 
-  /** Like `value`, but copies from a shared slab, so that it keeps no other items in memory. */
+  /** An item's value, copied if the slab is shared, so that it keeps no other items in memory. */
   valueCopy(start: number, lengthBytes: number): Uint8Array {
     if (!this.isShared) return this.value(start, lengthBytes);
     const copy = pooledBytes(lengthBytes);
@@ -162,7 +161,7 @@ export class Slabs {
    * history keeps their slabs in memory, and moved items would count towards its limit.
    */
   #openForMoved = NO_SLAB;
-  /** Slabs that the last change has emptied. They are freed later, as the replaced item may be read. */
+  /** Slabs emptied by the last change. They are freed later, as the old item may yet be read. */
   readonly #emptied: Slab[] = [];
   #sizeBytes = 0;
   #itemBytes = 0;
@@ -245,7 +244,7 @@ export class Slabs {
     if (number !== this.#open && number !== this.#openForMoved) this.#tidy(number);
   }
 
-  /** Adds a slab for one item. It contains no blocks, so nothing is moved when it is released. */
+  /** Adds a slab for one item with a long value. The slab refers to `value` without copying it. */
   #addLong(slot: Slot, lengthBytes: number, value: Uint8Array): { bytes: Uint8Array; at: number } {
     const slab = new Slab(lengthBytes, value);
     this.#slots.place(slot, this.#add(slab), 0);
@@ -277,7 +276,8 @@ export class Slabs {
     const last = this.#openForMoved;
     if (this.#slabs[last]?.hasRoomFor(lengthBytes)) return last;
     this.#openForMoved = this.#add(new Slab());
-    // Compacting the last slab fills at most four fifths of the new one, so there is still room.
+    // The full slab may need compacting. That fills at most four fifths of the new one, so the item
+    // being moved still fits.
     if (last !== NO_SLAB) this.#tidy(last);
     return this.#openForMoved;
   }
@@ -294,8 +294,8 @@ export class Slabs {
   }
 
   /**
-   * Compacts a slab that is more than a fifth unused (S7), by moving its items to another slab. The
-   * history may keep the old slab in memory.
+   * Compacts a slab that is more than a fifth unused (invariant S7), by moving its items to another
+   * slab. The history may keep the old slab in memory.
    */
   #tidy(number: number): void {
     const slab = this.#slab(number);

@@ -12,11 +12,11 @@ export const PAGE_SLOTS = 4096;
 const PAGE_SHIFT = 12;
 const HIGH = 2 ** 32;
 
-/** The number of an item until it is deleted. Then another item may get it. */
+/** An item's row in the table of items. After the item is deleted, another one may get it. */
 export type Slot = number;
 
 export const NO_SLOT: Slot = -1;
-/** The slab number of a slot that has no bytes. */
+/** The number stored in place of a slab (buffer of items) in a slot that has no bytes. */
 export const NO_SLAB = 0;
 
 /** The position of each field in a slot. Revision and lifetime take two words. */
@@ -36,7 +36,7 @@ const LEASED = 1 << 16;
 export class Slots {
   /** The table grows by pages, because copying a large table would block the node for a while. */
   readonly #pages: Uint32Array[] = [];
-  /** For each page: the creation revision and version of its items, or 0 if they were written once. */
+  /** For each page: its items' creation revisions and versions (0 if written once), or null. */
   readonly #counts: (Float64Array | null)[] = [];
   #end: Slot = 0;
   /** The first free slot. Free slots form a list: each has the next one in its second word. */
@@ -62,7 +62,7 @@ export class Slots {
     this.#firstFree = slot;
   }
 
-  /** Sets where the bytes of `slot` are. */
+  /** Sets the slab (buffer) and the offset at which the item in `slot` is stored. */
   place(slot: Slot, slab: number, offset: number): void {
     this.#set(slot, SLAB, slab);
     this.#set(slot, OFFSET, offset);

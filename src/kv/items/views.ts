@@ -2,8 +2,8 @@
  * Views show all items as they were at one moment, while the state continues to change.
  *
  * A view has a frozen copy of the order of keys. When an item is overwritten or deleted, its old
- * version is copied to the newest open view. When that view is closed, the next older view takes over
- * the versions that it needs. While no view is open, writes have no extra cost.
+ * version is copied to the newest open view. When that view is closed, the next older view takes
+ * over the versions that it needs. While no view is open, writes have no extra cost.
  *
  * Invariant S13: if a slot has changed since a view was opened, the old version is in that view or
  * in a newer one, unless the view has read it for the last time.
@@ -37,8 +37,9 @@ export class Views {
   keep(slot: Slot, stored: StoredItem): void {
     const newest = this.#open.at(-1);
     if (newest === undefined || stored.revision > newest.revision) return;
-    if (newest.kept.has(slot)) return; // its expiry time was moved, which leaves the revision
-    // Older views find their items in newer ones (S13).
+    if (newest.kept.has(slot)) return; // saved already, when its expiry time was shifted
+    // An item that the view has read need not be saved, unless an older view may look for it here
+    // (invariant S13).
     if (this.#open.length === 1 && newest.hasPassed(stored)) return;
     newest.kept.set(slot, this.#items.copyAt(slot, this.#copies));
     newest.keptBytes += bytesOf(stored);

@@ -51,8 +51,8 @@ class SnapshotDataReader<T extends SnapshotDataTarget> {
   }
 
   /**
-   * Set for a damaged snapshot with lost blocks, in which an item may lack its lease, and an expiry
-   * time its item.
+   * Set when blocks of the snapshot are lost. An item whose lease is missing, or an expiry time
+   * whose item is missing, is then skipped instead of causing an error.
    */
   hasGaps = false;
   /** The number of items that the header announces. */
@@ -200,7 +200,8 @@ export class SnapshotLoader {
       await pause(block.length);
     }
     if (reader.size === null) return undefined;
-    // The level is a record like the tokens and the policy, so it shows whether they are lost.
+    // The format level is stored as a record, so a wrong level shows that records (such as tokens
+    // and rules) were lost.
     const areRecordsLost = levelOf(data.records) !== snapshotData.level;
     if (areRecordsLost) data.records.set(levelRecord(snapshotData.level, data.applied));
     return { state: new KvState(hash, data), itemsLost: reader.size - data.size, areRecordsLost };
@@ -218,7 +219,7 @@ export class SnapshotLoader {
   }
 }
 
-/** Checks a snapshot while it is copied for a new cluster, whose revisions continue after `applied`. */
+/** Checks and copies a snapshot for a new cluster, whose revisions continue after `applied`. */
 export class SnapshotDataCopy {
   readonly #reader: SnapshotDataReader<SnapshotSummary>;
   readonly #applied: number;
@@ -247,7 +248,7 @@ export class SnapshotDataCopy {
 }
 
 type CopiedSnapshotData = {
-  /** The last applied index of the original. */
+  /** The last applied index of the snapshot that was copied. */
   readonly applied: number;
   /** The number of items. */
   readonly size: number;
@@ -278,7 +279,7 @@ export async function loadSnapshotData<E>(
   return await readAll(source, new SnapshotLoader(options.hash), options);
 }
 
-/** Makes those checks of {@link loadSnapshotData} that work without keeping the items in memory. */
+/** Verifies a snapshot as far as is possible without keeping its items in memory. */
 export async function checkSnapshotData<E>(
   source: SnapshotDataSource<E>,
   options: ReadOptions,

@@ -1,6 +1,6 @@
 /**
- * Writes a snapshot of level 3 from the items of another store, such as etcd, without keeping them
- * in memory. All revisions before that of the snapshot count as compacted.
+ * Writes a snapshot at format level 3 from the items of another store, such as etcd, without
+ * keeping them in memory. All revisions before that of the snapshot count as compacted.
  */
 
 import type { Hash } from "../../base/mod.ts";
@@ -15,7 +15,7 @@ import { SnapshotSummary } from "./summary.ts";
 import { ACTIONS_LEVEL, levelRecord } from "../level.ts";
 import type { Item, Lease, Revision } from "../types.ts";
 
-/** Each block is valid until the next one is taken. */
+/** The blocks of a snapshot. They share a buffer, so use each before taking the next. */
 type Blocks = Generator<readonly Uint8Array[], void, undefined>;
 
 export type SnapshotDataHead = {

@@ -1,4 +1,4 @@
-/** What operators ask of a node and its cluster: status, metrics, backup, upgrade, drain and keys. */
+/** Operations on a node and its cluster: status, metrics, backup, upgrade, drain and keys. */
 
 import { err, ok, printableText, type Result } from "../../base/mod.ts";
 import { TIME_LEVEL } from "../../kv/mod.ts";
@@ -44,7 +44,7 @@ export class Administration {
     return refused === null ? ok(await clusterView()) : err(refused);
   }
 
-  /** The backup has all writes that were acknowledged before the call. The caller must close it. */
+  /** Opens a backup with all writes acknowledged before the call. The caller must close it. */
   async backup(caller: Caller): Answer<Backup> {
     const { access, gate, replica, deadline } = this.#options;
     // The permission is checked again, because rules may have changed meanwhile.
@@ -56,9 +56,9 @@ export class Administration {
   }
 
   /**
-   * Raises the cluster to the level of the new version, after which no node can be downgraded. This
-   * is refused while a member is older or unreachable, because it might not be able to read the new
-   * data.
+   * Raises the cluster to the format level of the new version, after which no node can be
+   * downgraded. This is refused while a member is older or unreachable, because it might not be
+   * able to read the new data.
    */
   finishUpgrade(caller: Caller): Answer<FinishedUpgrade> {
     const { replica, gate, access, deadline } = this.#options;
@@ -79,7 +79,7 @@ export class Administration {
         );
       }
       const raised = revisionOfOutcome(await replica.raiseLevel(level, deadlineAt));
-      // OUTDATED means that another request has raised the level meanwhile.
+      // OUTDATED means that another request has raised the format level meanwhile.
       if (!raised.ok && raised.error !== OUTDATED) return raised;
       const revision = raised.ok ? raised.value : replica.state.applied;
       const { pending } = await waitUntilApplied(this.#options, revision);
@@ -87,7 +87,7 @@ export class Administration {
     });
   }
 
-  /** Sets cluster time to the clocks of the voters, and returns the size of the correction. */
+  /** Sets cluster time (used for expiry) to the voters' clocks, and returns how far it moved. */
   syncClock(caller: Caller): Answer<{ readonly byMs: number }> {
     const { replica, gate, access, commands, deadline } = this.#options;
     return gate.run(caller, { action: "clock sync" }, async () => {
@@ -103,8 +103,8 @@ export class Administration {
   }
 
   /**
-   * Prepares this node for being stopped. `node` is its name, so that a wrong address drains no other
-   * node.
+   * Prepares this node for being stopped. `node` must be this node's name, so that a request sent
+   * to a wrong address drains nothing.
    */
   drain(caller: Caller, node: string, options: AdminOptions = {}): Answer<DrainAnswer> {
     const { replica, gate, deadline } = this.#options;

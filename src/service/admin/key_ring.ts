@@ -32,12 +32,12 @@ export type OwnKey = { readonly privateKeyPem: string; readonly own: PublicKey }
 export type NodeKeys = OwnKey & {
   readonly ownSource: () => Result<OwnKey, string>;
   readonly source: KeySource;
-  /** Refreshes the in-memory copies of the key files before a reload, which then needs no disk. */
+  /** Reads the key files into memory before a reload, so that the reload does not block on disk. */
   readonly refresh?: RefreshFiles;
 };
 
 export type KeyRingOptions = Omit<NodeKeys, "privateKeyPem"> & {
-  /** True if the member registry has this node's key even before it joins, so no file must list it. */
+  /** Whether the member registry has this node's key before it joins, so no file need list it. */
   readonly isKeyInRegistry?: boolean;
   readonly endpoint: Pick<SecureEndpoint, "use">;
   readonly replica: Replica;
@@ -123,7 +123,7 @@ export class KeyRing {
     const { replica, endpoint, log } = this.#options;
     this.#own = own;
     await replica.announceKey(own.bytes);
-    if (this.#own !== own) return; // replaced again meanwhile
+    if (this.#own !== own) return; // the key was replaced again meanwhile
     await endpoint.use(privateKeyPem);
     replica.renewLinks();
     log.info("own key changed", { key: this.#fingerprint(own) });
@@ -171,7 +171,7 @@ export class KeyRing {
 
   #isListed(keys: readonly NodeKey[], own: PublicKey): boolean {
     const { id, hasJoined } = this.#options.replica;
-    // Other nodes then take this node's key from the member registry.
+    // In these cases other nodes get this node's key from the member registry, not from files.
     if (hasJoined || this.#options.isKeyInRegistry) return true;
     return keys.some(({ node, key }) => node === id && bytesEqual(key.bytes, own.bytes));
   }
@@ -187,7 +187,7 @@ export class KeyRing {
   }
 }
 
-/** Groups keys by their node, which is the form that the links use. */
+/** Groups keys by their node, as the connections between nodes need them. */
 export function groupKeysByNode(keys: readonly NodeKey[]): Map<string, Uint8Array[]> {
   const nodes = new Map<string, Uint8Array[]>();
   for (const { node, key } of keys) nodes.set(node, [...nodes.get(node) ?? [], key.bytes]);

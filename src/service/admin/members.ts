@@ -63,8 +63,8 @@ export class MemberService {
   }
 
   /**
-   * The members and the state of this node, as clients of etcd need them to connect. Every known caller
-   * may ask.
+   * The members and the state of this node, as clients of etcd need them to connect. Every known
+   * caller may ask.
    */
   overview(caller: Caller): Result<Overview, ServiceError> {
     const { access, replica } = this.#options;
@@ -94,7 +94,7 @@ export class MemberService {
     return this.#options.replica.id;
   }
 
-  /** The members that serve clients now. Any authenticated caller may ask, in order to connect. */
+  /** The members that serve clients now. Any authenticated caller may ask, to find a node. */
   async servers(caller: Caller): Answer<Server[]> {
     const { access, clusterView } = this.#options;
     const known = access.readable(caller, "read");
@@ -106,7 +106,7 @@ export class MemberService {
     const voters = members.filter(({ isVoter }) => isVoter);
     const reached = voters.filter(({ reachable }) => reachable);
     if (leader === undefined && 2 * reached.length <= voters.length) return CUT_OFF;
-    // Clients cannot write without the leader, and may reach it although this node does not.
+    // The leader is listed even if this node cannot reach it: clients need it, and might reach it.
     const serving = members.filter((member) =>
       (member.role === "voter" || member.role === "spare") &&
       (servesClients(member, leader) || (member === leader && !member.reachable))
@@ -160,7 +160,10 @@ export class MemberService {
     return this.#changeMember(caller, action, (options) => members.remove(request.name, options));
   }
 
-  /** Changes a member's address. A late request is harmless, as the member must answer there now. */
+  /**
+   * Changes a member's address. A delayed request is harmless, because the member must answer at
+   * the new address.
+   */
   async move(caller: Caller, request: MemberRequest & { readonly to: string }): Answer<MemberList> {
     const { gate, replica, deadline } = this.#options;
     const to = parseLocation(request.to);
@@ -173,8 +176,8 @@ export class MemberService {
   }
 
   /**
-   * A node that is about to stop still names the members, because some clients ask only one node, and
-   * keep their old list after an error.
+   * Why this node cannot list the members now, or null. A stopping node still lists them, because
+   * some clients ask only one node, and keep their old list after an error.
    */
   #checkOutage(): ServiceError | null {
     const { outage } = this.#options.replica;
@@ -221,8 +224,8 @@ export class MemberWatch {
   }
 
   /**
-   * The next list; "unchanged" after a while without one. Null when the watch has ended, the node is
-   * out of service, or the caller has lost the permission.
+   * Waits for the member list to change, or returns "unchanged" after a while. Returns null when
+   * the watch has ended, the node is out of service, or the caller has lost the permission.
    */
   async next(): Promise<MemberUpdate | "unchanged" | null> {
     const update = this.#take();

@@ -36,7 +36,7 @@ export type AuthenticationOptions = {
   readonly hash: Hash;
   /** Whether requests without a token or certificate are refused. */
   readonly required: boolean;
-  /** The operator token of this node, if it has one. */
+  /** The token for whoever can read this node's files, if the node has one. */
   readonly operator?: OperatorToken | undefined;
 };
 
@@ -66,13 +66,13 @@ export class Authentication {
   readonly #options: AuthenticationOptions;
   /** The caller and the verifier of each token, by the token's id. */
   readonly #holders = new Map<string, Holder>();
-  /** Caches callers by their `Authorization` header, to avoid hashing the token for each request. */
+  /** Caches callers by `Authorization` header, to avoid hashing the token for each request. */
   readonly #known = new Map<string, Identified>();
   /** Caches callers with certificates of another authority, by common name. */
   readonly #certified = new Map<string, Identified>();
   /** Caches callers with certificates that the cluster has issued, by fingerprint. */
   readonly #issued = new Map<string, Identified>();
-  /** The version of the records from which `#holders` was made. */
+  /** The state's `recordsVersion` when `#holders` was built, to notice changes of tokens. */
   #version = -1;
 
   constructor(options: AuthenticationOptions) {
@@ -85,7 +85,7 @@ export class Authentication {
     return this.#options.required ? err(NO_CREDENTIALS) : NOBODY;
   }
 
-  /** The reason why a request of `caller` is refused before any rule is looked at, or null. */
+  /** An error if credentials are required and `caller` has none, or else null. */
   checkAuthenticated(caller: Caller): ServiceError | null {
     return caller.name === null && this.#options.required ? NO_CREDENTIALS : null;
   }
@@ -97,7 +97,10 @@ export class Authentication {
     return this.#holders.has(token);
   }
 
-  /** Always returns the same object for a certificate, because permissions are cached by caller. */
+  /**
+   * The caller that a client certificate names. The same object is returned each time, because
+   * permissions are cached by caller.
+   */
   #named(commonName: string, fingerprint: string | undefined): Identified {
     const cache = fingerprint === undefined ? this.#certified : this.#issued;
     const known = cache.get(fingerprint ?? commonName);
@@ -106,7 +109,8 @@ export class Authentication {
     const name = callerName(commonName);
     if (!name.ok) return err(noName(`its common name is refused, because ${name.error}`));
     const bytes = utf8(name.value);
-    // The comma keeps the short name apart from real names, which have none.
+    // A name too long to store with an idempotency key gets a hash as its short name. That begins
+    // with a comma, which no real name contains.
     const short = bytes.length > STORED_NAME_BYTES_MAX &&
       { shortName: `,${hex(this.#options.hash.sha256(bytes))}` };
     const identified = ok({
@@ -140,7 +144,7 @@ export class Authentication {
     return identified;
   }
 
-  /** Clears the caches if any record may have changed. */
+  /** Reloads the tokens from the state if any record may have changed. */
   #follow(): void {
     const { replica, operator } = this.#options;
     const { recordsVersion } = replica.state;
@@ -153,7 +157,7 @@ export class Authentication {
       this.#holders.set(check.id, { caller, check });
     }
     if (operator === undefined) return;
-    // No token or certificate can have this name.
+    // The operator's name below is reserved, so no other token or certificate can have it.
     const { roles } = operator.check;
     const caller = { name: `operator of ${replica.id}`, roles, token: OPERATOR_ID };
     this.#holders.set(OPERATOR_ID, { caller, check: operator.check });

@@ -64,7 +64,7 @@ export type AuthorityParts = SigningPorts & {
 };
 
 export type AuthorityServiceOptions = AdminParts & {
-  /** What changing the authority needs. Without it, only the methods that read may be called. */
+  /** The signer and other parts needed to change the authority. Without them, it is read-only. */
   readonly authority?: AuthorityParts | undefined;
 };
 
@@ -142,7 +142,7 @@ export class AuthorityService {
     });
   }
 
-  /** Issues a client certificate. A repeated request with the same stamp gets the same certificate. */
+  /** Issues a client certificate. A retry with the same `options.asOf` gets the same one. */
   issue(caller: Caller, request: IssueRequest, options: AdminOptions): Answer<IssuedCertificate> {
     return this.#change(caller, { action: "ca issue", ...options }, async (change) => {
       const issued = await this.#issue(request, change);
@@ -184,7 +184,8 @@ export class AuthorityService {
     return this.#change(caller, { action: "ca rotate", ...options }, async (change) => {
       const { authority: present, asOf, by } = change;
       if (present.former !== undefined) return ok(await this.#rotation(present));
-      if (present.revision > asOf) return err(OUTDATED); // this request may be a late repetition
+      // A delayed copy of an earlier request must not begin a second rotation.
+      if (present.revision > asOf) return err(OUTDATED);
       const next = await newAuthority(this.#parts, present);
       const changed = await this.#write([AUTHORITY.set(next)], change);
       if (!changed.ok) return changed;
@@ -194,8 +195,8 @@ export class AuthorityService {
   }
 
   /**
-   * Ends the former authority and its certificates. Without `force`, this is refused while a client
-   * has only such a certificate.
+   * Ends a rotation by removing the former authority and the certificates that it issued. Without
+   * `force`, this is refused while a client has only such a certificate.
    */
   finishRotation(
     caller: Caller,
@@ -232,7 +233,8 @@ export class AuthorityService {
       one.revision > change.asOf && one.name === name && one.keyHash === key
     );
     if (earlier !== undefined) return ok(earlier);
-    if (replica.state.recordDeletedAt > change.asOf) return err(OUTDATED); // it may have been revoked since
+    // A delayed request must not reissue a certificate that was revoked after it was sent.
+    if (replica.state.recordDeletedAt > change.asOf) return err(OUTDATED);
     const isFull = all.length >= limits.clientCertificatesMax;
     const expired = isFull ? all.filter((one) => this.#hasExpired(one)) : [];
     if (isFull && expired.length === 0) {
@@ -285,7 +287,7 @@ export class AuthorityService {
     });
   }
 
-  /** Writes records unless the authority has changed, so that no certificate outlives its issuer. */
+  /** Writes records unless the authority has changed, so no certificate outlives its issuer. */
   #write(mutations: Write["mutations"], { authority, deadlineAt }: Change): Answer<Revision> {
     const command = { checks: [AUTHORITY.isAt(authority.revision)], mutations };
     return updateRecords(this.#options.replica, command, deadlineAt);

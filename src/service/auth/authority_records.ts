@@ -33,7 +33,7 @@ export type ClientCertificate = CertificateView & {
   readonly fingerprint: string;
 };
 
-/** What a node needs for TLS: the authority, and the fingerprints of the valid client certificates. */
+/** What a node needs for TLS: the authority, and the valid client certificates' fingerprints. */
 export type ClusterTrust = {
   readonly authority: Authority;
   readonly fingerprints: readonly string[];

@@ -10,8 +10,9 @@ import { refusal, type ServiceError } from "../errors.ts";
 const REVOKED = err(refusal("unauthenticated", "The certificate of this caller was revoked."));
 
 /**
- * Returns null if the cluster cannot revoke the caller's credentials, as with the operator token or
- * a certificate of another authority. The replica must have caught up before the call.
+ * The record of the caller's token or certificate. It is null if the cluster cannot revoke them, as
+ * with the operator token or a certificate of another authority. The replica must have caught up
+ * before the call.
  */
 export function authorOf(
   replica: Replica,

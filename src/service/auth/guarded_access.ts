@@ -24,7 +24,7 @@ import type { PolicyInForce } from "./policy_in_force.ts";
 const SHOWN_LENGTH_MAX = 64;
 
 export class GuardedAccess implements Access {
-  /** This is true even without a policy, because invalid tokens are still refused. */
+  /** Requests must be checked even without a policy, because invalid tokens are still refused. */
   readonly guarded = true;
   readonly #authentication: Authentication;
   readonly #policy: PolicyInForce;

@@ -15,7 +15,7 @@ import { type Author, isRevoked } from "../../members/mod.ts";
 import type { Replica } from "../../node/mod.ts";
 import { decodeTokenVerifier, encodeTokenVerifier, type TokenVerifier } from "./token_text.ts";
 
-/** The first level that can store invitations for users. */
+/** The first format level that can store invitations for users. */
 export const LOGIN_LEVEL = 3;
 
 export type Login = {
@@ -31,7 +31,7 @@ export type Login = {
   readonly author: Author | null;
 };
 
-/** All stored invitations, including those that have expired or were revoked. */
+/** All stored invitations, including those that have expired or whose inviter was revoked. */
 export const LOGINS = new RecordTable<Login>({
   kind: "login",
   nameOf: ({ name }) => name,
@@ -72,7 +72,7 @@ export function checkStillOpen(
   return steadyTimeMs(replica) < expiresMs ? null : "has expired";
 }
 
-/** Cluster time without its corrections, which therefore neither prolong nor revive an invitation. */
+/** Cluster time without corrections, so that these cannot prolong or revive an invitation. */
 export function steadyTimeMs({ clusterTimeMs, state }: Replica): number {
   return clusterTimeMs - state.timeSetting.correctionMs;
 }

@@ -98,7 +98,7 @@ export class Logins {
     return gate.change(caller, action, async ({ asOf, deadlineAt }) => {
       const invalid = checkNameAndRoles(name, roles) ?? whatIsWrongWithTtl(ttlMs);
       if (invalid !== null) return err(refusal("tokenInvalid", invalid));
-      // The author is looked up before any wait, in which it could be revoked.
+      // The inviter's credential is looked up first, because it could be revoked during a wait.
       const author = authorOf(replica, caller);
       if (!author.ok) return author;
       const tooOld = await commands.checkLevel(LOGIN_LEVEL, deadlineAt);
@@ -149,7 +149,8 @@ export class Logins {
     const { replica, deadline } = this.#options;
     const deadlineAt = deadline();
     const isKnown = () => (this.#loginOf(request) ?? this.#tokenOf(request)) !== undefined;
-    // This node catches up twice, because the first read may have begun before the invitation was made.
+    // An unknown invitation may be new, so this node catches up. It tries twice, because the first
+    // attempt may share a read that began before the invitation was made.
     for (let round = 0; round < 2 && !isKnown(); round++) {
       if (await this.#catchUp(deadlineAt) !== null) return err(NOT_READY);
     }
@@ -171,7 +172,10 @@ export class Logins {
     }
   }
 
-  /** Fails with {@link OUTDATED} if the invitation or its author has changed meanwhile. */
+  /**
+   * Replaces the invitation with its token. Fails with {@link OUTDATED} if the invitation or the
+   * inviter's credential has changed meanwhile.
+   */
   async #exchange(
     login: Stored<Login>,
     request: LoginRequest,
@@ -201,7 +205,7 @@ export class Logins {
     return login !== undefined && isTokenText(secret, login.check, hash) ? login : undefined;
   }
 
-  /** The token that the same request has made before. */
+  /** The token that an earlier attempt of this login request has created, if any. */
   #tokenOf(request: LoginRequest): Omit<NewToken, "pending"> | undefined {
     const { replica, hash } = this.#options;
     const stored = TOKENS.get(replica.state, request.name);
@@ -221,7 +225,7 @@ export class Logins {
       .finally(() => this.#catchingUp = null);
   }
 
-  /** Waits for the cluster's id, which a new cluster gets shortly after it starts. Null on timeout. */
+  /** Waits for the cluster's id, which a new cluster gets soon after starting. Null on timeout. */
   async #origin(deadlineAt: number): Promise<string | null> {
     const { replica, clock } = this.#options;
     await pollUntil(clock, () => replica.origin !== null, { pollMs: POLL_MS, deadlineAt });

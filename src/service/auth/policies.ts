@@ -40,7 +40,7 @@ export type PoliciesOptions = AdminParts & {
 };
 
 type AddOptions = AdminOptions & {
-  /** Refuse a first rule that would not let the caller add or remove others. */
+  /** Whether to refuse a first rule that would leave the caller unable to change the policy. */
   readonly keepAdmin?: boolean;
 };
 
@@ -53,7 +53,7 @@ export type PolicyQuestion = {
   readonly key?: Uint8Array | undefined;
 };
 
-/** From this level on, nodes can parse rules with any name of a certificate. */
+/** The first format level at which rules may name any certificate, not only plain names. */
 const ANY_NAMES_LEVEL = 3;
 
 export class Policies {
@@ -88,7 +88,8 @@ export class Policies {
         const refused = await commands.checkLevel(ANY_NAMES_LEVEL, deadlineAt);
         if (refused !== null) return err(refused);
       }
-      if (replica.state.recordDeletedAt > asOf) return err(OUTDATED); // it may have been removed since
+      // A delayed request must not bring back a rule that was removed after it was sent.
+      if (replica.state.recordDeletedAt > asOf) return err(OUTDATED);
       if (RULES.names(replica.state).length >= limits.policyRulesMax) {
         return err(refusal("recordsFull", `There are ${limits.policyRulesMax} rules already.`));
       }

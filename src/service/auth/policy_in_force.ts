@@ -40,7 +40,7 @@ export type PolicyInForceOptions = {
   readonly log: Log;
   /** Reads the policy files. It is absent if the configuration names none. */
   readonly files?: PolicyFiles | undefined;
-  /** Refreshes the in-memory copies of the files before a reload, which then needs no disk. */
+  /** Reads the policy files into memory before a reload, so that it does not block on disk. */
   readonly refresh?: RefreshFiles;
 };
 
@@ -61,9 +61,9 @@ export const RULES = new RecordTable<RuleRecord>({
   write: (writer, { rule }) => writer.raw(utf8(ruleText(rule))),
 });
 
-/** An empty record that is rewritten when a first rule is added; see {@link firstRuleGuard}. */
+/** An empty record that every first rule rewrites, so that commands can detect a first rule. */
 const FIRST_RULE = new SettingRecord<null>({ name: "policy", read: () => null, write: () => {} });
-/** The first level that can store the record `FIRST_RULE`. */
+/** The first format level that can store the record `FIRST_RULE`. */
 const FIRST_RULE_LEVEL = 3;
 
 export class PolicyInForce {
@@ -129,7 +129,7 @@ export class PolicyInForce {
     return this.#reloading;
   }
 
-  /** Like `reload`, but servers hold back new requests meanwhile, so the new rules apply to them. */
+  /** Reloads the files while servers hold back new requests, which then see the new rules. */
   reloadBeforeRequests(): Promise<void> {
     const reloading = this.reload().finally(() => {
       if (this.#reloading === reloading) this.#reloading = null;

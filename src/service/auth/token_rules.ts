@@ -1,8 +1,8 @@
 /**
- * The rules that are added and removed in one command with a token.
+ * The access rules that are added or removed in the same command as their token.
  *
- * A token for some prefixes gets a role of its own, whose name has the token's id. So no later token
- * inherits its rules, also if a node of an older version revokes it and leaves them.
+ * A token for some prefixes gets a role of its own, whose name has the token's id. So no later
+ * token inherits its rules, also if a node of an older version revokes it and leaves them.
  */
 
 import { parseRule, roleSubject, type Rule, ruleText } from "../../access/mod.ts";
@@ -26,7 +26,7 @@ export type TokenRulesOptions = {
   readonly policy?: PolicyInForce;
   /** Whether every client must authenticate. */
   readonly required?: boolean;
-  /** Whether clients may have certificates of another authority, whose names the cluster does not know. */
+  /** Whether clients may have certificates of another authority, and so unknown names. */
   readonly acceptsCertificates?: boolean;
 };
 
@@ -43,7 +43,7 @@ export type RulesChange = Write & { readonly rules: readonly string[] };
 
 export const NO_RULES: RulesChange = { checks: [], mutations: [], rules: [] };
 
-/** The role that existing callers get when the first rule is added, so that they keep their access. */
+/** The role that existing callers get with the first rule, so that they keep their access. */
 const FULL_ACCESS = "full-access";
 /**
  * The most callers or rules that one command handles, to stay below
@@ -93,8 +93,8 @@ export function addedRules(
 }
 
 /**
- * Removes the rules of a token's role, unless no others exist: without rules, everything is
- * allowed.
+ * Removes the rules of a token's role, unless they are the only rules, because a cluster without
+ * rules allows everything.
  */
 export function removedRules({ state }: Replica, role: string): RulesChange {
   const isOwn = (rule: Rule) => rule.kind === "permission" && rule.subject === roleSubject(role);

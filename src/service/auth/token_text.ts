@@ -65,7 +65,7 @@ export function newLoginSecret(random: Random): Secret {
   return new Secret(random.bytes(SECRET_BYTES).toBase64(BASE64));
 }
 
-/** The token for an invitation. It depends on the user's nonce, so the inviter cannot compute it. */
+/** The token for an invitation. The inviter cannot compute it, as it needs the user's nonce. */
 export function loginTokenText(
   id: string,
   { secret, nonce }: { readonly secret: string; readonly nonce: string },
@@ -83,7 +83,7 @@ export function tokenIdOf(text: string): string | null {
   return TEXT.exec(text)?.[1] ?? null;
 }
 
-/** The id of a token. A text chosen by an operator contains no id, so one is derived from its hash. */
+/** A token's id. A text chosen by an operator contains none, so its hash supplies one. */
 export function anyTokenId(text: string, hash: Hash): string {
   return tokenIdOf(text) ?? hex(hash.sha256(utf8(text)).slice(0, ID_BYTES));
 }
@@ -108,7 +108,7 @@ export function encodeTokenVerifier(check: TokenVerifier): Uint8Array {
   return writer.bytes(check.salt).bytes(check.hash).finish();
 }
 
-/** The salt and the hash are views of `bytes`, not copies. */
+/** Decodes the record of a token. Its salt and hash are views of `bytes`, not copies. */
 export function decodeTokenVerifier(bytes: Uint8Array): Result<TokenVerifier, string> {
   return decode(bytes, readTokenVerifier);
 }

@@ -42,7 +42,7 @@ export type TokensOptions = AdminParts & TokenRulesOptions & {
 export type TokenRequest = {
   readonly name: string;
   readonly roles: readonly string[];
-  /** The token gets rules for the keys that begin with these texts. */
+  /** Key prefixes that the token may access. Rules for them are added with the token. */
   readonly prefixes?: readonly string[] | undefined;
   /** If true, the rules for the prefixes allow reads and watches, but no writes. */
   readonly readOnly?: boolean | undefined;
@@ -78,7 +78,8 @@ export class Tokens {
       const invalid = checkNameAndRoles(name, request.roles) ??
         whatIsWrongWithAccess({ name, roles: request.roles, prefixes, readOnly });
       if (invalid !== null) return err(refusal("tokenInvalid", invalid));
-      if (state.recordDeletedAt > asOf) return err(OUTDATED); // it may have been revoked since
+      // A delayed request must not bring back a token that was revoked after it was sent.
+      if (state.recordDeletedAt > asOf) return err(OUTDATED);
       const login = LOGINS.get(state, name);
       if (login !== undefined && checkStillOpen(login, replica) === null) {
         return err(refusal("tokenExists", `There is an open invitation for ${name}.`));
@@ -142,7 +143,8 @@ export class Tokens {
       const changed = await updateRecords(replica, {
         checks: [table.isAt(name, found.revision), ...checks],
         mutations: [table.delete(name), ...mutations],
-        // An invitation may have become a token meanwhile, and another rule may be gone.
+        // A conflict is worth a retry if an invitation may have become a token, or if the rule that
+        // `checks` relies on may be gone. Otherwise the token was revoked meanwhile.
         conflict: () => isInvitation || checks.length > 0 ? OUTDATED : missing,
       }, deadlineAt);
       if (!changed.ok) return changed;

@@ -84,7 +84,7 @@ export class ActionService {
     this.#options = options;
   }
 
-  /** `options.consistency` applies only to a step without writes. */
+  /** Runs a request of etcd's KV API. `options.consistency` applies only if it has no writes. */
   run(caller: Caller, step: ActionStepRequest, options: ReadOptions): Answer<ActionAnswer> {
     const all: ActionStepRequest[] = [];
     forEachStep(step, (one) => all.push(one));
@@ -121,9 +121,9 @@ export class ActionService {
   }
 
   /**
-   * A read-only transaction leaves out the keys that the caller may not see. One with writes needs
-   * the permission for the whole range, because the state machine evaluates it, and knows no
-   * policy.
+   * Checks the permissions for one step. A read-only transaction leaves out the keys that the
+   * caller may not see. One with writes needs the permission for the whole range, because the state
+   * machine evaluates it, and knows no policy.
    */
   #checkAccess(caller: Caller, step: ActionStep, writes: boolean): ServiceError | null {
     const { access, leases } = this.#options;
@@ -169,7 +169,7 @@ export class ActionService {
     if (!done.ok) return done;
     const { revision } = done.value;
     const result = done.value.result as ActionStepResult;
-    // Rules name callers, so no rule applies to a caller without a name.
+    // No rule applies to a caller without a name, so the permission is not checked again.
     if (caller.name === null) return ok({ revision, result });
     const failed = revealsValues(step, result)
       ? await linearize(replica, commands.deadline(options))
@@ -179,7 +179,7 @@ export class ActionService {
     return ok({ revision, result: this.#withoutHiddenCounts(caller, step, result) });
   }
 
-  /** The number of deleted items would reveal whether keys existed that the caller may not read. */
+  /** Hides the number of deleted items from a caller that may not read their keys. */
   #withoutHiddenCounts(
     caller: Caller,
     step: ActionStep,
@@ -246,7 +246,7 @@ export class ActionService {
     if (revision > 0 && revision < state.compacted) return err(REFUSALS.compacted);
     const ranges = keys instanceof Uint8Array ? NO_RANGES : this.#visible(caller, keys);
     if (!ranges.ok) return ranges;
-    // A long read needs the changes that happen meanwhile.
+    // A long read undoes the changes made meanwhile, so the history gets its larger size limit.
     state.history.extend();
     const reader = revision === 0 ? present : present.at(revision);
     const result = await answerQuery(query, { reader, ranges: ranges.value, budget });

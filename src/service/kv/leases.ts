@@ -3,8 +3,8 @@
  *
  * - to grant one, it must be allowed to write some key;
  * - to renew one, to write one of its items, because it keeps them alive;
- * - to revoke one or add an item, to write all of its items. Otherwise it could delete them, or keep
- *   others from revoking the lease.
+ * - to revoke one or add an item, to write all of its items. Otherwise it could delete them, or
+ *   keep others from revoking the lease.
  *
  * A refusal does not name the item.
  */
@@ -30,9 +30,9 @@ export type LeaseServiceOptions = {
 };
 
 export type LeaseView = Lease & {
-  /** The time until the lease expires. It is 0 if the lease has expired, but was not removed yet. */
+  /** The time until the lease expires. It is 0 if it has expired but is not yet removed. */
   readonly remainingMs: number;
-  /** The keys of the lease's items that the caller may read. Empty unless the caller asked for them. */
+  /** The keys of the lease that the caller may read. Empty unless they were asked for. */
   readonly keys: readonly Uint8Array[];
 };
 
@@ -48,7 +48,7 @@ const HIDDEN_ITEMS: ServiceError = {
 
 export class LeaseService {
   readonly #options: LeaseServiceOptions;
-  /** The last results of `checkItems`, because a transaction may name one lease a thousand times. */
+  /** Caches the leases that `checkItems` allowed, as a transaction may name one many times. */
   #allowed: { caller: Caller; applied: Revision; version: number; ids: Set<LeaseId> } | undefined;
 
   constructor(options: LeaseServiceOptions) {
@@ -113,7 +113,7 @@ export class LeaseService {
     }
   }
 
-  /** Looks up a lease and its remaining time. In the answer, `lease` is null if it does not exist. */
+  /** Looks up a lease and its remaining time. `lease` is null if it does not exist. */
   async describe(
     caller: Caller,
     { id, withKeys }: { readonly id: LeaseId; readonly withKeys: boolean },

@@ -147,8 +147,8 @@ async function* matching(
 }
 
 /**
- * Sorts by a field other than the key. It keeps only `limit` items, so the range may be of any
- * size.
+ * Answers a query that sorts by a field other than the key. It keeps only `limit` items, so the
+ * range may be of any size.
  */
 async function sorted(query: RangeQuery, source: Source, count: number): Promise<Read> {
   const { reader, ranges, budget } = source;

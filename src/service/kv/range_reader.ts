@@ -41,7 +41,7 @@ export class RangeReader {
     return earlier;
   }
 
-  /** The item under `key`, undefined if there was none, or null if the revision is no longer kept. */
+  /** The item under `key`: undefined if there was none, null if the revision is not kept. */
   async get(key: Uint8Array): Promise<Item | undefined | null> {
     return await this.#use((view) => view.get(key));
   }
@@ -107,8 +107,9 @@ export class RangeReader {
   }
 
   /**
-   * Finds the next item first, and then the visible range for it. Visiting each range would be
-   * slow, because a policy may divide the keys into thousands of ranges, most of them empty.
+   * Scans the present state. It finds the next item first, and then the visible range for it.
+   * Visiting each range would be slow, because a policy may divide the keys into thousands of
+   * ranges, most of them empty.
    */
   #scanNewest({ range, visible, reverse }: ScanRequest, visit: (found: KeyValue) => boolean): void {
     const ordered = reverse ? visible.toReversed() : visible;

@@ -49,7 +49,7 @@ export type TransactRequest = {
   readonly steps: readonly StepRequest[];
   /** The steps to execute if a check fails. */
   readonly elseSteps: readonly StepRequest[];
-  /** Raises the limit on the number of checks and steps to `limits.operationsPerLargeCommandMax`. */
+  /** Allows up to `limits.operationsPerLargeCommandMax` checks and steps. */
   readonly mayBeLarge?: boolean;
 };
 
@@ -76,7 +76,7 @@ export function transactionOf(request: TransactRequest, valueBytesMax: number): 
   return { checks, steps: steps.map(convert), elseSteps: elseSteps.map(convert) };
 }
 
-/** The default of `limits.value_bytes_max` in the releases before level 3. */
+/** The default of `limits.value_bytes_max` in the releases before format level 3. */
 const FORMER_VALUE_BYTES_MAX = 1024 * 1024;
 
 /**
@@ -91,7 +91,8 @@ export function appendLimits(
 ): readonly [number, number?] {
   const appends = steps.concat(elseSteps).some(({ kind }) => kind === "append");
   if (!appends || valueBytesMax !== limits.valueBytesMax) return [valueBytesMax];
-  // An older node may get the repetition, and tries only its own limit.
+  // Before format level 3, the former limit comes first: an older node may get the retry, and knows
+  // no other.
   return level < ACTIONS_LEVEL
     ? [FORMER_VALUE_BYTES_MAX, valueBytesMax]
     : [valueBytesMax, FORMER_VALUE_BYTES_MAX];
@@ -111,7 +112,7 @@ export function checkTransaction(
     checkSize([...checks, ...steps, ...elseSteps]);
 }
 
-/** The lowest level whose nodes can apply the transaction. */
+/** The lowest format level that supports everything in the transaction. */
 export function requiredLevel({ checks, steps, elseSteps }: TransactRequest): number {
   if (steps.some(leaseIn) || elseSteps.some(leaseIn)) return ACTIONS_LEVEL;
   const isNew = ({ kind }: StepRequest) => kind === "combine" || kind === "putStamped";
@@ -192,8 +193,8 @@ function leaseIn(step: StepRequest): LeaseId | undefined {
 }
 
 /**
- * The versionstamp at the end of the key is not known yet, so all keys with this prefix must be
- * allowed.
+ * Checks a put that appends a versionstamp to its key. The versionstamp is not known yet, so the
+ * caller must be allowed to write all keys with this prefix.
  */
 function checkStampedKey(key: Uint8Array, { caller, access }: CheckContext): ServiceError | null {
   return checkKey(new Uint8Array(key.length + VERSIONSTAMP_KEY_BYTES)) ??

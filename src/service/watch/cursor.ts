@@ -1,7 +1,8 @@
 /**
- * The position of a watch in the history of changes. Watches buffer no changes, so a slow client needs
- * no memory. A cursor that has read everything listens for the next change under its prefix. Meanwhile
- * it moves past the changes of other keys, so an idle watch does not fall out of the history.
+ * The position of a watch in the history of changes. Watches buffer no changes, so a slow client
+ * needs no memory. A cursor that has read everything listens for the next change under its prefix.
+ * Meanwhile it moves past the changes of other keys, so an idle watch does not fall out of the
+ * history.
  */
 
 import type { Cursor, Revision } from "../../kv/mod.ts";
@@ -43,14 +44,14 @@ export class WatchCursor {
     this.#position = position;
   }
 
-  /** Advances to `revision`, but never back: a watch may begin at a revision that is still to come. */
+  /** Advances to `revision`, but never back, because a watch may begin at a future revision. */
   skipTo(revision: Revision): void {
     if (revision >= this.#position.revision) this.#position = afterRevision(revision);
   }
 
   /**
-   * Calls `onWake` once, when a key under the prefix or the rules may have changed. The watch must have
-   * read all changes before this call, and `onWake` must only schedule its work.
+   * Calls `onWake` once, when a key under the prefix or the access rules may have changed. The
+   * watch must have read all changes before this call, and `onWake` must only schedule its work.
    */
   listen(onWake: () => void): void {
     this.#cancel = this.#waker.listen(this.#prefix, ({ revision }) => {

@@ -1,6 +1,6 @@
 /**
- * The keys whose changes a caller gets, while tokens and rules change. A change contains the value, so
- * the caller must be allowed both to watch and to read the key.
+ * The keys whose changes a caller gets, while tokens and rules change. A change contains the value,
+ * so the caller must be allowed both to watch and to read the key.
  */
 
 import { sameBounds } from "../../access/mod.ts";
@@ -20,7 +20,7 @@ const UNCHANGED = ok(null);
 export class WatchPermissions {
   readonly #access: Access;
   readonly #caller: Caller;
-  /** The version of the rules from which `#grants` was computed. */
+  /** The version of the access rules from which `#grants` was computed. */
   #version: number;
   #grants: Grants;
 
@@ -61,7 +61,10 @@ export class WatchPermissions {
     return (watch.includes?.(key) ?? true) && (read.includes?.(key) ?? true);
   }
 
-  /** Without rules the result is `changes` itself, so that watches can share its encoding. */
+  /**
+   * The changes that the caller may see. Without rules this is the same array, so that watches can
+   * share its encoding.
+   */
   filter(changes: readonly Change[]): readonly Change[] {
     return this.#includesAll ? changes : changes.filter(({ key }) => this.includes(key));
   }

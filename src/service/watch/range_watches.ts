@@ -5,8 +5,8 @@
  * Invariants:
  * - a watch gets each change once and in order, all of one revision together, or it is ended;
  * - each watch is either due (it has to read the history), or its cursor listens for changes;
- * - a progress event never overtakes a change that it covers, and never names a revision below one that
- *   was sent. Clients resume after whichever they got last.
+ * - a progress event never overtakes a change that it covers, and never names a revision below one
+ *   that was sent. Clients resume after whichever they got last.
  */
 
 import {
@@ -59,7 +59,7 @@ export type RangeWatchRequest = {
 export type StreamEvent<W> =
   /** All changes of the watch up to `revision` have been returned now. */
   | { kind: "changes"; watch: W; revision: Revision; changes: readonly Change[] }
-  /** There are no further changes up to `revision`. If `watch` is null, this holds for all watches. */
+  /** There are no further changes up to `revision`, for `watch` or (if null) for all watches. */
   | { kind: "progress"; watch: W | null; revision: Revision }
   /** The watch has ended. `revision` is the first one at which a new one can begin. */
   | { kind: "compacted"; watch: W; revision: Revision };
@@ -71,7 +71,7 @@ type Watch<W> = {
   readonly cursor: WatchCursor;
   /** The revision of the last change that was sent; at first, the one before the watch begins. */
   lastSent: Revision;
-  /** The revision at which a change of the rules has ended the watch, or else 0. */
+  /** The revision at which a change of the access rules has ended the watch, or else 0. */
   resumesAt: Revision;
   /**
    * The tick of the stream's timer at which the watch gets a progress event, unless a change is
@@ -134,11 +134,14 @@ export class WatchStream<W extends RangeWatchRequest> {
   #ticks = 0;
   #leaderAtTick = 0;
   /**
-   * The revision for which the client awaits a progress event, or null. No watch passes it until
-   * then.
+   * The revision for which the client has requested a progress event, or null. No watch reads
+   * beyond it until that event is sent.
    */
   #requestedProgress: Revision | null = null;
-  /** Set by a second progress request. Raising `#requestedProgress` instead could starve it under load. */
+  /**
+   * Whether a second progress request is waiting. It is answered after the first, because raising
+   * `#requestedProgress` for each request could delay the answer forever under load.
+   */
   #isAskedAgain = false;
   #failure: ServiceError | null = null;
 
@@ -212,7 +215,7 @@ export class WatchStream<W extends RangeWatchRequest> {
   }
 
   /**
-   * The progress events to send before the stream ends. Without them a quiet watch would resume at
+   * The progress events to send before the stream ends. Without them an idle watch would resume at
    * an old revision, which a restarted node no longer has. A node whose data may be wrong sends
    * none.
    */
@@ -334,7 +337,7 @@ export class WatchStream<W extends RangeWatchRequest> {
     for (const watch of this.#quiet.values().take(countMax)) {
       this.#quiet.delete(watch);
       const position = watch.cursor.revision;
-      // A watch that is lost, or begins at the first revision and has read nothing, has no position.
+      // A future revision is not reported, nor is a cursor below 1 (lost, or not yet advanced).
       if (position > revision || position < 1) continue;
       events.push({ kind: "progress", watch: watch.request, revision: position });
     }

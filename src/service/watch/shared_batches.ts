@@ -1,6 +1,7 @@
 /**
- * Reads the history for watches of ranges. Many watches of one range ask the same question after each
- * write, so the latest answers are kept. They get the same array of changes, which can be encoded once.
+ * Reads the history for watches of ranges. Many watches of one range ask the same question after
+ * each write, so the latest answers are kept. They get the same array of changes, which can be
+ * encoded once.
  */
 
 import { latin1Text } from "../../base/mod.ts";
@@ -19,8 +20,8 @@ export class SharedBatches {
   #upTo: Revision = 0;
 
   /**
-   * Like `History.entriesSince`, but cached. For a cached batch, `examined` counts only its
-   * changes.
+   * The changes of a range after the revision `after`, or null if some are no longer kept. For a
+   * batch from the cache, `examined` is only the number of changes returned.
    */
   read(
     { history }: KvState,

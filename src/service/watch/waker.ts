@@ -1,6 +1,6 @@
 /**
- * Wakes waiting watches when a key under their prefix changes, or when rules change. A write takes no
- * time for watches of other prefixes.
+ * Wakes waiting watches when a key under their prefix changes, or when access rules change. A write
+ * takes no time for watches of other prefixes.
  *
  * Invariant: no key under the prefix of a watch has changed between the time when it began to wait
  * and the cursor with which it is woken.
@@ -24,8 +24,8 @@ type Sleeper = {
 };
 
 /**
- * Bounds the number of lookups for a change. Watches whose prefixes differ only after this many
- * bytes are woken together; those that are not concerned go on waiting.
+ * Only this many bytes of a prefix are compared, which bounds the lookups for a change. Watches
+ * whose prefixes differ only later are woken together; those that are not concerned go on waiting.
  */
 const COMPARED_BYTES = 256;
 
@@ -37,9 +37,9 @@ export class Waker {
   /** The functions that resume the watches which were woken and have not run yet. */
   readonly #due = new Set<() => void>();
   #isWaking = false;
-  /** The number of changes in the last `look`. */
+  /** The number of changes that the last call of `look` compared with the watched prefixes. */
   #examined = 0;
-  /** Stops listening to the replica and the rules, which the waker does only while a watch waits. */
+  /** Cancels the subscriptions to writes and rule changes, which exist only while watches wait. */
   #unsubscribe: readonly (() => void)[] = [];
   /** The changes up to this cursor have been compared with the prefixes. */
   #seen: Cursor;
@@ -54,7 +54,7 @@ export class Waker {
     return this.#seen;
   }
 
-  /** Calls `onWake` once, as soon as a change is noticed. Returns a function that cancels it. */
+  /** Calls `onWake` once when a key under `prefix` may have changed. Returns a cancel function. */
   listen(prefix: Uint8Array, onWake: Sleeper["onWake"]): () => void {
     this.look();
     const start = latin1Text(prefix, 0, Math.min(prefix.length, COMPARED_BYTES));
@@ -63,13 +63,13 @@ export class Waker {
     return () => void this.#remove(sleeper);
   }
 
-  /** Calls `resume` in this turn, or in a later one if many others were before it. */
+  /** Queues `resume` for this turn of the event loop, or a later one if the queue is long. */
   inTurn(resume: () => void): void {
     this.#due.add(resume);
     if (!this.#isWaking) void this.#wakeDue();
   }
 
-  /** Compares the latest changes with the prefixes. This also happens at the end of each turn. */
+  /** Wakes the watches whose prefixes match the latest changes. It also runs after each turn. */
   look(): void {
     const { state } = this.#options.replica;
     const before = this.#seen;
@@ -101,11 +101,11 @@ export class Waker {
     }
   }
 
-  /** Wakes a few in each turn of the event loop, because thousands at once would block it. */
+  /** Resumes the woken watches, a few per turn of the event loop, as thousands would block it. */
   async #wakeDue(): Promise<void> {
     this.#isWaking = true;
-    await null; // the caller may add more
-    // Applying this many changes has used up the present turn, so the watches run in the next one.
+    await null; // lets the caller queue more watches first
+    // If many changes were just applied, this turn is long already, so the watches run in the next.
     if (this.#examined > limits.watchChangesPerTurnMax) await this.#options.clock.yield();
     for (let woken = 1; this.#due.size > 0; woken++) {
       const resume = this.#due.values().next().value as () => void;

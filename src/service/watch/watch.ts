@@ -2,8 +2,8 @@
  * The changes under a prefix, for one caller. They are read from the history only when the caller
  * asks for more, so a client that does not read costs nothing.
  *
- * If the history no longer has the changes after the cursor of the watch, the caller gets a `reset` and
- * has to read the items again. The same happens when it may see other keys than before.
+ * If the history no longer has the changes after the cursor of the watch, the caller gets a `reset`
+ * and has to read the items again. The same happens when it may see other keys than before.
  *
  * Invariant: `next` gives every change under the prefix once and in order, or a `reset`.
  */
@@ -41,7 +41,7 @@ export type WatchRequest = {
    * was restored from a backup, and the watch begins with a reset.
    */
   readonly resumes?: boolean;
-  /** Whether to send the existing items at the start (unless `after` is set) and after every reset. */
+  /** Whether to send the existing items at the start (unless `after` is set) and after resets. */
   readonly initial: boolean;
   /** With `stale`, the watch begins without asking other nodes. The default is `linearizable`. */
   readonly consistency?: Consistency;
@@ -62,14 +62,14 @@ export class Watch {
   readonly #cursor: WatchCursor;
   readonly #waiter: Waiter;
   #lastEventsAtMs: number;
-  /** Whether changes or items are left over, because one turn of the event loop could not take all. */
+  /** Whether changes or initial items are left for a later turn of the event loop. */
   #more = false;
   /** The initial items that have not been sent yet, and the view that they are read from. */
   #items: Iterator<[key: Uint8Array, item: Item]> | null = null;
   #view: View | null = null;
   #ended = false;
 
-  /** Starts a watch. Fails if the caller may not watch anything, or if the policy is still loading. */
+  /** Starts a watch. Fails if the caller may watch nothing, or the policy is still loading. */
   static begin(options: WatchOptions): Result<Watch, ServiceError> {
     const permissions = WatchPermissions.of(options.access, options.caller);
     return permissions.ok ? ok(new Watch(options, permissions.value)) : permissions;
@@ -120,7 +120,7 @@ export class Watch {
       this.#ended = true;
       return [{ kind: "closed", error: difference.error }];
     }
-    // The caller's copy of the items may now have too many or too few of them.
+    // If the rules have changed which keys the caller may see, it must read the items again.
     if (difference.value !== null) return [this.#reset()];
     return this.#items === null ? this.#changes() : this.#initial(this.#items);
   }
