@@ -106,7 +106,7 @@ export class ActionService {
     return await commands.act(permission, { kind: "compact", revision }, options);
   }
 
-  // --- Checks -------------------------------------------------------------------------------------
+  // --- Checks ------------------------------------------------------------------------------------
 
   #checkInput(all: readonly ActionStepRequest[], writes: boolean): ServiceError | null {
     const { valueBytesMax } = this.#options;
@@ -160,7 +160,7 @@ export class ActionService {
     return readable.ok ? ok(intersection(rangeOfKeys(keys), readable.value.ranges())) : readable;
   }
 
-  // --- Writes -------------------------------------------------------------------------------------
+  // --- Writes ------------------------------------------------------------------------------------
 
   async #write({ step, permission }: Request, options: RequestOptions): Answer<ActionAnswer> {
     const { commands, replica } = this.#options;
@@ -197,7 +197,7 @@ export class ActionService {
     return refused === null ? result : { kind: "items", items: [], count: 0, more: false };
   }
 
-  // --- Reads --------------------------------------------------------------------------------------
+  // --- Reads -------------------------------------------------------------------------------------
 
   async #read({ step, permission }: Request, options: ReadOptions): Answer<ActionAnswer> {
     const { replica, clock, commands } = this.#options;
