@@ -18,12 +18,12 @@ import {
 import type { StoredFile } from "./store.ts";
 
 export type RestorableBackup = BackupSource & {
-  /** The digest of the backup's data, which is needed before that data is read. */
+  /** The hash of the state in the backup, which a restore needs before it reads the data. */
   readonly digest: string;
 };
 
 export type BackupEnd = {
-  /** The digest that the trailer claims, or undefined if the file has no valid trailer. */
+  /** The hash of the state according to the file's last frame. Undefined if that is not valid. */
   readonly digest: string | undefined;
   /** Whether the file may be a pipe, which can be read only once. */
   readonly mayBePipe: boolean;
@@ -63,7 +63,7 @@ export class BackupCopy {
 
   /**
    * Returns the next block, which is valid until the next call. Returns undefined at the end, after
-   * the data was compared with the backup's digest.
+   * the data was compared with the hash that the backup records.
    */
   async next(): Promise<Result<Uint8Array | undefined, BackupFault>> {
     const { backup: { path }, pause } = this.#options;

@@ -1,4 +1,4 @@
-/** Backups in a directory. A file has a temporary name until it is accepted. */
+/** Backups in a directory. A file has a temporary name until it was read back and checked. */
 
 import {
   type BackgroundFile,
@@ -40,7 +40,7 @@ export class DirectoryStore implements BackupStore {
     this.#prefix = directory === "" ? "" : directory.replace(/\/*$/, "/");
   }
 
-  /** Creates a file and removes it, because permissions alone do not prove that writing works. */
+  /** Creates and removes a test file, because permissions do not prove that writing works. */
   async check(): Promise<void> {
     await this.list();
     const path = `${this.#prefix}keva-check${TEMP_SUFFIX}`;
@@ -112,7 +112,7 @@ export class DirectoryStore implements BackupStore {
     return guard(`cannot remove ${path}`, () => this.#files.remove(path));
   }
 
-  /** Only shortens the time limit, so that an unfinished file can still be removed. */
+  /** Shortens the time limit of file operations. They go on, so an unfinished file is removed. */
   interrupt(): void {
     for (const files of [this.#files, this.#sources]) files.hurry(INTERRUPTED_TIMEOUT_MS);
   }

@@ -67,7 +67,7 @@ export async function checkBackup(
   }, options.hash);
 }
 
-/** Opens a backup, calls `read`, and closes it. A string error of `read` describes damage. */
+/** Opens a backup, calls `read`, and closes it. A string as error of `read` counts as damage. */
 export async function readBackup<T>(
   source: BackupSource,
   read: (reader: BackupReader) => Promise<Result<T, StorageError | string | BackupFault>>,

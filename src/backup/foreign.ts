@@ -1,13 +1,13 @@
-/** Makes a backup from the data of another store, as it arrives. */
+/** Makes a backup from the data of another database, such as etcd, while that data arrives. */
 
 import { type Hash, utf8 } from "../base/mod.ts";
 import { type Item, type Lease, type SnapshotDataHead, SnapshotDataWriter } from "../kv/mod.ts";
 import { SnapshotStream } from "../storage/mod.ts";
 
 export type ForeignData = SnapshotDataHead & {
-  /** A text that identifies the other store. The backup's cluster id is derived from it. */
+  /** A text that identifies the source database. The backup's cluster id is derived from it. */
   readonly source: string;
-  /** The data of the store. An error that is thrown here cancels the backup. */
+  /** The data of the source database. An error that this iterable throws cancels the backup. */
   readonly parts: AsyncIterable<ForeignPart>;
 };
 

@@ -34,7 +34,7 @@ export type KeeperOptions = {
   readonly origin: () => string;
   /** The id that version 0.1.0 puts into the names of backups. Clusters of one name share it. */
   readonly sharedId: string;
-  /** Reads the cluster's unique id from a backup. Backups of level 1 have none. */
+  /** Reads the cluster's unique id from a backup. Backups of format level 1 have none. */
   readonly originIn: (backup: CheckedBackup) => string | undefined;
   readonly pause: LoadOptions["pause"];
 };
@@ -49,7 +49,7 @@ const ABANDONED_MS = 24 * 3_600_000;
 
 export class BackupKeeper {
   readonly #options: KeeperOptions;
-  /** Caches whether each file with `sharedId` in its name belongs to this cluster. */
+  /** For files named by version 0.1.0, caches whether their content shows this cluster as owner. */
   readonly #isOwnByContent = new Map<string, boolean>();
   #hasReportedOthers = false;
 
@@ -57,7 +57,7 @@ export class BackupKeeper {
     this.#options = options;
   }
 
-  /** Whether the file at `path` is named after the origin of this cluster. */
+  /** Whether the name of the file at `path` contains this cluster's name and unique id. */
   hasOwnName(path: string): boolean {
     return this.#isNamedAfter(this.#options.origin(), path.slice(path.lastIndexOf("/") + 1));
   }
@@ -113,8 +113,8 @@ export class BackupKeeper {
   }
 
   /**
-   * Selects this cluster's backups. A file with `sharedId` in its name must be read to find its
-   * owner, which is done only when it is old enough to be deleted.
+   * Selects this cluster's backups. A file named by version 0.1.0 has no unique id in its name and
+   * must be read to find its owner, which is done only when it is old enough to be deleted.
    */
   async #ownAmong(names: readonly string[], nowMs: number): Promise<Result<string[], string>> {
     const { plan: { keep }, origin, sharedId } = this.#options;
@@ -148,7 +148,7 @@ export class BackupKeeper {
     );
   }
 
-  /** Reads the file every time, because it may have been damaged since it was last read. */
+  /** Whether a backup is intact and this cluster's. It is read each time, to notice new damage. */
   async #isValid(name: string): Promise<Result<boolean, string>> {
     const read = await this.#read(name);
     if (!read.ok) return read;
@@ -156,7 +156,7 @@ export class BackupKeeper {
     return ok(read.value !== undefined && (read.value.origin ?? own) === own);
   }
 
-  /** Checks a backup and returns the origin in it, or undefined if the backup is damaged. */
+  /** Checks a backup and returns the unique cluster id in it, or undefined if it is damaged. */
   async #read(
     name: string,
   ): Promise<Result<{ readonly origin: string | undefined } | undefined, string>> {

@@ -1,12 +1,13 @@
 /**
- * The names of backups, as in `shop-7f3a9c21-0000000000004711-20260131T201753Z.snap`: cluster, its
- * origin, revision and time. They are unique, and in the order of their age for one cluster.
+ * The names of backups, as in `shop-7f3a9c21-0000000000004711-20260131T201753Z.snap`: cluster name,
+ * unique cluster id, revision and time. They are unique, and in the order of their age for one
+ * cluster.
  */
 
 export type BackupName = {
-  /** Letters, digits and `._-`; see {@link clusterInName}. */
+  /** The name of the cluster. In a file name, all but letters, digits and `._-` become `_`. */
   readonly cluster: string;
-  /** The first 8 hexadecimal digits of the cluster's origin. */
+  /** The first 8 hexadecimal digits of the cluster's unique id. */
   readonly id: string;
   readonly revision: number;
   /** The time of the backup in milliseconds since 1970. A name stores only whole seconds. */

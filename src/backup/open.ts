@@ -16,7 +16,7 @@ export type OpenOptions = {
   readonly ports: { readonly clock: Clock; readonly disk: Disk; readonly hash: Hash };
   readonly settings: S3Settings;
   readonly outside: S3Environment;
-  /** Set by commands, whose input may be a pipe. Reading then has no short time limit. */
+  /** Set by CLI commands, whose input may be a pipe. Reading then has no short time limit. */
   readonly mayReadPipes?: boolean;
 };
 

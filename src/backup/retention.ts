@@ -19,7 +19,7 @@ export type RetentionPeriods = {
 export type RetentionOptions = {
   readonly keep: RetentionPeriods;
   readonly nowMs: number;
-  /** How much of the time since `atMs` may come from wrong clocks, and does not count. */
+  /** How much of the time since `atMs` may be due to wrong clocks. It does not count as age. */
   readonly doubtfulSince?: ((atMs: number) => number) | undefined;
   /** Whether the backup can be restored. An error means that it cannot be read now. */
   readonly isValid: (name: string) => Promise<Result<boolean, string>>;
@@ -38,7 +38,7 @@ export async function expiredBackups(
     return verdicts.get(file) as ReturnType<typeof isValid>;
   };
   const options = { ...rest, isValid: readOnce };
-  // A clock can be set back, but revisions only increase.
+  // Backups are sorted by revision, because a clock can be set back.
   const sorted = files.map((file): Backup => ({ ...parseBackupName(file) as BackupName, file }))
     .sort((a, b) => a.revision - b.revision || a.atMs - b.atMs);
   const expired: string[] = [];
@@ -61,7 +61,7 @@ export async function expiredBackups(
 const RECENT = "recent";
 const OVER = "over";
 
-/** The day or month of which only the first backup is kept, or `RECENT`, or `OVER`. */
+/** The day or month of a backup, or `RECENT` if all of its age are kept, or `OVER` if none is. */
 function periodOf({ atMs }: Backup, { keep, nowMs, doubtfulSince }: RetentionOptions): string {
   const ageMs = nowMs - atMs - (doubtfulSince?.(atMs) ?? 0);
   if (ageMs <= keep.allMs) return RECENT;

@@ -69,7 +69,7 @@ const REGION_DEFAULT = "us-east-1";
 /** The size limit for files, which is enough for the certificates of all public authorities. */
 const FILE_BYTES_MAX = 1024 * 1024;
 const KEY_NAMES = ["aws_access_key_id", "aws_secret_access_key"];
-/** Ways to get credentials that need other programs or services. */
+/** Profile settings that get credentials from other programs or services, which Keva cannot use. */
 const UNSUPPORTED = ["role_arn", "sso_session", "sso_start_url", "credential_process"];
 
 /** Finds address and credentials. Each call rereads the files, because credentials expire. */
@@ -109,7 +109,7 @@ function placeOf({ path, name }: Profile): string {
 }
 
 function mustBe({ name, text }: Given, allowed: string): StoreError {
-  // What comes before the host of a URL may be a password.
+  // The part of a URL before `@` may be a password, so it is hidden.
   const shown = printableText(text.replace(/[^/]*@/, "…@").slice(0, 64));
   return new StoreError(`${name} must be ${allowed}, not "${shown}"`);
 }
@@ -239,7 +239,7 @@ function credentialsIn(
   const [accessKeyId, secret] = KEY_NAMES.map(valueOf);
   if (accessKeyId === undefined || secret === undefined) return undefined;
   const token = valueOf("aws_session_token");
-  // The key id and the token are sent in HTTP headers.
+  // The key id and the token are sent in HTTP headers, so they must be printable ASCII.
   if (/[^\x20-\x7e]/.test(accessKeyId + (token ?? ""))) {
     refuse(`the key id or the session token has characters other than ASCII: check ${source}`);
   }

@@ -21,7 +21,7 @@ const DOMAINS: readonly (readonly [regions: string, domain: string])[] = [
 const HOST_LABELS = /^[a-z0-9-]{1,63}(\.[a-z0-9-]{1,63})*$/;
 const IP_ADDRESS = /^[\d.]+$|^\[/;
 
-/** The URL without a final slash. The bucket is in the path if it cannot be in the host name. */
+/** The bucket's URL, without a final slash. Its name is in the host name or else in the path. */
 export function bucketUrl(
   bucket: string,
   { endpoint, region, addressing }: BucketUrlOptions,
@@ -30,7 +30,7 @@ export function bucketUrl(
   const { protocol, host, hostname, pathname } = new URL(
     endpoint ?? `https://s3.${region}.${domain}`,
   );
-  // Amazon's certificates are not valid for bucket names with dots.
+  // By default, a name with dots goes into the path, as Amazon's certificates do not cover it.
   const isWanted = addressing === "auto"
     ? endpoint === undefined && !bucket.includes(".")
     : addressing === "virtual";

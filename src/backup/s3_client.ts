@@ -20,7 +20,7 @@ import { CLEANUP_MS } from "./store.ts";
 
 export type S3ClientOptions = {
   readonly bucket: string;
-  /** Rejects with {@link StoreError}. */
+  /** Reads the address and the credentials of the store. Rejects with {@link StoreError}. */
   readonly access: () => Promise<S3Access>;
   readonly clock: Clock;
   readonly hash: Hash;
@@ -87,7 +87,7 @@ export class S3Client {
     return new S3Client(options, await unlessAborted(options.access(), options.signal));
   }
 
-  /** Rejects with {@link StoreError}. */
+  /** Sends a request, and repeats it after temporary failures. Rejects with {@link StoreError}. */
   async send(request: S3Request): Promise<S3Response> {
     const { clock, signal } = this.#options;
     if (!request.isForCleanup) return await this.#repeat(request, signal);
@@ -169,9 +169,9 @@ export class S3Client {
     const { accessKeyId, secretAccessKey, sessionToken } = this.#credentials;
     const url = new URL(`${this.#base}/${key.split("/").map(encoded).join("/")}`);
     url.search = Object.entries(query).map((pair) => pair.map(encoded).join("=")).join("&");
-    // TLS already protects the content. Hashing it twice would only keep the node busy.
+    // Over TLS the body is not signed, because hashing it for that would only keep the node busy.
     const isUnsigned = url.protocol === "https:" && body !== undefined;
-    // Buckets with Object Lock demand a checksum, and this is the one that all stores know.
+    // Buckets with Object Lock demand a checksum, and MD5 is the one that all stores know.
     const md5 = method === "PUT" ? hash.md5?.(body ?? EMPTY) : undefined;
     const signed = await new AwsV4Signer({
       method,

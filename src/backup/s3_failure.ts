@@ -8,9 +8,9 @@ type Traits = Partial<Pick<S3Failure, "code" | "isTransient" | "isInDoubt">>;
 export class S3Failure extends StoreError {
   /** The error code of the store. Empty if it has not given one. */
   readonly code: string;
-  /** The next attempt may succeed. */
+  /** Whether the failure is temporary, so that another attempt may succeed. */
   readonly isTransient: boolean;
-  /** The store may have carried out the request, or may still do so. */
+  /** Whether the store may have carried out the request, or may still do so. */
   readonly isInDoubt: boolean;
 
   constructor(message: string, { code = "", isTransient = false, isInDoubt = false }: Traits = {}) {
@@ -95,7 +95,7 @@ function explained({ status, code, message, region }: ErrorResponse, asked: Requ
   return `${host} answers with ${status} ${printableText(`${code}: ${message}`.slice(0, 300))}`;
 }
 
-/** What the runtime says about a certificate that it refuses, and what that means. */
+/** Patterns of the runtime's errors about TLS certificates, each with an explanation for users. */
 const CERTIFICATE_FAULTS: readonly (readonly [says: RegExp, means: string])[] = [
   [
     /CaUsedAsEndEntity/,

@@ -30,7 +30,7 @@ function sectionOf(text: string, headings: readonly string[]): ProfileValues {
     const [, { length: indent } = "", given, rest = ""] = /^(\s*)(\w+)\s*=(.*)$/.exec(line) ?? [];
     if (given === undefined || !headings.includes(heading)) continue;
     const name = given.toLowerCase();
-    // A secret may contain anything, also what looks like a comment.
+    // Trailing comments are removed, except after the secret key, which may contain `#` or `;`.
     const value = (name === "aws_secret_access_key" ? rest : rest.replace(/\s[#;].*/, "")).trim();
     if (parent !== undefined && indent <= parent.indent) parent = undefined;
     if (value === "") parent ??= { name, indent };

@@ -47,7 +47,7 @@ export class S3Store implements BackupStore {
   async write(name: string, chunks: AsyncIterable<Uint8Array>): Promise<UnverifiedFile> {
     const client = await this.#client();
     const [key, path] = [this.#prefix + name, `${this.location}/${name}`];
-    // An upload would silently replace an existing file.
+    // An upload would silently replace an existing file, so the name is looked up first.
     if ((await namesAt(client, key)).includes(name)) {
       throw new StoreError(`${path} exists already, and a backup replaces no file`);
     }
@@ -154,7 +154,7 @@ function pageOf(body: Uint8Array): Page | null {
   const keys = childrenOf(list, "Contents").map((file) => textOf(file, "Key"))
     .map((key) => isEncoded ? new URLSearchParams(`=${key}`).get("") ?? key : key);
   const truncated = textOf(list, "IsTruncated").trim().toLowerCase();
-  // Some stores send an empty token on the last page, and some send none on the others.
+  // Some stores send an empty token on the last page, and some send none on earlier pages.
   const token = textOf(list, "NextContinuationToken");
   if (token.trim() !== "" && truncated !== "false") {
     return { keys, next: { "continuation-token": token } };

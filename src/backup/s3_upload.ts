@@ -1,6 +1,6 @@
 /**
  * The upload of one file to a bucket, in parts if it is large. It remembers what the store has, or
- * may have, so that it can be undone, and can say what is left otherwise.
+ * may have, so that it can be undone, or else can report what is left in the bucket.
  */
 
 import { printableText } from "../base/mod.ts";
@@ -22,10 +22,10 @@ export class Upload {
   /** The id of a multipart upload that is not finished. */
   #id: string | undefined;
   readonly #tags: string[] = [];
-  /** The store may have begun an upload whose id has not arrived. */
+  /** Whether the store may have begun a multipart upload whose id has not arrived. */
   #isBeginInDoubt = false;
   #isStored = false;
-  /** The request that creates the file has failed, but the store may still carry it out. */
+  /** Whether the request that creates the file has failed, but may still be carried out. */
   #isFileInDoubt = false;
   /** The version id of the file, in a bucket that keeps versions. */
   #version: string | null = null;
@@ -88,8 +88,8 @@ export class Upload {
       method: "POST",
       query: { uploadId },
       body: new TextEncoder().encode(xml),
-      // This code means that an earlier attempt succeeded but its response was lost. Reading the
-      // file back shows whether it is complete.
+      // `NoSuchUpload` means that an earlier attempt succeeded but its response was lost. Reading
+      // the file back shows whether it is complete.
       expected: ["NoSuchUpload"],
     });
     if (code !== "" || parseDocument(body, "CompleteMultipartUploadResult")) this.#id = undefined;
@@ -113,7 +113,7 @@ export class Upload {
     return [...left, `the unfinished upload of ${this.#path} ${failure}: abort it in the store`];
   }
 
-  /** Deletes the file, and returns clauses about what is left. */
+  /** Deletes the file, and returns a message for each thing that may be left in the bucket. */
   async #delete(): Promise<string[]> {
     if (!this.#isStored && !this.#isFileInDoubt) return [];
     const path = this.#path;

@@ -1,6 +1,6 @@
 /**
- * Stores new backups. All checks of a starting node are made while the data arrives. A backup
- * counts only after it was read back from where it is stored, with the same bytes.
+ * Stores new backups. While the data arrives, it is checked as a node would check it on loading. A
+ * backup counts only after it was read back from where it is stored, with the same bytes.
  */
 
 import { type Hash, printableText, type Result } from "../base/mod.ts";
@@ -16,7 +16,7 @@ import { type BackupStore, discardAfterError, StoreError } from "./store.ts";
 
 export type NewBackup = {
   readonly name: string;
-  /** The content of the file. An error that is thrown here cancels the backup. */
+  /** The content of the file. An error that this iterable throws cancels the backup. */
   readonly chunks: AsyncIterable<Uint8Array>;
 };
 
@@ -87,7 +87,7 @@ class ChunkCopy implements AsyncIterable<Uint8Array> {
   #used = Promise.withResolvers<void>();
   #isClosed = false;
 
-  /** Passes `chunks` on to the first reader, each one after the second reader is done with it. */
+  /** Yields each of `chunks` after the reader that iterates over this object is done with it. */
   async *filledBy(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array, void, void> {
     try {
       for await (const chunk of chunks) {

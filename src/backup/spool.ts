@@ -10,7 +10,7 @@ const READ_BYTES = 256 * 1024;
 
 type Ports = { readonly disk: Disk; readonly random: Random };
 
-/** A failure of the disk is thrown as a {@link StoreError}. */
+/** A temporary copy of a piped backup. A failure of the disk is thrown as a {@link StoreError}. */
 export class Spool implements AsyncIterable<Uint8Array> {
   readonly #ports: Ports;
   readonly #directory: string;
@@ -23,7 +23,7 @@ export class Spool implements AsyncIterable<Uint8Array> {
     this.#directory = directory;
   }
 
-  /** Stores each chunk after the reader has accepted it. */
+  /** Passes `chunks` on, and appends each to the temporary file once the caller has used it. */
   async *filledBy(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array, void, void> {
     for await (const chunk of chunks) {
       yield chunk;

@@ -1,14 +1,14 @@
 /** Where backups are stored: a directory, or a bucket of an S3-compatible store. */
 
 /**
- * The time for removing an unfinished file. It is short enough for a node that stops, and for the
- * 10 seconds that Docker waits.
+ * The time limit for removing an unfinished backup when the process stops. It is well below the 10
+ * seconds after which Docker kills a container.
  */
 export const CLEANUP_MS = 3_000;
-/** Ends the name of a file in a directory until the file is accepted. */
+/** The suffix of a backup in a directory until it was read back and checked. */
 export const TEMP_SUFFIX = ".tmp";
 
-/** Every method rejects with {@link StoreError} only. */
+/** A directory or bucket with backups. Its methods reject only with {@link StoreError}. */
 export interface BackupStore {
   /** The directory or bucket as the user named it, for messages. */
   readonly location: string;

@@ -19,7 +19,7 @@ type Format = {
 
 const GZIP = /^1f8b/;
 const FORMATS: readonly Format[] = [
-  // pzstd begins with a frame that is to be skipped.
+  // The second pattern is the skippable frame with which files from pzstd begin.
   { start: /^(28b52ffd|502a4d18)/, is: "compressed with zstd", command: "zstd -dc" },
   { start: /^fd377a585a00/, is: "compressed with xz", command: "xz -dc" },
   { start: /^5d0000/, is: "compressed with lzma", command: "xz -dc" },
@@ -35,7 +35,7 @@ const FORMATS: readonly Format[] = [
 ];
 /** How many bytes are read to detect the format. Tar needs the most. */
 const START_BYTES = 262;
-/** A backup is recognised first, because a value in it may look like one of the other formats. */
+/** A backup's first bytes. They are tested first, since a value may look like an archive. */
 const BACKUP_START = "KEVA";
 
 /** Decompresses the source if needed. Reading an unsupported format throws {@link StoreError}. */

@@ -27,7 +27,7 @@ import type { PeerConnection } from "./transport.ts";
 
 const BODY = 9;
 
-/** What the other side of a call has sent. Only `key` is authenticated. */
+/** The request or answer of a one-off call between two nodes. Only `key` is authenticated. */
 export type ReceivedCall = Member & {
   /** The id of the sender's cluster, in hexadecimal. */
   readonly cluster: string;
@@ -36,10 +36,10 @@ export type ReceivedCall = Member & {
   readonly body: Uint8Array;
 };
 
-/** Why a call failed. `isRefused` is true if the other node is of another cluster or level. */
+/** Why a call failed. `isRefused` means that the nodes differ in cluster or format level. */
 export type CallError = { readonly reason: string; readonly isRefused: boolean };
 
-/** The body of a request, or a function that makes it for the other node's highest level. */
+/** The body of a request, or a function that makes it for the receiver's highest format level. */
 export type CallRequest = Uint8Array | ((levelMax: number) => Uint8Array);
 
 type Side = { readonly ports: Pick<LinkPorts, "clock" | "hash">; readonly self: SelfIdentity };
@@ -74,11 +74,11 @@ export type IncomingCall = PeerConnection & {
 };
 
 export type PredecessorOptions = {
-  /** Whether the cluster with this id, in hexadecimal, may call although it is another one. */
+  /** Whether this cluster was restored from the one with this id (hex), whose nodes may call it. */
   readonly isPredecessor?: ((cluster: string) => boolean) | undefined;
 };
 
-/** Serves a call whose greeting has arrived. */
+/** Finishes the handshake of an incoming call, reads its one request, and sends the answer. */
 export async function serveCall(
   { ports, self, isPredecessor }: Side & PredecessorOptions,
   incoming: IncomingCall,
@@ -88,7 +88,7 @@ export async function serveCall(
   // The name of the receiver is not checked, because a caller may know only an address.
   const isOld = isPredecessor?.(hex(greeting.cluster)) === true;
   const fits = isOld ? ok() : checkGreeting({ ...greeting, to: self.id }, self);
-  // The cluster from which this one was restored may have a lower level, so its levels are echoed.
+  // A caller from before a restore may have a lower format level, so it is shown its own levels.
   const shown = isOld ? { ...self, levels: greeting.levels } : self;
   await stream.withDeadline(async () => {
     if (!fits.ok) return await stream.write(encodeRefusal(ports.hash, fits.error));
@@ -102,7 +102,7 @@ export async function serveCall(
   }, limits.callTimeoutMs);
 }
 
-/** Serves a connection on a port that has only calls, and closes it. */
+/** Answers one call and closes the connection. This is for a port that accepts no links. */
 export async function answerCall(
   side: Side,
   dialed: PeerConnection,

@@ -62,7 +62,7 @@ export function encodeMessage(writer: ByteWriter, hash: Hash, message: PeerMessa
     return writeFrame(writer, hash, KINDS[message.kind], (body) => writeOther(body, message));
   }
   const inner = message.message;
-  // A snapshot is sent in chunks, and the last chunk replaces this message.
+  // An `install` is never encoded: the receiver makes it from the last chunk of the snapshot.
   assert(inner.kind !== "install", "an install message is sent as chunks");
   writeFrame(writer, hash, RAFT_KINDS[inner.kind], (body) => writeRaft(body, inner));
 }

@@ -37,14 +37,14 @@ export const PONG = 5;
 export const PROGRESS_BODY = Uint8Array.of(1);
 /**
  * A frame without a body: the last one that its sender sends on this connection. The sender
- * continues on a new connection, on which it has sent a renewal greeting.
+ * continues on a new connection, which it has opened because a key has changed.
  */
 export const MOVED = 6;
 const LENGTH_BYTES = 4;
 /** The initial size of a stream's buffer, and the size from which a grown buffer is not reused. */
 const BUFFER_BYTES = 64 * 1024;
 const BUFFER_KEPT_BYTES_MAX = 1024 * 1024;
-/** The least free space for a read, unless the frame limit is smaller. */
+/** The buffer has at least this much free space for a read, unless frames must be smaller. */
 const SPACE_BYTES = 16 * 1024;
 
 export type Frame = { readonly kind: number; readonly body: Uint8Array };
@@ -154,7 +154,7 @@ export class FrameReader {
 
   /**
    * Grows the buffer to twice the pending bytes, so that the total cost of copying stays linear.
-   * When much of a frame has arrived, the rest of it gets its memory at once.
+   * Once much of a frame has arrived, the buffer grows to the frame's full length.
    */
   #makeRoom(): void {
     const pending = this.#buffer.subarray(this.#start, this.#end);

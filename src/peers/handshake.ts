@@ -42,7 +42,7 @@ const RENEWAL = 7;
 const CALL = 8;
 const PROCESS_LEVEL = 3;
 
-/** The identity of this node in its greetings. */
+/** The identity that this node sends in the handshake of each connection. */
 export type SelfIdentity = {
   readonly id: NodeId;
   /** The id of the cluster, 16 bytes long. */
@@ -60,7 +60,7 @@ export type SelfIdentity = {
   readonly levels: Levels;
 };
 
-/** The identity that another node has sent. It has no `process` below level 3. */
+/** The identity that another node has sent in a handshake. `process` needs format level 3. */
 export type Greeting = Omit<SelfIdentity, "id"> & { readonly from: NodeId; readonly to: NodeId };
 
 export function encodeHello(hash: Hash, self: SelfIdentity, to: NodeId): Uint8Array {
@@ -83,7 +83,7 @@ export function encodeRefusal(hash: Hash, reason: string): Uint8Array {
   return encodeFrame(hash, REFUSAL, new ByteWriter().text(reason).finish());
 }
 
-/** Decodes the first frame from a dialer. */
+/** Decodes the first frame from the node that has opened the connection. */
 export function decodeHello(frame: Frame): Result<Greeting, string> {
   if (![HELLO, RENEWAL, CALL].includes(frame.kind)) {
     return err("the first frame is not a greeting");
@@ -91,7 +91,7 @@ export function decodeHello(frame: Frame): Result<Greeting, string> {
   return decode(frame.body, readGreeting);
 }
 
-/** Decodes the answer to a dialer; a refusal becomes an error. */
+/** Decodes the answer to this node's greeting; a refusal becomes an error. */
 export function decodeAnswer(frame: Frame): Result<Greeting, string> {
   if (frame.kind === WELCOME) return decode(frame.body, readGreeting);
   if (frame.kind !== REFUSAL) return err("the answer is neither greeting nor refusal");
@@ -137,7 +137,7 @@ export function checkGreeting(greeting: Greeting, self: SelfIdentity): Result<vo
   return ok();
 }
 
-/** Whether a node has refused a greeting because it has the same name. */
+/** Whether `reason` says that the two nodes of a handshake have the same name. */
 export function isSameNameRefusal(reason: string): boolean {
   return reason.endsWith(NAMESAKE);
 }

@@ -46,7 +46,7 @@ export type IncomingOptions = PredecessorOptions & {
   readonly identities: PeerIdentities;
   readonly transport: Transport;
   readonly isPeer: (id: NodeId) => boolean;
-  /** Returns why a restarted peer is refused because its earlier process still runs, or null. */
+  /** Returns a reason for refusal if another process of the same peer still runs, or else null. */
   readonly checkRival: (greeting: Greeting) => Promise<string | null>;
   readonly onMessage: (from: NodeId, message: PeerMessage) => void;
   readonly onCall: (request: ReceivedCall) => Promise<Uint8Array>;
@@ -70,9 +70,9 @@ type Link = {
   moved: boolean;
   /** Resolves when all messages from this connection are delivered. */
   readonly ended: PromiseWithResolvers<void>;
-  /** Set after the handshake; see {@link IncomingLinks.reportProgress}. */
+  /** If an unfinished frame has grown, tells the peer and returns true. Set after the handshake. */
   reportProgress?: () => boolean;
-  /** How often progress was reported. */
+  /** How often the peer was told that a long frame is still arriving. */
   reports: number;
 };
 
@@ -86,7 +86,7 @@ const LOG_SOURCES_MAX = 1_000;
 export class IncomingLinks {
   readonly #options: IncomingOptions;
   readonly #live = new Map<NodeId, Link>();
-  /** Old connections of links that have moved. They end when all their messages are delivered. */
+  /** Connections that peers have replaced, kept until their messages are delivered. */
   readonly #leaving = new Map<NodeId, Link>();
   readonly #halfOpen = new Map<Connection, string>();
   readonly #loggedAt = new Map<string, number>();
@@ -180,7 +180,7 @@ export class IncomingLinks {
     }
     const { greeting, purpose } = greeted.value;
     const peer = greeting.from;
-    // Level, membership or authorised keys may have changed during the handshake.
+    // Check again: format level, members or authorised keys may have changed during the handshake.
     const fits = checkGreeting(greeting, self).ok && identities.isMember(greeting);
     if (!fits || transport.checkKey(peer, key) !== null) return connection.close();
     const before = this.#goLive(greeting, link, purpose === "renewal");
@@ -242,7 +242,7 @@ export class IncomingLinks {
     return written.ok ? ok({ greeting: hello.value, purpose }) : written;
   }
 
-  /** Why the peer is refused, or null. */
+  /** Checks a peer's cluster, name, key and data directory. Returns why it is refused, or null. */
   async #checkPeer(greeting: Greeting, key: PublicKeyBytes | null): Promise<string | null> {
     const { self, isPeer, identities, transport, checkRival } = this.#options;
     const fits = checkGreeting(greeting, self);

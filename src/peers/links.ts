@@ -44,18 +44,18 @@ export type LinksOptions = PredecessorOptions & {
   readonly checkMember: MemberCheck;
   /** Whether `peer` is listed as a member, but has never taken part in the running cluster. */
   readonly isUnbound?: (peer: NodeId) => boolean;
-  /** Stores the last start of each peer. By default the starts are kept only in memory. */
+  /** Stores each peer's last data directory and boot counter. By default they stay in memory. */
   readonly starts?: PeerStartStore;
   readonly onMessage: (from: NodeId, message: PeerMessage) => void;
   /** Answers a call from another node. It must not reject. */
   readonly onCall: (request: ReceivedCall) => Promise<Uint8Array>;
   /** Sends `peer` a request over the links, and resolves to whether it has answered in time. */
   readonly answers: (peer: NodeId) => Promise<boolean>;
-  /** The link to `peer` is up, so messages can be sent. */
+  /** Called when the link to `peer` is up, so that messages can be sent. */
   readonly onUp: (peer: NodeId) => void;
   /**
-   * A link with `peer`, in either direction, broke. Messages may be lost, and the peer's process
-   * may have ended. Called once per broken link.
+   * Called once for each broken link with `peer`, in either direction. Messages may be lost, and
+   * the peer's process may have ended.
    */
   readonly onDown: (peer: NodeId) => void;
 };
@@ -67,7 +67,7 @@ export type LinkKeys = {
     readonly id: NodeId;
     /** The peer's key on its link to this node; null while that is down. */
     readonly proven: PublicKeyBytes | null;
-    /** The peer's key on this node's link to it. The two differ while a key is being replaced. */
+    /** The peer's key on this node's link to it. It differs from `proven` during a key change. */
     readonly dialed: PublicKeyBytes | null;
     /** Whether this node's link to the peer is up, and if not, the reason if known. */
     readonly isUp: boolean;
@@ -175,7 +175,7 @@ export class Links {
     }
   }
 
-  /** Makes a call to `address`, where one of `peers` is expected. Never rejects. */
+  /** Sends one request to `address`, where one of `peers` is expected. Never rejects. */
   async call(
     { peers, address, self = this.#options.self }: CallTarget,
     request: CallRequest,
@@ -193,7 +193,7 @@ export class Links {
     return answer.ok ? answer : err(answer.error.reason);
   }
 
-  /** Whether the other side of a call has a key for its name. Always true without keys. */
+  /** Whether a call's sender used a key authorised for its name. True in a cluster without keys. */
   isAuthorised({ id, key }: ReceivedCall): boolean {
     return this.#options.transport.checkKey(id, key) === null;
   }
@@ -222,9 +222,9 @@ export class Links {
    */
   takeProgress(): { readonly to: NodeId[]; readonly from: NodeId[] } {
     const links = [...this.#outgoing];
-    // A slow transfer fills the queues of the network, which then delay its reports too. With only
-    // one such peer, the leader would step down in that gap, so the transfer still counts as
-    // progress.
+    // A slow transfer fills the queues of the network, which then delay the peer's progress reports
+    // too. If only one peer is that slow, it counts as making progress between its reports, so that
+    // the leader does not step down.
     const isAlone = links.filter(([, link]) => link.isSlow).length === 1;
     const to = links.filter(([, link]) => link.takeProgress() || (isAlone && link.isSlow))
       .map(([peer]) => peer);
@@ -242,8 +242,8 @@ export class Links {
   }
 
   /**
-   * The highest level that `peer` supports; null while the link is down. Messages that level 1 does
-   * not have may be sent only to peers that support their level.
+   * The highest format level that `peer` supports, and so which messages it understands. Null while
+   * the link is down.
    */
   levelOf(peer: NodeId): number | null {
     return this.isUp(peer) ? this.#identities.levelOf(peer) ?? null : null;
@@ -278,7 +278,7 @@ export class Links {
     return refusals;
   }
 
-  /** The refusal by a peer that has seen a copy of this node's data directory run, or null. */
+  /** A peer's reason for refusing this node if a copy of its data directory has run, or null. */
   get copyRefusal(): string | null {
     for (const [peer, refusal] of this.refusals) {
       if (isCopyRefusal(refusal)) return `${peer} has ${refusal}`;
@@ -286,7 +286,7 @@ export class Links {
     return null;
   }
 
-  /** Closes the links of peers that are refused since the membership or the level changed. */
+  /** Closes the links of peers that are not members any more or too old for the format level. */
   review(): void {
     const { levels } = this.#options.self;
     for (const [peer, link] of this.#outgoing) {

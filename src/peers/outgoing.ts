@@ -61,11 +61,11 @@ const SLOW_TRANSFER_MS = 500;
 
 export class OutgoingLink {
   readonly #options: OutgoingOptions;
-  /** The messages to send. The queue also holds the connection while the link is up. */
+  /** The messages to send. This queue also holds the connection while the link is up. */
   readonly #queue: SendQueue;
-  /** All open connections, including unfinished and moved ones. */
+  /** All open connections, including those in a handshake and those that the link has left. */
   readonly #connections = new Set<Connection>();
-  /** Only one renewal runs at a time. `#renewAgain` says that another must follow it. */
+  /** Whether the link is moving to a new connection, and whether another move must follow. */
   #isRenewing = false;
   #renewAgain = false;
   /** The connection to which the link has moved, until the old one has ended. */
@@ -79,10 +79,10 @@ export class OutgoingLink {
   #reasonLogged = "";
   #refusal: string | null = null;
   #problem: string | null = null;
-  /** How often the peer has reported progress, and that count at the last `takeProgress`. */
+  /** How often the peer has said that a long frame is arriving: by now, and at `takeProgress`. */
   #reports = 0;
   #reportsTaken = 0;
-  /** When the latest series of reports without a long gap began and ended. */
+  /** The times of the first and the last progress report of the peer's latest transfer. */
   #reported = { fromMs: 0, toMs: -Infinity };
 
   constructor(options: OutgoingOptions) {
@@ -134,7 +134,7 @@ export class OutgoingLink {
     return true;
   }
 
-  /** Whether a slow transfer has made progress within the time for which a link may be silent. */
+  /** Whether a long message is taking a while to reach the peer, but has recently made progress. */
   get isSlow(): boolean {
     const { fromMs, toMs } = this.#reported;
     return this.up && toMs - fromMs >= SLOW_TRANSFER_MS &&
@@ -151,8 +151,9 @@ export class OutgoingLink {
   }
 
   /**
-   * The peer is running, with the boot counter `boot`. Dials now instead of after the retry delay.
-   * A link to an earlier process of the peer is closed, because its end may never be reported.
+   * Dials now instead of after the retry delay, because the peer is known to run, with the boot
+   * counter `boot`. A link to an earlier process of the peer is closed, because its end may never
+   * be reported.
    */
   wake(boot: number): void {
     const connection = this.#queue.connection;
@@ -169,7 +170,7 @@ export class OutgoingLink {
     this.#dialNow();
   }
 
-  /** The peer now uses `key` on its own link. If this link has another key, it is renewed. */
+  /** Moves to a new connection if the peer now authenticates with another key than on this link. */
   follow(key: PublicKeyBytes | null): void {
     const { key: current } = this;
     if (key !== null && current !== null && !bytesEqual(key, current)) void this.renew();
@@ -300,7 +301,7 @@ export class OutgoingLink {
       const isUnanswered = key !== null && this.#refusal === null;
       return greeted.error + (isUnanswered ? `; ${peer} may not know this node's key` : "");
     }
-    // Level, membership or authorised keys may have changed during the handshake.
+    // Check again: format level, members or authorised keys may have changed during the handshake.
     const fits = checkGreeting(greeted.value, self);
     if (!fits.ok) return fits.error;
     if (!identities.isMember(greeted.value)) return `${peer} was removed`;
@@ -323,7 +324,7 @@ export class OutgoingLink {
     }
   }
 
-  /** The peer only answers pings on this connection. Any other frame ends it. */
+  /** Pings the peer until the connection ends, and returns why. Any frame but a pong ends it. */
   async #untilConnectionEnds({ stream, connection }: OpenConnection): Promise<string> {
     const liveness = new Liveness({
       clock: this.#options.ports.clock,

@@ -17,7 +17,7 @@ export type MemberCheck = (id: NodeId, directory: string) => string | null;
 
 export type PeerStart = Pick<Greeting, "directory" | "boot" | "process">;
 
-/** The last start of each peer that this node has seen, also in earlier processes. */
+/** The data directory and boot counter with which each peer last connected, kept over restarts. */
 export type PeerStartStore = {
   get(peer: NodeId): PeerStart | undefined;
   set(peer: NodeId, start: PeerStart): unknown;
@@ -30,7 +30,7 @@ export function cloneRefusal(peer: NodeId): string {
   return `${peer} already runs in another process, on a copy of its data directory`;
 }
 
-/** Whether a peer has refused this node because the original of its data directory runs. */
+/** Whether a peer has refused this node because it runs on a copy of a running node's data. */
 export function isCloneRefusal(reason: string): boolean {
   return reason.endsWith(cloneRefusal(""));
 }
@@ -67,12 +67,12 @@ export class PeerIdentities {
     return seen && hex(seen.directory);
   }
 
-  /** The highest level that `peer` supports; undefined before its first connection. */
+  /** The highest format level that `peer` supports; undefined before its first connection. */
   levelOf(peer: NodeId): number | undefined {
     return this.#seen.get(peer)?.levels.max;
   }
 
-  /** Remembers the identity and returns null, or returns why the peer is refused. */
+  /** Checks a peer's data directory and boot counter. Returns why it is refused, or stores them. */
   admit(greeting: Greeting): string | null {
     const { from, directory, boot } = greeting;
     const refused = this.#checkMember(from, hex(directory));
@@ -92,7 +92,7 @@ export class PeerIdentities {
     return null;
   }
 
-  /** Whether `greeting` is from a later start of the data directory that was seen last. */
+  /** Whether the peer has the same data directory as last time, and a higher boot counter. */
   isLaterStart({ from, directory, boot }: Greeting): boolean {
     const seen = this.#seen.get(from);
     return seen !== undefined && bytesEqual(seen.directory, directory) && boot > seen.boot;

@@ -1,8 +1,8 @@
 /**
  * The messages that wait to be sent to one peer, and the connection on which they are sent. All
  * messages that one loop turn queues are sent in one write. Short messages that somebody waits for,
- * such as heartbeats, votes and acknowledgements, overtake the others, which a slow link may need
- * minutes for. Each of the two kinds keeps its order.
+ * such as heartbeats, votes and acknowledgements, overtake bulk data, for which a slow link may
+ * need minutes. Each of the two kinds keeps its order.
  */
 
 import { BoundedQueue, ByteWriter, type Hash, limits } from "../base/mod.ts";
@@ -47,7 +47,7 @@ export class SendQueue {
     this.#onMoved = onMoved;
   }
 
-  /** Null while the link is down. */
+  /** The connection on which messages are sent. Null while the link is down. */
   get connection(): OpenConnection | null {
     return this.#connection;
   }
@@ -71,7 +71,7 @@ export class SendQueue {
     this.#connection = connection;
   }
 
-  /** The link is down. Discards the waiting messages; `onDown` reports the loss. */
+  /** Discards the waiting messages because the link is down. The caller reports their loss. */
   close(): void {
     this.#connection = null;
     this.#urgent.drain();
@@ -155,11 +155,11 @@ function newQueue(): BoundedQueue<PeerMessage> {
   return new BoundedQueue<PeerMessage>(bounds, messageBytes);
 }
 
-/** Even an append without entries is not urgent, because it refers to the appends before it. */
+/** Whether a message may overtake others. No append may, because it refers to earlier appends. */
 function isUrgent(message: PeerMessage): boolean {
   const { kind } = message;
   if (kind === "raft") return message.message.kind !== "append";
-  // A history must arrive before the votes and heartbeats that follow it.
+  // A peer must compare log histories before it acts on later votes and heartbeats.
   if (kind === "history") return true;
   return kind === "snapshotAck" || kind === "statusRequest" || kind === "statusReply";
 }

@@ -88,8 +88,8 @@ export class FrameStream {
   }
 
   /**
-   * Runs a handshake with a deadline. When it passes, the connection is closed, which ends the
-   * reads and writes that `run` waits for.
+   * Runs a handshake with a deadline. When the deadline passes, the connection is closed, which
+   * ends the reads and writes that `run` waits for.
    */
   async withDeadline<T>(
     run: () => Promise<Result<T, string>>,

@@ -42,7 +42,7 @@ export interface Transport {
   checkKey(id: NodeId, key: PublicKeyBytes | null): string | null;
   /** The authorised keys of all nodes. Undefined in a cluster without keys. */
   readonly authorised: KeysByNode | undefined;
-  /** Replaces the authorised keys. Holders of the keys in `guests` may only make calls. */
+  /** Replaces the authorised keys. Keys in `guests` allow single requests, but no links. */
   authorise(authorised: KeysByNode, guests: readonly PublicKeyBytes[]): void;
 }
 
@@ -95,7 +95,7 @@ export class KeyedTransport implements Transport {
     return this.#listener = await this.#endpoint.listen(address, options);
   }
 
-  /** Tries all keys of the peers, the last one first, because new keys are added at the end. */
+  /** Dials with each authorised key of `peers` until one fits, beginning with the newest. */
   async dial(
     peers: readonly NodeId[],
     address: Address,
@@ -125,7 +125,7 @@ export class KeyedTransport implements Transport {
     this.#listener?.trust(this.#trusted());
   }
 
-  /** The keys that may connect. `checkKey` checks the owner once a greeting has named it. */
+  /** The keys that may connect. Whose key it is gets checked later, by `checkKey`. */
   #trusted(): PublicKeyBytes[] {
     const others = [...this.#authorised].filter(([id]) => id !== this.#self);
     return [...others.flatMap(([, keys]) => keys), ...this.#guests];

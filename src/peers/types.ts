@@ -55,10 +55,10 @@ export type StatusReply = {
   readonly status: Uint8Array;
 };
 
-/** The digest of the sender's state after the entry at `index`. It needs level 2 or higher. */
+/** A hash of the sender's state after the entry at `index`. It needs format level 2. */
 export type StateDigest = { readonly index: Index; readonly digest: string };
 
-/** Asks the leader for a snapshot of at least this index. It needs level 2 or higher. */
+/** Asks the leader for a snapshot of at least this index. It needs format level 2. */
 export type StateRequest = { readonly kind: "stateRequest"; readonly index: Index };
 
 export type PeerMessage =
@@ -71,7 +71,7 @@ export type PeerMessage =
   | StatusReply
   | { readonly kind: "digest" } & StateDigest
   | StateRequest
-  /** A `history` message is sent only to nodes that support level 4. */
+  /** A summary of the sender's log, to detect diverged logs. It needs format level 4. */
   | { readonly kind: "history"; readonly history: History };
 
 /** The sender and the receiver of the messages on a link. */

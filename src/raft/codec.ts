@@ -7,7 +7,7 @@
  * entry       index u64, term u64, kind u8 (0 noop, 1 command, 2 membership), payload (u32 length)
  * membership  voters, learners: count u16, then for each member id and directory (u16 length)
  * term starts count u16, then for each a position and the id (24 bytes)
- * snapshot    position, membership; if it has term starts: position, 0xffff u16, term starts, membership
+ * snapshot    position, membership; with term starts: position, 0xffff u16, term starts, membership
  * history     id and directory, origin, term u64, commit u64, term starts, voters,
  *             index of the last change of members u64
  * ```
@@ -27,7 +27,7 @@ import type {
 } from "./types.ts";
 
 const ENTRY_KINDS: readonly EntryKind[] = ["noop", "command", "membership"];
-/** Marks a snapshot reference with term starts. Levels before 4 have the number of voters here. */
+/** Marks a snapshot reference with term starts. Before format level 4, the voter count is here. */
 const HAS_TERM_STARTS = 0xffff;
 
 export function writePosition(writer: ByteWriter, position: Position): void {

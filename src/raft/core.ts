@@ -37,7 +37,7 @@ import type {
 
 /** The log on disk, from which entries are read for a follower or state machine that lags far. */
 export type StoredLog = {
-  /** Beyond this size, entries that are applied and stable are evicted from memory. */
+  /** When the log takes more memory than this, applied and synced entries stay only on disk. */
   readonly keptBytes: number;
   /**
    * Reads entries from the index `from` on, which must have the given terms. It may return fewer
@@ -50,16 +50,16 @@ export type RaftOptions = {
   readonly id: NodeId;
   /**
    * The id of this node's data directory, in hex. Without it, members are identified by name only,
-   * and a majority is always enough.
+   * and even a new cluster needs only a majority instead of all voters.
    */
   readonly directory?: string;
   /**
-   * Whether this node joined an existing cluster. The start of the log may then list a voter with
-   * the same name and no data directory, which was another node.
+   * Whether this node joined an existing cluster. If so, a voter in the log that has this node's
+   * name but no data directory is an earlier node, and not this one.
    */
   readonly hasJoined?: boolean;
   readonly random: Random;
-  /** Makes the payload of the no-op with which this node begins a term. The default is empty. */
+  /** Makes a unique id for the no-op with which this node begins a term. The default is empty. */
   readonly termId?: () => Uint8Array;
   /** Access to the log on disk. Without it, all entries after the snapshot stay in memory. */
   readonly stored?: StoredLog;
@@ -80,7 +80,7 @@ export type LogDamage = "lost" | "forked";
 
 /** An election in which this node is a candidate. */
 export type Campaign = {
-  /** A pre-vote only asks who would vote for this node. No node changes its term (§9.6). */
+  /** A pre-vote only asks who would vote for this node. No node changes its term. */
   readonly pre: boolean;
   readonly transfer: boolean;
   readonly granted: Set<NodeId>;
@@ -106,7 +106,7 @@ export class Core {
   #term: Term;
   #vote: NodeId | null;
   #commit: Index;
-  /** The commit index in the last hard state that was handed to storage. */
+  /** The commit index that was last handed to storage, together with term and vote. */
   #commitTaken: Index;
   /** This node's latest acknowledgement of entries: the matched index, and the leader's term. */
   acknowledged: { readonly matched: Index; readonly term: Term } | null = null;
@@ -117,9 +117,9 @@ export class Core {
   commitToStore: Index = 0;
   applied: Index;
   snapshot: SnapshotRef;
-  /** The first entry of each term, with its id (R14). Each change makes a new list. */
+  /** The position and unique id of each term's first entry. The list is replaced, not mutated. */
   termStarts: readonly TermStart[];
-  /** Whether a majority, instead of all voters, may decide during the bootstrap (R12). */
+  /** Whether a new cluster may begin with a majority instead of all voters (invariant R12). */
   mayBootstrapWithMajority = false;
 
   role: Role = "follower";
@@ -132,7 +132,7 @@ export class Core {
   ticksElapsed = 0;
   /** When `ticksElapsed` reaches this, an election starts. */
   ticksTimeout = 0;
-  /** Ticks since a leader was last heard. Until the timeout, other candidates are refused. */
+  /** Ticks since a leader was last heard. Below `electionTicks`, vote requests are ignored. */
   ticksQuiet: number;
 
   /** Messages that can be sent immediately. */
@@ -175,8 +175,8 @@ export class Core {
   }
 
   /**
-   * The first timeout is short. If there is a leader, this node hears from it within two
-   * heartbeats. If not, the cluster need not wait a whole election timeout for one.
+   * The first election timeout after a start is short. If there is a leader, this node hears from
+   * it within two heartbeats. If not, the cluster need not wait a whole election timeout for one.
    */
   #firstTimeout(): number {
     const { electionTicks, heartbeatTicks, random } = this.options;
@@ -213,7 +213,7 @@ export class Core {
     return isVoter(membership, id, directory) && !(hasJoined && isVoter(membership, id, ""));
   }
 
-  /** How many voters must agree on a decision: a majority, or all during bootstrap (R12). */
+  /** How many voters must agree: a majority, or all while a new cluster is bootstrapping. */
   get quorum(): number {
     const { voters } = this.membership;
     const all = this.options.directory !== undefined && isBootstrapping(this.membership) &&
@@ -223,13 +223,14 @@ export class Core {
 
   /**
    * Whether this node can be a candidate: it is a voter, or was removed by a change that may not be
-   * committed. In the second case only its log may be long enough to win (§4.2.2, figure 4.6).
+   * committed. A removed node may be the only one whose log is long enough to win (Raft thesis
+   * §4.2.2, figure 4.6).
    */
   get mayCampaign(): boolean {
     return this.memberships.since(this.#commit).some((one) => this.#votesIn(one));
   }
 
-  /** All members but this node. */
+  /** The ids of all voters and learners except this node. */
   get others(): NodeId[] {
     return memberIds(this.membership).filter((id) => id !== this.id);
   }
@@ -261,7 +262,7 @@ export class Core {
     this.resetElectionTimer();
   }
 
-  /** Enters the next term and votes for itself. */
+  /** Enters the next term, in which this node votes for itself. */
   enterCandidacy(): void {
     this.elections++;
     this.#enterTerm(this.#term + 1, this.id);
@@ -280,7 +281,7 @@ export class Core {
   /** Records that a message from the leader of the current term has arrived. */
   heardLeader(leader: NodeId): void {
     if (this.role !== "follower" || this.leader !== leader) this.becomeFollower(this.#term, leader);
-    // `leaderLost` may have shortened the timeout, but the leader is alive.
+    // A broken link may have shortened the election timeout. The leader is alive, so undo that.
     if (this.ticksTimeout < this.options.electionTicks) this.resetElectionTimer();
     this.ticksElapsed = 0;
     this.ticksQuiet = 0;
@@ -319,7 +320,7 @@ export class Core {
     this.#commit = index;
   }
 
-  /** The snapshot becomes the start of the log. Later entries stay if they continue it. */
+  /** Makes the leader's snapshot the start of the log. Later entries stay if they continue it. */
   install(snapshot: SnapshotRef): void {
     const { position, membership } = snapshot;
     invariant("R8", position.index > this.#commit, () => `old snapshot ${position.index}`);
@@ -339,7 +340,7 @@ export class Core {
     this.halted ??= reason;
   }
 
-  /** Forgets the term starts that no later snapshot needs. */
+  /** Forgets the ids of old terms, except the latest ones, which snapshots must contain. */
   trimTermStarts(): void {
     const { index } = this.snapshot.position;
     const later = this.termStarts.filter((start) => start.index > index);
@@ -348,8 +349,8 @@ export class Core {
   }
 
   /**
-   * Compares a position of the leader with the committed entry at its index. If their terms differ,
-   * the node halts and false is returned.
+   * Checks a position in the leader's log against the entry that this node has committed at that
+   * index. If their terms differ, halts the node and returns false.
    */
   confirmCommitted({ index, term }: Position, leader: NodeId): boolean {
     if (index > this.#commit) return true;
@@ -389,9 +390,9 @@ export class Core {
   }
 
   /**
-   * The hard state for the next write. Its commit index covers only entries that are already on
-   * disk. A crash may store the hard state without the entries of the same write. After the
-   * restart, older entries that those were to replace would then count as committed.
+   * Returns term, vote and commit index for the next write. The commit index covers only synced
+   * entries, because a crash may store it without the entries of the same write. Old entries that
+   * the write was to replace would then count as committed.
    */
   takeHard(): HardState {
     this.#hardDirty = false;
@@ -421,7 +422,7 @@ export class Core {
     else this.halt(`membership entry ${entry.index}@${entry.term}: ${membership.error}`);
   }
 
-  /** Checks R7 and R8. Called after every input. */
+  /** Checks after every input that the log indexes are in order and the role is consistent. */
   check(): void {
     const { base, last } = this.log;
     const ordered = base.index <= this.snapshot.position.index &&

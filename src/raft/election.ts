@@ -1,13 +1,13 @@
 /**
- * Elections (§3.4, §3.6.1) with pre-vote (§9.6). Votes are refused while there is a leader
- * (§4.2.3), unless the leader itself asks for the election in order to hand over (§3.10).
+ * Elections (Raft thesis §3.4, §3.6.1) with pre-vote (§9.6). Votes are refused while there is a
+ * leader (§4.2.3), unless the leader itself asks for the election in order to hand over (§3.10).
  */
 
 import { becomeLeader } from "./replication.ts";
 import type { Core } from "./core.ts";
 import type { NodeId, TimeoutNow, VoteReply, VoteRequest } from "./types.ts";
 
-/** One tick of a follower or candidate. */
+/** Advances the timers of a follower or candidate, and starts a pre-vote after a timeout. */
 export function tickElection(core: Core): void {
   core.ticksElapsed++;
   core.ticksQuiet++;
@@ -35,7 +35,7 @@ function campaign(core: Core, kind: { pre: boolean; transfer: boolean }): void {
   const ticks = core.campaign?.ticks ?? 0;
   core.becomeFollower(core.term, null);
   core.role = "candidate";
-  // The votes take as long as the pre-votes did, and a retry before they arrive would discard them.
+  // The votes will take as long as the pre-votes did, so the timeout is extended by that time.
   const roundTripTicks = kind.pre ? 0 : Math.min(ticks, core.options.electionTicks);
   core.ticksTimeout = retryTicks(core) + roundTripTicks;
   core.campaign = { ...kind, granted: new Set(), refused: new Set(), ticks };
@@ -57,9 +57,8 @@ function campaign(core: Core, kind: { pre: boolean; transfer: boolean }): void {
 }
 
 /**
- * The timeout after which a candidate tries again. If two candidates have split the votes, only the
- * random part prevents a repetition, so a whole election timeout would be a waste. It is long
- * enough to store a vote on a slow disk.
+ * The timeout after which a candidate tries again. It is shorter than an election timeout, because
+ * only its random part resolves a split vote, but long enough to store a vote on a slow disk.
  */
 function retryTicks({ options: { electionTicks, random } }: Core): number {
   return 1 + Math.floor(electionTicks / 3) + random.below(1 + Math.floor(electionTicks / 2));
@@ -84,7 +83,7 @@ export function onVoteRequest(core: Core, request: VoteRequest): void {
     core.ticksElapsed = 0;
   }
   if (granted && pre && isBetterRival(core, request)) core.becomeFollower(core.term, null);
-  // A granted pre-vote has the term of the request, so that the candidate can match them.
+  // A granted pre-vote repeats the request's term, so the candidate knows which one it answers.
   const term = pre && granted ? request.term : core.term;
   const outbox = granted ? core.sendAfterWrite : core.send;
   outbox.push({ kind: "voteReply", from: core.id, to: from, term, pre, granted });
@@ -100,7 +99,7 @@ function isBetterRival({ campaign, id, log }: Core, { from, last }: VoteRequest)
   return last.term !== log.last.term || last.index !== log.last.index || from < id;
 }
 
-/** Whether vote requests must be ignored because there is a leader (§4.2.3). */
+/** Whether vote requests must be ignored because there is a leader (Raft thesis §4.2.3). */
 export function hasLiveLeader(core: Core): boolean {
   if (core.role === "leader") return true;
   return core.leader !== null && core.ticksQuiet < core.options.electionTicks;
@@ -133,9 +132,9 @@ function count(core: Core, voter: NodeId, granted: boolean): void {
 }
 
 /**
- * The link to `peer` broke. If `peer` is the leader, its process has probably ended. So this node
- * no longer refuses other candidates and starts an election soon. If the leader is alive after all,
- * the other nodes still hear from it and refuse the pre-vote.
+ * Handles a broken link to `peer`. If that is the leader, its process has probably ended, so this
+ * node stops refusing other candidates and starts an election soon. If the leader is alive after
+ * all, the other nodes still hear from it and refuse the pre-vote.
  */
 export function onLinkLost(core: Core, peer: NodeId): void {
   if (core.leader !== peer || core.role !== "follower") return;

@@ -19,11 +19,11 @@ const KINDS: readonly EntryKind[] = ["noop", "command", "membership"];
 /** Consecutive entries in one buffer. An entry larger than a block has a block of its own. */
 type Block = {
   readonly first: Index;
-  /** A long entry, whose payload was not copied. It is the only one in its block. */
+  /** Set instead of `bytes` if the block consists of one entry that is too long to copy. */
   long: Entry | undefined;
   /** The kinds and payloads of the entries. Empty once the block is evicted from memory. */
   bytes: Uint8Array;
-  /** The end offset of each entry. */
+  /** The offset in `bytes` at which each entry ends. */
   readonly ends: number[];
   readonly terms: Term[];
 };
@@ -32,9 +32,9 @@ export class Entries {
   readonly #blocks: Block[] = [];
   /** The index of the next entry. */
   #next: Index;
-  /** The block that was used last. Most reads are sequential, so it saves the search. */
+  /** The block that was used last. Most reads are sequential, so this saves a binary search. */
   #recent: Block | undefined;
-  /** The number of blocks at the start that are evicted. */
+  /** How many of the oldest blocks are evicted: their payloads are only on disk. */
   #evicted = 0;
   #sizeBytes = 0;
 
@@ -62,7 +62,7 @@ export class Entries {
     return this.#blocks[this.#evicted]?.first ?? this.#next;
   }
 
-  /** Returns the entry at `index`. In this method and the next two, the entry must exist. */
+  /** Returns the entry at `index`, which must exist and be in memory. */
   at(index: Index): Entry {
     assert(index >= this.firstInMemory, "the entry is in memory");
     const block = this.#blockOf(index);
@@ -117,7 +117,7 @@ export class Entries {
       const { first, bytes } = last;
       const ends = last.ends.slice(0, index - first);
       const terms = last.terms.slice(0, index - first);
-      // The free space is cut off, because it may contain bytes of truncated entries (R13).
+      // Returned payloads may still point into the rest of the block, so it is not reused.
       this.#blocks.push({ ...last, bytes: bytes.subarray(0, ends.at(-1)), ends, terms });
     }
     this.#evicted = Math.min(this.#evicted, this.#blocks.length);
@@ -175,7 +175,7 @@ export class Entries {
     if (open !== undefined && (open.ends.at(-1) ?? 0) + lengthBytes <= open.bytes.length) {
       return open;
     }
-    // The unused rest of the last block is smaller than this entry, so at most half is wasted.
+    // The entry needs a new block. The space wasted in the old one is smaller than this entry.
     const bytes = new Uint8Array(Math.max(BLOCK_BYTES, lengthBytes));
     return this.#add({ long: undefined, bytes, ends: [], terms: [] });
   }

@@ -17,10 +17,10 @@ import { hex } from "../base/mod.ts";
 import { majority } from "./quorum.ts";
 import type { Entry, History, Index, Member, SnapshotRef, Term, TermStart } from "./types.ts";
 
-/** The first level (format version) at which terms have ids. */
+/** The first format level at which a leader begins its term with a no-op that has a unique id. */
 export const HISTORY_LEVEL = 4;
 
-/** How many term starts a snapshot or a message has. It is part of the format: see `knownFrom`. */
+/** How many term ids a snapshot or message has at most. All versions must use the same limit. */
 export const TERM_STARTS_MAX = 128;
 
 /** The length of the random id of a term. */
@@ -31,7 +31,7 @@ export function termStartOf({ kind, index, term, payload }: Entry): TermStart | 
   return { index, term, id: hex(payload) };
 }
 
-/** The term starts up to `index`, as many as a snapshot or a message takes. */
+/** The latest term starts up to `index`, as many as fit into a snapshot or a message. */
 export function latestTermStarts(starts: readonly TermStart[], index = Infinity): TermStart[] {
   return starts.filter((start) => start.index <= index).slice(-TERM_STARTS_MAX);
 }
@@ -58,8 +58,8 @@ export function findFork(ours: readonly TermStart[], theirs: readonly TermStart[
 
 /**
  * Whether the snapshot `ref` belongs to another history than the one that led to `known`. Clusters
- * of one name share their id, so only term starts or the data directories of the voters tell them
- * apart.
+ * of one name share their id, so this compares the unique ids of their terms, or else the data
+ * directories of their voters.
  */
 export function isOfOtherHistory(ref: SnapshotRef, known: SnapshotRef): boolean {
   if (ref.position.index > known.position.index) return false;
@@ -73,7 +73,7 @@ export function isOfOtherHistory(ref: SnapshotRef, known: SnapshotRef): boolean 
     !its.some((directory) => ours.includes(directory));
 }
 
-/** The index from which the list is complete. A full list may have lost its oldest elements. */
+/** The log index from which `starts` lists every term. A full list may lack the oldest terms. */
 function knownFrom(starts: readonly TermStart[]): Index {
   return starts.length < TERM_STARTS_MAX ? 0 : (starts[0] as TermStart).index;
 }
@@ -82,8 +82,8 @@ function knownFrom(starts: readonly TermStart[]): Index {
 export type ForkSide = { readonly commit: Index; readonly term: Term };
 
 /**
- * Whether the fork is one that Raft cannot produce. Logs often end in different entries, but only
- * one of them can have committed those.
+ * Whether two logs diverge in a way that Raft cannot produce. It is normal that they end in
+ * different entries, as long as at most one node has committed its own.
  */
 export function isContradiction(
   { index, ours, theirs }: Fork,
@@ -93,7 +93,7 @@ export function isContradiction(
   if (index === Infinity) return false;
   if (we.commit >= index && they.commit >= index) return true;
   const hasTwoLeaders = ours.some(({ term }) => theirs.some((one) => one.term === term));
-  // A leader has all entries that were committed in its term or before (§3.6.1).
+  // A leader has all entries that were committed in its term or before (Raft thesis §3.6.1).
   const overrules = (starts: readonly TermStart[], other: ForkSide) =>
     other.commit >= index && (starts.at(-1)?.term ?? -1) >= other.term;
   return hasTwoLeaders || overrules(theirs, we) || overrules(ours, they);
@@ -112,13 +112,13 @@ export function findRestoredCopy(fork: Fork, one: History, other: History): Hist
   return lead === 0 ? undefined : lead < 0 ? one : other;
 }
 
-/** Whether a majority of the voters of `history` is left without the members in `lost`. */
+/** Whether `history` still has a majority of its voters if the members in `lost` are missing. */
 export function hasMajorityWithout({ voters }: History, lost: readonly Member[]): boolean {
   const left = voters.filter((voter) => !lost.some((one) => isMember(voter, one)));
   return left.length >= majority(voters.length);
 }
 
-/** Whether two histories could each have a majority at the same time. */
+/** Whether two diverged clusters, which may share voters, could both have a majority at once. */
 export function canBothServe(one: History, other: History): boolean {
   const shared =
     one.voters.filter((voter) =>

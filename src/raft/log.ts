@@ -34,7 +34,7 @@ export class Log {
   /** The index from which the next write must truncate the log on disk, if it must. */
   #truncatedFrom: Index | undefined;
 
-  /** The entries come from disk, so they are stable; see `RecoveredLog`. */
+  /** Creates the log from the entries that were recovered from disk, which count as durable. */
   constructor(base: Position, entries: readonly Entry[], evicted?: EvictedEntries) {
     const { terms = [] } = evicted ?? {};
     const index = base.index + terms.length;
@@ -74,7 +74,7 @@ export class Log {
     return this.#holds(index) && index < this.#entries.firstInMemory;
   }
 
-  /** Frees stable entries up to `committed` while more than `keptBytes` are in memory. */
+  /** Frees the payloads of committed, synced entries while more than `keptBytes` are in memory. */
   evict(committed: Index, keptBytes: number): void {
     this.#entries.evict(Math.min(committed, this.#stable), keptBytes);
   }
@@ -94,7 +94,7 @@ export class Log {
     return this.term(position.index) === position.term;
   }
 
-  /** Whether a log ending at `other` is at least as up to date as this one (§3.6.1). */
+  /** Whether a log ending at `other` is at least as up to date as this one (Raft thesis §3.6.1). */
   notAheadOf(other: Position): boolean {
     const last = this.#last;
     return other.term > last.term || (other.term === last.term && other.index >= last.index);
@@ -106,8 +106,8 @@ export class Log {
   }
 
   /**
-   * The entries `from` to `to`, inclusive, up to both limits. The first entry is returned even if
-   * it is larger than `bytesMax`.
+   * The entries `from` to `to`, inclusive, limited by `countMax` and `bytesMax`. The first entry is
+   * returned even if it is larger than `bytesMax`.
    */
   slice(from: Index, to: Index, countMax: number, bytesMax: number): Entry[] {
     const entries: Entry[] = [];
@@ -122,7 +122,7 @@ export class Log {
     return entries;
   }
 
-  /** The terms of the evicted entries from `from` on, with the limits of `slice`. */
+  /** The terms of the entries from `from` on that are only on disk, limited as in `slice`. */
   evictedTerms(from: Index, countMax: number, bytesMax: number): Term[] {
     const terms: Term[] = [];
     let bytes = 0;
@@ -175,8 +175,7 @@ export class Log {
 
   /**
    * Replaces the whole log by a durable snapshot at `position`, which contradicts the entries here.
-   * `previous` is the previous snapshot. Storage has only entries after it, so it truncates from
-   * there.
+   * The next write truncates the log on disk after `previous`, the index of the previous snapshot.
    */
   reset(position: Position, previous: Index): void {
     if (this.#written > previous) this.#truncatedFrom = previous + 1;
@@ -208,7 +207,7 @@ export class Log {
     return index;
   }
 
-  /** The unwritten part of the log up to `to`, as write `id`. Call `stored` when it is durable. */
+  /** Takes the unwritten entries up to `to` as write `id`. Call `stored` when it is durable. */
   takeUnwritten(
     id: WriteId,
     to = this.#last.index,
@@ -240,8 +239,8 @@ export class Log {
   }
 
   /**
-   * Records that storage has refused all pending writes. Parts of the first may be on disk, so the
-   * next write begins by truncating everything after the durable entries.
+   * Records that storage has refused all pending writes. A part of them may be on disk, so the next
+   * write begins by truncating everything after the durable entries.
    */
   refused(): void {
     const cuts = this.#pending.map(({ truncateFrom }) => truncateFrom ?? Infinity);

@@ -1,6 +1,6 @@
 /**
- * The members of the cluster. A membership is in force as soon as its entry is appended (§4.1), and
- * no longer when that entry is truncated. So memberships are kept as a stack.
+ * The members of the cluster. A membership is in force as soon as its entry is appended (Raft
+ * thesis §4.1), until that entry is truncated. So memberships are kept as a stack.
  *
  * Invariants:
  * - R4 the indexes in the stack increase, and its first element is the membership of the snapshot.
@@ -80,7 +80,7 @@ export function isVoter(membership: Membership, id: NodeId, directory?: string):
   return directory === undefined || voter.directory === "" || voter.directory === directory;
 }
 
-/** Whether no voter is bound to its data directory yet (R12). */
+/** Whether the cluster is so new that no voter's data directory is recorded (invariant R12). */
 export function isBootstrapping({ voters }: Membership): boolean {
   return voters.length > 0 && voters.every(({ directory }) => directory === "");
 }
@@ -108,11 +108,11 @@ export function checkChange(current: Membership, next: Membership): string | nul
     directory === "" && !isVoter(current, id, "")
   );
   if (unbound === undefined) return null;
-  // Any node of that name could vote, also one that has lost its disk (R12).
+  // Without a recorded data directory, any node of that name could vote, even with an emptied disk.
   return `the data directory of the new voter ${unbound.id} is unknown; start the node first`;
 }
 
-/** Whether `was` and `is` are the same member. It may have been bound to a directory in between. */
+/** Whether `was` and `is` are the same member. `was` may lack the id of its data directory. */
 export function isSameMember(was: Member, is: Member): boolean {
   return was.id === is.id && (was.directory === "" || was.directory === is.directory);
 }

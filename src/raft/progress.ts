@@ -26,7 +26,7 @@ export class Progress {
 
   /** Ticks since the follower's last message. A new follower counts as just heard. */
   ticksSilent = 0;
-  /** The highest read round that the follower has confirmed. */
+  /** The latest round of heartbeats for ReadIndex that the follower has answered. */
   round = 0;
   /** The highest commit index that was sent to the follower. */
   commitSent: Index = 0;
@@ -113,7 +113,7 @@ export class Progress {
     this.#enter("snapshot", index + 1);
   }
 
-  /** Messages may be lost, so the leader must probe the follower's log again. */
+  /** Goes back to probing the follower's log, because messages to it may have been lost. */
   lost(): void {
     if (this.#mode !== "probe") this.#enter("probe", this.#matched + 1);
     this.#probeSent = true; // wait for the next heartbeat instead of probing a dead peer each turn

@@ -64,13 +64,13 @@ import type {
 import { isWellFormed } from "./well_formed.ts";
 
 /**
- * The share of `keptBytes` that entries may take which all followers have. If these entries stayed
- * in memory longer, only a full garbage collection would free them.
+ * Entries that all followers have may take only this share of the log's memory limit. If they
+ * stayed in memory longer, only a full garbage collection would free them.
  */
 const UNNEEDED_SHARE = 1 / 16;
 /**
- * Committed entries that are not applied yet may take this multiple of `keptBytes` in memory. While
- * a node loads a snapshot, it may receive a log that is as large as the data.
+ * Committed entries that are not applied yet may take this multiple of the log's memory limit,
+ * because a node that is loading a snapshot may receive a log that is as large as the data.
  */
 const UNAPPLIED_MULTIPLE = 4;
 
@@ -102,7 +102,7 @@ export type RaftStatus = {
   readonly snapshot: Position;
   readonly isVoter: boolean;
   readonly isBootstrapping: boolean;
-  /** Counters since the start: ignored messages, own elections, and read rounds as leader. */
+  /** Counters since the start: ignored messages, own elections, and ReadIndex rounds as leader. */
   readonly ignored: number;
   readonly elections: number;
   readonly readRounds: number;
@@ -137,7 +137,7 @@ export class Raft {
       return;
     }
     if (claimsLeadership(message) && (core.leader ?? message.from) !== message.from) {
-      // The two logs may have different entries at one position, which Raft would take for equal.
+      // Two leaders in one term may write different entries that Raft takes for equal, so halt.
       core.haltDamaged(
         "forked",
         `both ${core.leader} and ${message.from} lead in term ${core.term}`,
@@ -169,14 +169,14 @@ export class Raft {
     return ok(appendAsLeader(core, "command", commands));
   }
 
-  /** On a leader, gives the term an id if it began without one, before the cluster had level 4. */
+  /** On a leader whose term began before format level 4, appends a no-op with a unique term id. */
   identifyTerm(id: Uint8Array): void {
     const core = this.#core;
     const hasId = core.termStarts.at(-1)?.term === core.term;
     if (core.leadership?.transfer === null && !hasId) appendAsLeader(core, "noop", [id]);
   }
 
-  /** Whether a majority may bootstrap the cluster (R12). */
+  /** Whether a new cluster may begin with a majority instead of all voters (invariant R12). */
   get bootstrapsWithMajority(): boolean {
     return this.#core.mayBootstrapWithMajority;
   }
@@ -185,12 +185,13 @@ export class Raft {
     this.#core.mayBootstrapWithMajority = isAllowed;
   }
 
-  /** Proposes a membership that differs by at most one voter (R5, R11). */
+  /** Proposes a new membership, which may differ from the current one by at most one voter. */
   change(membership: Membership): Result<Position, ChangeError> {
     const core = this.#core;
     if (core.leadership === null || core.halted !== null) return err("notLeader");
     if (core.leadership.transfer) return err("transferring");
-    // Otherwise an uncommitted change of an earlier leader could be overlooked (§4.1, erratum).
+    // A leader must first commit in its own term, or it could overlook an uncommitted change of an
+    // earlier leader (erratum to §4.1 of the Raft thesis).
     if (!core.committedInOwnTerm) return err("notReady");
     if (core.memberships.index > core.commit) return err("pending");
     const refused = checkChange(core.membership, membership);
@@ -201,7 +202,7 @@ export class Raft {
     return ok(position);
   }
 
-  /** Begins a read, which can be served when `Ready.confirmedReads` has the returned ticket. */
+  /** Begins a linearizable read. Returns its batch number, which `Ready.confirmedReads` reports. */
   read(): ReadTicket {
     return joinBatch(this.#core);
   }
@@ -258,15 +259,15 @@ export class Raft {
     this.#core.commitToStore = Math.max(this.#core.commitToStore, index);
   }
 
-  /** A snapshot of this node's state is durable, so earlier entries can be removed. */
+  /** Reports that a snapshot of this node's state is durable, and removes old entries. */
   compact(snapshot: SnapshotRef): void {
     compact(this.#core, snapshot);
     this.#core.check();
   }
 
   /**
-   * On a leader, sends `peer` one message of committed entries after `index`. This is for a
-   * follower with a full disk, so its recorded progress does not change.
+   * On a leader, sends `peer` one message of committed entries after `index`. It is meant for a
+   * follower whose full disk cannot store them, so they do not count as replicated.
    */
   sendCommitted(peer: NodeId, index: Index): void {
     const core = this.#core;
@@ -294,13 +295,13 @@ export class Raft {
     else if (direction === "from" && core.leader === peer) core.heardLeader(peer);
   }
 
-  /** The link to `peer` is up, so a waiting probe can be sent. */
+  /** Reports that the link to `peer` is up, so that a leader probes its log without delay. */
   connected(peer: NodeId): void {
     this.#core.leadership?.progress.get(peer)?.heartbeat(this.#core.log.last.index);
   }
 
   /**
-   * The link to `peer` broke, so its process may have ended. Calling this without a reason does no
+   * Reports that the link to `peer` broke, so its process may have ended. A needless call does no
    * harm. But it must be called when the process has ended: the peer may not have stored a snapshot
    * that it received, and only this call makes the leader send it again.
    */
@@ -374,7 +375,7 @@ export class Raft {
     return { position: { index, term }, membership, ...termStarts.length > 0 && { termStarts } };
   }
 
-  /** The term starts of the log and its snapshot, oldest first. Each change makes a new list. */
+  /** The position and unique id of each term's first entry. The list is replaced, not mutated. */
   get termStarts(): readonly TermStart[] {
     return this.#core.termStarts;
   }
@@ -396,7 +397,7 @@ export class Raft {
     return this.#core.memberships.at(this.#core.commit);
   }
 
-  /** Whether the committed membership is still bootstrapping (R12). */
+  /** Whether the cluster is so new that no committed entry records the voters' data directories. */
   get isBootstrapping(): boolean {
     return isBootstrapping(this.committedMembership);
   }
@@ -492,7 +493,7 @@ export class Raft {
       core.becomeFollower(term, claimsLeadership(message) ? message.from : null);
     }
     if (term >= core.term) return true;
-    // The sender has an old term. Candidates and leaders must be told the new one.
+    // The sender has an old term. If it is a candidate or a leader, it is told the current term.
     const reply = { from: core.id, to: message.from, term: core.term };
     if (kind === "voteRequest") {
       core.send.push({ kind: "voteReply", ...reply, pre: message.pre, granted: false });

@@ -9,10 +9,10 @@ import type { Index, NodeId } from "./types.ts";
 /** Identifies a batch of reads. All reads join the same batch until its request is sent. */
 export type ReadTicket = number;
 
-/** Reads with tickets up to `through` can be served when `index` is applied. */
+/** The batches of reads up to `through` can be served once the entry at `index` is applied. */
 export type ConfirmedReads = { readonly through: ReadTicket; readonly index: Index };
 
-/** A batch whose request was sent. */
+/** A batch of reads whose ReadIndex request was sent to the leader and is not answered yet. */
 export type ReadInFlight = {
   /** A unique number of the request, so that a late answer to an earlier one is recognised. */
   readonly attempt: number;
@@ -20,7 +20,7 @@ export type ReadInFlight = {
   ticks: number;
 };
 
-/** The latest read request of one node, which waits until `round` is confirmed. */
+/** A node's ReadIndex request, which waits until a majority answers the heartbeats of `round`. */
 export type WaitingReadRequest = {
   readonly attempt: number;
   readonly index: Index;
@@ -28,21 +28,21 @@ export type WaitingReadRequest = {
 };
 
 export type ReadState = {
-  /** The ticket of the next batch. */
+  /** The number of the next batch of reads, which new reads join. */
   ticket: ReadTicket;
   /** Whether any read has joined the next batch. */
   joined: boolean;
   flight: ReadInFlight | null;
   attempt: number;
-  /** The request must be sent again, because the leader or the term has changed, or by timeout. */
+  /** Whether the ReadIndex request must be repeated, after a timeout or a new leader or term. */
   restart: boolean;
-  /** How many ticks the last request took until it was answered or timed out. */
+  /** How many ticks the last ReadIndex request took until it was answered or timed out. */
   lastTicks: number;
-  /** On the leader: the number of each node's request that is not part of a round yet. */
+  /** On the leader: the `attempt` of each node's read request that has no read index yet. */
   arrived: Map<NodeId, number>;
-  /** On the leader: requests that wait for the confirmation of their round. */
+  /** On the leader: the read requests that wait until a majority has answered a heartbeat. */
   asked: Map<NodeId, WaitingReadRequest>;
-  /** On the leader: the latest round of this term. */
+  /** On the leader: the number of this term's latest round of heartbeats that confirm reads. */
   round: number;
   confirmed: ConfirmedReads[];
 };
@@ -52,7 +52,7 @@ export function initialReadState(random: Random): ReadState {
     ticket: 1,
     joined: false,
     flight: null,
-    // Random, so that attempts differ from those of this node's earlier processes.
+    // Request numbers start at random, so that they differ from those before a restart.
     attempt: random.below(2 ** 32) * 2 ** 20,
     restart: false,
     lastTicks: 0,

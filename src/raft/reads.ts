@@ -1,6 +1,6 @@
 /**
- * Linearizable reads without a log entry: ReadIndex (§6.4), in batches, on any node. They use
- * neither leases nor clocks.
+ * Linearizable reads without a log entry: ReadIndex (Raft thesis §6.4), in batches, on any node.
+ * They use neither leases nor clocks.
  *
  * A node sends one request to the leader for a whole batch of reads. Reads that begin later join
  * the next batch. The leader must have committed an entry in its own term. It notes its commit
@@ -22,15 +22,15 @@ import { sendCommitIndex, sendHeartbeat } from "./replication.ts";
 import type { ReadTicket } from "./read_state.ts";
 import type { HeartbeatResponse, NodeId, ReadReply, ReadRequest } from "./types.ts";
 
-/** Adds a read to the next batch, and returns the ticket of that batch. */
+/** Adds a read to the next batch, and returns the number of that batch. */
 export function joinBatch(core: Core): ReadTicket {
   core.reads.joined = true;
   return core.reads.ticket;
 }
 
 /**
- * Repeats a request that has timed out. That discards the answer that may be on its way, so the
- * timeout grows on slow links, up to four election timeouts.
+ * Repeats a ReadIndex request that has timed out. A late answer to the earlier request is then
+ * ignored, so the timeout grows on slow links, up to four election timeouts.
  */
 export function tickReads({ reads, options: { electionTicks } }: Core): void {
   if (reads.flight === null || reads.restart) return;
@@ -40,7 +40,7 @@ export function tickReads({ reads, options: { electionTicks } }: Core): void {
   reads.restart = true;
 }
 
-/** Sends this node's batch, and as leader starts a round for all batches that have arrived. */
+/** Requests a read index for this node's waiting reads. A leader also handles all such requests. */
 export function advanceReads(core: Core): void {
   launchBatch(core);
   if (core.leadership && core.committedInOwnTerm) startRound(core, core.leadership);
@@ -101,7 +101,7 @@ export function onHeartbeatResponse(core: Core, response: HeartbeatResponse): vo
   confirm(core, leadership);
 }
 
-/** Answers all requests whose round a majority has confirmed. */
+/** Answers the read requests for which a majority has confirmed that this node still leads. */
 function confirm(core: Core, leadership: Leadership): void {
   const { reads } = core;
   for (const [id, { attempt, index, round }] of reads.asked) {
@@ -111,7 +111,7 @@ function confirm(core: Core, leadership: Leadership): void {
   }
 }
 
-/** The latest round that a majority has confirmed, counting `asker` as having confirmed it. */
+/** The latest heartbeat round that a majority has answered, counting the leader and `asker`. */
 function confirmedFor(core: Core, leadership: Leadership, asker: NodeId): number {
   const { reads, id: self } = core;
   const rounds = core.membership.voters.map(({ id }) =>
@@ -124,7 +124,7 @@ function answer(core: Core, to: NodeId, attempt: number, index: number): void {
   const { id: from, term } = core;
   if (to === from) return release(core, attempt, index);
   core.send.push({ kind: "readReply", from, to, term, attempt, index });
-  // The node needs this commit index before it can serve the reads.
+  // The follower also gets the commit index, because it must apply up to the read index.
   const progress = core.leadership?.progress.get(to);
   if (progress) sendCommitIndex(core, to, progress);
 }

@@ -1,6 +1,6 @@
 /**
- * Log replication (§3.5) on the leader and on followers, commits (§3.6.2), and the check that a
- * leader still reaches a majority (§6.2).
+ * Log replication (Raft thesis §3.5) on the leader and on followers, commits (§3.6.2), and the
+ * check that a leader still reaches a majority (§6.2).
  */
 
 import { assert, EMPTY, limits } from "../base/mod.ts";
@@ -25,12 +25,12 @@ import {
   type Term,
 } from "./types.ts";
 
-/** Entries of up to this size are sent with a probe, which saves a round trip. */
+/** An append that probes a follower's log carries entries up to this size, to save a round trip. */
 const PROBE_BYTES_MAX = 1024;
 
 // --- Leader --------------------------------------------------------------------------------------
 
-/** Becomes leader and appends a no-op, because only an entry of the new term can be committed. */
+/** Becomes leader and appends a no-op, whose commit also commits the entries of earlier terms. */
 export function becomeLeader(core: Core): void {
   assert(core.campaign !== null && !core.campaign.pre, "only an elected candidate leads");
   core.role = "leader";
@@ -64,8 +64,8 @@ export function appendAsLeader(
 
 /**
  * Updates the progress of followers after a membership change. A member with a new data directory
- * starts from the beginning, because the entries that it acknowledged were in the old one. The
- * first probe contains the newest entry, which the caller has just appended.
+ * starts from the beginning, because the entries that it acknowledged were in its old directory.
+ * The first probe contains the newest entry, which the caller has just appended.
  */
 export function trackMembers(core: Core, before: Membership): void {
   const { progress } = leadershipOf(core);
@@ -121,7 +121,7 @@ function sendEntries(core: Core, to: NodeId, progress: Progress): boolean {
     core.send.push({ kind: "install", from, to, term, snapshot });
   }
   if (entries === null || entries.length === 0) return false;
-  // A probe is repeated at each heartbeat, so copies of a long one would pile up on a slow link.
+  // A probe is repeated at each heartbeat, so it omits long entries, which would clog a slow link.
   const isLongProbe = progress.mode === "probe" && bytesOf(entries) > PROBE_BYTES_MAX;
   sendAppend(core, to, progress, isLongProbe ? [] : entries);
   if (isLongProbe) progress.probed();
@@ -209,16 +209,16 @@ export function tickLeader(core: Core): void {
   if (!reachesMajority(core, leadership)) core.becomeFollower(core.term, null);
 }
 
-/** Repeats the last position to a follower that stopped acknowledging, or probes its log again. */
+/** Makes a follower that stopped acknowledging answer again, with an empty append or a probe. */
 function revive(core: Core, to: NodeId, progress: Progress): void {
   if (core.log.term(progress.next - 1) === undefined) progress.lost();
   else sendAppend(core, to, progress, []);
 }
 
 /**
- * Asks a follower that gets a snapshot for its position, because its confirmation may be lost.
- * Every log matches at position 0, so the follower accepts this message and answers with its commit
- * index.
+ * Asks a follower that is being sent a snapshot how far it is, because its acknowledgement of the
+ * snapshot may be lost. Every log matches at position 0, so the follower accepts this message and
+ * answers with its commit index.
  */
 function askPosition(core: Core, to: NodeId): void {
   const { id: from, term } = core;
@@ -255,7 +255,8 @@ export function onAccepted(core: Core, message: Accepted): void {
     return;
   }
   if (message.matched > core.log.last.index) {
-    // A follower confirms only entries that this leader has sent, or that were committed before.
+    // A follower acknowledges only entries that this leader has sent or that are committed. The
+    // leader lacks them, so the two logs have diverged.
     return core.haltDamaged(
       "forked",
       `${message.from} has committed entries up to ${message.matched}, but the log of the leader ` +
@@ -272,12 +273,12 @@ export function onRejected(core: Core, message: Rejected): void {
   const progress = leadershipOf(core).progress.get(message.from);
   if (progress === undefined) return;
   progress.ticksSilent = 0;
-  // Skips a whole term of conflicting entries at a time (§3.5, last paragraph).
+  // Skips a whole term of conflicting entries at a time (Raft thesis §3.5, last paragraph).
   const agreement = lastNotNewer(core, message.hint.index, message.hint.term);
   progress.rejected(message.previous, agreement);
 }
 
-/** Commits the entries that a majority has on disk, if the last one is of this term (R10). */
+/** Commits the entries that a majority has on disk, if the last one is of the leader's term. */
 export function advanceCommit(core: Core): void {
   const leadership = core.leadership;
   if (leadership === null) return;
@@ -287,7 +288,7 @@ export function advanceCommit(core: Core): void {
   const index = reachedByMajority(held, core.quorum);
   if (index <= core.commit || core.log.term(index) !== core.term) return;
   core.commitTo(index);
-  // A leader that removed itself steps down when the removal is committed (§4.2.2).
+  // A leader that removed itself steps down when the removal is committed (Raft thesis §4.2.2).
   const removed = !core.isVoter && core.memberships.index <= index;
   if (removed) {
     replicate(core);
@@ -309,7 +310,7 @@ export function onAppend(core: Core, message: Append): void {
   const reply = { from: core.id, to: message.from, term: core.term };
   if (!core.confirmCommitted(previous, message.from)) return;
   if (previous.index < core.commit) {
-    // A late or repeated message, whose entries must be the committed ones.
+    // The message is late or repeated, so its entries are only checked against the committed ones.
     if (!entries.every((entry) => core.confirmCommitted(entry, message.from))) return;
     core.sendAfterWrite.push({ kind: "accepted", ...reply, matched: core.commit });
     return;
@@ -352,7 +353,8 @@ export function onHeartbeat(core: Core, message: Heartbeat): void {
   if (message.commit > log.last.index) {
     return haltAfterLoss(core, message.from, `its log ends at ${log.last.index}`);
   }
-  // After a restart, the log may be an older copy with other entries. Then an append must check it.
+  // After a restart, the log may be an older copy with other entries. So unless it ends in the
+  // leader's term, only entries that an append has matched are committed.
   const confirmed = acknowledged?.term === term ? acknowledged.matched : 0;
   core.commitTo(log.last.term === term ? message.commit : Math.min(message.commit, confirmed));
   core.send.push({ kind: "heartbeatResponse", from, to: message.from, term, round: message.round });

@@ -1,6 +1,6 @@
 /**
- * Snapshots (§5.1, §5.3): a node removes log entries that its own snapshot covers, and a follower
- * that needs removed entries gets the leader's snapshot.
+ * Snapshots (Raft thesis §5.1, §5.3): a node removes log entries that its own snapshot covers, and
+ * a follower that needs removed entries gets the leader's snapshot.
  */
 
 import { limits } from "../base/mod.ts";
@@ -8,15 +8,15 @@ import type { Core } from "./core.ts";
 import type { Index, Install, SnapshotRef } from "./types.ts";
 
 /**
- * The leader's snapshot has arrived, and is verified and durable. It is ignored if it is not newer
- * than the commit index.
+ * Installs the leader's snapshot, which is already verified and durable. It is ignored if it is not
+ * newer than the commit index.
  */
 export function onInstall(core: Core, message: Install): void {
   core.heardLeader(message.from);
   const { position } = message.snapshot;
   if (!core.confirmCommitted(position, message.from)) return;
   if (position.index > core.commit) {
-    // Terms never decrease along a log, so such a snapshot cannot contain the committed entries.
+    // Terms never decrease along a log, so a snapshot of an older term means diverged logs.
     if (position.term < (core.log.term(core.commit) ?? 0)) {
       return void core.haltForked(
         `the leader ${message.from} has ${position.index}@${position.term}`,
@@ -34,7 +34,7 @@ export function onInstall(core: Core, message: Install): void {
   });
 }
 
-/** This node's own snapshot is durable. Removes all earlier entries except the latest ones. */
+/** Removes the entries that this node's own durable snapshot covers, except the latest ones. */
 export function compact(core: Core, snapshot: SnapshotRef): void {
   const { index } = snapshot.position;
   if (index <= core.snapshot.position.index) return; // a newer one was installed meanwhile
@@ -45,7 +45,7 @@ export function compact(core: Core, snapshot: SnapshotRef): void {
   core.trimTermStarts();
 }
 
-/** The first entry to keep. Slow followers get the kept entries instead of a snapshot. */
+/** The first entry to keep after a snapshot at `index`, so that slow followers can catch up. */
 function tailStart(core: Core, index: Index): Index {
   let start = index + 1;
   let bytes = 0;

@@ -1,4 +1,4 @@
-/** Leadership transfer (§3.10), used on shutdown and when this node's disk is too slow. */
+/** Leadership transfer (Raft thesis §3.10), used on shutdown and when the disk is too slow. */
 
 import type { Core } from "./core.ts";
 import { isVoter } from "./membership.ts";

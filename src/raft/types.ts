@@ -15,8 +15,8 @@ export type Position = { readonly index: Index; readonly term: Term };
 export const LOG_START: Position = { index: 0, term: 0 };
 
 /**
- * - `noop`: a new leader appends it to commit the entries of earlier terms. From level 4 on, its
- *   payload is the id of the term.
+ * - `noop`: a new leader appends it to commit the entries of earlier terms. From format level 4 on,
+ *   its payload is a unique id of the term.
  * - `command`: a change of the state machine, which this folder does not decode.
  * - `membership`: an encoded {@link Membership}, in force as soon as it is appended.
  */
@@ -32,7 +32,7 @@ export type Entry = {
 /**
  * A node together with its data directory. A node that comes back with an emptied disk has lost its
  * votes and acknowledgements, so it does not count as the same member. `directory` is the id of the
- * data directory in hex. It is empty until the member is bound to its directory (R12).
+ * data directory in hex. It is empty until the cluster has recorded that id.
  */
 export type Member = { readonly id: NodeId; readonly directory: string };
 
@@ -50,14 +50,14 @@ export type HardState = {
   readonly commit: Index;
 };
 
-/** The no-op with which a leader began its term, and the id in it, in hex; see `history.ts`. */
+/** The position of the no-op with which a leader began its term, and the unique id in it (hex). */
 export type TermStart = Position & { readonly id: string };
 
 /** Identifies a snapshot: the last entry that it contains, and the membership at that entry. */
 export type SnapshotRef = {
   readonly position: Position;
   readonly membership: Membership;
-  /** The latest term starts up to that entry, oldest first. Absent if there are none. */
+  /** The ids of the latest terms up to `position`, oldest first. Absent if there are none. */
   readonly termStarts?: readonly TermStart[];
 };
 
@@ -105,8 +105,8 @@ export type RecoveredLog = {
   readonly hard: HardState;
   readonly snapshot: SnapshotRef;
   /**
-   * The entries in memory. Evicted ones are left out, except for memberships and those that the
-   * node has asked for.
+   * The entries that were loaded into memory. Those in `evicted` stay on disk, but are included
+   * here too if they are memberships or the starting node has asked for them.
    */
   readonly entries: readonly Entry[];
   readonly evicted?: EvictedEntries;
@@ -120,8 +120,8 @@ export type EvictedEntries = {
 };
 
 /**
- * Why evicted entries are read. Those to `apply` are read in order, and their payloads up to
- * `limits.turnBytesMax` are valid only until the next such read. Those to `send` stay valid.
+ * Why entries are read back from disk. Entries to `apply` are read in order, and their payloads up
+ * to `limits.turnBytesMax` are valid only until the next such read. Those to `send` stay valid.
  */
 export type ReadPurpose = "apply" | "send";
 
@@ -134,7 +134,7 @@ type Envelope = { readonly from: NodeId; readonly to: NodeId; readonly term: Ter
 export type VoteRequest = Envelope & {
   readonly kind: "voteRequest";
   readonly pre: boolean;
-  /** The leader has asked for this election, so voters must not refuse it for its sake (§3.10). */
+  /** Whether the leader asked for this election, so that voters answer although it is alive. */
   readonly transfer: boolean;
   readonly last: Position;
 };
@@ -160,7 +160,7 @@ export type Rejected = Envelope & {
   readonly previous: Index;
   readonly hint: Position;
 };
-/** `round` is the leader's latest read round in its term. The response returns it. */
+/** The response repeats `round`, so the leader knows which waiting reads it confirms. */
 export type Heartbeat = Envelope & {
   readonly kind: "heartbeat";
   readonly commit: Index;
@@ -182,7 +182,7 @@ export type ReadReply = Envelope & {
  * transport delivers this message when the snapshot file is complete, verified and durable.
  */
 export type Install = Envelope & { readonly kind: "install"; readonly snapshot: SnapshotRef };
-/** The leader tells the follower to start an election immediately (§3.10). */
+/** The leader tells the follower to start an election immediately (Raft thesis §3.10). */
 export type TimeoutNow = Envelope & { readonly kind: "timeoutNow" };
 
 export type Message =

@@ -66,7 +66,7 @@ export class BackupReader {
     return this.#received.end;
   }
 
-  /** The next block, verified. Undefined after the trailer, which is verified too. */
+  /** Returns the next verified block. At the end, verifies the trailer and returns undefined. */
   async next(): Promise<Result<Uint8Array | undefined, StorageError>> {
     const part = await this.#part();
     if (!part.ok) return part;
@@ -76,7 +76,7 @@ export class BackupReader {
     return end.ok ? ok(undefined) : end;
   }
 
-  /** The digest from the trailer. Undefined until `next` has returned undefined. */
+  /** The hash of the state, from the file's last frame. Set once `next` has returned undefined. */
   get digest(): string | undefined {
     return this.#digest;
   }
@@ -118,7 +118,7 @@ class Received implements ReadableFile {
     return this.#start + this.#restBytes + this.#chunk.length;
   }
 
-  /** Waits for `count` bytes or the end of the file. Returns at most the first `HEADER_BYTES`. */
+  /** Buffers `count` bytes, or the rest of the file. Returns at most the first `HEADER_BYTES`. */
   async fill(count: number): Promise<Uint8Array> {
     while (this.end - this.#start < count && !this.#ended) {
       this.#keepChunk();

@@ -11,7 +11,7 @@ import type { FrameWriter } from "./frame.ts";
 import type { LogShape } from "./log_shape.ts";
 import { hasNoRecords, type LogRecord, recordBytes, recordsOf, writeRecord } from "./records.ts";
 
-/** The content of one frame. */
+/** Describes what one frame of the write-ahead log contains. */
 export type Batch = {
   /** The writes whose last record is in this frame. */
   readonly writes: readonly LogWrite[];
@@ -61,7 +61,7 @@ export class WriteQueue {
     return this.#writes.splice(0, first === -1 ? this.#writes.length : first);
   }
 
-  /** Encodes the payload of the next frame, and applies its records to `shape` (W8). */
+  /** Encodes queued writes as the next frame's payload, checking each record against `shape`. */
   take(frame: FrameWriter, shape: LogShape): Batch {
     assert(this.#writes.length > 0, "there is something to write");
     const writer = frame.begin();
@@ -97,8 +97,8 @@ export class WriteQueue {
 }
 
 /**
- * The records before the entries stay in one frame: a commit index must not be stored without the
- * snapshot reference that follows it.
+ * The size of a write's records other than entries. They must share one frame, because a commit
+ * index must not be stored without the snapshot reference that follows it.
  */
 function headBytes(records: readonly LogRecord[]): number {
   return records.reduce((sum, one) => one.kind === "entry" ? sum : sum + recordBytes(one), 0);

@@ -6,8 +6,8 @@
 import type { DiskFile } from "../base/mod.ts";
 
 /**
- * Each piece is synced at once, because the syncs of a node on the same disk would wait for a large
- * backlog. If the data comes faster than the disk takes it, the pieces grow.
+ * The file is synced after each piece of this size, because a large backlog would delay the syncs
+ * of a node on the same disk. If data comes faster than the disk takes it, the pieces grow.
  */
 const PIECE_BYTES_MIN = 1024 * 1024;
 const PIECE_BYTES_MAX = 8 * PIECE_BYTES_MIN;

@@ -3,10 +3,10 @@
  * conditions exactly one row matches, which a test checks. Recovery decides nothing outside these
  * tables, and `FORMAT.md` contains the same rows.
  *
- * The rows for frames follow from W2: frame n+1 is written only after frame n is durable. So a
- * damaged frame before a sound one was once durable, and is corrupt. Only the last frame can be an
- * interrupted write, which leaves a file that ends early, or sectors that were never written and
- * read as zeros.
+ * The rows for frames follow from invariant W2: frame n+1 is written only after frame n is durable.
+ * So a damaged frame before a sound one was once durable, and is corrupt. Only the last frame can
+ * be an interrupted write, which leaves a file that ends early, or sectors that were never written
+ * and read as zeros.
  */
 
 import { assert } from "../base/mod.ts";
@@ -70,7 +70,7 @@ export const DIRECTORY_TABLE: readonly DecisionRow<
     reason: "the directory is new",
   },
   {
-    // The identity is written last, so a log without one has never been used.
+    // The identity file is written last, so a log without one has never been used.
     id: "D3",
     when: { identity: ["absent"], log: ["fresh"], snapshots: [false] },
     action: "initialise",
@@ -148,8 +148,8 @@ export const SEGMENT_TABLE: readonly DecisionRow<SegmentConditions, "accept" | "
     reason: "the segment continues the log",
   },
   {
-    // A segment gets its name only when its head is durable (W7), so no interrupted write explains
-    // this damage.
+    // A segment file gets its name only when its first frame is durable (invariant W7), so an
+    // interrupted write cannot explain a damaged head.
     id: "S2",
     when: { head: ["damaged"] },
     action: "refuse",
@@ -222,9 +222,9 @@ export type FrameConditions = {
    * this log. `blank`: there are only zeros up to the end of the file.
    */
   frame: "valid" | "unreadable" | "unchained" | "newer" | "damaged" | "cut" | "blank";
-  /** More sectors of the frame read as zeros than its header says. */
+  /** More sectors of the frame read as zeros than its header says, so some were never written. */
   missingSector: boolean;
-  /** A valid frame of this directory with a greater sequence follows. */
+  /** Whether a valid frame of this log with a higher sequence number follows the damaged one. */
   followed: boolean;
 };
 
@@ -288,7 +288,7 @@ export const FRAME_TABLE: readonly DecisionRow<FrameConditions, "accept" | "cut"
 // --- The end of the log -----------------------------------------------------------------------
 
 export type EndConditions = {
-  /** The valid frames end before the one that the file `synced` names. */
+  /** Whether the log ends before the frame that the file `synced` records as durable. */
   short: boolean;
 };
 
@@ -316,11 +316,11 @@ export type SnapshotConditions = {
    * 0, which needs no file.
    */
   referenced: "none" | "valid" | "missing" | "damaged";
-  /** The segments on disk reach back to the snapshot reference, so no entry after it is missing. */
+  /** Whether the segments on disk contain every entry after the snapshot that the log refers to. */
   logReaches: boolean;
   /**
-   * An older snapshot, or the empty state at index 0, can be used instead, and the log from there
-   * to the snapshot reference is complete.
+   * Whether an older snapshot (or the empty state at index 0) and the log after it are complete, so
+   * that they can replace the snapshot that the log refers to.
    */
   fallback: boolean;
 };

@@ -78,8 +78,8 @@ export async function openDataDirectory(
     raiseLevel(formatVersion: number) {
       if (formatVersion <= wal.level) return;
       wal.level = formatVersion;
-      // If the identity cannot be written, older versions still refuse the first newer frame of the
-      // log, and the next start tries again.
+      // A failed write of the identity file is ignored: older versions still refuse the first log
+      // frame of the new format level, and the next start tries again.
       void identityFile.write(identityBytes(hash, { ...identity, formatVersion }));
     },
     checkPlace() {
@@ -89,7 +89,7 @@ export async function openDataDirectory(
         SUBFOLDERS.every((name) => disk.exists(`${path}/${name}`)) || makeFolders(disk, path)
       );
       if (lock.isAtPath?.() !== false) return true;
-      // The lock file was deleted, so the lock no longer keeps a second process out.
+      // The lock file was deleted and cannot keep a second process out, so the lock is taken again.
       lock.release();
       const again = lockDirectory(options);
       if (again.ok) lock = again.value;
@@ -145,7 +145,7 @@ async function openLocked(options: LockedOptions): Promise<Result<Opened, Storag
   return await recover(options, before.value);
 }
 
-/** Returns the identity, or undefined if the directory must be initialised. */
+/** Checks that the directory is this node's. Returns its identity, or undefined if it is new. */
 function judgeDirectory(options: OpenOptions): Result<Identity | undefined, StorageError> {
   const { disk, hash, path } = options;
   const read = readIdentity(disk, hash, identityPath(path));
@@ -256,7 +256,7 @@ async function recover(
   });
 }
 
-/** Returns the last segment, open for writing. */
+/** Cleans up after recovery, sets space aside for a full disk, and opens the last segment. */
 function prepareWriting(
   options: OpenOptions,
   log: FoundLog,
@@ -270,7 +270,7 @@ function prepareWriting(
 }
 
 /**
- * Makes the first changes to the directory: syncs what may be in the page cache only, cuts off a
+ * Prepares a recovered directory for writing: syncs what may be in the page cache only, cuts off a
  * torn tail and removes temporary files.
  */
 async function settle(options: OpenOptions, log: FoundLog, identity: Identity): Promise<void> {
@@ -279,8 +279,8 @@ async function settle(options: OpenOptions, log: FoundLog, identity: Identity): 
   try {
     if (log.cut !== undefined) file.truncate(log.cut.offset);
     // The previous process may have ended after a failed sync. The kernel then counts pages as
-    // clean that are not on the device, and a sync alone would skip them. So the frame is written
-    // again. All earlier frames are durable (W2).
+    // clean that are not on the device, and a sync alone would skip them. So the last frame is
+    // written again. All earlier frames are durable (invariant W2).
     file.writeAt(log.lastFrame.offset, log.lastFrame.bytes);
     await file.sync();
   } finally {
@@ -315,7 +315,8 @@ async function explainDisplaced(
   if (!isAlone.ok || !isAlone.value) {
     return storageError("displaced", `${path}/wal`, `the log ${HAPPENED}`);
   }
-  // The older segments look like a complete log, so the next start would lose writes unnoticed.
+  // Only the newest segment is gone. The next start would take the older ones for a complete log,
+  // so the segment is written back from its open handle.
   const saved = await tryDiskAsync(() => {
     const bytes = new Uint8Array(segment.size());
     return writeDurably(disk, segment.path, bytes.subarray(0, segment.readAt(0, bytes)));

@@ -27,13 +27,13 @@ export type Segment = {
   places?: SeekPoint[];
 };
 
-/** The offset of a frame, and the largest entry index before that frame in its segment. */
+/** Where a search for an entry may begin: a frame's offset, and the largest index before it. */
 export type SeekPoint = { readonly offset: number; readonly indexMax: Index };
 
-/** The frames of a segment from one seek point to the next. */
+/** The byte range of a segment between two seek points, which is read from disk in one piece. */
 type Span = { readonly firstSequence: number; readonly offset: number; readonly end: number };
 
-/** The entries of a span. If the span is damaged, only those before `fault` are included. */
+/** The entries read from a part of a segment. If it is damaged, only those before `fault`. */
 type LoadedSpan = Span & {
   readonly entries: readonly Entry[];
   readonly fault: StorageError | undefined;
@@ -66,7 +66,7 @@ export class EntryReader {
     this.#options = options;
   }
 
-  /** See `Wal.read`. */
+  /** Reads at least one of the durable entries from `from` on, which must have the given terms. */
   read(from: Index, terms: readonly Term[], purpose: ReadPurpose): Result<Entry[], StorageError> {
     const isForApply = purpose === "apply";
     const found: Entry[] = [];
@@ -81,7 +81,7 @@ export class EntryReader {
         if (entry.index === from + length && entry.term === terms[length]) found.push(entry);
       }
       if (fault !== undefined) return found.length > 0 ? ok(found) : err(fault);
-      // The next span would overwrite the buffer.
+      // Entries to apply point into a shared buffer, so they must come from a single span.
       if (found.length > 0 && (isForApply || found.length === terms.length)) break;
     }
     if (found.length > 0) return ok(found);
@@ -133,7 +133,7 @@ export class EntryReader {
   }
 }
 
-/** The spans that may contain entries from `from` on, oldest first. */
+/** The byte ranges of the segments that may contain entries from `from` on, oldest first. */
 function* spansOf(segments: readonly Segment[], from: Index): Generator<Span> {
   for (const { firstSequence, places = [], sizeBytes, indexMax } of segments) {
     if (indexMax < from) continue;

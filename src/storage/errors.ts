@@ -10,7 +10,7 @@ export type StorageErrorCode =
   | "busy"
   /** The directory or a file in it belongs to another cluster, node or data directory. */
   | "foreign"
-  /** A new data directory was to be made where there is data. */
+  /** A new data directory cannot be created, because the path already has data. */
   | "used"
   /** A join was interrupted. */
   | "joining"
@@ -40,13 +40,13 @@ export type StorageError = {
   readonly path: string;
   /** Byte offset in the file. */
   readonly offset?: number;
-  /** What was found, as a clause. */
+  /** What is wrong, as a clause for the error message. */
   readonly reason: string;
-  /** What to do, as a sentence. */
+  /** What the operator should do, as a sentence. */
   readonly remedy: string;
 };
 
-/** This advice covers both cases, because the node cannot know whether it has the only copy. */
+/** The advice for lost data. It names two ways, because other nodes may or may not have a copy. */
 const REPLACE_OR_RECOVER = "Keep what is left of the data directory. If a majority of the nodes " +
   'runs without this one, replace the member; otherwise "keva recover --salvage" saves what is ' +
   "sound (docs/runbooks.md, “A node lost its data”).";

@@ -20,7 +20,7 @@ export type ExpectedFrames = {
 
 /** Verifies one file. Its methods return the first fault that they find, and throw DiskError. */
 export class FileVerifier {
-  /** True if `pause` has cancelled the check, whose result must then be ignored. */
+  /** Whether the `pause` callback has cancelled the verification, whose result is then invalid. */
   isCancelled = false;
   readonly #file: DiskFile;
   readonly #hash: Hash;

@@ -1,6 +1,6 @@
 /**
  * Encodes and decodes frames, the unit of WAL segments, snapshot files and the identity. Each frame
- * is verified by its own checks, and contains the check of the frame before it.
+ * has its own checksums, and contains the checksum of the frame before it.
  *
  * ```
  *   0        4     5     6        8        12         16         24        28        32
@@ -20,7 +20,7 @@ const SECTOR_BYTES = 512;
 export const ALIGNMENT = 8;
 /** The letters "KEVA" as a little-endian number. */
 const MAGIC = 0x4156454b;
-/** The header has 16 bits for `zeros`, which must be able to count every sector. */
+/** The size limit of a frame, whose header must be able to count its zeroed sectors in 16 bits. */
 export const FRAME_BYTES_MAX = 0xffff * SECTOR_BYTES;
 
 export const FRAME_KINDS = {
@@ -101,7 +101,7 @@ export class FrameWriter {
     return this.payload;
   }
 
-  /** Completes the frame. The result is valid until the next `begin`. */
+  /** Adds the header and checksums to the payload. The result is valid until the next `begin`. */
   seal(place: FramePosition): { bytes: Uint8Array; check: number } {
     const { pieces, lengthBytes, check } = this.sealPieces(place);
     return { bytes: joined(pieces, 0, lengthBytes), check };
@@ -192,7 +192,7 @@ export function parseFrame(
   return { state: "valid", frame: { header, payload, endOffset } };
 }
 
-/** The header at `offset`, or undefined if its check does not match. */
+/** The header at `offset`, or undefined if its checksum does not match. */
 export function parseHeader(
   bytes: Uint8Array,
   offset: number,
@@ -228,7 +228,7 @@ function padded(lengthBytes: number): number {
 
 /**
  * Counts the sectors of a frame at byte `offset` of its file that contain only zeros. Sectors with
- * a part of the header are not counted: if they are missing, the header's check does not match.
+ * a part of the header are not counted: if they are missing, its checksum does not match.
  */
 export function zeroSectors(pieces: readonly Uint8Array[], offset: number): number {
   let count = 0;
@@ -251,7 +251,7 @@ export function zeroSectors(pieces: readonly Uint8Array[], offset: number): numb
   return isZero && position > end - SECTOR_BYTES ? count + 1 : count;
 }
 
-/** Whether a sector that holds a part of the header at `offset` reads as zero in that part. */
+/** Whether the header at `offset` has only zeros in one of its sectors, as after a torn write. */
 export function headerSectorMissing(bytes: Uint8Array, offset: number): boolean {
   const end = offset + HEADER_BYTES;
   const border = Math.ceil((offset + 1) / SECTOR_BYTES) * SECTOR_BYTES;

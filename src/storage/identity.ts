@@ -20,9 +20,9 @@ import type { Identity } from "./types.ts";
 
 const SEED = 0;
 const IDENTITY_BYTES_MAX = 4096;
-/** The first format version whose identity contains an epoch. */
+/** The first format level whose identity file has an epoch, which marks a restored cluster. */
 export const EPOCH_LEVEL = 2;
-/** The epoch of a cluster that began without data. */
+/** An epoch tells a restored cluster from its predecessor. A cluster that began empty has zeros. */
 export const NO_EPOCH: Uint8Array = new Uint8Array(ID_BYTES);
 
 export function identityPath(directory: string): string {
@@ -30,8 +30,8 @@ export function identityPath(directory: string): string {
 }
 
 /**
- * The id of a cluster: a hash of `cluster`, which comes from its name, and of its epoch. Without an
- * epoch, the id is `cluster` itself.
+ * The id of a cluster. It is `cluster`, which comes from its name. For a restored cluster it is a
+ * hash of that and the epoch, so that it differs from its predecessor's id.
  */
 export function clusterIdOf(
   { hash, cluster, epoch = NO_EPOCH }: { hash: Hash; cluster: Uint8Array; epoch?: Uint8Array },

@@ -1,6 +1,6 @@
 /**
- * Creates a new data directory. The identity is written last, so a directory without one has never
- * been used, and an interrupted initialisation can be repeated from the start.
+ * Creates a new data directory. The identity file is written last, so a directory without one has
+ * never been used, and an interrupted initialisation can be repeated from the start.
  */
 
 import { type Disk, DiskError, type DiskLock, err, LEVELS, type Result } from "../base/mod.ts";
@@ -31,12 +31,12 @@ export function lockDirectory(
   return err(storageError("busy", path, "the data directory is in use by another process"));
 }
 
-/** The file that exists while the node asks to join a cluster; see `joining.ts`. */
+/** The file that holds the id of the data directory while the node asks to join a cluster. */
 export function joiningPath(directory: string): string {
   return `${directory}/joining`;
 }
 
-/** The file that exists while a restore is unfinished; see `restore.ts`. */
+/** The marker file that keeps a node from starting while a restore is unfinished. */
 export function restoringPath(directory: string): string {
   return `${directory}/restoring`;
 }
@@ -50,7 +50,7 @@ export function makeFolders(disk: Disk, path: string): void {
 export type InitialiseOptions =
   & Pick<OpenOptions, "disk" | "hash" | "random" | "clock" | "path" | "cluster" | "node">
   & {
-    /** The epoch of a restored cluster. Absent if the cluster begins without data. */
+    /** The id that tells a restored cluster from its predecessor. Absent in a new cluster. */
     readonly epoch?: Uint8Array;
     /** The level (format version) of the cluster. The default is the lowest. */
     readonly level?: number;
@@ -62,7 +62,7 @@ export type InitialiseOptions =
 export async function initialise(options: InitialiseOptions, start: Checkpoint): Promise<void> {
   const { disk, hash, random, path, node, joined, epoch = NO_EPOCH } = options;
   makeFolders(disk, path);
-  // These files may be left from data that was deleted by hand.
+  // Removes the small files that may be left from an earlier node whose data was deleted by hand.
   for (const name of [...MARKER_FILES, "members", "peers", "authority", "synced"]) {
     disk.remove(`${path}/${name}`);
   }
@@ -81,7 +81,7 @@ export async function initialise(options: InitialiseOptions, start: Checkpoint):
     head: { ...owner, ...start },
   });
   segment.file.close();
-  // Otherwise a loss of power could remove the folders' names although the identity is durable.
+  // The folders are synced first, or a power loss could remove them and keep the identity file.
   await disk.syncDirectory(path);
   await syncAncestors(disk, path);
   const identity = { ...owner, epoch, boot: 0, formatVersion: level };
@@ -95,8 +95,9 @@ export function emptyLog(membership: Membership): Checkpoint {
 }
 
 /**
- * Syncs the folders that this process may have created on the way to `path`. It has created none on
- * another file system, which may not support syncs at all, and none that it cannot access.
+ * Syncs the folders that this process may have created on the way to `path`. It skips those on
+ * another file system, which may not support syncs at all, and those that it cannot access, because
+ * it cannot have created them.
  */
 export async function syncAncestors(disk: Disk, path: string): Promise<void> {
   const device = disk.deviceOf?.(path);

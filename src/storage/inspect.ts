@@ -246,7 +246,7 @@ export function inspectDirectory(options: InspectOptions): void {
 
 function inspectSegments(options: InspectOptions, owner: Owner | undefined): void {
   const walPath = `${options.path}/wal`;
-  // The file `synced` is read first, so that it is never ahead of the log of a running node.
+  // The log's recorded end is read first, so that it is never ahead of a running node's log.
   const synced = owner && readSyncedEnd(options, owner);
   const sequences = tryDisk(() => segmentSequences(options.disk, walPath));
   if (!sequences.ok) return options.print(describeStorageError(sequences.error));

@@ -27,9 +27,9 @@ const JOINED_BYTES = 32;
 
 export type JoiningDirectory = {
   readonly id: Uint8Array;
-  /** This node has joined with this invitation before, so nothing is left to make. */
+  /** Whether the node has already joined with this invitation, so its directory is complete. */
   readonly isComplete: boolean;
-  /** Creates the data directory after the cluster has admitted the node and sent its registry. */
+  /** Creates the data directory after the cluster has admitted the node and sent its members. */
   complete(registry: Uint8Array): Promise<Result<void, StorageError>>;
   /** Undoes a first attempt to join after the cluster has refused the node. */
   abandon(): void;
@@ -70,7 +70,7 @@ export function hasJoinedWith({ disk, path }: Place, invitationHash: Uint8Array)
   return used.ok && bytesEqual(used.value, invitationHash);
 }
 
-/** The file `joined`, so that the scrub can check it. It is absent if the node has not joined. */
+/** The file with the hash of the node's invitation, if any, for the periodic check for damage. */
 export function joinedFile({ disk, path }: Place): RepairableFile {
   const found = tryDisk(() => disk.read(`${path}/${JOINED}`, JOINED_BYTES));
   return new RepairableFile(disk, `${path}/${JOINED}`, found.ok ? found.value : undefined);
@@ -89,8 +89,8 @@ export function mayHaveIdentity({ disk, path }: Place): boolean {
 
 /**
  * Deletes the data of a node, so that the directory can join as a new member. If this is
- * interrupted, the rest looks like damaged data, so the caller must first record that it is being
- * deleted.
+ * interrupted, the rest looks like damaged data, so the caller must first record that it intends to
+ * delete it.
  */
 export async function discardData(place: Place): Promise<Result<void, StorageError>> {
   const { disk, path } = place;

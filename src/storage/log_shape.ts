@@ -7,7 +7,7 @@ import { assert, err, ok, type Result } from "../base/mod.ts";
 import type { HardState, Index, Position, SnapshotRef, Term } from "../raft/mod.ts";
 import type { LogRecord } from "./records.ts";
 
-/** The state at the start of a segment. */
+/** The state of the log at the start of a segment, so that earlier segments can be deleted. */
 export type Checkpoint = {
   readonly hard: HardState;
   readonly snapshotRef: SnapshotRef;
@@ -21,7 +21,7 @@ type TermRun = { readonly from: Index; readonly term: Term };
 export class LogShape {
   #hard: HardState;
   #snapshotRef: SnapshotRef;
-  /** Entries up to this index are in deleted segments, not in the records seen. */
+  /** The entries up to this index are unknown, because their segments were deleted. */
   #startIndex: Index;
   #startTerm: Term | undefined;
   #lastIndex: Index;
@@ -66,7 +66,7 @@ export class LogShape {
     return this.#snapshotRef;
   }
 
-  /** Applies the record, or says why no correct writer can have written it (W8). */
+  /** Applies the record, or says why no correct writer can have written it (invariant W8). */
   apply(record: LogRecord): Result<void, string> {
     switch (record.kind) {
       case "hard":
@@ -140,7 +140,7 @@ export class LogShape {
     return ok();
   }
 
-  /** Applies an entry record, of which only the position is needed. */
+  /** Appends the position of an entry, or says why it cannot follow the last one. */
   append(entry: Position): Result<void, string> {
     const { index, term } = entry;
     if (index <= this.#snapshotRef.position.index) return ok(); // superseded by the snapshot

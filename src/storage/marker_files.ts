@@ -25,7 +25,7 @@ export function readMarkerFile({ disk, path }: Place, marker: MarkerFile): strin
   return exists.ok && exists.value ? "" : undefined;
 }
 
-/** Creates the file synchronously, so that it exists even if the process ends right afterwards. */
+/** Creates a marker file synchronously, so that it exists even if the process ends at once. */
 export function writeMarkerFile(
   { disk, path }: Place,
   marker: MarkerFile,
@@ -40,15 +40,15 @@ export function writeMarkerFile(
       await tryDiskAsync(() => file.value.sync());
       file.value.close();
     } else if (marker === "halted") {
-      // Without space or a free descriptor, a file can still be renamed. The lock file is used for
-      // that, because the next start creates it again.
+      // Without space or a free descriptor, a file can still be renamed. So the lock file becomes
+      // the marker, and the next start creates it again.
       disk.rename(`${path}/LOCK`, name);
     } else return;
     await disk.syncDirectory(path);
   });
 }
 
-/** A failure is ignored, because a leftover marker file only makes the next start more careful. */
+/** Ignores a failure to remove the file, which only makes the next start more careful. */
 export async function removeMarkerFile({ disk, path }: Place, marker: MarkerFile): Promise<void> {
   await tryDiskAsync(() => {
     disk.remove(`${path}/${marker}`);

@@ -1,6 +1,7 @@
 /**
- * The content of a records frame: the parts of `LogWrite`s in the order in which they take effect.
- * Each record is one byte for its kind, and a value in the encoding of `raft/codec.ts`.
+ * The content of a frame of the write-ahead log: the parts of `LogWrite`s in the order in which
+ * they take effect. Each record is one byte for its kind, and a value in the encoding of
+ * `raft/codec.ts`.
  */
 
 import { type ByteReader, type ByteWriter, decode, DecodeError, type Result } from "../base/mod.ts";

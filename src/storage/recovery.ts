@@ -101,10 +101,10 @@ export function snapshotsOf(
   });
 }
 
-/** The largest segment size that can be configured, and one frame more. */
+/** The size limit of a segment file: the largest that can be configured, plus one frame. */
 const SEGMENT_READ_BYTES_MAX = 1024 ** 3 + FRAME_BYTES_MAX;
 
-/** A row of the decision tables that recovery took, and why. It is logged. */
+/** A repair that recovery decided on, for logging. `row` is its id in `decision.ts`. */
 export type Decision = {
   readonly row: string;
   readonly path: string;
@@ -148,7 +148,7 @@ export function recoverLog(source: LogSource): Result<FoundLog, StorageError> {
   for (let step = reading.next();; step = reading.next()) if (step.done) return step.value;
 }
 
-/** Reads all segments, and yields the progress after each. For `isNeeded`, see {@link Replay}. */
+/** Reads all segments, yielding after each. `isNeeded` picks committed entries to keep loaded. */
 function* readLog(
   source: LogSource,
   isNeeded?: (entry: Entry) => boolean,
@@ -223,7 +223,7 @@ function found(
   return { ...log, end, fileBytes: bytes.length, lastFrame, cut, decisions };
 }
 
-/** Reads into `spare` if that is large enough, or else into new memory. */
+/** Reads a whole segment file, into the buffer `spare` if that is large enough. */
 export function readSegment(
   disk: Disk,
   path: string,
@@ -295,7 +295,7 @@ export function recoverState(
   const path = `${snapshotsPath}/${snapshotName(snapshotRef.position)}`;
   if (row.action === "refuse") {
     const { error } = file;
-    // A snapshot that this process cannot read need not be damaged, and has another remedy.
+    // A snapshot that this process cannot read need not be damaged, so its own error is returned.
     if (logReaches && error && ["denied", "version", "io"].includes(error.code)) return err(error);
     const reason = withDetail(row.reason, error?.reason);
     return err(storageError(row.code ?? "corrupt", path, reason, error?.offset));
@@ -333,8 +333,8 @@ export function checkSnapshot(
 }
 
 /**
- * The newest older snapshot that is valid and from which the log is complete up to the snapshot
- * reference.
+ * Finds a replacement for the unreadable snapshot `snapshotRef`: the newest older one that is
+ * valid, and after which the log is complete.
  */
 function findFallback(
   replay: Replay,

@@ -16,12 +16,12 @@ export class Replay {
   /** The state at the start of the oldest segment. */
   readonly oldest: Checkpoint;
   #startIndex: Index;
-  /** The terms and payload lengths of the evicted entries, from `#startIndex + 1` on. */
+  /** The terms and payload lengths of the entries left on disk, from `#startIndex + 1` on. */
   readonly #terms: Term[] = [];
   readonly #lengths: number[] = [];
-  /** The evicted entries that must stay in memory nevertheless, such as changes of members. */
+  /** The committed entries that must stay in memory, such as changes of members. */
   #needed: Entry[] = [];
-  /** The entries after the evicted ones. */
+  /** The newest entries, which follow those left on disk and are entirely in memory. */
   #entries: Entry[] = [];
   readonly #isNeeded: ((entry: Entry) => boolean) | undefined;
   /** The largest index among the entries of the segment being read, 0 for none. */
@@ -66,7 +66,7 @@ export class Replay {
     return (this.#terms[at] ?? this.#entries[at - this.#terms.length]?.term) === term;
   }
 
-  /** The log after `index`; see `RecoveredLog`. */
+  /** The log after `index`: the entries in memory, and terms and lengths of those left on disk. */
   after(index: Index): { entries: Entry[] } & EvictedEntries {
     const from = Math.max(0, index - this.#startIndex);
     return {

@@ -20,8 +20,9 @@ export function reservePath(walPath: string): string {
 }
 
 /**
- * Creates the reserve. An existing one is filled with zeros again, because an earlier use may have
- * been interrupted. Returns false if there is no space. Throws DiskError for other reasons.
+ * Creates the reserve, a file of zeros that holds space for votes on a full disk. An existing one
+ * is filled with zeros again, because an earlier use may have been interrupted. Returns false if
+ * there is no space. Throws DiskError for other reasons.
  */
 export async function makeReserve(disk: Disk, walPath: string): Promise<boolean> {
   const path = reservePath(walPath);
@@ -38,7 +39,10 @@ export async function makeReserve(disk: Disk, walPath: string): Promise<boolean>
   }
 }
 
-/** Turns the reserve into the next segment. Its head is durable before the file is renamed (W7). */
+/**
+ * On a full disk, turns the file that holds reserved space into the next segment. Its first frame
+ * is durable before the file is renamed (invariant W7).
+ */
 export async function useReserve(
   disk: Disk,
   frame: FrameWriter,

@@ -1,7 +1,7 @@
 /**
- * Makes the data directory of a node that begins with the state of a snapshot. The identity comes
- * last, as in `initialise.ts`. Until then the file `restoring` keeps a node from starting here as
- * an empty cluster, and tells a repetition that the other files may be removed.
+ * Makes the data directory of a node that begins with the state of a snapshot. The identity file
+ * comes last, as in `initialise.ts`. Until then the file `restoring` keeps a node from starting
+ * here as an empty cluster, and tells a repeated restore that the other files may be removed.
  */
 
 import { bytesEqual, err, ok, type Result } from "../base/mod.ts";
@@ -25,12 +25,12 @@ type Place = Pick<InitialiseOptions, "disk" | "path">;
 
 export type RestoredState<E> = {
   readonly ref: SnapshotRef;
-  /** The level of the snapshot data. */
+  /** The format level of the snapshot data. */
   readonly level: number;
   readonly snapshotData: {
     /** Returns the next block, or undefined at the end. An error undoes the restore. */
     next(): Promise<Result<Uint8Array | undefined, E>>;
-    /** The digest of the data. It is read only after the last block. */
+    /** The hash of the restored state. It is read only after the last block. */
     readonly digest: string;
   };
   /** Called after a failure with each file that could not be removed. */
@@ -109,7 +109,7 @@ export function checkUnused(place: Place): Result<void, StorageError> {
 
 /**
  * Removes the files of a restore that was killed. The caller must know that no node has run here,
- * because a missing identity alone does not prove that.
+ * because a missing identity file alone does not prove that.
  */
 export function removeUnfinished({ disk, path }: Place): Result<void, StorageError> {
   return tryDisk(() => {
@@ -141,7 +141,7 @@ async function restore<E>(
     await markRestoring(options);
     removeData(options);
     makeFolders(disk, path);
-    // The identity of an interrupted restore must not return after a loss of power.
+    // Without this sync, a power loss could bring back the identity file of an earlier attempt.
     await disk.syncDirectory(path);
   });
   if (!made.ok) return made;

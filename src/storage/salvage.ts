@@ -47,7 +47,7 @@ import { readSyncedEnd } from "./synced_end.ts";
 import type { Identity, SnapshotStore } from "./types.ts";
 
 export type SalvagedDirectory = {
-  /** If the identity file is lost, the epoch is unknown. Without a log too, `node` is empty. */
+  /** Rebuilt without the epoch if the identity file is lost. If the log is too, `node` is empty. */
   readonly identity: Identity;
   readonly recovered: RecoveredLog;
   readonly snapshots: SnapshotStore;
@@ -56,11 +56,11 @@ export type SalvagedDirectory = {
 
 export type SalvageReport = {
   readonly hasIdentity: boolean;
-  /** The last index of which the directory has any trace. */
+  /** The highest log index that any file in the directory mentions. */
   readonly knownThrough: Index;
   /** The end of the log cannot be read, so there may have been entries after `knownThrough`. */
   readonly isEndLost: boolean;
-  /** Set if even the best snapshot is damaged: its level, and its valid blocks. */
+  /** Set if even the best snapshot is damaged: its format level, and its valid blocks. */
   readonly partial?: { readonly level: number; blocks(): Iterable<Uint8Array> };
 };
 
@@ -82,7 +82,7 @@ export function salvageDirectory(place: DirectoryContext): Result<SalvagedDirect
   const stored = read.ok ? read.value : undefined;
   const identity = stored ?? identityOf(heads.at(-1), snapshotHeads[0]);
   if (identity === undefined) return err(storageError("corrupt", path, NOTHING));
-  // The log tells which snapshots are of another cluster with the same name.
+  // Snapshots that contradict the log are from another cluster of the same name, and are skipped.
   const whole = recoverLog({ disk, hash, walPath: `${path}/wal`, owner: identity });
   const snapshotRef = whole.ok ? whole.value.replay.shape.snapshotRef : heads.at(-1)?.snapshotRef;
   const foreign = snapshotHeads.filter(({ ref }) =>
@@ -136,8 +136,8 @@ function snapshotHeadOf(place: DirectoryContext, path: string): SnapshotHead | u
 }
 
 /**
- * Rebuilds the damaged head of a snapshot. The position comes from the file name, the level from a
- * block, and the members from the log.
+ * Rebuilds the damaged head of a snapshot. The position comes from the file name, the format level
+ * from a block, and the members from the log.
  */
 function lostHeadOf(
   place: DirectoryContext,
@@ -255,7 +255,8 @@ class ValidLog {
     if (index === position.index) this.#isOtherHistory = term !== position.term;
     const { last } = this;
     if (index !== last.index + 1 || term < last.term || this.#isOtherHistory) return;
-    // Two entries of one term are from one leader, so the first cannot have been replaced.
+    // Unreadable records may have replaced an uncommitted last entry. So the log continues only
+    // with an entry of the same term, whose leader never replaces its own entries.
     if (this.#isAfterGap && last.index > this.#commit && last.term !== term) return;
     this.#isAfterGap = false;
     this.entries.push(entry);
@@ -304,7 +305,7 @@ function* validFrames(
   }
 }
 
-/** Reads bytes, and fills unreadable pages with ones, because zeros look like unused space. */
+/** Reads a range, and fills unreadable pages with 0xff, because zeros look like unused space. */
 function readAround(file: DiskFile, offset: number, lengthBytes: number): Uint8Array {
   const bytes = new Uint8Array(lengthBytes);
   if (tryDisk(() => file.readAt(offset, bytes)).ok) return bytes;

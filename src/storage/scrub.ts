@@ -21,7 +21,7 @@ export type ScrubOptions = {
   readonly disk: Disk;
   readonly hash: Hash;
   readonly path: string;
-  /** The seed for the checks of the log's frames. */
+  /** The seed for the checksums of the log's frames. */
   readonly seed: number;
   readonly wal: SegmentedWal;
   readonly snapshots: SnapshotFiles;
@@ -66,7 +66,7 @@ export class DirectoryScrub implements Scrub {
     if (latest.index !== snapshotRef.index) yield* this.#snapshot(latest, pause);
   }
 
-  /** Segments that somebody has copied into the log would make the next start fail. */
+  /** Finds segment files that somebody has copied into the log, which would fail the next start. */
   *#strays(): Generator<FileDamage> {
     const { disk, path, wal } = this.#options;
     const listed = tryDisk(() => segmentSequences(disk, `${path}/wal`));
@@ -106,7 +106,7 @@ export class DirectoryScrub implements Scrub {
         await reader.zeros(() => Math.max(segment.sizeBytes, segment.begunBytes ?? 0));
     const fault = await this.#read(`${path}/wal/${segmentName(firstSequence)}`, pause, check);
     if (!fault || !wal.segments.includes(segment)) return;
-    // What was read after the last frame may be a refused write that has been cut off since.
+    // If a failed write was cut off meanwhile, data found after the last frame is not damage.
     if (segment.cuts !== cuts && (fault.offset ?? 0) >= endOffset) return;
     yield { fault, repair: (help) => this.#dropSegment(segment, help) };
   }
@@ -121,7 +121,7 @@ export class DirectoryScrub implements Scrub {
       help.needSnapshot(needed);
       return false;
     }
-    // Afterwards this snapshot is the only way to start, so it is read first.
+    // Without the segment, the node can start only from this snapshot, so it is verified first.
     if (snapshotRef.index > 0 && await this.#readSnapshot(snapshotRef, help.pause) !== null) {
       return false;
     }
@@ -171,7 +171,7 @@ export class DirectoryScrub implements Scrub {
     const file = opened.value;
     const reader = new FileVerifier(file, { hash, pause });
     const checked = await tryDiskAsync(() => check(reader, file));
-    // The node may have deleted the file meanwhile, which also truncates a large one.
+    // The result is void if the node has deleted the file meanwhile, which truncates a large one.
     const isVoid = reader.isCancelled || file.isAtPath?.() === false;
     tryDisk(() => file.close());
     const fault = checked.ok ? checked.value : checked.error;

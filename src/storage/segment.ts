@@ -39,8 +39,8 @@ export type SegmentHead = Owner & Checkpoint;
 
 export const ID_BYTES = 16;
 /**
- * The checksum seed of segment heads. It is fixed, because a head must be readable before its owner
- * is known.
+ * The checksum seed of a segment's first frame. It is fixed, because that frame must be readable
+ * before its data directory is known.
  */
 export const HEAD_SEED = 0;
 export const TEMP_SUFFIX = ".tmp";
@@ -57,8 +57,8 @@ export function segmentSequence(name: string): number | undefined {
 }
 
 /**
- * The checks of records frames start from a seed that clients do not know. So a value that contains
- * the bytes of a frame is never taken for a frame when recovery searches the file.
+ * The checksum seed of the log's frames, which clients do not know. So a value that contains the
+ * bytes of a frame is never taken for a frame when recovery searches the file.
  */
 export function recordsSeed(hash: Hash, directory: Uint8Array): number {
   return hash.crc32(directory);
@@ -103,7 +103,7 @@ export function readSegmentHead(payload: Uint8Array): Result<SegmentHead, string
   });
 }
 
-/** Path and content of the next segment. */
+/** Where the next segment is created, and what its first frame contains. */
 export type SegmentPlan = {
   readonly walPath: string;
   readonly sequence: number;
@@ -121,7 +121,7 @@ export type NewSegment = {
 };
 
 /**
- * Creates the segment. After a loss of power it is either complete or absent (W7). Throws
+ * Creates the segment. After a loss of power it is either complete or absent (invariant W7). Throws
  * DiskError, and leaves the temporary file to the next attempt.
  */
 export async function createSegment(
@@ -146,8 +146,8 @@ export async function writeDurably(disk: Disk, path: string, bytes: Uint8Array):
 
 /**
  * {@link writeDurably} for a file that keeps its length and fits into one sector. A full device has
- * no space for a temporary file, so the old file is then overwritten, which is safe for such a
- * file.
+ * no space for a temporary file, so the old file is then overwritten, which is safe because a
+ * sector is written atomically.
  */
 export async function rewriteSmallFile(disk: Disk, path: string, bytes: Uint8Array): Promise<void> {
   try {

@@ -3,7 +3,7 @@
  *
  * - `members`: the newest member registry that this node knows. The registry in the log may be
  *   older, and is applied only when there is a leader. The node needs the addresses to find one.
- * - `peers`: the last start of each other node that this node has seen.
+ * - `peers`: the data directory and boot counter with which each other node last connected.
  * - `authority`: the newest certificate authority of the cluster that this node knows.
  * - `autopilot`: what a replica has promised, and whether it has seen its cluster.
  * - `synced`: how far the log was durable; see `synced_end.ts`.
@@ -33,7 +33,7 @@ export function readSideFile(
   return isValid ? ok(content) : err(storageError("corrupt", file, "it does not match its check"));
 }
 
-/** One of these files, held by its only writer. A running node rewrites it if it is damaged. */
+/** A small checksummed file beside the log, with one writer. It is rewritten if it is damaged. */
 export class SideFile extends RepairableFile {
   /** What {@link readSideFile} returned when this object was created. */
   readonly found: ReturnType<typeof readSideFile>;

@@ -9,7 +9,7 @@ export type SnapshotContext = {
   readonly cluster: Uint8Array;
   readonly path: string;
   readonly incomingPath: string;
-  /** Set in a restore, where no node is running whose log a long sync could delay. */
+  /** Set in a restore. No node runs then, so long syncs cannot delay the writes to its log. */
   readonly isOffline?: true;
   /** Called when a snapshot is durable under its final name. */
   readonly added: (ref: SnapshotRef) => void;

@@ -28,7 +28,7 @@ import {
 } from "./frame.ts";
 import { ID_BYTES } from "./segment.ts";
 
-/** Snapshots are the same on all nodes, so the seed is not secret. */
+/** The checksum seed is fixed, because a snapshot file must be the same on all nodes. */
 const SEED = 0;
 const FIRST_SEQUENCE = 1;
 const SNAPSHOT_NAME = /^(\d{16})-(\d+)\.snap$/;
@@ -36,7 +36,7 @@ const SNAPSHOT_NAME = /^(\d{16})-(\d+)\.snap$/;
 export type SnapshotHead = {
   readonly cluster: Uint8Array;
   readonly ref: SnapshotRef;
-  /** The level of the snapshot data, which is the format version of all frames. */
+  /** The format level of the snapshot data, which is also the version in each frame's header. */
   readonly level: number;
 };
 export type SnapshotTrailer = {
@@ -58,7 +58,7 @@ export function snapshotPosition(name: string): Position | undefined {
   return match === null ? undefined : { index: Number(match[1]), term: Number(match[2]) };
 }
 
-/** Encodes parts as frames. Each frame contains the check of the frame before it. */
+/** Encodes the parts of a snapshot as frames, each with the checksum of the frame before it. */
 export class SnapshotEncoder {
   readonly #frame: FrameWriter;
   #sequence = FIRST_SEQUENCE;
@@ -112,7 +112,7 @@ export class SnapshotStream {
     this.#encoder = new SnapshotEncoder(new FrameWriter(hash));
   }
 
-  /** Encodes the head without the ids of terms, which members use as proof of membership. */
+  /** Encodes the first frame. It omits the unique ids of terms, which prove membership to peers. */
   head({ ref: { position, membership }, ...rest }: SnapshotHead): Chunks {
     return this.#encode({ kind: "head", head: { ...rest, ref: { position, membership } } });
   }
@@ -177,8 +177,9 @@ export class SnapshotDecoder {
   }
 
   /**
-   * The next part. Undefined after the trailer, which must end the file. A block is valid until the
-   * next call, except for its long values: those above `limits.turnBytesMax`, which are not copied.
+   * Returns the head, the next block or the trailer, and undefined at the end of the file. A block
+   * is valid until the next call, except for its long values: those above `limits.turnBytesMax`,
+   * which are not copied.
    */
   next(): Result<SnapshotPart | undefined, StorageError> {
     if (this.#ended) return this.#expectEnd();
@@ -283,12 +284,12 @@ function decodeTrailer(payload: Uint8Array): Result<SnapshotTrailer, string> {
   });
 }
 
-/** The size of the last frame of a snapshot, whose digest has 16 characters. */
+/** The size of the last frame of a snapshot, with two counts and a state hash of 16 characters. */
 export const TRAILER_BYTES: number = frameBytes(2 * 8 + 2 + 16);
 
 /**
- * Reads the digest from the last `TRAILER_BYTES` of a snapshot file. Undefined if these bytes are
- * not a valid trailer.
+ * Reads the hash of the state from the last `TRAILER_BYTES` of a snapshot file. Undefined if these
+ * bytes are not a valid trailer.
  */
 export function digestAtEnd(end: Uint8Array, hash: Hash): string | undefined {
   const parsed = parseFrame(end, 0, { hash, seed: SEED });

@@ -22,13 +22,13 @@ export class SnapshotFileReceiver implements SnapshotReceiver {
   readonly #path: string;
   #file: DiskFile | undefined;
   #offset: number;
-  /** Bytes that an earlier receiver has written. */
+  /** How many bytes of the file an earlier, interrupted transfer has written. */
   readonly #resumedBytes: number;
   #dirtyBytes = 0;
   #syncing = false;
   #failure: StorageError | undefined;
 
-  /** Throws DiskError. */
+  /** Opens the partial file of this transfer, and removes those of others. Throws DiskError. */
   constructor(context: SnapshotContext, transfer: { ref: SnapshotRef; sizeBytes: number }) {
     const { ref, sizeBytes } = transfer;
     assert(sizeBytes > 0, "a snapshot has bytes");
@@ -36,7 +36,7 @@ export class SnapshotFileReceiver implements SnapshotReceiver {
     this.#ref = ref;
     this.#sizeBytes = sizeBytes;
     const { disk, incomingPath } = context;
-    // The size is part of the name, because another size at the same position is another transfer.
+    // The file name includes the size, so that a transfer of another size does not continue it.
     const name = `${sizeBytes}-${snapshotName(ref.position)}`;
     for (const other of disk.list(incomingPath)) {
       if (other !== name) disk.remove(`${incomingPath}/${other}`);
@@ -105,9 +105,8 @@ export class SnapshotFileReceiver implements SnapshotReceiver {
   }
 
   /**
-   * An earlier receiver may have failed to sync its part. The kernel then counts the pages as
-   * clean, so they can be read although they are not on the device. Only writing them again stores
-   * them.
+   * Writes the bytes from an earlier transfer again, because their sync may have failed. The kernel
+   * then counts the pages as clean although they are not on the device, and a sync would skip them.
    */
   async #rewriteResumed(): Promise<void> {
     const file = this.#open();
@@ -121,8 +120,8 @@ export class SnapshotFileReceiver implements SnapshotReceiver {
   }
 
   /**
-   * A failed write may have stored a part. Cuts it off, because the file's size is the offset at
-   * which a continued transfer starts.
+   * Cuts off what a failed write may have stored, because the file's size is the offset at which a
+   * continued transfer starts.
    */
   #cutBack(error: StorageError): Result<never, StorageError> {
     const cut = tryDisk(() => this.#open().truncate(this.#offset));

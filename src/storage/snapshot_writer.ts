@@ -35,13 +35,13 @@ export class SnapshotFileWriter implements SnapshotWriter {
   readonly #encoder: SnapshotEncoder;
   #file: DiskFile | undefined;
   #dirtyBytes = 0;
-  /** The next two fields are set only in a restore, where no log waits for the disk. */
+  /** These two are set only in a restore, which can write in bulk because no node uses the disk. */
   readonly #bulk: BulkWriter | undefined;
   readonly #syncHandle: DiskFile | undefined;
   #blocks = 0;
   #bytes = 0;
 
-  /** Throws DiskError. */
+  /** Creates the temporary file and writes its first frame. Throws DiskError. */
   constructor(context: SnapshotContext, ref: SnapshotRef, level: number) {
     this.#context = context;
     this.#ref = ref;
@@ -95,7 +95,7 @@ export class SnapshotFileWriter implements SnapshotWriter {
     const file = this.#file;
     if (file === undefined) return;
     this.#file = undefined;
-    // If this fails, the next snapshot at this position or the next start removes the file.
+    // Errors are ignored: the next snapshot at this position or the next start removes the file.
     tryDisk(() => this.#syncHandle?.close());
     tryDisk(() => file.close());
     tryDisk(() => this.#context.disk.remove(this.#path + TEMP_SUFFIX));

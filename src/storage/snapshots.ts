@@ -38,7 +38,7 @@ export class SnapshotFiles implements SnapshotStore {
     return this.#damaged.has(snapshotName(position));
   }
 
-  /** The file counts as damaged until it is written again or removed. */
+  /** Marks the snapshot at `position` as damaged until its file is written again or removed. */
   markDamaged(position: Position): void {
     this.#damaged.add(snapshotName(position));
   }
@@ -132,7 +132,7 @@ export class SnapshotFiles implements SnapshotStore {
     const left = (this.#readers.get(name) ?? 0) - 1;
     if (left > 0) return void this.#readers.set(name, left);
     this.#readers.delete(name);
-    // If this fails, the next `retire` removes the file.
+    // A failure is ignored, because the next cleanup of old snapshots removes the file.
     if (this.#removeOnClose.delete(name)) tryDisk(() => this.#remove(name));
   }
 

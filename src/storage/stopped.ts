@@ -24,8 +24,8 @@ export type StoppedDirectory = {
 };
 
 /**
- * Whether the error is about the data, so that a salvage can help. Other errors are about the
- * process, such as missing permissions.
+ * Whether the error is about the data, so that reading its valid parts can help. Other errors are
+ * about the process, such as missing permissions.
  */
 export function isDataDamage({ code }: StorageError): boolean {
   return ["corrupt", "missing", "foreign", "io"].includes(code);
@@ -37,7 +37,7 @@ export function openStoppedDirectory(
   maySalvage = false,
 ): Result<StoppedDirectory, StorageError> {
   const { disk, path } = place;
-  // A node creates this file before any other. A copy of a directory may lack it.
+  // A node creates the lock file first, so none runs here if it is missing, as it may be in a copy.
   const lockPath = `${path}/LOCK`;
   const locked = tryDisk(() => disk.exists(lockPath) ? disk.lock(lockPath) : undefined);
   if (!locked.ok) return locked;

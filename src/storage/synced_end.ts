@@ -16,13 +16,13 @@ import type { OpenOptions } from "./types.ts";
 
 type Place = Pick<OpenOptions, "disk" | "hash" | "path">;
 
-/** A durable frame, and the last index of the log after it. */
+/** How far the log is durable: the sequence number of a frame, and the last log index after it. */
 export type SyncedEnd = { readonly sequence: number; readonly lastIndex: Index };
 
 const UNKNOWN: SyncedEnd = { sequence: 0, lastIndex: 0 };
 const RECORD_EVERY_MS = 60_000;
 
-/** Returns zeros if the file is missing, damaged, or from another data directory. */
+/** Reads how far the log was durable. Returns zeros if that file is missing, damaged or foreign. */
 export function readSyncedEnd(place: Place, owner: Owner): SyncedEnd {
   const file = readSideFile(place, "synced");
   if (!file.ok || file.value === undefined) return UNKNOWN;
@@ -35,8 +35,8 @@ export function readSyncedEnd(place: Place, owner: Owner): SyncedEnd {
 }
 
 /**
- * Writes the file `synced`. Failures after the start are ignored, because an outdated or missing
- * file is harmless.
+ * Records in the file `synced` how far the log is durable. Failures after the start are ignored,
+ * because an outdated or missing file is harmless.
  */
 export class SyncedEndWriter {
   readonly #options: Place & Pick<OpenOptions, "clock">;
@@ -59,8 +59,9 @@ export class SyncedEndWriter {
   }
 
   /**
-   * Records where the log ended a minute ago. A copy of a running node's directory may take the log
-   * before this file, and would be refused if the file were up to date.
+   * Records where the log ended a minute ago, not where it ends now. A copy of a running node's
+   * directory may contain an older log than this file, and would otherwise be refused as
+   * incomplete.
    */
   follow(end: SyncedEnd): void {
     const [seen, at] = [this.#seen, this.#options.clock.now()];

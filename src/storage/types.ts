@@ -25,7 +25,7 @@ export type StorageSettings = {
 /** The identity of a data directory. `directory` is a random id that never changes. */
 export type Identity = {
   readonly formatVersion: number;
-  /** The id of the cluster, derived from its name and its epoch. */
+  /** The id of the cluster, derived from its name and from `epoch`. */
   readonly cluster: Uint8Array;
   /**
    * 16 bytes that distinguish clusters of the same name, such as a cluster and its restored copy.
@@ -56,8 +56,8 @@ export type OpenOptions = {
   readonly settings: StorageSettings;
   readonly events: WalEvents;
   /**
-   * Without a loader, the directory is read in one go, its snapshot is only verified, and all
-   * entries stay in memory.
+   * Loads the snapshot and reports progress during recovery. Without it, the directory is read in
+   * one go, its snapshot is only verified, and all entries stay in memory.
    */
   readonly loader?: RecoveryLoader;
 };
@@ -68,11 +68,12 @@ export type LoadStep = { readonly bytes: number; readonly share: number };
 /** Callbacks during recovery. They run while the directory is locked and still unchanged. */
 export type RecoveryLoader = {
   segmentRead(step: LoadStep): Promise<void>;
-  /** Whether `recovered.entries` must have this entry even if it is evicted. */
+  /** Whether `recovered.entries` must have this entry although committed ones stay on disk. */
   readonly needs: (entry: Entry) => boolean;
   /**
-   * Reads the referenced snapshot, so that recovery need not read it too. True only if it was read
-   * to its end without an error. After false, recovery checks it, and may choose another one.
+   * Loads the snapshot at which the log starts, so that recovery need not read it too. True only if
+   * it was read to its end without an error. After false, recovery checks it, and may choose
+   * another one.
    */
   load(snapshots: SnapshotStore, ref: SnapshotRef): Promise<boolean>;
 };
@@ -93,27 +94,28 @@ export type DataDirectory = {
    */
   checkPlace(): boolean;
   /**
-   * Writes files of this level from now on, which older versions refuse. Must be called before
-   * anything of this level is appended to the log.
+   * Writes files in this format level from now on, which older versions refuse. It must be called
+   * before anything of that level is appended to the log.
    */
   raiseLevel(level: number): void;
   /**
    * Deletes what is only needed to restart from a position before `index`: first segments, oldest
-   * first, then snapshots. Never deletes beyond the durable snapshot reference. Pass the index of
-   * the second newest snapshot, so that it can replace the newest one if that is damaged.
+   * first, then snapshots. Never deletes beyond the snapshot at which the durable log starts. Pass
+   * the index of the second newest snapshot, so that it can replace the newest one if that is
+   * damaged.
    */
   retire(index: Index): Promise<Result<void, StorageError>>;
   /** Waits for the frame that is being written, closes the files and releases the lock. */
   release(): Promise<void>;
 };
 
-/** Rereads the files of a running node. */
+/** Rereads the files of a running node to find and repair damage. */
 export interface Scrub {
   /** Adds a small file to those that are checked and repaired. */
   keep(file: RepairableFile): void;
-  /** Reads every file once. */
+  /** Reads every file once, and yields the damage that it finds. */
   all(pause: ScrubPause): AsyncIterable<FileDamage>;
-  /** Reads the snapshots from which the node would start, and which it sends. */
+  /** Verifies only the snapshots that the node would start from or send to a follower. */
   neededSnapshots(pause: ScrubPause): AsyncIterable<FileDamage>;
 }
 
@@ -134,7 +136,7 @@ export type RepairContext = {
 
 /** The callbacks of the log. None is called from within the `append` or `retry` that causes it. */
 export type WalEvents = {
-  /** These writes are durable, in the order in which they were appended. */
+  /** Called with writes that have become durable, in the order in which they were appended. */
   onStored(writes: readonly LogWrite[]): void;
   /** The log has failed: nothing more is written, and the process must end. Called at most once. */
   onFailure(error: StorageError): void;
@@ -193,7 +195,7 @@ export type WalStatus = {
 export interface SnapshotStore {
   /** The newest snapshot that is durable and verified. The node starts from it and sends it. */
   latest(): SnapshotRef | undefined;
-  /** Whether `scrub` has found this snapshot damaged, and it has not been replaced yet. */
+  /** Whether a background check has found this snapshot damaged, and it is not replaced yet. */
   isDamaged(position: Position): boolean;
   /** Begins a new snapshot file. `level` is the format version of the data that it will contain. */
   create(ref: SnapshotRef, level: number): Result<SnapshotWriter, StorageError>;
@@ -228,11 +230,11 @@ export interface SnapshotReader {
   readonly ref: SnapshotRef;
   readonly sizeBytes: number;
   /**
-   * The next block, verified, and valid until the next call. Undefined after the trailer, which is
-   * verified too.
+   * Returns the next block, which is verified, and valid until the next call. At the end, verifies
+   * the file's last frame and returns undefined.
    */
   next(): Result<Uint8Array | undefined, StorageError>;
-  /** The digest from the trailer. Undefined until `next` has returned undefined. */
+  /** The hash of the state, from the file's last frame. Set once `next` has returned undefined. */
   readonly digest: string | undefined;
   /** Reads raw bytes for a peer, which verifies them. Returns fewer only at the file's end. */
   readRaw(offset: number, lengthBytes: number): Result<Uint8Array, StorageError>;

@@ -73,12 +73,12 @@ export class SegmentedWal implements Wal {
   readonly #segments: Segment[];
   #file: DiskFile;
   #isFileClosed = false;
-  /** Size of the last segment's file. Frames that end before it change no metadata of the file. */
+  /** Size of the last segment's file. Frames written within this size change no file metadata. */
   #roomEnd: number;
-  /** There was no space to preallocate room in the last segment. */
+  /** Whether preallocating space in the last segment has failed because the disk was full. */
   #roomRefused = false;
   #rollDue: boolean;
-  /** The last segment is damaged, so the next one must begin even if nothing is written. */
+  /** Set if the last segment is damaged, so that a new one begins even if nothing is written. */
   #isRollWanted = false;
   #isReserveWanted = false;
   /** The state of the log after all encoded records. */
@@ -87,17 +87,17 @@ export class SegmentedWal implements Wal {
   #shapeStored: LogShape;
   #end: ChainEnd;
   #state: WalStatus["state"] = "open";
-  /** Commands are written only while there is a reserve, so that votes can always be stored. */
+  /** Whether a file holds space for votes on a full disk. Commands are written only if it does. */
   #hasReserve: boolean;
   /** Size of the largest record that did not fit since the disk became full. */
   #bytesRefused = 0;
-  /** The disk has refused a write, and parts of it may be stored. Nothing was written since. */
+  /** Whether the last write failed on a full disk, so that a part of it may be stored. */
   #isAfterRefusal = false;
-  /** The disk is so full that not even a vote can be stored. */
+  /** Whether the disk is so full that not even a vote can be stored. */
   #isExhausted = false;
-  /** A partly written frame was cut off, but this is not durable yet. */
+  /** Whether a partly written frame was cut off the file, which was not synced since. */
   #isCutUnsynced = false;
-  /** Set while a check for at least this many free bytes is due. */
+  /** Set by `retry` until the log has checked whether the disk has this many free bytes. */
   #bytesWanted: number | undefined;
   #running: Promise<void> | undefined;
   #retiring: Promise<void> = Promise.resolve();
@@ -105,7 +105,7 @@ export class SegmentedWal implements Wal {
   readonly #count = { frames: 0, bytes: 0, syncs: 0 };
   readonly meters = { syncMs: Histogram.ofLatency(), frameEntries: Histogram.ofBatches() };
   #isProbeDue = false;
-  /** When the current disk operation began: a frame, a probe, a new segment or the reserve. */
+  /** When the running disk operation began, such as writing a frame. Undefined while idle. */
   #waitingSince: number | undefined;
   #syncedAt: number;
 
@@ -201,13 +201,13 @@ export class SegmentedWal implements Wal {
     return this.#segments;
   }
 
-  /** Whether a file with this first sequence is a segment of the log, or is about to become one. */
+  /** Whether the segment file with this sequence number belongs to the log, or is about to. */
   owns(sequence: number): boolean {
     return sequence === this.#end.sequence + 1 ||
       this.#segments.some(({ firstSequence }) => firstSequence === sequence);
   }
 
-  /** Whether the file of the reserve must exist and contain only zeros. */
+  /** Whether the file that holds space for a full disk should now exist and contain only zeros. */
   get hasReserve(): boolean {
     return this.#hasReserve && !this.#isReserveWanted;
   }
@@ -254,8 +254,8 @@ export class SegmentedWal implements Wal {
   }
 
   /**
-   * Deletes the oldest segments if all their entries are covered by `index` and by the durable
-   * snapshot reference (W5). Returns the lower of these two indexes.
+   * Deletes the oldest segments if all their entries are covered by `index` and by the snapshot at
+   * which the durable log starts (invariant W5). Returns the lower of these two indexes.
    */
   async retire(index: Index): Promise<Index> {
     const through = Math.min(index, this.#shapeStored.snapshotRef.position.index);
@@ -270,7 +270,8 @@ export class SegmentedWal implements Wal {
     await this.#running;
     await this.#retiring;
     await this.#failing;
-    // Without a reserve, the next start needs the preallocated room to store a vote.
+    // The segment's preallocated space is cut off only if the reserve file exists. Otherwise the
+    // next start needs that space to store a vote on a full disk.
     const { sizeBytes } = this.#current;
     const mayCut = this.#state === "closed" && this.#hasReserve && this.#roomEnd > sizeBytes;
     if (mayCut) this.#cutTo(sizeBytes);
@@ -299,8 +300,9 @@ export class SegmentedWal implements Wal {
         if (this.#isReserveWanted) await this.#renewReserve();
         if (!this.#passEmpty()) continue;
         const sealed = await this.#nextFrame();
-        // If the log failed while it began a segment, the head of that segment already has this
-        // frame's sequence. The next start would refuse a log with both.
+        // If the log failed while it began a segment, that segment may already use this frame's
+        // sequence number. The next start would refuse a log with both, so the frame is not
+        // written.
         if (this.#state === "failed") break;
         await this.#write(sealed);
         await this.#sync();
@@ -333,14 +335,14 @@ export class SegmentedWal implements Wal {
         this.#roomEnd = Math.max(this.#roomEnd, offset + 1);
       }
     } catch (error) {
-      // A lack of space must not stop a node that has nothing to store.
+      // A failed write is ignored, because a full disk must not stop a node with nothing to store.
       if (!(error instanceof DiskError)) throw error;
     }
     await file.sync();
     this.#syncedAt = this.#options.clock.now();
   }
 
-  /** Reports writes without records, which need no frame. Returns false if no others are queued. */
+  /** Reports writes without records as stored. Returns whether writes that need a frame remain. */
   #passEmpty(): boolean {
     const empty = this.#queue.takeEmpty();
     if (empty.length > 0) this.#options.events.onStored(empty);
@@ -418,9 +420,9 @@ export class SegmentedWal implements Wal {
   }
 
   /**
-   * The sync runs on another thread. On the event loop's thread it would save two thread switches
-   * per frame, but block the node meanwhile. Measurements showed 20 to 33 % fewer writes per
-   * second, and a disk that hangs would also stop heartbeats and reads.
+   * Syncs the segment on another thread. A sync on the event loop's thread would save two thread
+   * switches per frame, but block the node meanwhile. Measurements showed 20 to 33 % fewer writes
+   * per second, and a disk that hangs would also stop heartbeats and reads.
    */
   async #sync(): Promise<void> {
     const { clock } = this.#options;
@@ -432,7 +434,7 @@ export class SegmentedWal implements Wal {
     this.#isCutUnsynced = false;
   }
 
-  /** The frame is durable. Updates the state and reports its writes. */
+  /** Updates the state after a frame has become durable, and reports its writes as stored. */
   #stored(sealed: Sealed): void {
     const { lengthBytes, batch, sequence, check } = sealed;
     invariant("W2", sequence === this.#end.sequence + 1, () => `frame ${sequence} out of turn`);
@@ -449,7 +451,7 @@ export class SegmentedWal implements Wal {
     if (batch.writes.length > 0) this.#options.events.onStored(batch.writes);
   }
 
-  /** Makes sure that there is a segment for the next frame, and a reserve. */
+  /** Makes sure that a segment can take the next frame, and that space is reserved for votes. */
   async #findPlace(): Promise<void> {
     const { disk, path } = this.#options;
     if (this.#state === "full") {

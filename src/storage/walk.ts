@@ -1,6 +1,7 @@
 /**
- * Reads one segment from its head up to the first frame that is not valid, and looks that up in the
- * decision table. Recovery and `keva inspect` share this code, so they report the same.
+ * Reads one segment from its head up to the first frame that is not valid, and looks up in
+ * `decision.ts` what to do about it. Recovery and `keva inspect` share this code, so they report
+ * the same.
  */
 
 import type { Hash, Result } from "../base/mod.ts";
@@ -57,11 +58,11 @@ export type SegmentVisitor = {
 /** Where and why reading stopped. `row.action` is `accept` only if the whole segment is valid. */
 export type SegmentWalk = {
   readonly row: Verdict<"accept" | "cut" | "refuse">;
-  /** The end of the last valid frame, and the start of the one that is not valid. */
+  /** The offset at which the valid frames end. */
   readonly offset: number;
-  /** Details on the reason, if there are any. */
+  /** Details that complete `row.reason`, if there are any. */
   readonly detail: string | undefined;
-  /** The last valid frame. Undefined if the head is not valid. */
+  /** The last valid frame. Undefined if even the segment's first frame is not valid. */
   readonly end: ChainEnd | undefined;
   readonly lastFrameOffset: number;
 };
@@ -186,7 +187,7 @@ function sectorMissing(bytes: Uint8Array, offset: number, parsed: ParsedFrame): 
   return zeroSectors([frame], offset) > zeros;
 }
 
-/** The offset of a valid records frame after `offset` with a greater sequence than expected. */
+/** Searches for a valid later frame behind the damaged one at `offset`, and returns its offset. */
 export function findValidFrameAfter(
   input: { bytes: Uint8Array; hash: Hash },
   place: { offset: number; end: ChainEnd; seed: number },
@@ -218,7 +219,7 @@ function describeDamage(parsed: ParsedFrame, end: ChainEnd): string | undefined 
   }
 }
 
-/** A row's reason, with details in brackets. */
+/** Appends `detail`, if there is one, to the reason for an error. */
 export function withDetail(reason: string, detail: string | undefined): string {
   return detail === undefined ? reason : `${reason} (${detail})`;
 }
