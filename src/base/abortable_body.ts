@@ -1,8 +1,8 @@
 /**
- * Ends the reading of a response at a signal. The signal of `fetch` should do this, but Deno holds
- * only a weak reference from it to the body: after a garbage collection, an abort does nothing
- * (https://github.com/denoland/deno/issues/29075). This workaround is not in `platform/`, because the
- * client needs it too.
+ * Makes an AbortSignal stop the reading of a response body. The signal of `fetch` should do this,
+ * but Deno holds only a weak reference from it to the body: after a garbage collection, an abort
+ * does nothing (https://github.com/denoland/deno/issues/29075). This workaround is not in
+ * `platform/`, because the client needs it too.
  */
 
 /**

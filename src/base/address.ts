@@ -3,7 +3,7 @@
 import type { Address } from "./ports.ts";
 import { err, ok, type Result } from "./result.ts";
 
-/** Underscores are allowed, because Docker Compose uses them in host names. */
+/** One label of a host name. Underscores are allowed, because Docker Compose uses them. */
 const LABEL = /^[A-Za-z0-9_]([A-Za-z0-9_-]{0,61}[A-Za-z0-9_])?$/;
 const NUMBER = /^(\d+|0x[0-9a-f]*)$/i;
 const NAME_LENGTH_MAX = 253;
@@ -15,7 +15,7 @@ export function parseHost(text: string): string | null {
   if (isIpv6(text)) return text;
   const name = withoutDot(text);
   const labels = name.split(".");
-  // Systems convert "3801", "127.1" and "010.0.0.1" to unexpected IPv4 addresses.
+  // Resolvers turn "3801", "127.1" and "010.0.0.1" into unexpected addresses, so these are refused.
   if (labels.every((label) => NUMBER.test(label))) {
     return isIpv4(text) ? text : null;
   }

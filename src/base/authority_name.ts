@@ -6,8 +6,8 @@ import { latin1Text } from "./bytes.ts";
 export const AUTHORITY_NAME = "Keva authority";
 
 /**
- * Whether a certificate mentions a cluster's authority. Use this only to find files: anybody can
- * use the name, so it proves nothing.
+ * Whether a certificate contains the name of Keva's built-in certificate authority. Use this only
+ * to find files: anybody can use the name, so it proves nothing.
  */
 export function namesClusterAuthority(der: Uint8Array): boolean {
   return latin1Text(der).includes(AUTHORITY_NAME);

@@ -1,4 +1,4 @@
-/** Where backups are stored, as users write it: a path, or `s3://bucket/prefix` and its store. */
+/** Parses backup locations (a path or `s3://bucket/prefix`) and the URLs of S3 stores. */
 
 import { pathProblem, pathWarning } from "./path.ts";
 import { err, ok, type Result } from "./result.ts";
@@ -14,7 +14,7 @@ const SCHEME = /^([a-z][a-z0-9+.-]*):\/\/(.*)$/is;
 const BUCKET = /^[a-z0-9][\w.-]{1,253}[a-z0-9]$/i;
 const KEY_LENGTH_MAX = 800;
 
-/** The caller puts the name of the setting or argument before the error text. */
+/** Parses a path or an `s3://` URL. An error is worded to follow the name of the setting. */
 export function parseBackupLocation(text: string): Result<BackupLocation, string> {
   const [, scheme, rest = ""] = SCHEME.exec(text) ?? [];
   const shown = `"${printableText(text.slice(0, 64))}"`;

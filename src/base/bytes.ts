@@ -85,9 +85,7 @@ export function printable(bytes: Uint8Array, lengthMax = 64): string {
   return bytes.length > lengthMax ? `${text}… (${bytes.length} bytes)` : text;
 }
 
-/**
- * `bytes` itself, or a copy if it is only a small part of a buffer that would stay in memory with it.
- */
+/** Copies `bytes` if it is a small view that would keep a much larger buffer in memory. */
 export function copyIfSmallView(bytes: Uint8Array): Uint8Array {
   return 2 * bytes.length >= bytes.buffer.byteLength ? bytes : bytes.slice();
 }
@@ -109,9 +107,9 @@ export function pooledBytes(length: number): Uint8Array {
 /**
  * Appends to a growing buffer. `view()` shares the buffer, `finish()` gives it away.
  *
- * A writer can be told not to copy long byte strings, because the memory for a copy may take longer
- * to get than the copy itself. Then `pieces()` returns what was written, and positions for `pieces`
- * and `patchU32` must be before the first such string.
+ * With `longBytesMin`, long byte strings are referenced instead of copied, because allocating large
+ * buffers is slow. The result must then be read with `pieces()`, and offsets given to `pieces` and
+ * `patchU32` must lie before the first referenced string.
  */
 export class ByteWriter {
   #buffer: Uint8Array;
@@ -295,7 +293,7 @@ export class DecodeError extends Error {
  */
 export class ByteReader {
   readonly #bytes: Uint8Array;
-  /** The buffer under a long input. Creating views on it is faster than `subarray`. */
+  /** The ArrayBuffer of a long input, or null. Creating views on it is faster than `subarray`. */
   readonly #memory: ArrayBufferLike | null = null;
   readonly #start: number = 0;
   #offset = 0;

@@ -21,7 +21,7 @@ export type RefreshFiles = (again: () => void) => Promise<void>;
 
 type Copy = { readonly bytes: Uint8Array; readonly permissions: FilePermissions | undefined };
 
-/** The limit for one file call. It is shorter than a client's timeout for a reload request. */
+/** The timeout of one file operation. It is shorter than a client's timeout for a reload. */
 const TIMEOUT_MS = 3_000;
 
 export class FileCopies implements FileReader {
@@ -90,7 +90,7 @@ export class FileCopies implements FileReader {
     const files = this.#files();
     const copies = new Map<string, Copy | DiskError>();
     for (const { path } of files) {
-      // Certificate and key may be in one file.
+      // A file may be listed twice, as certificate and as key. It is secret if either entry is.
       const isSecret = files.some((file) => file.path === path && file.isSecret);
       try {
         const permissions = isSecret ? await this.#outside.permissions(path) : undefined;

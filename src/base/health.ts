@@ -1,9 +1,9 @@
 /**
- * The rules about the health of members. Status, readiness, drains, changes of members, backups and
- * the lists of servers all use them, so that they cannot disagree.
+ * The rules that decide whether a member is healthy. Status, readiness, drains, membership changes,
+ * backups and endpoint lists all use these rules, so that they cannot disagree.
  */
 
-/** The part of a node's status that the rules read. Older versions send only some of it. */
+/** The part of a node's status that the health rules read. Older versions send only some of it. */
 export type HealthReport = {
   readonly role: string;
   readonly term: number;
@@ -35,8 +35,8 @@ export type HealthProblem = {
 };
 
 /**
- * The most serious problem of a member, or null. `leader` is the member that leads, with its report if
- * there is one. Without a leader, no member is to blame for having no link with it.
+ * The most serious problem of a member, or null. `leader` is the member that leads, with its report
+ * if there is one. Without a leader, no member is to blame for having no link with it.
  */
 export function healthProblemOf(
   { id, status }: ReportedMember,
@@ -57,7 +57,7 @@ export function healthProblemOf(
   return status.diskFull ? { kind: "diskFull", text: "has a full disk" } : null;
 }
 
-/** Whether clients should be sent to a member. With a full disk it still reads, and forwards writes. */
+/** Whether clients should use a member. With a full disk it still reads, and forwards writes. */
 export function servesClients(member: ReportedMember, leader: ReportedMember | undefined): boolean {
   const problem = healthProblemOf(member, leader);
   return problem === null || problem.kind === "diskFull";
@@ -83,7 +83,7 @@ export function leaderAmong<T extends ReportedMember>(members: readonly T[]): T 
   return newest?.leader;
 }
 
-/** Whether one of two members reports that messages between them do not pass in both directions. */
+/** Whether either member reports that messages to or from the other one do not get through. */
 export function isLinkBroken(one: ReportedMember, other: ReportedMember): boolean {
   const misses = ({ status }: ReportedMember, { id }: ReportedMember) =>
     status?.linked?.includes(id) === false || status?.unheard?.includes(id) === true;

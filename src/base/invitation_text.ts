@@ -1,5 +1,5 @@
 /**
- * What the invitations for nodes and for users have in common: bytes as one word, which people copy.
+ * Encodes the invitations for nodes and for users as one word that people can copy:
  *
  * ```
  * a prefix, the length of the rest as 4 hexadecimal digits, then in base64url:
@@ -27,8 +27,8 @@ export function packInvitation(hash: Hash, kind: Kind, body: Uint8Array): string
 }
 
 /**
- * Finds the invitation in `text`. It ignores text around it, and the line breaks and quotation marks
- * that terminals and mail programs put into it.
+ * Finds the invitation in `text`. It ignores text around it, and the line breaks and quotation
+ * marks that terminals and mail programs put into it.
  */
 export function unpackInvitation<T>(
   hash: Hash,

@@ -11,22 +11,20 @@ const MIB = 1024 * KIB;
 export const limits = {
   /** Keys are 1 to this many bytes. Longer: 400, effect none. */
   keyBytesMax: 4 * KIB,
-  /** Default for `limits.value_bytes_max`, and what Kubernetes expects. Larger: 413, effect none. */
+  /** Default for `limits.value_bytes_max`, as Kubernetes expects. Larger: 413, effect none. */
   valueBytesMax: 1.5 * MIB,
   valueBytesCeiling: 8 * MIB,
   /** Content type stored with a value. Longer: 400, effect none. */
   contentTypeBytesMax: 255,
-  /** Checks plus mutations in one command at level 1, and in the HTTP API. More: 400, effect none. */
+  /** Checks plus mutations per command at format level 1 and over HTTP. More: 400, effect none. */
   operationsPerCommandMax: 128,
   /** Checks plus mutations in one command from format level 2 on. Deno KV needs this many. */
   operationsPerLargeCommandMax: 1_100,
-  /**
-   * Values in the JSON body of a request. Valid requests stay far below. More: 400, effect none.
-   */
+  /** JSON values in a request body, far more than valid requests have. More: 400, effect none. */
   jsonValuesMax: 4_096,
   /**
-   * One encoded command, which must fit into one frame on links and in the log. Larger: 413, effect
-   * none.
+   * One encoded command, which must fit into one frame between nodes and in the log. Larger: 413,
+   * effect none.
    */
   commandBytesMax: 10 * MIB,
 
@@ -61,7 +59,7 @@ export const limits = {
   rolesPerTokenMax: 16,
   /** Prefixes for which one token gets rules at its creation. More: 400, effect none. */
   prefixesPerTokenMax: 8,
-  /** How long an invitation for a user is valid by default, and at most. Longer: 400, effect none. */
+  /** The default and the longest validity of a user's invitation. Longer: 400, effect none. */
   loginMs: 60 * 60 * 1000,
   loginMsMax: 7 * 24 * 60 * 60 * 1000,
   /** Open invitations for users. More: 507, effect none. */
@@ -78,8 +76,8 @@ export const limits = {
   /** The common name of a client certificate, in UTF-8. Longer: 401. */
   commonNameBytesMax: 256,
   /**
-   * Client certificates of the cluster's authority; one command can delete them all. More: expired ones
-   * are deleted, or else 507, effect none.
+   * Client certificates that the cluster has issued, few enough for one command to delete. More:
+   * expired ones are deleted; if there are none, 507, effect none.
    */
   clientCertificatesMax: 1_000,
   /** The longest validity of a client certificate. Longer: 400, effect none. */
@@ -100,27 +98,27 @@ export const limits = {
 
   /** Nodes of one cluster. More: the configuration or the new node is refused. */
   nodesMax: 100,
-  /** How long a stopping replica tries to leave its cluster before it exits as a member. */
+  /** How long a stopping `keva replica` tries to leave its cluster before it exits anyway. */
   replicaLeaveMs: 20_000,
-  /** An extra replica is removed after this long without a DNS entry and without a link. */
+  /** A surplus `keva replica` is removed after this long without a DNS entry or a connection. */
   replicaGoneMs: 30_000,
   /**
-   * How long an administrative request without `Keva-As-Of` may have waited in this node. After
-   * that its caller may have given up, so it fails with 503, effect none.
+   * How long an administrative request may have waited in this node if it lacks `Keva-As-Of` (the
+   * revision that its caller knew). Later, the caller may have given up: 503, effect none.
    */
   adminWaitMsMax: 1_000,
-  /** How long an invitation is valid, in cluster time. */
+  /** How long an invitation for a new node is valid, in cluster time. */
   invitationMs: 15 * 60 * 1000,
-  /** How long a restored cluster admits the nodes that had joined the old one. Later: refused. */
+  /** How long a cluster restored from a backup admits its former members. Later: refused. */
   returnMs: 24 * 60 * 60 * 1000,
   /** Invitations that are remembered, also used and expired ones. More: the oldest is forgotten. */
   invitationsMax: 128,
   /**
-   * Removed members that are remembered. More: the oldest is forgotten. It is still refused, but in
-   * a cluster with keys it is not told why.
+   * Removed members that are remembered. More: the oldest is forgotten. That node is still refused,
+   * but is not told why if nodes authenticate by keys.
    */
   removedMembersMax: 128,
-  /** Request or answer of a call between nodes without a link. Larger or later: closed. */
+  /** A one-off request between nodes, or its answer. Larger or later: the connection is closed. */
   callBytesMax: 128 * KIB,
   callTimeoutMs: 10_000,
 
@@ -133,9 +131,7 @@ export const limits = {
   /** Commands forwarded by this node that wait for the leader's answer. More: 503, effect none. */
   forwardBytesMax: 32 * MIB,
   forwardsMax: 8_192,
-  /**
-   * How long commands may wait in order to be sent together with this node's next acknowledgement.
-   */
+  /** How long a follower holds back commands to forward them with its next acknowledgement. */
   forwardGatherMsMax: 5,
   /** Reads that wait for a ReadIndex round. More: 503. */
   readsWaitingMax: 65_536,
@@ -154,7 +150,7 @@ export const limits = {
   /** The longest lifetime of an item: ten years. Longer: 400, effect none. */
   ttlMsMax: 10 * 365 * 24 * 60 * 60 * 1000,
 
-  /** Leases of the cluster, and items of one lease, which are deleted at once. More: 507, effect none. */
+  /** Leases in total, and items per lease, which are deleted at once. More: 507, effect none. */
   leasesMax: 100_000,
   leaseItemsMax: 10_000,
   /** Leases that one command renews or ends. Further ones go into the next command. */
@@ -165,9 +161,9 @@ export const limits = {
   leaseGraceMs: 10_000,
 
   /**
-   * Memory for the latest changes. More: the oldest are dropped; a watch that needs them is reset, and
-   * a read is refused. The second value applies once etcd's API is used. `storage.history_bytes`
-   * replaces both.
+   * Memory for the latest changes. More: the oldest are dropped; a watch that needs them is reset,
+   * and a read is refused. `extendedHistoryBytes` applies once etcd's API is used.
+   * `storage.history_bytes` replaces both.
    */
   historyBytes: 32 * MIB,
   extendedHistoryBytes: 256 * MIB,
@@ -204,7 +200,7 @@ export const limits = {
   watchProgressIntervalMs: 10_000,
   /** An idle watch of single keys gets a keep-alive message this often. */
   keyWatchQuietMs: 5_000,
-  /** Watches of readiness, which need no credentials. More: 503. */
+  /** Open watches of this node's readiness, which need no credentials. More: 503. */
   readinessWatchesMax: 1_024,
 
   /**
@@ -214,8 +210,8 @@ export const limits = {
   listBytesMax: 1 * MIB,
 
   /**
-   * Nodes compare digests of their states at multiples of this index. It must be the same on all of
-   * them.
+   * Nodes compare hashes of their states at every multiple of this log index, so all nodes must use
+   * the same value.
    */
   digestIntervalEntries: 1_024,
   /** Log indexes for which state digests are kept. Beyond this, the lowest index is forgotten. */
@@ -231,8 +227,8 @@ export const limits = {
   logTailEntries: 4_096,
   logTailBytesMax: 16 * MIB,
   /**
-   * Memory for applied entries that a follower lacks. Older ones are read from disk. `raft/raft.ts`
-   * derives from it the limits for other entries.
+   * Memory for applied log entries that a follower still lacks; older ones are read from disk.
+   * `raft/raft.ts` derives its other memory limits for entries from this one.
    */
   logMemoryBytes: 8 * MIB,
 
@@ -247,20 +243,20 @@ export const limits = {
   halfOpenLinksMax: 64,
   halfOpenLinksPerAddressMax: 8,
   dialTimeoutMs: 2_000,
-  /** Addresses at which the last handshake has stalled. More: all are forgotten. */
+  /** Remembered peer addresses whose last TLS handshake hung. More: all are forgotten. */
   stalledAddressesMax: 1_024,
   handshakeTimeoutMs: 3_000,
   handshakeBytesMax: 4 * KIB,
   /** A link that has not answered pings for this long is closed; TCP alone notices much later. */
   linkPingIntervalMs: 1_000,
   linkSilenceMsMax: 5_000,
-  /** When a link moves to a new connection, messages on the old one have this long to arrive. */
+  /** When a link to a peer gets a new connection, the old one is closed if idle for this long. */
   linkMoveTimeoutMs: 2_000,
   /** Delay before reconnecting to a peer. It doubles with each attempt. */
   reconnectDelayMsMin: 50,
   reconnectDelayMsMax: 1_000,
 
-  /** A response to `keva backup-etcd`; any item fits. Longer: it asks for fewer keys. */
+  /** One etcd response to `keva backup-etcd`. Any item fits. Larger: fewer keys are requested. */
   etcdResponseBytesMax: 12 * MIB,
 
   /** Bytes of one snapshot chunk on the wire and of one block of a snapshot on disk. */
@@ -297,13 +293,14 @@ export const limits = {
   headerBytesMax: 16 * KIB,
   connectionsMax: 4_096,
   /**
-   * Half of all connections, so that one address cannot lock out the others. An API server of
-   * Kubernetes opens 60, and one more for each custom resource type; several may share an address.
+   * Client connections from one IP address: half of all, so that one address cannot lock out the
+   * others. An API server of Kubernetes opens 60, and one more for each custom resource type;
+   * several may share an address.
    */
   connectionsPerAddressMax: 2_048,
   /**
-   * File descriptors that are not available to client connections: two links per peer, unfinished
-   * handshakes between nodes, refused and just accepted connections, log, snapshots and the runtime itself.
+   * File descriptors kept back from clients. They are for two links per peer, unfinished handshakes
+   * between nodes, refused and just accepted connections, log, snapshots and the runtime.
    */
   openFilesReserved: 256,
   /**
@@ -328,11 +325,9 @@ export const limits = {
   bodyBytesInFlightMax: 128 * MIB,
   /** Header fields of one request. More: 431. */
   headerFieldsMax: 100,
-  /**
-   * Requests of one connection that are handled at once, pipelined or as streams. Further ones wait.
-   */
+  /** Concurrent requests of one connection, pipelined or as streams. Further ones wait. */
   pipelinedRequestsMax: 64,
-  /** Responses combined into one write. A larger body is written separately, without a copy. */
+  /** Bytes of responses combined into one write. A larger body is written alone, without a copy. */
   responseBatchBytes: 64 * KIB,
   /**
    * How long the rest of a refused request is read and discarded. Closing at once would reset the
@@ -347,27 +342,27 @@ export const limits = {
 
   /**
    * HTTP/2 streams of one connection and of all. More: REFUSED_STREAM, effect none. Each connection
-   * may always have a few, so that some clients cannot lock out the others.
+   * may always have `streamsPerConnectionMin`, so that busy clients cannot lock out other ones.
    */
   streamsPerConnectionMax: 512,
   streamsPerConnectionMin: 16,
   streamsMax: 8_192,
   /**
-   * HTTP/2 streams with a flow-control window above 64 KiB may together fill this share of
-   * `bodyBytesInFlightMax`, and each connection always gets a few. Further long request bodies
-   * wait, unless half of those streams have been silent for `bodyStallMs`.
+   * HTTP/2 request bodies above 64 KiB may together fill this share of `bodyBytesInFlightMax`, and
+   * each connection may always send a few. Further ones wait for a flow-control window, unless half
+   * of the connection's running uploads have been silent for `bodyStallMs`.
    */
   longBodiesShare: 0.25,
   longBodiesPerConnectionMin: 8,
   bodyStallMs: 400,
   /** Responses over HTTP/2 that wait for their clients. More: the largest ones are reset. */
   unsentBytesMax: 128 * MIB,
-  /** An encoded header block with its continuations. More: GOAWAY. */
+  /** An encoded HTTP/2 header block with its CONTINUATION frames. More: GOAWAY. */
   headerBlockBytesMax: 64 * KIB,
   headerBlockFramesMax: 32,
   /**
-   * Resets, pings, settings, window updates, empty frames and refused streams of one connection,
-   * besides those that its responses explain. More: GOAWAY.
+   * Resets, pings, settings, window updates, empty frames and refused streams of one HTTP/2
+   * connection. Each response frame raises the allowance a little. More: GOAWAY.
    */
   controlFramesPerSecondMax: 2_000,
 
@@ -376,8 +371,8 @@ export const limits = {
   /** File descriptors that the runtime needs for a thread. */
   openFilesPerThread: 16,
   /**
-   * Threads for files outside of the data directory. Only calls that hang need more than two. All in
-   * use: further calls fail.
+   * Threads that access files outside the data directory. More than two are needed only when file
+   * calls hang. All in use: further calls fail.
    */
   fileThreadsMax: 12,
   /** A file that a running node reads again, such as its configuration. Larger: refused. */

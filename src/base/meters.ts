@@ -16,8 +16,8 @@ export type Distribution = {
 };
 
 /**
- * Covers the fsync of fast and of very slow disks, request times and timer delays. The status of a node
- * has counts without their bounds, so these must not change.
+ * Bucket bounds for fsync times, request times and timer delays. A node's status reports bucket
+ * counts without their bounds, so the bounds must not change.
  */
 export const LATENCY_BOUNDS_MS: readonly number[] = [
   ...[0.05, 0.1, 0.2, 0.5, 1, 2, 5, 10, 20, 50, 100, 200, 500],

@@ -33,8 +33,8 @@ export function successor(bytes: Uint8Array): Uint8Array {
 }
 
 /**
- * Binary search: the first position from `low` up to `high` for which `isBefore` is false, or `high`.
- * `isBefore` must be true for all positions before the result, and false for all others.
+ * Binary search: the first position from `low` up to `high` for which `isBefore` is false, or
+ * `high`. `isBefore` must be true for all positions before the result, and false for all others.
  */
 export function partitionPoint(
   low: number,

@@ -3,12 +3,12 @@ export type Output = {
   readonly isTerminal: boolean;
   /** Whether to use escape sequences for colours. */
   readonly colour: boolean;
-  /** Whether the reader is gone. Further output is lost. */
+  /** Whether the reading end of the pipe is closed. Further output is lost. */
   readonly closed: boolean;
   /**
-   * Waits for a slow reader. Throws {@link OutputError} if standard output fails, but not if its reader
-   * is gone, which is normal for `head`. Output to a failed standard error is lost. Once the output is
-   * part of a log, it neither waits nor throws.
+   * Writes, and blocks while the reader is slow. Throws {@link OutputError} if standard output
+   * fails, but not if its reader has exited, as `head` does. Failures of standard error are
+   * ignored. Once the process has opened its log, `write` neither blocks nor throws.
    */
   write(data: string | Uint8Array): void;
   /** Writes without blocking the process. Unlike `write`, it also throws if the reader is gone. */

@@ -1,10 +1,10 @@
 /**
  * The only way in which a running node reaches files outside of its data directory. They may be on
- * a share that hangs, so no call blocks, and each one ends after a time limit.
+ * a network share that hangs, so no call blocks, and each one ends after a time limit.
  *
- * The system cannot cancel a call that hangs. Until it has ended, all further calls of the same
- * object fail at once, so that they do not pile up. So each component has its own object, and keeps
- * it.
+ * The operating system cannot cancel a call that hangs. Until that call has ended, all further
+ * calls on the same `OutsideFiles` fail at once, so that they do not pile up. So each component
+ * creates one instance of its own, and keeps it.
  *
  * The real disk runs the calls on separate threads (`platform/disk/file_threads.ts`). In tests,
  * `SimDisk.hang` simulates a hang.
@@ -34,9 +34,9 @@ export class HangError extends DiskError {
 
 export type OutsidePorts = { readonly disk: Disk; readonly clock: Pick<Clock, "after"> };
 
-/** Long enough for a disk to spin up, or for a share to be mounted on demand. */
+/** The default timeout: long enough for a disk to spin up, or a network share to be mounted. */
 const TIMEOUT_MS = 15_000;
-/** Some file systems send all data only when a file is synced or closed. */
+/** Sync and close get a longer timeout, because some file systems send all data only then. */
 const FLUSH_TIMEOUT_FACTOR = 8;
 
 /** File calls with a time limit. They reject with DiskError, or {@link HangError} on a timeout. */

@@ -18,8 +18,8 @@ export function pathProblem(path: string): string | null {
 }
 
 /**
- * Why a valid path may not be what the user means, or null. `~/data` is taken
- * literally, so the data would not be where the user looks for it.
+ * Returns a warning if a valid path is probably not what the user means, or null. For example,
+ * `~/data` is taken literally, so the data would not be in the home directory.
  */
 export function pathWarning(path: string): string | null {
   const start = `is ${shown(path)}: `;

@@ -156,7 +156,7 @@ export interface Disk {
   rename(from: string, to: string): void;
   /** Removes a file. A missing file is not an error. */
   remove(path: string): void;
-  /** Resolves when the space of removed files is free. Absent if `remove` frees it at once. */
+  /** Resolves when the disk space of removed files is free. Absent if `remove` frees it at once. */
   freed?(): Promise<void>;
   syncDirectory(path: string): Promise<void>;
   /** Takes the exclusive lock on `path` (created when missing), or `busy` when another holds it. */
@@ -168,15 +168,15 @@ export interface Disk {
   /** Identifies the file system that holds `path`. Absent if there is only one file system. */
   deviceOf?(path: string): number;
   /**
-   * Asynchronous access to the same files, for `OutsideFiles` only. Absent if the synchronous
-   * methods can never hang.
+   * Asynchronous file access, which only `OutsideFiles` uses, for paths outside the data directory.
+   * Absent if the synchronous methods can never hang.
    */
   readonly background?: BackgroundDisk;
 }
 
 /**
- * The same files as those of a {@link Disk}. A call may hang for any time, but delays neither the event
- * loop nor other calls. Every method may reject with {@link DiskError}.
+ * Asynchronous access to the files of a {@link Disk}. A call may hang for any time, but delays
+ * neither the event loop nor other calls. Every method may reject with {@link DiskError}.
  */
 export interface BackgroundDisk {
   open(path: string, mode: "read" | "create"): Promise<BackgroundFile>;
@@ -314,7 +314,7 @@ export interface TlsNetwork {
   faults?(certificate: string, use: CertificateUse): Promise<string[]>;
   /** Why these certificates cannot be `clientAuthorities`, or null. `check` includes this. */
   checkAuthorities?(pem: string): string | null;
-  /** The credentials must have passed `check`. */
+  /** Starts a TLS server. `options.credentials` must have passed `check`. */
   listen(address: Address, options: TlsListenOptions): Promise<TlsListener>;
 }
 
@@ -368,9 +368,8 @@ export type TlsListenOptions = {
 
 export interface TlsListener extends Listener {
   /**
-   * Uses other credentials for new handshakes. Open connections stay open, except that clients with
-   * a certificate are disconnected when it is no longer listed, or one of `clientAuthorities` was
-   * removed.
+   * Replaces the credentials for new handshakes. Open connections stay open, unless the client's
+   * certificate is now missing from `issued.fingerprints`, or its authority was removed.
    */
   use(credentials: TlsCredentials): void;
 }
@@ -378,7 +377,7 @@ export interface TlsListener extends Listener {
 /** Makes keys (ECDSA on P-256) and certificates, all as PEM. Its results are random. */
 export interface CertificateSigner {
   newKey(): Promise<{ readonly privateKey: string; readonly publicKey: string }>;
-  /** The certificate, or why `publicKey` cannot be used. */
+  /** Returns the signed certificate, or why `request.publicKey` cannot be used. */
   sign(request: CertificateRequest): Promise<Result<string, string>>;
 }
 

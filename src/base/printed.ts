@@ -1,23 +1,23 @@
 /**
  * Keys, values and arguments as text for lists, messages and logs.
  *
- * A printed key can be pasted into any Keva command, in bash and zsh. A plain word is printed as it is,
- * other keys like `$'two words\n'`. Some keys cannot be an argument as they are: those that are not UTF-8,
- * have a zero byte, or look like an option or like this form. They are printed as `"$'…'"`: the shell
- * removes the double quotes, and Keva parses the rest.
+ * A printed key can be pasted into any Keva command, in bash and zsh. A plain word is printed as it
+ * is, other keys like `$'two words\n'`. Some keys cannot be an argument as they are: those that are
+ * not UTF-8, have a zero byte, or look like an option or like this form. They are printed as
+ * `"$'…'"`: the shell removes the double quotes, and Keva parses the rest.
  */
 
 import { fromUtf8, latin1Text, utf8 } from "./bytes.ts";
 import { err, ok, type Result } from "./result.ts";
 import { printableText } from "./text.ts";
 
-/** Characters with a meaning for shells, such as quotes, patterns, and `=` for the path of a program in zsh. */
+/** Characters that shells interpret, such as quotes, globs, and a leading `=` in zsh. */
 const NEEDS_QUOTES = /[\p{C}\p{Z}\\'"$`;&|<>(){}[\]*?~!#^]|^=/u;
 const IS_NO_ARGUMENT = /^-|^"?\$'|\0/;
 /** Invisible characters, line breaks, terminal control characters, and the backslash. */
 const NEEDS_ESCAPE = /(?! )[\p{C}\p{Z}\\]/gu;
 const NEEDS_ESCAPE_IN_BINARY = /[^ -~]|\\/g;
-/** Characters that shells interpret within double quotes, and the single quote of our own form. */
+/** Characters to escape inside `"$'…'"`: all but printable ASCII, and those special to a shell. */
 const NEEDS_ESCAPE_IN_QUOTES = /[^ -~]|[\\"$`!']/g;
 
 /** Control characters except tab and line end, and characters that change the text direction. */
@@ -51,7 +51,7 @@ export function shellPath(path: string): string {
 
 function withEscapes(text: string): string {
   const inner = text.replace(NEEDS_ESCAPE, escape);
-  // During history expansion (`!`), shells may take an escaped quote for the end of the word.
+  // History expansion may mistake an escaped quote for the end of the word, so `!` is escaped too.
   return `$'${
     inner.includes("'") ? inner.replaceAll("'", "\\'").replaceAll("!", "\\x21") : inner
   }'`;

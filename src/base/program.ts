@@ -1,4 +1,4 @@
-/** The ports for running programs of the user: with a deadline, or with an input. */
+/** Interfaces for running a user's program, either with a deadline or with given input. */
 
 import type { Result } from "./result.ts";
 
@@ -47,7 +47,7 @@ export type PrepareProgram = (
 export type ProgramRun = {
   /** Environment variables in addition to those of this process. */
   readonly variables: Readonly<Record<string, string>>;
-  /** The program's standard input, which it need not read. It inherits both outputs. */
+  /** The program's standard input, which it need not read. Stdout and stderr are inherited. */
   readonly input: Uint8Array;
   /** An abort sends SIGTERM to the program and its children, and SIGKILL after `graceMs`. */
   readonly signal: AbortSignal;

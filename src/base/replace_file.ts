@@ -1,10 +1,11 @@
-/** Replaces a small file as a whole, so that a crash leaves either the old content or the new one. */
+/** Replaces a small file atomically: a crash leaves either the old content or the new one. */
 
 import { type Disk, DiskError } from "./ports.ts";
 
 /**
- * Only its owner can read the new file. The caller syncs the directory if the change must survive a
- * power failure. Throws `DiskError`, and may then leave `temporary`.
+ * Writes and syncs `temporary` (mode 0600), and renames it to `path`. The caller syncs the
+ * directory if the change must survive a power failure. Throws `DiskError`, and may then leave
+ * `temporary`.
  */
 export async function replaceFile(
   disk: Disk,

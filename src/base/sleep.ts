@@ -4,7 +4,7 @@ export function sleep(clock: Pick<Clock, "after">, delayMs: number): Promise<voi
   return new Promise((resolve) => void clock.after(delayMs, resolve));
 }
 
-/** Checks `holds` every `pollMs` until it is true or the deadline has passed. Returns its last result. */
+/** Polls until `holds` is true, and returns true. Returns false once the deadline has passed. */
 export async function pollUntil(
   clock: Pick<Clock, "after" | "now">,
   holds: () => boolean,
@@ -18,8 +18,8 @@ export async function pollUntil(
 }
 
 /**
- * Resolves at the end of this loop turn. Unlike `Clock.yield`, it never leaves a timer behind, which
- * a test runner would report if the node was closed in the meantime.
+ * Resolves at the end of this loop turn. Unlike `Clock.yield`, it never leaves a timer behind,
+ * which a test runner would report if the node was closed in the meantime.
  */
 export function endOfTurn(clock: Pick<Clock, "soon">): Promise<void> {
   return new Promise((resolve) => clock.soon(resolve));

@@ -3,7 +3,7 @@
 /** Matches control, format, surrogate, private and unassigned characters, and line separators. */
 const UNPRINTABLE = /[\p{C}\p{Zl}\p{Zp}]/gu;
 
-/** `text` with every character that could forge a line or control a terminal as `\u{hex}`. */
+/** Escapes as `\u{hex}` every character that could forge a log line or control a terminal. */
 export function printableText(text: string): string {
   return text.replace(UNPRINTABLE, (char) => `\\u{${char.codePointAt(0)?.toString(16)}}`);
 }
@@ -11,7 +11,7 @@ export function printableText(text: string): string {
 /** The most problems that are listed for one file. A file of the wrong format has thousands. */
 export const PROBLEMS_MAX = 20;
 
-/** The first problems, one per line, and the number of the others. */
+/** Lists the first `PROBLEMS_MAX` problems, one per line, and says how many more there are. */
 export function problemListText(problems: readonly string[]): string {
   const first = problems.slice(0, PROBLEMS_MAX);
   const left = problems.length - first.length;

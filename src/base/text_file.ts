@@ -1,6 +1,6 @@
 /**
- * Reads text files that people have edited: in UTF-8 or UTF-16, with or without a byte order mark, and
- * with the line ends of any system.
+ * Reads text files that people have edited: in UTF-8 or UTF-16, with or without a byte order mark,
+ * and with the line ends of any system.
  */
 
 import { fromUtf8 } from "./bytes.ts";
@@ -34,9 +34,8 @@ function decoded(bytes: Uint8Array): Result<string, string> {
 }
 
 /**
- * A decoder for a text that begins with these bytes, or null if it is not in UTF-16. UTF-16 begins with
- * a byte order mark, or has a zero byte next to an ASCII character. The decoder throws if a text is
- * damaged.
+ * Returns a decoder if a text's first two bytes show UTF-16 (a byte order mark, or a zero byte next
+ * to an ASCII character), or else null. The decoder throws on damaged text.
  */
 export function utf16Decoder([first, second]: Uint8Array): TextDecoder | null {
   if (first === undefined || second === undefined) return null;

@@ -1,6 +1,4 @@
-/**
- * Processes long byte strings in several turns of the event loop, so that other requests are served.
- */
+/** Processes long byte strings over several event loop turns, so that other requests are served. */
 
 import { limits } from "./limits.ts";
 import type { Clock } from "./ports.ts";

@@ -3,11 +3,11 @@
  * keeps quotes and Windows line endings.
  */
 
-/** Quotes can be part of the cluster name. Removing them would change the name of existing data. */
+/** This variable keeps its quotes, because existing data may have a cluster name with quotes. */
 const KEEPS_QUOTES = "KEVA_CLUSTER_NAME";
 const QUOTED = /^(["'])(.*)\1$/s;
 
-/** Removes empty variables, and surrounding spaces and quotes from the others. */
+/** Trims spaces and surrounding quotes from each value, and drops the empty variables. */
 export function cleanVariables(env: Readonly<Record<string, string>>): Record<string, string> {
   const variables = Object.entries(env).map(([name, text]): [string, string] => {
     const value = text.trim();

@@ -1,4 +1,4 @@
-/** The state of the cluster as a snapshot file, as it arrives. */
+/** Downloads a snapshot file with the state of the cluster, as a stream. */
 
 import { abortableBody } from "../base/mod.ts";
 import { KevaError, notKevaError } from "./error.ts";
@@ -48,7 +48,7 @@ async function* chunksOf(
   },
 ): AsyncGenerator<Uint8Array, void, void> {
   const reader = body.getReader();
-  // One timer for all chunks, because there are thousands per second.
+  // One timer detects a silent node. A timer per chunk would mean thousands per second.
   let waitingSince = Infinity;
   const checkSilence = (): void => {
     if (performance.now() - waitingSince > SILENCE_MS_MAX) end();

@@ -275,7 +275,8 @@ export class KevaClient {
       await this.#changeLease("DELETE", id, options);
       return true;
     } catch (error) {
-      // An attempt whose answer was lost may have revoked it.
+      // If the lease is missing after an attempt with unknown effect, that attempt may have ended
+      // it.
       if (isLeaseMissing(error)) return error.effect === "unknown";
       throw error;
     }
@@ -329,9 +330,8 @@ export class KevaClient {
   }
 
   /**
-   * All data as of one moment, after every write that was acknowledged before the call, from one
-   * node. The timeout applies until the response begins. Read `chunks` to their end, or end them by
-   * the signal.
+   * Streams a snapshot of all data from one node, with every write acknowledged before the call.
+   * The timeout applies until the response begins. Read `chunks` to the end, or abort the signal.
    */
   backup(options: CallOptions = {}): Promise<BackupStream> {
     const { timeoutMs = this.#timeoutMs, signal } = options;
@@ -345,16 +345,16 @@ export class KevaClient {
   }
 
   /**
-   * Lets the cluster use what a new version adds, once all nodes have it. They cannot return to the
-   * old version afterwards. Safe to repeat.
+   * Raises the cluster's format level once all nodes run a new version, which enables that
+   * version's features. The nodes cannot return to the old version afterwards. Safe to repeat.
    */
   finishUpgrade(options: CallOptions = {}): Promise<FinishedUpgrade> {
     return this.#json({ method: "POST", target: "/v1/upgrade/finish" }, options);
   }
 
   /**
-   * Sets cluster time to the clocks of the machines, and returns the size of the correction. No
-   * lifetime gets shorter. Safe to repeat.
+   * Sets the cluster's time, by which items expire, to the machines' clocks, and returns the size
+   * of the correction. No lifetime gets shorter. Safe to repeat.
    */
   async syncClock(options: CallOptions = {}): Promise<{ readonly byMs: number }> {
     const { byMs } = await this.#json({ method: "POST", target: "/v1/clock/sync" }, options);
@@ -450,7 +450,8 @@ export class KevaClient {
     options: TokenOptions = {},
   ): Promise<NewToken> {
     const { prefixes = [], readOnly = false } = options;
-    // Nodes of earlier versions refuse fields that they do not know.
+    // These fields are sent only if needed, because older nodes refuse fields that they do not
+    // know.
     const access = (prefixes.length > 0 || readOnly) && { prefixes, readOnly };
     const sent = jsonRequest({ name, roles, ...access });
     const request = {
@@ -475,7 +476,7 @@ export class KevaClient {
     return json(answer)["invitations"] as readonly OpenInvitation[];
   }
 
-  /** Exchanges an invitation for its token. A repetition with the same nonce gets the same token. */
+  /** Exchanges an invitation for its token. A retry with the same nonce gets the same token. */
   async logIn({ name, secret, nonce }: Login, options: CallOptions = {}): Promise<NewToken> {
     const sent = jsonRequest({ name, secret, nonce });
     const request = { method: "POST", target: "/v1/login", ...sent, isRepeatable: true } as const;
@@ -529,14 +530,14 @@ export class KevaClient {
   }
 
   /**
-   * Makes a new authority, unless a rotation is under way. The former authority stays trusted until
-   * the rotation is finished.
+   * Makes a new certificate authority, unless a rotation is under way. The former authority stays
+   * trusted until the rotation is finished.
    */
   rotateAuthority(options: CallOptions = {}): Promise<Rotation> {
     return this.#changeAuthority({ target: `${AUTHORITY}/rotate` }, options);
   }
 
-  /** Ends the former authority, and revokes its client certificates. Safe to repeat. */
+  /** Drops the former certificate authority and its client certificates. Safe to repeat. */
   finishRotation(options: FinishRotationOptions = {}): Promise<Rotation> {
     const target = `${AUTHORITY}/finish${options.force === true ? "?force=true" : ""}`;
     return this.#changeAuthority({ target }, options);
@@ -675,7 +676,7 @@ function json({ response, body }: Answer): Record<string, unknown> {
     const value: unknown = JSON.parse(new TextDecoder().decode(body));
     if (typeof value === "object" && value !== null) return value as Record<string, unknown>;
   } catch {
-    // Reported below.
+    // Invalid JSON gets the same error as a value that is no object.
   }
   const message = `${response.url} answered ${response.status} without a JSON object`;
   throw notKevaError(message, { effect: "unknown", status: response.status });

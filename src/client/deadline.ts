@@ -30,8 +30,8 @@ export class Deadline {
   }
 
   /**
-   * The remaining time, rounded up to a hundredth of `timeoutMs`. Without the rounding, the first
-   * requests of equal calls would have different parameters.
+   * The remaining time, rounded up to a hundredth of `timeoutMs`, so that the first attempts of
+   * equal calls send the same `timeout` parameter.
    */
   get leftMs(): number {
     const leftMs = this.#endsAtMs - performance.now();

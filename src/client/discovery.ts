@@ -33,7 +33,7 @@ export class Discovery {
     transport.onNodeStopping = () => this.begin();
   }
 
-  /** Starts a search if one is due. Call it with every request. */
+  /** Starts a background search for the members if one is due. Call it with every request. */
   begin(): void {
     if (this.#running !== null || this.#ending.signal.aborted) return;
     const intervalMs = this.#nodes.isOutdated ? INTERVAL_MS_MIN : INTERVAL_MS;
@@ -69,7 +69,7 @@ export class Discovery {
       }));
       if (!signal.aborted) this.#nodes.setMembers(found.flat(), leader?.id ?? null);
     } catch (error) {
-      // Without the permission, every further search would fail too. Other failures may pass.
+      // Discovery ends for good if the caller lacks the permission. Other failures may pass.
       if (error instanceof KevaError && (error.status === 401 || error.status === 403)) {
         this.#ending.abort();
       }

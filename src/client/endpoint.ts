@@ -8,7 +8,7 @@ export type Endpoint = {
   readonly scheme: Scheme;
   readonly host: string;
   readonly port: number;
-  /** The host was written in a form that may be a typing error. */
+  /** A warning for the user if the host was written in a form that may be a typing error. */
   readonly warning?: string;
 };
 
@@ -33,14 +33,15 @@ export function parseEndpoint(text: string, scheme: Scheme = "http"): Result<End
   const port = Number(local ?? parts["port"] ?? PORT_STANDARD);
   if (port < 1 || port > 65_535 || host === null) return refused;
   const endpoint = { scheme: (parts["scheme"] as Scheme | undefined) ?? scheme, host, port };
-  // A mistyped address could send requests and tokens to an unknown machine.
+  // A host that the URL parser rewrote gets a warning: a typo could send tokens to a stranger.
   const isPlain = host === written || isLoopback(host);
   return ok(isPlain ? endpoint : { ...endpoint, warning: `${written} means the address ${host}` });
 }
 
 /**
- * The host to which requests go; null if there is none. URL parsers take 127.1, 0x7f.1 and 010.0.0.1 for
- * IPv4 addresses. A port in place of the host would give one like 0.0.14.217, which no machine has.
+ * The host as `fetch` will understand it, or null if it is invalid. URL parsers read 127.1 and
+ * 0x7f.1 as IPv4 addresses. A port in place of the host would give one like 0.0.14.217, which is
+ * refused.
  */
 function hostOf(written: string): string | null {
   if (!URL.canParse(`http://${written}`)) return null;

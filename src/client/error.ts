@@ -20,7 +20,7 @@ export type KevaErrorDetails = {
 
 /**
  * A call that failed. `code` comes from the node (`noLeader`, `valueTooLarge`, …) or from the
- * client: `unreachable`, `tlsFailed`, `connectionLost`, `timeout`, `aborted`, `notKevaError`, `notJson`,
+ * client: `unreachable`, `tlsFailed`, `connectionLost`, `timeout`, `aborted`, `notKeva`, `notJson`,
  * `badEndpoint`, `nodeUnknown`, `tokenUnsendable`, `leaseLost`, `lockBusy`.
  */
 export class KevaError extends Error {
@@ -65,8 +65,8 @@ export function notKevaError(
 }
 
 /**
- * Reads `application/problem+json`. Nodes send all errors in this format. Another one comes from a
- * proxy, which may have forwarded the request, unless it was too large.
+ * Turns an error response into a KevaError. Nodes always send `application/problem+json`. Any other
+ * format comes from a proxy, which may have forwarded the request, unless the status is 413.
  */
 export async function errorFromResponse(response: Response, isWrite: boolean): Promise<KevaError> {
   const problem = await problemOf(response);

@@ -9,9 +9,9 @@ import type { WatchEvent } from "./types.ts";
 export type Decode<T> = (message: EventSourceMessage) => T | null;
 
 /**
- * Reads only as much as the caller consumes, so that a slow caller does not fill the memory. The
- * node does not buffer the rest either: it only stores the position of the watch in its history.
- * Calls `beforeRead` each time before it waits for the node.
+ * Yields the events in `body`, and reads only as much as the caller consumes, so that a slow caller
+ * does not fill the memory. The node buffers nothing for it either. Calls `beforeRead` each time
+ * before it waits for the node.
  */
 export async function* readEvents<T>(
   body: ReadableStream<Uint8Array>,

@@ -11,7 +11,7 @@ export function jsonBytes(fields: Record<string, unknown>, name: string): Uint8A
   return typeof encoded === "string" ? latin1Bytes(atob(encoded)) : undefined;
 }
 
-/** When the item expires, or its lease. Empty if it is permanent. */
+/** Picks an item's lease or expiry time from its JSON fields. Empty if the item is permanent. */
 export function lifetimeFields(
   { expiresMs, lease }: Record<string, unknown>,
 ): { readonly expiresMs?: number; readonly lease?: string } {
@@ -19,7 +19,7 @@ export function lifetimeFields(
   return typeof expiresMs === "number" ? { expiresMs } : {};
 }
 
-/** `btoa` exists in all browsers and in Node 20, `Uint8Array.toBase64` does not. */
+/** Encodes with `btoa`, because Node 20 and some browsers lack `Uint8Array.toBase64`. */
 export function base64(bytes: Uint8Array): string {
   return btoa(latin1Text(bytes));
 }

@@ -20,7 +20,7 @@ export function mayHaveOpenConnection(by: typeof fetch, endpoint: Endpoint): boo
   return nodes.get(by)?.has(urlOf(endpoint)) === true;
 }
 
-/** A node that refuses a connection is not running, so the old connections are closed. */
+/** Forgets a node that refused a connection: it is not running, so no connection to it is open. */
 export function recordRefusal(by: typeof fetch, endpoint: Endpoint): void {
   nodes.get(by)?.delete(urlOf(endpoint));
 }

@@ -2,23 +2,24 @@
  * Renews a lease in the background, and says when it can no longer be relied on.
  *
  * Invariant: the cluster does not let the lease expire before `remainingMs` has passed. The cluster
- * counts from when it executes a renewal, so this counts from when the renewal was sent.
+ * counts from when it executes a renewal, so the client, to be safe, counts from when the renewal
+ * was sent.
  */
 
 import { pause } from "./deadline.ts";
 import { KevaError } from "./error.ts";
 import type { CallOptions, KeepOptions, KeptLease, Lease } from "./types.ts";
 
-/** The part of the time to live that is relied on, because clocks run at slightly different speeds. */
+/** The share of the TTL that is relied on, because clocks run at slightly different speeds. */
 const SAFE_SHARE = 0.99;
 /** At this rate, three renewals in a row may fail, or one may wait for an election. */
 const RENEWALS_PER_LIFETIME = 4;
 const RETRY_MS = 100;
-/** Timers stand still while a machine sleeps, so none is longer than this. */
+/** The longest timer. Timers stand still while a machine sleeps, so the time is checked often. */
 const TIMER_MS_MAX = 1_000;
 const RENEWAL_TIMEOUT_MS_MAX = 10_000;
 
-/** Uses two clocks: the monotonic one stops during suspend, and wall time can go back. */
+/** Measures by two clocks: the monotonic one stops during suspend, and wall time can go back. */
 export class Stopwatch {
   readonly #monotonicMs = performance.now();
   readonly #wallMs = Date.now();

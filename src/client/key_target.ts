@@ -1,4 +1,4 @@
-/** Keys and other bytes in the target of a request, so that URL parsers do not change them. */
+/** Encodes keys and other bytes for URLs, so that URL parsers do not change them. */
 
 import { base64 } from "./json_fields.ts";
 import type { Bytes } from "./types.ts";
@@ -7,7 +7,7 @@ const KEY_ROUTE = "/v1/storage/key/";
 const UNRESERVED = /[A-Za-z0-9_~.-]/;
 
 /**
- * The target of a key. All bytes except unreserved characters are percent-encoded, including the
+ * The URL path of a key. All bytes except unreserved characters are percent-encoded, including the
  * slash, because URL parsers resolve a path segment `..`. They do so even for `%2E%2E`, so the keys
  * `.` and `..` are sent as a base64 parameter.
  */

@@ -38,7 +38,8 @@ async function pageOf(
   try {
     return await requestPage(withParameters(LIST_ROUTE, parameters));
   } catch (error) {
-    // The revision may come from a node that is ahead of this one, which then has to catch up.
+    // A stale read fails if this node lags behind the revision. A linearizable one makes it catch
+    // up.
     const { consistency, ...linearizable } = parameters;
     const isBehind = error instanceof KevaError && error.code === "revisionFuture";
     if (isBehind && consistency !== undefined) return await pageOf(requestPage, linearizable);

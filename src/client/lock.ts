@@ -1,7 +1,7 @@
 /**
- * Locks and elections, with the keys that etcd's clients use for them, so that both exclude each
- * other. Each contender stores `NAME/LEASE` with its lease. The keys under `NAME/` are a queue in
- * the order of their creation, and the first one holds the lock.
+ * Locks and elections, with the keys that etcd's clients use for them, so that Keva's and etcd's
+ * clients exclude each other. Each contender stores `NAME/LEASE` with its lease. The keys under
+ * `NAME/` are a queue in the order of their creation, and the first one holds the lock.
  *
  * Invariant: only a linearizable list decides who is first. No key can be created before an
  * existing one, so the first stays first until its key is deleted.
@@ -37,7 +37,7 @@ type Client = LeaseRenewer & WatchClient & {
 };
 
 const TTL_MS = 15_000;
-/** The least time that a lease must leave for a renewal request. */
+/** `ttlMs` must exceed `noticeMs` by at least this much, to leave time for a renewal request. */
 const USABLE_MS_MIN = 100;
 const RETRY_MS = 250;
 /** How often a key is read if no watch reports a change. */
@@ -181,7 +181,7 @@ class Place implements Lock {
       }
     }
     if (!isListed) {
-      // A list silently leaves out what the caller may not read. This read then throws the reason.
+      // Our key is gone or unreadable. A list hides unreadable keys, but this read throws for them.
       await this.#client.get(this.key, options);
       this.#keyLost();
     }

@@ -5,8 +5,8 @@
  * if these are known; try the next node where that is safe; report for each failure whether the
  * request may have taken effect.
  * Invariants: a write is repeated only with an idempotency key, or if it certainly had no effect;
- * every request ends at its deadline; the code needs only `fetch`, timers and random bytes, so that it
- * runs in browsers and Node too.
+ * every request ends at its deadline; the code needs only `fetch`, timers and random bytes, so that
+ * it runs in browsers and Node too.
  * May import: base; wire types.
  */
 

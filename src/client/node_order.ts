@@ -1,5 +1,5 @@
 /**
- * The order in which nodes are tried: the leader first for writes, the others in turn for reads.
+ * The order in which nodes are tried: the leader first for writes, the followers in turn for reads.
  *
  * The order only affects speed, because every node serves every request. So it does no harm if the
  * members or the leader have changed.
@@ -57,7 +57,7 @@ export class NodeOrder {
     this.#isOutdated = true;
   }
 
-  /** Takes the leader from the answer of a node. Null: there is none at the moment. */
+  /** Records the leader that a node has named. Null means that there is none at the moment. */
   setLeader(id: string | null): void {
     this.#leader = id;
     if (id === null || !this.#members.some((member) => member.id === id)) this.#isOutdated = true;

@@ -7,9 +7,7 @@ import { KevaError } from "./error.ts";
 
 type Rule = { readonly form: RegExp; readonly code: string; readonly what: string };
 
-/**
- * White space at the ends is allowed, because `fetch` removes it: a token file may end with "\n".
- */
+/** Printable ASCII. `fetch` trims white space at the ends, such as a token file's "\n". */
 const VISIBLE = /^[\t\n\r]*[\x20-\x7e]*[\t\n\r]*$/;
 
 const RULES: Readonly<Record<string, Rule>> = {

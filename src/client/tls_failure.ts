@@ -45,18 +45,18 @@ const FAILURES: readonly [reported: RegExp, explain: (where: string) => Sentence
   })],
 ];
 
-/** The answer was not TLS. On an open connection this means that something has changed the data. */
+/** Errors that mean the answer was not TLS. After the handshake, they mean corrupted data. */
 const NO_TLS = /InvalidContentType|WRONG_VERSION_NUMBER|PACKET_LENGTH_TOO_LONG/;
 const CONNECTING = /client error \(Connect\)/;
 /**
- * The answer to plain HTTP began like TLS. It could be forged, but so could every other answer
- * without encryption.
+ * Errors that mean a plain HTTP request got a TLS answer. That answer could be forged, but so could
+ * any other without encryption.
  */
 const NO_HTTP = /invalid HTTP version parsed|HPE_INVALID_CONSTANT/;
 
 /**
- * All that `fetch` says about a failure. Deno 2.7 says it in the message, Deno 2.9 in the message of
- * the cause, and Node in the code of the cause.
+ * All that `fetch` says about a failure. Deno 2.7 says it in the message, Deno 2.9 in the message
+ * of the cause, and Node in the code of the cause.
  */
 export function fetchErrorText(failure: TypeError): string {
   const { cause } = failure as { cause?: { code?: unknown; message?: unknown } };
@@ -84,8 +84,8 @@ export function tlsFailure(endpoint: Endpoint, failure: unknown): TlsFailure | n
 }
 
 /**
- * For a broken connection: with TLS 1.3, a node can refuse the client certificate after the
- * handshake, and some runtimes report only that the connection was closed.
+ * A hint for the message about a broken connection. With TLS 1.3, a node can refuse the client
+ * certificate after the handshake, and some runtimes report only that the connection was closed.
  */
 export function tlsHint({ scheme }: Endpoint): string {
   return scheme === "https" ? "; perhaps the node does not accept the client certificate" : "";

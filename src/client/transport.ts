@@ -15,7 +15,6 @@ import type { NodeOrder } from "./node_order.ts";
 import { checkSendable } from "./sendable.ts";
 import { fetchErrorText, tlsFailure, tlsHint } from "./tls_failure.ts";
 
-/** The standard function `fetch`. */
 export type Fetch = typeof fetch;
 
 export type Request = {
@@ -27,13 +26,14 @@ export type Request = {
    * client gives up, and can say whether a write took effect.
    */
   readonly sendsTimeout?: boolean;
-  /** A write with a key happens only once, even if it is sent several times. */
+  /** A write with an idempotency key happens only once, even if it is sent several times. */
   readonly idempotencyKey?: string | null;
-  /** A change that does no harm if it happens twice. */
+  /** True for a change that does no harm if it happens twice, so that it may be retried. */
   readonly isRepeatable?: boolean;
   /**
-   * Set for administrative changes. The first node answers with a stamp of its current state, which
-   * all later attempts send, so that a delayed attempt cannot undo a newer change.
+   * Set for administrative changes. The first node answers with a stamp of its current revision,
+   * which all later attempts send as `Keva-As-Of`, so that a delayed attempt cannot undo a newer
+   * change.
    */
   readonly asOf?: AsOfStamp;
   readonly headers?: Readonly<Record<string, string>>;
@@ -42,7 +42,7 @@ export type Request = {
   readonly signal?: AbortSignal | undefined;
 };
 
-/** The value of `Keva-As-Of`, which all attempts of one request share. */
+/** The value of `Keva-As-Of`: a stamp of the revision on which all attempts of a change rest. */
 export class AsOfStamp {
   /** "now" asks a node for a stamp. Older nodes ignore the header and make the change at once. */
   text = "now";
@@ -69,8 +69,8 @@ const NODE_SHARE = 0.9;
 
 export class Transport {
   /**
-   * Called when a node answers that it is stopping. It may be the only one that the client knows, so
-   * this is the last chance to ask it for the others.
+   * Called when a node answers that it is stopping. It may be the only one that the client knows,
+   * so this is the last chance to ask it for the other members.
    */
   onNodeStopping = (): void => {};
   readonly #nodes: NodeOrder;
@@ -152,8 +152,8 @@ export class Transport {
   }
 
   /**
-   * Tries each endpoint once. Returns the most specific failure if all of them may be tried again,
-   * and throws otherwise.
+   * Tries each endpoint once, and returns the first answer or else the most specific failure.
+   * Throws at a failure after which the request must not be retried.
    */
   async #round<T>(
     request: Request,
@@ -252,8 +252,8 @@ class EffectTracker {
 
   /** The failure of the last attempt, with the effect of all attempts. */
   addTo(failure: KevaError): KevaError {
-    // With an idempotency key, the cluster returns the result of the first attempt that it
-    // executed.
+    // A failed condition is a definite result even after an unknown attempt, because with an
+    // idempotency key the cluster returns the result of the first attempt that it executed.
     const isResult = failure.code === "conditionFailed";
     if (!this.isUnknown || isResult || !mayRepeat(this.#request)) return failure;
     const { code, message, status, cause } = failure;
@@ -312,7 +312,7 @@ function begin(request: Request): Deadline {
 type Attempt = {
   readonly endpoint: Endpoint;
   readonly isWrite: boolean;
-  /** Whether the request may have been sent on an earlier connection: see `kept_connections.ts`. */
+  /** Whether a keep-alive connection may be open, on which `fetch` may make a hidden attempt. */
   readonly isKept: boolean;
   readonly refusal: "certain" | "last" | null;
   readonly cause: unknown;
@@ -355,7 +355,7 @@ function attemptError(
       cause,
     });
   }
-  // A node that has answered before has accepted the certificate.
+  // The hint about client certificates is left out if the node has answered before.
   const message = `the connection to ${where} broke before the answer was complete` +
     (isKept ? "" : tlsHint(endpoint));
   return new KevaError({ code: "connectionLost", effect, message, next, cause });
@@ -372,9 +372,8 @@ function mayTryNext(failure: KevaError, request: Request): boolean {
 }
 
 /**
- * Whether the connection failed, so that nothing was sent: `certain`, or `last` if the runtime may
- * have tried another connection before. Browsers do not report it, so the effect of a failed write is
- * always unknown there.
+ * Whether `fetch` failed to connect. `certain`: nothing was sent. `last`: Deno may have sent the
+ * request on a keep-alive connection first. Null: unknown, which is always the case in browsers.
  */
 function refusalOf(error: unknown): "certain" | "last" | null {
   if (!(error instanceof TypeError)) return null;

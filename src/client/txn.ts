@@ -33,7 +33,8 @@ export function transactionAnswer(json: Record<string, unknown>): TransactionAns
 }
 
 /**
- * Bytes are sent in base64 as `nameBase64`, and a bigint as text, because JSON numbers lose digits.
+ * Converts a check or step for JSON. Bytes in a field `x` become base64 in `xBase64`, and a bigint
+ * becomes text, because JSON numbers lose digits.
  */
 function encoded(operation: TransactionCheck | TransactionStep): Record<string, unknown> {
   const fields: Record<string, unknown> = {};

@@ -13,8 +13,9 @@ type WakeUpOptions = {
 };
 
 /**
- * Yields when a watch of `prefix` has begun, after changes, and at least every `intervalMs`. A watch
- * alone is not enough: its node may be frozen or cut off, or the caller may lack the permission.
+ * Yields when a watch of `prefix` has begun, after changes, and at least every `intervalMs`. A
+ * watch alone is not enough: its node may be frozen or cut off, or the caller may lack the
+ * permission.
  */
 export async function* wakeUps(
   client: WatchClient,
@@ -66,8 +67,8 @@ export async function ifAvailable<T>(read: Promise<T>): Promise<T | undefined> {
 }
 
 /**
- * Whether a request that has worked before may work again. A node that dies can also break a TLS
- * handshake, so only a refusal of the request itself is final.
+ * Whether a failure may pass, so that the request is worth repeating. That includes TLS failures,
+ * which a dying node can cause. Only a node's refusal of the request itself is final.
  */
 export function isTransient(error: unknown): boolean {
   if (!(error instanceof KevaError)) return false;

@@ -1,8 +1,8 @@
 /**
  * Watches of keys and of the members, which reconnect when their connection breaks.
  *
- * Invariant: a watch of keys gets every change under the prefix, in order and each exactly once, or a
- * `reset`. So each connection continues after the last event, or, if there was none, at the
+ * Invariant: a watch of keys gets every change under the prefix, in order and each exactly once, or
+ * a `reset`. So each connection continues after the last event, or, if there was none, at the
  * position where the connection before it began.
  */
 
@@ -26,7 +26,7 @@ export type WatchRequest = {
 
 type StreamRequest = Pick<WatchRequest, "target" | "timeoutMs" | "signal">;
 
-/** Nodes send an event at least every ten seconds, so after this time the connection is dead. */
+/** A watch this silent counts as dead, because nodes send an event at least every ten seconds. */
 const SILENCE_MS_MAX = 30_000;
 /** The pause before a new connection. It doubles after each failure, up to the maximum. */
 const PAUSE_MS_MIN = 50;
@@ -70,7 +70,7 @@ export async function* watch(
   }
 }
 
-/** Every event has all members, so a new connection needs no position to continue from. */
+/** Watches the members. Each event lists all of them, so a reconnect needs no position. */
 export async function* watchMembers(
   transport: Transport,
   options: Omit<StreamRequest, "target">,
@@ -108,7 +108,7 @@ class Position {
     this.#id = after;
   }
 
-  /** The header field with which the next connection continues here. */
+  /** Returns the header with which a new connection continues from this position. */
   connect(): Record<string, string> {
     this.#needsReset = this.#isAmongItems;
     return this.#id === undefined ? {} : { "last-event-id": this.#id };

@@ -140,7 +140,7 @@ class MemoryInode {
     this.#size = Math.max(this.#size, end);
   }
 
-  /** Bytes beyond the size are always zero, so that a file which grows again reads as zeros. */
+  /** Zeroes the bytes that are cut off, so that they read as zeros if the file grows again. */
   truncate(sizeBytes: number): void {
     if (sizeBytes > this.#size) this.write(sizeBytes, new Uint8Array(0));
     else this.#buffer.fill(0, sizeBytes, this.#size);

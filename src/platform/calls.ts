@@ -18,7 +18,7 @@ export function withTimeout<T>(work: Promise<T>, timeoutMs: number, reason: stri
   return Promise.race([work, late.promise]).finally(() => clearTimeout(timer));
 }
 
-/** A program that embeds a node may lack a permission. A prompt for it would stop the node. */
+/** Checks a Deno permission without prompting, because a prompt would block an embedded node. */
 export function isGranted(permission: Deno.PermissionDescriptor): boolean {
   return Deno.permissions.querySync(permission).state === "granted";
 }

@@ -6,7 +6,7 @@ import type { Clock, Timer } from "../base/mod.ts";
 import { isGranted } from "./calls.ts";
 import { createFairYield } from "./workarounds/event_loop.ts";
 
-/** `setTimeout` turns a longer delay into none at all. */
+/** The longest delay that `setTimeout` supports. With a longer one it would fire at once. */
 const DELAY_MS_MAX = 2 ** 31 - 1;
 
 export function systemClock(): Clock {
@@ -26,12 +26,12 @@ export function systemClock(): Clock {
   };
 }
 
-/** The up-time of a machine counts whole seconds, and goes on while the machine sleeps. */
+/** The resolution of the machine's uptime, which keeps counting while the machine sleeps. */
 const UPTIME_STEP_MS = 1_000;
 
 /**
- * Measures how long the machine slept, or up to two seconds less. The up-time is read once a second,
- * because each write asks for the time.
+ * Returns a function that tells how long the machine has slept, or up to two seconds less. It reads
+ * the uptime at most once a second, because every write calls it.
  */
 export function sleepMeter(uptimeMs: () => number, now: () => number): () => number {
   const startMs = uptimeMs() - now();

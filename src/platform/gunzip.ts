@@ -7,8 +7,8 @@ import { DecodeError } from "../base/mod.ts";
 const CHUNK_BYTES = 256 * 1024;
 
 /**
- * Only as much is decompressed as is read; `DecompressionStream` would expand each chunk at once.
- * Throws what `chunks` throws, or {@link DecodeError} if the data is damaged.
+ * Decompresses only as much as the caller reads; `DecompressionStream` would expand each chunk at
+ * once. Throws what `chunks` throws, or {@link DecodeError} if the data is damaged.
  */
 export async function* gunzip(
   chunks: AsyncIterable<Uint8Array>,
@@ -22,7 +22,7 @@ export async function* gunzip(
   }
 }
 
-/** Streams read ahead, and the source may use its buffer again. */
+/** Copies each chunk, because streams read ahead and the source may reuse its buffer. */
 async function* copies(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array, void, void> {
   for await (const chunk of chunks) yield new Uint8Array(chunk);
 }

@@ -25,7 +25,7 @@ const PROXY_REFUSED = "The cluster refuses the credentials of keva ui. Start it 
 type LoginPrompt = {
   readonly problem?: string;
   readonly isOptional?: boolean;
-  /** `keva ui` accepts its own links, and no token of the cluster. */
+  /** Ask for a login link instead of a token, because `keva ui` accepts no cluster tokens. */
   readonly needsLink?: boolean;
 };
 

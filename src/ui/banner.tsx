@@ -18,7 +18,7 @@ type Props = {
 
 export function Banner({ problem, status, isProxied, isStale, onStale }: Props): VNode {
   const { title, detail, ageMs, isAnswering } = problem;
-  // The proxy does not tell whether the nodes use TLS, and its token is valid nowhere else.
+  // Under `keva ui`, no other nodes are linked: their scheme is unknown, and its token fails there.
   const others = status && !isProxied ? otherNodes(status) : [];
   return (
     <aside class="banner bad" aria-label="Connection">
@@ -45,7 +45,7 @@ export function Banner({ problem, status, isProxied, isStale, onStale }: Props):
   );
 }
 
-/** Includes the nodes that this one cannot reach, because the visitor may reach them. */
+/** Links to this page on all other nodes. The visitor may reach those that this node cannot. */
 function otherNodes({ members, answeredBy }: ClusterStatus): { id: string; url: string }[] {
   return members.flatMap(({ id, clientAddress }) => {
     const endpoint = parseEndpoint(

@@ -12,9 +12,9 @@ import { type Sample, Samples } from "./overview/samples.ts";
 
 /** The polling interval in views that do not show the status. They send requests of their own. */
 const UNSHOWN_POLL_MS = 3_000;
-/** After this time the status is asked for again, because the visitor may have got the permission. */
+/** After a 403, the status is requested again this much later, in case the permission was given. */
 const FORBIDDEN_MS = 30_000;
-/** This is short, because without a quorum the read blocks one of the browser's connections. */
+/** The timeout of the test read. It is short, as without a quorum the read blocks a connection. */
 const READ_TIMEOUT_MS = 1_000;
 
 export type NodeProblem = {
@@ -76,7 +76,7 @@ async function readAnything(client: KevaClient, signal: AbortSignal): Promise<vo
     const error = asKevaError(thrown);
     if (error.code === "forbidden") return;
     if (error.status !== undefined) throw error;
-    // The link may only be slow.
+    // No response came in time. The network may just be slow, so try again with the normal timeout.
     await client.revision({ signal });
   }
 }

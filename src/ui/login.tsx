@@ -1,4 +1,4 @@
-/** Asks for a token, or for a link of `keva ui`. */
+/** The login forms: one asks for a token, the other for a login link that `keva ui` prints. */
 
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";

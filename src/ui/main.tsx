@@ -3,8 +3,8 @@
  * `overview/`, `keys/` and `leases/` are one view each, and share only what is in `common/`.
  *
  * Duty: show the cluster and its keys, through the public API and with the visitor's permissions.
- * Invariants: users' data becomes text, never markup; data that may be out of date is marked with its
- * age; every list has a bound; a hidden page sends nothing; no request goes to another origin.
+ * Invariants: users' data becomes text, never markup; data that may be out of date is marked with
+ * its age; every list has a bound; a hidden page sends nothing; no request goes to another origin.
  * May import: base, client, diagnosis; wire types.
  */
 
@@ -21,7 +21,7 @@ async function start(code: string | undefined): Promise<void> {
   render(page, document.getElementById("app") as HTMLElement);
 }
 
-// A link with a code does not load the page again if it is already open in that tab.
+// Opening a login link in a tab that shows this page changes only the fragment, without a reload.
 addEventListener("hashchange", () => {
   const code = takeLoginCode();
   if (code !== undefined) void start(code);

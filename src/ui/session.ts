@@ -28,14 +28,14 @@ export function storeSession(session: Session): void {
   }
 }
 
-/** Removes the code of `keva ui` from the URL, and returns it. */
+/** Removes the one-time login code of a `keva ui` link from the URL, and returns it. */
 export function takeLoginCode(): string | undefined {
   const code = /^#code=(.+)$/.exec(location.hash)?.[1];
   if (code !== undefined) history.replaceState(null, "", location.pathname);
   return code;
 }
 
-/** Exchanges a code for a token, which works once. Null if that has failed. */
+/** Exchanges a one-time login code for a token. Returns null if that fails. */
 export async function redeemLoginCode(code: string): Promise<Session | null> {
   try {
     const response = await fetch("session", { method: "POST", body: code });
@@ -46,12 +46,12 @@ export async function redeemLoginCode(code: string): Promise<Session | null> {
   }
 }
 
-/** A client that talks only to the origin of the page. Calls `onRefused` for each 401. */
+/** A client that talks only to the server of this page. Calls `onRefused` for each 401. */
 export function clientOf(
   { token }: Session,
   onRefused: (by: "node" | "proxy") => void,
 ): KevaClient {
-  // A proxy may serve the node under a path, which an endpoint cannot have.
+  // A proxy may serve the node under a path. Endpoints have no path, so `fetch` below adds it.
   const root = new URL("..", location.href).href.slice(0, -1);
   const port = location.port || (location.protocol === "https:" ? 443 : 80);
   return new KevaClient({
@@ -61,7 +61,7 @@ export function clientOf(
     ...token !== undefined && { token },
     fetch: async (url, init) => {
       const { pathname, search } = new URL(String(url));
-      // The cache would keep values on disk, and let equal requests of tabs wait for each other.
+      // The browser's cache would keep values on disk, and make equal requests wait for each other.
       const response = await fetch(root + pathname + search, { ...init, cache: "no-store" });
       if (response.status === 401) {
         onRefused(response.headers.get("www-authenticate")?.includes("keva ui") ? "proxy" : "node");

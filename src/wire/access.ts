@@ -3,7 +3,7 @@
 /** The authorised keys of the nodes, as known to one node. */
 export type KeysView = {
   readonly node: string;
-  /** Whether nodes authenticate each other by keys. If not, the other fields are absent. */
+  /** Whether nodes authenticate each other by keys. If not, the fields below are absent. */
   readonly keyed: boolean;
   /** The public key of this node, as a line for the configuration of the other nodes. */
   readonly own?: string;

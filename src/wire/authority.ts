@@ -3,7 +3,7 @@
 export type AuthorityView = {
   /** All authorities that clients should trust, as PEM; the newest first. */
   readonly certificates: string;
-  /** The cluster's unique identity, once it has one. A restored copy has a different origin. */
+  /** The cluster's unique id, once it has one. A cluster restored from a backup gets a new one. */
   readonly origin?: string;
 };
 

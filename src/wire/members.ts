@@ -8,7 +8,7 @@ export type ListedMember = {
   readonly role: MemberRole;
   readonly peerAddress: string;
   readonly clientAddress: string;
-  /** The version of Keva that the member runs. Empty while the cluster has level 1. */
+  /** The version of Keva that the member runs. Empty while the cluster has format level 1. */
   readonly version: string;
 };
 
@@ -54,9 +54,9 @@ export type Removal = {
 
 /** The result of finishing an upgrade. */
 export type FinishedUpgrade = {
-  /** The format version that the cluster now writes. */
+  /** The format level (the version of stored data and messages) that the cluster now writes. */
   readonly level: number;
-  /** The members that have not confirmed the new level yet. */
+  /** The members that have not confirmed the new format level yet. */
   readonly pending: readonly string[];
 };
 

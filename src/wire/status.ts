@@ -9,7 +9,7 @@ export type NodeStatus = {
    * The unique identity of the cluster. Absent while it is being founded, and in older versions.
    */
   readonly origin?: string;
-  /** The cluster's format version, and the highest that this node supports. Absent means 1. */
+  /** The cluster's format level, and the highest that this node supports. Absent means 1. */
   readonly level?: number;
   readonly levelMax?: number;
   readonly role: "follower" | "candidate" | "leader" | "learner";
@@ -21,7 +21,7 @@ export type NodeStatus = {
   readonly snapshotIndex: number;
   readonly firstIndex: number;
   readonly items: number;
-  /** Digest of the replicated state at `applied`. Equal on all nodes at the same index. */
+  /** A hash of the replicated state at `applied`. Equal on all nodes at the same index. */
   readonly digest: string;
   readonly uptimeMs: number;
   readonly diskFreeBytes: number;
@@ -36,7 +36,7 @@ export type NodeStatus = {
   readonly isDiskUnproven?: boolean;
   /** The cluster's time, by which items expire, as this node knows it. Absent in older versions. */
   readonly clusterTimeMs?: number;
-  /** The sum of the corrections that `clusterTimeMs` contains. Absent: 0. */
+  /** The total by which `clusterTimeMs` was adjusted to match the machines' clocks. Absent: 0. */
   readonly timeCorrectionMs?: number;
   /** The clock of this node's machine. Older versions do not report it. */
   readonly wallTimeMs?: number;
@@ -46,7 +46,7 @@ export type NodeStatus = {
   readonly clockSet?: { readonly byMs: number; readonly agoMs: number };
   /** The node serves no clients, because it will be stopped. */
   readonly drained?: boolean;
-  /** The revision of the member registry on the node's disk. Absent if it has no registry. */
+  /** The revision of the member list on the node's disk. Absent if it has stored none. */
   readonly bookRevision?: number;
   /** The node is being removed, and has answered its last request. */
   readonly hasLeft?: boolean;
@@ -73,10 +73,10 @@ export type NodeStatus = {
    * Why this node cannot take part in the cluster, and what to do. Absent if no problem is known.
    */
   readonly trouble?: string;
-  /** One error message for each seed address at which no member was found, if there are any. */
+  /** An error for each configured address at which the node looked for members and found none. */
   readonly seedProblems?: readonly string[];
   /**
-   * 99th percentile, over the last one to two minutes, of the time to sync a frame to disk. Absent
+   * 99th percentile, over the last one to two minutes, of the time to sync the log to disk. Absent
    * without measurements, and in older versions.
    */
   readonly fsyncP99Ms?: number;
@@ -86,7 +86,7 @@ export type NodeStatus = {
 
   // Version 0.1.0 reports none of the following.
 
-  /** The median time to sync a frame to disk. Absent if there are too few measurements. */
+  /** The median time to sync the log to disk. Absent if there are too few measurements. */
   readonly fsyncP50Ms?: number;
   /** The node is healthy, but refuses clients until the cluster has a second voter. */
   readonly lacksVoters?: boolean;
@@ -105,8 +105,8 @@ export type NodeStatus = {
   /** The bytes that the items count towards the quota. */
   readonly usedBytes?: number;
   /**
-   * The cluster's quota: the smallest `ownQuotaBytes` of all members. Absent below level 3, and
-   * while there is little data.
+   * The cluster's quota: the smallest `ownQuotaBytes` of all members. Absent below format level 3,
+   * and while there is little data.
    */
   readonly quotaBytes?: number;
   /** How much data this node accepts, by its settings and its memory. */
@@ -126,7 +126,7 @@ export type NodeStatus = {
   };
   /** The certificate that clients see. `isRenewed` is true if the node renews it by itself. */
   readonly certificate?: { readonly expiresMs: number; readonly isRenewed: boolean };
-  /** Requests for items and leases in all protocols; no watches, probes or administration. */
+  /** Counts of the requests for items and leases in all protocols, without watches or probes. */
   readonly reads?: RequestCounts;
   readonly writes?: RequestCounts;
 };

@@ -1,4 +1,4 @@
-/** The BackgroundDisk port, implemented with file threads. */
+/** The BackgroundDisk port, implemented with worker threads that run the file calls. */
 
 import { type BackgroundDisk, type BackgroundFile, DiskError } from "../../base/mod.ts";
 import { diskError, guardAsync } from "./disk_errors.ts";
@@ -10,7 +10,7 @@ const threads = new FileThreads();
 
 /** `pipes` caches the content of pipes by path, because a pipe can be read only once. */
 export function backgroundDisk(pipes: Map<string, Uint8Array>): BackgroundDisk {
-  /** Paths that were regular files. A pipe in their place could block a thread for ever. */
+  /** Paths last read as regular files. A pipe there is refused, as it could block a thread. */
   const files = new Set<string>();
   const read = async (thread: FileThread, path: string, sizeBytesMax: number) => {
     const isPipe = isStandardInput(path) || await thread.call("isPipe", path);

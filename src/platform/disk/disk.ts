@@ -24,7 +24,7 @@ import { isStandardInput, StandardInput } from "./standard_input.ts";
 const FILE_MODE = 0o600;
 const DIRECTORY_MODE = 0o700;
 const PART_BYTES = 64 * 1024;
-/** Removing a file takes the system about 0.2 ms for each MB. */
+/** From this size on, a removed file's space is freed gradually, as each MB takes about 0.2 ms. */
 const LARGE_FILE_BYTES = 16 * 1024 * 1024;
 
 const { createFor, permissions } = ownerCalls({ lchownSync }, { dirname });
@@ -76,10 +76,7 @@ export function nativeDisk(): Disk {
 class NativeFile implements DiskFile {
   readonly path: string;
   readonly #file: Deno.FsFile;
-  /**
-   * The position of the next read or write. At this position no seek is needed, which pipes do not
-   * support. -1: unknown.
-   */
+  /** The file position, or -1 if unknown. Tracking it avoids seeks, which pipes do not support. */
   #position = 0;
   #openPath: OpenPath | undefined;
 
@@ -121,7 +118,7 @@ class NativeFile implements DiskFile {
       let written = 0;
       while (written < bytes.length) {
         const count = this.#file.writeSync(bytes.subarray(written));
-        // A full device accepts a part without an error. Only the next write fails.
+        // A full device may write less without an error, so a write of zero bytes counts as full.
         if (count === 0) throw new DiskError("full", this.path, "write", "nothing was written");
         written += count;
       }
@@ -160,7 +157,7 @@ class NativeFile implements DiskFile {
     guard(this.path, "close", () => this.#file.close());
   }
 
-  /** The position is unknown until the read or write has succeeded. */
+  /** Seeks if needed, and marks the position as unknown until the read or write has succeeded. */
   #moveTo(offset: number): void {
     if (offset !== this.#position) this.#file.seekSync(offset, Deno.SeekMode.Start);
     this.#position = -1;
@@ -201,7 +198,7 @@ function readWhole(path: string, sizeBytesMax: number): Uint8Array {
   }
 }
 
-/** Pipes and some devices report size 0, but may contain data. */
+/** Reads to the end of a file that reports size 0, as pipes and some devices do despite data. */
 function readUnsized(file: DiskFile, sizeBytesMax: number): Uint8Array {
   const parts: Uint8Array[] = [];
   const part = new Uint8Array(PART_BYTES);
@@ -258,7 +255,7 @@ function openLock(path: string): Deno.FsFile {
   try {
     return createFor(path, () => Deno.openSync(path, options));
   } catch (error) {
-    // A recovery may read a disk that is mounted read-only.
+    // On a read-only mount, which a recovery may read from, the lock file is opened for reading.
     if (!isReadOnly(error)) throw error;
     return Deno.openSync(path, { read: true });
   }

@@ -41,7 +41,7 @@ function codeOf(error: SystemError): DiskErrorCode {
 
 /** The message without the error number and the system call, which the runtime adds. */
 function reasonOf({ name, message }: SystemError): string {
-  // Deno requires all permissions for these directories, and the program has given some up.
+  // Deno opens /dev, /proc and /sys only with all permissions, and Keva has revoked some.
   if (name === "NotCapable" && message.startsWith("Requires all access")) {
     return "files in /dev, /proc and /sys cannot be used; choose another directory";
   }

@@ -4,8 +4,8 @@ import type { FilePermissions } from "../../base/mod.ts";
 import type { OwnerCalls } from "./owner.ts";
 
 /**
- * Null in place of a path means standard input. Bytes are in an ArrayBuffer, because the runtime
- * inspects each element of an array in a message, which takes a third of a second for one MB.
+ * The calls that a worker thread offers. A null path means standard input. Bytes travel as an
+ * ArrayBuffer, because Deno inspects each element of an array in a message, at 0.3 s per MB.
  */
 export type FileCalls = {
   isPipe(path: string): boolean;
@@ -24,7 +24,7 @@ export type FileCalls = {
   close(): void;
 };
 
-/** File threads run the text of this function, so it must not use other names of this module. */
+/** Creates the calls in a worker thread. It is sent there as text, so it must be self-contained. */
 export function fileCalls({ createFor, permissions }: OwnerCalls): FileCalls {
   const PART_BYTES = 16 * 1024;
   /** The open file, or null for standard input. */
@@ -82,7 +82,7 @@ export function fileCalls({ createFor, permissions }: OwnerCalls): FileCalls {
       const bytes = new Uint8Array(buffer);
       for (let written = 0; written < bytes.length;) {
         const count = file?.writeSync(bytes.subarray(written));
-        // A full device accepts a part without an error. Only the next write fails.
+        // A full device may write less without an error, so a write of zero bytes counts as full.
         if (!count) throw Object.assign(new Error("nothing was written"), { code: "ENOSPC" });
         written += count;
       }

@@ -1,6 +1,7 @@
 /**
- * Threads for file calls that may hang. The runtime's asynchronous calls are not suitable: they resolve
- * paths and close files on the calling thread, and share a few threads with the syncs of the log.
+ * Threads for file calls that may hang. The runtime's asynchronous calls are not suitable: they
+ * resolve paths and close files on the calling thread, and share a few threads with the syncs of
+ * the log.
  */
 
 import * as workerThreads from "node:worker_threads";
@@ -72,9 +73,9 @@ export class FileThread {
   readonly #pending: ((answer: Answer) => void)[] = [];
   #failure: Answer | null = null;
 
-  /** The idle timer runs in the worker, because test runners would report it as a leak here. */
+  /** The worker runs the timer for `onIdle`, because test runners would call one here a leak. */
   constructor(onIdle: () => void) {
-    // The program is passed as text, because a program that embeds a node may bundle this module in any way.
+    // The worker's code is passed as text, because an embedding program may bundle this module.
     const calls = `(${fileCalls})((${ownerCalls})(require("node:fs"), require("node:path")))`;
     const port = `require("node:worker_threads").parentPort`;
     const program = `(${answerCalls})(${port}, ${calls}, ${IDLE_MS})`;
@@ -115,7 +116,7 @@ export class FileThread {
   }
 }
 
-/** File threads run the text of this function, so it must not use other names of this module. */
+/** The message loop of a worker. It is sent there as text, so it must be self-contained. */
 function answerCalls(port: workerThreads.MessagePort, calls: FileCalls, idleMs: number): void {
   let timer: ReturnType<typeof setTimeout> | undefined;
   port.on("message", ({ name, args }: Request) => {

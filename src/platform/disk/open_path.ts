@@ -9,9 +9,9 @@
 
 import { dirname } from "node:path";
 
-/** Some file systems store times so coarsely that a second change within this time would not show. */
+/** A directory time younger than this is not trusted: coarse timestamps could hide a change. */
 const TIME_STEP_MS = 2_000;
-/** The file is checked at least this often, because some file systems keep no times of directories. */
+/** The file is checked at least this often, because some file systems keep no directory times. */
 const TRUSTED_MS = 1_000;
 
 export class OpenPath {
@@ -36,7 +36,7 @@ export class OpenPath {
       this.#seen = isSame && Date.now() > changedAt + TIME_STEP_MS ? { folder, at } : undefined;
       return isSame;
     } catch (error) {
-      // Other errors do not show that the file is gone.
+      // Only these two errors show that the file is gone.
       return !(error instanceof Deno.errors.NotFound || error instanceof Deno.errors.NotADirectory);
     }
   }

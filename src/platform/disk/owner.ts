@@ -6,14 +6,14 @@ import type { FilePermissions } from "../../base/mod.ts";
 
 export type OwnerCalls = {
   /**
-   * Runs `create`. If root does that, what it creates at `path` and above is given to the owner of the
-   * existing parent. Otherwise a service that runs as that user could not read it.
+   * Runs `create`. Under root, the new file and any new parent directories are then given to the
+   * owner of the nearest existing directory, so that a service running as that user can read them.
    */
   createFor<T>(path: string, create: () => T): T;
   permissions(path: string): FilePermissions;
 };
 
-/** File threads run the text of this function, so it must not use other names of this module. */
+/** Creates the calls. Worker threads get this function as text, so it must be self-contained. */
 export function ownerCalls(
   fs: Pick<typeof nodeFs, "lchownSync">,
   { dirname }: Pick<typeof nodePath, "dirname">,
@@ -34,7 +34,7 @@ export function ownerCalls(
 
   function permissions(path: string): FilePermissions {
     const { mode: bits, uid, gid, isFile } = Deno.statSync(path);
-    // On systems without permissions and owners, there is nothing to complain about.
+    // Systems without permission bits get 0600, so that their files count as private.
     const mode = (bits ?? 0o600) & 0o777;
     const own = Deno.uid();
     const isOwn = uid === null || uid === own ||
@@ -50,8 +50,9 @@ export function ownerCalls(
   }
 
   /**
-   * On a read-only bind mount, such as a secret of Compose, `open` reports missing permission first.
-   * `chmod` reports the mount first, and is refused in any case for the file of another user.
+   * Whether `path` is on a read-only mount, as a Docker Compose secret is. For another user's file,
+   * `open` reports the missing permission first, so `chmod` is tried: it reports the mount first,
+   * and cannot succeed on such a file.
    */
   function isOnReadOnlyMount(path: string, foreignMode: number | null): boolean {
     const code = errorCodeOf(() => Deno.openSync(path, { write: true }).close());
@@ -80,7 +81,7 @@ export function ownerCalls(
     try {
       fs.lchownSync(path, uid, gid);
     } catch {
-      // Some containers and network file systems do not allow this. The file then belongs to root.
+      // Some containers and network file systems refuse chown. The file then belongs to root.
     }
   }
 

@@ -1,6 +1,6 @@
 /**
  * Frees the space of large removed files in another thread, a little at a time. While a file system
- * frees a gigabyte at once, syncs of other files wait, above all if it tells the device (`discard`).
+ * frees a gigabyte at once, syncs of other files wait, especially with the mount option `discard`.
  */
 
 const STEP_BYTES = 4 * 1024 * 1024;
@@ -8,7 +8,7 @@ const STEP_BYTES = 4 * 1024 * 1024;
 const PAUSE_FACTOR = 3;
 /** Pauses are limited, so that a slow device frees space faster than it is filled. */
 const PAUSE_MS_MAX = 20;
-/** Each waiting file keeps a descriptor. While more than these wait, there are no pauses. */
+/** If more files wait, they are freed without pauses, because each keeps a descriptor open. */
 const WAITING_MAX = 4;
 
 export class SpaceReclaimer {
@@ -25,7 +25,7 @@ export class SpaceReclaimer {
   async #free(file: Deno.FsFile): Promise<void> {
     try {
       const { size, nlink } = file.statSync();
-      // A file with a second name, as in a user's backup, must keep its content.
+      // A file with another hard link, as in a user's backup, is not truncated.
       for (let left = nlink === 0 ? size : 0; left > 0;) {
         const isCrowded = this.#waiting > WAITING_MAX;
         const startedAt = performance.now();

@@ -1,6 +1,6 @@
 /**
- * Dials a host name at all of its addresses. On most machines `localhost` has two, and a node
- * listens on one of them. The runtime only tries the first.
+ * Dials the IP addresses of a host name one after the other. Deno tries only the first, but on most
+ * machines `localhost` has two, and a node listens on only one of them.
  */
 
 import { type Address, NetworkError } from "../../base/mod.ts";
@@ -13,8 +13,8 @@ type Lookup = (host: string) => Promise<readonly string[]>;
 const SHARE_MS_MIN = 250;
 
 /**
- * How many addresses of a host have been tried. The next dial continues with the address after the
- * last one, because another program than the node may have accepted that connection.
+ * Counts the attempts per host, so that each dial begins with the next address. The previous
+ * address may have accepted the connection, but belong to a program other than the node.
  */
 const tried = new Map<string, number>();
 

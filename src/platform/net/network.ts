@@ -53,14 +53,14 @@ export const network: Network = {
 };
 
 /**
- * Uses `node:net`, because the runtime does not close a connection of `Deno.listen` as long as the
+ * Listens with `node:net`, because Deno does not close a connection of `Deno.listen` as long as the
  * other side does not read.
  */
 async function listen(
   address: Address,
   accept: (connection: Connection) => void,
 ): Promise<Listener> {
-  // Loaded on demand. Otherwise a bundle would load it in every process.
+  // Imported on demand, because a static import would load `node:net` in every process.
   const { createServer } = await import("node:net");
   const server = createServer({ allowHalfOpen: true }, (socket) => {
     guardSocket(socket);
@@ -118,7 +118,7 @@ export class TcpConnection implements Connection {
     return { host: this.#tcp.localAddr.hostname, port: this.#tcp.localAddr.port };
   }
 
-  // These two methods are called most often, so they avoid a closure and a second promise.
+  // `read` and `write` are hot, so they skip `mapErrors`, which costs a closure and a promise.
 
   async read(buffer: Uint8Array): Promise<number | null> {
     try {
@@ -150,7 +150,7 @@ export class TcpConnection implements Connection {
   }
 }
 
-/** Messages are already batched by the caller, so the system must not delay them. */
+/** Turns off Nagle's algorithm, because callers already batch their messages. */
 export function setNoDelay(tcp: Deno.TcpConn): void {
   try {
     tcp.setNoDelay(true);

@@ -1,6 +1,6 @@
 /**
- * A Connection on a socket of `node:net` or `node:tls`, which pushes what arrives. The socket must be
- * guarded (`workarounds/sockets.ts`).
+ * Adapts a socket of `node:net` or `node:tls`, which pushes data in events, to the Connection
+ * interface. The socket must have been passed to `guardSocket`, which makes closing it safe.
  */
 
 import type { Socket } from "node:net";
@@ -13,9 +13,9 @@ import { resumeReading, stopReading } from "../workarounds/sockets.ts";
 const BROKEN = "the other side broke the connection";
 /** With so many unread bytes the socket is paused, which stops the sender. */
 const UNREAD_BYTES_MAX = 64 * 1024;
-/** The runtime copies what the system does not take at once, so long writes are divided. */
+/** Writes are split at this size, because Deno copies whatever the kernel does not take at once. */
 const WRITE_BYTES_MAX = 256 * 1024;
-/** Unread bytes are copied if they are fewer than this; otherwise the runtime's buffer is kept. */
+/** A received chunk below this size is copied, so that Deno's large read buffer can be freed. */
 const KEPT_BYTES_MIN = 16 * 1024;
 
 type Reader = {
@@ -85,7 +85,7 @@ export class SocketConnection implements Connection {
 
   #write(bytes: Uint8Array): Promise<void> {
     if (this.#failure !== undefined) return Promise.reject(broken(this.#failure));
-    // The runtime panics on an empty buffer (https://github.com/denoland/deno/pull/33737).
+    // Deno panics on an empty write (https://github.com/denoland/deno/pull/33737).
     if (bytes.length === 0) return Promise.resolve();
     this.#hasWritten = true;
     return new Promise((resolve, reject) => {
@@ -98,7 +98,7 @@ export class SocketConnection implements Connection {
       writeFairly(() => {
         // A destroyed socket would report success. Its "close" event settles this write.
         if (this.#socket.destroyed) return;
-        // The buffer was freed meanwhile. Writing it would throw where nobody catches it.
+        // An empty array here was detached while it waited. Writing it would throw uncaught.
         if (bytes.length === 0) return this.close();
         this.#socket.write(bytes, (error) => {
           if (error) this.#failure ??= BROKEN;
@@ -117,9 +117,10 @@ export class SocketConnection implements Connection {
     this.#fail("closed on this side");
     const socket = this.#socket;
     if (socket.destroyed) return;
-    // A peer that stops reading would block a graceful close.
+    // With writes pending, close at once: a peer that stops reading would block a graceful close.
     if (this.#pendingWrites.size > 0) return void socket.destroy();
-    // A graceful close takes several turns, in which refused connections could use up all descriptors.
+    // A plain connection that has sent nothing is closed at once too. A graceful close takes
+    // several turns, in which refused connections could use up all file descriptors.
     if (!this.#hasWritten && this.alpn === undefined) return void socket.destroy();
     socket.destroySoon();
     const deadline = setTimeout(() => socket.destroy(), limits.lingerTimeoutMs);

@@ -1,6 +1,6 @@
 /**
- * Opens a URL with a secret in the user's browser. Other users can read the arguments of programs, so
- * the browser gets the name of a private file that redirects to the URL.
+ * Opens a URL with a secret in the user's browser. Other users can read the arguments of programs,
+ * so the browser gets the name of a private file that redirects to the URL.
  */
 
 import { tryOrUndefined } from "../calls.ts";
@@ -13,7 +13,7 @@ export type OpenBrowser = (url: string) => Promise<(() => void) | null>;
 /** Variables that may hold credentials, and so are not passed to the browser. */
 const OWN_VARIABLES = /^(KEVA|DKV|ETCDCTL)_/;
 
-/** Captures the environment for the browser. After opening it, this process can spawn no more. */
+/** Saves the environment for the browser. Opening it revokes this process's right to spawn. */
 export function browserOpener(): OpenBrowser {
   const variables = Object.entries(variablesOfUser());
   const env = Object.fromEntries(variables.filter(([name]) => !OWN_VARIABLES.test(name)));
@@ -54,7 +54,7 @@ function openerOf(os: string, env: Record<string, string>): string[] {
   return env["DISPLAY"] || env["WAYLAND_DISPLAY"] ? ["xdg-open"] : [];
 }
 
-/** A browser from a snap package, as on Ubuntu, has its own /tmp, but can read the home directory. */
+/** Chooses the home directory if snap is in use: such a browser has its own private /tmp. */
 function placeForFile({ HOME: home }: Record<string, string>): { dir?: string } {
   return home && tryOrUndefined(() => Deno.statSync(`${home}/snap`).isDirectory)
     ? { dir: home }

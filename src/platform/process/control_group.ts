@@ -5,8 +5,9 @@ import { isGranted, tryOrUndefined } from "../calls.ts";
 const ROOT = "/sys/fs/cgroup";
 
 /**
- * Above `memory.high` the kernel throttles a process until it is useless. The soft limit of version 1 is
- * no limit, but a reservation. In a container, only `memory.stat` shows the groups outside of it.
+ * The files with memory limits in cgroup v2 and v1. `memory.high` counts, because above it the
+ * kernel throttles a process until it is useless. The soft limit of v1 is left out, as it is only a
+ * reservation. In a container, only `memory.stat` shows the limits of the groups outside.
  */
 const VERSIONS = [
   { line: /^0::(.*)$/m, root: ROOT, names: ["memory.max", "memory.high"] },
@@ -39,7 +40,8 @@ function openFiles(): Deno.FsFile[] {
   const groups = tryOrUndefined(() => Deno.readTextFileSync("/proc/self/cgroup")) ?? "";
   return VERSIONS.flatMap(({ line, root, names }) => {
     const parts = line.exec(groups)?.[1]?.replace(/\/$/, "").split("/") ?? [];
-    // A container may have its own group at the root, and no directories for the rest of the path.
+    // Every ancestor is tried, as a container may have its own group at the root and no deeper
+    // path.
     return parts.map((_, at) => root + parts.slice(0, at + 1).join("/"))
       .flatMap((directory) => names.map((name) => `${directory}/${name}`));
   }).flatMap((path) => tryOrUndefined(() => Deno.openSync(path)) ?? []);

@@ -1,7 +1,7 @@
 /**
- * Runs a program that must not outlive a deadline. A process that is killed or frozen can stop
- * nothing, so it first starts a guard: a copy of itself in another session, which it sends every
- * new deadline. The guard stops the program if a deadline comes near or its input ends.
+ * Runs a program that must not outlive a deadline, even if this process is killed or frozen. So it
+ * first starts a guard: a copy of itself in another session, to which it sends every new deadline.
+ * The guard stops the program when the deadline comes near, or when the guard's own input ends.
  */
 
 import {
@@ -37,7 +37,7 @@ type Order = {
   readonly isStopping: boolean;
 };
 
-/** Programs get the environment as it is at this call. */
+/** Returns a function that prepares programs. They get the environment as it is at this call. */
 export function guardedPrograms(): PrepareProgram {
   const env = variablesOfUser();
   return async ({ command, graceMs }) => {
@@ -112,7 +112,8 @@ class Program implements GuardedProgram {
       this.#tellGuard(true);
       await new ProcessFamily(this.#pid).terminate(() => this.#deadline.leftMs);
     }
-    // Kill the guard. If its input just ended, it would signal a pid that may have been reused.
+    // The guard is killed, because at the end of its input it would signal a pid that may be
+    // reused.
     await Promise.try(() => this.#guard.kill("SIGKILL")).catch(() => {});
     await Promise.all([this.#guard.status, this.#orders.abort().catch(() => {})]);
   }
@@ -126,7 +127,7 @@ class Program implements GuardedProgram {
       graceMs: this.#options.graceMs,
       isStopping,
     };
-    // If somebody has killed the guard, this process still stops the program.
+    // A failed write is ignored: without the guard, this process still stops the program.
     this.#orders.write(utf8(`${JSON.stringify(order)}\n`)).catch(() => {});
   }
 }
@@ -134,7 +135,7 @@ class Program implements GuardedProgram {
 /** Does the work of a guard and exits, if this process was started as one. */
 export async function guardIfAsked(): Promise<void> {
   if (Deno.args.length !== 1 || Deno.args[0] !== GUARD_ARGUMENT) return;
-  // A service manager sends these to all processes of a service.
+  // The guard ignores these signals, which a service manager sends to all processes of a service.
   for (const name of ["SIGTERM", "SIGINT", "SIGHUP"] as const) {
     Deno.addSignalListener(name, () => {});
   }
@@ -156,7 +157,7 @@ export async function guardIfAsked(): Promise<void> {
   Deno.exit(0);
 }
 
-/** Uses two clocks: the monotonic one stops during suspend, and wall time can go back. */
+/** Counts down by two clocks: the monotonic one stops during suspend, and wall time can go back. */
 class Countdown {
   readonly #endsAtMs: number;
   readonly #endsAtWallMs: number;

@@ -12,7 +12,7 @@ import { programFailureOf } from "./guarded_program.ts";
 import { variablesOfUser } from "./launcher.ts";
 import { ProcessFamily } from "./process_family.ts";
 
-/** Programs get the environment as it is at this call. */
+/** Returns a function that finds programs. They get the environment as it is at this call. */
 export function inputPrograms(): FindProgram {
   const env = variablesOfUser();
   return (command) => {
@@ -47,7 +47,7 @@ async function runProgram(
   } catch (error) {
     return err(programFailureOf(error));
   }
-  // Nothing waits for this, and it may fail, because a program need not read its input.
+  // The write is not awaited and may fail, because a program need not read its input.
   const writer = child.stdin.getWriter();
   writer.write(input as Uint8Array<ArrayBuffer>).then(() => writer.close()).catch(() => {});
   let stopped: Promise<unknown> | undefined;

@@ -1,7 +1,7 @@
 /**
- * A launcher starts the process that does the work, and passes signals on to it. That is the command
- * of the npm package (`tools/npm/keva.js`), or this program as the first process of a container.
- * The script that the build may write as `dist/keva` needs none of this, because it ends with `exec`.
+ * Support for running under a launcher: a parent process that starts Keva and passes signals on to
+ * it. The launcher is the command of the npm package (`tools/npm/keva.js`), or this program as
+ * process 1 of a container. The script `dist/keva` is no launcher, because it ends with `exec`.
  */
 
 /** The environment variable that holds the launcher's process id. */
@@ -10,21 +10,21 @@ const VARIABLE = "KEVA_LAUNCHER";
 /** The variable in which launchers pass the flags of `deno run`, which a process cannot query. */
 const FLAGS_VARIABLE = "_KEVA_DENO_FLAGS";
 
-/** Prefixes variables whose values a launcher has saved; see `tools/npm/deno_options.js`. */
+/** The launcher saves the old value of each variable that it changes under this prefix. */
 const FORMER_PREFIX = "_KEVA_FORMER_";
 
 const POLL_MS = 500;
 
 /**
- * Ctrl-C and service managers signal both the launcher and this process, so each signal arrives
- * twice. A second one would end a node before its orderly shutdown is complete.
+ * A signal that is repeated within this time is ignored. Ctrl-C and service managers signal both
+ * the launcher and this process, and the second signal would cut an orderly shutdown short.
  */
 const REPEATED_WITHIN_MS = 1_000;
 
 /**
- * The system drops each signal to process 1 that it does not handle, and no handler runs while a
- * command waits for a pipe or a file. So process 1 runs the command in a child, which signals end as
- * usual, and exits with its code. Returns in any other process, or if no child can be started.
+ * As process 1, runs the command in a child and exits with its code. The kernel drops signals that
+ * process 1 does not handle, and no handler runs while a command blocks on a pipe or file, whereas
+ * signals end a child as usual. Returns in any other process, or if no child can be started.
  */
 export async function launchIfFirstProcess(): Promise<void> {
   if (Deno.pid !== 1) return;
@@ -93,7 +93,7 @@ export class Launcher {
     return () => {
       isWanted = false;
       clearInterval(timer);
-      // Without a listener, the signal that the launcher still passes on would end this process.
+      // The listener stays a moment longer, or the launcher's copy of the signal would kill us.
       const remove = setTimeout(
         () => Deno.removeSignalListener(name, listener),
         REPEATED_WITHIN_MS,
@@ -102,7 +102,7 @@ export class Launcher {
     };
   }
 
-  /** The launcher cannot pass on SIGKILL, so its end is detected by polling. */
+  /** Calls `run` when the launcher has ended. It polls, because SIGKILL cannot be passed on. */
   #whenEnded(run: () => void): ReturnType<typeof setInterval> {
     const timer = setInterval(() => {
       if (Deno.ppid === this.#pid) return;

@@ -1,7 +1,7 @@
 /**
  * Writes log lines to an output that may be slow, full or closed. `add` never waits and never
- * fails. A thread of the runtime writes the lines. If they exceed the limit while they wait, new
- * ones are dropped and counted.
+ * fails. A thread of the runtime writes the lines. If the waiting lines exceed
+ * `limits.logLengthMax`, new ones are dropped and counted.
  */
 
 import { limits } from "../../base/mod.ts";
@@ -78,11 +78,11 @@ export class LogLines {
         this.#leaving = this.#leaving.subarray(this.#options.stream.writeSync(this.#leaving));
       }
     } catch {
-      // There is no other place to report this.
+      // The log itself has failed, so there is nowhere to report the error.
     }
   }
 
-  /** Starts the first write before `add` returns. */
+  /** Writes lines until none is left. The first write starts synchronously, within `add`. */
   async #run(): Promise<void> {
     while (this.#fill()) {
       try {

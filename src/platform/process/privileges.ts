@@ -12,7 +12,7 @@ const OPEN_FILES_MAX = 1n << 20n;
 
 export function runPrivilegedSetup(): void {
   keepControlGroupOpen();
-  // `deno run` does this by itself, but the runtime of a single binary does not.
+  // `deno run` raises the limit on open files by itself, but a compiled binary does not.
   if (Deno.build.standalone) raiseFileLimit();
 }
 
@@ -25,12 +25,12 @@ function raiseFileLimit(): void {
     const limit = new BigUint64Array(2);
     libc.symbols.getrlimit(system.resource, limit);
     const [soft = 0n, hard = 0n] = limit;
-    // macOS has a further maximum, which the hard limit does not show.
+    // macOS has a lower maximum than the hard limit shows, so the number is halved until it works.
     for (let files = hard < OPEN_FILES_MAX ? hard : OPEN_FILES_MAX; files > soft; files /= 2n) {
       if (libc.symbols.setrlimit(system.resource, BigUint64Array.of(files, hard)) === 0) break;
     }
     libc.close();
   } catch {
-    // The node finds out how many files it has, and warns if they are too few.
+    // The limit stays as it is. The node measures it later, and warns if it is too low.
   }
 }

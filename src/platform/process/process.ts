@@ -43,7 +43,7 @@ export type ThisProcess = {
   };
   readonly stdout: Output;
   readonly stderr: Output;
-  /** Calls `run` for each of these signals, until the returned function is called. */
+  /** Calls `run` each time the signal `name` arrives, until the returned function is called. */
   onSignal(name: SignalName, run: () => void): () => void;
   /** Calls `report` for uncaught errors, instead of printing a stack trace. */
   onCrash(report: (error: unknown) => void): void;
@@ -65,8 +65,8 @@ export type ThisProcess = {
 };
 
 /**
- * Takes away this process's permissions to start others and to load native code or remote modules, in case
- * it is made to run foreign code. Deno then also closes /proc, /sys and devices.
+ * Takes away this process's permissions to start others and to load native code or remote modules,
+ * in case it is made to run foreign code. Deno then also closes /proc, /sys and devices.
  */
 export async function revokeSpawnPermissions(): Promise<void> {
   for (const name of ["run", "ffi", "import"] as const) await Deno.permissions.revoke({ name });
@@ -77,7 +77,7 @@ export async function revokeSpawnPermissions(): Promise<void> {
  * machine, without any gain for other processes.
  */
 const LOW_PRIORITY = 5;
-/** The time to write the log at the end of the process. */
+/** How long an exiting process waits for its remaining log lines to be written. */
 const FLUSH_TIMEOUT_MS = 1_000;
 /** The pause before the next write to a non-blocking pipe that was full. */
 const REFUSED_PAUSE_MS = 5;
@@ -116,8 +116,7 @@ export function thisProcess(): ThisProcess {
     openLog: (settings) => {
       stdout.becomeLog(settings, "info");
       const log = stderr.becomeLog(settings, "error");
-      // By default the runtime prints warnings itself. It would wait for the output, and never use
-      // JSON.
+      // Deno's warnings go to the log, because its own printing would block and never use JSON.
       nodeProcess.removeAllListeners("warning");
       nodeProcess.on(
         "warning",
@@ -159,7 +158,7 @@ export function configDirectory(
 class StandardOutput implements Output {
   readonly isTerminal: boolean;
   readonly colour: boolean;
-  /** Set when the output is part of a log. */
+  /** The queue of log lines, once `becomeLog` has turned this stream into a log. */
   lines: LogLines | null = null;
   readonly #name: string;
   readonly #stream: typeof Deno.stdout;
@@ -196,7 +195,7 @@ class StandardOutput implements Output {
     }
   }
 
-  /** From now on, plain text becomes log lines, with `level` if the format has levels. */
+  /** Turns this stream into a log. In JSON format, plain text becomes events with `level`. */
   becomeLog(settings: LogSettings, level: LogLevel): Log {
     const common = { ...settings, colour: this.colour, wallTime: Date.now };
     const describeDropped = (count: number): string => {
@@ -265,7 +264,7 @@ function onSignal(name: SignalName, run: () => void, launcher?: Launcher): () =>
 }
 
 function onCrash(report: (error: unknown) => void): void {
-  // A write beyond the limit on file sizes would end the process without a word. Now it fails instead.
+  // SIGXFSZ is ignored, so that a write beyond the file size limit fails instead of killing us.
   if (Deno.build.os !== "windows") Deno.addSignalListener("SIGXFSZ", () => {});
   globalThis.addEventListener("error", (event) => {
     event.preventDefault();

@@ -1,13 +1,14 @@
 /**
- * A program that leads a session of its own, with the processes that it has started. Most are in its
- * process group. Some, as under `timeout`, have made another one, and are found in /proc or by `pgrep`.
- * A daemon leaves the session, and escapes. Processes of another user, as under `sudo`, refuse signals.
+ * Signals a program that leads its own session, and all processes that it has started. Most of them
+ * are in its process group. Those in another group, as under `timeout`, are found in /proc or by
+ * `pgrep`. A daemon leaves the session, and escapes. Processes of another user, as under `sudo`,
+ * refuse signals.
  */
 
 import { tryOrUndefined } from "../calls.ts";
 
 const POLL_MS = 20;
-/** A process that waits for a disk may outlast SIGKILL, but runs none of its code any more. */
+/** How long to wait after SIGKILL. A process stuck on a disk may last longer, but runs no code. */
 const KILLED_TIMEOUT_MS = 1_000;
 
 type Member = { readonly pid: number; readonly isInGroup: boolean; readonly hasEnded: boolean };
@@ -27,7 +28,8 @@ export class ProcessFamily {
     // signal.
     const group = send(-this.#leader, name);
     const members = await membersOf(this.#leader);
-    // The system may hide the processes of other users. A signal to the group still shows them.
+    // The list may hide other users' processes, so if it is empty, the group signal's result
+    // counts.
     if (members.length === 0) {
       return { isReceived: group === "sent", refusedBy: group === "refused" ? [this.#leader] : [] };
     }
@@ -88,7 +90,8 @@ function membersInProc(leader: number): Member[] {
   for (const { name } of tryOrUndefined(() => [...Deno.readDirSync("/proc")]) ?? []) {
     if (!/^\d+$/.test(name)) continue;
     const stat = tryOrUndefined(() => Deno.readTextFileSync(`/proc/${name}/stat`)) ?? "";
-    // The fields follow the name of the program, which may contain anything.
+    // The program's name, in parentheses, may contain anything, so parsing starts after the last
+    // ")".
     const fields = stat.slice(stat.lastIndexOf(")") + 2).split(" ");
     const [state, group, session, threads] = [fields[0], fields[2], fields[3], fields[17]];
     if (Number(session) !== leader) continue;

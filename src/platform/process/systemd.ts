@@ -24,7 +24,7 @@ export async function notifyReady(log: Log): Promise<void> {
 }
 
 async function send(text: string, path: string): Promise<void> {
-  // systemd itself gives a path. The runtime refuses the zero byte of an abstract address.
+  // Deno cannot use abstract socket addresses. systemd itself always gives a path.
   if (!path.startsWith("/")) throw new Error("only a socket with a path is supported");
   // The runtime has no unbound sockets, so the sender needs a path too.
   const directory = await Deno.makeTempDir({ prefix: "keva-" });

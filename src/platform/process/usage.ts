@@ -27,10 +27,10 @@ export const systemProcess: Process = {
 function memoryLimitBytes(): number | undefined {
   const isKnown = isGranted({ name: "sys", kind: "systemMemoryInfo" });
   const machine = isKnown ? Deno.systemMemoryInfo().total : 0;
-  // Without all permissions, the runtime still tells the hard limit of the process's own group. Later
-  // versions of Deno than ours want a permission for that.
+  // `constrainedMemory` gives the hard limit of this process's cgroup, even if its files cannot be
+  // read. Deno 2.7 needs no permission for that call, but later versions do.
   const own = isKnown || Deno.version.deno.startsWith("2.7.") ? process.constrainedMemory() : 0;
-  // Without a limit, cgroup v2 gives 0, and v1 about 2^63.
+  // An unset limit shows as 0 in cgroup v2 and as about 2^63 in v1, so both are dropped.
   const known = [...controlGroupLimits(), own, machine]
     .filter((bytes) => bytes > 0 && Number.isSafeInteger(bytes));
   return known.length === 0 ? undefined : Math.min(...known);
@@ -42,7 +42,7 @@ export function lacksFileDescriptors(count: number): boolean {
   return error?.code === "EMFILE" || error?.code === "ENFILE";
 }
 
-/** Opens files to find the limit, because reading it requires all permissions. */
+/** Opens up to `enough` files to see how many fit, as reading the limit needs all permissions. */
 function tryFiles(enough: number): { readonly count: number; readonly error?: unknown } {
   if (Deno.build.os === "windows") return { count: enough }; // Windows has no such limit
   const opened: Deno.FsFile[] = [];
@@ -59,10 +59,10 @@ function tryFiles(enough: number): { readonly count: number; readonly error?: un
 function countOpenFiles(): number | undefined {
   if (!isGranted({ name: "read", path: "/proc/self/fd" })) return undefined;
   return tryOrUndefined(() => {
-    // Since Linux 6.2 this is their number, which saves listing thousands of connections.
+    // Since Linux 6.2 the directory's size is the number of open files, which saves listing them.
     const { size } = Deno.statSync("/proc/self/fd");
     if (size > 0) return size;
-    // One of them is the directory itself, which is open for this call.
+    // One listed descriptor is that of the directory itself, which is open for this call.
     return [...Deno.readDirSync("/proc/self/fd")].length - 1;
   });
 }

@@ -1,6 +1,6 @@
 /**
- * All uses of the library for X.509: certificates that contain only a node's key, those of the
- * cluster's authority, and what other certificates say.
+ * All uses of the X.509 library: making certificates for the keys of nodes, signing those of the
+ * cluster's certificate authority, and parsing certificates.
  */
 
 // reflect-metadata must be loaded before @peculiar/x509. The bundle keeps that order only if no
@@ -30,7 +30,7 @@ import {
 } from "../../base/mod.ts";
 
 const ED25519 = { name: "Ed25519" };
-/** Keys do not expire. To revoke one, remove it from the list of authorised keys. */
+/** Certificates of node keys never expire. To revoke a key, remove it from the trusted keys. */
 const NOT_BEFORE = new Date("1970-01-01T00:00:00Z");
 const NOT_AFTER = new Date("9999-12-31T23:59:59Z");
 
@@ -52,7 +52,7 @@ export async function certificateOf(key: PublicKeyBytes, signer: CryptoKey): Pro
     signingAlgorithm: ED25519,
     publicKey: await crypto.subtle.importKey("raw", key.slice(), ED25519, true, ["verify"]),
     signingKey: signer,
-    // Without this, the runtime accepts the certificate as one of an authority.
+    // Without CA:FALSE, Deno would accept the certificate as that of an authority.
     extensions: [new BasicConstraintsExtension(false, undefined, true)],
   });
   return certificate.toString("pem");
@@ -65,9 +65,7 @@ export function certifiesKey(der: Uint8Array, key: PublicKeyBytes): boolean {
     bytesEqual(new Uint8Array(rawData).subarray(-key.length), key);
 }
 
-/**
- * A key for signatures that are never verified, because this process trusts the certificate anyway.
- */
+/** Makes a random key for signing trust anchors, whose signatures are never verified. */
 export async function throwawaySigner(): Promise<CryptoKey> {
   const pair = await crypto.subtle.generateKey(ED25519, false, ["sign", "verify"]);
   return (pair as CryptoKeyPair).privateKey;
@@ -90,7 +88,7 @@ export async function signedCertificate(
   const { keyCertSign, cRLSign, digitalSignature } = KeyUsageFlags;
   const usage = purpose === "server" ? ExtendedKeyUsage.serverAuth : ExtendedKeyUsage.clientAuth;
   const names = hosts?.map((value) => ({ type: isIP(value) ? "ip" : "dns", value } as const));
-  // As a plain string, the library would interpret quotes, backslashes and a leading #.
+  // The name is structured, because in a string the library interprets quotes, `\` and a leading #.
   const nameOf = (utf8String: string) => new Name([{ CN: [{ utf8String }] }]);
   const certificate = await X509CertificateGenerator.create({
     serialNumber: serial,
@@ -121,7 +119,7 @@ export function commonNames(der: Uint8Array): string[] {
   return hasWideName(der) ? [] : new X509Certificate(der.slice()).subjectName.getField("CN");
 }
 
-/** The type "common name", and the tag of a UniversalString, which has four bytes per character. */
+/** DER for the OID of a common name, then the tag of a UniversalString (4 bytes per character). */
 const UNIVERSAL_NAME = "\x06\x03\x55\x04\x03\x1c";
 
 /**
@@ -138,7 +136,7 @@ function hasWideName(der: Uint8Array): boolean {
   });
 }
 
-/** What `client_chain.ts` needs to know of a certificate. */
+/** A parsed certificate, with what is needed to verify a client's certificate chain. */
 export type ChainLink = {
   readonly parsed: X509Certificate;
   readonly commonNames: readonly string[];
@@ -182,7 +180,7 @@ export function chainLinkOf(certificate: string | Uint8Array): ChainLink | undef
   return link;
 }
 
-/** The library parses all extensions at once, and throws for a malformed one that nobody needs. */
+/** Parses extensions on demand. The base class parses all, and throws if any is malformed. */
 class LazyCertificate extends X509Certificate {
   readonly rawExtensions: readonly Extension[] = Array.from(
     this.asn.tbsCertificate.extensions ?? [],
@@ -228,7 +226,7 @@ function parseLink(certificate: string | Uint8Array): ChainLink | undefined {
   }
 }
 
-/** The version is the first field inside of two sequences. */
+/** Whether a certificate is X.509 v3. The version is the first field in two nested sequences. */
 function isVersion3(der: Uint8Array): boolean {
   const content = (element: Uint8Array): Uint8Array =>
     element.subarray(2 + Math.max(0, (element[1] ?? 0) - 0x80));
@@ -260,7 +258,7 @@ export type CertificateFacts = {
   readonly hasWeakSignature: boolean;
 };
 
-/** SHA-1, and MD5 with RSA, for which the library has no name. */
+/** Matches SHA-1 by name, and MD5 with RSA by its OID, because the library has no name for it. */
 const WEAK_SIGNATURE = /"SHA-1"|"1\.2\.840\.113549\.1\.1\.4"/;
 
 /** Parses what the checks of a server certificate need. Throws if the certificate is damaged. */
@@ -268,7 +266,7 @@ export function certificateFactsOf(pem: string): CertificateFacts {
   const certificate = new X509Certificate(pem);
   const { subject, issuer, notBefore, notAfter } = certificate;
   const names = certificate.getExtension(SubjectAlternativeNameExtension)?.names.items ?? [];
-  // Without these extensions, every use is allowed.
+  // A certificate without the two key usage extensions allows every use.
   const purposes = certificate.getExtension(ExtendedKeyUsageExtension)?.usages;
   const usages = certificate.getExtension(KeyUsagesExtension)?.usages;
   return {

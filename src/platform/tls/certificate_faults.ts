@@ -32,7 +32,7 @@ export function certificateFaults(pem: string, use: CertificateUse): string[] {
   }
 }
 
-/** Clients ignore certificates that have signed none of the chain, and have their own copy of a root. */
+/** The intermediates that clients would use for `own`. They ignore unrelated ones and roots. */
 function intermediatesOf(own: CertificateFacts, others: CertificateFacts[]): CertificateFacts[] {
   const issuers = others.filter(({ subject }) => subject === own.issuer);
   if (issuers.length === 0 || issuers.some(isRoot)) return [];

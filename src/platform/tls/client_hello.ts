@@ -1,8 +1,9 @@
 /**
- * Tells browsers from other programs by the first message of their TLS handshake. Both offer the same
- * protocols by ALPN, and this runtime has no callback that chooses among them.
+ * Tells browsers from other programs by the first message of their TLS handshake. Both offer the
+ * same protocols by ALPN, and this runtime has no callback that chooses among them.
  *
- * The answer only decides between versions of HTTP that the client has offered, so a wrong one is safe.
+ * The result only chooses among HTTP versions that the client has offered, so a wrong guess is
+ * safe.
  */
 
 import type { Socket } from "node:net";
@@ -13,12 +14,12 @@ const RECORD_BYTES_MAX = 2 ** 14;
 const HANDSHAKE = 22;
 /** The type and length of the message, a version, and the client's random bytes. */
 const FIXED_BYTES = 4 + 2 + 32;
-/** Firefox sends both: delegated_credential (RFC 9345) and encrypted_client_hello. */
+/** Extensions that mark Firefox: delegated_credential (RFC 9345) and encrypted_client_hello. */
 const FIREFOX_EXTENSIONS = [34, 0xfe0d];
 
 /**
- * Calls `arrived` when the first record is complete, or cannot be one. The socket is paused then, and
- * has all bytes to read again.
+ * Calls `arrived` with the first TLS record once it is complete or clearly invalid. The socket is
+ * then paused, and the bytes are put back for the handshake to read.
  */
 export function peekAtHello(socket: Socket, arrived: (record: Uint8Array) => void): void {
   let bytes: Uint8Array = new Uint8Array(0);

@@ -7,7 +7,7 @@ import { certificatesIn, certificatesOnly } from "./tls_credentials.ts";
 type WebFetch = (url: string, init: RequestInit) => Promise<Response>;
 
 export type StoreAccess = {
-  /** `fetch` with the public certificate authorities, which the program otherwise does not trust. */
+  /** `fetch` with the public certificate authorities, which Keva otherwise does not trust. */
   readonly web: WebFetch;
   /** Returns a `fetch` that trusts only these authorities (PEM), or why they are invalid. */
   readonly webTrusting: (authorities: string) => Result<WebFetch, string>;
@@ -37,15 +37,15 @@ export function storeAccess(): StoreAccess {
 }
 
 /**
- * This does not use `node:https`, although that accepts a server whose certificate is marked as an authority:
- * in this runtime it accepts forged certificates too.
+ * Returns a `fetch` that trusts `caCerts`. `node:https` would also accept a server certificate that
+ * is marked as an authority, but is not used, because in Deno it accepts forged ones too.
  */
 function trusting(caCerts: string[]): WebFetch {
   const client = Deno.createHttpClient({ caCerts });
   return (url, init) => fetch(url, { ...init, client });
 }
 
-/** The runtime judges the certificates: a system's bundle may have odd ones that do no harm. */
+/** Trusts only `authorities`. They are not checked strictly, as a system's bundle has oddities. */
 function trustingOnly(authorities: string): Result<WebFetch, string> {
   const certificates = certificatesOnly(authorities);
   const found = certificates === "" ? certificatesIn(authorities) : undefined;

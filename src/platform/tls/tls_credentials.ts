@@ -1,8 +1,7 @@
 /**
- * Certificates and keys for TLS. They are checked before use, because this runtime ends the process
- * if a client's key does not match, and fails every handshake if a server's does not. The runtime
- * then gets only the checked parts, written again: its own parser silently stops at a byte-order
- * mark or a missing line break.
+ * Checks TLS certificates and keys before use, because Deno ends the process if a client's key does
+ * not match, and fails every handshake if a server's does not. Deno then gets them as freshly
+ * written PEM, because its parser silently stops at a byte order mark or a missing line break.
  */
 
 import { createPrivateKey, X509Certificate } from "node:crypto";
@@ -37,7 +36,7 @@ export function checkPair(certificate: string, privateKey: string): Result<Expir
   if (key === undefined) return err(`it contains no private key${insteadOf(keys.value)}`);
   if (key.encrypted || key.label === "ENCRYPTED PRIVATE KEY") return err(PASSPHRASE);
   try {
-    // Lets the runtime itself check them. A check of our own could come to another result.
+    // Opening a listener makes Deno check the pair. A check of our own could disagree with Deno's.
     const pair = { cert: certificatesOnly(certificate), key: pemText(key) };
     Deno.listenTls({ hostname: "127.0.0.1", port: 0, ...pair }).close();
   } catch (error) {
@@ -56,7 +55,7 @@ function isSwapped(certificate: string, keys: readonly PemBlock[]): boolean {
   return blocks.ok && blocks.value.some(isPrivateKey) && keys.some(isCertificate);
 }
 
-/** What to do if the key matches a later certificate of the chain. Null: it matches none. */
+/** Returns advice if the private key matches a certificate other than the first, or else null. */
 function misplaced([first, ...others]: X509Certificate[], privateKey: string): string | null {
   try {
     const key = createPrivateKey(privateKey);
@@ -79,18 +78,18 @@ export function checkAuthorities(pem: string): string | null {
     : `the certificate of ${oneLine(other.subject)} does not belong to an authority`;
 }
 
-/** The certificates of a checked text, each as PEM. */
+/** Each certificate in `pem` as its own PEM block. Empty if `pem` is malformed. */
 export function certificateBlocks(pem: string): string[] {
   const blocks = parsePem(pem);
   return blocks.ok ? blocks.value.filter(isCertificate).map(pemText) : [];
 }
 
-/** The certificates of a checked text, without anything else. */
+/** The certificates in `pem` as strict PEM, without keys or other text. */
 export function certificatesOnly(pem: string): string {
   return certificateBlocks(pem).join("");
 }
 
-/** The private key of a checked text, without anything else. */
+/** The private key in `pem` as strict PEM, without certificates or other text. */
 export function privateKeyOnly(pem: string): string {
   const blocks = parsePem(pem);
   const key = blocks.ok ? blocks.value.find(isPrivateKey) : undefined;

@@ -1,4 +1,4 @@
-/** Connections for HTTP/2 with TLS, for given authorities and with an optional client certificate. */
+/** Dials TLS for HTTP/2, with given authorities and an optional client certificate. */
 
 import {
   type Address,
@@ -33,7 +33,7 @@ export function tlsDialer(
 
 /** The handshake is left to the first read or write, whose caller has a timeout of its own. */
 async function dial(address: Address, timeoutMs: number, tls: DenoTlsOptions): Promise<Connection> {
-  // `Deno.startTls` takes no client certificate, and `Deno.connectTls` takes no abort signal.
+  // `Deno.connectTls` has no abort signal, but unlike `startTls` it takes a client certificate.
   const { host: hostname, port } = address;
   const dialing = Deno.connectTls({ hostname, port, alpnProtocols: ["h2"], ...tls });
   try {

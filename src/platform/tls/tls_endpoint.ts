@@ -39,7 +39,7 @@ import { listenTls, type TlsContext, type TlsServer } from "./tls_server.ts";
 const NONCE_BYTES = 32;
 const KEY_BYTES = 32;
 const SIGNATURE_BYTES = 64;
-/** Distinguishes these signatures from all others by the same key. */
+/** Prefixes the signed message, so that no signature for another purpose can serve as a proof. */
 const PURPOSE = utf8("keva: proof of the node that dials, version 1\n");
 
 /** The message that the dialing node signs. */
@@ -55,7 +55,7 @@ export class TlsEndpoint implements SecureEndpoint {
   #own: OwnKey;
   readonly #listening = new Set<{ readonly server: TlsServer; readonly verifier: KeyVerifier }>();
   readonly #anchorSigner = throwawaySigner();
-  /** The addresses that have accepted the last connection, and have not finished its handshake. */
+  /** Addresses whose last handshake hung. They are probed before the next dial. */
   readonly #stalled = new Set<string>();
 
   constructor(privateKeyPem: string) {

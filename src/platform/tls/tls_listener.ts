@@ -60,7 +60,7 @@ export async function listenForClients(
     const isResumed = socket.isSessionReused();
     const verified = await verify(trust, own, others.flatMap((one) => chainLinkOf(one) ?? []));
     if (verified === null || !isFullyChecked(own, verified, isResumed)) return refuse(UNTRUSTED);
-    // The authorities may have changed meanwhile.
+    // `trust` may have been replaced during the `await`, so the chain is checked against it.
     if (!isTrusted(trust, connection, verified)) return refuse(UNLISTED);
     if (socket.destroyed) return; // it is reported as an unfinished handshake
     certified.set(connection, verified);
@@ -72,11 +72,11 @@ export async function listenForClients(
     settings: {
       requestCert: isAsked,
       rejectUnauthorized: isAsked && clientsCertified,
-      // Programs that speak both get HTTP/1.1. With HTTP/2 they keep a connection after a timeout, even
-      // if it is dead, and their retries would fail too.
+      // Programs that offer both protocols get HTTP/1.1. With HTTP/2 they keep a dead connection
+      // after a timeout, so their retries would fail too.
       ALPNProtocols: ["http/1.1", "h2"],
     },
-    // Browsers notice dead connections by pings. With HTTP/1.1, six watches would block all requests.
+    // Browsers get HTTP/2: they detect dead connections, and six watches would exhaust HTTP/1.1.
     browserProtocols: ["h2", "http/1.1"],
     handshakes,
     encrypted: (socket, remote) => void encrypted(socket, remote),
@@ -94,7 +94,7 @@ export async function listenForClients(
   };
 }
 
-/** `issued` are the authorities of which only the certificates in `fingerprints` count. */
+/** The trusted authorities. A certificate from `issued` must also be listed in `fingerprints`. */
 type Trust = {
   readonly issued: Authorities;
   readonly fingerprints: ReadonlySet<string>;
@@ -128,10 +128,13 @@ function isTrusted(
     : trust.others.has(authority);
 }
 
-/** The chains that only the runtime can check, and that have passed a full handshake. Newest last. */
+/** The client chains that only Deno can verify, and that passed a full handshake. Newest last. */
 const passed = new Set<string>();
 
-/** The runtime checks nothing when a session is resumed, so its verdict is remembered. */
+/**
+ * Whether the whole chain was verified, by us or by Deno. Deno checks nothing when a session is
+ * resumed, so its verdict from the full handshake is remembered.
+ */
 function isFullyChecked(own: ChainLink, verified: VerifiedChain, isResumed: boolean): boolean {
   if (verified.isComplete) return true;
   const chain = own.fingerprint + verified.authority;

@@ -1,7 +1,7 @@
 /**
  * The two ports for TLS: TlsNetwork for clients, who check the server's name, and SecureNetwork for
  * links between nodes, which check one pinned key. Most of their code is loaded on demand, which
- * saves commands and nodes without TLS the memory and the time.
+ * saves memory and start-up time where TLS is not used.
  */
 
 import { err, type SecureNetwork, type TlsNetwork } from "../../base/mod.ts";

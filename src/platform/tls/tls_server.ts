@@ -1,5 +1,5 @@
 /**
- * The listening side of TLS, shared by the ports for nodes and for clients, so that both limit
+ * The listening side of TLS, shared by the listeners for nodes and for clients, so that both limit
  * unfinished handshakes in the same way. Uses `node:tls`, because connections of `Deno.listenTls`
  * stay open if they never finish their handshake.
  */
@@ -36,7 +36,6 @@ export type TlsServer = {
   close(): void;
 };
 
-/** The oldest accepted version. */
 const VERSION = { minVersion: "TLSv1.3" } as const;
 /**
  * Disables the runtime's handshake timer, which in Deno 2.9 keeps a failed socket for two minutes.
@@ -48,7 +47,7 @@ export async function listenTls(
   address: Address,
   { context, settings, browserProtocols, handshakes, encrypted }: TlsServerOptions,
 ): Promise<TlsServer> {
-  // Loaded on demand. Otherwise a bundle would load them in every process.
+  // Imported on demand, because static imports would load these modules in every process.
   const [net, tls] = [await import("node:net"), await import("node:tls")];
   const serverWith = (more: TlsOptions) =>
     tls.createServer({ ...context, ...settings, ...more, ...VERSION, ...NO_TIMER }, (socket) => {
@@ -58,11 +57,11 @@ export async function listenTls(
   const usual = serverWith({});
   const forBrowsers = browserProtocols && serverWith({ ALPNProtocols: [...browserProtocols] });
   const front = net.createServer((socket) => {
-    // After a peek, the runtime may close the socket of a failed handshake before it has sent the
-    // alert that tells the client why.
+    // After a peek at the ClientHello, closing waits a turn. Otherwise Deno may close the socket of
+    // a failed handshake before it has sent the alert that tells the client why.
     let hasPeeked = false;
     guardSocket(socket, () => hasPeeked);
-    // Sockets are counted here, because one whose handshake fails keeps memory too.
+    // Closed sockets trigger garbage collection. Counting here includes failed handshakes.
     socket.on("close", () => socketClosed("tls"));
     if (!handshakes.add(socket)) return;
     if (forBrowsers === undefined) return void usual.emit("connection", socket);

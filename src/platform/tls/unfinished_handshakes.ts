@@ -43,7 +43,7 @@ export class UnfinishedHandshakes {
     }
     const dueAt = performance.now() + timeoutMs;
     const expire = (): void => {
-      // If this process has not run for a while, the other side may have waited for it.
+      // A late timer means that this process was paused, so the other side gets a second timeout.
       if (performance.now() < dueAt + PAUSE_MS) socket.destroy();
       else handshake.deadline = setTimeout(() => socket.destroy(), timeoutMs);
     };
@@ -65,7 +65,7 @@ export class UnfinishedHandshakes {
     return this.#handshakes.delete(tcp);
   }
 
-  /** Closes all of these connections. */
+  /** Closes all connections whose handshake is unfinished. */
   close(): void {
     for (const socket of this.#handshakes.keys()) socket.destroy();
   }

@@ -1,24 +1,25 @@
 /**
- * Keeps a busy event loop from starving connections. While it has work, the runtime runs up to 61 turns
- * before it asks the system which connections have sent something. Upstream has fixed one cause of
- * that after our version: https://github.com/denoland/deno/pull/33860.
+ * Keeps a busy event loop from starving connections. While it has work, the runtime runs up to 61
+ * turns before it asks the system which connections have sent something. Upstream has fixed one
+ * cause of that after our version: https://github.com/denoland/deno/pull/33860.
  */
 
 import { setImmediate } from "node:timers";
 
 /** How often `createFairYield` waits for a timer. */
 const TIMER_INTERVAL_MS = 20;
-/** If a timer takes longer, other work ran in its time, and the runtime may not have waited at all. */
+/** A timer that takes longer ran behind other work, maybe without a poll, so it is repeated. */
 const TIMER_LATE_MS = 3;
 const NOTHING = new Uint8Array();
 
 /**
- * Creates `Clock.yield`. The runtime polls sockets only when it has to wait. A timer always makes
- * it wait, but takes 2 ms; a hash on another thread usually does, and takes 60 µs.
+ * Creates `Clock.yield`, which must let Deno poll its sockets. Deno does so only when it is idle.
+ * Waiting for a timer always makes it idle, but takes 2 ms. Waiting for a hash on another thread
+ * usually does, and takes 60 µs. So each yield waits for a hash, and now and then for a timer.
  */
 export function createFairYield(): () => Promise<void> {
   let timerAt = -Infinity;
-  /** All callers wait together, because one that goes on would keep the runtime busy. */
+  /** The timer wait that all callers share, because one that went on would keep Deno busy. */
   let waiting: Promise<void> | undefined;
   const timer = () => new Promise((resolve) => setTimeout(resolve, 0));
   const wait = async (): Promise<void> => {
@@ -47,14 +48,14 @@ export function connectionOpened(): () => void {
 }
 
 /**
- * While many connections are open, defers `write` by a turn. A client that is answered at once has its
- * next request there when the runtime reads from it again, and is served again and again while others
- * starve. After the delay the runtime has found those connections empty, and has asked the system.
+ * While many connections are open, defers `write` by a turn. A client that is answered at once
+ * sends its next request before Deno reads from it again, and so is served again and again while
+ * others starve. With the delay, Deno finds that connection empty and polls all sockets.
  */
 export function writeFairly(write: () => void): void {
   if (openConnections < MANY_CONNECTIONS) return write();
   deferred.push(write);
-  // The first `setImmediate` still runs in the turn in which the request arrived.
+  // Two `setImmediate`s are needed, because the first still runs in the current turn.
   if (deferred.length === 1) setImmediate(() => setImmediate(writeDeferred));
 }
 

@@ -3,22 +3,22 @@
 import { limits, type Process } from "../../base/mod.ts";
 
 /**
- * The size of an allocation that makes V8 begin a full collection. By default that is 64 MiB. With
- * the program's flags (tools/npm/deno_options.js) it is 4 % of the buffers plus a few times the
- * heap. The sum covers both.
+ * The terms of an allocation size that makes V8 begin a full collection. By default that takes 64
+ * MiB. With Keva's V8 flags (tools/npm/deno_options.js) it takes 4 % of the buffers plus a few
+ * times the heap. The sum covers both cases.
  */
 const ENOUGH = { bytes: 65 * 1024 * 1024, residentShare: 1 / 16, heaps: 3 };
 /** How long to wait for an incremental garbage collection to finish. */
 const COLLECTION_MS = 1_000;
-/** How many closed sockets of a kind cause a collection. Each keeps about 2 KB, or 13 KB with TLS. */
+/** So many closed sockets cause a garbage collection. Each keeps about 2 KB, or 13 KB with TLS. */
 const SOCKETS_MAX = { plain: 2_000, tls: 500 };
 
 /** The sockets closed since the last collection, as a share of `SOCKETS_MAX`. */
 let closedShare = 0;
 
 /**
- * The runtime frees the native part of a closed socket only in a full garbage collection.
- * V8 does not know of this memory, so it would wait until many short connections have taken 100 MB.
+ * Counts a closed socket, and starts a full garbage collection after many. Only that frees a
+ * socket's native memory, which V8 does not see, so it would let 100 MB pile up.
  */
 export function socketClosed(kind: keyof typeof SOCKETS_MAX): void {
   closedShare += 1 / SOCKETS_MAX[kind];
@@ -28,8 +28,8 @@ export function socketClosed(kind: keyof typeof SOCKETS_MAX): void {
 }
 
 /**
- * glibc keeps freed memory for later use. The runtime tells it to return that to the system when a
- * worker ends (https://github.com/denoland/deno/pull/32617), so this starts one that does nothing.
+ * Returns freed memory, which glibc would keep, to the system. Deno does that when a worker ends
+ * (https://github.com/denoland/deno/pull/32617), so this starts a worker that does nothing.
  */
 export function returnMemory(process: Pick<Process, "spareFiles">): void {
   beginCollection();
@@ -43,8 +43,8 @@ export function returnMemory(process: Pick<Process, "spareFiles">): void {
 }
 
 /**
- * Allocates so much that V8 begins a full collection. The system never provides this memory, because
- * nothing is written to it.
+ * Allocates so much that V8 begins a full collection. The system never provides this memory,
+ * because nothing is written to it.
  */
 export function beginCollection(): void {
   const { rss, heapUsed } = Deno.memoryUsage();
@@ -52,7 +52,7 @@ export function beginCollection(): void {
   try {
     new ArrayBuffer(bytes).transfer(0);
   } catch {
-    // The system refuses so much, and V8 has collected all garbage before it gave up.
+    // The allocation failed, but V8 has collected all garbage before it gave up.
   }
 }
 

@@ -1,9 +1,10 @@
 /**
- * Accepts, closes and pauses sockets of `node:net` and `node:tls` safely. Every accepted socket is given to
- * {@link guardSocket}. After that, anybody may destroy it, or the TLS socket on it, at any time.
+ * Accepts, closes and pauses sockets of `node:net` and `node:tls` safely. Every accepted socket is
+ * given to {@link guardSocket}. After that, anybody may destroy it, or the TLS socket on it, at any
+ * time.
  *
- * Invariant: a TLS socket is destroyed before its TCP socket. A TLS socket notices only a turn later
- * that its TCP socket is gone, and a write to it in that time makes the runtime panic.
+ * Invariant: a TLS socket is destroyed before its TCP socket. A TLS socket notices only a turn
+ * later that its TCP socket is gone, and a write to it in that time makes the runtime panic.
  */
 
 import type { Server, Socket } from "node:net";
@@ -21,10 +22,10 @@ type Internals = {
 };
 
 /**
- * After any error of accept(2), such as EMFILE, ENFILE or ECONNABORTED, the runtime reports nothing
- * and never looks at the listening socket again. It does look at a socket that starts to read.
- * Unlike listening anew, that keeps the port and the connections that wait, and needs no file
- * descriptor.
+ * Keeps a server accepting connections. After any error of accept(2), such as EMFILE, Deno silently
+ * stops polling the listening socket. Starting a read on the socket resumes the polling, so this
+ * does that regularly. Unlike listening anew, it keeps the port and the waiting connections, and
+ * needs no file descriptor.
  *
  * Returns the function to call before the server is closed.
  */
@@ -39,7 +40,7 @@ export function keepAccepting(server: Server): () => void {
   return () => clearInterval(retries);
 }
 
-/** Makes `socket` safe to destroy at any time. If `waits` returns true, that waits a turn. */
+/** Makes `socket` safe to destroy at any time. If `waits()` is true, destroying waits a turn. */
 export function guardSocket(socket: Socket, waits?: () => boolean): void {
   const { destroy } = socket;
   const destroyNow: Socket["destroy"] = (error) => {
@@ -52,9 +53,9 @@ export function guardSocket(socket: Socket, waits?: () => boolean): void {
     setImmediate(() => destroyNow(error));
     return socket;
   };
-  // With a plain assignment, V8 would keep each closed socket in memory until a full collection.
+  // `defineProperty`, because an assignment makes V8 keep closed sockets until a full collection.
   Object.defineProperty(socket, "destroy", { value });
-  // After an error of TLS the runtime would go on reading, and keep all that arrives.
+  // Errors destroy the socket, because after a TLS error Deno would keep reading into memory.
   socket.on("error", () => socket.destroy());
   underlyingTcpSocket(socket)?.once(DESTROYING, () => socket.destroy());
 }
@@ -64,7 +65,7 @@ export function underlyingTcpSocket(socket: Socket): Socket | undefined {
   return (socket as Internals)._parent ?? undefined;
 }
 
-/** A paused TLS socket would go on reading its TCP socket, and keep all that arrives. */
+/** Pauses a socket and the TCP socket under it, which would otherwise keep reading into memory. */
 export function stopReading(socket: Socket): void {
   socket.pause();
   (underlyingTcpSocket(socket) as Internals | undefined)?._handle?.readStop?.();

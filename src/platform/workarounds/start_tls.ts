@@ -1,4 +1,4 @@
-/** `Deno.startTls` can neither cancel a handshake nor show the peer's certificate. */
+/** Workarounds for `Deno.startTls`, which can neither cancel a handshake nor show a certificate. */
 
 import { type Address, NetworkError } from "../../base/mod.ts";
 import { withTimeout } from "../calls.ts";
@@ -14,7 +14,7 @@ export async function probeTls({ host, port }: Address, timeoutMs: number): Prom
   const { connect } = await import("node:tls");
   const socket = connect({ host, port, rejectUnauthorized: false });
   guardSocket(socket);
-  // After any other failure, the real attempt finds out what is wrong.
+  // Only a timeout rejects. Other failures are left for the real connection to report.
   const ended = new Promise((resolve) => socket.on("secureConnect", resolve).on("close", resolve));
   await withTimeout(ended, timeoutMs, `no answer within ${timeoutMs} ms`).finally(() =>
     socket.destroy()

@@ -16,7 +16,7 @@ export function useIsVisible(): boolean {
   return !document.hidden;
 }
 
-/** Renders the component every second. The wall clock also counts while the machine sleeps. */
+/** Returns the wall time, which counts during sleep too, and renders again every second. */
 export function useNowMs(): number {
   const [, update] = useCounter();
   const isVisible = useIsVisible();

@@ -15,10 +15,10 @@ const DOUBLE = 0x21;
 const FALSE = 0x26;
 const TRUE = 0x27;
 
-/** A part as JavaScript writes it, and the position after it. */
+/** One decoded part of a Deno KV key: its text as in JavaScript, and the offset after it. */
 type Part = readonly [text: string, end: number];
 
-/** Invisible characters and bytes that are not UTF-8 are escaped, and keys of Deno KV decoded. */
+/** Formats a key for display. Decodes Deno KV keys, and escapes unprintable bytes in others. */
 export function keyText(key: Uint8Array): string {
   return denoKeyText(key) ?? printedValue(key, Infinity);
 }
@@ -51,7 +51,7 @@ function partAt(key: Uint8Array, at: number): Part | null {
   return code === FALSE || code === TRUE ? [String(code === TRUE), at + 1] : null;
 }
 
-/** A string or byte array ends with a zero. A zero within it is followed by 0xff. */
+/** Decodes a string or byte array. It ends with a zero; a zero within it is followed by 0xff. */
 function terminatedAt(key: Uint8Array, start: number): Part | null {
   const bytes: number[] = [];
   let at = start + 1;
@@ -78,7 +78,7 @@ function integerAt(key: Uint8Array, at: number): Part {
   return [`${code < ZERO ? -size : size}n`, end];
 }
 
-/** So that numbers sort as bytes, negative ones have all bits inverted, and others their sign. */
+/** Decodes a double. For sorting, a negative one has all bits inverted, any other only its sign. */
 function doubleAt(key: Uint8Array, at: number): Part | null {
   const stored = key.subarray(at + 1, at + 9);
   if (stored.length < 8) return null;

@@ -8,7 +8,7 @@ import type { Polled } from "./poll.ts";
 
 export type Tone = "good" | "warning" | "bad" | "neutral";
 
-/** Each tone has a shape of its own, so that colour is never the only sign. */
+/** The SVG path of each tone's icon. The shapes differ, so that colour is never the only sign. */
 const SIGNS: Readonly<Record<Tone, string>> = {
   good: "M8 1.5a6.5 6.5 0 1 0 0 13 6.5 6.5 0 0 0 0-13M5.2 8.2l2 2 3.6-4",
   warning: "M8 2 1.5 13.7h13zM8 6.5v3M8 11.6v.1",
@@ -36,7 +36,8 @@ export function Notice({ tone, children }: NoticeProps): VNode {
 }
 
 export function ErrorNotice({ error }: { readonly error: KevaError }): VNode {
-  // The client advises programs to use the idempotency key, which a visitor cannot.
+  // The client's advice mentions the idempotency key, which a visitor cannot use, so it is
+  // replaced.
   const next = error.effect === "unknown"
     ? "The change may have happened all the same. Trying again is safe."
     : error.next;
@@ -55,7 +56,7 @@ function Caution({ children }: { readonly children: ComponentChildren }): VNode 
 type CardProps = {
   readonly title: ComponentChildren;
   readonly class?: string;
-  /** What the card shows. The card is marked while that is not current. */
+  /** The polled data that the card shows. The card is marked while that data is out of date. */
   readonly source?: Pick<Polled<unknown>, "value" | "isCurrent" | "ageMs">;
   /** The data comes from a stale read, so it may be out of date. */
   readonly isStale?: boolean;

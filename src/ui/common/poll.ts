@@ -1,8 +1,8 @@
 /**
  * Reads something again and again while the page is visible, and knows how old the result is.
  *
- * Invariant: a result is shown only for the subject for which it was read, and counts as current only
- * while the latest attempt has succeeded and the next result is not overdue.
+ * Invariant: a result is shown only for the subject for which it was read, and counts as current
+ * only while the latest attempt has succeeded and the next result is not overdue.
  */
 
 import { useEffect, useRef, useState } from "preact/hooks";
@@ -89,7 +89,7 @@ export function usePoll<T>(options: PollOptions<T>): Polled<T> {
   return { value, error, ageMs, isCurrent, refresh: () => wake.current?.abort() };
 }
 
-/** Wraps any other error. The client throws only KevaError, so it is a bug and is also logged. */
+/** Returns `error` as a KevaError. Any other kind of error is a bug, and is also logged. */
 export function asKevaError(error: unknown): KevaError {
   if (error instanceof KevaError) return error;
   reportError(error);

@@ -2,13 +2,13 @@
 
 import type { Consistency, KevaClient, Listed, ListOptions } from "../../client/mod.ts";
 
-/** The pause between two reads of keys. A watch reports changes sooner, in the windows that have one. */
+/** The pause between two reads of keys. In a window with a watch, changes show sooner. */
 export const READ_PAUSE_MS = 5_000;
 
 export type Reader = {
   readonly client: KevaClient;
   readonly consistency: Consistency;
-  /** The node cannot serve reads. They would wait for their timeout, and hold connections meanwhile. */
+  /** True while the node cannot serve reads, which would hold connections until they time out. */
   readonly isPaused: boolean;
 };
 

@@ -14,7 +14,7 @@ import { ErrorNotice, Notice, useFocus } from "../common/parts.tsx";
 import { asKevaError } from "../common/poll.ts";
 import { editableText, fromHexText, hexText, isJson, WHOLE_BYTES_MAX } from "./value_text.ts";
 
-/** Long enough to send the largest value over a slow link. */
+/** The timeout of a save, long enough to send the largest value over a slow network. */
 const TIMEOUT_MS = 30_000;
 const OWN_ATTEMPT = " That may have been your earlier attempt.";
 
@@ -168,7 +168,7 @@ function draftOf(value: Uint8Array): Draft {
   return text === null ? { form: "hex", text: hexText(value) } : { form: "text", text };
 }
 
-/** The value, or what is wrong with it. */
+/** The bytes of the edited value, or an error message for the visitor. */
 async function bytesOf(draft: Draft, contentType: string): Promise<Uint8Array | string> {
   if (draft.form === "file") return await contentOf(draft.file);
   if (draft.form === "hex") {
@@ -194,7 +194,7 @@ function isTemporary(item: Lifetime | null): boolean {
   return (item?.lease ?? item?.expiresMs) !== undefined;
 }
 
-/** A put must repeat the item's lifetime, or it would make the item permanent. */
+/** The item's lease or expiry time. A put must repeat it, or the item would become permanent. */
 function lifetimeOf(item: Lifetime | null): Lifetime {
   if (item?.lease !== undefined) return { lease: item.lease };
   return item?.expiresMs === undefined ? {} : { expiresMs: item.expiresMs };

@@ -1,6 +1,7 @@
 /**
- * The latest changes under a prefix. When they come faster than anybody can read, the watch is ended
- * and begun again later, so that neither node nor browser works for nothing. Every gap is marked.
+ * The latest changes under a prefix. When they come faster than anybody can read, the watch is
+ * ended and begun again later, so that neither node nor browser works for nothing. Every gap is
+ * marked.
  */
 
 import { printedValue } from "../../base/mod.ts";
@@ -13,7 +14,7 @@ const PREVIEW_BYTES = 80;
 /** More events or bytes than these within {@link POLL_MS} end the watch. */
 const EVENTS_MAX = 200;
 const BYTES_MAX = 2 ** 20;
-/** Changes are passed on together, at most this often. */
+/** The view is told about changes in batches, at most this often. */
 const BATCH_MS = 200;
 const AFTER_ERROR_MS = 10_000;
 

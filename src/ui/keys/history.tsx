@@ -23,7 +23,7 @@ type Found = {
 
 export function History({ reader, route, newest }: Props): VNode {
   const [found, setFound] = useState<Found>({ versions: [] });
-  // The list begins at the value that was the newest when it was asked for.
+  // The versions to load: `count` of them, back from the one that was newest when asked for.
   const [wanted, setWanted] = useState<{ from: Listed; count: number }>();
   useEffect(() => {
     if (wanted === undefined) return;

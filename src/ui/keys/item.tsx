@@ -14,7 +14,7 @@ import { History } from "./history.tsx";
 import { READ_PAUSE_MS, type Reader, readMetadata } from "../common/reader.ts";
 import { Value } from "./value.tsx";
 
-/** Long enough to fetch the largest value over a slow link. */
+/** The timeout of a read, long enough to fetch the largest value over a slow network. */
 const VALUE_TIMEOUT_MS = 60_000;
 
 type Stored = Listed & { readonly value: Uint8Array };
@@ -47,7 +47,7 @@ export function Item({ reader, route, changes, onWrite }: Props): VNode {
   useEffect(now.refresh, [changes]);
 
   const [mode, setMode] = useState<"reading" | "editing" | "deleting">("reading");
-  // The editor has copied the old value by now, so show the current one, which saving replaces.
+  // When an old revision is edited, the view switches to the current value, which saving replaces.
   useEffect(() => {
     if (mode === "editing" && route.at !== undefined) navigateInPlace({ ...route, at: undefined });
   }, [mode, route.at]);
@@ -183,7 +183,7 @@ type ReadRequest = {
   readonly last?: Stored | null | undefined;
 };
 
-/** Fetches the value only if it is not that of `last`. */
+/** Reads an item, but returns `last` without fetching the value if the revision is unchanged. */
 async function read(
   reader: Reader,
   { last, key, ...options }: ReadRequest,
@@ -195,7 +195,7 @@ async function read(
   const more = { consistency, versions: true, timeoutMs: VALUE_TIMEOUT_MS };
   const item = await client.get(key, { ...options, ...more });
   if (item === null) return null;
-  // A get reports this type also for an item that has none, and an edit would store it.
+  // A get reports octet-stream for an item without a type too, so the metadata gives the real one.
   const about = item.contentType === "application/octet-stream"
     ? await readMetadata(reader, { key, ...options })
     : null;

@@ -39,7 +39,7 @@ export function KeyList({ reader, route, changes, onNew }: Props): VNode {
   const last = page.value?.length === range.limit ? items?.at(-1) : undefined;
   const back = async (): Promise<void> => {
     const end = items?.[0]?.key;
-    // After a failure, the first page shows what is wrong.
+    // If this read fails, go to the first page, whose own read then shows the error.
     const before = await listAll(reader, { ...range, ...end && { end }, reverse: true })
       .catch(() => []);
     const key = before[PAGE_ITEMS]?.key;

@@ -1,7 +1,7 @@
 /**
  * Decides which windows may hold a watch. Over HTTP/1.1 a browser opens only six connections to a
- * host, for all its tabs together, and each watch keeps one. So the windows that were used last get
- * them. They agree through a `BroadcastChannel`, because Web Locks need a secure context.
+ * host, for all its tabs together, and each watch keeps one. So only the most recently used windows
+ * get a watch. They agree through a `BroadcastChannel`, because Web Locks need a secure context.
  */
 
 import { useEffect, useRef, useState } from "preact/hooks";

@@ -1,6 +1,7 @@
 /**
- * Reads a page of leases with their keys, and the locks to which they belong. The cluster has no list
- * of locks: a lock is a queue of keys `NAME/LEASE`, each with that lease, in the order of creation.
+ * Reads a page of leases with their keys, and the locks to which they belong. The cluster has no
+ * list of locks: a lock is a queue of keys `NAME/LEASE`, each with that lease, in the order of
+ * creation.
  */
 
 import { latin1Text, parseLeaseText } from "../../base/mod.ts";
@@ -12,7 +13,7 @@ export const PAGE_LEASES = 20;
 const LOCKS_MAX = 20;
 /** The longest lock queue that is read. Finding the holder needs the whole queue. */
 const QUEUE_MAX = 1_000;
-/** A list of so many leases costs a node about as much as a request. */
+/** For `LeasePage.cost`: listing this many leases loads a node about as much as one request. */
 const LEASES_PER_REQUEST = 500;
 const SLASH = 0x2f;
 
@@ -41,7 +42,7 @@ export async function readLeasePage(
 ): Promise<LeasePage> {
   const { client } = reader;
   const all = await client.leases({ signal });
-  // By id, because the order of expiry changes with each renewal.
+  // Leases are sorted by id, because their order of expiry changes with each renewal.
   const ids = all.map(({ id }) => id).filter((id) => id.includes(search)).sort();
   const page = Math.max(0, Math.min(wanted.page, Math.ceil(ids.length / PAGE_LEASES) - 1));
   const leases: LeaseView[] = [];

@@ -19,12 +19,12 @@ export type Curve = { readonly from: Point; readonly control: Point; readonly to
 /** With more nodes than this, boxes shrink and links curve, so that no link passes behind a box. */
 const SPACIOUS_MAX = 5;
 const MARGIN = 4;
-/** A phone shows this width at nearly its full size. */
+/** The smallest width of the diagram. A phone shows it at nearly its full size. */
 const WIDTH_MIN = 360;
 
 export function layoutOf(count: number): Layout {
   const box = count <= SPACIOUS_MAX ? { width: 112, height: 62 } : { width: 88, height: 54 };
-  // Neighbours are at least the diagonal of a box apart.
+  // The radius at which neighbouring boxes are one box diagonal apart, so that they cannot overlap.
   const needed = Math.hypot(box.width, box.height) / 2 / Math.sin(Math.PI / Math.max(count, 2));
   const radius = count === 1 ? 0 : Math.max(count === 2 ? 100 : 134, needed);
   const start = count === 2 ? -Math.PI / 2 : 0;
@@ -38,7 +38,7 @@ export function layoutOf(count: number): Layout {
   return { width, height, box, middle: { x: width / 2, y: -top }, centres };
 }
 
-/** The link between the nodes at two positions. */
+/** The curve to draw between two nodes, which `ends` gives as indexes into `centres`. */
 export function curveOf({ box, middle, centres }: Layout, ends: readonly [number, number]): Curve {
   const [one, other] = ends.map((at) => centres[at]) as [Point, Point];
   const half = between(one, other, 0.5);

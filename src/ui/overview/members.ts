@@ -1,4 +1,4 @@
-/** The diagnosis of each member in the few words that picture and table have room for. */
+/** Describes each member and link in a few words, for the cluster diagram and the node table. */
 
 import type { ClusterStatus, MemberStatus } from "../../client/mod.ts";
 import type { Diagnosis, MemberState } from "../../diagnosis/mod.ts";

@@ -1,4 +1,4 @@
-/** The figures of each node. */
+/** The table with one row of figures per node. */
 
 import type { ComponentChildren, VNode } from "preact";
 import { bytesText } from "../../base/mod.ts";
@@ -6,7 +6,7 @@ import { countText, durationText, roundedText } from "../common/format.ts";
 import { StatusIcon, TableHead } from "../common/parts.tsx";
 import type { ShownMember } from "./members.ts";
 
-/** Nodes that are down or older report nothing for some columns. */
+/** The cell of each column. It is empty if the node is down, or too old to report the figure. */
 const COLUMNS: Readonly<Record<string, (member: ShownMember) => ComponentChildren>> = {
   State: ({ tone, state }) => (
     <span class="state">

@@ -8,7 +8,7 @@ import { Card } from "../common/parts.tsx";
 import type { Polled } from "../common/poll.ts";
 import { SAMPLES_MS } from "./samples.ts";
 
-/** The time axis grows from this to {@link SAMPLES_MS}. */
+/** The shortest span of the time axis, which grows with the samples up to {@link SAMPLES_MS}. */
 const SPAN_MS_MIN = 60_000;
 const FONT = "11px system-ui, sans-serif";
 
@@ -121,7 +121,7 @@ function agoText(ms: number): string {
   return ms % 60_000 === 0 ? `−${ms / 60_000} min` : `−${ms / 1_000} s`;
 }
 
-/** Values without neighbours, which a line cannot show. */
+/** The indexes of values without neighbours, which are drawn as dots because no line shows them. */
 function lonePoints({ data }: uPlot, series: number): number[] {
   const values = Array.from(data[series] ?? [], (value) => value ?? null);
   const isMissing = (i: number): boolean => (values[i] ?? null) === null;

@@ -4,7 +4,7 @@ import type { ClusterStatus } from "../../client/mod.ts";
 import { type Rates, ratesBetween } from "../../diagnosis/mod.ts";
 
 export const SAMPLES_MS = 5 * 60_000;
-/** An average over a longer time would hide that nothing was measured, so the plots get a gap. */
+/** Statuses further apart leave a gap in the plots, as an average would hide the missing data. */
 const INTERVAL_MS_MAX = 10_000;
 
 export type Sample = {
