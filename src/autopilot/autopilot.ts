@@ -1,4 +1,4 @@
-/** The life of one replica: it waits, founds or joins, runs its node, and joins again if removed. */
+/** The life of a replica: it waits, founds or joins, runs its node, and rejoins if removed. */
 
 import { err, hex, type Listener, NetworkError, ok, type Result, sleep } from "../base/mod.ts";
 import type { Node } from "../node/mod.ts";
@@ -37,7 +37,10 @@ export class Autopilot {
     this.#process = hex(options.ports.random.bytes(PROCESS_BYTES));
   }
 
-  /** Resolves when the node was stopped. Rejects if one of the functions in `runs` rejects. */
+  /**
+   * Founds or joins a cluster and runs the node until it is stopped. Rejects if one of `runs`
+   * rejects.
+   */
   async run(runs: NodeRunners): Promise<Result<void, string>> {
     const { channel, volume } = this.#parts;
     let listener: Listener;
@@ -125,7 +128,8 @@ export class Autopilot {
           "each its own name",
       );
     }
-    // With a wrong secret the cluster may be healthy, so the message must not suggest a recovery.
+    // Replicas with another secret may be a healthy cluster, so this error does not suggest a
+    // recovery.
     const mismatches = silent.map(({ reason }) => reason).filter(hasOtherKey);
     if (mismatches.length > 0 && !holders.some(({ hasLeader }) => hasLeader)) {
       return err(
@@ -166,8 +170,8 @@ export class Autopilot {
 }
 
 /**
- * Whether the node could serve clients if the autopilot did not block it. If the block counted, two
- * clusters of one name would take turns in serving.
+ * Whether the node could serve clients, ignoring the autopilot's own objection to a second cluster.
+ * If that counted, two clusters of one name would take turns in serving.
  */
 function isFit({ parts: { outage: { failure, objection } } }: Node): boolean {
   return failure === null || failure.reason === objection;

@@ -1,6 +1,7 @@
 /**
- * The calls between autopilots. Both sides prove one key, which they compute from the shared secret.
- * Nodes cannot serve these calls, because a caller must know the key of the node that it calls.
+ * The calls between autopilots. Both sides prove one key, which they compute from the shared
+ * secret. The nodes' own port cannot serve these calls, because there a caller must know the key of
+ * the node that it calls.
  */
 
 import {
@@ -24,13 +25,13 @@ import { answerCall, call, type PeerConnection, type SelfIdentity } from "../pee
 import { type Answer, decodeMessage, encodeMessage, refusal, type Request } from "./messages.ts";
 import type { AutopilotOptions } from "./options.ts";
 
-/** The first level at which autopilots exist. */
+/** The first format level at which autopilots exist. */
 const LEVEL_MIN = 3;
 const LEVELS_OF_CALLS = { min: LEVEL_MIN, max: LEVELS.max };
 const NO_ID = new Uint8Array(16);
 const OTHER_KEY = "has another secret, --dns or cluster.name";
 
-/** Whether an error of {@link Channel.ask} says that the other side has proved another key. */
+/** Whether an error of {@link Channel.ask} says that the replicas' shared keys differ. */
 export function hasOtherKey(reason: string): boolean {
   return reason.endsWith(OTHER_KEY);
 }
@@ -49,7 +50,7 @@ export class Channel {
     this.#former = formerSecret === undefined ? undefined : sharedKey(options, formerSecret);
   }
 
-  /** Rejects with {@link NetworkError} if it cannot listen. */
+  /** Answers other autopilots. Rejects with {@link NetworkError} if it cannot listen. */
   listen(answer: (request: Request) => Promise<Answer>): Promise<Listener> {
     const { ports, listen: host, dns: { port } } = this.#options;
     const answerBytes = async ({ body }: { readonly body: Uint8Array }) => {
@@ -67,7 +68,7 @@ export class Channel {
     });
   }
 
-  /** Sends `request` to another autopilot. Fails on a refusal, or if the answer is not `expected`. */
+  /** Sends `request` to another autopilot. Fails unless the answer is of the `expected` kind. */
   async ask<Kind extends Answer["kind"]>(
     address: Address,
     request: Request,
@@ -93,7 +94,8 @@ export class Channel {
 
 function sharedKey(options: AutopilotOptions, secret: string): SharedKey {
   const { ports: { hash }, keys, clusterName, dns } = options;
-  // The key includes both names, so clusters that share a secret cannot mix, even if DNS does.
+  // The key depends on the cluster's name and the DNS name too, so that clusters that share a
+  // secret cannot mix, even if DNS returns the wrong addresses.
   const source = new ByteWriter().text("keva replicas").text(clusterName)
     .text(normalizeHost(dns.host)).text(secret);
   const privateKey = hash.sha256(source.finish());
@@ -112,7 +114,7 @@ async function dial(
   }
 }
 
-/** The identity for the handshake. It has no node name, so that namesakes can call each other. */
+/** The identity for the handshake. It has no node name, so that equal names do not clash. */
 function role(id: "caller" | "replica"): SelfIdentity {
   return { id, cluster: NO_ID, directory: NO_ID, boot: 0, levels: LEVELS_OF_CALLS };
 }

@@ -2,9 +2,9 @@
  * When replicas without data may found a cluster.
  *
  * Invariants:
- * - A1 a cluster is founded only with the promises of all initial members. Each data directory gives
- *   one promise, and only while it is empty. So there is no second cluster as long as one initial
- *   member has kept its directory, whatever DNS answers.
+ * - A1 a cluster is founded only with the promises of all initial members. Each data directory
+ *   gives one promise, and only while it is empty. So there is no second cluster as long as one
+ *   initial member has kept its directory, whatever DNS answers.
  * - A2 no cluster is founded while a replica that DNS lists has data, has seen data, or is silent.
  *
  * The initial members are fixed by name, because any three empty replicas of five could otherwise
@@ -46,7 +46,8 @@ export async function claimCluster(
   const stored = await volume.update({ promise: claim });
   if (!stored.ok) return stored;
   const request = { kind: "claim", claim, initialMembers } as const;
-  // Members are asked in order, so that two founders of one name cannot split the promises.
+  // Members are asked in a fixed order, so that two replicas with the founder's name cannot each
+  // collect a part of the promises.
   for (const name of others) {
     const { address } = survey.found.find((one) => one.name === name) as FoundReplica;
     const promised = await channel.ask(address, request, "promise");

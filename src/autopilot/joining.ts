@@ -1,8 +1,8 @@
 /**
  * A replica gets an invitation from a member, and joins with it.
  *
- * Invariant A3: data is discarded only if its node was removed, and the same cluster, with a quorum,
- * has invited the replica again.
+ * Invariant A3: data is discarded only if its node was removed, and the same cluster, with a
+ * quorum, has invited the replica again.
  */
 
 import { err, listText, ok, type Result } from "../base/mod.ts";
@@ -13,7 +13,10 @@ import { type Answer, refusal, type ReplicaApplication } from "./messages.ts";
 import type { AutopilotOptions } from "./options.ts";
 import { factsText, originOf, type Survey } from "./survey.ts";
 
-/** Shorter than the time limit of a call, so that the caller still gets an answer. */
+/**
+ * The time limit for making an invitation. It is below that of a call, so the caller gets an
+ * answer.
+ */
 const INVITE_TIMEOUT_MS = 5_000;
 const JOIN_TIMEOUT_MS = 10_000;
 
@@ -29,7 +32,8 @@ export async function joinReplicas(
   // The choice is random, so that one member that cannot help does not block this replica.
   const member = members[random.below(Math.max(1, members.length))];
   if (!member?.registry) return err(withoutLeader(others));
-  // Joining either cluster could give it a second voter, and then both would accept writes.
+  // If the members belong to two clusters, this replica joins neither. It could give one of them
+  // its second voter, and then both would accept writes.
   const isSplit = members.some(({ registry }) => originOf(registry) !== originOf(member.registry));
   if (isSplit) return err(differentClustersText(members.map(({ name }) => name)));
   const { removal } = volume;
@@ -39,7 +43,7 @@ export async function joinReplicas(
         "data aside",
     );
   }
-  // A volume that cannot be written must not cost the cluster an invitation at each attempt.
+  // This write comes first, so that a replica with an unwritable volume uses up no invitations.
   const stored = await volume.update({ hasSeenCluster: true });
   if (!stored.ok) return stored;
   const request = { kind: "apply", name: self, asOf: member.registry.revision } as const;

@@ -1,5 +1,6 @@
 /**
- * What the autopilot does while its node runs: it keeps the node informed, and lets the cluster shrink.
+ * What the autopilot does while its node runs: it keeps the node informed, and lets the cluster
+ * shrink.
  *
  * Invariant A4: it never removes an initial member, and no voter unless as many others are left as
  * there are initial members.
@@ -16,13 +17,13 @@ import type { AutopilotOptions } from "./options.ts";
 import { findAddresses, originOf, type Survey, surveyReplicas } from "./survey.ts";
 
 const CHECK_INTERVAL_MS = 2_000;
-/** How often a healthy replica asks all others, which is its only way to notice a second cluster. */
+/** How often a healthy replica asks all other replicas, in order to notice a second cluster. */
 const QUIET_INTERVAL_MS = 10_000;
 const LOOKING = "this replica looks for others before it serves";
 const BEGUN = "its removal has begun, and the leader completes it";
 const RETRY_MS = 200;
 const REPEAT_MS = 60_000;
-/** A longer time without a leader means that the other replicas are being stopped too. */
+/** A leaving replica gives up after this long without a leader: the rest are being stopped too. */
 const LEADERLESS_MS_MAX = 4_000;
 
 export class Maintenance {
@@ -47,7 +48,8 @@ export class Maintenance {
       void this.#check().finally(() => this.#isBusy = false);
     };
     this.#timer = options.ports.clock.every(CHECK_INTERVAL_MS, check);
-    // A sole voter may run on a volume from before the cluster grew, and only the others know that.
+    // A sole voter may run on a volume from before the cluster grew, so it serves no clients until
+    // it has asked the other replicas.
     const servesAlone = node.membership.voters.length === 1 && options.initialMembers.length === 1;
     if (servesAlone) node.parts.outage.objection = LOOKING;
     check();
@@ -58,12 +60,16 @@ export class Maintenance {
     this.#timer.cancel();
   }
 
-  /** A replica cannot tell whether it will be started again, so all but the initial members leave. */
+  /**
+   * Removes this replica from the cluster before it stops, because it may never be started again.
+   * Initial members stay.
+   */
   async leave(): Promise<void> {
     const { self, initialMembers, ports: { clock, log } } = this.#options;
     if (initialMembers.includes(self)) return;
     const deadlineAt = clock.now() + limits.replicaLeaveMs;
-    // A hook may have drained the node, which would then refuse its own removal too.
+    // A pre-stop hook may have drained the node. It would then refuse its own removal, so the drain
+    // ends.
     await this.node.endDrain();
     let [ledAt, reason] = [clock.now(), "there is no leader"];
     while (clock.now() < Math.min(deadlineAt, ledAt + LEADERLESS_MS_MAX) && !this.#isStopped) {
@@ -71,7 +77,8 @@ export class Maintenance {
         const problem = await this.#remove(self, Infinity, deadlineAt);
         if (problem === null) return log.info("this replica has left the cluster");
         reason = problem;
-        // A removed member loses its leader before it hears of its removal.
+        // A removed member loses its leader before it hears of its removal, so it keeps waiting
+        // then too.
         if (this.node.leader !== null || problem === BEGUN) ledAt = clock.now();
       }
       await sleep(clock, RETRY_MS);
@@ -92,7 +99,8 @@ export class Maintenance {
     if (this.#isStopped) return;
     if (outage.objection === LOOKING) outage.objection = null;
     if (!surveyed.ok) return this.#goneSince.clear();
-    // After a long absence, the node may know the key of no member.
+    // The node learns the other replicas' registries, as after a long absence it may know no
+    // member's key.
     for (const { registry, history } of surveyed.value.found) {
       const contradicts = history !== undefined && forks.received(history);
       if (registry !== null && !contradicts) node.learnRegistry(registry);
@@ -103,7 +111,7 @@ export class Maintenance {
 
   /**
    * Blocks this node if a second cluster under the same DNS name could serve too, because clients
-   * would get answers from both. Replicas with data never join, so an operator must resolve this.
+   * would get answers from both. Two clusters never merge, so an operator must resolve this.
    */
   #checkOtherClusters({ found }: Survey): void {
     const { self, initialMembers, ports: { clock, log } } = this.#options;

@@ -39,14 +39,17 @@ export type Report = {
   readonly history?: History | undefined;
 };
 
-/** The request of the first initial member that another one supports it as the only founder. */
+/** The first initial member's request that the receiver promises to support no other founder. */
 export type FoundingClaim = {
   readonly kind: "claim";
   readonly claim: string;
   readonly initialMembers: readonly NodeId[];
 };
 
-/** A replica's request for an invitation. It replaces a member of that name from before `asOf`. */
+/**
+ * A replica's request for an invitation. A member of that name from before revision `asOf` is
+ * removed.
+ */
 export type ReplicaApplication = {
   readonly kind: "apply";
   readonly name: NodeId;
@@ -69,7 +72,7 @@ export function refusal(reason: string): Answer {
   return { kind: "refusal", reason };
 }
 
-/** For a request, `level` is the highest level that its receiver supports. */
+/** Encodes a message. For a request, `level` is the receiver's highest format level. */
 export function encodeMessage(message: Request | Answer, level = 0): Uint8Array {
   const writer = new ByteWriter().u8(KINDS[message.kind]);
   switch (message.kind) {

@@ -15,12 +15,18 @@ export type AutopilotOptions = {
   readonly location: Location;
   /** The address on which all ports of this replica listen. */
   readonly listen: string;
-  /** The name that has the addresses of all replicas, and the port of their autopilots. */
+  /** The DNS name that resolves to all replicas, and the port of their autopilots. */
   readonly dns: Address;
-  /** The sorted names of the replicas that found the cluster. The first one asks the others to agree. */
+  /**
+   * The sorted names of the replicas that found the cluster. The first one asks the others to
+   * agree.
+   */
   readonly initialMembers: readonly NodeId[];
   readonly secret: string;
-  /** Other replicas may still have this secret during a rotation. It is used only to call them. */
+  /**
+   * The previous secret, which other replicas may still have during a rotation. Used only to call
+   * them.
+   */
   readonly formerSecret?: string | undefined;
   readonly keys: {
     /** The public key of this replica's node. */

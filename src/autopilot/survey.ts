@@ -1,4 +1,4 @@
-/** Asks all replicas behind the DNS name who they are. The answer of DNS may be outdated or partial. */
+/** Asks all replicas behind the DNS name who they are. DNS may be outdated or incomplete. */
 
 import {
   type Address,
@@ -31,8 +31,8 @@ export async function surveyReplicas(
   const all = await findAddresses(network, dns.host);
   if (!all.ok) return all;
   const ask = (hosts: string[]) => askAll(channel, hosts.map((host) => ({ host, port: dns.port })));
-  // A replica with an IPv4 and an IPv6 address listens on only one, probably of the same family as
-  // ours.
+  // A replica with an IPv4 and an IPv6 address listens on only one, so the addresses of this
+  // replica's own family are tried first.
   const likely = all.value.filter((host) => host.includes(":") === location.host.includes(":"));
   const first = await ask(likely);
   if (first.found.length > 0) return ok(first);
@@ -67,7 +67,7 @@ export function originOf(registry: MemberRegistry | null): string | null {
   return registry === null || isProvisional(registry) ? null : registry.origin;
 }
 
-/** The addresses are sorted, so that messages stay the same while DNS rotates its answers. */
+/** Resolves a DNS name. Sorting keeps messages the same while DNS rotates its answers. */
 export async function findAddresses(
   network: Network,
   name: string,

@@ -1,4 +1,4 @@
-/** The data directory of a replica, and what the autopilot remembers there; see storage/FORMAT.md. */
+/** A replica's data directory, and what the autopilot remembers there (storage/FORMAT.md). */
 
 import { ByteWriter, decode, DiskError, err, ok, type Result } from "../base/mod.ts";
 import { decodeRegistry, isSuccessionNotice, type MemberRegistry } from "../members/mod.ts";
@@ -15,8 +15,8 @@ import {
 import type { AutopilotOptions } from "./options.ts";
 
 /**
- * `joining`: data without an identity file is left from an interrupted join, and is discarded.
- * `founding`: the cluster is being created, and has admitted nobody.
+ * How far the setup of the volume is. In `joining`, data without an identity file is left from an
+ * interrupted join, and is discarded. In `founding`, the new cluster has admitted nobody yet.
  */
 const STAGES = ["settled", "joining", "founding"] as const;
 
@@ -40,7 +40,7 @@ export class Volume {
     this.file = new SideFile(this.#place, "autopilot");
     const read = this.file.found;
     const state = read.ok ? read.value && decodeState(read.value) : read;
-    // A damaged file may have said that there is a cluster.
+    // A damaged file may have said that a cluster exists, so this assumes that it did.
     if (state === undefined) this.#state = BLANK;
     else this.#state = state.ok ? state.value : { ...BLANK, hasSeenCluster: true };
   }
@@ -52,8 +52,7 @@ export class Volume {
   /** Whether the directory has the data of a node, even if that is unreadable. */
   get hasData(): boolean {
     if (checkUnused(this.#place).ok) return false;
-    // The identity file is written last, so if it exists the data is complete, even if it was
-    // copied here.
+    // A join writes the identity file last, so during a join only that file shows complete data.
     return this.#state.stage !== "joining" || mayHaveIdentity(this.#place);
   }
 
@@ -70,7 +69,7 @@ export class Volume {
     return isRemoval && !isSuccessionNotice(registry.value) ? registry.value : null;
   }
 
-  /** Stores a change. `state` shows it before it is durable, so that concurrent decisions see it. */
+  /** Stores a change. `state` shows it before it is durable, for concurrent decisions. */
   async update(change: Partial<VolumeState>): Promise<Result<void, string>> {
     const bytes = encodeState(this.#state = { ...this.#state, ...change });
     const written = this.#written.then(() => this.#write(bytes));
@@ -81,7 +80,8 @@ export class Volume {
   async #write(bytes: Uint8Array): Promise<Result<void, string>> {
     const { disk, path } = this.#place;
     try {
-      // The directory may be new, and a loss of power must not take it away with the promise.
+      // The directory may be new, so its parents are synced. A power loss could otherwise undo the
+      // write.
       await syncAncestors(disk, path);
     } catch (error) {
       if (!(error instanceof DiskError)) throw error;
@@ -90,7 +90,10 @@ export class Volume {
     return described(await this.file.store(bytes));
   }
 
-  /** Fails if somebody has put data here while the replica waited. It may still be being copied. */
+  /**
+   * Fails if somebody has put data here while the replica waited. That data may still be being
+   * copied.
+   */
   checkVacant(): Result<void, string> {
     if (!this.isMember) return ok();
     return err(`${this.#place.path} has data now; when that is complete, restart this replica`);

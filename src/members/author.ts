@@ -1,13 +1,22 @@
-/** The token or client certificate with which an invitation was made. Revoking it ends the invitation. */
+/**
+ * The token or client certificate with which an invitation was made. Revoking it ends the
+ * invitation.
+ */
 
 import type { Check, RecordSource, Revision } from "../kv/mod.ts";
 
 export type Author = { readonly name: string; readonly revision: Revision };
 
-/** The record of a client certificate is named by this prefix and its id. Token names have no spaces. */
+/**
+ * The record of a client certificate is named by this prefix and its id. Token names have no
+ * spaces.
+ */
 export const CERTIFICATE_PREFIX = "certificate ";
 
-/** Undefined if there is no such record, as for the operator token. */
+/**
+ * Looks up a token or certificate by its record name. Undefined if it has none, like the operator
+ * token.
+ */
 export function authorNamed(state: RecordSource, name: string): Author | undefined {
   const record = state.record(kindOf(name), name);
   return record && { name, revision: record.revision };

@@ -2,8 +2,8 @@
  * What nodes without a link ask and answer each other, in calls (`peers/call.ts`).
  *
  * ```
- * introduction  kind u8 (1), location, flag u8, registry if the flag is 1; between nodes that support
- *               level 4 perhaps the history, and then perhaps a receipt
+ * introduction  kind u8 (1), location, flag u8, registry if the flag is 1; between nodes that
+ *               support format level 4 perhaps the history, and then perhaps a receipt
  * receipt       number u64, proof (32 bytes)
  * application   kind u8 (2), secret (32 bytes), spare u8, location, keys, version; to a member that
  *               supports level 3 perhaps the quota u64
@@ -41,14 +41,14 @@ export type Introduction = {
   readonly registry: MemberRegistry | null;
   /** The receiver ignores `registry` if this log history contradicts its own. */
   readonly history?: History | undefined;
-  /** A receipt is sent only together with a history. */
+  /** Proof that the called node may have lost data. It is sent only together with `history`. */
   readonly receipt?: Receipt | undefined;
 };
 
 /** Proof that the called node once knew the caller as a member; see `node/members/receipts.ts`. */
 export type Receipt = { readonly number: number; readonly proof: Uint8Array };
 
-/** A new node asks to join. Its name and data directory are in the greeting of the call. */
+/** A new node asks to join. Its name and data directory are in the handshake of the call. */
 export type Application = Pick<RegistryEntry, "location" | "keys" | "version"> & {
   readonly kind: "application";
   readonly secret: Uint8Array;
@@ -57,19 +57,19 @@ export type Application = Pick<RegistryEntry, "location" | "keys" | "version"> &
   readonly quotaBytes?: number | undefined;
 };
 
-/** What a new node has in common with a member. Sent only to nodes that choose their own names. */
+/** What a new node has in common with an existing member, if it may choose another. */
 export type Conflict = "name" | "address";
 
 export type CallMessage =
   | Introduction
   | Application
   | { readonly kind: "admission"; readonly registry: MemberRegistry }
-  /** `isFinal`: nothing was changed, and asking again would not help. */
+  /** With `isFinal`, nothing was changed, and asking again would not help. */
   | { readonly kind: "refusal"; readonly isFinal: boolean; readonly reason: string }
   | { readonly kind: "conflict"; readonly what: Conflict; readonly reason: string };
 
 const KINDS = { introduction: 1, application: 2, admission: 3, refusal: 4, conflict: 5 } as const;
-/** The limit makes sure that the content of an application fits into a member's record. */
+/** The size limit of a request to join, so that its content fits into a member's record. */
 const APPLICATION_BYTES_MAX = 1024;
 const PROOF_BYTES = 32;
 

@@ -36,7 +36,7 @@ export type Invitation = {
   /** {@link ANY_NAME} if the new nodes choose their names. */
   readonly name: NodeId;
   readonly epoch: Uint8Array;
-  /** In a cluster with keys, the secret is also the private key with which the new node connects. */
+  /** In a cluster with keys, this is also the private key with which the new node connects. */
   readonly secret: Uint8Array;
   /** The members to ask. */
   readonly contacts: readonly Pick<RegistryEntry, "location" | "keys">[];

@@ -1,8 +1,8 @@
 /**
  * Layer 2: the members of a cluster, as data and rules.
  *
- * Duty: the member registry and the invitations, in the replicated state, in calls between nodes and as
- * text; and the rules by which Raft's membership follows the member registry.
+ * Duty: the member registry and the invitations, in the replicated state, in calls between nodes
+ * and as text; and the rules by which Raft's membership follows the member registry.
  * Invariants: pure and synchronous; numbered M1… in the files that maintain them.
  * May import: base, raft, kv; wire types.
  */

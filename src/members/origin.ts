@@ -1,6 +1,6 @@
 /**
- * The origin of a cluster: its own identity, which no other cluster has. The id in greetings and
- * files does not serve for that, because it follows from the name.
+ * The origin of a cluster is its unique id. The cluster id in handshakes and files is not unique,
+ * because it is derived from the name.
  */
 
 import { type Hash, hex, utf8 } from "../base/mod.ts";
@@ -9,8 +9,8 @@ import { isBootstrapping, type Membership } from "../raft/mod.ts";
 const ORIGIN_BYTES = 16;
 
 /**
- * The origin of a cluster without a member registry, which its first registry keeps. It is made from the
- * ids of the founders' data directories, which are random. Null until these are recorded.
+ * Computes the cluster's unique id, which its first member registry keeps, from the random ids of
+ * the first voters' data directories. Null until the log has recorded those.
  */
 export function originOfFounders(hash: Hash, membership: Membership): string | null {
   if (membership.voters.length === 0 || isBootstrapping(membership)) return null;

@@ -26,7 +26,10 @@ export const PREDECESSOR = new SettingRecord<Predecessor>({
 /** The revision of the empty registry that tells a node that its cluster has a successor. */
 const SUCCEEDED = Number.MAX_SAFE_INTEGER;
 
-/** The notice has the form of a removal, so that nodes of level 2 understand it too. */
+/**
+ * The notice that tells a node that a restored cluster has replaced its own. It has the form of a
+ * removal (an empty registry), so that nodes of format level 2 understand it too.
+ */
 export function successionNotice({ origin }: Predecessor): MemberRegistry {
   return { origin, revision: SUCCEEDED, entries: [] };
 }

@@ -1,8 +1,8 @@
 /**
  * The member registry and the invitations as records of the replicated state.
  *
- * Invariant M3: every change checks and rewrites the head record, whose revision is that of the registry.
- * So a change takes effect only if nothing has changed since it was planned.
+ * Invariant M3: every change checks and rewrites the head record, whose revision is that of the
+ * registry. So a change takes effect only if nothing has changed since it was planned.
  */
 
 import {
@@ -36,13 +36,16 @@ import {
 } from "./registry.ts";
 import { ANY_NAME } from "./invitation.ts";
 
-/** The first level with a member registry. */
+/** The first format level with a member registry. */
 export const REGISTRY_LEVEL = 2;
 
-/** The first level at which invitations have authors, and a cluster knows its predecessor. */
+/**
+ * The first format level at which invitations record who made them, and a restored cluster records
+ * the cluster that it came from.
+ */
 export const ORIGIN_LEVEL = 3;
 
-/** The first level with invitations for a number of nodes. */
+/** The first format level with invitations for a number of nodes. */
 export const COUNTED_INVITATION_LEVEL = 3;
 
 const HEAD = new SettingRecord<Pick<StoredRegistry, "cluster" | "origin">>({
@@ -69,14 +72,14 @@ export type StoredInvitation = {
   /** SHA-256 of the invitation's secret, in hexadecimal. */
   readonly hash: string;
   readonly name: NodeId;
-  /** In steady time, which is cluster time without its corrections; 0 if it was withdrawn. */
+  /** When it expires, in cluster time without corrections (steady time). 0 if it was withdrawn. */
   readonly expiresMs: number;
   /** The public key that belongs to the invitation's secret; empty in a cluster without keys. */
   readonly keys: readonly PublicKeyBytes[];
   readonly usedBy: { readonly directory: string; readonly host: string } | null;
   /** How many more nodes an invitation for {@link ANY_NAME} admits. Its `usedBy` stays null. */
   readonly count?: number;
-  /** If the author is revoked, the invitation counts as withdrawn. */
+  /** The token or certificate that made the invitation. Revoking it withdraws the invitation. */
   readonly author?: Author;
 };
 
@@ -95,7 +98,7 @@ export type RegistryChange = {
   readonly invitations?: readonly StoredInvitation[];
 };
 
-/** The registry that this cluster has written, or null. One from a restored backup does not count. */
+/** The member registry that this cluster has written (not one from a backup), or null. */
 export function storedRegistry(state: RecordSource, cluster: string): StoredRegistry | null {
   const registry = anyRegistry(state);
   return registry?.cluster === cluster ? registry : null;
@@ -141,7 +144,10 @@ export function hasChangedSince(
   return mayBeForgotten || later.some((one) => one.name === name);
 }
 
-/** Writes the first registry of a cluster. In a restored one, it replaces the records of the old one. */
+/**
+ * Writes the first registry of a cluster. In a restored one, it replaces the records of the old
+ * one.
+ */
 export function bootstrapCommand(
   state: RecordSource,
   registry: Pick<StoredRegistry, "cluster" | "origin"> & Required<RegistryChange>,
@@ -156,20 +162,26 @@ export function bootstrapCommand(
   return { checks, mutations: [...deletions, ...mutations] };
 }
 
-/** The record name of the invitation that readmits a node after a restore. No secret has this hash. */
+/**
+ * The record name of the invitation that readmits a node after a restore. It looks like the hash of
+ * an invitation's secret, but no secret matches it.
+ */
 export function readmissionHash(hash: Hash, name: NodeId): string {
   return hex(hash.sha256(utf8(`a node returns after a restore, and its name is ${name}`)));
 }
 
 /**
- * The name of the record that says that an invitation without a name has admitted a data directory.
- * It is a used invitation for that member, so that all members have one. No secret has this hash.
+ * The name of the record which says that an invitation for several nodes has admitted `directory`.
+ * The record is a used invitation for that one member, and no secret matches its hash.
  */
 export function admissionHash(hash: Hash, invitation: string, directory: string): string {
   return hex(hash.sha256(utf8(`the invitation ${invitation} has admitted ${directory}`)));
 }
 
-/** Also deletes the oldest removed members and invitations above their limits. */
+/**
+ * The write that applies `change` if the registry is still unchanged. It also deletes the oldest
+ * removed members and invitations beyond their limits.
+ */
 export function changeCommand(registry: StoredRegistry, change: RegistryChange): Write {
   const { entries = [], invitations = [] } = change;
   const mutations = [HEAD.set(registry)];
@@ -213,7 +225,7 @@ export function membersChangedAt({ invitations, removed }: StoredRegistry): numb
   return Math.max(0, ...changes.map(({ revision }) => revision));
 }
 
-/** Members are stored by data directory, or by name if they are founders that have never run. */
+/** A member's record is named by its data directory, or by its name if it has never run. */
 function recordName({ id, directory }: RegistryEntry): string {
   return directory === "" ? `unbound ${id}` : directory;
 }

@@ -21,16 +21,16 @@ const DESIRED_ROLES = ["spare", "voter", "leaving", "removed"] as const;
 
 export type RegistryEntry = Member & {
   readonly desiredRole: typeof DESIRED_ROLES[number];
-  /** Whether the member was in `keva.toml` when the cluster was founded, rather than invited later. */
+  /** Whether the member was in `keva.toml` at the cluster's founding, rather than invited. */
   readonly isFounder: boolean;
   readonly location: Location;
-  /** The member's public key. There are two during a rotation, and none in a cluster without keys. */
+  /** The member's public keys: two during a rotation, and none in a cluster without keys. */
   readonly keys: readonly PublicKeyBytes[];
   readonly version: string;
 };
 
 export type MemberRegistry = {
-  /** The identity of the cluster; see `origin.ts`. */
+  /** The unique id of the cluster. */
   readonly origin: string;
   readonly revision: number;
   /** The current members, ordered by name. An empty list tells its receiver that it was removed. */
@@ -48,16 +48,16 @@ export function votersOf({ entries }: MemberRegistry): RegistryEntry[] {
   return entries.filter(({ desiredRole }) => desiredRole !== "spare");
 }
 
-/** Whether the registry has this name with this data directory, or with no directory recorded yet. */
+/** Whether the registry lists this name with this data directory, or with none recorded yet. */
 export function hasMember(registry: MemberRegistry, { id, directory }: Member): boolean {
   const listed = entryOf(registry, id)?.directory;
   return listed === directory || listed === "";
 }
 
 /**
- * Whether node `id` was never a member, although its own registry lists it. That registry has a
- * founder of this name that has never run, but `newer` shows that it has run with another
- * directory.
+ * Whether node `id` was never a member, although its own registry lists it. That happens if `own`
+ * has a founding member of this name without a data directory, and `newer` shows that another
+ * directory has taken that place.
  */
 export function tookPlaceOfLateFounder(
   own: MemberRegistry | null,

@@ -1,9 +1,9 @@
 /**
  * The members of a restored cluster.
  *
- * Its founders are the nodes of `keva.toml`. But the file of a node that had joined the old cluster lists
- * only that node, which would found a cluster of its own. So such a node founds nothing. It asks the
- * founders to admit it again, and they know it from the member registry in the backup.
+ * Its founders are the nodes of `keva.toml`. But the file of a node that had joined the old cluster
+ * lists only that node, which would found a cluster of its own. So such a node founds nothing. It
+ * asks the founders to admit it again, and they know it from the member registry in the backup.
  */
 
 import { err, isSameLocation, listText, type Location, ok, type Result } from "../base/mod.ts";
@@ -25,7 +25,7 @@ export type RestoredMembers = {
   readonly founders: readonly NodeId[];
   /** The nodes that had joined the old cluster. Each is admitted again when it starts. */
   readonly returning: readonly NodeId[];
-  /** Members of the old cluster that neither found nor return. Empty if no founder is an old member. */
+  /** Old members that are not in the restored cluster. Empty if the clusters share no member. */
   readonly leftOut: readonly NodeId[];
 };
 
@@ -35,10 +35,10 @@ export type RestoredMembers = {
  */
 export const REVISIONS_SKIPPED = 1e12;
 
-/** The origin of the registry with which a returning node looks for the founders. */
+/** Stands for the cluster's unique id in the registry of a node that awaits readmission. */
 const UNKNOWN_ORIGIN = "";
 
-/** Decides who founds a restored cluster and who joins later. `old` is the registry in the backup. */
+/** Decides who founds a restored cluster and who joins later. `old` is the backup's registry. */
 export function restoredMembers(
   old: MemberRegistry | null,
   configured: RestoreConfig,
@@ -64,8 +64,8 @@ function foundersOf(
   const founders = old.filter(({ isFounder }) => isFounder);
   const own = old.find(({ id }) => id === self);
   if (members.length > 1 || own?.isFounder) {
-    // The founders' configuration still lists founders that were replaced. Their successors join
-    // later.
+    // The configuration still lists founding members that were replaced. They are left out here,
+    // because their successors join later.
     const hasJoined = (id: NodeId) => old.some((one) => one.id === id && !one.isFounder);
     return ok(founders.some(isInPlace) ? listed.filter((id) => !hasJoined(id)) : listed);
   }
@@ -85,7 +85,7 @@ function staying(registry: MemberRegistry | null): RegistryEntry[] {
   return registry?.entries.filter(({ desiredRole }) => desiredRole !== "leaving") ?? [];
 }
 
-/** Whether a cluster with these founders takes the place of the old one, as far as names tell. */
+/** Whether a restored cluster replaces the old one, judged by a shared member name. */
 export function replacesOldCluster(
   founders: readonly NodeId[],
   old: MemberRegistry | null,
@@ -93,7 +93,7 @@ export function replacesOldCluster(
   return founders.some((id) => entryOf(old, id) !== undefined);
 }
 
-/** The nodes of the old cluster that these founders admit again. */
+/** The nodes that had joined the old cluster, and that the restored cluster admits again. */
 export function returningMembers(
   founders: readonly NodeId[],
   old: MemberRegistry | null,
@@ -103,8 +103,8 @@ export function returningMembers(
 }
 
 /**
- * The registry of a returning node until it is admitted. For the nodes in its configuration, addresses and
- * keys come from there, because they may be newer.
+ * The registry with which a restored node looks for the cluster until it is admitted again. The
+ * addresses and keys of configured nodes come from the configuration, because they may be newer.
  */
 export function provisionalRegistry(
   old: MemberRegistry,

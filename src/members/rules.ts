@@ -1,5 +1,6 @@
 /**
- * Which changes of members are allowed, and the steps by which Raft's membership follows the registry.
+ * Which changes of members are allowed, and the steps by which Raft's membership follows the
+ * registry.
  *
  * Invariants:
  * - M4 the voters change only if a majority of the new voters is up and has stored the registry. So
@@ -36,7 +37,7 @@ export function matchesRegistry(registry: MemberRegistry, membership: Membership
     );
 }
 
-/** The next step that brings Raft's membership closer to the registry. Null if none is possible now. */
+/** The next step that brings Raft's membership closer to the registry, or null for none now. */
 export function nextMembershipStep(
   { registry, membership, leader, ready, finishing }: LeaderView,
 ): MembershipStep | null {
@@ -90,7 +91,7 @@ function without(members: readonly Member[], { id }: Member): Member[] {
 }
 
 export type RemovalFacts = Pick<LeaderView, "registry" | "membership"> & {
-  /** Why members cannot help to store writes, as in "cannot be reached". */
+  /** For each member that cannot store writes, the reason, such as "cannot be reached". */
   readonly problems: ReadonlyMap<NodeId, string>;
 };
 
@@ -104,7 +105,7 @@ export function checkRemoval(
   const leaving = others.filter((voter) => entryOf(registry, voter)?.desiredRole !== "voter");
   const staying = others.filter((voter) => !leaving.includes(voter));
   if (staying.length === 0) return "it is the last voter; let another node join first";
-  // A failed voter may be what keeps the other one from leaving, so it can always be removed.
+  // Voters leave one at a time. A failed voter is exempt, because it may block the other removal.
   if (leaving.length > 0 && !problems.has(id)) {
     return `${listText(leaving)} is still being removed, and voters leave one at a time`;
   }

@@ -25,7 +25,7 @@ export type ApplierHooks = {
   onApplied(entry: Entry, outcome: Outcome | null): void;
   /** A snapshot has replaced the state, which is now at `index`. */
   onRestored(index: Index): void;
-  /** A history or a state of this size has become garbage. */
+  /** Called when this many bytes of old state or change history are free for garbage collection. */
   onDropped(bytes: number): void;
   /** A verified snapshot cannot be loaded. The node must stop. */
   onFailure(reason: string): void;
@@ -37,10 +37,10 @@ export type ApplierOptions = {
   readonly snapshots: SnapshotStore;
   /** Whether the state is wrong, and waits to be replaced by a snapshot. */
   readonly isDiverged: () => boolean;
-  /** The highest level that this node supports. */
+  /** The highest format level that this node supports. */
   readonly levelMax: number;
   readonly historyBytes?: number | undefined;
-  /** The payloads of the entries that were known to be committed at the start. */
+  /** The payload size of the committed entries that the node applies again after its start. */
   readonly replayBytes?: number | undefined;
   readonly hooks: ApplierHooks;
 };
@@ -48,12 +48,12 @@ export type ApplierOptions = {
 export class Applier {
   readonly #options: ApplierOptions;
   #kv: KvState;
-  /** Committed entries that this node could not store, and that Raft therefore does not have. */
+  /** Committed entries that did not fit on this node's full disk, so its Raft log lacks them. */
   #unstored: readonly Entry[] = [];
   #lastUnstored: Position = LOG_START;
   #restoring: SnapshotRef | null = null;
   #loading = false;
-  /** Payload bytes and entries applied since the last snapshot. They decide when to take the next. */
+  /** Payload bytes and entries applied since the last snapshot, to schedule the next one. */
   #bytesSince = 0;
   #entriesSince = 0;
   /** The bytes of `replayBytes` that are not applied yet. */
@@ -96,7 +96,7 @@ export class Applier {
     return { bytes: this.#bytesSince, entries: this.#entriesSince };
   }
 
-  /** A snapshot of the current state was started. */
+  /** Resets the counters of `sinceSnapshot`, because a snapshot of the present state has begun. */
   snapshotStarted(): void {
     this.#bytesSince = 0;
     this.#entriesSince = 0;
@@ -125,8 +125,8 @@ export class Applier {
   }
 
   /**
-   * Keeps the committed ones of `entries`, which this node cannot store. One message at a time is
-   * kept, because the leader sends the rest again.
+   * Keeps the committed entries of a message that does not fit on the full disk, to apply them from
+   * memory. Only one message is kept at a time, because the leader sends the rest again.
    */
   takeUnstored({ entries, commit }: Append): void {
     if (this.#unstoredEnd > this.applied) return;
@@ -136,8 +136,8 @@ export class Applier {
   }
 
   /**
-   * Whether a leader's entries conflict with those that were applied but not stored, which Raft
-   * never saw.
+   * Whether a leader's entries conflict with entries that this node has applied from memory while
+   * its disk was full. Raft cannot check this, because they are not in its log.
    */
   contradicts({ previous, entries }: Append): boolean {
     const last = this.#lastUnstored;
@@ -189,8 +189,8 @@ export class Applier {
     this.#loading = true;
     while (this.#restoring !== null) {
       const ref: SnapshotRef = this.#restoring;
-      // Two states are in memory during the load, so the old one's history of changes is freed
-      // first.
+      // The old and the new state are both in memory during the load, so this first frees the old
+      // state's history of changes.
       const historyBytes = this.#kv.history.sizeBytes;
       this.#kv.clearHistory();
       hooks.onDropped(historyBytes);
@@ -211,10 +211,10 @@ export class Applier {
   }
 }
 
-/** `pause` is called often, so that other work goes on. */
+/** Options for loading a snapshot. The loader awaits `pause` often, so that other work can run. */
 export type LoadOptions = { readonly hash: Hash; readonly pause: () => Promise<void> };
 
-/** Loads the state machine from the snapshot `ref`. Without a snapshot, the log starts at the origin. */
+/** Loads the state machine from the snapshot `ref`. Index 0 stands for the empty state. */
 export async function loadSnapshot(
   snapshots: SnapshotStore,
   ref: SnapshotRef,

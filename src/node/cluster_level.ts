@@ -1,9 +1,10 @@
 /**
- * The level of the cluster according to this node's log, which may be ahead of the applied state.
- * The node greets others with it, and writes files of it.
+ * The cluster's format level (the version of the data that nodes may write) according to this
+ * node's log, which may be ahead of the applied state. The node announces it in handshakes, and
+ * writes its files in that format.
  *
  * Invariant N9: an entry that raises the level is stored and sent only after older nodes have been
- * disconnected, and the data directory is closed to older versions. So these never meet data that
+ * disconnected, and the data directory is closed to older versions. So they never meet data that
  * they cannot read.
  */
 
@@ -12,7 +13,7 @@ import { type KvState, levelSetBy } from "../kv/mod.ts";
 import { type Entry, HISTORY_LEVEL, termStartOf } from "../raft/mod.ts";
 
 export class ClusterLevel implements Levels {
-  /** The highest level that this node supports. */
+  /** The highest format level that this node supports. */
   readonly max: number;
   #min: number;
 
@@ -27,9 +28,9 @@ export class ClusterLevel implements Levels {
     return this.#min;
   }
 
-  /** Returns whether `entries` raise the level. */
+  /** Raises the format level if the new `entries` require it. Returns whether it rose. */
   appended(entries: readonly Entry[]): boolean {
-    // Saves time once the cluster is upgraded.
+    // At the highest format level no entry can raise it, so the entries are not scanned.
     return this.#min < this.max && this.#raiseBy(entries);
   }
 
@@ -39,7 +40,7 @@ export class ClusterLevel implements Levels {
     return this.raise(level);
   }
 
-  /** Returns whether `level` is higher than before. */
+  /** Raises the format level to `level` if that is higher, and returns whether it was. */
   raise(level: number): boolean {
     if (level <= this.#min) return false;
     this.#min = level;
@@ -47,13 +48,13 @@ export class ClusterLevel implements Levels {
   }
 }
 
-/** The level to which an entry raises the cluster, or that it needs; 0 if there is none. */
+/** The format level that an entry sets or requires, or 0 if it does neither. */
 export function levelOfEntry(entry: Entry): number {
   if (entry.kind === "command") return levelSetBy(entry.payload);
   return termStartOf(entry) === undefined ? 0 : HISTORY_LEVEL;
 }
 
-/** Why a node cannot use data of a level, and what to do. Null if it can. */
+/** An error message if the data's format level is too high for this version, or else null. */
 export function checkLevelSupported({ min, max }: Levels): string | null {
   if (min <= max) return null;
   return `the data has level ${min}, but this version of Keva supports only levels up to ${max}: ` +

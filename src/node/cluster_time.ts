@@ -2,14 +2,14 @@
  * The time of the cluster, by which items expire. The leader writes it into every command.
  *
  * It is based on the monotonic clock, so changing the clock of a machine does not change the
- * lifetime of items. Followers regularly ask the leader for it, and continue from there if they
- * become leader. After a restart of all nodes, nobody knows it. The leader then takes the median of
- * the clocks of all nodes, so that a single wrong clock does not let items expire.
+ * lifetime of items. Followers regularly ask the leader for the time, and continue from there if
+ * they become leader. After a restart of all nodes, nobody knows it. The leader then takes the
+ * median of the clocks of all nodes, so that a single wrong clock does not let items expire.
  *
- * What is counted here, and written into commands, is steady time: cluster time without the corrections
- * of `time_correction.ts`.
+ * What is counted here, and written into commands, is steady time: cluster time without the
+ * corrections of `time_correction.ts`.
  *
- * Invariant N8: it is never behind the time of a command that this node has applied.
+ * Invariant N8: cluster time is never behind the time of a command that this node has applied.
  */
 
 import { assert } from "../base/mod.ts";
@@ -26,14 +26,14 @@ export type ClockStatus = Pick<
   "clusterTimeMs" | "timeCorrectionMs" | "wallTimeMs" | "clockSet"
 >;
 
-/** How often a follower asks the leader for the time. Clocks drift less than 1 ms in this interval. */
+/** How often a follower asks the leader for the time. Clocks drift under 1 ms meanwhile. */
 const ASK_INTERVAL_MS = 10_000;
 const ASK_RETRY_MS = 500;
-/** How long a node that needs the clocks of others waits for them. */
+/** How long a node waits for other nodes to report the time of their wall clocks. */
 export const CLOCKS_WAIT_MS = 2_000;
 /** How often the clock of this machine is checked. */
 const LOOK_INTERVAL_MS = 1_000;
-/** Clocks that differ by less than this count as equal. Smaller changes of a clock are not reported. */
+/** Clocks that differ by less than this count as equal. Smaller changes are not reported. */
 export const CLOCK_SKEW_MS = 2_000;
 /** Smaller jumps of cluster time are not recorded in the log. */
 const JUMP_MS_MIN = 60_000;
@@ -45,9 +45,12 @@ export class ClusterTime {
   #aheadMs: number | null = null;
   /** Wall time minus monotonic time of this machine, at the last check. */
   #wallAheadMs: number;
-  /** Wall time of other nodes minus our monotonic time. Null for old versions, which do not report it. */
+  /**
+   * Wall time of other nodes minus our monotonic time. Null for old versions, which do not report
+   * it.
+   */
   readonly #othersAheadMs = new Map<NodeId, number | null>();
-  /** Since when this node leads without knowing the time. */
+  /** When this node, as leader, began to wait for the wall clocks of the other voters. */
   #waitingSince: number | null = null;
   #askAt = 0;
   #asked: NodeId | null = null;
@@ -78,25 +81,31 @@ export class ClusterTime {
     };
   }
 
-  /** The jump of cluster time that this node has made as leader, while it is not yet recorded. */
+  /**
+   * The forward jump of cluster time that this leader made when it took the time from the wall
+   * clocks. Null if there was none, or once the log has recorded it.
+   */
   get jump(): TimeJump | null {
     if (this.#jump === null) return null;
     const revision = this.#context.state().record("setting", "time")?.revision ?? 0;
     return revision > this.#jump.revision ? null : this.#jump;
   }
 
-  /** The command that records the jump. The leader appends it before any other command. */
+  /**
+   * The command that records a pending jump of cluster time. The leader appends it before any
+   * other.
+   */
   get firstCommand(): Write | null {
     const { jump } = this;
     return jump && recordTimeJumpCommand(this.#context.state(), jump);
   }
 
-  /** Called when a command after `firstCommand` was applied, which shows that the jump is recorded. */
+  /** Drops the pending time jump. Call it once a command after `firstCommand` has been applied. */
   forgetJump(): void {
     this.#jump = null;
   }
 
-  /** Whether this node knows the time. Until it does, it appends no command as leader. */
+  /** Whether this node knows the cluster time. Until it does, it appends no command as leader. */
   get isKnown(): boolean {
     return this.#aheadMs !== null;
   }
@@ -138,8 +147,8 @@ export class ClusterTime {
   }
 
   /**
-   * As leader: takes the time from the clocks if no node knows it, as soon as the state is up to date
-   * and enough clocks are known. Returns whether the time is known.
+   * Lets a leader that does not know the cluster time take it from the voters' wall clocks, once
+   * its state is up to date and enough voters have answered. Returns whether the time is known.
    */
   #settle(): boolean {
     if (this.#aheadMs !== null) return true;
@@ -153,14 +162,15 @@ export class ClusterTime {
     return this.isKnown;
   }
 
-  /** Asks a member that has connected for its clock, which is needed after a restart of all nodes. */
+  /** Asks a newly connected member for the time, if this node does not know it yet. */
   connected(member: NodeId): void {
     if (this.#aheadMs === null) void this.#ask(member);
   }
 
   async #ask(member: NodeId): Promise<void> {
     const { clock, cluster, raft } = this.#context;
-    // A late answer is inexact, but better than none.
+    // A node that does not know the time waits longer, as a late, inexact answer is better than
+    // none.
     const status = await cluster.ask(member, this.isKnown ? undefined : CLOCKS_WAIT_MS);
     if (status === undefined) return;
     const { wallTimeMs, clusterTimeMs, timeCorrectionMs = 0 } = status;
@@ -170,7 +180,8 @@ export class ClusterTime {
     const isLeader = member === raft.leader;
     if (isLeader) this.#askAt = clock.now() + (clusterTimeMs === undefined ? 0 : ASK_INTERVAL_MS);
     if (clusterTimeMs === undefined || !(isLeader || this.#aheadMs === null)) return;
-    // The answer took some time. So this node is slightly behind the other one, but never ahead.
+    // The answer's travel time is not added, so this node is slightly behind the sender, never
+    // ahead.
     this.#aheadMs = clusterTimeMs - timeCorrectionMs - monotonicMs;
   }
 
@@ -179,8 +190,9 @@ export class ClusterTime {
     const { applied: revision, timeMs: fromMs, level, timeSetting } = state();
     const clocks = this.#clocksAheadMs;
     const clocksMs = Math.floor(this.#monotonicMs() + medianOf(clocks));
-    // Cluster time may once have been set back to match wrong clocks. That much of the gap is not
-    // counted as elapsed time. A later correction adds it, and moves the expiry times along.
+    // If cluster time was once set back to match wrong wall clocks, that much of the gap to the
+    // wall clocks is not elapsed time, and is withheld. A later correction adds it, and postpones
+    // expiries.
     const gapMs = clocksMs - fromMs;
     const withheldMs = gapMs < CLOCK_SKEW_MS ? 0 : Math.min(gapMs, timeSetting.setBackMs);
     const toMs = clocksMs - withheldMs;
@@ -216,21 +228,21 @@ export class ClusterTime {
     return this.#context.clock.wallTime() - this.#monotonicMs();
   }
 
-  /** Sleep of the machine counts, so that lifetimes continue. */
+  /** Monotonic time plus the time that the machine was suspended, during which items age too. */
   #monotonicMs(): number {
     const { clock } = this.#context;
     return clock.now() + (clock.sleptMs?.() ?? 0);
   }
 }
 
-/** The median of `times` if a majority of the voters has reported a time close to it, or else null. */
+/** The median of `times` if a majority of the voters is close to it, or else null. */
 export function majorityTimeMs(times: readonly number[], voters: number): number | null {
   const median = medianOf(times);
   const close = times.filter((ms) => Math.abs(ms - median) < CLOCK_SKEW_MS);
   return close.length >= majority(voters) ? median : null;
 }
 
-/** With an even count, this takes the earlier of the two middle times, which lets nothing expire too soon. */
+/** The median. Of two middle times it takes the earlier, so that nothing expires too soon. */
 function medianOf(times: readonly number[]): number {
   return times.toSorted((a, b) => a - b)[Math.floor((times.length - 1) / 2)] ?? NaN;
 }

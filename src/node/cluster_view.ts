@@ -18,10 +18,10 @@ type Question = { readonly to: NodeId; answer(status?: NodeStatus): void };
 
 /** How long an answer may take, unless the election timeout is shorter. */
 const ANSWER_MS_MAX = 500;
-/** The pause between two status requests while a sync is awaited. It doubles, as most syncs are quick. */
+/** The pause between status requests while a member's disk sync is awaited. It doubles. */
 const PAUSE_MS_MIN = 2;
 const PAUSE_MS_MAX = 100;
-/** By then, a disk has either answered or counts as stalled. */
+/** The longest wait for a member's disk sync. By then, it reports its disk as stalled. */
 const CHECK_MS_MAX = limits.diskStallMs + 2 * PAUSE_MS_MAX;
 
 export class ClusterView {
@@ -36,8 +36,8 @@ export class ClusterView {
   }
 
   /**
-   * The status of any member, also of this one. Asks until its disk has synced something or counts as
-   * stalled, but not after `deadlineAt`.
+   * The status of any member, also of this one. Asks until its disk has synced something or counts
+   * as stalled, but not after `deadlineAt`.
    */
   async check(member: NodeId, deadlineAt = Infinity): Promise<NodeStatus | undefined> {
     const { clock, self, collector } = this.#context;
@@ -81,7 +81,7 @@ export function encodeStatus(status: Partial<NodeStatus>): Uint8Array {
   return utf8(JSON.stringify(status));
 }
 
-/** Undefined if `bytes` is not a status. Nodes of other versions may send more or fewer fields. */
+/** Parses a JSON status, or returns undefined. Other versions may send more or fewer fields. */
 export function decodeStatus(bytes: Uint8Array): NodeStatus | undefined {
   const text = fromUtf8(bytes);
   if (!text.ok) return undefined;
@@ -96,8 +96,8 @@ export function decodeStatus(bytes: Uint8Array): NodeStatus | undefined {
 
 /**
  * Why a member cannot be relied on to have the entries up to `commit` and to store more, or null.
- * `status` comes from {@link ClusterView.check}. The report of `leader` can show a broken link that the
- * member has not noticed yet.
+ * `status` comes from {@link ClusterView.check}. The report of `leader` can show a broken link that
+ * the member has not noticed yet.
  */
 export function checkReadiness(
   status: NodeStatus | undefined,

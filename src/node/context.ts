@@ -2,8 +2,8 @@
  * What every part of a node may use. A part that needs other parts adds them to this type, and
  * `Parts` in parts.ts satisfies all of these types.
  *
- * The parts are created one after the other. So a constructor must not call these functions, and must
- * not keep or copy a part that is created after its own.
+ * The parts are created one after the other. So a constructor must not call these functions, and
+ * must not keep or copy a part that is created after its own.
  */
 
 import type { Clock, Log, Result } from "../base/mod.ts";
@@ -19,14 +19,14 @@ import type { Failure } from "./types.ts";
 export type LoopControl = {
   /** Calls `act`, which changes Raft, and schedules a turn. */
   readonly input: (act: () => void) => void;
-  /** See `Replica.execute`. */
+  /** Replicates and applies a command, and returns its outcome. */
   readonly execute: (command: Command, deadlineAt: number) => Promise<Result<Outcome, Failure>>;
   /** Waits until this node has applied every write that was acknowledged before the call. */
   readonly linearize: (deadlineAt: number) => Promise<Result<void, Failure>>;
   /** Like `linearize`, but also works while this node serves no clients. */
   readonly catchUp: (deadlineAt: number) => Promise<Result<void, Failure>>;
   readonly halt: NodeOptions["onHalt"];
-  /** Halts, and refuses every later start. */
+  /** Halts the node, and marks its data directory so that every later start is refused. */
   readonly haltForGood: (reason: string) => void;
   readonly isStopped: () => boolean;
 };
@@ -40,9 +40,9 @@ export type NodeContext = LoopControl & {
   readonly raft: Raft;
   readonly links: Links;
   readonly level: ClusterLevel;
-  /** The applied state. A snapshot of the leader replaces this object. */
+  /** Returns the applied state. Do not keep it: installing a snapshot replaces the object. */
   readonly state: () => KvState;
-  /** Whether that state is wrong, and waits to be replaced; see digests.ts. */
+  /** Whether this node's state differs from the majority's, and waits to be replaced. */
   readonly isDiverged: () => boolean;
   /** The identity of the cluster. Null while it is being founded. */
   readonly origin: () => string | null;

@@ -1,16 +1,16 @@
 /**
- * Compares the state of this node with that of the others. At the same log indexes, every node sends
- * the digest of its state to all others. The digests must be equal, because all nodes apply the same
- * entries.
+ * Compares the state of this node with that of the other nodes. At the same log indexes, every node
+ * sends a digest (hash) of its state to all others. The digests must be equal, because all nodes
+ * apply the same entries.
  *
- * If a majority has another digest, the state of this node is wrong. It then applies no entries, takes
- * no snapshots and serves no clients, but still votes and stores entries, since its log is not
- * affected. It asks the leader for a snapshot to replace its state. If no digest has a majority, nobody
- * knows which nodes are wrong. Then all keep their states, and those that differ from the leader serve
- * no clients, so that these get only one answer.
+ * If a majority has another digest, the state of this node is wrong. It then applies no entries,
+ * takes no snapshots and serves no clients, but still votes and stores entries, since its log is
+ * not affected. It asks the leader for a snapshot to replace its state. If no digest has a
+ * majority, nobody knows which nodes are wrong. Then all keep their states, and those that differ
+ * from the leader serve no clients, so that clients see only one state.
  *
- * A marker file in the data directory keeps a restart from ending this, because the node's own snapshot may
- * be wrong too.
+ * A marker file in the data directory keeps a restart from clearing a wrong state, because the
+ * node's own snapshot may be wrong too.
  *
  * This finds entries that were applied differently. It does not find values that changed in memory.
  */
@@ -23,20 +23,23 @@ import { readMarkerFile, removeMarkerFile, writeMarkerFile } from "../storage/mo
 import type { Divergence } from "../wire/mod.ts";
 import type { NodeContext } from "./context.ts";
 
-/** Older nodes do not know the messages about digests. */
+/** The first format level whose nodes understand the messages about state digests. */
 const LEVEL_MIN = 2;
 /** How many digests are sent again to a node that connects, because it may have missed them. */
 const REPEATED = 8;
-/** How long the digests of a majority may take before a difference is reported as undecided. */
+/** How long to wait for a majority of equal digests before a dispute is reported. */
 const GRACE_MS = 10_000;
-/** Time for the leader to take a snapshot. The next request then makes it send that. */
+/** The pause between requests for the leader's snapshot, in which the leader can take one. */
 const REQUEST_INTERVAL_MS = 5_000;
 
 type Dispute = {
   readonly index: Index;
   readonly since: number;
   isReported: boolean;
-  /** This stays set when the leader changes, so that clients do not see the two states alternate. */
+  /**
+   * Whether this node's digest differed from the leader's. It stays set when the leader changes, so
+   * that clients do not see two states alternate.
+   */
   differsFromLeader: boolean;
 };
 
@@ -52,7 +55,10 @@ export class Digests {
   #decidedAt: Index = 0;
   #dispute: Dispute | null = null;
   #requestAt = 0;
-  /** The marker file is needed until the log starts at this snapshot of the leader. */
+  /**
+   * The marker file `diverged` stays until the log starts at this index, that of the repair
+   * snapshot.
+   */
   #markerNeededUntil: Index | null = null;
 
   constructor(context: NodeContext) {
@@ -94,7 +100,10 @@ export class Digests {
     return this.#times;
   }
 
-  /** Call this after every applied entry. */
+  /**
+   * Computes and broadcasts the state's digest at fixed intervals. Call it after every applied
+   * entry.
+   */
   applied(state: Pick<KvState, "applied" | "digest">): void {
     const { applied: index } = state;
     if (index % limits.digestIntervalEntries !== 0) return;
@@ -104,7 +113,6 @@ export class Digests {
     for (const id of memberIds(raft.membership)) if (id !== self) this.#send(id, own);
   }
 
-  /** Another node has sent its digest. */
   received(from: NodeId, digest: StateDigest): void {
     this.#add(from, digest);
   }
@@ -138,7 +146,7 @@ export class Digests {
     if (this.divergedAt !== null) this.#requestState();
   }
 
-  /** Called when the log starts at a new snapshot. Removes the marker file if that has the right state. */
+  /** Removes the marker file `diverged` once the log starts at the repairing snapshot. */
   snapshotStored(): void {
     const { index } = this.#context.directory.wal.status().snapshotRef;
     if (index < (this.#markerNeededUntil ?? Infinity)) return;

@@ -2,9 +2,9 @@
  * Takes this node out of service while it runs, so that it can be stopped without failed requests
  * and without stopping the writes of the cluster.
  *
- * The node first asks the others whether enough of them are healthy and have all data. Then it
- * refuses new requests, finishes the open ones and hands leadership over. It still votes and stores
- * entries, and leads only while no other node can. A restart returns it to service.
+ * The node first asks the other voters whether enough of them are healthy and have all data. Then
+ * it refuses new requests, finishes the open ones and hands leadership over. It still votes and
+ * stores entries, and leads only while no other node can. A restart returns it to service.
  */
 
 import { err, isLinkBroken, leaderAmong, listText, ok, type Result, sleep } from "../base/mod.ts";
@@ -43,8 +43,8 @@ export class Drain {
   }
 
   /**
-   * Whether other nodes must not count on this one. This is already true while it checks the
-   * others, so that of two nodes that are drained at the same time, at least one notices the other.
+   * Whether this node is drained or is deciding to be. The second case counts so that, of two nodes
+   * that are drained at the same time, at least one notices the other.
    */
   get isLeaving(): boolean {
     return this.#isDrained || this.#isDeciding;
@@ -55,7 +55,7 @@ export class Drain {
    * until `deadlineAt`, returns the reason and leaves the node as it was.
    */
   async begin(deadlineAt: number): Promise<Result<readonly NodeId[], string>> {
-    // A drain in progress may not cover the writes up to this call, so its success is checked again.
+    // A drain in progress may miss the latest writes, so this waits for it and then checks again.
     const earlier = this.#running && await this.#running;
     if (earlier?.ok === false) return earlier;
     this.#running ??= this.#drain(deadlineAt).finally(() => {
@@ -71,11 +71,15 @@ export class Drain {
     this.#set(false);
   }
 
-  /** Hands leadership only to a node with all committed entries, because writes wait until the next leader has them. */
+  /**
+   * Hands leadership only to a node with all committed entries, because writes wait until the next
+   * leader has them.
+   */
   handOver(): void {
     const { raft } = this.#context;
     const behind = [...raft.matched].filter(([, matched]) => matched < raft.commit);
-    // Drained nodes may be stopped at any moment. Other problems may have passed since the drain.
+    // Drained nodes never get the leadership. Other problems exclude a node only while the drain
+    // runs, because afterwards the recorded statuses are outdated.
     const unfit = this.#others.filter(({ status }) =>
       this.#running === null
         ? status?.drained === true
@@ -91,7 +95,8 @@ export class Drain {
     let complete = await this.#othersWithAllData(deadlineAt - FINISHING_SHARE * leftMs);
     if (complete.ok) {
       this.#set(true);
-      // The rest of the time is for the second check, which includes the writes that just finished.
+      // Open requests get half of the remaining time. The other half is for checking again that the
+      // other voters have all data, including these last writes.
       await finishRequests(this.#context, () => this.handOver(), (deadlineAt - clock.now()) / 2);
       complete = raft.role === "leader"
         ? err("no other node has taken over the leadership")
@@ -106,7 +111,8 @@ export class Drain {
     // A node with wrong data applies nothing, so it cannot catch up.
     const current = isDiverged() ? ok() : await catchUp(deadlineAt);
     if (!current.ok) return err(current.error.reason);
-    // On a full disk, the state may be ahead of the log.
+    // With a full disk, the node applies entries that its log lacks, so this takes the higher
+    // index.
     const commit = Math.max(raft.commit, state().applied);
     while (true) {
       this.#isDeciding = true;
@@ -119,19 +125,19 @@ export class Drain {
       const now = clock.now();
       const nextEndsAt = now + 2 * RETRY_MS + (now - askedAt);
       if (nextEndsAt > deadlineAt || isStopped()) return err(this.#whyNeeded(others));
-      // Two nodes that hinder each other must not try again at the same time.
+      // Two nodes that drain at once block each other, so each backs off for a random time.
       this.#isDeciding = false;
       await sleep(clock, RETRY_MS + node.ports.random.below(RETRY_MS));
     }
   }
 
-  /** Whether one of `nodes` has links with enough of the others to lead. */
+  /** Whether `nodes` can elect a leader: one of them has links with a majority of the voters. */
   #canElect(nodes: readonly Other[]): boolean {
     const needed = majority(this.#context.raft.membership.voters.length);
     return nodes.some((one) => nodes.filter((other) => !isLinkBroken(one, other)).length >= needed);
   }
 
-  /** Asks the other voters whether they have applied the entries up to `commit`, and can store more. */
+  /** Asks the other voters whether they have applied up to `commit`, and can store more. */
   async #look(commit: Index, deadlineAt: number): Promise<Other[]> {
     const { raft, self, cluster } = this.#context;
     const ids = raft.membership.voters.map(({ id }) => id).filter((id) => id !== self);

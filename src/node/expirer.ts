@@ -1,7 +1,7 @@
 /**
- * Removes expired items and leases. Only the leader does this. It appends a command, and when that is
- * applied, every node removes what has expired in cluster time. Leases are named in the command,
- * because only the leader knows which ones it spares (lease_grace.ts).
+ * Removes expired items and leases. Only the leader does this. It appends a command, and when that
+ * is applied, every node removes what has expired in cluster time. Leases are named in the command,
+ * because only the leader knows which ones get a grace period (lease_grace.ts).
  *
  * Each command removes a limited number of items, and the next one is sent after its outcome. So
  * when many items expire at once, clients can write in between. A command from an outdated leader
@@ -25,12 +25,15 @@ export class Expirer {
     this.#grace = new LeaseGrace(context);
   }
 
-  /** After a failure, the next tick tries again. */
+  /** On the leader, starts to remove what has expired. The next tick retries a failure. */
   tick(): void {
     if (this.#review() && !this.#busy) void this.#removeAll();
   }
 
-  /** Returns whether this node leads, and has applied what earlier leaders have written. */
+  /**
+   * Updates the grace periods of leases if this node is an up-to-date leader. Returns whether it
+   * is.
+   */
   #review(): boolean {
     const { time, raft, state } = this.#context;
     const leads = raft.role === "leader" && raft.termAt(state().applied) === raft.term;
@@ -44,8 +47,8 @@ export class Expirer {
     this.#busy = true;
     do {
       const deadlineAt = clock.now() + limits.requestTimeoutMs;
-      // Leases end only if a majority confirms this leader, because renewals may be unable to reach
-      // it.
+      // A leader that is cut off receives no renewals, so it ends leases only after a majority has
+      // confirmed that it still leads.
       const endsLeases = this.#dueLeases().length > 0;
       if (endsLeases && !((await linearize(deadlineAt)).ok && this.#review())) break;
       const due = this.#due(endsLeases);

@@ -1,9 +1,11 @@
 /**
- * Keeps nodes apart whose histories contradict each other (`raft/history.ts`), and stops the node
- * whose history cannot go on. Its files stay as they are, because the others lack its writes.
+ * Keeps nodes apart whose log histories contradict each other (`raft/history.ts`), and stops the
+ * node whose history cannot go on. Its files stay as they are, because the other nodes lack its
+ * writes.
  *
- * Invariant N11: a peer gets the term starts of this node before any message that depends on them.
- * So it can drop the messages of another history before Raft mistakes them for its own.
+ * Invariant N11: a peer gets the term starts of this node (the first entry of each term, with a
+ * random id) before any message that depends on them. So it can drop the messages of another
+ * history before Raft mistakes them for its own.
  */
 
 import { EMPTY, limits, listText, shellWord } from "../base/mod.ts";
@@ -37,9 +39,9 @@ type Context = NodeContext & {
 
 /** A peer counts as running for this long after its last call. Running nodes call more often. */
 const PRESENT_MS = 15_000;
-/** A report about a non-member is dropped after this time, as no removal would ever clear it. */
+/** A non-member's history is forgotten after this time, as no removal would clear it. */
 const STRANGER_MS = 3_600_000;
-/** A node that must halt waits this long, so that it can exchange histories with all others first. */
+/** A node that must halt waits this long, to exchange log histories with all peers first. */
 const GRACE_MS = 3_000;
 const RUNBOOK = '"Nodes have different histories" in docs/runbooks.md';
 
@@ -49,7 +51,7 @@ type Verdict = { readonly reason: string; readonly isFinal: boolean };
 type Report = {
   readonly history: History;
   fork: Fork;
-  /** The term starts of this node from which `fork` was computed. */
+  /** This node's term starts (the first entry of each term) when `fork` was computed. */
   comparedWith: readonly TermStart[];
   contradicts: boolean;
   heardAt: number;
@@ -57,7 +59,10 @@ type Report = {
 
 export class Forks {
   readonly #context: Context;
-  /** The histories of other nodes by data directory, because a stranger may have the name of a member. */
+  /**
+   * The histories that other nodes reported, keyed by data directory, since names may not be
+   * unique.
+   */
   readonly #reports = new Map<string, Report>();
   /** The peers that have received this node's history since `#announced` last changed. */
   readonly #told = new Set<NodeId>();
@@ -81,13 +86,16 @@ export class Forks {
     return { from, origin: origin() ?? "", term, commit, termStarts, ...members };
   }
 
-  /** The id for the no-op with which this node begins a term. */
+  /**
+   * A random id for the no-op entry that begins a term. Empty if the format level allows no ids
+   * yet.
+   */
   termId(): Uint8Array {
     return this.#mayIdentify ? this.#context.node.ports.random.bytes(TERM_ID_BYTES) : EMPTY;
   }
 
   /**
-   * Whether terms may get ids. That needs level 4, which a new cluster gets if all its nodes
+   * Whether terms may get ids. That needs format level 4, which a new cluster gets if all its nodes
    * support it.
    */
   get #mayIdentify(): boolean {
@@ -95,7 +103,8 @@ export class Forks {
     const { termStarts, membership } = raft;
     if (termStarts.length > 0 || state().level >= HISTORY_LEVEL) return true;
     if (!isBootstrapping(membership) || levelMax < HISTORY_LEVEL) return false;
-    // A node without a link may be older, which matters only if the cluster waits for it.
+    // An unconnected node may run an older version, so it counts as level 0, unless the cluster may
+    // be founded without it.
     const absent = raft.bootstrapsWithMajority ? levelMax : 0;
     return memberIds(membership)
       .every((id) => id === self || (links.levelOf(id) ?? absent) >= HISTORY_LEVEL);
@@ -106,14 +115,20 @@ export class Forks {
     return this.#verdict?.reason ?? null;
   }
 
-  /** Describes the fork if this node has no leader and hears nodes of another history. Otherwise null. */
+  /**
+   * Describes the fork if this node has no leader and hears nodes of another history. Otherwise
+   * null.
+   */
   get problem(): string | null {
     const present = this.#rivals.filter((one) => this.#isPresent(one));
     if (present.length === 0 || this.#context.raft.leader !== null) return null;
     return `${this.#finding(present)}; ${forkRemedy(this.#context.node)}`;
   }
 
-  /** Whether this node has no leader, and hears at least half of another cluster of its name. */
+  /**
+   * Whether this node has no leader, and hears at least half of the voters of another cluster that
+   * has the same name.
+   */
   get isSuperseded(): boolean {
     if (this.#rivals.length === 0 || this.#context.raft.leader !== null) return false;
     const origin = this.#context.origin();
@@ -123,7 +138,7 @@ export class Forks {
     return others.some((theirs) => !hasMajorityWithout(theirs, heard));
   }
 
-  /** The nodes with another history, including those that have stopped since and cannot report it. */
+  /** The nodes with another log history, including those that have stopped since. */
   get status(): ForkStatus[] {
     return this.#rivals.map(({ history: { from, commit }, fork: { index } }) => (
       { id: from.id, index, commit }
@@ -132,7 +147,8 @@ export class Forks {
 
   /** Whether messages from and to `peer` must be dropped. */
   isCutOff(peer: NodeId): boolean {
-    // Members that have not met the other side would go on serving with the help of this node.
+    // While it is undecided which history continues, this node talks to nobody. Otherwise members
+    // that have not noticed the fork would go on serving with its vote.
     if (this.#verdict?.isFinal === false) return true;
     return this.#rivals.length > 0 &&
       this.#rivals.some(({ history: { from } }) =>
@@ -140,15 +156,18 @@ export class Forks {
       );
   }
 
-  /** Whether `message` may be sent. The history of this node goes first, unless the peer has it (N11). */
+  /**
+   * Whether a Raft message may be sent. First sends this node's log history if the receiver lacks
+   * it (invariant N11).
+   */
   allows({ kind, to }: Message): boolean {
     if (this.isCutOff(to) || (kind === "voteRequest" && this.#isBehind)) return false;
     return this.#tell(to);
   }
 
   /**
-   * Whether a connected voter has committed entries behind the end of this log. Only nodes that have
-   * forgotten them would elect this one, so it waits for that voter instead.
+   * Whether a connected voter has committed entries beyond the end of this node's log. Only nodes
+   * that have lost those entries would elect this node, so it asks for no votes.
    */
   get #isBehind(): boolean {
     const { raft } = this.#context;
@@ -159,13 +178,13 @@ export class Forks {
     );
   }
 
-  /** Takes the history of another node, and returns whether it contradicts this one. */
+  /** Records another node's log history. Returns whether it contradicts this node's. */
   received(history: History): boolean {
     const { raft, self } = this.#context;
     const { id, directory } = history.from;
     if (id === self) return false;
-    // A new report replaces that of the same directory and, if its sender has a link, those of
-    // namesakes.
+    // A new report replaces the earlier one from the same data directory. If its sender is
+    // connected, it also replaces those from other directories with the same node name.
     for (const [key, { history: { from } }] of this.#reports) {
       if (key === directory || (from.id === id && this.#isLinked(history.from))) {
         this.#reports.delete(key);
@@ -200,7 +219,10 @@ export class Forks {
     return true;
   }
 
-  /** Called in each turn, before its messages are sent. */
+  /**
+   * Sends this node's log history to all members if it has changed. Called before a turn's
+   * messages.
+   */
   review(): void {
     const { raft: { termStarts: starts, commit, membership }, self } = this.#context;
     const committed = starts.findLast(({ index }) => index <= commit)?.index ?? 0;
@@ -218,7 +240,8 @@ export class Forks {
     if (raft.role === "leader" && raft.termStarts.length === 0 && this.#mayIdentify) {
       raft.identifyTerm(this.termId());
     }
-    // After a restore, only the stored commit index tells acknowledged writes from a failed attempt.
+    // This stores the commit index once it stands still, because after a restore nothing else tells
+    // acknowledged writes from entries that were never committed.
     if (raft.commit === this.#commitAtTick) raft.storeCommit(raft.commit);
     this.#commitAtTick = raft.commit;
     for (const [key, report] of this.#reports) {
@@ -276,7 +299,8 @@ export class Forks {
       const reason = `${this.#finding(rivals)}, and no majority is left for its own`;
       return { reason, isFinal: true };
     }
-    // With different members, each side can have a majority. Then the side that was restored stops.
+    // After changes of members, both sides of a fork can have a majority. This finds the rivals
+    // that have one, so that the side that was restored from a copy can stop.
     const serving = rivals.filter(({ history: theirs }) => {
       if (theirs.origin !== own.origin || !canBothServe(own, theirs)) return false;
       const opponents = [own, ...present.map(({ history }) => history)].filter((one) =>

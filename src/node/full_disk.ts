@@ -6,7 +6,7 @@
  * sends the next ones. So reads continue, and entries that cannot be stored use no memory. When
  * there is space again, the log continues where it ended.
  *
- * The node reports this in a status reply without a request. Older versions ignore it.
+ * The node reports its full disk in a status reply without a request. Older versions ignore it.
  */
 
 import { type Index, majority, type NodeId, type Term } from "../raft/mod.ts";
@@ -17,7 +17,7 @@ import type { NodeContext } from "./context.ts";
 
 type Context = NodeContext & { readonly applier: Applier };
 
-/** The id of status replies without a request. Requests have other ids. */
+/** The message id of status replies that a node sends unasked. No request has this id. */
 export const UNREQUESTED_STATUS_ID = 0;
 
 const RETRY_MS = 1_000;
@@ -26,9 +26,9 @@ export class FullDisk {
   readonly #context: Context;
   #isFull = false;
   #retryAt = 0;
-  /** Size of a snapshot that did not fit. */
+  /** The size of a snapshot that did not fit. The disk stays "full" until that much is free. */
   #snapshotBytes = 0;
-  /** As leader: the term in which no entry could be committed yet, and since when that is so. */
+  /** The term in which this leader has not been able to commit any entry, and since when. */
   #stuck: { readonly term: Term; readonly since: number } | null = null;
   /** The applied index that this node has reported last. */
   #reported: Index | null = null;
@@ -44,7 +44,7 @@ export class FullDisk {
     return this.#isFull;
   }
 
-  /** There was no space for the log, or for a snapshot of `snapshotBytes`. */
+  /** Records that the disk had no space for the log, or for a snapshot of `snapshotBytes`. */
   becameFull(error: StorageError, snapshotBytes = 0): void {
     const { clock, log } = this.#context;
     if (!this.#isFull) log.error("disk full", { reason: describeStorageError(error) });
@@ -54,7 +54,7 @@ export class FullDisk {
     this.#report();
   }
 
-  /** There is space again. */
+  /** Records that the disk has space again, and tells the leader. */
   gotSpace(): void {
     this.#isFull = false;
     this.#snapshotBytes = 0;
@@ -62,7 +62,7 @@ export class FullDisk {
     this.#report();
   }
 
-  /** Asks the leader for committed entries at every tick, and looks for free space once a second. */
+  /** With a full disk, asks the leader for committed entries, and looks for free space. */
   tick(): void {
     if (this.#context.raft.role === "leader" && this.refusal !== null) this.#handOver();
     if (!this.#isFull) return;
@@ -73,18 +73,22 @@ export class FullDisk {
     directory.wal.retry(Math.max(this.#snapshotBytes, raft.unwrittenBytes));
   }
 
-  /** Asks for more entries at once if the last ones were applied, or if a read waits for `wanted`. */
+  /**
+   * With a full disk, asks the leader for more entries at once if the last ones were applied, or if
+   * a read waits for the index `wanted`.
+   */
   applied(wanted: Index): void {
     const { reaches: applied } = this.#context.applier;
     if (this.#isFull && (applied !== this.#reported || wanted > applied)) this.#report();
   }
 
-  /** Another node has reported its status without a request. */
+  /** Records a peer's report of a full disk, and sends it the committed entries it lacks. */
   onStatus(from: NodeId, bytes: Uint8Array): void {
     const { diskFull, applied, lastIndex } = decodeStatus(bytes) ?? {};
     if (diskFull !== true || !Number.isSafeInteger(applied)) return void this.#others.delete(from);
     this.#others.set(from, { at: this.#context.clock.now(), applied: applied as Index });
-    // The node reports at every tick, so on a busy link copies of the same entries would pile up.
+    // The peer reports at every tick, so nothing is sent on a busy link, where copies would pile
+    // up.
     if (!this.#context.links.isBusy(from)) this.#context.raft.sendCommitted(from, applied as Index);
     if (Number.isSafeInteger(lastIndex)) this.#context.raft.endsAt(from, lastIndex as Index);
   }

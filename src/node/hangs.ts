@@ -1,8 +1,8 @@
-/** Notices that the process has not run for a while, as after SIGSTOP. Requests queue up meanwhile. */
+/** Notices that the process was paused, as by SIGSTOP, while requests have queued up. */
 
 import { type Clock, limits } from "../base/mod.ts";
 
-/** The time that a node needs after a hang to read the requests that have queued up in its sockets. */
+/** For this long after a hang, incoming requests may be old ones that queued up in the sockets. */
 const BACKLOG_MS = 1_000;
 
 export class HangDetector {
@@ -17,7 +17,10 @@ export class HangDetector {
     this.#tickedAt = clock.now();
   }
 
-  /** Whether a hang has just ended. This is true even before the next tick, because a request may be read sooner. */
+  /**
+   * Whether a hang has just ended. This is true even before the next tick, because a request may be
+   * read sooner.
+   */
   get isRecent(): boolean {
     return this.#isOverdue || this.#clock.now() < this.#backlogUntil;
   }

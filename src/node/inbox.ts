@@ -53,7 +53,10 @@ export class Inbox {
     }
   }
 
-  /** On a full disk, the log takes only entries that follow its end, up to the next new command. */
+  /**
+   * Passes a message to Raft. With a full disk, appended entries are cut off before the first new
+   * command, and an append that would leave a gap in the log is dropped.
+   */
   #onRaft(message: Message): void {
     const { members, fullDisk, raft, applier } = this.#loop.parts;
     if (members.confusesMembers(message)) return;
@@ -130,7 +133,10 @@ export class Inbox {
   }
 }
 
-/** Whether the message is accepted even from a node with another history, so both can report the fork. */
+/**
+ * Whether the message is accepted even from a node with another history, so both can report the
+ * fork.
+ */
 function isForRivals(message: PeerMessage): boolean {
   if (message.kind === "statusReply") {
     return message.id !== KEY_REPORT_ID && message.id !== UNREQUESTED_STATUS_ID;

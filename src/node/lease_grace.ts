@@ -1,11 +1,11 @@
 /**
- * Spares expired leases whose holders the cluster has kept from renewing them. Whatever the cause is,
- * the leader sees it in one of five ways: its term is new, it has not run, it hears no majority, it
- * refuses writes, or they take long.
+ * Gives expired leases a grace period if an interruption of the cluster may have prevented their
+ * renewal. The leader assumes an interruption if its term is new, its process was paused, it hears
+ * no majority, it refuses writes, or writes are slow.
  *
- * A lease ends when the cluster has then worked for the time of its grace. Further interruptions do not
- * start that time again, or a dead holder's lease could live for ever. For the same reason it is stored
- * in the setting `grace` (level 4), from which the next leader continues:
+ * A lease ends when the cluster has worked again for the grace period. Further interruptions do not
+ * start that time again, or a dead holder's lease could live for ever. For the same reason the time
+ * used is stored in the setting `grace` (format level 4), from which the next leader continues:
  *
  * ```
  * setting  steady time u64 (ms) at which the leases had expired, time u64 (ms) that they have had
@@ -23,7 +23,10 @@ export type LeaseGraceContext = NodeContext & {
   readonly fullDisk: FullDisk;
 };
 
-/** The leases that had expired at `dueMs` have used `servedMs` of their grace; `storedMs` is recorded. */
+/**
+ * The leases that had expired by `dueMs` have used `servedMs` of their grace period. The replicated
+ * state has recorded `storedMs` of that.
+ */
 type Served = { readonly dueMs: number; servedMs: number; storedMs: number };
 
 const GRACE = new SettingRecord<Omit<Served, "storedMs">>({
@@ -34,15 +37,14 @@ const GRACE = new SettingRecord<Omit<Served, "storedMs">>({
 });
 const STORE_INTERVAL_MS = 1_000;
 
-/** All times in this class are steady times, which corrections of cluster time do not change. */
+/** All times in this class are steady time: cluster time without the corrections made to it. */
 export class LeaseGrace {
   readonly #context: LeaseGraceContext;
   #term = 0;
   #tickedMs = 0;
   #interruptedMs = 0;
   /**
-   * The last applied entry with its time, and an entry for which the delay until it is applied is
-   * measured.
+   * The last applied entry and when it was seen; below it, an entry whose commit delay is measured.
    */
   #applied = { index: 0, atMs: 0 };
   #timed = { index: 0, atMs: 0 };
@@ -52,10 +54,13 @@ export class LeaseGrace {
     this.#context = context;
   }
 
-  /** Called at each tick of a leader that is up to date, and before it ends leases. */
+  /**
+   * Detects interruptions and counts the grace period used. An up-to-date leader calls it at each
+   * tick, and before it ends leases.
+   */
   review(): void {
     const { time, raft, state, node, fullDisk, outage } = this.#context;
-    // A longer pause of this process, or a longer wait for a commit, is an interruption.
+    // If the process pauses or a commit takes longer than this, the cluster counts as interrupted.
     const interruptionMs = node.timing.electionTimeoutMs / 2;
     const isRefusing = (fullDisk.refusal ?? outage.failure ?? outage.lackOfVoters) !== null;
     const nowMs = time.steadyNowMs();
@@ -84,7 +89,7 @@ export class LeaseGrace {
     return Math.max(servedMs, this.#tickedMs - this.#interruptedMs) < graceMs;
   }
 
-  /** The command that stores how much of their grace the leases have had, if it is time for one. */
+  /** The command that stores how much of the grace period is used up, or null if none is due. */
   takeCommand(): Write | null {
     const served = this.#served;
     if (served === null || served.servedMs < served.storedMs + STORE_INTERVAL_MS) return null;

@@ -34,7 +34,7 @@ export class Loop implements LoopControl {
   readonly #options: NodeOptions;
   readonly #ticker: Timer;
   readonly #replay = Promise.withResolvers<void>();
-  /** The commit index at the start, until it is applied. */
+  /** The commit index at the node's start. It becomes Infinity once that index is applied. */
   #replayEnd: number;
 
   #turnScheduled = false;
@@ -84,7 +84,7 @@ export class Loop implements LoopControl {
     return failure === null ? this.catchUp(deadlineAt) : Promise.resolve(err(failure));
   }
 
-  /** Like `linearize`, also during an outage. */
+  /** Like `linearize`, but also works while this node serves no clients. */
   catchUp(deadlineAt: number): Promise<Result<void, Failure>> {
     const { reads, raft } = this.parts;
     this.schedule();
@@ -136,14 +136,15 @@ export class Loop implements LoopControl {
       this.#replayEnd = Infinity;
       this.#replay.resolve();
     }
-    // A snapshot from the middle of the replay would slow it down, and be outdated at its end.
+    // No snapshot is taken while the log is replayed at the start: it would slow the replay down,
+    // and be outdated at its end.
     if (this.#replayEnd === Infinity) parts.snapshots.takeWhenDue();
     parts.collector.reviewRole();
   }
 
   /**
-   * Without a leader, the next turn first yields, so that it does not delay the messages of an
-   * election.
+   * Schedules a turn that applies more entries. Without a leader it yields first, so that the
+   * messages of an election are not delayed.
    */
   #applyMoreSoon(): void {
     if (this.parts.raft.leader !== null) return this.schedule();
@@ -169,8 +170,8 @@ export class Loop implements LoopControl {
     this.input(() => parts.forks.tick());
     if (this.#stopped) return; // it was removed, or its history cannot go on
     parts.digests.tick();
-    // A leader that serves no clients keeps trying to hand over. It does not after a fork or with a
-    // second cluster, because the followers have the same problem and would hand leadership back.
+    // A leader that serves no clients keeps trying to hand leadership over, unless the cause is a
+    // fork or a second cluster: the followers share those problems, and would hand it back.
     const isShared = parts.forks.verdict !== null || parts.outage.objection !== null;
     const isUnfit = parts.outage.failure !== null && !members.isJoining &&
       !isShared && raft.role === "leader";
@@ -184,8 +185,7 @@ export class Loop implements LoopControl {
     parts.expirer.tick();
     parts.backups?.tick();
     parts.memory.tick(parts.applier.kv, raft.status.snapshot.index);
-    // With a stalled disk, the copies of this leader do not count, so writes wait for more
-    // followers.
+    // A leader whose disk has stalled makes writes wait for one more follower, so it hands over.
     const stalled = parts.directory.wal.status().pendingSyncMs;
     if (stalled > this.#options.timing.electionTimeoutMs) this.input(() => raft.transfer());
   }
@@ -195,7 +195,7 @@ export class Loop implements LoopControl {
     if (members.confusesMembers(message)) return;
     if (!forks.allows(message)) return raft.lost(message.to);
     if (message.kind === "install") {
-      // The snapshots of a node with wrong data may be wrong too.
+      // A node with wrong data sends no snapshot, because its snapshots may be wrong too.
       if (digests.divergedAt !== null) return raft.lost(message.to);
       if (fullDisk.needsSnapshot(message.to)) return snapshots.send(message);
       return raft.lost(message.to);
@@ -247,9 +247,11 @@ export class Loop implements LoopControl {
     const { self } = this.#options;
     const remedies = {
       forked: forkRemedy(this.#options),
-      // Replacing the member would remove the original, which is healthy.
+      // For a cloned directory the advice is not to replace the member: that would remove the
+      // original.
       clone: "leave the original as it is, and do not start this copy again",
-      // After all nodes were restored, this directory may be among the best that are left.
+      // The advice is to keep the directory: if all nodes were restored, it may be among the best
+      // left.
       lost: `with this data directory ${self} could make the cluster lose writes, so keep it ` +
         `aside (${saveDataCommand(this.#options)} saves its writes); if the other nodes have a ` +
         `leader, run "keva member replace ${shellWord(self)}", and ` +
@@ -258,7 +260,10 @@ export class Loop implements LoopControl {
     this.haltForGood(`${finding}; ${remedies[damage]}`);
   }
 
-  /** Halts and writes the reason to disk, because a service manager restarts the node within seconds. */
+  /**
+   * Halts, and stores the reason in a marker file that makes later starts fail. A service manager
+   * would otherwise bring the node back within seconds.
+   */
   haltForGood(reason: string): void {
     if (this.#stopped) return;
     const { ports: { disk, log }, directory: path } = this.#options;

@@ -7,19 +7,20 @@ import type { Clock, Process } from "../base/mod.ts";
 import type { KvState } from "../kv/mod.ts";
 import type { Index } from "../raft/mod.ts";
 
-/** Smaller changes are not worth a garbage collection. */
+/** Memory is returned only if this much was freed. Less is not worth a garbage collection. */
 const FREED_BYTES_MIN = 16 * 1024 * 1024;
 const FREED_SHARE_MIN = 1 / 4;
 /** Memory is returned after this delay, because further deletes usually follow. */
 const DELAY_MS = 2_000;
 
 /**
- * V8 knows nothing of the node's limit, and lets garbage take several times the heap. Collections delay
- * requests, so they are forced only when less memory is left than such garbage could take.
+ * V8 does not know the node's memory limit, and lets garbage pile up. So a collection is forced,
+ * although it delays requests, if less than `leftBytes` is left and the heap has grown by both
+ * `garbageBytes` and `garbageShare`.
  */
 const TIGHT = { leftBytes: 192 * 1024 * 1024, garbageBytes: 12 * 1024 * 1024, garbageShare: 1 / 4 };
 const LOOK_MS = { tight: 100, usual: 1_000 };
-/** The limit rarely changes, and takes longer to read than the usage. */
+/** How long the memory limit is cached. It rarely changes, and is slow to read. */
 const LIMIT_KEPT_MS = 10_000;
 
 type Ports = { readonly clock: Clock; readonly process: Omit<Process, "spareFiles"> };
@@ -36,13 +37,16 @@ export class MemoryReturn {
   /** The smallest heap since the last forced collection. */
   #liveHeapBytes = Infinity;
 
-  /** `memoryBytes` takes the place of the system's limit. */
+  /** `memoryBytes` overrides the memory limit that the system reports. */
   constructor(ports: Ports, memoryBytes?: number) {
     this.#ports = ports;
     this.#memoryBytes = memoryBytes;
   }
 
-  /** Returns memory without delay, because new data is about to take the place of these bytes. */
+  /**
+   * Called when `bytes` have become garbage. Returns memory at once, as new data is about to need
+   * it.
+   */
   dropped(bytes: number): void {
     if (bytes >= FREED_BYTES_MIN) this.#ports.process.returnMemory?.();
   }

@@ -52,11 +52,11 @@ type Context = NodeContext & {
 const PERIOD_MS = 60_000;
 /** With fewer syncs than this, the status reports no median of their duration. */
 const SYNCS_MIN = 5;
-/** The outages that an operator has caused. Every other one is a problem of the node. */
+/** The reasons for refusing clients that an operator has caused. All other reasons are faults. */
 const PLANNED = [failures.drained(null), failures.leaving(null), failures.joining(null, null)];
 
 export class NodeMetricsCollector {
-  /** Reports on the clients. The HTTP server sets it, because that starts after the node. */
+  /** Returns statistics about clients. The HTTP server sets this function once it has started. */
   clients: (() => ClientsStatus) | undefined;
   readonly #context: Context;
   readonly #resources: Resources;
@@ -83,11 +83,11 @@ export class NodeMetricsCollector {
     this.#recentSyncMs = new RecentHistogram(context.directory.wal.meters.syncMs);
   }
 
-  /** Called by the node's timer. Its delay is the delay of everything that waits for the event loop. */
+  /** Called at each tick. Records how late the timer fired, which is the event loop's delay. */
   ticked(nowMs: number): void {
     const { tickMs } = this.#context;
     this.#loopDelayMs.observe(Math.max(0, nowMs - this.#tickDueAt));
-    // The timer keeps its rhythm but skips missed ticks (see the Clock port).
+    // `Clock.every` keeps its rhythm but skips missed ticks, so the next due time does the same.
     const nextDueAt = this.#tickDueAt + tickMs;
     this.#tickDueAt = nextDueAt > nowMs ? nextDueAt : nowMs + tickMs;
     if (nowMs - this.#periodStartedAt < PERIOD_MS) return;

@@ -93,12 +93,18 @@ export class Node implements Replica {
     return this.parts.outage.failure ?? this.parts.outage.lackOfVoters;
   }
 
-  /** Resolves when this node has applied what it knew to be committed at its start, or cannot. */
+  /**
+   * Resolves when the entries that were committed before this start are applied, or the node gives
+   * up.
+   */
   get replayed(): Promise<void> {
     return this.#loop.replayed;
   }
 
-  /** Makes the next start apply the present records, also if it finds no leader. */
+  /**
+   * Stores the commit index, so that the next start applies the present tokens and rules even if it
+   * finds no leader.
+   */
   keepRecords(): void {
     this.#loop.input(() => this.parts.raft.storeCommit(this.state.recordsVersion));
   }
@@ -134,7 +140,7 @@ export class Node implements Replica {
     return this.parts.applier.applied;
   }
 
-  /** Digest of the replicated state at `applied`. */
+  /** A hash of the replicated state at the index `applied`. */
   get digest(): string {
     return this.parts.applier.kv.digest();
   }
@@ -193,7 +199,7 @@ export class Node implements Replica {
     return this.parts.collector.status();
   }
 
-  /** From now on, answers to questions about the status include what `report` returns. */
+  /** Adds what `report` returns about clients to the status of this node. */
   reportClients(report: () => ClientsStatus): void {
     this.parts.collector.clients = report;
   }

@@ -32,11 +32,14 @@ export type Ports = {
 
 export type NodeMember = { readonly id: NodeId; readonly location: Location };
 
-/** A name under which members may be found. A host that begins with an underscore names SRV records. */
+/** A DNS name under which members may be found. A host that begins with "_" names SRV records. */
 export type Seed = { readonly host: string; readonly port?: number };
 
 export type MemorySettings = {
-  /** Memory for the latest changes. Absent: the defaults in `base/limits.ts`. */
+  /**
+   * The memory for the history of changes, which watches read. Absent: the default in
+   * `base/limits.ts`.
+   */
   readonly historyBytes?: number | undefined;
   /** The memory that the process may use. Absent: the limit that the system reports. */
   readonly memoryBytes?: number | undefined;
@@ -50,7 +53,7 @@ export type NodeOptions = {
   /** Address on which to listen for other nodes, if it differs from the one that they use. */
   readonly listen?: Address | undefined;
   readonly version: string;
-  /** The highest level that this node supports. Lower than the default only in tests. */
+  /** The highest format level that this node supports. Lower than the default only in tests. */
   readonly levelMax?: number;
   readonly clusterName: string;
   /** All nodes of the configuration, including this one. They are the voters of a new cluster. */
@@ -59,11 +62,11 @@ export type NodeOptions = {
   readonly mayFound?: boolean | undefined;
   /** How many of `members` must run to found a new cluster. Absent: all. */
   readonly bootstrap?: "all" | "majority" | undefined;
-  /** True: clients are refused while there is only one voter, whose disk alone would have their data. */
+  /** If true, clients are refused while the cluster has only one voter, and so only one disk. */
   readonly needsTwoVoters?: boolean | undefined;
   /** Where else to look for members that cannot be reached. */
   readonly seeds?: readonly Seed[] | undefined;
-  /** A spare replaces a voter that is silent for so long. Absent: never. */
+  /** A spare node replaces a voter that has been unreachable for this long. Absent: never. */
   readonly replaceAfterMs?: number | undefined;
   /** The settings that invitations pass on to new nodes. */
   readonly sharedSettings?: Readonly<Record<string, string>>;
@@ -71,7 +74,7 @@ export type NodeOptions = {
   readonly keys?: {
     readonly endpoint: SecureEndpoint;
     readonly own: PublicKeyBytes;
-    /** Returns the private key that is in use, as text. Receipts are derived from it. */
+    /** Returns the private key in use, as text, for the proofs of `members/receipts.ts`. */
     readonly privateKey: () => string;
     readonly authorised: KeysByNode;
     /** In these two functions, `secret` is the 32 bytes of a private key. */
@@ -85,7 +88,7 @@ export type NodeOptions = {
     readonly segmentBytes: number;
     readonly snapshotBytes: number;
     readonly snapshotEntries: number;
-    /** Lower than the default only in tests. */
+    /** How much of the log is kept in memory. Only tests set this. */
     readonly logMemoryBytes?: number | undefined;
   };
   /** Absent: there are no scheduled backups. */
@@ -105,7 +108,7 @@ export function ownLocation({ self, members }: NodeOptions): Location {
   return member.location;
 }
 
-/** The id that nodes compare in handshakes. It is a hash of the cluster's name. */
+/** The cluster id that nodes compare in handshakes: a hash of the cluster's name. */
 export function clusterId(hash: Hash, name: string): Uint8Array {
   return hash.sha256(utf8(name)).slice(0, 16);
 }

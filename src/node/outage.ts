@@ -31,7 +31,7 @@ export class Outage {
     context.members.changes.listen(() => this.review());
   }
 
-  /** The answer to every request, or null while the node serves clients. */
+  /** The error with which every request is refused, or null while the node serves clients. */
   get failure(): Failure | null {
     const { raft: { leader }, digests, forks, members, drain } = this.#context;
     const { verdict } = forks;
@@ -60,8 +60,8 @@ export class Outage {
   }
 
   /**
-   * The failure for clients while a second voter is awaited. The node can still write, to admit
-   * that voter.
+   * The error for clients while the cluster waits for its second voter, or null. The node itself
+   * can still write, in order to admit that voter.
    */
   get lackOfVoters(): Failure | null {
     const { node, raft: { membership, leader } } = this.#context;

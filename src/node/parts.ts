@@ -44,7 +44,7 @@ export type OpenedParts = {
 /** Ticks per election timeout. */
 const ELECTION_TICKS = 20;
 
-/** Each part gets this object as its context. */
+/** All parts of a node. Each part gets this object as its context, to reach the other parts. */
 export class Parts implements NodeContext {
   readonly node: NodeOptions;
   readonly self: NodeId;
@@ -125,8 +125,8 @@ export class Parts implements NodeContext {
         read: (from, terms, purpose) => {
           const read = directory.wal.read(from, terms, purpose);
           if (read.ok) return read;
-          // If the entry was to be sent, a snapshot replaces it. If it was to be applied, Raft
-          // halts.
+          // If an unreadable entry was meant for a follower, a snapshot is sent instead. If it was
+          // to be applied, Raft halts.
           if (purpose === "send") {
             this.snapshots.replaceLog(from, read.error);
             this.scrubber.suspectLog();
@@ -179,7 +179,10 @@ export class Parts implements NodeContext {
     for (const { file } of [registry, this.starts]) directory.scrub.keep(file);
   }
 
-  /** Excludes older versions, from the links and from the data directory (N9). */
+  /**
+   * After a rise of the format level, locks older versions out of the links and the data directory
+   * (invariant N9).
+   */
   onLevelRaised(): void {
     this.log.info("level raised", { level: this.level.min });
     this.directory.raiseLevel(this.level.min);

@@ -2,7 +2,8 @@
  * Linearizable reads. A read waits until the leader has confirmed an index for it, and until this
  * node has applied the entries up to that index.
  *
- * Invariant N3: a read is released only after its own ticket was confirmed and its index applied.
+ * Invariant N3: a read is released only after its own ticket (the number of its batch) was
+ * confirmed and its index applied.
  */
 
 import { err, Histogram, limits, ok, type Result } from "../base/mod.ts";
@@ -15,11 +16,11 @@ type Reader = {
   readonly settle: (result: Result<void, Failure>) => void;
 };
 
-/** Reads that share a ticket. */
+/** Reads that share one confirmation by the leader. `ticket` identifies that confirmation. */
 type Batch = { readonly ticket: ReadTicket; index: Index | null; readers: Reader[] };
 
 export class Reads {
-  /** Ordered by ticket. Their indexes never decrease in this order. */
+  /** The waiting batches of reads, oldest first. Their read indexes never decrease. */
   #batches: Batch[] = [];
   #count = 0;
   /** Number of reads in each released batch. */
@@ -29,7 +30,10 @@ export class Reads {
     return this.#count;
   }
 
-  /** Waits until `ticket` is confirmed and applied. Never rejects. */
+  /**
+   * Waits until the leader has confirmed a read index for `ticket`, and it is applied. Never
+   * rejects.
+   */
   wait(ticket: ReadTicket, deadlineAt: number): Promise<Result<void, Failure>> {
     if (this.#count >= limits.readsWaitingMax) {
       return Promise.resolve(err(failures.overloaded("reads", null)));
@@ -62,7 +66,10 @@ export class Reads {
     }
   }
 
-  /** Fails the reads whose deadline has passed. `problem` says why there is no leader, if that is known. */
+  /**
+   * Fails the reads whose deadline has passed. `problem` says why there is no leader, if that is
+   * known.
+   */
   expire(nowMs: number, leader: NodeId | null, problem: string | null): void {
     const failure = leader === null
       ? failures.noLeader(null, problem)

@@ -1,6 +1,6 @@
 /**
- * Rereads the files of the node slowly in the background, and has damage repaired. Otherwise it would
- * be found only at the next start, when the intact data in memory is gone.
+ * Rereads the files of the node slowly in the background, and has damage repaired. Otherwise damage
+ * would be found only at the next start, when the intact data in memory is gone.
  */
 
 import type { Index } from "../raft/mod.ts";
@@ -10,21 +10,21 @@ import type { NodeContext } from "./context.ts";
 
 type Context = NodeContext & { readonly snapshots: { renew(index: Index): void } };
 
-/** The rest after a step is `share` times as long as the step, and at least `msMin`. */
+/** A pause after a step of work lasts `share` times as long as the step, and at least `msMin`. */
 type Rest = { readonly share: number; readonly msMin: number };
 
 const BETWEEN_PASSES: Rest = { share: 4, msMin: 10_000 };
 const BETWEEN_PIECES: Rest = { share: 10, msMin: 8 };
-/** The shorter rest for files that a repair or a follower is waiting for. */
+/** The shorter pause for files that a repair or a follower is waiting for. */
 const BETWEEN_URGENT_PIECES: Rest = { share: 1, msMin: 0 };
-/** Rests are limited, so that a pass over all files also ends on a busy machine. */
+/** The longest pause within a pass over all files, so that the pass also ends on a busy machine. */
 const PIECE_REST_MS_MAX = 100;
 /** How often the node checks that its directory is still in place, and continues repairs. */
 const REVIEW_MS = 500;
 
 export class Scrubber {
   readonly #context: Context;
-  /** Damage by the path of its file, so there is at most one for each file. */
+  /** The damage that is not yet repaired, by file path. */
   readonly #unrepaired = new Map<string, FileDamage>();
   #found = 0;
   #last: { readonly text: string; readonly at: number } | undefined;
@@ -60,7 +60,7 @@ export class Scrubber {
     if (clock.now() >= this.#passAt) this.#run("pass", () => this.#pass());
   }
 
-  /** Checks the snapshots at once, because one could not be sent or its receiver found it damaged. */
+  /** Checks the snapshots at once, because one could not be sent or was refused as damaged. */
   suspectSnapshot(): void {
     const { scrub } = this.#context.directory;
     this.#run(
@@ -91,7 +91,7 @@ export class Scrubber {
     const startedAt = clock.now();
     this.#passAt = Infinity;
     await this.#record(directory.scrub.all(this.#pauses(BETWEEN_PIECES)));
-    // `suspectLog` may have asked for another pass, about a file that this one had already read.
+    // This keeps an earlier time if `suspectLog` asked for another pass while this one ran.
     const nextAt = clock.now() + restMs(BETWEEN_PASSES, clock.now() - startedAt);
     this.#passAt = Math.min(this.#passAt, nextAt);
   }
@@ -99,7 +99,8 @@ export class Scrubber {
   async #record(findings: AsyncIterable<FileDamage>): Promise<void> {
     const { clock, log, directory } = this.#context;
     for await (const damage of findings) {
-      // If the whole directory is gone, the node stops and says that instead.
+      // If the whole directory is gone, `checkPlace` halts the node, so single files are not
+      // reported.
       if (this.#isClosed || !directory.checkPlace()) return;
       if (this.#unrepaired.has(damage.fault.path)) continue;
       this.#unrepaired.set(damage.fault.path, damage);

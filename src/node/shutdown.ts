@@ -14,8 +14,8 @@ export type ShutdownContext = NodeContext & { readonly writes: Writes; readonly 
 const POLL_MS = 5;
 
 /**
- * Resolves when no request is open and all messages are sent, or after `timeoutMs`. `handOver` starts
- * the transfer of leadership, and has no effect on a follower.
+ * Resolves when no request is open and all messages are sent, or after `timeoutMs`. `handOver`
+ * starts the transfer of leadership, and has no effect on a follower.
  */
 export async function finishRequests(
   context: ShutdownContext,
@@ -30,8 +30,8 @@ export async function finishRequests(
   input(handOver);
   await untilIdle();
   if (!wasLeader) return;
-  // Other nodes forward writes to this node until they know the new leader. This node must still
-  // refuse them: if it closed the links instead, the outcome of those writes would be unknown.
+  // Other nodes forward writes here until they know the new leader, so this node stays to refuse
+  // them. If it closed its links instead, the outcome of those writes would be unknown.
   await sleep(clock, 2 * node.timing.heartbeatIntervalMs);
   await untilIdle();
 }

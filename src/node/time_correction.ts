@@ -1,13 +1,14 @@
 /**
- * Brings cluster time back to the clocks of the machines.
+ * Brings cluster time back in line with the wall clocks of the machines.
  *
- * A difference alone does not tell which of the two is wrong, so as a rule an operator must ask for it.
- * The leader makes two corrections by itself. It undoes a jump to a time that, by the clocks of a
- * majority, has not come yet. And as those clocks may be the wrong ones, it follows them forward again,
- * as far as cluster time was ever set back.
+ * A difference alone does not tell which of the two is wrong, so as a rule an operator must ask for
+ * a correction. The leader makes two corrections by itself. It undoes a jump to a time that, by the
+ * clocks of a majority, has not come yet. And as those clocks may be the wrong ones, it follows
+ * them forward again, as far as cluster time was ever set back.
  *
- * No correction shortens the time that an item has left, and no start counts the time by which cluster
- * time was set back (`cluster_time.ts`). So following wrong clocks can only make lifetimes longer.
+ * No correction shortens the time that an item has left, and a restart does not count as elapsed
+ * what cluster time was set back by (`cluster_time.ts`). So following wrong clocks can only make
+ * lifetimes longer.
  */
 
 import { err, limits, ok, pollUntil, type Result, sleep } from "../base/mod.ts";
@@ -19,12 +20,15 @@ import type { Failure } from "./types.ts";
 
 type Context = NodeContext & { readonly time: ClusterTime; readonly cluster: ClusterView };
 
-/** How often the leader compares the clocks while a correction is possible, and while one is likely. */
+/**
+ * How often the leader compares cluster time with the voters' wall clocks if a correction is
+ * possible, and (below) if one is likely.
+ */
 const REVIEW_MS = 5_000;
 const SUSPECT_REVIEW_MS = 500;
 /**
- * If a start finds that so much time has passed, the clocks may be wrong. Items that seem expired
- * are then kept for `HOLD_MS`, in which a machine usually synchronises its clock.
+ * If the cluster seems to have been stopped this long, the wall clocks may be wrong. Items that
+ * seem expired are then kept for `HOLD_MS`, in which a machine usually synchronises its clock.
  */
 const LONG_STOP_MS = 600_000;
 const HOLD_MS = 20_000;
@@ -37,7 +41,7 @@ const BUSY = "Another change of cluster time is under way; try again.";
 export class TimeCorrection {
   readonly #context: Context;
   #isBusy = false;
-  /** The number of corrections that are under way. Between their steps, cluster time is still wrong. */
+  /** The number of running corrections. Between their steps, cluster time is still wrong. */
   #correcting = 0;
   #reviewed = { term: 0, at: -Infinity };
 
@@ -71,8 +75,9 @@ export class TimeCorrection {
   }
 
   /**
-   * Sets cluster time to the clocks, unless they are close to it, and returns by how much. This
-   * node must be up to date. With `isUnasked`, it makes only the corrections that need no operator.
+   * Sets cluster time to the voters' wall clocks, unless they are close to it, and returns by how
+   * much. This node must be up to date. With `isUnasked`, it makes only the corrections that need
+   * no operator.
    */
   async correct(deadlineAt: number, isUnasked = false): Promise<Result<number, string | Failure>> {
     const { clock, log, time, state, execute } = this.#context;
@@ -95,7 +100,8 @@ export class TimeCorrection {
         if (outcome.value.kind !== "writeApplied") return err(BUSY);
         log.warn("cluster time set to the clocks", { byMs });
         doneMs += byMs;
-        // A follower gets the outcome before it has applied the command.
+        // A follower gets the outcome before it has applied the command, so this waits until it
+        // has.
         const { revision } = outcome.value;
         await pollUntil(clock, () => state().applied >= revision, { pollMs: POLL_MS, deadlineAt });
       }
@@ -105,8 +111,8 @@ export class TimeCorrection {
   }
 
   /**
-   * The next correction towards clocks that are ahead by `offMs`, or 0. Jumps are undone one at a time,
-   * because each concerns other items.
+   * The next step that moves cluster time towards wall clocks that are `offMs` ahead, or 0. Earlier
+   * jumps of cluster time are undone one at a time, because each affects different items.
    */
   #nextStepMs(offMs: number, isUnasked: boolean): number {
     const { time, state } = this.#context;
@@ -123,13 +129,14 @@ export class TimeCorrection {
     if (isUnasked && !isExplained) return 0;
     const undoMs = last.fromMs - last.toMs;
     if (offMs <= undoMs - CLOCK_SKEW_MS) return undoMs;
-    // The part of a start's jump that is not undone shortens lifetimes. So this goes further back by as
-    // much as cluster time was set back before; the next step forward then moves the expiry times along.
+    // If a time jump made at a restart is only partly undone, the rest shortens lifetimes. So this
+    // goes further back, by up to `setBackMs`, and the next step forward postpones the expiry
+    // times.
     const furtherMs = last.revision === 0 ? 0 : Math.min(offMs - undoMs, timeSetting.setBackMs);
     return furtherMs < CLOCK_SKEW_MS ? offMs : offMs - furtherMs;
   }
 
-  /** Whether cluster time has jumped to a time that is still in the future by this machine's clock. */
+  /** Whether cluster time has jumped to a time that this machine's clock has not reached. */
   get #isSuspect(): boolean {
     const { clock, state } = this.#context;
     return state().timeSetting.jumps.some(({ toMs }) => clock.wallTime() + CLOCK_SKEW_MS < toMs);
@@ -141,7 +148,10 @@ export class TimeCorrection {
     this.#isBusy = false;
   }
 
-  /** Records the jump by an empty command, before which the leader appends `ClusterTime.firstCommand`. */
+  /**
+   * Gets a pending time jump into the log. An empty command is enough, because the leader puts
+   * `ClusterTime.firstCommand` before any command.
+   */
   async #noteJump(deadlineAt: number): Promise<void> {
     const { time, execute } = this.#context;
     if ((await execute({ checks: [], mutations: [] }, deadlineAt)).ok) time.forgetJump();
@@ -154,7 +164,10 @@ export class TimeCorrection {
     this.#reviewed = { term, at: clock.now() };
   }
 
-  /** What must be added to steady time to get the time on which a majority of the clocks agree. */
+  /**
+   * The correction that would make cluster time match the wall clocks of a majority of the voters,
+   * counted from uncorrected (steady) time. Null if no majority agrees.
+   */
   async #correctionByClocks(): Promise<number | null> {
     const { self, raft: { membership: { voters } }, time, cluster } = this.#context;
     const answers = await Promise.all(

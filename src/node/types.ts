@@ -28,17 +28,23 @@ import type {
 /** The state at one moment as a snapshot file. */
 export type Backup = {
   readonly cluster: string;
-  /** The cluster id in hexadecimal. It is made from the name and the epoch, so clusters may share it. */
+  /** The cluster id in hexadecimal. It is not unique: clusters of the same name may share it. */
   readonly clusterId: string;
   /** The unique identity of the cluster. During the bootstrap it equals `clusterId`. */
   readonly origin: string;
   /** The revision of the last write that the backup contains. */
   readonly revision: number;
-  /** The bytes of the file, in order. Each piece is made on demand, and is valid until the next is read. */
+  /**
+   * The bytes of the file, in order. Each piece is made on demand, and is valid until the next is
+   * read.
+   */
   readonly frames: Iterator<Uint8Array, void>;
-  /** Wait for this before each frame, so that the clients of the node are not delayed. */
+  /** Await this before each piece of `frames`, so that the node's clients are not delayed. */
   pause(): Promise<void>;
-  /** Must be called, because old versions of changed items stay in memory until then. */
+  /**
+   * Ends the backup. Must be called, because old versions of changed items stay in memory until
+   * then.
+   */
   close(): void;
 };
 
@@ -76,17 +82,17 @@ export type FailureCode =
 
 export interface Replica {
   readonly id: NodeId;
-  /** This node was invited, and is none of the founders. */
+  /** Whether this node joined by invitation, rather than founding the cluster. */
   readonly hasJoined: boolean;
   /** The unique identity of the cluster. Null while the cluster is being founded. */
   readonly origin: string | null;
-  /** The process did not run until a moment ago, so requests that arrive now may be old. */
+  /** Whether the process was paused until just now, so that arriving requests may be old. */
   readonly hasHung: boolean;
   /**
    * Replicates and applies a command, and returns its outcome. `deadlineAt` is a time of
    * `Clock.now()`. Never rejects. The bytes in `command` must not change until the promise has
-   * settled, because a long command is copied over several turns. A value with `valueRoomBytes` may
-   * not be copied at all, and must never change.
+   * settled, because a long command is copied over several turns. A value with `valueRoomBytes`
+   * (spare room around it) may be used in place, and must never change.
    */
   execute(command: Command, deadlineAt: number): Promise<Result<Outcome, Failure>>;
   /**
@@ -104,32 +110,33 @@ export interface Replica {
   /** The time by which items and leases expire, as far as this node knows it. */
   readonly clusterTimeMs: number;
   /**
-   * Sets cluster time to the clocks of the voters. Returns by how much, or why not: as a sentence, or
-   * the failure of the write. The state must be up to date, and of level 4.
+   * Sets cluster time to the voters' wall clocks. Returns the change in milliseconds, or a sentence
+   * or failed write that says why not. The state must be up to date, and at format level 4.
    */
   correctTime(deadlineAt: number): Promise<Result<number, string | Failure>>;
-  /** The highest level that each member supports; null while it cannot be reached. */
+  /** The highest format level that each member supports; null while it cannot be reached. */
   levels(): ReadonlyMap<NodeId, number | null>;
-  /** Raises the level of the cluster. All members must support the new level. */
+  /** Raises the format level of the cluster. All members must support the new level. */
   raiseLevel(level: number, deadlineAt: number): Promise<Result<Outcome, Failure>>;
   /** Why this node serves no clients although it runs, or null. */
   readonly outage: Failure | null;
   /** Notifies its listeners when an outage begins or ends. */
   readonly outages: ChangeNotifier;
   /**
-   * Prepares this node for being stopped: it hands leadership over and refuses requests. Returns the
-   * other nodes that have all data, or why the cluster needs this node; then nothing has changed.
+   * Prepares this node for being stopped: it hands leadership over and refuses requests. Returns
+   * the other nodes that have all data, or why the cluster needs this node; then nothing has
+   * changed.
    */
   drain(deadlineAt: number): Promise<Result<readonly NodeId[], string>>;
   /** Returns this node to service. */
   endDrain(): Promise<void>;
-  /** Begins a backup of the present state. Fails while that is ahead of the log, as on a full disk. */
+  /** Begins a backup of the state. Fails while the state is ahead of the log (full disk). */
   backup(): Result<Backup, Failure>;
   /** Notifies its listeners once per turn in which entries were applied. */
   readonly advances: ChangeNotifier;
   /** Replaces the authorised keys of the other nodes. Only for links with keys. */
   authorise(authorised: KeysByNode): void;
-  /** Whether this key of a member stays valid although it is in no file. */
+  /** Whether a member's key stays valid although no key file lists it. */
   keepsTrusting(member: NodeId, key: PublicKeyBytes): boolean;
   /** Puts a new key of this node into the member registry. Resolves when the key may be used. */
   announceKey(key: PublicKeyBytes): Promise<void>;
@@ -144,7 +151,7 @@ export interface Replica {
   readonly memberOperations: MemberOperations;
   /** The status of this node. It is cheap to compute. */
   status(): NodeStatus;
-  /** The status after a test of whether the disk answers, which takes up to `limits.diskStallMs`. */
+  /** The status after a test of the disk, which takes up to `limits.diskStallMs`. */
   checkedStatus(): Promise<NodeStatus>;
   /** The counters and measurements of this node since its start. */
   metrics(): NodeMetrics;
@@ -159,13 +166,13 @@ export type MemberChangeOptions = {
   readonly deadlineAt: number;
   /** Members and invitations that are newer than this revision are left alone. */
   readonly asOf: number;
-  /** The record name of the caller's token or certificate. Revoking that ends the caller's invitations. */
+  /** The record name of the caller's token or certificate. Revoking it ends its invitations. */
   readonly author: string | null;
 };
 
 export interface MemberOperations {
   invite(name: NodeId, options: MemberChangeOptions): MemberAnswer<NewInvitation>;
-  /** Invites nodes that choose their names. The earlier invitation of this kind ends. */
+  /** Makes one invitation for `count` self-named nodes, and ends the previous such one. */
   inviteSeveral(count: number, options: MemberChangeOptions): MemberAnswer<NewInvitation>;
   /** Ends the invitation of `inviteSeveral`, if there is one. */
   withdraw(options: MemberChangeOptions): MemberAnswer<void>;
@@ -173,7 +180,7 @@ export interface MemberOperations {
   remove(name: NodeId, options: MemberChangeOptions): MemberAnswer<Removal>;
   /** Removes a member that is down, and invites a node with the same name. */
   replace(name: NodeId, options: MemberChangeOptions): MemberAnswer<NewInvitation & Removal>;
-  /** Invites `name`. A member with that name is removed, also if it has only just joined. */
+  /** Invites `name`, and removes an unreachable member of that name, even a new one. */
   inviteAnew(name: NodeId, options: MemberChangeOptions): MemberAnswer<NewInvitation>;
   /** Records the address at which a member runs now. */
   move(name: NodeId, to: Location, deadlineAt: number): MemberAnswer<void>;
@@ -226,7 +233,7 @@ export type NodeMetrics = {
     readonly ignored: number;
     /** How often this node, as leader, has confirmed for reads that it still leads. */
     readonly readRounds: number;
-    /** On the leader: the last index up to which each follower's synced log equals its own. */
+    /** On the leader: Raft's match index of each follower. */
     readonly matched: ReadonlyMap<NodeId, number>;
     /** The number of entries in each AppendEntries message that is not empty. */
     readonly appendEntries: Distribution;

@@ -1,6 +1,6 @@
 /**
- * The files about the cluster's authority in a data directory: `ca.pem` for clients, and `authority`
- * for the next start, when the state may be behind until the node has found a leader.
+ * Keeps two files about the cluster's certificate authority in the data directory. `ca.pem` is for
+ * clients. `authority` is for the next start, when the state may be behind until there is a leader.
  */
 
 import {
@@ -46,7 +46,10 @@ export class AuthorityFiles {
     this.#log = log;
   }
 
-  /** Reads the stored authority. Ignores a damaged copy, but fails if `ca.pem` is of another authority. */
+  /**
+   * Reads the stored authority. Ignores a damaged copy, but fails if `ca.pem` is of another
+   * authority.
+   */
   read(): Result<Stored<ClusterTrust> | undefined, string> {
     if (this.#isPemForeign()) {
       return err(
@@ -83,7 +86,8 @@ export class AuthorityFiles {
     if (!copied.ok) return describeStorageError(copied.error);
     const pem = trustedCertificates(trust.authority);
     try {
-      // Programs that watch the file should see only real changes.
+      // The file is written only if it differs, so that programs that watch it see only real
+      // changes.
       if (pem !== this.#readPem()) await writeDurably(this.#place.disk, this.#pemPath, utf8(pem));
       return null;
     } catch (error) {

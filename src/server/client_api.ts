@@ -39,18 +39,18 @@ import { ClientPort, type ClientPortTls } from "./client_port.ts";
 
 export type ClientApi = {
   readonly inProcess: InProcessHttp;
-  /** Undefined: clients need not authenticate. */
+  /** The token for local administration. Undefined if clients need not authenticate. */
   readonly operator: OperatorToken | undefined;
   readonly policy: PolicyInForce;
-  /** Undefined: there is no server. */
+  /** Undefined if the node serves no HTTP. */
   readonly http: HttpServer | undefined;
-  /** Undefined: there is no server, or it has no files for TLS. */
+  /** Undefined if the node serves no HTTP, or has no certificate files. */
   readonly certificate: ServerCertificate | undefined;
-  /** Undefined: the node does not use the authority of the cluster. */
+  /** Undefined if the node does not use the cluster's own certificate authority. */
   readonly clusterTls: ClusterTls | undefined;
 };
 
-/** `openFilesMax`: the limit on open files, if it has reduced the connections. */
+/** How many clients may connect. `openFilesMax` is set if the open file limit reduced that. */
 export type FileBudget = { readonly connectionsMax: number; readonly openFilesMax?: number };
 
 type Backend = FileBudget & {
@@ -94,7 +94,10 @@ export async function openClientApi(
   return http.ok ? ok({ ...api, ...http.value }) : http;
 }
 
-/** Opens the port for clients before there is a node. */
+/**
+ * Opens the port for clients while the node still loads its data, so that health probes get
+ * answers.
+ */
 export async function openLoadingPort(
   options: KevaNodeOptions,
   budget: FileBudget,
@@ -139,7 +142,7 @@ function httpOptions(
   };
 }
 
-/** `issued` has the credentials from the cluster's authority, if the node uses that. */
+/** The client port's TLS settings. Credentials `issued` by the cluster's CA take precedence. */
 function portTls(
   { config, tls }: KevaNodeOptions,
   issued: TlsCredentials | undefined,
@@ -236,8 +239,8 @@ function complete(files: TlsFiles): TlsCredentials {
 }
 
 /**
- * Writes the file `operator.token`, with which a user who can read the files of a node can administer
- * it. If clients need not authenticate, removes the token file of an earlier start.
+ * Writes the file `operator.token`, with which a user who can read the files of a node can
+ * administer it. If clients need not authenticate, removes the token file of an earlier start.
  */
 async function operatorToken(
   config: Config,

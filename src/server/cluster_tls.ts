@@ -1,6 +1,6 @@
 /**
- * TLS with the authority of the cluster. The node signs its own certificate, so it renews it without
- * a quorum. The key of that certificate is only in memory.
+ * TLS with the cluster's own certificate authority. The node signs its own certificate, so it
+ * renews it without a quorum. The key of that certificate is only in memory.
  *
  * Until the node knows the authority, it uses one of its own that nobody trusts. So its port speaks
  * TLS from the start, and probes that verify nothing get their answers.
@@ -64,9 +64,15 @@ type OwnCertificate = Pick<TlsCredentials, "certificate" | "privateKey"> & {
   readonly expiresMs: number;
 };
 
-/** The wall clock may jump, so it is checked regularly. A timer for the renewal could be late. */
+/**
+ * How often the certificate's expiry is checked. A single timer could be late if the wall clock
+ * jumps.
+ */
 const CHECK_INTERVAL_MS = 1_000;
-/** A new cluster has raised its level within this time, so a low level is reported only afterwards. */
+/**
+ * A format level too low for a certificate authority is reported only after this time, in which a
+ * new cluster raises its level.
+ */
 const LEVEL_WAIT_MS = 5_000;
 const LOCAL_HOSTS = ["localhost", "127.0.0.1", "::1"];
 
@@ -74,7 +80,7 @@ export class ClusterTls implements AuthorityInUse {
   readonly #options: ClusterTlsOptions;
   readonly #store: AuthorityFiles;
   #files: TlsFiles;
-  /** The authority in use. Its revision is -1 while it is the node's temporary one. */
+  /** The certificate authority in use. Its revision is -1 while it is the node's temporary one. */
   #trust: Stored<ClusterTrust>;
   #own: OwnCertificate | undefined;
   #port: TlsPort | undefined;
@@ -148,7 +154,7 @@ export class ClusterTls implements AuthorityInUse {
     this.#review();
   }
 
-  /** Takes the content of files that have changed. */
+  /** Switches to the credentials from reloaded files. */
   use(files: TlsFiles): void {
     this.#files = files;
     this.#publish();
@@ -162,14 +168,18 @@ export class ClusterTls implements AuthorityInUse {
 
   #review(): void {
     if (this.#unfollow === undefined) return;
-    // This is not deferred, so that a revocation is in force when this node confirms that it has applied it.
+    // Changes are published synchronously, so that a revocation is in force by the time this node
+    // confirms that it has applied it.
     if (this.#follow()) this.#publish();
     if (this.#isOfCluster) this.#store.keep(this.#trust);
     else if (!this.#isCreating) void this.#create();
     if (!this.#isSigning && this.#isDue) void this.#renew().then(() => this.#publish());
   }
 
-  /** Returns whether the authority or its client certificates have changed. */
+  /**
+   * Takes the certificate authority and the valid client certificates from the replicated state.
+   * Returns whether they have changed.
+   */
   #follow(): boolean {
     const { replica } = this.#options;
     const { recordsVersion: revision, applied } = replica.state;
@@ -185,7 +195,10 @@ export class ClusterTls implements AuthorityInUse {
     return this.#trust.revision >= 0;
   }
 
-  /** Creates the cluster's authority. Any node does this, because the leader may not have the setting. */
+  /**
+   * Creates the cluster's certificate authority. Any node may, as the leader may lack
+   * `tls.authority`.
+   */
   async #create(): Promise<void> {
     const { ports, replica, log } = this.#options;
     this.#isCreating = true;
@@ -247,7 +260,10 @@ export class ClusterTls implements AuthorityInUse {
   }
 }
 
-/** A loading node has no state yet, so it uses the authority that it knew when it last ran. */
+/**
+ * The TLS credentials of a node that is still loading. It has no state yet, so it uses the
+ * certificate authority that it stored when it last ran.
+ */
 export async function credentialsWhileLoading(
   options: Omit<ClusterTlsOptions, "replica">,
 ): Promise<Result<TlsCredentials, string>> {

@@ -39,10 +39,13 @@ type OneOfMany = {
   readonly http?: boolean;
 };
 
-/** The node of a single-node cluster. Its ports exist only in memory, unless the option `port` is set. */
+/**
+ * The node of a single-node cluster. Its ports exist only in memory, unless the option `port` is
+ * set.
+ */
 const ALONE = { identity: "keva", address: "127.0.0.1", peerPort: 1, userPort: 2 };
 
-/** Throws an Error if the options are not valid. */
+/** Converts the options of `KevaNode.open` for `KevaNode.start`. Throws if they are invalid. */
 export function embeddedOptions(options: OpenOptions): KevaNodeOptions {
   const ports = realPorts();
   const log = options.log ?? silentLog;
@@ -51,7 +54,8 @@ export function embeddedOptions(options: OpenOptions): KevaNodeOptions {
     const text = configText([{ ...ALONE, userPort: port ?? ALONE.userPort }]);
     const config = configFromText(text, { identity: ALONE.identity, workingDirectory: directory });
     const inside = new MemoryNetwork(ports.clock).at(ALONE.address);
-    // Only clients can connect from outside, since there are no other nodes.
+    // There are no other nodes, so the peer port exists only in memory. Only the client port is
+    // real.
     const listen: Network["listen"] = (address, accept) =>
       address.port === ALONE.peerPort
         ? inside.listen(address, accept)
@@ -70,7 +74,7 @@ export function embeddedOptions(options: OpenOptions): KevaNodeOptions {
 
 type Place = typeof ALONE;
 
-/** A configuration without keys. */
+/** The text of a `keva.toml` for `nodes`, without keys. */
 export function configText(nodes: readonly Place[], settings = ""): string {
   const tables = nodes.map(({ identity, address, peerPort, userPort }) =>
     `[[node]]\nidentity = "${identity}"\naddress = "${address}"\nkeva_port = ${peerPort}\n` +

@@ -23,9 +23,15 @@ import { type Node, type NodeMember, type StartError, startNode } from "../node/
 import { groupKeysByNode, KeyRing } from "../service/mod.ts";
 import type { KevaNodeOptions } from "./options.ts";
 
-/** This many clients are allowed however few files may be opened, so an operator can find the problem. */
+/**
+ * This many clients may connect even if the limit on open files is too low, so an operator can get
+ * in.
+ */
 const CONNECTIONS_MIN = 8;
-/** After this time, `stop` fails pending requests with an error that says whether a write may happen. */
+/**
+ * After this time, `stop` fails pending requests with an error that says whether a write may
+ * happen.
+ */
 const STOP_TIMEOUT_MS = 3_000;
 /** The HTTP server waits longer than `STOP_TIMEOUT_MS`, so that those errors are still sent. */
 const DRAIN_TIMEOUT_MS = 4_000;
@@ -54,7 +60,8 @@ export class KevaNode {
     this.#parts = parts;
     this.done = done;
     const bound = parts.api.http?.address ?? { host: self.address, port: self.userPort };
-    // `listen` can be a wildcard such as 0.0.0.0, to which nobody can connect.
+    // `listen` can be a wildcard such as 0.0.0.0, so the node's configured address is reported
+    // instead.
     this.userAddress = parts.config.listen === undefined ? bound : { ...bound, host: self.address };
     this.peerAddress = { host: self.address, port: self.peerPort };
   }
@@ -108,8 +115,8 @@ export class KevaNode {
       replaceAfterMs: config.cluster.replaceAfterMs,
       sharedSettings: {
         ...config.sharedSettings,
-        // This is set even if a program made the configuration, so that no new member serves
-        // strangers.
+        // Invited nodes inherit the need to authenticate even if no file sets it, so that no new
+        // member serves anonymous clients.
         ...isAuthenticated(config) && { "access.clients": "authenticated" },
         wait_time: String(config.self.electionTimeoutMs / 1000),
       },
@@ -163,8 +170,8 @@ export class KevaNode {
     const done = halted.promise.then(async (reason) => {
       api.value.inProcess.close();
       void api.value.clusterTls?.stop();
-      // A node that is out of service, such as a removed one, can still refuse the requests that are
-      // on their way. Their clients would otherwise not know that they had no effect.
+      // A node that is out of service, such as a removed one, can still refuse the requests that
+      // are on their way. Their clients would otherwise not know that they had no effect.
       if (node.outage !== null) await api.value.http?.drain(REFUSING_TIMEOUT_MS);
       else api.value.http?.close();
       return reason;
@@ -193,7 +200,10 @@ export class KevaNode {
     return this.#parts.node.status().role === "leader";
   }
 
-  /** Whether this node knows that the first start of its cluster is over, so that a node may fail. */
+  /**
+   * Whether the cluster's bootstrap is over, as far as this node knows. Until then it needs all
+   * nodes.
+   */
   get isFounded(): boolean {
     return !this.#parts.node.consensus.isBootstrapping;
   }
@@ -211,9 +221,11 @@ export class KevaNode {
 
   /**
    * Reloads the keys of nodes, the server certificate and the policy, and resolves when they are in
-   * force. Errors are logged. A file that hangs counts as an error, and is reloaded when it answers.
+   * force. Errors are logged. A file that hangs counts as an error, and is reloaded when it
+   * answers.
    *
-   * New requests wait for the policy, for some seconds if a file hangs. With `background` they do not.
+   * New requests wait for the policy, for some seconds if a file hangs. With `background` they do
+   * not.
    */
   async reload({ background = false }: { readonly background?: boolean } = {}): Promise<void> {
     const { keyRing, api } = this.#parts;
@@ -247,7 +259,7 @@ function affordable(wanted: number, reserved: number, process: Process, log: Log
   return { connectionsMax: connections, openFilesMax: spare + (process.usage().openFiles ?? 0) };
 }
 
-/** Undefined: there are no scheduled backups. */
+/** The schedule and destination of backups, or undefined if none are configured. */
 function backupPlan(options: KevaNodeOptions): BackupPlan | undefined {
   const { config: { backup }, ports } = options;
   if (backup?.to === undefined) return undefined;

@@ -9,10 +9,13 @@ import type { Clock, Log, Result, Timer } from "../base/mod.ts";
 import type { Node } from "../node/mod.ts";
 import type { LoadStep } from "../storage/mod.ts";
 
-/** Progress is shown only from this much data on. With less, only a busy machine makes a start slow. */
+/** Progress is shown only once this much data was read. Smaller starts are normally quick. */
 const LARGE_BYTES = 32 * 1024 * 1024;
 const INTERVAL_MS = 2_000;
-/** Requests on their way get this time to be refused, so that their clients know that they had no effect. */
+/**
+ * Before the temporary port closes, open requests get this long to be refused, so that their
+ * clients know that they had no effect.
+ */
 const DRAIN_TIMEOUT_MS = 500;
 
 type Port = Result<Pick<HttpServer, "drain">, string>;
@@ -20,7 +23,7 @@ type Port = Result<Pick<HttpServer, "drain">, string>;
 export type LoadProgressOptions = {
   readonly clock: Clock;
   readonly log: Log;
-  /** Undefined: the node has no port for clients. */
+  /** Opens the client port for health probes. Undefined if the node has no such port. */
   readonly openPort: (() => Promise<Port>) | undefined;
 };
 
@@ -46,7 +49,10 @@ export class LoadProgress {
     this.#timer ??= this.#options.clock.every(INTERVAL_MS, () => this.#show());
   }
 
-  /** Called when the files are read. Reports the progress until `node` has applied its committed log. */
+  /**
+   * Called when the files are read. Reports the progress until `node` has applied its committed
+   * log.
+   */
   follow(node: Pick<Node, "status" | "replayed">): void {
     if (this.#timer === undefined) return;
     const { applied, commit } = node.status();

@@ -16,7 +16,7 @@ export type KevaNodeOptions = {
     readonly certificateSigner?: CertificateSigner;
   };
   readonly log: Log;
-  /** Absent: nodes do not prove who they are. */
+  /** The keys with which nodes authenticate each other. Absent: they do not. */
   readonly keys?: NodeKeys | undefined;
   /** The certificates and keys from the files that `config.tls` names. */
   readonly tls?: NodeTls | undefined;
@@ -24,6 +24,6 @@ export type KevaNodeOptions = {
   readonly outside?: S3Environment;
   /** If false, the node opens no port for clients, and is used only through `KevaNode.client()`. */
   readonly http?: boolean;
-  /** For `keva replica`. `tend` gets the inner node, whose type is no part of the library. */
+  /** Set by `keva replica`. `tend` is called with the started node, whose type is not public. */
   readonly autopilot?: { readonly needsTwoVoters?: boolean; tend(node: object): void } | undefined;
 };

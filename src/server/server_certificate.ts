@@ -1,4 +1,4 @@
-/** A certificate from files that a node shows to clients: its renewal, its faults, and its expiry. */
+/** A certificate from files that a node shows to clients: its renewal, faults and expiry. */
 
 import type { TlsCounters } from "../api/mod.ts";
 import type {
@@ -12,18 +12,21 @@ import type {
 } from "../base/mod.ts";
 import { thresholds } from "../diagnosis/mod.ts";
 
-/** The credentials from files. All are optional, because the cluster's authority can replace them. */
+/** The credentials from files. All are optional, as the cluster's authority can replace them. */
 export type TlsFiles = Partial<TlsCredentials>;
 
 export function hasCertificate(files: TlsFiles): files is TlsCredentials {
   return files.certificate !== undefined && files.privateKey !== undefined;
 }
 
-/** The server certificate and a function that reads it again. Both only return valid credentials. */
+/** The server certificate, and a function that reads it again. Both give only valid credentials. */
 export type NodeTls = {
   readonly credentials: TlsFiles;
   readonly source: () => Result<TlsFiles, string>;
-  /** Copies the files into memory before `source` is called, so that `source` never waits for a disk. */
+  /**
+   * Copies the files into memory before `source` is called, so that `source` never waits for a
+   * disk.
+   */
   readonly refresh?: RefreshFiles;
 };
 
@@ -52,7 +55,10 @@ export class ServerCertificate {
     return certificate;
   }
 
-  /** If the new certificate is not valid, logs the reason and keeps the old one. */
+  /**
+   * Reads the certificate files again. If they are not valid, logs why and keeps the old
+   * certificate.
+   */
   async reload(): Promise<void> {
     const { tls, log, listener } = this.#options;
     if (tls.refresh !== undefined) await tls.refresh(() => void this.reload());
@@ -69,7 +75,7 @@ export class ServerCertificate {
   }
 
   /**
-   * Logs the expiry and faults of the certificate. It is used anyway, because some clients may
+   * Logs the expiry and faults of the certificate. A faulty one is still used, as clients may
    * accept it.
    */
   async #report(credentials: TlsFiles): Promise<void> {

@@ -19,7 +19,10 @@ const USER_PORT = 2;
 /** How often `leader()` checks whether a leader was elected. */
 const LOOK_INTERVAL_MS = 5;
 
-/** Starts `count` nodes, named `n1` and so on. Resolves when it accepts writes and a node may fail. */
+/**
+ * Starts `count` nodes, named `n1` and so on. Resolves when the cluster is founded and accepts
+ * writes.
+ */
 export async function createTestCluster(
   count = 3,
   options: TestClusterOptions = {},
@@ -75,7 +78,8 @@ export class TestCluster {
   /** Waits for a leader that accepts writes, and returns its name. */
   async leader(): Promise<string> {
     while (true) {
-      // A node that has not heard of the end of the bootstrap would still wait for all others.
+      // All nodes must know that the bootstrap is over, or stopping one could block the next
+      // election.
       const isFounded = this.#running.values().every((node) => node.isFounded);
       for (const [name, node] of this.#running) {
         if (node.leads && isFounded) return name;

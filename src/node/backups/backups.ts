@@ -1,7 +1,7 @@
 /**
  * The schedule of backups. When one is due, the leader chooses a node, a follower if possible, and
- * names it in its own status. That node sees this, makes the backup, and shows the result in its own
- * status. Older versions ignore these fields, and are not chosen.
+ * names it in its own status. That node sees this, makes the backup, and shows the result in its
+ * own status. Older versions ignore these fields, and are not chosen.
  *
  * If a leader is replaced meanwhile, the next one finds the running backup in the same way. In rare
  * cases two nodes make one, which does no harm.
@@ -48,7 +48,10 @@ const BEGIN_MS_MAX = 30_000;
 const RETRY_MS_MIN = 30_000;
 /** A follower that lacks more entries than this is still catching up. */
 const LAG_MAX = 1_000;
-/** Closing waits a little longer than the cleanup of the store, so that the log can say what is left there. */
+/**
+ * How long closing waits for a running backup. It is a little longer than the backup store's own
+ * cleanup, so that the log can say which files were left behind.
+ */
 const CLOSE_TIMEOUT_MS = CLEANUP_MS + 250;
 
 type Task = { readonly id: string; readonly by: NodeId; readonly since: number };
@@ -67,14 +70,17 @@ export class Backups {
   #isLooking = false;
   #lookAt = 0;
   #isSearched = false;
-  /** The last backup as reported by other nodes or found in the store. The stored record may be newer. */
+  /**
+   * The last backup that other nodes reported or the backup store has. The replicated state may
+   * know a newer one.
+   */
   #learned: LastBackup | undefined;
-  /** As the chosen node: the present or last backup. */
+  /** The backup that this node is making, or has made last. */
   #job: Job | undefined;
-  /** As leader: who was chosen for the backup that is due. */
+  /** On the leader: the backup that is due, and the node that was chosen to make it. */
   #task: Task | undefined;
   #taskCount = 0;
-  /** As leader: the nodes whose attempts have failed since the last backup. */
+  /** On the leader: the nodes whose attempts have failed since the last successful backup. */
   readonly #failed = new Set<NodeId>();
   #failures = 0;
   #problem: string | undefined;
@@ -118,7 +124,7 @@ export class Backups {
     void this.#look().finally(() => this.#isLooking = false);
   }
 
-  /** Ends a backup that is being made, and waits briefly until its parts are removed. */
+  /** Aborts a running backup, and waits briefly until its incomplete files are removed. */
   close(): Promise<void> {
     this.#closed = true;
     this.#plan.store.interrupt?.();
@@ -181,8 +187,8 @@ export class Backups {
   }
 
   /**
-   * How much of the time since `atMs` may come from wrong clocks. It does not count towards a
-   * backup's age.
+   * How much of the time since `atMs` comes from time jumps that wrong clocks may have caused. That
+   * part does not count towards a backup's age.
    */
   #doubtfulSince(atMs: number): number {
     const { timeSetting } = this.#context.state();
@@ -215,15 +221,16 @@ export class Backups {
 
   get #isDue(): boolean {
     const { time } = this.#context;
-    // A jump of the time must be in the log first, or the chosen node would delete old backups by it.
+    // No backup is due until a jump of cluster time is in the log. The chosen node would otherwise
+    // take the jump for elapsed time, and delete old backups.
     if (!time.isKnown || time.jump !== null) return false;
     const ageMs = this.#nowMs() - (this.#last?.atMs ?? 0);
-    // The clocks of a cluster that was down may be set back.
+    // A negative age means that clocks were set back while the cluster was down, and counts as due.
     const isDue = ageMs >= this.#plan.everyMs || ageMs < 0;
     return isDue && this.#context.clock.now() >= this.#retryAt;
   }
 
-  /** Looks for backups from before the last start of all nodes. */
+  /** Looks in the backup store for the newest backup, which nodes may forget in a restart. */
   async #search(): Promise<void> {
     const newest = await this.#keeper.newest();
     this.#isSearched = true;
@@ -231,7 +238,10 @@ export class Backups {
     else this.#context.log.warn("backups not found", { reason: newest.error });
   }
 
-  /** Prefers followers, then the node that made the last backup, so that its directory has them all. */
+  /**
+   * Chooses the node for the next backup. It prefers followers, and among them the one that made
+   * the last backup, so that backups to a local directory stay together.
+   */
   #choose(nodes: readonly NodeStatus[]): NodeId {
     const { self, raft } = this.#context;
     const able = nodes.filter((status) =>
@@ -261,7 +271,7 @@ export class Backups {
       this.#failed.clear();
       this.#failures = 0;
       this.#problem = undefined;
-      // Even if cluster time jumps, the next backup does not start at once.
+      // Half an interval must pass on the monotonic clock, so a time jump starts no backup at once.
       this.#retryAt = this.#context.clock.now() + this.#plan.everyMs / 2;
       return void this.#record();
     }
@@ -271,13 +281,13 @@ export class Backups {
     this.#retryAt = this.#context.clock.now() + pauseMs;
   }
 
-  /** Writes the last known backup into the replicated state, if the cluster's level allows it. */
+  /** Writes the last known backup into the replicated state, if the format level allows it. */
   async #record(): Promise<void> {
     const { state, execute } = this.#context;
     const last = this.#learned;
     if (last === undefined || state().level < SETTINGS_LEVEL) return;
     if (!isNewer(last, this.#recorded)) return;
-    // After a failure, the next look tries again.
+    // A failure is ignored, because the leader's next periodic check tries again.
     const command = recordBackupCommand(last, this.#clusterId);
     await execute(command, this.#context.clock.now() + limits.requestTimeoutMs);
   }
@@ -306,13 +316,13 @@ export class Backups {
       else if (pruned.value > 0) log.info("old backups deleted", { count: pruned.value });
     }
     this.#job = { id, isRunning: false, ...!made.ok && { problem: made.error } };
-    // Copying and checking take tens of MiB, which would stay with the process.
+    // Copying and checking a backup takes tens of MiB, so this returns them to the system.
     if (!this.#closed) node.ports.process.returnMemory?.();
   }
 
   /**
-   * Copies a snapshot file that has all writes acknowledged so far. With a file as the source, a slow
-   * store costs no memory, because no old versions of items are kept for it.
+   * Copies an up-to-date snapshot file to the backup store. Streaming the live state instead would
+   * keep old versions of items in memory for as long as a slow store takes.
    */
   async #save(): Promise<Result<StoredBackup, string>> {
     const { clock, linearize, snapshots } = this.#context;

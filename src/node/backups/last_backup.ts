@@ -1,7 +1,7 @@
 /**
- * The last valid backup of the cluster. It is a record of the kind `setting`, whose body is JSON, so
- * that every node knows it after a restart. Clusters of level 1 have no settings; there, nodes learn it
- * from each other and from the place of the backups.
+ * The last valid backup of the cluster. It is a record of the kind `setting`, whose body is JSON,
+ * so that every node knows it after a restart. Clusters of format level 1 have no settings; there,
+ * nodes learn it from each other and from the backup store.
  */
 
 import { fromUtf8, utf8 } from "../../base/mod.ts";
@@ -11,7 +11,10 @@ import type { LastBackup } from "../../wire/mod.ts";
 const RECORD = { of: "setting", name: "backup" } as const;
 export const SETTINGS_LEVEL = 2;
 
-/** The last backup that this cluster has recorded. A record from before a restore has another id. */
+/**
+ * The last backup in the replicated state, unless a restore brought that record from another
+ * cluster.
+ */
 export function recordedBackup(state: KvState, clusterId: string): LastBackup | undefined {
   const record = state.record(RECORD.of, RECORD.name);
   const text = record && fromUtf8(record.body);
@@ -24,7 +27,7 @@ export function recordBackupCommand(last: LastBackup, clusterId: string): Write 
   return { checks: [], mutations: [{ kind: "setRecord", ...RECORD, body }] };
 }
 
-/** Validates JSON from another node, which may run another version. Undefined if it is not valid. */
+/** Validates a backup report from another node, which may run another version. */
 export function readLastBackup(given: unknown): LastBackup | undefined {
   const { atMs, revision, path, by } = (given ?? {}) as Partial<LastBackup>;
   const isValid = Number.isSafeInteger(atMs) && Number.isSafeInteger(revision) &&
@@ -32,7 +35,7 @@ export function readLastBackup(given: unknown): LastBackup | undefined {
   return isValid ? { atMs, revision, path, by } as LastBackup : undefined;
 }
 
-/** Compares by revision first, because clocks can be set back. */
+/** Whether backup `last` is newer. Revisions decide first, because clocks can be set back. */
 export function isNewer(last: LastBackup, other: LastBackup | undefined): boolean {
   if (other === undefined) return true;
   return last.revision > other.revision ||

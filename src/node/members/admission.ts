@@ -22,10 +22,13 @@ import {
 import type { ReceivedCall } from "../../peers/mod.ts";
 import type { Member, NodeId } from "../../raft/mod.ts";
 
-/** Machines of the same size report slightly different amounts of memory. */
+/**
+ * A new node's quota may be this much too small, as equal machines report slightly different
+ * memory.
+ */
 const SIZE_TOLERANCE = 0.95;
 
-/** The registry change that adds the caller. Its version stays empty until the node has all data. */
+/** The registry change that adds the caller. `version` stays empty until it has all data. */
 export function admissionChange(
   { id, directory, host }: ReceivedCall,
   invitation: StoredInvitation,
@@ -59,7 +62,7 @@ export function checkNewMember(
   { id: name, directory }: Member,
 ): string | null {
   if (!isNodeName(name)) return `the name of a node must be ${NODE_NAME_RULE}`;
-  // Entries are stored by data directory, so the new entry would overwrite the existing one.
+  // A known data directory is refused, because registry entries are keyed by it and would collide.
   const known = [...registry.entries, ...registry.removed].find((one) =>
     one.directory === directory
   );
@@ -70,7 +73,10 @@ export function checkNewMember(
   return isFull ? `a cluster has at most ${limits.nodesMax} members` : null;
 }
 
-/** A node as large as the smallest member is admitted, so that a full cluster can replace members. */
+/**
+ * Why a new node has too little room for the cluster's data, or null. A node as large as the
+ * smallest member is always admitted, so that a full cluster can replace members.
+ */
 export function checkQuota(
   { level, usedBytes, quotaBytes }: KvState,
   name: NodeId,
@@ -82,7 +88,10 @@ export function checkQuota(
     `${bytesText(usedBytes)}; give it more memory or a higher storage.quota_bytes, and try again`;
 }
 
-/** Finds a member that has the new node's name or address. A leaving member's successor may reuse both. */
+/**
+ * Finds a member that has the new node's name or address. A leaving member's successor may reuse
+ * both.
+ */
 export function conflictOf(
   registry: StoredRegistry,
   name: NodeId,

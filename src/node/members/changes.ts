@@ -1,9 +1,10 @@
 /**
  * The changes of members that operators and new nodes ask for. Any node serves them: it checks them
- * against the current member registry, and writes them only if the registry is still the same (M3).
+ * against the current member registry, and writes them only if the registry is still the same
+ * (invariant M3).
  *
- * Invariant M6: a request changes no member or invitation that is newer than what its caller knew. So
- * it does no harm if it arrives late, or twice.
+ * Invariant M6: a request changes no member or invitation that is newer than what its caller knew.
+ * So it does no harm if it arrives late, or twice.
  *
  * The leader then adapts Raft's membership (reconciler.ts), and each node its links
  * (local_registry.ts).
@@ -153,7 +154,10 @@ export class MemberChanges implements MemberOperations {
     });
   }
 
-  /** Whether the member has replaced another one and is still catching up, which an empty version shows. */
+  /**
+   * Whether the member has replaced one of the same name, and is still catching up or not yet a
+   * voter.
+   */
   #isNewSuccessor(
     { removed }: StoredRegistry,
     { id, directory, version, desiredRole }: RegistryEntry,
@@ -174,7 +178,8 @@ export class MemberChanges implements MemberOperations {
 
   async move(name: NodeId, to: Location, deadlineAt: number): MemberAnswer<void> {
     const { node, registry } = this.#parts;
-    // The member is called first, because the cluster may have no majority until it is found again.
+    // The member is called at its new address first, because the cluster may lack a majority
+    // without it.
     const found = name === node.self
       ? { ...registry.self, location: ownLocation(node) }
       : await this.#discovery.visit([name], peerAddressOf(to));
@@ -244,7 +249,7 @@ export class MemberChanges implements MemberOperations {
     });
   }
 
-  /** Adds a node that had joined the old cluster, and was restored from the same backup. */
+  /** Admits a node to a restored cluster if it had joined the old one and has the same backup. */
   readmit(
     caller: ReceivedCall,
     { location, registry: theirs }: Introduction,
@@ -268,7 +273,10 @@ export class MemberChanges implements MemberOperations {
     });
   }
 
-  /** Stores an invitation together with the changes of `plan`, and withdraws earlier ones for the name. */
+  /**
+   * Stores an invitation together with the changes of `plan`, and withdraws earlier ones for the
+   * name.
+   */
   async #invite(
     name: NodeId,
     { deadlineAt, asOf, author, count }: MemberChangeOptions & { readonly count?: number },
@@ -310,7 +318,7 @@ export class MemberChanges implements MemberOperations {
     return ok({ name, invitation: new Secret(text), expiresMs });
   }
 
-  /** Whether the member runs. The leader is asked too, because only its link to this node may be down. */
+  /** Whether the member runs. The leader is asked too, in case only our link is down. */
   async #isUp(name: NodeId): Promise<boolean> {
     const { ask, raft: { leader } } = this.#parts;
     const [own, leaders] = await Promise.all([ask(name), leader ? ask(leader) : undefined]);
@@ -331,7 +339,7 @@ export class MemberChanges implements MemberOperations {
   }
 
   #withdrawn(registry: StoredRegistry, name: NodeId): StoredInvitation[] {
-    // Expired ones are withdrawn too, because they may still be valid by the time that another node knows.
+    // Expired invitations are withdrawn too (time 0), because another node's clock may be behind.
     return openInvitations(registry, 0).filter((one) => one.name === name)
       .map((one) => ({ ...one, expiresMs: 0 }));
   }
@@ -345,7 +353,8 @@ export class MemberChanges implements MemberOperations {
       return wasKnown ? ok(null) : unknown(registry, name);
     }
     if (entry.desiredRole === "leaving") return ok(null);
-    // On a full disk the log, and so the membership, may be behind the state.
+    // With a full disk, Raft's membership may lag behind the registry, so no removal can be
+    // checked.
     if (raft.commit < registry.revision) {
       return busy("this node could not store the latest changes");
     }
@@ -377,7 +386,10 @@ export class MemberChanges implements MemberOperations {
     return { name, isComplete, voters };
   }
 
-  /** Returns a registry with the change. Plans again if another change was faster. */
+  /**
+   * Commits the change that `plan` makes, and returns the resulting member registry. Plans again if
+   * another change came first.
+   */
   async #change(
     deadlineAt: number,
     plan: (registry: StoredRegistry) => Plan | Promise<Plan>,
@@ -410,7 +422,7 @@ export class MemberChanges implements MemberOperations {
     const confirmed = await linearize(deadlineAt);
     if (!confirmed.ok) return confirmed;
     const isOld = () => level.min < REGISTRY_LEVEL && !raft.isBootstrapping;
-    // A new cluster writes its first registry a moment after it has begun to serve.
+    // A new cluster writes its first member registry just after it begins to serve, so this waits.
     await this.#until(deadlineAt, () => registry.applied !== null || isOld());
     if (registry.applied !== null) return ok(registry.applied);
     return isOld()

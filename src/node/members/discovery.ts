@@ -1,8 +1,8 @@
 /**
- * Finds members to which there is no link. This node calls them, and its seeds, and both sides tell
- * each other where they are and which member registry they know. So a node that was away learns of
- * new members, of new addresses, and of its own removal. The log cannot do this, because it arrives
- * over links. Nobody becomes a member in this way.
+ * Finds members to which there is no link. This node calls them, and its seeds (configured DNS
+ * names), and both sides tell each other where they are and which member registry they know. So a
+ * node that was away learns of new members, of new addresses, and of its own removal. The log
+ * cannot do this, because it arrives over links. Nobody becomes a member in this way.
  */
 
 import {
@@ -51,7 +51,10 @@ export class Discovery {
   /** The addresses that are being called. */
   readonly #busy = new Set<string>();
   #pauseMs = PAUSE_MS_MIN;
-  /** The first search starts at once, so that a node learns of a restore of its cluster before it votes. */
+  /**
+   * The first search starts at once, so that a node learns of a restore of its cluster before it
+   * votes.
+   */
   #searchAt = 0;
   #refusalCount = 0;
   /** Why the last member that answered has not admitted this node again after a restore. */
@@ -63,7 +66,10 @@ export class Discovery {
     this.seeds = new Seeds(parts, async (peers, at) => await this.visit(peers, at) !== undefined);
   }
 
-  /** Makes the next search come soon, because a link has broken or the registry has changed. */
+  /**
+   * Brings the next search for members forward, because a link has broken or the registry has
+   * changed.
+   */
   hurry(): void {
     const soon = this.#parts.clock.now() + PAUSE_MS_MIN;
     this.#searchAt = Math.min(this.#searchAt, soon);
@@ -83,7 +89,7 @@ export class Discovery {
     if (registry.newest === null && level.min < REGISTRY_LEVEL) return; // older nodes know no calls
     const { peers } = registry;
     for (const [id, addresses] of peers) {
-      // The leader may be a new member, which only the other nodes know.
+      // Without a leader even connected peers are called: they may know a new member that leads.
       if (links.isConnected(id) && raft.leader !== null) continue;
       for (const address of addresses) void this.#search([id], address);
     }
@@ -135,8 +141,8 @@ export class Discovery {
       if (theirs !== null && hasMember(theirs, caller)) otherCluster.examine(caller, theirs);
       return introduce(null);
     }
-    // Data from below level 4 has no term ids, so only the registry can show that it is an old
-    // copy.
+    // The caller has proved that this node lost data. Below format level 4, logs have no term ids
+    // to compare, so the caller's registry is checked to see whether this node runs on an old copy.
     if (isForgotten && theirs !== null) foreignRegistry.examine(theirs);
     const removal = this.#removalOf(caller, theirs);
     if (removal !== null) return introduce(removal);
@@ -146,14 +152,15 @@ export class Discovery {
     if (theirs !== null && hasMember(theirs, caller) && !registry.learn(theirs)) {
       otherCluster.examine(caller, theirs);
     }
-    // Without a key, nothing proves that the caller is the member, so an operator must confirm it.
+    // The caller's new address is taken only if it has proved its key. Without keys, an operator
+    // must confirm the address.
     if (caller.key !== null && !links.isUp(caller.id)) {
       registry.found(caller, peerAddressOf(location));
     }
     return introduce(registry.newest);
   }
 
-  /** Answers a caller with another cluster id. Null means that it is refused. */
+  /** Answers a call from a node with another cluster id. Null means that it is refused. */
   answerOtherCluster(caller: ReceivedCall, { registry: theirs }: Introduction): CallMessage | null {
     const notice = this.#checks.otherCluster.noticeFor(caller, theirs);
     return notice === null ? null : this.#introduce(notice);
@@ -171,7 +178,10 @@ export class Discovery {
       this.#parts.forks.received({ ...history, from: { id, directory } });
   }
 
-  /** If the caller was removed, returns the empty registry that tells it so without naming the members. */
+  /**
+   * If the caller was removed, returns the empty registry that tells it so without naming the
+   * members.
+   */
   #removalOf(caller: Member, theirs: MemberRegistry | null): MemberRegistry | null {
     const { newest, applied } = this.#parts.registry;
     if (newest === null || hasMember(newest, caller)) return null;
@@ -188,8 +198,8 @@ export class Discovery {
     if (this.#busy.has(name)) return;
     this.#busy.add(name);
     if (await this.visit(peers, address) === undefined) {
-      // The member may now be in a second cluster, which it notices only from a call with that
-      // cluster's id.
+      // The member may have founded a second cluster, and then answers only calls with that
+      // cluster's id. So this calls again with the ids that it may have.
       const { links, isStopped } = this.#parts;
       for (const cluster of this.#checks.otherCluster.idsToTry(peers)) {
         if (!isStopped()) await this.#call({ peers, address, self: { ...links.self, cluster } });

@@ -28,18 +28,19 @@ export class FirstStart {
     this.#waitUntil = parts.clock.now() + WAIT_MS;
   }
 
-  /** Whether the nodes that are here may bootstrap the cluster if they are a majority. */
+  /** Whether a majority of the configured nodes may found the cluster without the rest. */
   get #isMajorityEnough(): boolean {
     const { node, links, registry } = this.#parts;
     if (!this.#acceptsMajority || node.ports.clock.now() < this.#waitUntil) return false;
-    // A refusal or a member registry comes from a cluster that exists already.
+    // A refused link or a known member registry shows that the cluster exists already, so both
+    // forbid it.
     return links.refusals.size === 0 && registry.newest === null && this.#olderNodes.length === 0;
   }
 
-  /** What the first election waits for; null after the bootstrap. */
+  /** A sentence about what the first election waits for, or null once the cluster is founded. */
   get problem(): string | null {
     const { raft, links, registry, self } = this.#parts;
-    // Elections use the last membership in the log, even if it is not known to be committed.
+    // This checks the last membership in the log, committed or not, because elections use that one.
     if (!isBootstrapping(raft.membership) || registry.newest !== null) return null;
     const all = memberIds(raft.membership);
     const missing = all.filter((id) => id !== self && !links.isUp(id));
@@ -73,14 +74,14 @@ export class FirstStart {
   }
 
   /**
-   * A restored cluster always needs all founders, because a missing one may still run in the old
-   * cluster.
+   * Whether the cluster was restored from a backup. It then needs all of its first members, because
+   * a missing one may still run in the old cluster.
    */
   get #isRestored(): boolean {
     return this.#parts.epoch.some((byte) => byte !== 0);
   }
 
-  /** The members below level 4. They would never see the bootstrap as finished while a voter is missing. */
+  /** The members below format level 4, which cannot finish a bootstrap while a voter is missing. */
   get #olderNodes(): NodeId[] {
     const { raft, links } = this.#parts;
     return memberIds(raft.membership).filter((id) =>

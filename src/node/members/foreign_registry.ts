@@ -1,7 +1,7 @@
 /**
- * Notices a member registry that is not of this node's history. A registry is committed state (M1), so a
- * node that has caught up with its leader has applied every registry of its history. This also works below
- * level 4, and for a registry that the node took before the histories parted.
+ * Notices a member registry that comes from another log history than this node's. A registry is
+ * committed state (invariant M1), so a node that has caught up with its leader knows no newer one
+ * than it has applied. This check also works below format level 4, where terms have no ids.
  */
 
 import { limits, listText } from "../../base/mod.ts";

@@ -1,9 +1,10 @@
 /**
- * Makes the nodes that have joined follow the key files of the founders.
+ * Makes nodes that joined later follow the key files of the founders (the cluster's first members).
  *
- * Each founder tells the other members what its files say. A key of a founder is granted or revoked if
- * most of the other founders with a link say so; otherwise the member registry decides. The leader deletes
- * revoked keys from the registry, so that they stay revoked while no founder is heard.
+ * Each founder tells the other members what its files say. A key of a founder is granted or revoked
+ * if most of the other founders with a link say so; otherwise the member registry decides. The
+ * leader deletes revoked keys from the registry, so that they stay revoked while no founder is
+ * heard.
  */
 
 import { fromUtf8, hex, limits, type PublicKeyBytes, utf8 } from "../../base/mod.ts";
@@ -12,7 +13,7 @@ import type { NodeId } from "../../raft/mod.ts";
 import { type KeyVerdicts, withoutKeys } from "./local_registry.ts";
 import type { MemberParts } from "./parts.ts";
 
-/** The keys of each founder, in hexadecimal. */
+/** The public keys of each founding member, in hexadecimal, as one node's key files list them. */
 type KeyReport = Readonly<Record<NodeId, readonly string[]>>;
 
 /**
@@ -99,8 +100,8 @@ export class FounderKeys {
   }
 
   /**
-   * Deletes revoked keys from the registry, except those that this leader accepts: they would be
-   * put back.
+   * On the leader, deletes revoked keys from the member registry. It keeps keys that it accepts
+   * itself, because they would be put back.
    */
   async #store({ revoked }: KeyVerdicts): Promise<void> {
     const { self, clock, log, registry, raft, execute } = this.#parts;

@@ -1,7 +1,7 @@
 /**
- * The newest member registry that this node knows, and what follows from it for the links: which peers
- * there are, where to dial them, and with which keys. Until the cluster has a registry, all of this comes
- * from the configuration.
+ * The newest member registry that this node knows, and what follows from it for the links: which
+ * peers there are, where to dial them, and with which keys. Until the cluster has a registry, all
+ * of this comes from the configuration.
  *
  * Invariant N6: every link leads to a member with its recorded data directory. While none is
  * recorded, it leads to the first directory that was seen. A node with a member's name but another
@@ -43,7 +43,7 @@ import type { NodeOptions } from "../options.ts";
 
 const STORE_RETRY_MS = 1_000;
 
-/** What the founders' files say about the keys of founders; see `founder_keys.ts`. */
+/** The founding members' keys that most of their key files grant or revoke (`founder_keys.ts`). */
 export type KeyVerdicts = { readonly granted: KeysByNode; readonly revoked: KeysByNode };
 
 export class LocalRegistry {
@@ -52,12 +52,12 @@ export class LocalRegistry {
   readonly cluster: string;
   /** Called when peers, addresses or keys may have changed. */
   onChange = (): void => {};
-  /** The old cluster's registry, if this node was restored and had no registry of its own at the start. */
+  /** After a restore, the backup's member registry. Null if this node started with its own. */
   readonly inherited: StoredRegistry | null;
   readonly file: SideFile;
   readonly #node: NodeOptions;
   #newest: MemberRegistry | null = null;
-  /** The empty registry that says that this node was removed. */
+  /** The notice that this node was removed, which has the form of a registry without entries. */
   #removal: MemberRegistry | null = null;
   #applied: StoredRegistry | null = null;
   #predecessor: Predecessor | null = null;
@@ -68,7 +68,7 @@ export class LocalRegistry {
   #storing: Promise<void> | null = null;
   #storeAt = 0;
   #keysInFiles: KeysByNode;
-  /** Where members were found by a call, by their data directories. */
+  /** The addresses at which members have answered a search, by data directory. */
   readonly #found = new Map<string, Address>();
 
   constructor(node: NodeOptions, identity: Identity, state: KvState) {
@@ -82,17 +82,17 @@ export class LocalRegistry {
     this.inherited = this.#newest === null ? inheritedRegistry(state, this.cluster) : null;
   }
 
-  /** After a removal, this is the last registry that had this node. */
+  /** The newest known member registry. After this node's removal, the last one that listed it. */
   get newest(): MemberRegistry | null {
     return this.#newest;
   }
 
-  /** The registry in the applied state, which may be older. */
+  /** The member registry in the applied state. It may be older than `newest`. */
   get applied(): StoredRegistry | null {
     return this.#applied;
   }
 
-  /** The cluster from whose data this one was made. */
+  /** The cluster from whose backup this one was restored, or null. */
   get predecessor(): Predecessor | null {
     return this.#predecessor;
   }
@@ -136,7 +136,10 @@ export class LocalRegistry {
       "empty data directory";
   }
 
-  /** Call this after entries were applied. */
+  /**
+   * Takes over the member registry of `state` if it has changed. Call it after entries were
+   * applied.
+   */
   follow(state: KvState): void {
     if (state.recordsVersion === this.#recordsVersion) return;
     this.#recordsVersion = state.recordsVersion;
@@ -147,7 +150,8 @@ export class LocalRegistry {
     if (isSame) return;
     this.#predecessor = PREDECESSOR.get(state) ?? null;
     if (this.#take(applied)) return;
-    // A registry from another history may have the same revision.
+    // A registry learned from another log history may have the same revision, so the applied one
+    // wins.
     if (applied.revision === this.#newest?.revision && hasMember(applied, this.self)) {
       this.#newest = applied;
     }
@@ -161,10 +165,13 @@ export class LocalRegistry {
     this.onChange();
   }
 
-  /** Takes `registry` if it is newer (M1), and returns whether it was. */
+  /**
+   * Adopts a member registry from another node if it is newer (invariant M1). Returns whether it
+   * was.
+   */
   learn(registry: MemberRegistry): boolean {
-    // A provisional registry is only the guess of a restored node. A founder that took it would
-    // never found.
+    // A provisional registry is only a restored node's guess, and is ignored. A founding member
+    // that adopted it would never found the cluster.
     return !isProvisional(registry) && registry.revision !== this.#rejectedRevision &&
       this.#take(registry);
   }
@@ -227,9 +234,9 @@ export class LocalRegistry {
   }
 
   /**
-   * The keys of founders come from the founders' files, so that deleting a key there revokes it. Nodes
-   * that have joined follow these files. All other keys come from the registry, unless it has none because
-   * the cluster is only now getting keys.
+   * The public keys with which each member may connect. Those of founding members come from the
+   * founders' key files, so that deleting a key there revokes it. All other keys come from the
+   * member registry, unless it has none because the cluster is only now getting keys.
    */
   get authorised(): KeysByNode {
     const { granted, revoked } = this.#verdicts;
@@ -238,7 +245,7 @@ export class LocalRegistry {
       if (isFounder && !this.hasJoined) return [id, inFiles];
       const known = keys.length === 0 ? inFiles : keys;
       if (!isFounder) return [id, known];
-      // Links try the last key first, and that is the newest one in the registry.
+      // Links try the last key first, so the registry's keys, which end with the newest, come last.
       return [id, [
         ...withoutKeys(granted.get(id) ?? [], known),
         ...withoutKeys(known, revoked.get(id)),
@@ -247,8 +254,8 @@ export class LocalRegistry {
   }
 
   /**
-   * Whether `key` stays valid although it is in no file, because its owner has joined or is the
-   * only founder.
+   * Whether `key` stays valid although no key file lists it. That is so if its owner joined by
+   * invitation, or is the only founding member left.
    */
   keepsTrusting(id: NodeId, key: PublicKeyBytes): boolean {
     const entry = entryOf(this.#newest, id);
@@ -261,7 +268,7 @@ export class LocalRegistry {
 
   /**
    * The keys of non-members that may call this node: invited nodes, and also removed nodes and
-   * those of the predecessor cluster, which must learn that they have to stop.
+   * those of the cluster from which this one was restored, which must learn that they have to stop.
    */
   get guests(): PublicKeyBytes[] {
     const { invitations = [], removed = [] } = this.#applied ?? {};
@@ -270,7 +277,7 @@ export class LocalRegistry {
     );
   }
 
-  /** Why a node gets no link, for the logs of both nodes. Null if it is accepted. */
+  /** Why a connecting node is refused, for the logs of both nodes. Null if it is accepted. */
   checkMember({ id, directory }: Member, membership: Membership): string | null {
     const member = this.#newest === null ? memberOf(membership, id) : entryOf(this.#newest, id);
     if (member === undefined) return `${id} is no member of this cluster`;
@@ -280,7 +287,7 @@ export class LocalRegistry {
       `lost its data" in docs/runbooks.md before you run "keva member replace ${shellWord(id)}"`;
   }
 
-  /** Where the registry differs from what the configuration says about other nodes. */
+  /** Describes where the member registry differs from the configured nodes. */
   get contradictions(): string[] {
     const { members } = this.#node;
     const wrong = members.flatMap(({ id, location }) => {
@@ -297,7 +304,7 @@ export class LocalRegistry {
     return [...wrong, ...missing.map(({ id }) => `${id} is a member too`)];
   }
 
-  /** Writes the newest registry to the disk, unless it is there. Call it regularly, as it may fail. */
+  /** Writes the newest registry to disk if needed. Call it regularly, as a write may fail. */
   store(): void {
     const { ports } = this.#node;
     const registry = this.#removal ?? this.#newest;
@@ -319,7 +326,10 @@ export class LocalRegistry {
     await this.#storing;
   }
 
-  /** A damaged file is ignored, because the snapshot or another node usually has a registry too. */
+  /**
+   * Loads the stored member registry. A damaged file is ignored, because the snapshot or another
+   * node usually has a registry too.
+   */
   #load(): void {
     const { ports } = this.#node;
     const read = this.file.found;

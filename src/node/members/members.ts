@@ -1,8 +1,9 @@
 /**
- * The members of the cluster as one node sees them. It keeps the links in line with the member registry,
- * reports changes, and runs the other parts of this folder.
+ * The members of the cluster as one node sees them. It keeps the links in line with the member
+ * registry, reports changes, and runs the other parts of this folder.
  *
- * Invariant N10: a node that has taken the name of a removed member is never counted as that member.
+ * Invariant N10: a node that has taken the name of a removed member is never counted as that
+ * member.
  */
 
 import { ChangeNotifier, type PublicKeyBytes } from "../../base/mod.ts";
@@ -65,7 +66,7 @@ export class Members {
   #leader: NodeId | null = null;
   #listed: readonly ListedMember[];
   #version = 0;
-  /** Peers whose names stand for other data directories in Raft's membership. */
+  /** The peers that have taken the name of a removed member which Raft's membership still lists. */
   #reusedNames: ReadonlySet<NodeId> = new Set();
   /** Whether this node has founded a second cluster while the original one still runs. */
   #isInSecondCluster = false;
@@ -137,7 +138,7 @@ export class Members {
     return this.#isLeaving;
   }
 
-  /** Why this node cannot take part, and what to do. Null if nothing is known. */
+  /** Why this node cannot take part in the cluster, and what to do. Null if no problem is known. */
   get problem(): string | null {
     const { raft, links, registry, forks, self } = this.#parts;
     if (this.#isInSecondCluster) return secondClusterText(self);
@@ -159,19 +160,20 @@ export class Members {
     return this.#discovery.seeds.problems;
   }
 
-  /** The highest level that each member supports; null while it cannot be reached. */
+  /** The highest format level that each member supports; null while it cannot be reached. */
   get levels(): ReadonlyMap<NodeId, number | null> {
     const { links, level, self } = this.#parts;
     return new Map(this.ids.sort().map((id) => [id, id === self ? level.max : links.levelOf(id)]));
   }
 
   /**
-   * Whether `message` must be dropped (N10). The log of this node may be so old that it still has the
-   * removed member. The new node may then lead this one, but must neither vote for it nor follow it.
+   * Whether a Raft message must be dropped because it mistakes a new node for a removed member of
+   * the same name (invariant N10). While this node's log still lists the removed member, the new
+   * node may lead this one, but must neither vote for it nor follow it.
    */
   confusesMembers({ kind, from, to }: Message): boolean {
-    // A node of a second cluster must not vote, or the other founders of that cluster would go on
-    // serving.
+    // A node that has founded a second cluster by mistake drops all messages. With its vote, the
+    // other nodes of that cluster would go on serving.
     if (this.#isInSecondCluster) return true;
     this.#followMembership();
     return this.#reusedNames.size > 0 && this.#reusedNames.has(ANSWERS.has(kind) ? from : to);
@@ -181,7 +183,10 @@ export class Members {
     return this.#ownEntry.announceKey(key);
   }
 
-  /** Called once per turn, after entries were applied. */
+  /**
+   * Follows changes of registry, membership and leader. Called each turn, after entries are
+   * applied.
+   */
   review(): void {
     const { raft, registry, state } = this.#parts;
     registry.follow(state());
@@ -255,7 +260,8 @@ export class Members {
     this.#authorise();
     links.setPeers(registry.peers);
     registry.store();
-    // The node halts at once, because with its vote the other old nodes may have a majority.
+    // If a restored cluster has replaced this one, the node halts at once, because its vote could
+    // give the old nodes a majority.
     if (registry.isSucceeded) return halt(registry.removal as string, { isPermanent: true });
     this.#discovery.hurry();
     this.#compareAt = node.ports.clock.now() + GRACE_MS;
@@ -266,7 +272,10 @@ export class Members {
     links.authorise(registry.authorised, [...registry.guests, ...this.receipts.guests]);
   }
 
-  /** Stops serving in favour of the original cluster. A marker file keeps it so after a restart. */
+  /**
+   * Stops serving because this node is in a second cluster and the original one still runs. A
+   * marker file makes later starts fail too.
+   */
   #giveWay(): void {
     if (this.#isInSecondCluster) return;
     const { ports: { disk }, directory: path, self } = this.#parts.node;
@@ -307,7 +316,7 @@ export class Members {
     const reason = this.problem;
     if (reason === null) return;
     this.#logAt = clock.now() + REPEAT_MS;
-    // To wait for other nodes is an ordinary step of a first start and of a restore.
+    // Waiting for other nodes is normal in a first start or a restore, so it is only a warning.
     const isWaiting = reason === this.#firstStart.problem ||
       (isProvisional(this.#parts.registry.newest) && this.#discovery.refusal === null);
     log[isWaiting && !this.#isInSecondCluster ? "warn" : "error"]("this node takes no part", {

@@ -1,6 +1,6 @@
 /**
  * Handles calls between two clusters of the same name, of which only one may serve. The second one
- * comes about when a founder loses its disk or is restored, while the other members go on.
+ * arises when a founding member loses its disk or is restored, while the other members go on.
  */
 
 import { hex } from "../../base/mod.ts";
@@ -17,22 +17,22 @@ import { majority, type Member, memberIds, type NodeId } from "../../raft/mod.ts
 import { clusterId } from "../options.ts";
 import type { MemberParts } from "./parts.ts";
 
-/** Members call a missing one at least every four seconds, so this is time for three calls. */
+/** How long a call from another cluster counts. It covers three calls, four seconds apart. */
 const CALLS_MS = 12_000;
 
 export class OtherCluster {
   readonly #parts: MemberParts;
   readonly #onGiveWay: () => void;
   /**
-   * Until this time the node counts as new: for seconds after a restore, or its whole run if it
-   * began empty.
+   * Until this time, the node readily believes a caller that says it has founded a second cluster:
+   * for seconds after a restore, or for its whole run if it started empty.
    */
   readonly #newUntil: number;
   /** When nodes of another cluster have last called, by their data directories. */
   readonly #calledAt = new Map<string, number>();
   #hasGivenWay = false;
 
-  /** `onGiveWay` is called when the other cluster is the one that goes on. */
+  /** `onGiveWay` is called when this node must stop serving in favour of the other cluster. */
   constructor(parts: MemberParts, onGiveWay: () => void) {
     this.#parts = parts;
     this.#onGiveWay = onGiveWay;
@@ -42,15 +42,16 @@ export class OtherCluster {
   }
 
   /**
-   * The cluster ids with which to call `peers` again if they refuse this one's. A founder that has
-   * lost its disk derives its id from the cluster's name, and one that was restored also accepts the
-   * id in its backup.
+   * Other cluster ids with which to call `peers` if they refuse ours. A founding member that has
+   * lost its disk derives its id from the cluster's name, and a restored one also accepts the id in
+   * its backup.
    */
   idsToTry(peers: readonly NodeId[]): Uint8Array[] {
     const { node, registry, raft } = this.#parts;
     if (!peers.some((id) => entryOf(registry.applied, id)?.isFounder)) return [];
     const ids = new Set([hex(clusterId(node.ports.hash, node.clusterName))]);
-    // Without a leader, this cluster may be a restore that was given up in favour of its predecessor.
+    // The id of the cluster that this one was restored from is tried only while there is a leader.
+    // Without one, this restore may have been given up in favour of the old cluster.
     if (registry.predecessor !== null && raft.leader !== null) {
       ids.add(registry.predecessor.cluster);
     }
@@ -59,8 +60,9 @@ export class OtherCluster {
   }
 
   /**
-   * Stops this node if the caller's registry shows that it has founded a second cluster. That
-   * happens when a founder, alone in its configuration, loses its disk after the cluster has grown.
+   * Stops this node if the caller's registry shows that this node has founded a second cluster.
+   * That happens when a founding member, alone in its configuration, loses its disk after the
+   * cluster has grown.
    */
   examine(caller: Member, theirs: MemberRegistry): void {
     const { clock, registry, raft } = this.#parts;
@@ -77,14 +79,15 @@ export class OtherCluster {
   }
 
   /**
-   * Handles a caller with the cluster id in the backup from which this node was restored. Returns the
-   * registry that tells it to stop, or null if it may go on.
+   * Handles a caller from the cluster whose backup this node was restored from. Returns the notice
+   * (an empty registry) that tells the caller to stop, or null if it may go on.
    */
   noticeFor(caller: Member, theirs: MemberRegistry | null): MemberRegistry | null {
     const { predecessor } = this.#parts.registry;
     if (theirs === null) return null;
     if (this.#isOtherRestore(theirs) || this.#hasOutgrownBackup(theirs)) {
-      // Only a majority shows that the other cluster runs. Until then, no caller is told to stop.
+      // This node gives way only once a majority of the other cluster has called, which shows that
+      // it runs. Until then, neither side stops.
       if (!this.#hasMajorityCalled(caller, theirs)) return null;
       this.#onGiveWay();
       this.#hasGivenWay = true;
@@ -93,7 +96,10 @@ export class OtherCluster {
     return successionNotice(predecessor);
   }
 
-  /** Whether `theirs` is of another cluster that was restored from the old one, and expects this node. */
+  /**
+   * Whether the registry `theirs` belongs to another restore of the same cluster, and lists this
+   * node.
+   */
   #isOtherRestore(theirs: MemberRegistry): boolean {
     const { inherited, predecessor, newest, self } = this.#parts.registry;
     return ![inherited, predecessor, newest].some((known) => known?.origin === theirs.origin) &&
@@ -101,21 +107,24 @@ export class OtherCluster {
   }
 
   /**
-   * Whether the old cluster has a majority with voters that joined after the backup, so that this
-   * node could not ask them at its start. Only calls soon after the start show that it was running
-   * before.
+   * Whether the backed-up cluster still runs, with voters that joined after the backup and that
+   * this node could not ask at its start. Only calls soon after the start count as evidence.
    */
   #hasOutgrownBackup(theirs: MemberRegistry): boolean {
     const { clock, registry: { inherited } } = this.#parts;
     if (theirs.origin !== inherited?.origin || clock.now() > this.#newUntil) {
       return false;
     }
-    // A node that was removed before the backup has an older registry, whose members the backup lacks too.
+    // Their registry must be newer than the backup's, as an older one also lists members that it
+    // lacks.
     return theirs.revision > inherited.revision &&
       this.#majorityElsewhere(theirs).some((one) => !hasMember(inherited, one));
   }
 
-  /** Counts this call. Returns whether a majority of `theirs` has called within the last seconds. */
+  /**
+   * Records a call. Returns whether a majority of the voters in `theirs` has called within
+   * `CALLS_MS`.
+   */
   #hasMajorityCalled(caller: Member, theirs: MemberRegistry): boolean {
     const now = this.#parts.clock.now();
     for (const [key, at] of this.#calledAt) if (at < now - CALLS_MS) this.#calledAt.delete(key);
@@ -125,7 +134,10 @@ export class OtherCluster {
     return callers.length >= majority(votersOf(theirs).length);
   }
 
-  /** The voters of `theirs` that are no members of this cluster, or none if they are no majority. */
+  /**
+   * The voters of `theirs` outside this cluster, if they are a majority of `theirs`. Otherwise
+   * empty.
+   */
   #majorityElsewhere(theirs: MemberRegistry): RegistryEntry[] {
     const ids = memberIds(this.#parts.raft.membership);
     const voters = votersOf(theirs);

@@ -1,4 +1,4 @@
-/** Keeps this node's entry in the member registry up to date: its address, its keys and its version. */
+/** Keeps the address, keys and version in this node's member registry entry up to date. */
 
 import {
   hex,
@@ -23,7 +23,7 @@ const OLD_KEY_MS = 15_000;
 export class OwnEntry {
   readonly tick: () => void;
   readonly #parts: MemberParts;
-  /** The keys that the entry should have, with the newest one last. */
+  /** The public keys that this node's registry entry should list, with the newest one last. */
   #keys: readonly PublicKeyBytes[];
   #oldKeyUntil = Infinity;
 
@@ -34,8 +34,8 @@ export class OwnEntry {
   }
 
   /**
-   * Resolves when this node may use `key`. Members that take keys from the registry must get it first,
-   * over the links with the old key.
+   * Puts a new key of this node into the member registry, and resolves when it may be used. Other
+   * members must learn it first, over the links that use the old key.
    */
   async announceKey(key: PublicKeyBytes): Promise<void> {
     const { clock, log, registry, isStopped } = this.#parts;

@@ -10,15 +10,21 @@ import { recordUpdater } from "./record_updater.ts";
 const MIB = 2 ** 20;
 /** The memory that the runtime, the log and the buffers need without any items. */
 const BASE_BYTES = 128 * MIB;
-/** Items need space between them, and are held twice while a received snapshot is loaded. */
+/**
+ * Memory per byte of data: items have gaps between them, and exist twice while a snapshot is
+ * loaded.
+ */
 const MEMORY_PER_BYTE = 2.3;
 /** At least this share of the memory is for items, so that a small node can store something. */
 const MEMORY_SHARE_MIN = 0.2;
-/** Without a setting, the history takes at most half of the memory beyond `spareBytes`. */
+/** By default, the history of changes takes at most half of the memory beyond `spareBytes`. */
 const HISTORY = { spareBytes: 384 * MIB, bytesMin: 16 * MIB };
-/** Other state lowers the quota in steps of this size, because each change of the quota is a log entry. */
+/**
+ * State that the quota does not count lowers the quota in steps of this size, because each change
+ * of the quota is a log entry.
+ */
 const UNCOUNTED_STEP_BYTES = 16 * MIB;
-/** Each buffer of items takes up to 4 % of its size on V8's heap, which ends at 4 GiB on any machine. */
+/** The highest quota. Items need up to 4 % of their size on V8's heap, which ends at 4 GiB. */
 const QUOTA_BYTES_MAX = 64 * 1024 * MIB;
 /** A node records its quota only once the data exceeds this size or half of that quota. */
 const ANNOUNCED_FROM_BYTES = 16 * MIB;
@@ -26,8 +32,8 @@ const RETRY_MS = 100;
 const MEASURE_MS = 10_000;
 
 /**
- * How much data this node can hold. Undefined if its memory is not known. All versions must count
- * data alike, so newer parts of the state (`KvState.uncountedBytes`) lower the quota instead.
+ * How much data this node can hold, or undefined if its memory is not known. All versions must
+ * count data alike, so state that older ones do not count (`uncountedBytes`) lowers the quota.
  */
 export function ownQuotaBytes(
   settings: MemorySettings,
@@ -40,7 +46,8 @@ export function ownQuotaBytes(
   const freeBytes = memoryBytes - BASE_BYTES -
     (settings.historyBytes ?? limits.extendedHistoryBytes);
   const roomBytes = Math.max(freeBytes / MEMORY_PER_BYTE, memoryBytes * MEMORY_SHARE_MIN);
-  // Users cannot delete remembered requests, so these take at most half of the room for items.
+  // Uncounted state takes at most half of the room for items, because users cannot delete the
+  // remembered requests in it.
   const takenBytes = uncountedBytes - uncountedBytes % UNCOUNTED_STEP_BYTES;
   const bytes = Math.max(roomBytes - takenBytes, roomBytes / 2);
   return Math.min(Math.ceil(bytes / MIB) * MIB, QUOTA_BYTES_MAX);

@@ -14,7 +14,7 @@ const ID_BYTES = 16;
 
 export class PeerStarts implements PeerStartStore {
   readonly file: SideFile;
-  /** The map is in the order of the changes, so that the oldest entry is dropped first. */
+  /** The last start of each peer, in order of change, so that the oldest is dropped first. */
   readonly #starts: Map<NodeId, PeerStart>;
   #storing: Promise<unknown> = Promise.resolve();
   #isQueued = false;
@@ -29,7 +29,10 @@ export class PeerStarts implements PeerStartStore {
     return this.#starts.get(peer);
   }
 
-  /** Records a peer's start. A failed write is ignored: the node only knows less after its next start. */
+  /**
+   * Records a peer's start. A failed write is ignored: the node only knows less after its next
+   * start.
+   */
   set(peer: NodeId, start: PeerStart): void {
     const last = this.#starts.get(peer);
     const isKnown = last?.boot === start.boot && last.process === start.process &&
@@ -61,7 +64,7 @@ function encodeStarts(starts: ReadonlyMap<NodeId, PeerStart>): Uint8Array {
   return writer.finish();
 }
 
-/** The content of the file `peers`. It is empty if the file is missing or damaged. */
+/** Decodes the file `peers`. Returns an empty list if the file is missing or damaged. */
 export function decodeStarts(file: SideFile["found"]): [NodeId, PeerStart][] {
   if (!file.ok || file.value === undefined) return [];
   const read = decode(file.value, (reader) =>

@@ -1,12 +1,15 @@
 /**
- * Checks that a new node can be reached at its address, before it becomes a member. While it asks to
- * join, it answers every connection to its port with the id of its data directory.
+ * Checks that a new node can be reached at its address, before it becomes a member. While it asks
+ * to join, it answers every connection to its port with the id of its data directory.
  */
 
 import { type Address, hex, limits, type Listener, NetworkError } from "../../base/mod.ts";
 import type { Ports } from "../options.ts";
 
-/** Answers each connection with the directory id. Rejects with {@link NetworkError} if it cannot listen. */
+/**
+ * Answers each connection with the directory id. Rejects with {@link NetworkError} if it cannot
+ * listen.
+ */
 export function answerProbes(
   { network }: Pick<Ports, "network">,
   address: Address,

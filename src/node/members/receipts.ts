@@ -1,10 +1,11 @@
 /**
- * Lets members reach a voter that has returned on a copy from before they joined, or on an empty
- * disk. It knows none of their keys, and could go on as a second cluster.
+ * Lets members reach a voter that has returned with a copy of its data from before they joined, or
+ * on an empty disk. It knows none of their keys, and could go on as a second cluster.
  *
  * Whenever the members change, each voter stores a numbered receipt, which only its private key can
- * make. A caller that shows a higher number than the voter has stored proves that the voter has lost
- * data. So a node that was removed, or whose key was revoked, can do nothing with its receipts.
+ * make. A caller that shows a higher number than the voter has stored proves that the voter has
+ * lost data. So a node that was removed, or whose key was revoked, can do nothing with its
+ * receipts.
  *
  * A record `receipt/DIRECTORY` has the receipt, and the private key with which to call.
  */
@@ -39,7 +40,7 @@ type StoredReceipt = {
   readonly directory: string;
   readonly receipt: Receipt;
   readonly callerSecret: Uint8Array;
-  /** A hash that changes with the members and the private key, and so shows when a new receipt is due. */
+  /** A hash of the member list and the private key. When it changes, a new receipt is due. */
   readonly stamp: Uint8Array;
 };
 
@@ -70,20 +71,20 @@ export class Receipts {
     });
   }
 
-  /** The key with which members that this node has forgotten may call it. */
+  /** The public key with which members can still call this node if it has forgotten them. */
   get guests(): PublicKeyBytes[] {
     const { keys } = this.#parts.node;
     return keys === undefined ? [] : [keys.publicKeyOf(this.#callerSecret)];
   }
 
-  /** Whether this node has made `receipt`, and has lost the data in which it is stored. */
+  /** Whether this node made `receipt` but has no record of it, and so has lost data. */
   isForgotten(receipt: Receipt | undefined): boolean {
     const { directory } = this.#parts.registry.self;
     return receipt !== undefined && this.#isGenuine(receipt, directory) &&
       receipt.number > (this.#stored(directory)?.receipt.number ?? 0);
   }
 
-  /** Whether this node made `receipt` on a data directory that it has lost, and that `theirs` still has. */
+  /** Whether this node made `receipt` on a lost data directory that `theirs` still lists. */
   isOfLostDirectory(receipt: Receipt | undefined, theirs: MemberRegistry): boolean {
     const { self } = this.#parts.registry;
     const directory = entryOf(theirs, self.id)?.directory ?? self.directory;
@@ -96,12 +97,18 @@ export class Receipts {
     return keys !== undefined && hash.equal(proof, this.#derive(`receipt ${number}`, directory));
   }
 
-  /** The secret does not depend on the directory, so that it still works after the loss of the disk. */
+  /**
+   * The private key with which members call this node after it has lost data. It does not depend on
+   * the data directory, so it survives the loss of the disk.
+   */
   get #callerSecret(): Uint8Array {
     return this.#derive("caller", "");
   }
 
-  /** Calls `address` with the receipt of the node that is there, after a usual call has failed. */
+  /**
+   * Calls a peer that may have lost data, with the key and the proof (receipt) that it once stored
+   * in the cluster for this case. Used after an ordinary call has failed.
+   */
   async call(
     { peers, address, self: identity }: CallTarget,
     request: (levelMax: number, receipt: Receipt) => Uint8Array,
@@ -125,7 +132,10 @@ export class Receipts {
     return err("there is no receipt of that node");
   }
 
-  /** The command that stores a new receipt and deletes those of former members. Null if none is needed. */
+  /**
+   * The command that stores a new receipt and deletes those of former members. Null if none is
+   * needed.
+   */
   #nextReceipt(): Write | null {
     const { node, registry: { applied, self }, raft, state } = this.#parts;
     if (node.keys === undefined || applied === null || state().level < HISTORY_LEVEL) return null;
@@ -150,7 +160,7 @@ export class Receipts {
     return RECEIPTS.get(this.#parts.state(), directory);
   }
 
-  /** Bytes that only this node can compute. The outer hash keeps others from extending the text. */
+  /** Derives a secret from this node's private key. Hashing twice stops length extension. */
   #derive(purpose: string, directory = this.#parts.registry.self.directory): Uint8Array {
     const { keys, ports: { hash } } = this.#parts.node;
     const text = utf8(`${keys?.privateKey()} ${directory} ${purpose}`);

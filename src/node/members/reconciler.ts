@@ -1,7 +1,7 @@
 /**
  * What the leader does about members. It founds the cluster, adapts Raft's membership to the member
- * registry, and replaces silent voters by spares. Each step follows from committed state alone, so the
- * next leader continues where this one stops.
+ * registry, and replaces silent voters by spares. Each step follows from committed state alone, so
+ * the next leader continues where this one stops.
  */
 
 import { limits } from "../../base/mod.ts";
@@ -39,7 +39,7 @@ import type { MemberParts } from "./parts.ts";
 
 /** The pause after a command has failed. */
 const RETRY_MS = 1_000;
-/** The first registry keeps at most this many keys of a founder, which is more than can be in use. */
+/** The first member registry keeps at most this many keys per member, more than can be in use. */
 const FOUNDER_KEYS_MAX = 8;
 
 export class Reconciler {
@@ -84,7 +84,7 @@ export class Reconciler {
     return null;
   }
 
-  /** Whether this leader has applied all earlier changes. Otherwise it could undo some of them. */
+  /** Whether this leader has applied all earlier changes of members, so that it cannot undo any. */
   get #isCurrent(): boolean {
     const { raft, state } = this.#parts;
     return raft.role === "leader" && raft.termAt(state().applied) === raft.status.term &&
@@ -94,11 +94,11 @@ export class Reconciler {
   // --- Bootstrap --------------------------------------------------------------------------------
 
   /**
-   * Records the directories in one entry, so that the bootstrap ends for all members at once. If
-   * Raft refuses the change, the next tick tries again.
+   * Ends the bootstrap, for all members at once, with one entry that records the voters' data
+   * directories. If Raft refuses the change, the next tick tries again.
    *
-   * The new cluster first gets the highest level that all its nodes support. Afterwards the next
-   * leader could not tell it from an old cluster whose upgrade the operator has not finished.
+   * The new cluster first gets the highest format level that all its nodes support. Afterwards the
+   * next leader could not tell it from an old cluster whose upgrade the operator has not finished.
    */
   #bind(): void {
     const { node, raft, links, level, state, execute, input } = this.#parts;
@@ -128,8 +128,8 @@ export class Reconciler {
   }
 
   /**
-   * Adds the member's data directory once it follows this leader, which shows that it has no other
-   * data.
+   * Returns `member` with the id of its data directory, once it has accepted entries from this
+   * leader. That shows that it has no data of another cluster.
    */
   #bound(member: Member): Member {
     const { registry: { self }, links, raft } = this.#parts;
@@ -139,7 +139,10 @@ export class Reconciler {
     return { ...member, directory: follows && links.directoryOf(member.id) || "" };
   }
 
-  /** Binds a founder that has missed the bootstrap: first in Raft's membership, then in the registry. */
+  /**
+   * Records the data directory of a founding member that missed the bootstrap: first in Raft's
+   * membership, then in the member registry.
+   */
   #bindLate(registry: StoredRegistry): Promise<void> | null {
     const { raft, input } = this.#parts;
     const { voters, learners } = raft.membership;
@@ -158,14 +161,16 @@ export class Reconciler {
     return null;
   }
 
-  /** The registry is made from the configuration of this node. Each member corrects its own entry afterwards. */
+  /**
+   * Writes the first member registry from this node's configuration. Each member corrects its own
+   * entry afterwards.
+   */
   #writeFirstRegistry(): Promise<void> {
     const { node, registry: { cluster, entries: configured }, raft, level, state } = this.#parts;
     const { hash } = node.ports;
     const entries = configured.flatMap((entry) => {
       const member = memberOf(raft.membership, entry.id);
-      // Nodes that join need the leader's key, which the key files of a single founder may not
-      // list.
+      // The leader adds its own key if its key files list none, because joining nodes need it.
       const own = entry.id === node.self && node.keys ? [node.keys.own] : [];
       const keys = entry.keys.length === 0 ? own : entry.keys.slice(-FOUNDER_KEYS_MAX);
       const version = member?.directory === "" ? "" : node.version;
@@ -218,7 +223,10 @@ export class Reconciler {
       (status.bookRevision ?? 0) >= registry.revision;
   }
 
-  /** Whether a leaving member still answers requests. The leader waits for at most one request timeout. */
+  /**
+   * Whether a leaving member still answers requests. The leader waits for at most one request
+   * timeout.
+   */
   #isFinishing({ id, directory, desiredRole }: RegistryEntry, status: NodeStatus): boolean {
     if (desiredRole !== "leaving" || isVoter(this.#parts.raft.membership, id)) return false;
     const since = this.#finishingSince.get(directory) ?? this.#now;
@@ -256,7 +264,10 @@ export class Reconciler {
     }
   }
 
-  /** A voter that has been silent for too long, if there is a spare and nobody else is leaving. */
+  /**
+   * A voter that has been unreachable for too long, if a spare can replace it and nobody is
+   * leaving.
+   */
   #overdueVoter({ entries }: StoredRegistry): RegistryEntry | undefined {
     const { replaceAfterMs = Infinity } = this.#parts.node;
     const has = (desiredRole: RegistryEntry["desiredRole"]) =>

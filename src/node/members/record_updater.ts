@@ -4,10 +4,10 @@ import { limits } from "../../base/mod.ts";
 import type { Write } from "../../kv/mod.ts";
 import type { NodeContext } from "../context.ts";
 
-/** Room for records comes back only when somebody deletes one, and each try is a log entry. */
+/** The pause after the limit on records was hit. It is long, as each attempt is a log entry. */
 const FULL_RETRY_MS = 10_000;
 
-/** Returns a function for each tick. It executes the command of `plan`, which is null if all is right. */
+/** Returns a function to call at each tick. It executes the command that `plan` returns, if any. */
 export function recordUpdater(
   context: NodeContext,
   { intervalMs, plan }: { readonly intervalMs: number; readonly plan: () => Write | null },

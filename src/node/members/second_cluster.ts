@@ -37,8 +37,8 @@ export function checkBootstrap({ self, members, keys, mayFound }: NodeOptions): 
 }
 
 /**
- * Why a restored node must not found its cluster; null if it may. It has taken the place of a member,
- * and the rest of the old cluster may be working with newer data.
+ * Why a restored node must not found its cluster, or null if it may. It must not if it runs at its
+ * old address while a majority of the old cluster still works, perhaps with newer data.
  */
 export async function checkSuccession(
   node: NodeOptions,
@@ -70,7 +70,10 @@ export function twoClustersRemedy(self: NodeId): string {
     'again; to give that cluster up, stop its nodes, delete the file "halted" in this one, and restart it';
 }
 
-/** Calls a member as a node of the old cluster. */
+/**
+ * Calls a member of the backed-up cluster, with that cluster's id, to find out whether it still
+ * runs.
+ */
 async function callOldMember(
   { id, location, keys: theirKeys }: RegistryEntry,
   { node, old, identity }: { node: NodeOptions; old: StoredRegistry; identity: Identity },
@@ -87,7 +90,8 @@ async function callOldMember(
     const request = encodeCall({ kind: "introduction", location: own, registry: null });
     const answer = await call({ ports, self: asOld }, dialed, request);
     if (answer.ok) return answer.value.cluster === old.cluster ? "running" : "gone";
-    // A member that does not know this node's key proves its own key and then hangs up.
+    // A member that proves its key and then hangs up runs, but does not know this node's key:
+    // "silent".
     return dialed.key !== null && !answer.error.isRefused ? "silent" : "gone";
   } catch (error) {
     if (error instanceof NetworkError) return "gone";

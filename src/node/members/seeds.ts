@@ -1,4 +1,4 @@
-/** Seeds: names under which members may be found. They say where to ask, not who is a member. */
+/** Seeds are DNS names at which to look for members. They do not decide who is a member. */
 
 import {
   type Address,
@@ -34,7 +34,10 @@ export const SEED_WARNING = "a seed does not work";
 
 const ADDRESSES_MAX = 100;
 const ADDRESSES_SHOWN = 3;
-/** Nodes that start together need a moment until they listen, and until their names exist. */
+/**
+ * A seed is reported only after failing this long, since nodes and their DNS names need time to
+ * start.
+ */
 const GRACE_MS = 3_000;
 const CHECK_INTERVAL_MS = 60_000;
 /** A seed that keeps failing and recovering is logged once in this time. */
@@ -73,8 +76,8 @@ export class Seeds {
   }
 
   /**
-   * Calls the addresses behind a seed. Returns a problem if it has other addresses, but no member
-   * answers.
+   * Calls the addresses that a seed resolves to. Returns a problem if it cannot be resolved, or if
+   * no member answers at any address other than this node's.
    */
   async #follow(seed: Seed, missing: readonly NodeId[]): Promise<string | null> {
     const { registry: { peers }, links, node } = this.#parts;
@@ -87,7 +90,8 @@ export class Seeds {
       this.#withResolved(linked.flatMap(([, addresses]) => addresses.slice(0, 1))),
     ]);
     const others = found.value.filter((address) => !contains(ownAddresses, address));
-    // With keys, a call succeeds only at an expected node. The list is tried from its end.
+    // With keys, a call must name the nodes that may answer. Missing members go last, because the
+    // list is tried from its end.
     const expected = [...linked.map(([id]) => id), ...missing];
     const answers = await Promise.all(
       others.map(async (address) =>
@@ -132,8 +136,8 @@ export class Seeds {
 }
 
 /**
- * All addresses behind a seed, or why there are none. They are not cached, because they change when the
- * nodes move. `usualPort` is for a seed without a port.
+ * All addresses behind a seed, or why there are none. They are not cached, because they change when
+ * the nodes move. `usualPort` is for a seed without a port.
  */
 export async function resolveSeed(
   network: Network,

@@ -50,7 +50,8 @@ export class SnapshotIntake {
     const { fullDisk, applier } = this.#context;
     const isOfUse = !applier.isRestoring && applier.needs(index);
     if (index <= commit && !(applier.isDiverged && isOfUse)) {
-      // This node has these entries already. Raft's answer tells the leader where its log ends.
+      // This node has the snapshot's entries already, so the transfer is skipped. Raft's answer
+      // tells the leader where the log ends.
       this.#ack(from, chunk, { done: true, offset: chunk.sizeBytes });
       return this.#deliver(from, chunk);
     }
@@ -58,7 +59,7 @@ export class SnapshotIntake {
     const transfer = this.#transferFor(from, chunk);
     if (transfer === null || transfer.finishing) return;
     const { receiver } = transfer;
-    // A partial file that a crash has left can end in the middle of a chunk.
+    // After a crash the partial file may end inside this chunk, so only the rest of it is written.
     const knownBytes = receiver.offset - chunk.offset;
     if (knownBytes >= 0 && knownBytes < chunk.bytes.length) {
       const written = receiver.write(receiver.offset, chunk.bytes.subarray(knownBytes));
@@ -69,13 +70,16 @@ export class SnapshotIntake {
     else this.#ack(from, chunk, { done: false, offset });
   }
 
-  /** Waits for a file that is being moved into place, so that the lock of the directory can be released. */
+  /**
+   * Waits for a file that is being moved into place, so that the lock of the directory can be
+   * released.
+   */
   async close(): Promise<void> {
     this.#suspend();
     await this.#transfer?.finishing;
   }
 
-  /** Keeps the received part. A new transfer of the same snapshot continues from there. */
+  /** Stops the transfer but keeps the received part, from which the next transfer continues. */
   #suspend(): void {
     if (this.#transfer?.finishing) return;
     this.#transfer?.receiver.suspend();
@@ -106,7 +110,8 @@ export class SnapshotIntake {
     this.#transfer = null;
     if (this.#context.isStopped()) return;
     if (!finished.ok) return this.#failed(from, chunk, finished.error);
-    // A reference to this snapshot will be appended to the log, so older versions must be excluded first.
+    // The snapshot may have a higher format level, so older versions are locked out before the log
+    // refers to it.
     if (this.#context.level.raise(finished.value.level)) this.#context.onLevelRaised();
     if (transfer.inMemory) {
       this.#context.applier.restore(chunk.snapshot);

@@ -1,4 +1,4 @@
-/** Inserts pauses into long background work, so that it takes at most a quarter of the node's time. */
+/** Pauses long background work, so that it takes at most a quarter of the node's time. */
 
 import { type Clock, sleep } from "../../base/mod.ts";
 
@@ -21,20 +21,20 @@ export class Pacer {
     this.restart();
   }
 
-  /** Called after a step that gets no pause. */
+  /** Starts timing the next step without a pause. */
   restart(): void {
     this.#startedAt = this.#clock.now();
   }
 }
 
-/** A node counts as busy for so long after a write. */
+/** A node counts as busy for this long after a write. */
 const BUSY_MS = 100;
 /** An idle node works at most this long before it lets waiting requests run. */
 const TURN_MS = 2;
 
 /**
- * Pauses like {@link Pacer} while clients write, and hardly at all otherwise. `writes` returns a number
- * that changes with each write.
+ * Pauses like {@link Pacer} while clients write, and hardly at all otherwise. `writes` returns a
+ * number that changes with each write.
  */
 export function pauseWhenBusy(clock: Clock, writes: () => number): () => Promise<void> {
   let seen = writes();

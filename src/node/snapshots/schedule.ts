@@ -16,12 +16,15 @@ export type LogGrowth = {
   };
   /** The bytes and entries that were applied since the last snapshot. */
   readonly log: { readonly bytes: number; readonly entries: number };
-  /** The position of this node among the voters, from 0 to below 1. */
+  /** This node's rank among the voters as a fraction in [0, 1), used to stagger their snapshots. */
   readonly phase: number;
   readonly diskFreeBytes: () => number;
 };
 
-/** Voters take turns, so that a majority is rarely slowed down by its own snapshots. */
+/**
+ * Whether the log has grown enough for a snapshot. Voters take turns, so that snapshots rarely slow
+ * down a majority at once.
+ */
 export function isSnapshotDue(growth: LogGrowth): boolean {
   const scale = scaleOf(growth);
   return hasEnoughEntries(growth, scale * growth.settings.snapshotEntries) ||
@@ -29,9 +32,9 @@ export function isSnapshotDue(growth: LogGrowth): boolean {
 }
 
 /**
- * Multiplier for both settings when the state is large. Otherwise writing gigabytes after every
- * 100,000 entries would keep the node and its disk busy. It is a power of two, so that due positions
- * remain due when it grows.
+ * The factor by which `snapshotBytes` and `snapshotEntries` grow for a large state, so that
+ * gigabytes are not written after every 100,000 entries. It is a power of two, so that an index
+ * that is due stays due when the factor grows.
  */
 function scaleOf({ settings, state }: LogGrowth): number {
   let scale = 1;
@@ -46,8 +49,8 @@ function hasEnoughEntries({ state, log, phase }: LogGrowth, interval: number): b
 }
 
 /**
- * If the disk has room, the log may become as long as the data. Then snapshots write no more bytes
- * than clients have sent.
+ * Whether the log has enough bytes for a snapshot. If the disk has room, the log may become as
+ * large as the data, so that snapshots write no more bytes than clients have sent.
  */
 function hasEnoughBytes(
   { state, log, phase, diskFreeBytes }: LogGrowth,

@@ -1,6 +1,6 @@
 /**
  * Sends snapshots to followers that need removed log entries. A snapshot is sent in chunks, which
- * the follower acknowledges. It also says where to continue.
+ * the follower acknowledges. Each acknowledgement also says where to continue.
  */
 
 import { type Clock, limits, type Log, type Timer } from "../../base/mod.ts";
@@ -40,8 +40,8 @@ export type SnapshotSenderOptions = {
 const WINDOW_BYTES = 4 * limits.snapshotChunkBytes;
 
 /**
- * No write waits for a learner, so it gets at most 32 MiB/s, and clients are hardly delayed. If it
- * needs another snapshot soon afterwards, the log grows too fast for that, and the limit is lifted.
+ * The pause between chunks for a learner. It limits the transfer to 32 MiB/s, since no write waits
+ * for a learner. There is no limit if the learner needs another snapshot within `SOON_MS`.
  */
 const LEARNER_PAUSE_MS = 8;
 const SOON_MS = 60_000;
@@ -56,7 +56,7 @@ export class SnapshotSender {
     this.#options = options;
   }
 
-  /** Starts sending the snapshot of `install`. An earlier transfer to the same node is cancelled. */
+  /** Starts sending the snapshot of `install`, and cancels an earlier transfer to that node. */
   start(install: Install): void {
     const { clock, log, store, onFailure, onSuspect } = this.#options;
     const { to, snapshot: { position } } = install;
@@ -93,7 +93,8 @@ export class SnapshotSender {
     transfer.heardAt = this.#options.clock.now();
     if (ack.refused !== undefined) {
       this.#options.log.warn("snapshot refused", { by: from, reason: ack.refused });
-      // The follower verifies the file when it has all of it.
+      // A refusal after the last chunk may mean that verification failed, so our own file is
+      // checked.
       if (transfer.sent === transfer.reader.sizeBytes) this.#options.onSuspect();
       return this.#fail(from);
     }

@@ -26,7 +26,7 @@ type Context = IntakeContext & { readonly scrubber: Scrubber };
 /**
  * After many deletions, log and snapshot are much larger than the state. An early snapshot frees
  * disk and memory, and makes the next start faster. It is taken when they exceed this multiple of
- * the state plus this part of `snapshotBytes`, at most once a minute.
+ * the state plus `KEPT_PART_MIN` of `snapshotBytes`, at most once a minute.
  */
 const KEPT_TO_STATE_MAX = 4;
 const KEPT_PART_MIN = 1 / 4;
@@ -44,7 +44,7 @@ export class Snapshots {
   readonly intake: SnapshotIntake;
   readonly #context: Context;
   readonly #snapshotter: Snapshotter;
-  /** Index of the newest snapshot that the log refers to. Older ones are deleted when it refers to the next. */
+  /** The index of the newest snapshot that the log refers to. */
   #newest: Index;
   /** Size of the newest snapshot that the log refers to. */
   #bytes: number;
@@ -107,7 +107,7 @@ export class Snapshots {
     return this.#free.bytes;
   };
 
-  /** The entry at `index` cannot be read, so a follower that needs it needs a snapshot after it. */
+  /** Schedules a snapshot to send in place of the log entry at `index`, which cannot be read. */
   replaceLog(index: Index, error: StorageError): void {
     const { log, raft } = this.#context;
     if (index <= Math.max(this.#unreadable, raft.status.snapshot.index)) return;
@@ -117,8 +117,8 @@ export class Snapshots {
   }
 
   /**
-   * Takes a snapshot that replaces a damaged file, if `index` is applied. On an idle node it has the
-   * position of the last one, and takes the place of its file.
+   * Takes a snapshot to replace a damaged file, once `index` is applied. On an idle node, the new
+   * snapshot has the position of the last one and overwrites its file.
    */
   renew(index: Index): void {
     const { applier, raft, directory } = this.#context;
@@ -145,8 +145,8 @@ export class Snapshots {
   }
 
   /**
-   * No snapshot is taken while entries are applied but not stored (full disk), because the log must
-   * contain the snapshot's position.
+   * Whether a snapshot may start now. It may not while applied entries are missing from the log
+   * (full disk), because the log must contain the snapshot's position.
    */
   #mayTake(): boolean {
     return this.#snapshotter.idle && this.#hasPlace();
@@ -157,7 +157,10 @@ export class Snapshots {
     return !applier.isRestoring && !applier.isDiverged && raft.status.applied === applier.applied;
   }
 
-  /** Streams the present state as a backup. Null while it is wrong, being replaced, or ahead of the log. */
+  /**
+   * Streams the present state as a backup. Null if the state is wrong, being replaced, or ahead of
+   * the log.
+   */
   backup(): Omit<Backup, "origin"> | null {
     if (!this.#hasPlace()) return null;
     const { applier, clock, directory, node, raft } = this.#context;
@@ -219,9 +222,8 @@ export class Snapshots {
   }
 
   /**
-   * Whether the newest snapshot can be read completely. The previous one, and the log after it, are
-   * kept in case the newest is damaged. If they are much larger than the newest, they are deleted
-   * after this check.
+   * Whether the newest snapshot can be read completely. The previous snapshot and its log are kept
+   * as a fallback, and may be deleted early only after this check.
    */
   async #isReadable(index: Index): Promise<boolean> {
     const { directory: { snapshots }, clock } = this.#context;
@@ -242,7 +244,7 @@ export class Snapshots {
     }
   }
 
-  /** Starts a transfer only if there is a link, because a transfer fails only after a long timeout. */
+  /** Sends a snapshot only if there is a link, because a transfer is slow to time out. */
   send(install: Install): void {
     const { links, raft, input } = this.#context;
     if (links.isUp(install.to)) this.sender.start(install);
@@ -250,8 +252,8 @@ export class Snapshots {
   }
 
   /**
-   * Another node needs a snapshot of at least `index`, because its state is wrong. If there is none,
-   * this takes one. The node asks again.
+   * Sends a snapshot of at least `index` to a node whose state is wrong. If there is none, this
+   * only takes one, and sends it when the node asks again.
    */
   provide(to: NodeId, index: Index): void {
     const { directory, node, raft, applier } = this.#context;
@@ -262,7 +264,10 @@ export class Snapshots {
     } else if (applier.applied >= index && this.#mayTake()) void this.#take();
   }
 
-  /** `reading` lists the peers that are still receiving a long message from this node. */
+  /**
+   * Takes early snapshots and times transfers out, except to the peers in `reading`, which are
+   * still receiving a long message.
+   */
   tick(reading: readonly NodeId[]): void {
     this.#takeEarly();
     this.sender.tick(reading);
@@ -273,7 +278,7 @@ export class Snapshots {
     await Promise.all([this.intake.close(), this.#snapshotter.close()]);
   }
 
-  /** Returns whether the snapshot is durable. */
+  /** Takes a snapshot and compacts the log. Returns whether the snapshot is durable. */
   async #take(): Promise<boolean> {
     const { raft, applier, input } = this.#context;
     this.#logBytes = applier.sinceSnapshot.bytes;

@@ -21,9 +21,12 @@ import { Pacer } from "./pace.ts";
  * clients.
  */
 const KEPT_SHARE = 1 / 32;
-/** When the copies exceed their normal share by this much, the snapshot skips its pauses. */
+/** When the old items kept for a snapshot exceed `KEPT_SHARE` by this much, it skips its pauses. */
 const NO_PAUSES_FROM_BYTES = 16 * 1024 * 1024;
-/** When the copies exceed their normal share by this much, it writes several MiB at a time. */
+/**
+ * When the old items kept for a snapshot exceed `KEPT_SHARE` by this much, it writes larger
+ * batches.
+ */
 const URGENT_FROM_BYTES = 32 * 1024 * 1024;
 /** The pause after a snapshot has failed. */
 const RETRY_MS = 10_000;
@@ -57,9 +60,9 @@ export class Snapshotter {
   }
 
   /**
-   * Writes `snapshotData` as the snapshot `ref`, and closes it. Returns true when the snapshot is durable.
-   * A failure is only logged, because the log still contains everything. A later attempt may
-   * succeed.
+   * Writes `snapshotData` as the snapshot `ref`, and closes it. Returns true when the snapshot is
+   * durable. A failure is only logged, because the log still contains everything. A later attempt
+   * may succeed.
    */
   async take(ref: SnapshotRef, snapshotData: SnapshotData): Promise<boolean> {
     const startedAt = this.#clock.now();
@@ -82,13 +85,13 @@ export class Snapshotter {
     return true;
   }
 
-  /** Gives up the snapshot that is being written, so that the lock of the directory can be released. */
+  /** Aborts the snapshot being written, so that the directory's lock can be released. */
   async close(): Promise<void> {
     this.#isClosed = true;
     await this.#writing;
   }
 
-  /** Returns the size of the snapshot, or null if it was given up. */
+  /** Writes the snapshot file. Returns its size, or null if the node was closed meanwhile. */
   async #write(
     ref: SnapshotRef,
     snapshotData: SnapshotData,

@@ -20,7 +20,7 @@ export type LogOutline = {
   readonly term: Term;
   readonly commit: Index;
   readonly termStarts: readonly TermStart[];
-  /** The index of the snapshot. */
+  /** The index of the snapshot at which the log starts. */
   readonly base: Index;
   /** The last known entry of each term. */
   readonly termEnds: readonly Position[];
@@ -55,7 +55,7 @@ export function outlineOf(
       .map(({ index, term }) => ({ index, term })),
     terms: Float64Array.from(all, ({ term }) => term),
     checks: Uint32Array.from(entries, ({ payload }) => hash.crc32(payload)),
-    // The log of a node that has joined begins without members.
+    // The log of a node that joined later begins with an empty membership, which is left out.
     memberships: [{ index: base, membership: snapshot.membership }, ...changes]
       .filter(({ membership }) => membership.voters.length > 0)
       .map(({ index, membership }) => ({ index, members: hex(encodeMembership(membership)) })),
@@ -63,7 +63,10 @@ export function outlineOf(
   };
 }
 
-/** The index from which the two logs contradict each other. Undefined: Raft can produce both. */
+/**
+ * The index from which two logs contradict each other, or undefined if one Raft cluster can have
+ * both.
+ */
 export function contradictionOf(one: LogOutline, other: LogOutline): Index | undefined {
   return [findFork(one.termStarts, other.termStarts), forkOfEntries(one, other)]
     .find((fork) => isContradiction(fork, one, other))?.index;
@@ -76,11 +79,11 @@ export function onlyFirstChangedMembers(one: LogOutline, other: LogOutline, inde
     memberships.some((change) => change.index > base && change.index >= index)
   );
   if (has !== otherHas) return has === true;
-  // A snapshot does not tell when its members have changed.
+  // A snapshot does not tell when its members changed, so the revisions of the registries decide.
   return !has && one.registryRevision > other.registryRevision;
 }
 
-/** Finds a fork by comparing entries. This is needed below level 4, where terms have no ids. */
+/** Finds a fork by comparing entries, because terms have no ids below format level 4. */
 function forkOfEntries(one: LogOutline, other: LogOutline): Fork {
   const index = Math.min(firstDifference(one, other), firstDifference(other, one));
   const from = ({ termEnds }: LogOutline) =>
@@ -91,7 +94,7 @@ function forkOfEntries(one: LogOutline, other: LogOutline): Fork {
 function firstDifference(one: LogOutline, other: LogOutline): Index {
   const at = one.terms.findIndex((term, at) => {
     const index = one.base + at;
-    // Terms never decrease along a log, so this also holds for entries in the other's snapshot.
+    // Terms never decrease along a log, so the other snapshot's term bounds all entries before it.
     const termMax = other.terms[Math.max(0, index - other.base)] ?? Infinity;
     const [check, otherCheck] = [one.checks[at - 1], other.checks[index - other.base - 1]];
     return term > termMax || (check !== undefined && (otherCheck ?? check) !== check);

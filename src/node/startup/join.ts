@@ -55,7 +55,7 @@ import { resolveSeed, SEED_WARNING, seedText } from "../members/seeds.ts";
 
 export type JoinOptions = {
   readonly ports: Ports;
-  /** If the invitation came without a name, the caller has filled in the name of this node. */
+  /** For an invitation that names no node, the caller has filled in the name of this node. */
   readonly invitation: Invitation;
   readonly directory: string;
   readonly location: Location;
@@ -66,15 +66,21 @@ export type JoinOptions = {
   readonly version: string;
   readonly isSpare: boolean;
   readonly storage?: MemorySettings | undefined;
-  /** This node's public key, and the endpoint that dials with the invitation's key. Absent without keys. */
+  /**
+   * This node's public key, and the endpoint that dials with the invitation's key. Absent without
+   * keys.
+   */
   readonly keys?: { readonly own: PublicKeyBytes; readonly invited: SecureEndpoint };
   readonly timeoutMs: number;
 };
 
-/** `conflict`: with another name or address, this node may be admitted. */
+/** Why a join failed. With `conflict`, the node may be admitted under another name or address. */
 export type JoinError = StartError & { readonly conflict?: Conflict };
 
-/** `isFinal`: another attempt would fail too. `isSent`: the cluster may have admitted this node. */
+/**
+ * A failed attempt to join. `isFinal` means that another would fail too, and `isSent` that the
+ * cluster may have admitted this node anyway.
+ */
 type Miss = JoinError & { readonly isFinal: boolean; readonly isSent: boolean };
 type Contact = {
   readonly address: Address;
@@ -83,13 +89,13 @@ type Contact = {
 };
 
 type Search = Pick<JoinOptions, "ports" | "invitation" | "seeds" | "timeoutMs"> & {
-  /** Its port is used for seeds that name none. */
+  /** The `peerPort` is used for seeds (DNS names of members) that have no port. */
   readonly location: Pick<Location, "peerPort">;
 };
 
 const RETRY_MS = 250;
 
-/** Succeeds at once if this node has joined with this invitation, so that a command can be repeated. */
+/** Joins a cluster. Succeeds at once if this node has already joined with this invitation. */
 export async function joinCluster(options: JoinOptions): Promise<Result<void, JoinError>> {
   const { ports, directory: path, invitation: { clusterName, epoch, name: node } } = options;
   const cluster = clusterId(ports.hash, clusterName);
@@ -152,8 +158,8 @@ async function askAll(
     for (const contact of await contactsOf(options, unresolved)) {
       const answer = await ask(options, self, contact);
       if (answer.ok) return answer;
-      // A member's final refusal ends the search. A refused handshake may come from a stranger at
-      // its old address.
+      // A member's final refusal ends the search. A refused handshake does not, because another
+      // node may now have that member's address.
       if (answer.error.isFinal && answer.error.isSent) return err({ ...answer.error, isSent });
       isSent ||= answer.error.isSent;
       const seed = contact.seed === undefined ? "" : `seed ${seedText(contact.seed)}: `;
@@ -194,7 +200,10 @@ export async function findOwnAddress(search: Search): Promise<Result<string, Sta
   }
 }
 
-/** Adds the problems of seeds to `unresolved`, and logs those that are new. */
+/**
+ * The addresses to ask: those in the invitation, then those of the seeds (DNS names). Seeds that
+ * cannot be resolved are added to `unresolved`, and logged once.
+ */
 async function contactsOf(options: Search, unresolved: Set<string>): Promise<Contact[]> {
   const { ports, location, invitation: { contacts }, seeds = [] } = options;
   const keys = contacts.flatMap((contact) => contact.keys);
@@ -232,7 +241,8 @@ async function ask(
   const answer = await call({ ports, self }, dialed.value, request);
   if (!answer.ok) {
     const { reason, isRefused } = answer.error;
-    // A member with the same name refuses the handshake, and so never reads the application.
+    // A member with this node's name refuses already in the handshake, which counts as a name
+    // conflict.
     if (isRefused && isSameNameRefusal(reason)) {
       return err({ reason: nameTakenText(self.id), isFinal: true, isSent: true, conflict: "name" });
     }

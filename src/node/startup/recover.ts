@@ -2,11 +2,11 @@
  * The state of a cluster that has lost its majority, from the data directories that are left. They
  * are only read.
  *
- * The most advanced log is the one that the other nodes would have elected (§5.4.1): the highest
- * last term, then the highest last index. All of its entries count, as they do for a new leader.
- * It has every acknowledged write if every majority includes one of the directories.
+ * The most advanced log is the one that the other nodes would have elected (Raft paper, §5.4.1):
+ * the highest last term, then the highest last index. All of its entries count, as they do for a
+ * new leader. It has every acknowledged write if every majority includes one of the directories.
  * Terms mean nothing between logs that contradict each other. There a side that has changed its
- * members goes first, because the other one comes from a copy that knows nothing of them.
+ * members goes first, because the other one comes from an older copy.
  */
 
 import { bytesEqual, err, hex, limits, ok, type Result } from "../../base/mod.ts";
@@ -49,7 +49,10 @@ export type RecoveredState = {
   readonly head: BackupReader["head"];
   /** Set only if the state was made from the valid parts of a damaged snapshot. */
   readonly itemsLost?: number;
-  /** True if the damaged snapshot has lost the settings, and so probably the tokens and the policy too. */
+  /**
+   * True if the damaged snapshot has lost the settings, and so probably the tokens and the policy
+   * too.
+   */
   readonly areRecordsLost?: boolean;
 };
 
@@ -58,11 +61,14 @@ export type FoundNode = {
   readonly id: NodeId;
   /** The last entry of the node's log. */
   readonly last: Position;
-  /** The node has stopped for good. It may lack writes that it has acknowledged, or have another history. */
+  /**
+   * The node has stopped for good. It may lack writes that it has acknowledged, or have another
+   * history.
+   */
   readonly isHalted: boolean;
   /** The node's state differed from the majority's, so its snapshot may have wrong data. */
   readonly isDiverged: boolean;
-  /** Another node has seen a later start of this directory. */
+  /** The directory is an old copy: another node has seen a later start of it. */
   readonly isOldCopy: boolean;
   /** Set only if the directory is damaged. `last` is then the end of the valid part. */
   readonly damage?: {
@@ -72,11 +78,11 @@ export type FoundNode = {
     /** There may have been further entries. */
     readonly isEndLost: boolean;
   };
-  /** The directory is halted, diverged, an old copy or damaged, so it may lack acknowledged writes. */
+  /** Whether it is halted, diverged, an old copy or damaged, and so may lack writes. */
   readonly isDoubtful: boolean;
 };
 
-/** A directory whose history contradicts that of another one, which usually is the one in use. */
+/** A directory whose log contradicts that of `other`, usually the one chosen for recovery. */
 export type ForkedDirectory = {
   readonly node: FoundNode;
   readonly other: FoundNode;
@@ -86,7 +92,7 @@ export type ForkedDirectory = {
 };
 
 export type Recovery = {
-  /** The directories that were read. The one whose data is used comes first, then the longer logs. */
+  /** The directories that were read: first the one whose data is used, then by log length. */
   readonly found: readonly [FoundNode, ...FoundNode[]];
   readonly rivals: readonly ForkedDirectory[];
   /** One sentence for each damaged directory of which nothing can be used. */
@@ -99,14 +105,14 @@ export type Recovery = {
   /** The absent voters, and those whose data directory is doubtful. */
   readonly missing: readonly NodeId[];
   /**
-   * Every acknowledged write is in a majority of the logs, so it is in one of those found. Exactly
-   * half of the logs are enough only if `state` shows no change of members, because a majority of
-   * one voter more or less may do without all of them. Nothing is enough if there are rivals.
+   * Whether `state` has every acknowledged write, which is so if every majority includes one of the
+   * logs found. Exactly half of the logs are enough only if the members never changed, because a
+   * majority of one voter more or less may avoid them all. Contradicting logs are never enough.
    */
   isComplete(state: KvState): boolean;
   /** Whether the cluster had this name. True if no identity file is left to tell. */
   isNamed(name: string): boolean;
-  /** `pause` is called often, so that it can end a long recovery with an exception. */
+  /** Loads the state from the chosen directory. `pause` is called often, and may throw to abort. */
   load(pause: () => Promise<void>): Promise<Result<RecoveredState, StartError>>;
   /** Releases the locks of the directories, so that nodes can start on them again. */
   close(): void;
@@ -115,9 +121,9 @@ export type Recovery = {
 type Opened = {
   readonly node: FoundNode;
   readonly cluster: Uint8Array;
-  /** Undefined: the identity file is lost. */
+  /** Tells a restored cluster from its predecessor. Undefined if the identity file is lost. */
   readonly epoch: Uint8Array | undefined;
-  /** Undefined: the directory has no member registry. */
+  /** The cluster's unique id. Undefined if the directory has no member registry. */
   readonly origin: string | undefined;
   /** The id of the data directory, and those of the voters in its log, in hexadecimal. */
   readonly id: string;
@@ -166,8 +172,8 @@ export function openRecovery(
   if (best === undefined) return refuse(`${unusable.join("; ")}; restore a backup`);
   if (best.node.last.index === 0) return refuse(`${paths.join(" and ")} has no data`);
   const trusted = opened.filter(({ node }) => !node.isDoubtful);
-  // A majority of trusted logs has every acknowledged write, so a doubtful log could only add wrong
-  // ones.
+  // A majority of trusted logs has every acknowledged write, so the best of them is preferred to a
+  // doubtful log, which could only add wrong writes.
   const hasMajority = ({ directory }: Candidate) =>
     2 * missingIn(trusted, directory).length < latestMembership(directory).voters.length;
   // Trusted logs may still be old copies. That shows if they lack entries that another log has
@@ -231,14 +237,18 @@ function rivalsIn(opened: readonly Opened[], used: FoundNode): ForkedDirectory[]
       return index === undefined ? [] : [{ node, other: other.node, index, commit: log.commit }];
     })
   );
-  // The chosen log may be too short to contradict either of two logs that contradict each other.
+  // Without a log that contradicts the chosen one, which may be too short, all conflicts are
+  // returned.
   const direct = all.filter(({ other }) => other === used);
   return direct.length > 0 ? direct : all;
 }
 
 type Candidate = { readonly node: FoundNode; readonly directory: StoppedDirectory };
 
-/** Whether `one` is the better source. A whole older state is better than a newer one with lost items. */
+/**
+ * Whether `one` is the better source. A whole older state is better than a newer one with lost
+ * items.
+ */
 function isBetter(one: Candidate, other: Candidate | undefined): boolean {
   if (other === undefined) return true;
   const [isWhole, isOtherWhole] = [one, other].map(({ node, directory }) =>
@@ -256,7 +266,7 @@ function missingIn(opened: readonly Opened[], directory: StoppedDirectory): Node
   ).map(({ id }) => id);
 }
 
-/** Summarises a directory. `seen` has the starts of data directories that the nodes have recorded. */
+/** Summarises a directory. `seen` lists the starts that nodes have recorded of their peers. */
 function describe(
   directory: StoppedDirectory,
   { place, seen }: { place: Parameters<typeof readSideFile>[0]; seen: readonly PeerStart[] },
@@ -294,7 +304,10 @@ function describe(
   };
 }
 
-/** Clusters of one name have the same id. Without member registries, their members tell them apart. */
+/**
+ * Whether two directories belong to one cluster. Clusters of the same name share their cluster id,
+ * so the unique id in the member registry decides, or else the voters.
+ */
 function isSameCluster(one: Opened, other: Opened): boolean {
   if (!bytesEqual(one.cluster, other.cluster)) return false;
   if (one.origin !== undefined && other.origin !== undefined) return one.origin === other.origin;

@@ -35,9 +35,12 @@ export type RestoreOptions = RestoreConfig & {
   readonly ports: Pick<Ports, "clock" | "disk" | "hash" | "random">;
   readonly clusterName: string;
   readonly directory: string;
-  /** A revision of the cluster that ran last, which the backup may know nothing of. */
+  /**
+   * The new cluster continues after this revision of the old one, if it is higher than the
+   * backup's.
+   */
   readonly afterRevision?: number | undefined;
-  /** Called after each block. If it throws, what was written is removed. */
+  /** Awaited after each block of the backup. If it throws, the files written so far are removed. */
   readonly pause: (blockBytes: number) => Promise<void>;
   /** Called after a failure with each file that could not be removed. */
   readonly onLeft?: (path: string) => void;
@@ -50,7 +53,7 @@ export type RestoredNode = RestoredMembers & {
   readonly revision: number;
 };
 
-/** The highest revision that a restore may start from, because clients send at most 15 digits. */
+/** The highest revision that a restore may start from, because revisions have at most 15 digits. */
 const REVISION_MAX = 1e15 - REVISIONS_SKIPPED;
 const ID_BYTES = 16;
 
@@ -116,9 +119,9 @@ function refused(reason: string): Result<never, BackupFault> {
 }
 
 /**
- * The epoch keeps nodes of the old cluster out of the new one, even if both have the same name. It is
- * made from the backup, so all nodes that are restored from one backup have the same epoch,
- * unless they continue after different revisions.
+ * Computes the epoch, an id that keeps nodes of the old cluster out of the new one, even if both
+ * have the same name. It is made from the backup, so all nodes that are restored from one backup
+ * have the same epoch, unless they continue after different revisions.
  */
 function epochOf(
   hash: Hash,

@@ -1,4 +1,4 @@
-/** Starts a node: opens and recovers its data directory, loads its snapshot and starts its links. */
+/** Starts a node: recovers its data directory, loads its snapshot and starts its links. */
 
 import {
   EMPTY,
@@ -129,7 +129,7 @@ export function bootstrapMembership(members: readonly { readonly id: NodeId }[])
   return { voters: ids.map((id) => ({ id, directory: "" })), learners: [] };
 }
 
-/** The state of the snapshot from which the log starts. Refuses data that this node cannot use. */
+/** Loads the snapshot at which the log starts. Refuses data that this node cannot use. */
 async function initialState(
   directory: DataDirectory,
   loader: StateLoader,
@@ -152,13 +152,16 @@ async function initialState(
     ? await checkSuccession(options, { old, identity: directory.identity, founders })
     : null;
   if (reason === null) return ok({ kv: kv.value, level, registry });
-  // The marker file refuses later starts too, which could succeed while the old cluster is briefly
-  // down.
+  // A marker file makes later starts fail too. They could otherwise succeed while the old cluster
+  // is briefly down.
   await writeMarkerFile({ disk: options.ports.disk, path: options.directory }, "halted", reason);
   return err({ reason, isPermanent: true });
 }
 
-/** Without a member registry, only the configuration has the addresses of the members. */
+/**
+ * Why the configured nodes do not match the members in the log, or null. They must match while
+ * there is no member registry, because only the configuration has their addresses.
+ */
 function membershipMismatch(
   directory: DataDirectory,
   { self, members, keys }: NodeOptions,
@@ -170,11 +173,11 @@ function membershipMismatch(
       `"keva member replace ${shellWord(self)}"`;
   }
   const recovered = latestMembership(directory);
-  // Changed members mean that a registry exists in the log or on other nodes, and only its file is
-  // missing.
+  // If the members have changed, the log or other nodes have a registry, so no match is required.
   if (hasChangesInLog(directory)) return null;
   const known = [...recovered.voters, ...recovered.learners].map(({ id }) => id).sort();
-  // After a restore, founders that had been replaced are admitted later.
+  // After a restore, configured nodes that had joined the old cluster are left out: they join
+  // later.
   const configured = members.map(({ id }) => id)
     .filter((id) => known.includes(id) || entryOf(old, id)?.isFounder !== false).sort();
   if (known.join() === configured.join()) return null;

@@ -1,4 +1,4 @@
-/** Loads the state of a starting node while recovery checks its snapshot, and reports the progress. */
+/** Loads a starting node's state while recovery checks its snapshot, and reports progress. */
 
 import { ok, type Result } from "../../base/mod.ts";
 import type { KvState } from "../../kv/mod.ts";
@@ -8,7 +8,7 @@ import { loadSnapshot } from "../applier.ts";
 import { levelOfEntry } from "../cluster_level.ts";
 import type { NodeOptions } from "../options.ts";
 
-/** Loading yields after this time. It can be long, because only health probes and signals wait. */
+/** Loading yields to the event loop after this time. Only health probes and signals wait for it. */
 const TURN_MS = 50;
 
 export class StateLoader implements RecoveryLoader {
@@ -25,7 +25,10 @@ export class StateLoader implements RecoveryLoader {
     return this.#advance("log", step);
   }
 
-  /** The level (N9) and the term starts (R14) must be known before the log is applied. */
+  /**
+   * Whether an entry must be kept in memory at the start: it sets the format level or begins a
+   * term, which must be known before the log is applied (invariants N9 and R14).
+   */
   readonly needs = (entry: Entry): boolean => levelOfEntry(entry) > 0;
 
   async load(snapshots: SnapshotStore, ref: SnapshotRef): Promise<boolean> {

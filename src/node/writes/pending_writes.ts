@@ -27,7 +27,7 @@ type ForwardedFrame = { readonly to: NodeId; readonly submissions: readonly Subm
  */
 const FORWARD_BYTES_MAX = limits.peerFrameBytesMax - limits.commandBytesMax - 1024 * 1024;
 
-/** Each start of a node gets its own range of frame numbers. Neither limit is reached in practice. */
+/** Each start of a node gets its own range of ids for forwarded frames. Both limits are ample. */
 const FRAMES_PER_BOOT = 2 ** 36;
 const BOOTS = 2 ** 17;
 
@@ -94,7 +94,10 @@ export class PendingWrites {
     }
   }
 
-  /** Settles the writes of frame `id`. Returns false if `from` has refused some: it does not lead. */
+  /**
+   * Settles the writes of the forwarded frame `id`. Returns false if `from` said that it is no
+   * leader.
+   */
   replied(from: NodeId, id: number, replies: readonly Uint8Array[]): boolean {
     const frame = this.#forwarded.get(id);
     if (frame?.to !== from || frame.submissions.length !== replies.length) return true;
@@ -108,7 +111,7 @@ export class PendingWrites {
     return leads;
   }
 
-  /** The link to `peer` broke, so its replies may be lost. */
+  /** Fails the writes that were forwarded to `peer`, whose link broke, with an unknown outcome. */
   disconnected(peer: NodeId): void {
     for (const [id, frame] of this.#forwarded) {
       if (frame.to !== peer) continue;

@@ -25,7 +25,7 @@ export class Proposals {
     return this.#proposals.size;
   }
 
-  /** The number of commands since the start. */
+  /** The number of commands that this node has proposed since its start. */
   get total(): number {
     return this.#total;
   }
@@ -39,14 +39,15 @@ export class Proposals {
     this.#total += submissions.length;
     let index = first.index;
     for (const submission of submissions) {
-      // An earlier proposal at this index was truncated, but a copy of it may still be committed.
+      // An earlier proposal at this index was truncated here, but another node may still commit it,
+      // so it fails with an unknown outcome.
       this.#take(index)?.submission.settle(err(failures.outcomeLost(null)));
       this.#proposals.set(index++, { term: first.term, submission });
       this.#bytes += submission.command.length;
     }
   }
 
-  /** `entry` was applied. `outcome` is null if it is not a command. */
+  /** Settles the proposal at the applied entry's index. `outcome` is null for a non-command. */
   applied(entry: Entry, outcome: Outcome | null, leader: NodeId | null): void {
     if (entry.term > this.#appliedTerm) {
       this.#appliedTerm = entry.term;

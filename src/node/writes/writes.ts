@@ -25,7 +25,10 @@ export class Writes {
   readonly #pending: PendingWrites;
   /** A leader that has refused writes because it does not lead. It is asked again after a tick. */
   #refusedBy: NodeId | null = null;
-  /** Since when writes wait to be sent together with an acknowledgement. */
+  /**
+   * Since when writes are held back, to be forwarded together with this node's next append
+   * response.
+   */
   #gatheringSince: number | null = null;
 
   constructor(context: Context) {
@@ -47,7 +50,8 @@ export class Writes {
   submit(
     { command, outcomeBytesMax = 0, deadlineAt }: Omit<Submission, "settle">,
   ): Promise<Result<Outcome, Failure>> {
-    // In the log, a command beyond the limits would stop every node that applies it.
+    // A command beyond the limits is refused here, because it would stop every node that applies
+    // it.
     const problem = checkCommand(command, this.#context.level.max);
     if (problem !== null) return Promise.resolve(err(failures.invalid(problem, this.#leader)));
     return new Promise((answer) => {
@@ -80,11 +84,10 @@ export class Writes {
       if (this.#pending.waiting > 0) this.#refusedBy = self; // it is handing leadership over
       return;
     }
-    // A leader without a link to this node could not answer, so the outcome would be unknown.
+    // Nothing is forwarded while the leader has no link back, because its answer would be lost.
     if (!links.canReceiveFrom(leader) || this.#isGathering()) return;
-    // Earlier forwards may be unanswered. Waiting for their answers would double the size of
-    // frames, but the writes of this node's clients would no longer overlap. Measurements showed a
-    // seventh fewer writes per second.
+    // This forwards even if earlier frames are unanswered. Waiting for them would give larger
+    // frames, but measured a seventh fewer writes per second.
     this.#pending.forward(
       leader,
       clock.now(),
@@ -103,7 +106,8 @@ export class Writes {
     commands.forEach((command, position) => {
       const settle = (reply: Reply) => {
         replies[position] = reply;
-        // A new member with the same name uses the same ids (N10), and must not get the reply.
+        // No reply is sent if a new node has taken the sender's name meanwhile, because it uses the
+        // same frame ids (invariant N10).
         if (--open > 0 || links.directoryOf(from) !== directory) return;
         links.send(from, { kind: "forwardReply", id, replies: encodeReplies(replies) });
       };
@@ -112,8 +116,8 @@ export class Writes {
       if (problem === null) submissions.push({ command, deadlineAt, settle });
       else settle(err(failures.unreadable(problem)));
     });
-    // The sender may think that it is the second voter, by an entry that this leader has lost in a
-    // crash.
+    // A leader that waits for a second voter refuses forwarded writes too. The sender may believe
+    // that it is that voter, because of an entry that this leader has lost in a crash.
     if (outage.lackOfVoters !== null) submissions.forEach(({ settle }) => settle("notLeader"));
     else if (submissions.length > 0) this.#propose(submissions);
   }
@@ -131,7 +135,10 @@ export class Writes {
     this.#proposals.skippedTo(index, this.#leader);
   }
 
-  /** The state is wrong, so this node cannot tell the outcomes of the commands in its log. */
+  /**
+   * Fails all proposals with an unknown outcome. Called when this node's state is found to be
+   * wrong.
+   */
   disown(): void {
     this.#proposals.failAll(failures.outcomeLost(this.#leader));
   }
@@ -175,7 +182,7 @@ export class Writes {
   /** Appends commands to this node's log. Otherwise says why none of them was appended. */
   #append(submissions: readonly Submission[]): Reply | null {
     const { time, raft, fullDisk, isDiverged } = this.#context;
-    // With a wrong state, the outcomes of the commands would be wrong too.
+    // A leader with a wrong state refuses too, because the outcomes of the commands would be wrong.
     if (raft.role !== "leader" || isDiverged()) return "notLeader";
     const full = fullDisk.refusal;
     if (full !== null) return err(failures.diskFull(full, this.#leader));
