@@ -83,7 +83,7 @@ export type StartOptions = {
   readonly outside: S3Environment;
   /** False: the node opens no port for clients. */
   readonly http?: boolean;
-  /** `tend` gets the node when it has started. */
+  /** Set by `keva replica`, whose autopilot gets the started node through `tend`. */
   readonly autopilot?: { readonly needsTwoVoters?: boolean; tend(node: Node): void } | undefined;
 };
 
@@ -98,7 +98,7 @@ export type RunningNode = {
   readonly isHaltPermanent?: boolean;
   /** Undefined while the node serves no clients. */
   readonly members?: MemberList["members"] | undefined;
-  /** A client that needs no connection, and may do everything. */
+  /** A client that calls this node in-process, with all permissions. */
   client(): KevaClient;
   /** Reloads the authorised keys, the certificate and the policy from their files. Logs errors. */
   reload(options: { readonly background: true }): void;
@@ -110,7 +110,7 @@ export type StartNode = (options: StartOptions) => Promise<Result<RunningNode, S
 
 export type Context = {
   readonly args: readonly string[];
-  /** The variables that begin with `KEVA_`, and with `DKV_` or `ETCDCTL_` for former users of these. */
+  /** The variables that begin with `KEVA_`, and for compatibility `DKV_` or `ETCDCTL_`. */
   readonly env: Readonly<Record<string, string>>;
   readonly version: string;
   readonly ports: CommandPorts;
@@ -130,12 +130,12 @@ export type Context = {
   readonly stateDirectory: string | undefined;
   /** The directory for profiles. Undefined if there is no home directory. */
   readonly configDirectory: string | undefined;
-  /** Work beside the command adds a function here, which `run` waits for at the end. */
+  /** Background work, such as a profile update, adds a function here that `run` awaits last. */
   readonly finishing?: (() => Promise<void>)[];
   /** Reads a line from the terminal. Returns "" after Ctrl-C, and null at the end of the input. */
   readonly readLine: (request: LineRequest) => Promise<string | null>;
   hostname(): string;
-  /** Lets other processes go first from now on. */
+  /** Lowers the CPU priority of this process. */
   lowerPriority(): void;
   /** Tells systemd that the service has started, if it waits for that. Logs a failure. */
   notifyReady(log: Log): Promise<void>;
@@ -152,8 +152,8 @@ export type Context = {
   readonly prepareProgram: PrepareProgram;
   readonly findProgram: FindProgram;
   /**
-   * Opens a URL that other users must not see, by way of a private file. Returns what removes that
-   * file, or null if no browser can be opened.
+   * Opens a secret URL in a browser, by way of a private file so that other users cannot see it.
+   * Returns a function that removes the file, or null if no browser can be opened.
    */
   openBrowser(url: string): Promise<(() => void) | null>;
   exit(code: number): never;

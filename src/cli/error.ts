@@ -24,18 +24,18 @@ export class QuietExit extends Error {
   }
 }
 
-/** For wrong arguments. */
+/** An error for wrong arguments, which gives exit code 2. */
 export function usageError(message: string): CommandError {
   return new CommandError(message, EXIT_USAGE);
 }
 
-/** The value of `result`. Its error ends the command. */
+/** Returns the value of `result`, or throws its error as a {@link CommandError}. */
 export function orThrow<T>(result: Result<T, string>): T {
   if (result.ok) return result.value;
   throw new CommandError(result.error);
 }
 
-/** The opposite of {@link orThrow}, for a running node, which must not end because of a bad file. */
+/** The opposite of {@link orThrow}, for a running node, which must survive a bad file. */
 export function catchCommandError<T>(read: () => T): Result<T, string> {
   try {
     return ok(read());
@@ -86,10 +86,7 @@ export function describeError(error: unknown, trace: boolean): { text: string; e
   return { text, exitCode: EXIT_FAILED };
 }
 
-/**
- * The message of the package that parses the arguments. It repeats arguments, so control characters
- * in them are escaped.
- */
+/** Formats an error of the argument parser, and escapes control characters in quoted arguments. */
 export function usageText(complaint: string, command: Command, args: readonly string[]): string {
   let text = complaint.replace(/^error: /, "keva: ");
   for (const typed of args.flatMap((arg) => [arg, arg.slice(arg.indexOf("=") + 1)])) {
@@ -100,7 +97,7 @@ export function usageText(complaint: string, command: Command, args: readonly st
   return printableLines(text) + (isAboutOption ? hyphenHint(command) : "");
 }
 
-/** For commands with a key or value, which may begin with a hyphen. */
+/** A hint on how to give a key or value that begins with a hyphen, if the command takes one. */
 function hyphenHint(command: Command): string {
   const names = command.registeredArguments.map((argument) => argument.name());
   if (!names.some((name) => KEY_ARGUMENTS.includes(name))) return "";

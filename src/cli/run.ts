@@ -234,7 +234,7 @@ function withCommand(given: readonly string[]): string[] {
   );
 }
 
-/** Moves options for the connection behind the command. As with etcdctl, they may precede it. */
+/** Moves connection options behind the command's name. As with etcdctl, they may precede it. */
 function commandFirst(args: readonly string[]): readonly string[] {
   if (!CLIENT_OPTION.test(args[0] ?? "")) return args;
   const at = args.findIndex((arg, i) =>
@@ -247,7 +247,7 @@ function commandFirst(args: readonly string[]): readonly string[] {
   return command.toSpliced(end === -1 ? command.length : end, 0, ...options);
 }
 
-/** Contains only the named command, or all commands for the help and for `keva shell`. */
+/** Builds the parser with only the named command, or with all for the help and `keva shell`. */
 export async function buildProgram(context: Context, name = "help"): Promise<Command> {
   const program = new Command("keva")
     .description("A distributed key-value store: linearizable, durable, one binary.")
@@ -304,7 +304,7 @@ function forAll(command: Command, visit: (command: Command) => void): void {
   for (const child of command.commands) forAll(child as Command, visit);
 }
 
-/** Makes errors exceptions, and sends the output to the context. */
+/** Makes Commander throw instead of exiting, and sends its output to the context. */
 function setUp(command: Command, context: Context): void {
   command.helpOption("-h, --help", "print help").exitOverride().configureOutput({
     writeOut: (text) => context.stdout.write(text),

@@ -1,4 +1,4 @@
-/** The types of the settings under `[backup]`, and of other long times. */
+/** The types of the settings under `[backup]`, and of other durations such as `30d`. */
 
 import { ok, parseBackupLocation, parseStoreUrl, STORE_URL_RULE } from "../base/mod.ts";
 import { optionalSetting, setting, type SettingType, textType } from "./fields.ts";
@@ -56,7 +56,7 @@ export function urlSetting(absent: string): SettingType<string | undefined> {
   return optionalSetting(type, absent, { unit: "URL", allowed: STORE_URL_RULE });
 }
 
-/** Null if `text` is no time. */
+/** Parses a duration such as `48h` or `30d`. Null if `text` is not one. */
 export function parseDurationMs(text: string): number | null {
   const [, count, unit = ""] = /^\s*(\d{1,6})\s*([mhdwy])\s*$/i.exec(text) ?? [];
   const ms = Number(count) * (UNITS_MS[unit.toLowerCase()] ?? NaN);

@@ -120,7 +120,7 @@ export function nodeConfig(
   );
 }
 
-/** The settings that were given, except those that differ from node to node. */
+/** The explicit settings that invited nodes inherit: all except those specific to one machine. */
 function sharedSettings({ value, origin }: LoadedConfig): Record<string, string> {
   const shared = settings().filter(({ path }) =>
     origin(path).kind !== "default" && path[0] !== "network" && path[0] !== "keys" &&
@@ -141,7 +141,7 @@ function directoryName(identity: string): string {
   return encodeURIComponent(identity).replace(/^\.+$/, (dots) => dots.replaceAll(".", "%2E"));
 }
 
-/** The first problems, and the number of the others. */
+/** Keeps the first `PROBLEMS_MAX` problems, and adds one that says how many were left out. */
 function few(
   problems: IteratorObject<ConfigProblem>,
   count: number,
@@ -168,10 +168,7 @@ function unknownKey(path: readonly PropertyKey[], merged: MergedSources): Config
   return { where, message: `unknown key ${fieldName([...table, shownName(key)])}${hint}` };
 }
 
-/**
- * For example `limits.value_bytes_max`. Positions in lists are omitted, as errors have a line
- * number.
- */
+/** A setting's name, as in `limits.value_bytes_max`. List positions are left out. */
 function fieldName(path: readonly PropertyKey[]): string {
   return path.filter((part) => typeof part !== "number").join(".");
 }
@@ -330,7 +327,7 @@ function clusterConfig(raw: RawConfig): ClusterConfig {
   };
 }
 
-/** Heartbeats must reach every node before its election timeout, so the shortest one decides. */
+/** The shortest election timeout of all nodes, which limits the heartbeat interval. */
 function shortestWaitMs(raw: RawConfig): number {
   return Math.min(...raw.node.map((node) => node.wait_time));
 }

@@ -1,9 +1,10 @@
 /**
- * Converts the environment variables of dkv to a configuration, so that Keva can replace it.
+ * Converts the environment variables of dkv, an older key-value store, to a configuration, so that
+ * Keva can replace it.
  *
- * The variables contain the addresses of all nodes for links, but only this node's port for
- * clients. For the other nodes, it is assumed to be the next port, as in dkv's examples. It is only
- * used to tell clients the address of the leader.
+ * The variables have the peer addresses of all nodes, but only this node's port for clients. Other
+ * nodes are assumed to serve clients on their peer port plus one, as in dkv's examples. That guess
+ * is only used to tell clients the address of the leader.
  */
 
 import { err, ok, printableText, type Result } from "../base/mod.ts";
@@ -29,7 +30,7 @@ const LEVELS: Readonly<Record<string, string>> = {
   panic: "error",
 };
 
-/** Null if the variables of dkv are not set. */
+/** Builds a configuration from the `DKV_…` variables. Null if DKV_CLUSTER is not set. */
 export function configFromDkv(env: Variables): Result<DkvConfig | null, ConfigProblem> {
   const { DKV_CLUSTER, DKV_NODE_ID, DKV_REST_PORT, DKV_RPC_PORT } = env;
   if (DKV_CLUSTER === undefined) return ok(null);
@@ -71,7 +72,7 @@ function memberOf(text: string): Member | null {
   return { identity, address: ipv6 ?? host ?? "", port: Number(port) };
 }
 
-/** JSON strings are valid TOML strings too. */
+/** Writes a node as an inline TOML table. JSON strings are valid TOML strings too. */
 function nodeTable({ identity, address, port }: Member, userPort: string): string {
   return `{ identity = ${JSON.stringify(identity)}, address = ${JSON.stringify(address)}, ` +
     `keva_port = ${port}, user_port = ${userPort} }`;

@@ -32,7 +32,7 @@ const PATHS_MAX = 100;
 
 type Range = { readonly min: number; readonly max: number };
 
-/** `what` describes the number in errors: "a port number", "a whole number of bytes". */
+/** A type for integers in a range. `what` names them in errors, as in "a port number". */
 export function wholeNumber(what: string, { min, max }: Range): ValueType<number> {
   return {
     read: (given) => {
@@ -59,7 +59,7 @@ export function optionalBytes(absent: string, range: Range): SettingType<number 
   return optionalSetting(wholeNumber("a whole number of bytes", range), absent, about);
 }
 
-/** Seconds, which may have a fraction. Returns whole milliseconds. */
+/** A type for seconds, which may have a fraction. It converts them to whole milliseconds. */
 export function secondsType({ min, max }: Range): ValueType<number> {
   return {
     read: (given) => {
@@ -184,7 +184,7 @@ function listSetting<T>(
   return { ...withDefault(type, []), unit: "list", defaultValue: "[]", allowed };
 }
 
-/** One public key, or several while one replaces another. */
+/** The type of a node's `public_key`: one key, or several while one replaces another. */
 export function publicKeys(): ValueType<PublicKey[] | undefined> {
   const allowed = 'a public key as "keva keygen" prints it, or a list of them';
   const key: ValueType<PublicKey> = {
@@ -216,7 +216,7 @@ export function setting<T>(type: ValueType<T>, defaultValue: T, about: About): S
   };
 }
 
-/** `absent` describes what happens without the setting. */
+/** A setting without a default. `absent` describes what happens without it. */
 export function optionalSetting<T>(
   type: ValueType<T>,
   absent: string,

@@ -48,13 +48,13 @@ export const HEARTBEATS_PER_WAIT_TIME_MIN = 3;
 const nodeSchema = table({
   identity: nameType,
   address: hostType,
-  /** For links between nodes. */
+  /** The port for other nodes. */
   keva_port: port,
-  /** For HTTP. */
+  /** The port for clients. */
   user_port: port,
-  /** Election timeout. */
+  /** The election timeout, in seconds in the file and in milliseconds once read. */
   wait_time: withDefault(secondsType({ min: 0.1, max: 60 }), 1000),
-  /** For authentication by the other nodes. */
+  /** The public keys by which other nodes authenticate this one. */
   public_key: publicKeys(),
 });
 
@@ -201,7 +201,7 @@ export function allowedKeysAt(path: readonly PropertyKey[]): string[] {
   return Object.keys(tables[table as keyof typeof tables]?.fields ?? {});
 }
 
-/** The tables in which a key is allowed, for example "in [limits]". For keys in the wrong table. */
+/** Says where a misplaced key belongs, for example "in [limits]". */
 export function tablesWithKey(key: string): string[] {
   const { node: _, ...top } = schema.fields;
   if (Object.hasOwn(top, key) && !Object.hasOwn(tables, key)) {

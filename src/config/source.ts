@@ -35,12 +35,12 @@ export type ValueTree = { [key: string]: unknown };
 
 export type MergedSources = {
   readonly values: ValueTree;
-  /** The origin of a value. If it is missing, that of the innermost table around it. */
+  /** The file line, variable or flag that set a value; for a missing one, its innermost table. */
   origin(path: readonly PropertyKey[]): SettingOrigin;
   readonly warnings: readonly string[];
 };
 
-/** Variables that other parts of the program read. */
+/** `KEVA_…` variables that are not settings, but must not be reported as unknown. */
 const OTHER_VARIABLES = [
   "KEVA_CONFIG_FILE",
   "KEVA_NODE_IDENTITY",
@@ -153,8 +153,8 @@ function readToml(path: string, text: string): Result<ValueTree, ConfigProblem> 
 }
 
 /**
- * The lines of keys and tables. The file is parsed only when a line is needed, and its beginning
- * first, because the second parser takes a second per megabyte.
+ * Finds the line numbers of keys and tables. The file is parsed only on demand, and its beginning
+ * first, because `toml-eslint-parser` takes a second per megabyte.
  */
 class Lines {
   readonly #text: string;
@@ -172,7 +172,7 @@ class Lines {
   }
 }
 
-/** The line of each key and table by path. Empty if only the second parser refuses the file. */
+/** The line of each key and table by path. Empty if `toml-eslint-parser` refuses the text. */
 function keyLines(text: string): Map<string, number> {
   const lines = new Map<string, number>();
   let program: AST.TOMLProgram;
@@ -242,7 +242,7 @@ function pathKey(path: readonly PropertyKey[]): string {
   return JSON.stringify(path);
 }
 
-/** Returns false if the file has another value in place of the setting's table. */
+/** Sets the value at `path`. Returns false if the file has a plain value in place of its table. */
 function setValue(values: ValueTree, path: readonly string[], value: string): boolean {
   const [first, second] = path as [string, string?];
   if (second === undefined) {

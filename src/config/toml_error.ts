@@ -6,7 +6,7 @@
 import { printableText } from "../base/mod.ts";
 
 export type TomlFault = {
-  /** Beginning with 1. */
+  /** Lines and columns count from 1. */
   readonly line: number;
   readonly column: number;
   /** The message of the parser. */
@@ -54,13 +54,13 @@ function unquotedValue(line: string): string | null {
     : `text needs quotes, as in ${key} = "${printableText(value)}"`;
 }
 
-/** Undefined at the end of the line. */
+/** The character at `column`, or undefined at the end of the line. */
 function charAt(line: string, column: number): string | undefined {
   const code = line.codePointAt(column - 1);
   return code === undefined ? undefined : String.fromCodePoint(code);
 }
 
-/** For example `"“" (U+201C)`. ASCII characters are shown without a number. */
+/** Shows a character in an error, with its code point unless it is ASCII: `"“" (U+201C)`. */
 function named(character: string): string {
   const code = character.codePointAt(0) as number;
   const shown = `"${printableText(character)}"`;

@@ -3,14 +3,17 @@
 import { hostAndPort, isLoopback } from "../base/mod.ts";
 import type { ClusterConfig, Config, NodeConfig, TlsConfig } from "./types.ts";
 
-/** In the data directory of a node with `tls.authority`: what its clients should trust. */
+/** The file in a data directory with the cluster's CA certificates, for clients to trust. */
 export const AUTHORITY_FILE = "ca.pem";
 
 export function tlsFiles(tls: TlsConfig | undefined): string[] {
   return [tls?.certificate, tls?.privateKey, tls?.clientCa].flatMap((path) => path || []);
 }
 
-/** An empty file switches keys on. The member registry has them all, and a copy would go stale. */
+/**
+ * A value for `keys.authorized_keys` that turns node keys on without listing any. The member
+ * registry has all keys, and a copy in a file would go stale.
+ */
 export const NO_KEYS_FILE = "/dev/null";
 
 /** Whether nodes authenticate each other by keys. */
@@ -18,18 +21,21 @@ export function usesNodeKeys({ nodes, keys }: ClusterConfig): boolean {
   return keys.authorizedKeys !== undefined || nodes.some(({ publicKeys }) => publicKeys.length > 0);
 }
 
-/** Whether this is the file of a node that has joined, as `keva join` writes it. */
+/** Whether the configuration is that of a node that has joined, as `keva join` writes it. */
 export function isOfJoinedNode({ cluster, nodes }: ClusterConfig): boolean {
   return cluster.mayFound === false && nodes.length === 1 && Boolean(cluster.seeds?.length);
 }
 
-/** Whether others take the node's key from the member registry, as after `keva init` or `keva join`. */
+/** Whether peers get this node's key from the member registry, as after `keva init` or `join`. */
 export function isKeyInRegistry(config: ClusterConfig): boolean {
   return isOfJoinedNode(config) ||
     (config.nodes.length === 1 && config.keys.authorizedKeys === NO_KEYS_FILE);
 }
 
-/** How many nodes a new cluster needs. Nodes on one machine lose their data together, if at all. */
+/**
+ * How many nodes must run to found a cluster. A majority is enough by default if all are on one
+ * machine, because they then lose their data together, if at all.
+ */
 export function bootstrapQuorum({ cluster, nodes }: ClusterConfig): "all" | "majority" {
   const isLocal = nodes.every(({ address }) => isLoopback(address));
   return cluster.bootstrap ?? (isLocal ? "majority" : "all");
@@ -72,7 +78,7 @@ function unencryptedWarning({ self, ...config }: Config): string {
     "traffic can use them";
 }
 
-/** The ports without authentication, or null. */
+/** Names the node's ports that lack authentication, for a message. Null if there are none. */
 export function unauthenticatedPorts(config: ClusterConfig, self: NodeConfig): string | null {
   const { userPort, peerPort } = self;
   const host = reachedAt(config, self);
@@ -86,7 +92,7 @@ function reachedAt(config: ClusterConfig, self: NodeConfig): string {
   return isLoopback(self.address) ? listenHost(config, self) : self.address;
 }
 
-/** How to authenticate nodes and clients that are not authenticated. */
+/** Advice on turning on whichever authentication is missing, of nodes or of clients. */
 export function howToAuthenticate(config: ClusterConfig): string {
   const steps = [
     ...usesNodeKeys(config) ? [] : ["give the nodes keys (keva keygen)"],

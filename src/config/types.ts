@@ -8,9 +8,9 @@ export type NodeConfig = {
   readonly identity: string;
   /** The IP address or host name at which other nodes and clients reach the node. */
   readonly address: string;
-  /** For links between nodes. */
+  /** The port for other nodes. */
   readonly peerPort: number;
-  /** For HTTP. */
+  /** The port for clients. */
   readonly userPort: number;
   readonly electionTimeoutMs: number;
   /** The keys in the configuration. The file `keys.authorizedKeys` may have more. */
@@ -23,11 +23,11 @@ export type ClusterConfig = {
     readonly name: string;
     /** False: a node without data refuses to start. Absent: it founds a new cluster. */
     readonly mayFound?: boolean;
-    /** How many of the nodes must run to found it. Absent: see `bootstrapOf`. */
+    /** How many nodes must run to found the cluster. Absent: `bootstrapQuorum` decides. */
     readonly bootstrap?: "all" | "majority";
-    /** Where else to look for members. */
+    /** Addresses at which to look for members, in addition to those in `nodes`. */
     readonly seeds?: readonly { readonly host: string; readonly port?: number }[];
-    /** A spare replaces a voter that is silent for so long. Absent: never. */
+    /** A spare (non-voting member) replaces a voter that is silent this long. Absent: never. */
     readonly replaceAfterMs?: number;
   };
   readonly nodes: readonly NodeConfig[];
@@ -37,7 +37,7 @@ export type ClusterConfig = {
   readonly http: {
     /** Allowed values of the header `Host`, in addition to the addresses of the nodes. */
     readonly hosts: readonly string[];
-    /** It is ignored, with a warning: the main thread serves all clients. */
+    /** This setting is ignored, with a warning: the main thread serves all clients. */
     readonly clientThreads?: number;
   };
   readonly keys: {
@@ -60,9 +60,9 @@ export type ClusterConfig = {
     /** A snapshot is taken when the log since the last one has this many bytes or entries. */
     readonly snapshotBytes: number;
     readonly snapshotEntries: number;
-    /** Memory for the latest changes. Absent: it depends on whether etcd's API is used. */
+    /** Memory for the history of changes. Absent: it depends on whether etcd's API is used. */
     readonly historyBytes?: number;
-    /** What the process may use. Absent: what the system says. */
+    /** The memory that the process may use. Absent: the limit of the cgroup or machine. */
     readonly memoryBytes?: number;
     /** How much data this node accepts. Absent: it follows from the memory. */
     readonly quotaBytes?: number;
@@ -88,24 +88,24 @@ export type BackupConfig = {
   readonly to?: BackupLocation;
   readonly everyMs: number;
   readonly keep: KeepTimes;
-  /** For S3-compatible stores. What is absent comes from the usual variables. */
+  /** Settings for S3-compatible stores. Absent ones come from the `AWS_…` variables. */
   readonly store: {
     readonly endpoint?: string;
     readonly region?: string;
     readonly addressing?: Addressing;
-    /** A file. */
+    /** The path of a file with the access keys. */
     readonly credentials?: string;
   };
 };
 
-/** TLS between clients and nodes. It has an authority, or the PEM files of a certificate, or both. */
+/** TLS between clients and nodes, with the built-in authority, certificate files, or both. */
 export type TlsConfig = {
-  /** Present: the cluster has an authority, whose server certificates last so long. */
+  /** Present if the cluster is its own certificate authority: how long node certificates last. */
   readonly authority?: { readonly lifetimeMs: number };
-  /** Both are empty without such files. Released programs rely on them being strings. */
+  /** Paths of PEM files, or "" without them: programs of earlier releases rely on strings here. */
   readonly certificate: string;
   readonly privateKey: string;
-  /** Other authorities of client certificates. */
+  /** The path of a file with further authorities that may sign client certificates. */
   readonly clientCa?: string;
   readonly clientCertificates: "optional" | "required";
 };
@@ -114,6 +114,6 @@ export type TlsConfig = {
 export type Config = ClusterConfig & {
   readonly self: NodeConfig;
   readonly workingDirectory: string;
-  /** What invited nodes take over, by the names of the settings. */
+  /** The settings that invited nodes inherit, keyed by their names. */
   readonly sharedSettings?: Readonly<Record<string, string>>;
 };

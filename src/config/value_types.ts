@@ -10,9 +10,9 @@ import { TomlDate } from "smol-toml";
 import { err, ok, printableText, type Result } from "../base/mod.ts";
 
 export type ValueError = {
-  /** From the checked value to the wrong one inside it. */
+  /** The keys and list positions that lead to the wrong value. */
   readonly path: readonly PropertyKey[];
-  /** Follows the name of the setting in the error. Null: the setting is unknown. */
+  /** The text after the setting's name in the error. Null if the setting is unknown. */
   readonly message: string | null;
 };
 
@@ -49,7 +49,7 @@ export function table<F extends Readonly<Record<string, ValueType<unknown>>>>(fi
 
 type ListLimits = { readonly allowed: string; readonly min?: number; readonly max: number };
 
-/** Checks the length before the elements, so that a long list costs nothing. */
+/** A type for lists. It checks the length first, so that an overlong list costs nothing. */
 export function list<T>(
   element: ValueType<T>,
   { allowed, min = 0, max }: ListLimits,

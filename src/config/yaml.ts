@@ -1,14 +1,14 @@
-/** Recognises a configuration in YAML, such as that of mökv, in a text that is not valid TOML. */
+/** Recognises a configuration in YAML, such as that of mökv, an older store that Keva replaces. */
 
-/** Settings that only mökv is likely to have. etcd has `data-dir` and `log-level` too. */
+/** Settings that identify mökv. `data-dir` and `log-level` are left out, as etcd has them too. */
 const MOKV_SETTING =
   /^[ \t]*["']?(node-name|bind-addr|rpc-port|start-join-addrs|metrics-port|acl-(model?|policy)-file|(server|peer)-tls-(ca|cert|key)-file)["']?[ \t]*:/m;
 const YAML_LINE = /^(---|%YAML|- |["']?[\w.-]+["']?[ \t]*:(\s|$))/;
 const TOML_LINE = /^(\[\[?[\w.]+\]\]?\s*(#|$)|[\w.-]+\s*=)/;
 
-/** Undefined for other texts, also for TOML with a colon by mistake, whose line is more helpful. */
+/** An error message if the text is YAML. Undefined otherwise, also for TOML with a stray colon. */
 export function explainYaml(given: string): string | undefined {
-  // These remain of a file that was read in the wrong encoding.
+  // Removes the characters that result from reading a file in the wrong encoding.
   const text = given.replace(/[\0\ufeff\ufffd]/g, "");
   const lines = text.split(/[\r\n]/).filter((line) => !/^\s*(#|$)/.test(line));
   if (!YAML_LINE.test(lines[0]?.trim() ?? "")) return undefined;

@@ -14,7 +14,8 @@ const FORK_CAUSE = "Data directories were restored from copies of different ages
 export function availabilityFindings(cluster: Topology): Finding[] {
   const down = cluster.having("unreachable");
   const forks = forkFindings(cluster);
-  // Starting such a node again does not help, and replacing it at once could lose its writes.
+  // A node whose log contradicts the others' (a fork) gets no other finding, because the advice
+  // would be wrong: a restart does not help, and replacing it at once could lose its writes.
   const isForked = ({ id }: Member) => forks.some(({ nodes }) => nodes.includes(id));
   const unforked = (state: "outage" | "cutOff") =>
     cluster.having(state).filter((member) => !isForked(member));
@@ -38,7 +39,7 @@ export function availabilityFindings(cluster: Topology): Finding[] {
   ].map(withLostData);
 }
 
-/** No check of the network helps a node that is refused because it has another data directory. */
+/** If a node is refused for having another data directory, replaces the advice about networks. */
 function withLostData(finding: Finding): Finding {
   if (!finding.cause.includes(" is bound to data directory ")) return finding;
   const { command: _, runOn: __, ...rest } = finding;
@@ -66,9 +67,9 @@ function consequence({ leader, margin, majority, voters }: Topology): string {
     : `; writes need ${needed}, and fewer work`;
 }
 
-/** Nodes whose histories contradict each other. They may have stopped since they reported it. */
+/** Findings for nodes whose logs contradict each other. Such nodes may have stopped by now. */
 function forkFindings({ members, leader }: Topology): Finding[] {
-  // Each side reports the other one. The side with the leader is the one that goes on.
+  // Both sides of a fork report each other, so only the leader's side counts if there is one.
   const witnesses = members.filter(({ status }) => !leader || status?.leader === leader.id);
   const reported = witnesses.flatMap(({ status }) => status?.forks ?? []);
   const forks = [...new Map(reported.map((fork) => [fork.id, fork])).values()];
@@ -256,7 +257,7 @@ function unreachable(cluster: Topology, down: readonly Member[]): Finding {
   };
 }
 
-/** Without a leader there is no brief text, because that of `noLeader` already names these members. */
+/** The one-line text for members that are down. Without a leader, `noLeader` names them instead. */
 function downBrief(cluster: Topology, down: readonly Member[]): Pick<Finding, "brief"> {
   if (cluster.leader === undefined) return {};
   return { brief: `${namesWithAddresses(down)} cannot be reached${consequence(cluster)}` };
@@ -265,7 +266,7 @@ function downBrief(cluster: Topology, down: readonly Member[]): Pick<Finding, "b
 /** Whether the member connects to others, while none of them can connect to it. */
 function isMisplaced({ members }: Topology, member: Member): boolean {
   const others = members.filter((one) => one !== member && one.status?.linksTo !== undefined);
-  // A single node that cannot connect may be at fault itself.
+  // One failing peer may be at fault itself, so it takes two, or a changed address.
   return (others.length > 1 || newLocation(member) !== undefined) &&
     others.every((other) => !hasConnected(other, member)) &&
     others.some((other) => hasConnected(member, other));
@@ -300,7 +301,7 @@ function wrongAddress(cluster: Topology, member: Member): Finding {
   };
 }
 
-/** Broken links between nodes that are up. A follower without a link to the leader is `cutOff` instead. */
+/** Broken links between running nodes. A follower cut off from the leader is `cutOff` instead. */
 function brokenLinks(cluster: Topology): Finding[] {
   const up = cluster.members.filter((member) =>
     !["unreachable", "cutOff"].includes(cluster.stateOf(member))

@@ -13,7 +13,7 @@ export function backupState(members: readonly Member[]): BackupState | undefined
   if (newest?.backup === undefined) return undefined;
   const { last, everyMs } = newest.backup;
   const problem = known.find(({ role }) => role === "leader")?.backup?.problem;
-  // The first backup is due when the nodes start.
+  // Without any backup, the age counts from the latest start of a node.
   const ageMs = last === undefined
     ? Math.min(...known.map(({ uptimeMs }) => uptimeMs ?? 0))
     : Math.max(0, (newest.clusterTimeMs ?? newest.wallTimeMs ?? last.atMs) - last.atMs);
@@ -57,7 +57,7 @@ const NO_BACKUPS: Finding = {
   command: "keva backup keva.snap",
 };
 
-/** Several nodes on one machine, as those of `keva dev`, have no data that anybody relies on. */
+/** Whether all of several nodes are on one machine, as with `keva dev`, and so need no backups. */
 function isTrial(members: readonly Member[]): boolean {
   return members.length > 1 &&
     members.every(({ peerAddress }) => isLoopback(parseAddress(peerAddress)?.host ?? ""));

@@ -7,7 +7,7 @@ import type { Finding, Member } from "./types.ts";
 const HARMLESS = "Nothing has to be done.";
 
 export function clockFindings(members: readonly Member[]): Finding[] {
-  // Cluster time may be the one that is off, so the clocks are compared with the one in the middle.
+  // Cluster time itself may be wrong, so each node's clock is compared with the median clock.
   const offsets = members.flatMap((member) => aheadMsOf(member) ?? []).sort((a, b) => a - b);
   const middle = (offsets.length - 1) / 2;
   const [low = 0, high = 0] = [offsets[Math.floor(middle)], offsets[Math.ceil(middle)]];
@@ -15,7 +15,7 @@ export function clockFindings(members: readonly Member[]): Finding[] {
   return members.flatMap((member) => [...clockSet(member), ...clockOff(member, usualMs)]);
 }
 
-/** Both times are taken at once, so this does not depend on when the node was asked. */
+/** How far a node's clock is ahead of cluster time. The node reads both at the same moment. */
 function aheadMsOf({ status }: Member): number | undefined {
   const { wallTimeMs, clusterTimeMs } = status ?? {};
   if (wallTimeMs === undefined || clusterTimeMs === undefined) return undefined;

@@ -16,14 +16,14 @@ export function diagnose(status: Cluster): Diagnosis {
   const cluster = new Topology(status);
   const { members, leader } = cluster;
   const backup = backupState(members);
-  // The sort is stable, so this is the order within one severity.
+  // The later sort by severity is stable, so findings of equal severity keep this order.
   const findings = [
     ...availabilityFindings(cluster),
     ...quotaFindings(members, leader),
     ...members.flatMap(resourceFindings),
     ...clockFindings(members),
     ...backupFindings(members, backup),
-    // Without a leader, a node may not know the level yet.
+    // Without a leader, a node may not know the format level yet, so upgrades are not judged.
     ...leader === undefined ? [] : upgradeFindings(members),
     ...memberFindings(cluster),
   ];

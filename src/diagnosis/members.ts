@@ -42,9 +42,9 @@ function evenVoters({ voters, members }: Topology): Finding[] {
 
 /** Members that run, but do not answer at the address that clients are given. */
 function clientAddresses(members: readonly Member[]): Finding[] {
-  // Behind an expired certificate, the address may well be right.
+  // Members with an expired certificate are skipped, because their address may well be right.
   const asked = members.filter((one) => one.status && one.direct && !hasExpiredCertificate(one));
-  // Where histories differ, the reader may have taken the right node for one of another cluster.
+  // Members that report a fork are skipped: their answer may have been taken for another cluster's.
   const wrong = asked.filter(({ id, direct, status }) =>
     !status?.forks?.length && !(direct && "answeredBy" in direct && direct.answeredBy === id)
   );

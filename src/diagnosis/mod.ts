@@ -1,7 +1,7 @@
 /**
  * Layer 1: what the status of a cluster means for its operator.
  *
- * Duty: the one set of rules by which `keva status`, `keva doctor` and the web page judge a cluster.
+ * Duty: the only rules by which `keva status`, `keva doctor` and the web page judge a cluster.
  * They build on `base/health.ts`, which has the rules that the nodes themselves use.
  * Invariants: pure. Every field that an older version does not report may be missing. Texts are
  * printable, also where they quote a node.

@@ -9,7 +9,7 @@ type Status = NonNullable<Member["status"]>;
 type Found = Omit<Finding, "nodes" | "severity"> & Partial<Pick<Finding, "severity">>;
 type Rule = (id: string, status: Status) => Found | undefined;
 
-/** In the first minute, one long pause during the start decides the 99th percentile. */
+/** Event loop delay is ignored this long after a start, when one pause decides its p99. */
 const WARM_UP_MS = 60_000;
 const REPLACE_CERTIFICATE = {
   fix: "Replace the files of the certificate and its key, and send the node SIGHUP; with systemd:",
@@ -31,7 +31,7 @@ export function resourceFindings({ id, status }: Member): Finding[] {
     .map((found) => ({ severity: "warning", nodes: [id], ...found }));
 }
 
-/** The quota is the same on all nodes, so it is one finding for the cluster. */
+/** Reports data near the storage quota. All nodes share one quota, so there is one finding. */
 export function quotaFindings(members: readonly Member[], leader: Member | undefined): Finding[] {
   const { usedBytes: used, quotaBytes: quota } = leader?.status ?? {};
   if (used === undefined || quota === undefined || used < quota * thresholds.quotaShare) return [];
@@ -50,7 +50,7 @@ export function quotaFindings(members: readonly Member[], leader: Member | undef
   }];
 }
 
-/** A command on the data directory. It has no path for older versions, which do not report it. */
+/** A command that runs `program` on a node's data directory, if the node reports that path. */
 export function dataDirectoryCommand(
   program: string,
   { id, status }: Pick<Member, "id" | "status">,

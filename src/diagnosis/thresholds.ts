@@ -1,4 +1,4 @@
-/** The values from which something is a finding. docs/operations.md and the alerts have them too. */
+/** The values at which a rule reports a finding. docs/operations.md and the alerts repeat them. */
 
 const DAY_MS = 86_400_000;
 
@@ -7,30 +7,30 @@ export const thresholds = {
   slowSyncMs: 100,
   /** The 99th percentile of the delay of the event loop. */
   slowLoopMs: 500,
-  /** A disk is nearly full with less than this share free, unless that is `diskFreeBytesEnough`. */
+  /** A disk is nearly full if less than this share and less than `diskFreeBytesEnough` is free. */
   diskFreeShare: 0.1,
   diskFreeBytesEnough: 10 * 2 ** 30,
   /** Resident memory, as a share of what the process may use. */
   memoryShare: 0.85,
   /** The data, as a share of its quota. */
   quotaShare: 0.8,
-  /** The quota is never reached exactly, because a write fits whole or not at all. */
+  /** From this share on the quota counts as full, since writes rarely fill it exactly. */
   quotaFullShare: 0.99,
   /** Open files and connections, each as a share of its limit. */
   filesShare: 0.8,
-  /** A limit on open files that leaves room for fewer connections is a warning, else a hint. */
+  /** An open-file limit that allows fewer connections than this is a warning, not a hint. */
   connectionsFew: 1_000,
-  /** Smaller differences can come from the duration of a request. */
+  /** The difference between clocks that is reported. Less can come from request latency. */
   clockSkewMs: 2_000,
-  /** The clocks may differ more from cluster time, which falls behind at each change of the leader. */
+  /** The offset from cluster time that is a warning. That time slips at each change of leader. */
   clusterTimeOffMs: 10_000,
   /** How long it is worth knowing that a clock was set. */
   clockSetAgoMs: DAY_MS,
   /** The remaining lifetime of a certificate that an operator has to renew. */
   certificateLeftMs: 14 * DAY_MS,
-  /** The age of the last backup, in intervals. It is above 1, because making a backup takes time. */
+  /** A backup is overdue after this many intervals: more than 1, because making one takes time. */
   backupIntervals: 1.5,
-  /** Under load, every node is behind by some entries. */
+  /** The lag in entries for a hint and for a warning. Under load, every node lags a little. */
   lagEntriesHint: 1_000,
   lagEntries: 50_000,
 } as const;

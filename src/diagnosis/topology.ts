@@ -1,4 +1,4 @@
-/** The leader, the state of each member and link, and how many more failures the cluster tolerates. */
+/** The leader, the state of each member and link, and how many more failures are tolerated. */
 
 import { healthProblemOf, isLinkBroken, leaderAmong } from "../base/mod.ts";
 import type { Cluster, Link, Member, MemberState } from "./types.ts";
@@ -18,7 +18,7 @@ export class Topology {
     this.members = members;
     this.answeredBy = answeredBy;
     this.leader = leaderAmong(members);
-    // Older versions have only voters, and do not say so.
+    // Older versions have only voters and do not report `isVoter`, so a missing value means yes.
     this.voters = members.filter(({ isVoter }) => isVoter !== false);
     this.majority = Math.floor(this.voters.length / 2) + 1;
     this.failed = this.voters.filter((one) => !["healthy", "planned"].includes(this.stateOf(one)));
@@ -61,7 +61,8 @@ export class Topology {
   /** Whether the member has not answered, although other nodes have links with it. */
   #isUpForOthers({ id, reachable }: Member): boolean {
     const linked = this.members.filter(({ status }) => status?.linked?.includes(id));
-    // If the node that asked has a link with it too, the member is frozen: its links last some seconds.
+    // If the answering node has a link with it too, the member is frozen: links outlast that
+    // briefly.
     return !reachable && linked.length > 0 && !linked.some(({ id }) => id === this.answeredBy);
   }
 }

@@ -1,11 +1,11 @@
-/** What the rules read, and what they find. */
+/** The input and the results of the rules that diagnose a cluster. */
 
 import type { HealthProblem } from "../base/mod.ts";
 import type { ClusterView, LastBackup, MemberView, NodeStatus } from "../wire/mod.ts";
 
 type AlwaysReported = "term" | "leader" | "diskFull";
 
-/** A member, which may run another version than its reader. */
+/** A member. It may run another version, so most fields of its status are optional. */
 export type Member = Omit<MemberView, "status"> & {
   readonly status?:
     & Pick<NodeStatus, AlwaysReported>
@@ -18,12 +18,12 @@ export type Member = Omit<MemberView, "status"> & {
 export type Cluster = Omit<ClusterView, "members"> & { readonly members: readonly Member[] };
 
 /**
- * `critical`: clients or data are affected, or the next failure stops writes. `warning`: it needs an
- * operator, but not at once. `hint`: nothing is wrong.
+ * `critical`: clients or data are affected, or the next failure stops writes. `warning`: it needs
+ * an operator, but not at once. `hint`: nothing is wrong.
  */
 export type Severity = "critical" | "warning" | "hint";
 
-/** Scripts rely on these names. */
+/** The kinds of findings. They appear in `keva doctor --json`, so scripts rely on the names. */
 export type FindingKind =
   | "noAnswer"
   | "noLeader"
@@ -70,23 +70,23 @@ export type Finding = {
   readonly nodes: readonly string[];
   /** A headline without a full stop. It may begin with a name, so do not capitalise it. */
   readonly problem: string;
-  /** Whole sentences, like `fix`. */
+  /** Why the problem occurs. This and `fix` are whole sentences. */
   readonly cause: string;
   readonly fix: string;
   /** The shell command that `fix` refers to. */
   readonly command?: string;
   /** The node on whose machine `command` must run. Absent: any machine that reaches the cluster. */
   readonly runOn?: string;
-  /** The finding in one line. Only those that `keva status` explains itself have it. */
+  /** The finding in one line, for `keva status`. Absent for kinds that it leaves to the doctor. */
   readonly brief?: string;
 };
 
-/** `planned`: it is drained, joins or leaves. */
+/** The health of a member. `planned` means that it is drained, joining or leaving. */
 export type MemberState = "healthy" | HealthProblem["kind"];
 
 /** The link between two members. */
 export type Link = {
-  /** `oneWay`: `from` can connect to `to`, but not the reverse. Otherwise the order means nothing. */
+  /** If `state` is `oneWay`, `from` can connect to `to`. Otherwise their order means nothing. */
   readonly from: string;
   readonly to: string;
   /** `unknown`: neither of them reports its links. */
@@ -95,7 +95,7 @@ export type Link = {
 
 export type BackupState = {
   readonly everyMs: number;
-  /** Absent: there is none yet. */
+  /** The latest backup. Absent if there is none yet. */
   readonly last?: LastBackup & { readonly ageMs: number };
   readonly isOverdue: boolean;
   /** Why the last attempt failed. */
@@ -103,10 +103,10 @@ export type BackupState = {
 };
 
 export type Diagnosis = {
-  /** The most important one first. */
+  /** The findings, the most severe first. */
   readonly findings: readonly Finding[];
   readonly leader: string | null;
-  /** In the order of the status. */
+  /** The state of each member, in the order in which the status lists them. */
   readonly members: readonly { readonly id: string; readonly state: MemberState }[];
   readonly links: readonly Link[];
   readonly voters: number;

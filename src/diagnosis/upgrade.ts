@@ -4,7 +4,7 @@ import { printableText } from "../base/mod.ts";
 import type { Finding, Member } from "./types.ts";
 
 export type UpgradeState = {
-  /** The level of the cluster. */
+  /** The format level that the cluster writes. */
   readonly level: number;
   /** What the operator has to do; undefined when there is no upgrade to finish. */
   readonly nextStep: string | undefined;
@@ -12,7 +12,7 @@ export type UpgradeState = {
   readonly older: readonly Member[];
 };
 
-/** The level of versions that do not report one. */
+/** The format level of versions that do not report one. */
 const LEVEL_MIN = 1;
 const FINISH = '"keva upgrade finish"';
 
@@ -45,7 +45,7 @@ export function upgradeFindings(members: readonly Member[]): Finding[] {
   }];
 }
 
-/** The member's version, if it has answered. Two releases are 0.1.0, so their level is added. */
+/** The member's version, if known. Two releases are 0.1.0, so that gets the format level too. */
 export function versionOf({ status }: Member): string | undefined {
   if (status?.version !== "0.1.0") return status?.version;
   return `0.1.0+level${status.levelMax ?? LEVEL_MIN}`;

@@ -19,7 +19,7 @@ export type EtcdOptions = TlsFlags & {
 const PORT = 2379;
 const PASSWORD_BYTES_MAX = 4096;
 
-/** Throws {@link CommandError}. The first call opens the connection. */
+/** Returns a client that connects at its first request. Throws {@link CommandError}. */
 export async function connectEtcd(context: Context, options: EtcdOptions): Promise<EtcdClient> {
   const timeoutMs = options.timeout * 1000;
   const dialTls = tlsDial(context, options);

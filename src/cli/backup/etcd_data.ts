@@ -26,7 +26,7 @@ export type EtcdReaderOptions = {
   readonly signal: AbortSignal;
 };
 
-/** The revision that was being read is gone. */
+/** etcd has compacted the revision that was being read. */
 export class CompactedError extends CommandError {}
 
 const ALL_KEYS = { key: Uint8Array.of(0), range_end: Uint8Array.of(0) };
@@ -35,7 +35,7 @@ const FIRST_PAGE_ITEMS = 16;
 const PAGE_ITEMS_MAX = 2_048;
 const PAGE_BYTES = 2 * 1024 * 1024;
 const LEASES_AT_ONCE = 64;
-/** The time to live that a lease gets if it has ended. Keva waits half of it after an election. */
+/** The TTL given to a lease that has ended in etcd. Keva waits half of it after an election. */
 const ENDED_TTL_MS = 1_000;
 const SHOWN_KEY_BYTES = 100;
 
@@ -49,7 +49,7 @@ const ADVICE: Readonly<Record<EtcdFailure["kind"], (reason: string) => string>> 
   other: (reason) => `cannot read from etcd: ${reason}`,
 };
 
-/** Lines about keys, of which only the first are kept. */
+/** Counts messages about keys, and keeps only the first `PROBLEMS_MAX` of them. */
 class Findings {
   count = 0;
   readonly #lines: string[] = [];
@@ -64,7 +64,7 @@ class Findings {
   }
 }
 
-/** A reader serves one attempt. Its methods throw {@link CommandError}. */
+/** Reads all of etcd once; a retry needs a new reader. Its methods throw {@link CommandError}. */
 export class EtcdReader {
   /** Values that the new cluster can read, but by default not write again. */
   readonly longValues = new Findings();
@@ -83,7 +83,7 @@ export class EtcdReader {
     return this.#leases.size;
   }
 
-  /** The data at the current revision. */
+  /** Starts to read etcd's data at its current revision. */
   async open(): Promise<ForeignData> {
     const { etcd, clock } = this.#options;
     const { header, count } = await this.#answer(etcd.range({ ...ALL_KEYS, count_only: true }));
@@ -102,12 +102,12 @@ export class EtcdReader {
     yield { leases: await this.#livingLeases(), items: [] };
     let count = 0;
     for await (const page of this.#pages(revision)) {
-      // Leases have no revisions, so one that is missing has ended, and takes its items along soon.
+      // etcd lists only current leases, so an unlisted one has ended. Its items will expire soon.
       const ended = new Set(page.map(({ lease }) => lease).filter((id) => this.#isUnknown(id)));
       this.endedLeases += ended.size;
       for (const item of page) this.#check(item);
       count += page.length;
-      // After a fault, the rest is read only to name all of them.
+      // After an item that Keva cannot store, the rest is read only to report all such items.
       if (this.#faults.count > 0) continue;
       const leases = [...ended].map((id) => ({ id, ttlMs: ENDED_TTL_MS, expiresMs: timeMs }));
       checkLeaseCount(this.#leases.size);
@@ -130,7 +130,7 @@ export class EtcdReader {
       const asked = ids.slice(at, at + LEASES_AT_ONCE).map(async (id) => {
         const { TTL, grantedTTL } = await this.#answer(etcd.timeToLive(id));
         if (TTL < 0) return;
-        // etcd rounds down, and a lease must not end early.
+        // etcd rounds the TTL down, so a second is added to keep the lease from ending early.
         const remainingMs = Math.min(TTL + 1, grantedTTL) * 1000;
         leases.push({ id, ttlMs: grantedTTL * 1000, expiresMs: clock.wallTime() + remainingMs });
         this.#leases.set(id, 0);

@@ -1,4 +1,4 @@
-/** Backups in files and in stores that arguments name, for `keva backup` and `keva restore`. */
+/** Reads and writes the backups that arguments name, for `keva backup` and `keva restore`. */
 
 import {
   BACKUP_SUFFIX,
@@ -39,12 +39,12 @@ import { openInput } from "../io/input.ts";
 import { IncompleteCleanupError, runInterruptibly } from "../io/interruption.ts";
 import { locationOf } from "../config/config_file.ts";
 
-/** How late a command may notice a signal. */
+/** How long a command may work without yielding, and so how late it may notice a signal. */
 const TURN_MS = 200;
 
 /**
- * A clock that skips most pauses. Unlike a node, a command has no clients that wait, and each pause
- * costs a millisecond or more.
+ * A clock that yields to the event loop only every `TURN_MS`. Unlike a node, a command has no
+ * waiting clients, and each yield costs a millisecond or more.
  */
 function seldomYielding(clock: Clock): Clock {
   let yieldedAt = clock.now();
@@ -58,14 +58,13 @@ function seldomYielding(clock: Clock): Clock {
   };
 }
 
-/** Throws {@link CommandError}. */
 function backupLocation(argument: string): BackupLocation {
   const location = parseBackupLocation(argument);
   if (location.ok) return location.value;
   throw usageError(`the place of the backup ${location.error}`);
 }
 
-/** Settings for stores are optional, so only they need a configuration. */
+/** Opens a directory or an S3 store. Only S3 has settings, so only it reads the configuration. */
 export async function openBackupStore(
   context: Context,
   location: BackupLocation,
@@ -82,7 +81,7 @@ export async function openBackupStore(
 }
 
 export type BackupArgument = {
-  /** The argument of the command. */
+  /** The backup as the user named it: a path, an S3 URL, or "-" for standard input. */
   readonly argument: string;
   readonly config?: BackupConfig | undefined;
   readonly signal?: AbortSignal;
@@ -117,7 +116,7 @@ function piped(context: Context, signal = new AbortController().signal): StoredF
   };
 }
 
-/** Throws a {@link CommandError} that says why the backup cannot be restored. */
+/** Loads a backup into memory. Throws a {@link CommandError} if it cannot be restored. */
 export async function loadBackupFrom(
   context: Context,
   stored: BackupArgument,
@@ -128,10 +127,7 @@ export async function loadBackupFrom(
   );
 }
 
-/**
- * Opens a backup for the new data directory `directory`. Throws a {@link CommandError} that says why
- * it cannot be restored.
- */
+/** Opens a backup to restore into `directory`. Throws a {@link CommandError} if it is unusable. */
 async function openRestorable(
   context: Context,
   stored: BackupArgument & { readonly directory: string },
@@ -140,8 +136,8 @@ async function openRestorable(
   const { path, chunks } = await open(context, stored);
   const { digest, mayBePipe } = valueOf(await readBackupEnd(chunks, ports.hash));
   if (digest !== undefined) return { path, chunks, digest };
-  // The digest is needed first, so the data is read twice. If the end is damaged, the first pass
-  // finds where the damage begins.
+  // A restore needs the digest first, but the end of the file gave none, so the data is read twice.
+  // If the end is damaged, the first pass finds where the damage begins.
   const unused = checkRestorable({ ...ports, path: stored.directory });
   if (!unused.ok) throw new CommandError(describeStorageError(unused.error));
   const spool = mayBePipe ? new Spool(ports, stored.directory) : undefined;
@@ -158,7 +154,7 @@ async function openRestorable(
   }
 }
 
-/** Throws the fault as a {@link CommandError}. */
+/** Returns the value of `result`, or throws its error as a {@link CommandError}. */
 function valueOf<T>(result: Result<T, Pick<BackupFault, "reason" | "left">>): T {
   if (result.ok) return result.value;
   const { reason, left } = result.error;
@@ -169,7 +165,7 @@ type RestoreRequest = Omit<RestoreOptions, "ports" | "pause" | "onLeft"> & {
   readonly signal: AbortSignal;
 };
 
-/** Makes a data directory, and shows the progress. Its errors name the files that it could not remove. */
+/** Restores a backup into a data directory. Errors name any files that could not be cleaned up. */
 export async function restoreDirectory(
   context: Context,
   backup: RestorableBackup,
@@ -213,7 +209,7 @@ export function restoreConfiguredNode(
   });
 }
 
-/** A loaded state as a backup. */
+/** Encodes a store that is in memory as a backup, so that it can be saved or restored. */
 export function stateAsBackup(
   { ports: { hash } }: Context,
   { state, head }: Pick<LoadedBackup, "state" | "head">,
@@ -224,8 +220,8 @@ export function stateAsBackup(
 }
 
 /**
- * Where a new backup is stored. `target` is a file that does not exist yet, or a directory; then
- * the name is empty. Throws {@link CommandError}.
+ * Returns the store and file name for a new backup. `target` is a file that does not exist yet, or
+ * a directory, for which `name` is empty. Throws {@link CommandError}.
  */
 export async function backupDestination(
   context: Context,
@@ -238,7 +234,7 @@ export async function backupDestination(
     : { place: location, name: "" };
   const store = await openBackupStore(context, place);
   interruptBy(signal, store);
-  // Saving would find these faults too, but only after the whole backup was made.
+  // Detects an unreadable store or a taken name now, not after the whole backup was made.
   const names = orThrow(await listFiles(store));
   if (name === "" || !names.includes(name)) return { store, name };
   throw new CommandError(`${printableText(target)} exists already, and a backup replaces no file`);
@@ -251,7 +247,7 @@ export type BackupToSave = {
   readonly signal: AbortSignal;
 };
 
-/** Throws {@link CommandError}. */
+/** Saves a backup, and checks it by reading it back. Throws {@link CommandError}. */
 export async function saveBackupTo(
   context: Context,
   { store, name, chunks, signal }: BackupToSave,
@@ -271,7 +267,7 @@ function interruptBy(signal: AbortSignal | undefined, store: BackupStore): void 
   signal?.addEventListener("abort", () => store.interrupt?.());
 }
 
-/** Shows how much of a backup is read, and ends the work if `signal` does. */
+/** Runs `read` with a progress line for the bytes read, and stops it when `signal` aborts. */
 async function withCounter<T>(
   context: Context,
   signal: AbortSignal | undefined,
@@ -284,7 +280,7 @@ async function withCounter<T>(
     return await read({
       hash,
       pause: async (blockBytes) => {
-        // Nothing is read back while a backup arrives, and another counter is shown then.
+        // `blockBytes` is 0 while a backup is being received, which has its own progress line.
         if (blockBytes > 0) counter.addBytes(blockBytes);
         await clock.yield();
         signal?.throwIfAborted();

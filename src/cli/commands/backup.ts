@@ -77,7 +77,7 @@ export function backupCommand(context: Context) {
         );
       }
       const keva = await connect(context, options);
-      // A node may be on the same machine, and its clients wait for answers.
+      // A node may run on this machine, and the backup should not slow down its answers.
       context.lowerPriority();
       const left = target === "-" ? "the output is incomplete" : "nothing was written";
       await runInterruptibly(
@@ -186,7 +186,7 @@ async function* received(
   }
 }
 
-/** As in `20:17:53`. `Intl` would take 30 ms to load. */
+/** Formats a time as in `20:17:53`, by hand because `Intl` would take 30 ms to load. */
 function utcTime(atMs: number): string {
   const seconds = Math.floor(atMs / 1000);
   const parts = [seconds / 3600 % 24, seconds / 60 % 60, seconds % 60];

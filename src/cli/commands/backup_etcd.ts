@@ -1,4 +1,4 @@
-/** `keva backup-etcd`: the data of a running etcd as a backup, from which a cluster can be restored. */
+/** `keva backup-etcd`: saves the data of a running etcd as a backup that Keva can restore. */
 
 import { Command } from "@commander-js/extra-typings";
 import type { EtcdClient } from "../../api/mod.ts";
@@ -26,7 +26,7 @@ Examples:
   keva backup-etcd etcd.snap --cacert ca.crt --cert client.crt --key client.key
   keva backup-etcd etcd.snap --user root --password-file root.txt`;
 
-/** How often the read begins, if etcd compacts its revision meanwhile. */
+/** How many times the read is tried if etcd keeps compacting the revision being read. */
 const ATTEMPTS = 3;
 
 export function backupEtcdCommand(context: Context) {
@@ -102,7 +102,7 @@ async function save(context: Context, etcd: EtcdClient, place: Place): Promise<v
       `The file was read back and checked. Run "keva restore" with it for each node.\n`,
   );
   warnOfData(context, reader);
-  // The backup is complete, also if this fails or is interrupted.
+  // The backup is already complete, so a failure to get etcd's revision is only a warning.
   warnOfWriters(context, revision, await reader.currentRevision().catch(() => null));
 }
 
@@ -119,7 +119,7 @@ function warnOfData(context: Context, { endedLeases, longValues }: EtcdReader): 
   for (const line of longValues.lines) warn(context, line);
 }
 
-/** `now` is null if it is not known. */
+/** Warns if etcd has changed since revision `saved`. `now` is its revision, or null if unknown. */
 function warnOfWriters(context: Context, saved: number, now: number | null): void {
   if (now === saved) return;
   warn(

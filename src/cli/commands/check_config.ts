@@ -72,7 +72,7 @@ export function checkConfigCommand(context: Context) {
     });
 }
 
-/** Whether to check a node: always if one was named, even if it does not exist. */
+/** Whether to check a node: one was named, even a wrong one, or the host name is listed. */
 function hasNode(
   context: Context,
   { config }: LoadedConfig,
@@ -106,7 +106,7 @@ async function checkNode(
   return { text: `\n${facts.join("; ")}.\n`, warnings: [...aboutFiles, ...warnings, ...faults] };
 }
 
-/** Throws {@link CommandError} if the place for backups cannot be used. */
+/** Says where scheduled backups would go. Throws {@link CommandError} if that place is unusable. */
 async function backupText(context: Context, { backup }: Config): Promise<string[]> {
   if (backup?.to === undefined) return [];
   const store = await openBackupStore(context, backup.to, backup);

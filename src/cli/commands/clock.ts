@@ -1,4 +1,4 @@
-/** `keva clock`: compares the clocks of the machines with cluster time, and sets it to them. */
+/** `keva clock`: shows or corrects cluster time, the replicated time by which items expire. */
 
 import { Argument } from "@commander-js/extra-typings";
 import type { ClusterStatus } from "../../client/mod.ts";

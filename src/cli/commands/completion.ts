@@ -1,4 +1,4 @@
-/** `keva completion`: prints the script for a shell, and answers that script. */
+/** `keva completion`: prints a shell's completion script, and answers that script's queries. */
 
 import { Argument, Command, Option } from "@commander-js/extra-typings";
 import { limits } from "../../base/mod.ts";

@@ -24,7 +24,7 @@ Examples:
   keva delete --prefix users/
   keva delete --prefix '' --all`;
 
-/** Fewer than the limit of a transaction, because other clients may add keys to the range. */
+/** Keys deleted per transaction. It is below the limit, because other clients may add keys. */
 const PART_ITEMS = 4_000;
 
 export function deleteCommand(context: Context) {
@@ -62,7 +62,7 @@ export function deleteCommand(context: Context) {
     });
 }
 
-/** In one transaction, or in several if the items exceed its limits. */
+/** Deletes all keys with `prefix`, in several transactions if they are too many for one. */
 async function deleteAll(keva: KevaClient, prefix: Uint8Array): Promise<number> {
   try {
     return await deleteRange(keva, { prefix });
@@ -84,7 +84,7 @@ async function deleteAll(keva: KevaClient, prefix: Uint8Array): Promise<number> 
   }
 }
 
-/** The key after the next part. Null if the rest fits into one part. */
+/** The key after the first `PART_ITEMS` keys with `prefix`, or null if there are no more. */
 async function endOfPart(keva: KevaClient, prefix: Uint8Array): Promise<Uint8Array | null> {
   let count = 0;
   for await (const { key } of keva.list({ prefix, limit: PART_ITEMS + 1 })) {

@@ -28,14 +28,14 @@ Examples:
 
 const EXIT_CODES = { ok: 0, warning: 1, critical: 2, unknown: 3 } as const;
 const TIMEOUT_SECONDS = 10;
-/** An election, or the links of a node that has just started, are no problem if they end this soon. */
+/** The wait before asking again, so that an election or a node's start is not reported. */
 const SECOND_LOOK_AFTER_MS = 1_000;
-/** The errors without any answer. All others show that a server runs, but not how it is. */
+/** Error codes that mean that nothing answered. Any other error shows that a server runs. */
 const SILENCE = ["unreachable", "timeout", "connectionLost"];
 
 type Verdict = "ok" | "warning" | "critical";
 
-/** Without an answer of any node, there are only findings. */
+/** The result of `keva doctor`. If no node has answered, it has only `findings`. */
 type Report = Pick<Diagnosis, "findings"> & Partial<Diagnosis> & {
   readonly cluster?: string;
 };
@@ -69,7 +69,7 @@ async function examine(context: Context, target: ClusterTarget): Promise<Report>
   const { cluster, errors } = await askAllNodes(context, target);
   if (cluster === undefined) return { findings: [noAnswer(errors)] };
   const first = { cluster: cluster.cluster, ...diagnose(cluster) };
-  // With little time, nodes that work would look as if they hung.
+  // The nodes are asked again only if enough time is left, or healthy ones would seem to hang.
   const timeoutMs = deadlineAt - clock.now() - SECOND_LOOK_AFTER_MS;
   const mayBeTransient = verdictOf(first) !== "ok" ||
     first.findings.some(({ kind }) => kind === "lagging");
@@ -109,7 +109,10 @@ function unknown(context: Context, error: unknown): never {
   );
 }
 
-/** Commands get the flags of this one, or they could change another cluster. Never `--token`. */
+/**
+ * Adds this run's connection flags, except the secret `--token`, to the command that a finding
+ * suggests. Without them, that command could change another cluster.
+ */
 function forUser({ brief: _, ...finding }: Finding, options: ConnectOptions): Finding {
   const isLocal = finding.kind === "notDirect" || finding.kind === "fork";
   if (!finding.command?.startsWith("keva ") || isLocal) return finding;
@@ -119,12 +122,12 @@ function forUser({ brief: _, ...finding }: Finding, options: ConnectOptions): Fi
   return { ...finding, command: printableText([finding.command, ...flags].join(" ")) };
 }
 
-/** Hints do not count. */
+/** The severity of the worst finding, which comes first. Hints count as "ok". */
 function verdictOf({ findings: [first] }: Report): Verdict {
   return first === undefined || first.severity === "hint" ? "ok" : first.severity;
 }
 
-/** The first line stands alone, because monitoring systems show only that. */
+/** Formats the report. Its first line is a summary, because monitoring systems show only that. */
 function reportText(report: Report): string {
   return [printableText(headline(report)), ...report.findings.map(findingText)].join("\n\n") + "\n";
 }

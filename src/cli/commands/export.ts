@@ -64,9 +64,7 @@ export function exportCommand(context: Context) {
     });
 }
 
-/**
- * An argument like this is probably meant as a file: `keva export all.jsonl` would write nothing.
- */
+/** Matches a prefix that was probably meant as a file name, as in `keva export all.jsonl`. */
 const FILE_NAME =
   /^(?:~|\.{1,2})\/|\.(?:jsonl?|ndjson|txt|csv|log|out|data|dump|bak|backup|gz|zst|zip)$/i;
 
@@ -93,7 +91,10 @@ type Job = {
 
 type LeaseEnd = (id: string) => Promise<{ readonly expiresMs?: number }>;
 
-/** Leases are not exported. Without a time, the key of a lock would block it forever after an import. */
+/**
+ * Returns a lookup of when each lease expires. Leases are not exported, so their items get that
+ * expiry time instead. Otherwise an imported lock key would hold its lock forever.
+ */
 function leaseEnds(context: Context, keva: KevaClient): LeaseEnd {
   let known: Promise<ReadonlyMap<string, number> | null> | undefined;
   const read = async () => {
@@ -112,7 +113,8 @@ function leaseEnds(context: Context, keva: KevaClient): LeaseEnd {
 }
 
 /**
- * Uses a watch, because its initial items are a consistent snapshot, unlike the pages of a list.
+ * Writes all items and returns their revision. It reads the initial items of a watch, because they
+ * are a consistent snapshot, unlike the pages of a list.
  */
 async function writeAll(keva: KevaClient, job: Job): Promise<number> {
   const { prefix, consistency, sink, counter } = job;
@@ -206,7 +208,7 @@ class FileSink implements Sink {
   }
 }
 
-/** The finished file replaces whatever has its name, which must not happen to a device or pipe. */
+/** Paths of devices and pipes. They are refused, because the final rename would replace them. */
 const DEVICE = /^\/(dev|proc)\//;
 
 function openFile(context: Context, path: string): Sink {

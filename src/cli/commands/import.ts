@@ -29,7 +29,7 @@ Examples:
   keva export --endpoints old:3801 | keva import --endpoints new:3801`;
 
 const PARALLEL = 32;
-/** Half of the connections that one address may open at once with TLS, so that other clients have some. */
+/** Half of the TLS connections that one address may open at once, to leave some for others. */
 const PARALLEL_MAX = limits.halfOpenClientsPerAddressMax / 2;
 
 export function importCommand(context: Context) {
@@ -93,7 +93,7 @@ class Importer {
    */
   readonly #keys = new Map<string, Promise<void>>();
   #started = 0;
-  /** Writes that have failed, but may have happened. */
+  /** The number of writes that returned an error, but may have taken effect. */
   #doubtful = 0;
   #failure: { readonly number: number; readonly message: string } | null = null;
 

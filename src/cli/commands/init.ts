@@ -1,8 +1,9 @@
 /**
- * `keva init`: makes a secure cluster of one node, runs that node, and invites the others.
+ * `keva init`: makes a secure cluster of one node, runs that node, and invites further nodes.
  *
- * The configuration is a draft until the cluster has its policy, and the node opens no port for clients
- * until then. Only the draft may bootstrap: with `keva.toml`, a node without data does not start.
+ * Until the cluster has its access policy, the configuration is a draft (`keva.toml.init`) and the
+ * node opens no port for clients. Only the draft may bootstrap a cluster: with `keva.toml`, a node
+ * without data does not start.
  */
 
 import { Command } from "@commander-js/extra-typings";
@@ -144,7 +145,7 @@ type InitOptions = NewNodeFlags & {
   readonly afterRevision?: number | undefined;
 };
 
-/** Does what earlier runs have not done. */
+/** Creates configuration, data and access policy, skipping what an earlier run has done. */
 async function setUp(context: Context, options: InitOptions): Promise<NodeStartFlags> {
   const { disk } = context.ports;
   const { directory, set } = options;
@@ -174,7 +175,10 @@ async function setUp(context: Context, options: InitOptions): Promise<NodeStartF
   return start;
 }
 
-/** `begun`: there is data, but still only the draft. Refuses the directories of other commands. */
+/**
+ * How far an earlier `keva init` got. `begun`: there is data, but the configuration is still a
+ * draft. Throws if the directory was set up by another command.
+ */
 function stageOf(
   context: Context,
   { directory, from, afterRevision }: InitOptions,
@@ -208,7 +212,7 @@ function stageOf(
   return hasConfig ? "complete" : "begun";
 }
 
-/** Writes the draft and the key, and restores the backup. Returns what the user should know. */
+/** Writes the draft configuration and node key, and restores any backup. Returns notes to print. */
 async function prepare(
   context: Context,
   options: InitOptions,
@@ -278,8 +282,9 @@ async function restore(
 }
 
 /**
- * Beside another node, this command would make a second cluster. A node tells strangers nothing about
- * itself, so it is known by having both ports of a default pair, up to the `chosen` ones.
+ * Throws if a node seems to run on this machine, because `keva init` would make a second cluster.
+ * Nodes do not identify themselves to strangers, so this looks for a pair of default ports that are
+ * both in use, up to the `chosen` pair.
  */
 async function checkNoRunningNode(
   context: Context,
@@ -305,7 +310,7 @@ async function checkNoRunningNode(
   }
 }
 
-/** Looks at the default data directories. Those of `keva dev` are only for trying things. */
+/** Throws if a default data directory has a node's data, unless it belongs to `keva dev`. */
 function checkNoStoppedNode(context: Context): void {
   const { disk } = context.ports;
   const found = withDataDirectoryErrors(() => {

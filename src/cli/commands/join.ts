@@ -181,7 +181,7 @@ async function join(context: Context, joining: Joining): Promise<Joined> {
   }
 }
 
-/** Chooses name and addresses, again if a member has them, and writes the configuration. */
+/** Joins and writes `keva.toml`. If a member has the chosen name or address, it tries another. */
 async function joinAsNew(
   context: Context,
   joining: Joining,
@@ -191,7 +191,7 @@ async function joinAsNew(
   const draftFile = `${directory.path}/${JOIN_DRAFT_FILE}`;
   const configOf = (node: NewNode) =>
     newConfig(context, { ...joinSettings(invitation), ...node, path: configFile, set });
-  // The cluster may have admitted an earlier run with these.
+  // An earlier run may have been admitted with the name and address in its draft, so reuse them.
   const draft = firstNodeInConfig(context, draftFile);
   let { number } = directory;
   let name = joining.name ?? draft?.name ?? defaultNodeName(context, number);
@@ -213,7 +213,8 @@ async function joinAsNew(
       name = defaultNodeName(context, ++number);
       continue;
     }
-    // On a machine of its own, the member with this address is a former node of that machine.
+    // Other ports are tried only if members share this machine. Otherwise the member that has this
+    // address is a former node of this machine.
     if (conflict !== "address" || listen || !await hasLocalMember(context, invitation)) {
       return joined;
     }
@@ -255,7 +256,7 @@ async function apply(
   return joined.ok ? ok({ ...start, addresses: addressesText(config) }) : joined;
 }
 
-/** Says so when the node has all data. */
+/** Prints a line once the new node has caught up and become a voter or a spare. */
 function reportRole(context: Context, node: RunningNode, name: string): Timer {
   const timer = context.ports.clock.every(POLL_MS, () => {
     const members = node.members ?? [];

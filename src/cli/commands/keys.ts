@@ -65,7 +65,7 @@ function reloadCommand(context: Context) {
     });
 }
 
-/** Nodes whose request failed, and nodes that have no key in use for another one. */
+/** Messages about failed requests, and about keys that a node is missing (`gaps`). */
 type Problems = { readonly failures: string[]; readonly gaps: string[] };
 
 function failWith(problems: readonly string[]): void {
@@ -112,7 +112,7 @@ function describe(view: KeysView, endpoint: string): string {
   return `${heading}\n${table([["NODE", "STATE", "KEY"], ...rows])}${lines.join("")}\n`;
 }
 
-/** Missing keys: other nodes without a key in use, or this node's own key. */
+/** Names each peer for which the node has no key in use, and its own key if not authorised. */
 function gapsOf({ node, keyed, authorised = [], links = [] }: KeysView): string[] {
   if (!keyed) return [];
   const has = (id: string, state: string) =>

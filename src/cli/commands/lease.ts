@@ -52,7 +52,7 @@ function grant(context: Context) {
     });
 }
 
-/** A command for one lease. */
+/** A subcommand that takes a lease id as its argument. */
 function commandWithId(name: string) {
   return clientCommand(name)
     .addArgument(
@@ -132,7 +132,7 @@ function revoke(context: Context) {
     });
 }
 
-/** The remaining times are rounded, because the clocks of the machines may differ. */
+/** Lists leases. The time left is rounded, because the clocks of the machines may differ. */
 function leaseTable(leases: readonly Lease[], nowMs: number): string {
   if (leases.length === 0) return "There are no leases.\n";
   const rows = leases.map(({ id, ttlMs, expiresMs }) => [

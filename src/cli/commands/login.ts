@@ -1,8 +1,8 @@
 /**
  * `keva login`: exchanges an invitation for a token, and stores a profile.
  *
- * The nonce is on disk before it is sent. So after a crash or a lost answer, the same command gets the
- * same token.
+ * The request has a random nonce, which is saved to disk first. So after a crash or a lost answer,
+ * a repeated command sends the same nonce and gets the same token.
  */
 
 import { Command } from "@commander-js/extra-typings";
@@ -33,7 +33,7 @@ Examples:
 const TIMEOUT_SECONDS = 10;
 const NONCE_BYTES = 32;
 const NONCE = /^[0-9a-f]{64}$/;
-/** Leaves room for a number behind it. */
+/** The longest default profile name. It leaves room for a suffix such as `-2`. */
 const NAME_LENGTH_MAX = 56;
 
 type Invitation = Required<LoginInvitation>;
@@ -77,7 +77,7 @@ export function loginCommand(context: Context) {
     });
 }
 
-/** Trusts only the authority of the invitation, whatever KEVA_CACERT says. */
+/** A `fetch` that trusts only the invitation's certificate authority, and ignores KEVA_CACERT. */
 function pinnedFetch(context: Context, { authority }: Invitation, options: TlsFlags): Fetch {
   if (authority === "") return context.fetch;
   const { KEVA_CACERT: _, ...env } = context.env;
@@ -90,12 +90,12 @@ function pinnedFetch(context: Context, { authority }: Invitation, options: TlsFl
 type Attempt = {
   readonly profiles: Profiles;
   readonly invitation: Invitation;
-  /** The name from the flag. */
+  /** The profile name from `--profile`. */
   readonly givenName: string | undefined;
   readonly connection: { readonly fetch: Fetch; readonly timeoutMs: number };
 };
 
-/** `isNew` is false if an earlier run has stored the profile. */
+/** Redeems the invitation and stores the profile. `isNew` is false if an earlier run did so. */
 async function logIn(
   context: Context,
   attempt: Attempt,
@@ -149,7 +149,10 @@ async function redeem(
   }
 }
 
-/** Only a profile of the same user in the same cluster is replaced. Its token has been revoked. */
+/**
+ * Chooses the name of the new profile. It replaces only a profile of the same user in the same
+ * cluster, whose token has been revoked.
+ */
 function profileName(
   { profiles, invitation, givenName }: Attempt,
   stored: readonly Profile[],

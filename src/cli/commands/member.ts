@@ -162,12 +162,12 @@ function removeCommand(context: Context) {
     });
 }
 
-/** Checks all names before the first is removed. The node that answers goes last. */
+/** Checks that `names` can be removed, and sorts them: down nodes first, the answering one last. */
 async function removalOrder(client: KevaClient, names: readonly string[]): Promise<string[]> {
   const { answeredBy, members } = await client.status();
   const { invitations } = await client.members();
   const known = [...members.map(({ id }) => id), ...invitations.map(({ name }) => name)];
-  // For these the cluster knows whether they were removed already, or are mistyped.
+  // Removing an unknown name fails if it is mistyped, and succeeds if it was removed before.
   for (const name of names) if (!known.includes(name)) await client.removeMember(name);
   const left = members.filter(({ id, isVoter }) => isVoter !== false && !names.includes(id));
   const down = left.filter(({ reachable }) => !reachable).map(({ id }) => id);
@@ -217,7 +217,7 @@ function changeCommand(name: string) {
   return clientCommand(name).addOption(timeoutOption().default(TIMEOUT_SECONDS));
 }
 
-/** Only the command goes to standard output, so that it can be saved in a file. */
+/** Returns the `keva join` line. Its explanation goes to stderr, so that stdout can be saved. */
 function joinCommandText(context: Context, { invitation }: Invitation, where: string): string {
   const minutes = limits.invitationMs / 60_000;
   context.stderr.write(
@@ -227,7 +227,7 @@ function joinCommandText(context: Context, { invitation }: Invitation, where: st
   return `keva join ${printableText(invitation)}\n`;
 }
 
-/** Throws {@link CommandError} if the removal is not complete. */
+/** The message for a removed member. Throws {@link CommandError} if it is still leaving. */
 export function removalText({ name, isComplete, voters }: Removal): string {
   if (isComplete) return `${printableText(name)} is removed. ${faultToleranceText(voters.length)}`;
   throw new CommandError(

@@ -161,7 +161,7 @@ function trustCommand(context: Context) {
       const endpoints = known.map(withTls);
       const client = new KevaClient({ endpoints, fetch: trust.fetch, discover: false });
       const builtIn = await client.authority().catch((error) => {
-        // Any answer shows that the certificate of a node is valid.
+        // Even an HTTP error shows that the node's certificate is valid under the new authority.
         if (error instanceof KevaError && error.status !== undefined) return { certificates: "" };
         throw error;
       });
@@ -191,7 +191,7 @@ function chosen(context: Context, { profile }: ProfileFlag): Profile {
   throw new CommandError('there is no current profile; run "keva login" or "keva profile use"');
 }
 
-/** Asks the cluster first, because other programs do not keep the profile current. */
+/** A profile's values for other programs. They cannot update a profile, so this does it first. */
 async function valuesOf(
   context: Context,
   flags: ProfileFlag,

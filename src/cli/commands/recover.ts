@@ -159,7 +159,7 @@ function report(
     );
     if (isWhole) lines.push("That holds only if no directory is an older copy of its node's data.");
   }
-  // A halted node may not know the members that were added to the cluster.
+  // A node that has stopped for good may not know of later members, which may still be serving.
   if (used.isHalted || (absent.length > 0 && used.damage !== undefined)) {
     lines.push(
       "If the other nodes still serve clients, leave them running and do not restore this: " +
@@ -200,7 +200,7 @@ function linesOf(
   return [line, `  Damaged: ${fault}.`, `  ${loss}`];
 }
 
-/** The question keeps users from recovering the wrong cluster, or without reading the report. */
+/** Asks for the cluster's name, so that nobody recovers the wrong one or skips the report. */
 async function askName({ stdin, stdout, readLine }: Context): Promise<string> {
   if (!stdin.isTerminal || !stdout.isTerminal) {
     throw usageError("name the cluster with --cluster-name, because no terminal can be asked");
@@ -246,8 +246,8 @@ function ownConfig(context: Context, directory: string, node: string): string | 
 }
 
 /**
- * Copies the key, by which old nodes recognise the new cluster and stop, and the configuration. Files
- * that the new directory has are kept. Returns what the user should know.
+ * Copies the node key and `keva.toml` to the new directory, unless it has them. Old nodes recognise
+ * the new cluster by that key, and stop. Returns a note to print.
  */
 async function carryOver(context: Context, { old, directory, node }: SingleNode): Promise<string> {
   const { disk } = context.ports;
@@ -260,7 +260,7 @@ async function carryOver(context: Context, { old, directory, node }: SingleNode)
   try {
     for (const [name, text] of Object.entries(files)) {
       if (text === undefined || disk.exists(`${directory}/${name}`)) continue;
-      // With a configuration but without data, a node would start an empty cluster.
+      // Marks the restore as unfinished, or a node with only these files would start empty.
       await markRestoring({ disk, path: directory });
       await writeDurably(disk, `${directory}/${name}`, utf8(text));
     }
@@ -289,7 +289,7 @@ async function toDirectory(
   single: SingleNode,
 ): Promise<void> {
   const { directory, cluster, node, signal } = single;
-  // This comes first, so that a directory with complete data never lacks them.
+  // The key and configuration are copied first, so that complete data never lacks them.
   const carried = await carryOver(context, single);
   const restored = await restoreDirectory(context, stateAsBackup(context, recovered), {
     self: node,

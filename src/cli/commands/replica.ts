@@ -74,7 +74,7 @@ const SECRET_LENGTH_MIN = 32;
 const SECRET_LENGTH_MAX = 1024;
 const SECRET = new RegExp(`^[!-~]{0,${SECRET_LENGTH_MAX}}$`);
 const SECRET_FILE_BYTES_MAX = 8 * SECRET_LENGTH_MAX;
-/** Such a text looks like one of Keva's tokens, but has an id that none can have. */
+/** Matches text that begins like a Keva token, but lacks a valid token id. */
 const FOREIGN_ID = /^keva_(?![0-9a-f]{12}_)/;
 const SECRET_ADVICE = '"openssl rand -hex 32" prints a good one';
 
@@ -216,8 +216,8 @@ async function runReplica(context: Context, replica: Replica): Promise<void> {
 }
 
 /**
- * Writes `keva.toml`, which the node and commands such as `keva drain` read. Returns it with the
- * settings that override variables.
+ * Writes `keva.toml`, which the node and commands such as `keva drain` read. Returns the
+ * configuration, and the `--set` values with which the node must start.
  */
 async function configure(
   context: Context,
@@ -226,7 +226,7 @@ async function configure(
   const { configFile: path, nodeIdentity: name } = start;
   const values = { ...SECURE_SETTINGS, "cluster.seeds": dns.host };
   const draft = { header: HEADER, values, name, location, path, set: start.set };
-  // Clients connect to the DNS name, so the certificate needs it beside the names of the operator.
+  // Clients connect to the DNS name, so it is added to the host names of the certificate.
   const hosts = new Set([...newConfig(context, draft).loaded.config.http.hosts, dns.host]);
   const set = [...start.set, `http.hosts=${[...hosts]}`, "cluster.may_found=false"];
   const { loaded, text } = newConfig(context, { ...draft, set });
@@ -239,7 +239,7 @@ async function configure(
     );
   }
   if (earlier !== undefined && !earlier.startsWith(HEADER)) {
-    // It is of keva init or keva join, and may be the only record of the operator's settings.
+    // `keva init` or `keva join` wrote the file. It may have the operator's edits, so keep a copy.
     const copy = `${path}.old`;
     await writeTextFile(context, copy, earlier);
     context.openLog(config.log).warn(
@@ -251,7 +251,7 @@ async function configure(
   return { config, set };
 }
 
-/** A pod has a new address at each start, and must also start on a full disk. */
+/** Replaces `keva.toml` even on a full disk, because a pod has a new address at each start. */
 async function writeConfig(context: Context, path: string, text: string): Promise<void> {
   try {
     await replaceFileEvenIfFull(context.ports.disk, { path, temporary: `${path}.new` }, utf8(text));
@@ -261,7 +261,7 @@ async function writeConfig(context: Context, path: string, text: string): Promis
   }
 }
 
-/** The node opens no port for clients until the cluster has its policy. */
+/** Founds the cluster: runs the node without a client port, to store the first policy and token. */
 function found(
   context: Context,
   { start, token }: Pick<Replica, "start" | "token">,

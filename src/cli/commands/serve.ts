@@ -45,7 +45,7 @@ Examples:
   keva serve --node-identity host1
   keva serve --config-file /etc/keva.toml --working-directory /var/lib/keva`;
 
-/** Less than the five seconds that the help promises. */
+/** How long a node may take to stop: less than the five seconds that the help promises. */
 const STOP_TIMEOUT_MS = 4_500;
 
 export function serveCommand(context: Context) {
@@ -85,9 +85,9 @@ export type StartedNode = {
   readonly signal: AbortSignal;
 };
 
-/** What another command does with the node that it runs. */
+/** How `keva init`, `keva join` and `keva replica` take part in running a node. */
 export type NodeHooks = {
-  /** Observes the running node, until it is cancelled. */
+  /** Observes the running node until the returned timer is cancelled. */
   readonly observe?: (node: RunningNode) => Timer;
   /** Runs once after the start. If it fails, the node is stopped. */
   readonly work?: (node: StartedNode) => Promise<void>;
@@ -103,7 +103,7 @@ type ServeFlags = NodeFlags & {
   readonly permanentExitCode?: number | undefined;
 };
 
-/** Resolves when the node was stopped. Throws {@link CommandError} if it fails. */
+/** Runs a node until it is stopped. Throws {@link CommandError} if it fails. */
 export async function runNode(
   context: Context,
   given: ServeFlags,
@@ -129,7 +129,7 @@ export async function runNode(
     config.access.policy,
   ]);
   try {
-    // Until `serve` listens for signals, they end the process, even if a file hangs.
+    // The files are read before `serve` handles signals, so Ctrl-C works even if a read hangs.
     await reloader.prepare();
     const tls = config.tls && await loadNodeTls(context, config.tls, log);
     const keys = await loadNodeKeys(context, config, { flags, log });
@@ -221,7 +221,10 @@ type StopRequest = {
   dispose(): void;
 };
 
-/** The process ends soon after the request, also during the start, and at once on a second signal. */
+/**
+ * Listens for SIGINT and SIGTERM. The process exits at most `timeoutMs` after the first signal,
+ * even if the node is still starting, and at once on a second one.
+ */
 function stopRequest(
   context: Context,
   log: Log,

@@ -30,7 +30,7 @@ Examples:
   keva status --endpoints host1:3801,host2:3801
   watch keva status`;
 
-/** Scripts rely on the exit code, so findings of other kinds are notes. */
+/** The findings that cause exit code 1. Scripts rely on this list, so all others are notes. */
 const FAILING: readonly FindingKind[] = [
   ...["noLeader", "wrongData", "disputedData", "outage", "diskStalled", "diskFull"] as const,
   ...["fork", "cutOff", "unreachable", "wrongAddress", "oneWayLink", "brokenLink"] as const,
@@ -76,14 +76,14 @@ function describe(status: ClusterStatus, assessment: StatusAssessment): string {
     ];
   });
   const nodes = table([heading.split(" "), ...rows]);
-  // Without a leader, a node may not know the level yet.
+  // Without a leader, a node may not know the cluster's format level yet, so none is shown.
   const level = assessment.leader === null ? undefined : upgradeState(status.members).level;
   const name = `${printableText(status.cluster)}${level === undefined ? "" : ` (level ${level})`}`;
   return `Cluster ${name}, as ${printableText(status.answeredBy)} sees it:\n\n${nodes}` +
     assessment.notes.map((note) => `\n${note}\n`).join("");
 }
 
-/** Undefined if the value is missing, as in the answer of another version. */
+/** Formats a duration. Undefined if it is missing, as in the answer of another version. */
 function milliseconds(value: unknown): string | undefined {
   return typeof value === "number" ? `${value.toFixed(1)} ms` : undefined;
 }
@@ -144,7 +144,7 @@ export class StatusAssessment {
       (mayGrow ? ' "keva member invite NAME" adds a node.' : "");
   }
 
-  /** Explains a row of the table that is empty. */
+  /** Says why a member has not answered, and so has an empty row in the table. */
   #silence({ id, role, reachable }: MemberStatus): string[] {
     if (reachable || role === "leaving") return [];
     const { members, findings } = this.#diagnosis;

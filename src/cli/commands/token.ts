@@ -138,7 +138,7 @@ function listCommand(context: Context) {
       const tokens = options.invited ? [] : await client.tokens();
       if (options.json && !options.invited) return context.stdout.write(terminalSafeJson(tokens));
       const invitations = await client.userInvitations().catch((error) => {
-        // A node of an earlier version.
+        // A node of an earlier version lacks this route, and has no invitations.
         if (error instanceof KevaError && error.code === "routeUnknown") return [];
         throw error;
       });
@@ -195,7 +195,7 @@ function cellsOf({ name, id, roles }: TokenView): string[] {
 
 const UNITS = [["d", 86_400_000], ["h", 3_600_000], ["min", 60_000]] as const;
 
-/** Rounded down to the largest unit, because the clocks of the machines may differ. */
+/** Formats a duration in its largest unit only, because the clocks of the machines may differ. */
 function duration(ms: number): string | undefined {
   const unit = UNITS.find(([, unitMs]) => ms >= unitMs);
   return unit && `${Math.floor(ms / unit[1])} ${unit[0]}`;
@@ -220,8 +220,8 @@ function report(context: Context, change: TokenChange, words: typeof CREATED): v
 }
 
 /**
- * What an invitation says about the cluster. The endpoints are those that this command uses, such as a
- * load balancer, and the members.
+ * What an invitation says about the cluster. The endpoints are those that this command uses, such
+ * as a load balancer, and the members.
  */
 async function describeCluster(
   context: Context,
@@ -234,7 +234,7 @@ async function describeCluster(
   const secure = target.endpoints.filter((url) => url.startsWith("https://"));
   const used = secure.length > 0 ? secure : target.endpoints;
   const all = [...new Set([...used, ...memberUrls(list.endpoints, used[0] as string)])];
-  // On the machine of the user, localhost is something else.
+  // Loopback addresses are dropped if there are others: the invited user may be on another machine.
   const endpoints = all.every(isLoopbackUrl) ? all : all.filter((url) => !isLoopbackUrl(url));
   const authority = secure.length === 0
     ? { authority: "" }
@@ -242,7 +242,7 @@ async function describeCluster(
   return { clusterName: list.cluster, endpoints, ...authority };
 }
 
-/** Null unless the endpoints show its certificates. Nodes or a proxy may have others. */
+/** The cluster's own certificate authority, or null if the endpoints do not use it. */
 async function builtInAuthority(
   context: Context,
   target: ClusterTarget,

@@ -49,7 +49,7 @@ export function txnCommand(context: Context) {
     });
 }
 
-/** Checks only the structure. The node checks the rest, so that the rules are in one place. */
+/** Reads a transaction and checks only its structure. The node checks everything else. */
 async function read(context: Context, file: string | undefined): Promise<Transaction> {
   const missing = "there is no transaction; name a file, or send it through a pipe";
   const sizeMax = limits.valueBytesCeiling;

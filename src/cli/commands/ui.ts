@@ -53,7 +53,7 @@ export function uiCommand(context: Context) {
     );
 }
 
-/** A wrong address, authority or token is easier to mend here than in the browser. */
+/** Tries a request first: a wrong address, authority or token is easier to fix in a terminal. */
 async function checkAccess(
   context: Context,
   target: ClusterTarget,
@@ -62,7 +62,7 @@ async function checkAccess(
   try {
     await clientForTarget(context, target).status({ signal });
   } catch (error) {
-    // The page is also for those who may only read keys, and for a cluster with problems.
+    // Other errors are fine: the page also serves users with few rights, and unhealthy clusters.
     const isAnswer = error instanceof KevaError && error.status !== undefined;
     if (!isAnswer || error.status === 401 || error.code === "notKeva") throw error;
   }
@@ -99,7 +99,7 @@ async function serve(
     );
     const print = () => context.stdout.write(`${proxy.newLink()}\n`);
     print();
-    // Without an input, as after nohup, the page goes on.
+    // If standard input cannot be read, as under nohup, the page is still served.
     onEnter(context, print).catch(() => {});
     await untilAnyAborted(signal);
   } finally {

@@ -1,9 +1,9 @@
 /**
  * Answers the script of a shell when Tab is pressed.
  *
- * The question has these fields, each ended by a zero byte: the command line up to the cursor, the rest
- * of it, the text that bash will replace, and NAME=VALUE for the variables in the line. It comes
- * through standard input, because the line may have a token, and others can see arguments.
+ * The question has these fields, each ended by a zero byte: the command line up to the cursor, the
+ * rest of it, the text that bash will replace, and NAME=VALUE for the variables in the line. It
+ * comes on standard input, because the line may have a token, and other users can see arguments.
  *
  * The first line of the answer is `files` if the shell should offer files too, and `words` if not.
  * Each further line is a candidate: `whole` or `partial`, its text and its description, with tabs
@@ -16,7 +16,7 @@ import { lookUpCandidates } from "./lookup.ts";
 import { cursorContextOf } from "./cursor_context.ts";
 import { parseTypedLine, type Quote, type Shell } from "./typed_line.ts";
 
-/** The definitions of the commands. If `first` names one, only of that, since loading all takes time. */
+/** Loads the definitions of the commands. To save time, only `first` if that is a command. */
 export type LoadCommands = (first: string) => Promise<Command>;
 
 export type CompletionRequest = {
@@ -54,8 +54,8 @@ export async function answerCompletion(
 }
 
 /**
- * Undefined if the open quote would have to be closed for a character. Readline adds and drops quotes
- * at the ends of what it inserts, which could leave the rest of a key unquoted.
+ * Escapes `text` for bash inside `quote`. Undefined if a character would require closing the quote:
+ * Readline adds and drops quotes around what it inserts, which could leave part of a key unquoted.
  */
 function quotedForBash(text: string, quote: Quote): string | undefined {
   switch (quote) {

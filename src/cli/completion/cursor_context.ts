@@ -8,7 +8,7 @@ import { type ValueKind, valueKindOf } from "../io/value_kind.ts";
 export type Candidate = {
   readonly text: string;
   readonly description?: string;
-  /** More may follow, so no space is added. */
+  /** The text is only the beginning of a word, so the shell adds no space after it. */
   readonly isPartial?: boolean;
 };
 
@@ -23,11 +23,11 @@ export type WordsAtCursor = {
 export type CursorContext = {
   /** Commands, options or choices that begin with `typed`. */
   readonly candidates: readonly Candidate[];
-  /** What else may stand here. */
+  /** The kind of value that may also stand at the cursor, such as a key or a path. */
   readonly kind: ValueKind;
-  /** The part of the word that stays, as `--lease=`. */
+  /** The beginning of the word at the cursor that is not completed, such as `--lease=`. */
   readonly lead: string;
-  /** The rest of the word. */
+  /** The part of the word after `lead`, which is being completed. */
   readonly typed: string;
   /** False if a word that begins with a hyphen would be taken for an option. */
   readonly allowsHyphen: boolean;
@@ -50,7 +50,7 @@ export function cursorContextOf(
   return { ...place, candidates, options };
 }
 
-/** Commander's own parser is of no use here: it rejects incomplete lines, and runs the others. */
+/** Parses an incomplete command line. Commander would reject it, or run it if it is complete. */
 class Line {
   readonly options: Record<string, string> = {};
   #command: Command;
@@ -88,7 +88,7 @@ class Line {
       const lead = word.slice(0, word.length - value.length);
       return { ...place, ...valuesOf(option), lead, typed: value };
     }
-    // What follows is a program with its arguments.
+    // After `--`, commands such as `keva lock` take a program and its arguments.
     if (this.#endedAt && this.#command.usage().includes("-- command")) {
       return { ...place, candidates: [], kind: "path" };
     }
@@ -115,7 +115,7 @@ class Line {
     else this.#argumentCount++;
   }
 
-  /** Understands `--name`, `--name=value`, `-n` and `-nvalue`. */
+  /** Finds the option and value in `--name`, `--name=value`, `-n` or `-nvalue`. */
   #split(word: string): { option: Option | undefined; value: string | undefined } {
     const [, flag, value] = /^(--[^=]*)(?:=(.*))?$/s.exec(word) ?? /^(-.)(.+)?$/s.exec(word) ?? [];
     // Options for the connection may precede the command.

@@ -1,4 +1,4 @@
-/** Candidates from the cluster and from the user's files. It changes nothing, and reports nothing. */
+/** Looks up completions in the cluster and the user's files. It changes and prints nothing. */
 
 import { fromUtf8, limits, utf8 } from "../../base/mod.ts";
 import type { KevaClient } from "../../client/mod.ts";
@@ -8,14 +8,14 @@ import { Profiles } from "../connect/profiles.ts";
 import { looksLikeQuotedKey } from "../io/key_argument.ts";
 import type { Candidate, CursorContext } from "./cursor_context.ts";
 
-/** Such characters could control the terminal, or hide what is on the line. */
+/** Characters that could control the terminal or hide text. Names with them are not offered. */
 const INVISIBLE = /(?! )[\p{C}\p{Z}]/u;
 
 const SLASH = 0x2f;
-/** The keys in a folder are skipped, so larger pages would mostly be wasted. */
+/** Keys per request. Keys that share a folder give one candidate, so more would be wasted. */
 const PAGE_ITEMS = 50;
 
-/** Returns what was found until the first failure, or until the time was up. */
+/** Collects candidates until the first failure or the timeout, and returns those found. */
 export async function lookUpCandidates(
   context: Context,
   place: CursorContext,
@@ -30,7 +30,7 @@ export async function lookUpCandidates(
   };
   const { promise: ended, resolve: end } = Promise.withResolvers<void>();
   const timer = context.ports.clock.after(limits.completionTimeoutMs, end);
-  // A message would land in the middle of the line. The command itself will give it.
+  // Errors are ignored, because a message would land in the middle of the user's line.
   collect().then(end, () => end());
   await ended;
   timer.cancel();
@@ -38,7 +38,7 @@ export async function lookUpCandidates(
   return [...found.values()];
 }
 
-/** Without `finishing`, a profile is not updated. */
+/** A context that prints no messages and, lacking `finishing`, does not update the profile. */
 function quiet({ finishing: _, ...context }: Context): Context {
   const send = () => Promise.resolve();
   const stderr = { isTerminal: false, colour: false, closed: false, write: () => {}, send };
@@ -78,7 +78,7 @@ const NAMES = {
     (await client.certificates(call)).certificates.map(({ name }) => name),
 } satisfies Record<string, Names>;
 
-/** What reads a configuration is loaded only here, so that other completions are quicker. */
+/** The node names of `keva dev`. The imports are lazy, so that other completions are quicker. */
 async function devNames(context: Context, given: string | undefined): Promise<string[]> {
   const { CONFIG_FILE, readConfig } = await import("../config/config_file.ts");
   const { DEV_DIRECTORY, devNodes } = await import("../config/dev_config.ts");
@@ -95,8 +95,8 @@ function named(text: string): Candidate {
 /**
  * The keys that begin with `typed`, each only up to its next slash, like the names in a folder.
  *
- * The last name comes first. Shells insert what all candidates have in common, which would be too
- * much if they saw only the beginning of a list that is cut short.
+ * The last names in key order are yielded first. Shells insert the prefix that all candidates
+ * share, which would be too long if they saw only the beginning of a truncated list.
  */
 async function* keySegments(
   client: KevaClient,

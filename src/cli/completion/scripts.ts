@@ -1,6 +1,6 @@
 /**
- * The scripts for the shells. They know no command, and ask the program at each Tab (`answer.ts`), so an
- * installed script fits every version. They never evaluate the line or the answer.
+ * The completion scripts for the shells. They know no command, and ask the program at each Tab
+ * (`answer.ts`), so they fit every version. They never evaluate the line or the answer.
  */
 
 import type { Shell } from "./typed_line.ts";

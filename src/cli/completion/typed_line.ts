@@ -1,6 +1,6 @@
 /**
- * Splits an unfinished line of bash, zsh or fish into words. It replaces `~` and plain variables, and
- * runs nothing. Unlike `splitWords` it accepts every line, because its result is only used for proposals.
+ * Splits an unfinished line of bash, zsh or fish into words. It expands `~` and plain variables,
+ * and runs nothing. Unlike `splitWords` it accepts every line, because it only serves completion.
  */
 
 import { fromUtf8, parseQuotedKey } from "../../base/mod.ts";
@@ -12,7 +12,7 @@ export type Shell = typeof SHELLS[number];
 export type Quote = "" | "'" | '"' | "$'";
 
 export type TypedLine = {
-  /** The last one is empty if the line ends with a space. */
+  /** The last word is empty if the line ends with a space. */
   readonly words: readonly string[];
   readonly quote: Quote;
   /** The line ends with a backslash, which is not part of the last word. */
@@ -24,7 +24,7 @@ export type ShellSyntax = {
   readonly variables: ReadonlyMap<string, string>;
 };
 
-/** The smallest parts of a line in each kind of quotes. A command in `$(…)` stays in one word. */
+/** Matches the next token of a line, for each kind of open quote. `$(…)` stays in one word. */
 const PARTS: Readonly<Record<Quote, RegExp>> = {
   "": /\\.?|\$'|\$\w+|\$\{\w+\}|\$?\([^()]*\)|`[^`]*`|\s+|./suy,
   '"': /\\(?:[\\"$`]|$)|\$\w+|\$\{\w+\}|./suy,

@@ -30,7 +30,7 @@ export type ConfigFlags = {
   readonly set?: readonly string[];
 };
 
-/** Throws {@link CommandError} with a line for each problem. */
+/** Reads and checks the configuration. Throws {@link CommandError} with a line for each problem. */
 export function readConfig(context: FileContext, flags: ConfigFlags): LoadedConfig {
   const path = configPath(context, flags);
   const file = dkv(context, flags)?.file ?? { path, text: readText(context, path) };
@@ -80,9 +80,9 @@ export type NodeFlags = ConfigFlags & {
 };
 
 /**
- * The `keva.toml` in the data directory, if it applies. That of `keva init` or `keva join` does if the
- * chosen file is missing or does not list this node; any other only if there is no other file. So one
- * command starts all nodes.
+ * Returns flags that select the `keva.toml` in the data directory, if that file applies. One from
+ * `keva init` or `keva join` applies if the chosen file is missing or does not list this node; any
+ * other only if there is no other file. So the same command can start every node.
  */
 export function configInDataDirectory(
   context: Context,
@@ -130,8 +130,8 @@ export function locationOf({ address: host, peerPort, userPort }: NodeConfig): L
 }
 
 /**
- * Changes `listen` if the node's name resolves to a loopback address: see `config/reach.ts`. The
- * warnings are about the node's address and its directory.
+ * Changes `listen` if the node's name resolves to a loopback address, which other machines cannot
+ * reach. The warnings are about the node's address and its directory.
  */
 export async function withReachableAddress(
   context: Context,
@@ -145,7 +145,7 @@ export async function withReachableAddress(
   };
 }
 
-/** Rejects if the name has no address, or if there is no answer in time. */
+/** Looks up the addresses of `host`. Rejects if it has none, or if DNS does not answer in time. */
 export function resolveHost(
   { ports: { network, clock } }: Context,
   host: string,
@@ -157,7 +157,7 @@ export function resolveHost(
   });
 }
 
-/** The identity from a flag or variable. Undefined if only the host name is left. */
+/** The node's name from a flag or variable. If undefined, callers use the host name. */
 export function givenIdentity(
   context: Context,
   flags: NodeFlags,
@@ -179,8 +179,8 @@ export function givenDataDirectory(
 }
 
 /**
- * The first release did not remove quotes around a variable, so its data may be in a directory with
- * quotes in its name. Without this check, the node would start without its data.
+ * Throws if a directory named `path` in quotes exists. The first release kept the quotes around a
+ * variable's value, so its data may be there, and the node would start without that data.
  */
 function checkNoQuotedDirectory(
   { ports: { disk } }: Context,
@@ -195,7 +195,7 @@ function checkNoQuotedDirectory(
   );
 }
 
-/** The configuration from the variables of dkv. They are used only if no file is named. */
+/** The configuration from the variables of dkv, a store that Keva replaces, if no file is named. */
 function dkv(context: FileContext, flags: ConfigFlags): DkvConfig | null {
   if (givenConfigFile(context, flags) !== undefined) return null;
   const start = configFromDkv(context.env);
@@ -207,7 +207,7 @@ function readText(context: FileContext, path: string): string {
   const bytes = readFile(context, path);
   const text = decodeTextFile(bytes);
   if (text.ok) return text.value;
-  // Saving it as UTF-8 would not help if it is YAML.
+  // If the file is YAML, the error says that instead, because fixing the encoding would not help.
   throw new CommandError(`${path}: ${explainYaml(new TextDecoder().decode(bytes)) ?? text.error}`);
 }
 

@@ -28,11 +28,11 @@ export type DevCluster = {
 };
 
 export type DevNode = NodeConfig & {
-  /** Counts the nodes in the order in which they came. */
+  /** The index of the node in the order in which the nodes were created. */
   readonly position: number;
   readonly configFile: string;
   readonly directory: string;
-  /** See `cuts.ts`. */
+  /** The file with the ports that this node must not reach, to simulate a partition. */
   readonly cutsFile: string;
 };
 
@@ -87,13 +87,13 @@ wait_time = "1"
   return text;
 }
 
-/** The founders and the added nodes, without those that were removed. */
+/** The initial and the added nodes, without those that were removed. */
 export function devNodes(context: Context, cluster: DevCluster): DevNode[] {
   const { disk } = context.ports;
   return everyNode(context, cluster).filter((node) => !disk.exists(removalMark(node)));
 }
 
-/** Names and ports of removed nodes are not used again, because their data is still there. */
+/** Chooses name and ports for a new node. Those of removed nodes, whose data stays, are skipped. */
 export function nextDevNode(
   context: Context,
   cluster: DevCluster,
@@ -117,7 +117,7 @@ function removalMark({ directory }: DevNode): string {
   return `${directory}/removed`;
 }
 
-/** An added node has a configuration of its own in its data directory. */
+/** All nodes, also removed ones. Each added node has its own configuration in its directory. */
 function everyNode(context: Context, { data, configFile, config }: DevCluster): DevNode[] {
   const nodes = config.nodes.map((node) => ({ ...node, configFile }));
   while (true) {

@@ -44,7 +44,7 @@ export async function createKeyFile(
   return { pem, key: ed25519.publicKey(pem) };
 }
 
-/** A process that is killed leaves no half file, and two at once do not overwrite each other's. */
+/** Creates a file atomically. Throws if it exists, or if another process is writing it. */
 async function writeOnce(disk: Disk, path: string, bytes: Uint8Array): Promise<void> {
   const exists = new DiskError("exists", path, "open", "file exists");
   if (disk.exists(path)) throw exists;
@@ -72,7 +72,7 @@ export function hasKeyFile({ ports: { disk } }: Context, path: string): boolean 
   }
 }
 
-/** Throws {@link CommandError} with the reason if a node cannot use the key. */
+/** Reads a node's private key. Throws {@link CommandError} if a node cannot use it. */
 export function readKeyFile(context: FileContext, path: string, warn?: WarningHandler): KeyPair {
   const { disk, ed25519 } = context.ports;
   try {
@@ -92,9 +92,9 @@ export function readKeyFile(context: FileContext, path: string, warn?: WarningHa
 }
 
 /**
- * Throws {@link CommandError} if the secret is open to other users, and DiskError if it fails. A group
- * may have access if root or the volume has chosen it, as Kubernetes does with `fsGroup`. If everybody
- * can read a file whose mode this user cannot change, there is only a warning.
+ * Throws {@link CommandError} if other users can access the file, and DiskError if the check fails.
+ * A group may have access if root or the volume has chosen it, as Kubernetes does with `fsGroup`.
+ * If everybody can read a file whose mode this user cannot change, there is only a warning.
  */
 export function checkPrivateFile(
   { ports: { disk } }: FileContext,

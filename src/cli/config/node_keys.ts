@@ -63,7 +63,7 @@ export async function loadNodeKeys(
   const current = () => catchCommandError(() => readConfig(from(configCopy), flags).config);
   const keyCopies = new FileCopies(ports, () => {
     const read = current();
-    // The own key is last, so that keys can be revoked while its file hangs.
+    // The node's private key is read last, so that keys can be revoked even if that read hangs.
     const lists = read.ok ? authorisedFiles(read.value) : [];
     return [...lists.map((path) => ({ path })), { path, isSecret: true }];
   });
@@ -93,9 +93,7 @@ export function watchedKeyFiles(context: Context, config: Config, flags: ConfigF
   return [configPath(context, flags), ...authorisedFiles(config), keyPath(config)];
 }
 
-/**
- * Checks the same files as {@link loadNodeKeys}, without creating a key. Throws {@link CommandError}.
- */
+/** Checks the same files as {@link loadNodeKeys}, but creates no key. Returns notes, or throws. */
 export function checkNodeKeys(context: Context, config: Config, warn: WarningHandler): string[] {
   if (!usesNodeKeys(config)) return [];
   const authorised = orThrow(authorisedKeys(context, config, warn));

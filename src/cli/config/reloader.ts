@@ -13,7 +13,7 @@ export class Reloader {
   #timer: Timer | undefined;
   #reload: (() => void) | undefined;
 
-  /** Each group of paths is watched by itself, so that one which hangs does not hide other changes. */
+  /** Watches each group of paths separately, so that a hanging read does not block the rest. */
   constructor(context: Context, log: Log, groups: readonly (readonly string[])[]) {
     this.#context = context;
     this.#groups = groups.filter((paths) => paths.length > 0)
@@ -21,7 +21,7 @@ export class Reloader {
     this.#stopSignal = context.onSignal("SIGHUP", () => this.#reload?.());
   }
 
-  /** Notes the content before the node reads it, so that no change is missed. Waits if a file hangs. */
+  /** Records the files before the node reads them, to miss no change. Waits if a read hangs. */
   async prepare(): Promise<void> {
     for (const group of this.#groups) await group.haveChanged();
   }
@@ -43,7 +43,7 @@ export class Reloader {
   }
 }
 
-/** Compares the content, because the files are small and some changes keep the modification time. */
+/** Detects changed files by their content, because some changes keep the modification time. */
 class WatchedFiles {
   readonly #log: Log;
   readonly #paths: readonly string[];
@@ -58,7 +58,7 @@ class WatchedFiles {
     this.#copies = new FileCopies(ports, () => paths.map((path) => ({ path })));
   }
 
-  /** Whether a file has changed since the last call. False while that call has not ended. */
+  /** Whether a file has changed since the last call. False while that call is still running. */
   async haveChanged(): Promise<boolean> {
     if (this.#isLooking) return false;
     this.#isLooking = true;

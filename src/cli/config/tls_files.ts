@@ -12,13 +12,13 @@ import type { Context, FileContext, ReloadableTls } from "../context.ts";
 import { catchCommandError, CommandError, readOrFail } from "../error.ts";
 import { checkPrivateFile, logWarningsOnce, type WarningHandler } from "./key_file.ts";
 
-/** Enough for all certificate authorities of an operating system. */
+/** The largest PEM file: enough for all certificate authorities of an operating system. */
 const PEM_BYTES_MAX = 1024 * 1024;
 
 /** The first byte of certificates, keys and bundles in binary formats. */
 const DER_SEQUENCE = 0x30;
 
-/** Throws {@link CommandError} with the reason if a node cannot use the files. */
+/** Loads a node's TLS files, which it can reload later. Throws {@link CommandError}. */
 export async function loadNodeTls(
   context: Context,
   config: TlsConfig,
@@ -36,7 +36,7 @@ export async function loadNodeTls(
   };
 }
 
-/** `expiry` is absent if the node has no certificate of its own. Throws {@link CommandError}. */
+/** Reads and checks the TLS files, or throws. `expiry` is absent without a certificate file. */
 export function readTlsCredentials(
   context: FileContext,
   config: TlsConfig,
@@ -62,7 +62,6 @@ export function readTlsCredentials(
   return { credentials, expiry: checked.value };
 }
 
-/** Throws {@link CommandError}. */
 export function readPem(
   context: FileContext,
   path: string,

@@ -7,15 +7,15 @@ import type { Context } from "../context.ts";
 import { clientForTarget, type ClusterTarget } from "./connect.ts";
 
 export type ClusterAnswers = {
-  /** Each member as it describes itself, or else as another node heard it. Absent: no answer. */
+  /** The merged status, in which each member's own report wins. Undefined if no node answered. */
   readonly cluster: Cluster | undefined;
-  /** Why the other endpoints did not answer. */
+  /** The errors of the endpoints that did not answer. */
   readonly errors: readonly KevaError[];
 };
 
 type Answer = ClusterStatus | KevaError;
 
-/** A node needs two seconds to find that a disk hangs. One that needs much longer hangs itself. */
+/** The wait for other nodes after the first answer. A node needs 2 s to notice a hanging disk. */
 const OTHERS_WAIT_MS = 3_500;
 
 /** Asks the endpoints of `target`, and then the members that they name, within its timeout. */
@@ -68,8 +68,9 @@ async function ask({ context, target, signal }: Asking, url: string): Promise<An
 }
 
 /**
- * The address of a member may now be that of a restored copy, which TLS cannot tell from the cluster. It
- * must not get the token.
+ * Asks a member that another node has listed. Its address may now belong to a cluster restored from
+ * a backup, which TLS cannot tell apart, so the origin (cluster id) is checked before the token is
+ * sent.
  */
 async function askMember(asking: Asking, url: string, namedBy: ClusterStatus): Promise<Answer> {
   const { context, target, signal } = asking;
@@ -79,18 +80,18 @@ async function askMember(asking: Asking, url: string, namedBy: ClusterStatus): P
   const answer = await send(`${url}/v1/authority`, { signal, redirect: "error" }).catch(() => null);
   const found = (await answer?.json().catch(() => null))?.origin;
   if (typeof found === "string" && found !== origin) return foreign(url);
-  // A cluster without an authority of its own does not tell its origin to strangers.
+  // Without a built-in authority, a cluster tells strangers no origin, so any answer must do.
   const token = answer !== null && answer.status < 500 ? target.token : undefined;
   return await ask({ ...asking, target: { ...target, token } }, url);
 }
 
-/** `firstUrl` decides which cluster is meant, if the endpoints belong to several. */
+/** Merges the answers into one status. Those of another cluster than `firstUrl`'s are left out. */
 function merged(answers: ReadonlyMap<string, Answer>, firstUrl: string): Cluster {
   const first = answers.get(firstUrl) as ClusterStatus;
   const isOwn = (answer: Answer): answer is ClusterStatus =>
     !(answer instanceof KevaError) && isSameCluster(answer, first);
   const views = [...answers.values()].filter(isOwn);
-  // A node that is cut off may have an old list of members.
+  // A cut-off node may have an old list of members, so the one that has applied most is used.
   const newest = views.reduce((a, b) =>
     (ownStatus(b)?.applied ?? 0) > (ownStatus(a)?.applied ?? 0) ? b : a
   );
@@ -103,7 +104,7 @@ function merged(answers: ReadonlyMap<string, Answer>, firstUrl: string): Cluster
     const answer = answers.get(url);
     const direct = answer &&
       directOf(answer instanceof KevaError || isOwn(answer) ? answer : foreign(url));
-    // Under load, the time between two answers looks like a lag, so the least one is the truest.
+    // Answers come at different times, which under load looks like lag, so the smallest lag counts.
     const lags = views.filter((view) => view === newest || leaderAmong(view.members)?.status)
       .flatMap(reportIn).flatMap(({ lag }) => lag ?? []);
     const behind = status === undefined ? null : Math.max(0, commit - status.applied);
@@ -120,7 +121,7 @@ function merged(answers: ReadonlyMap<string, Answer>, firstUrl: string): Cluster
 
 function directOf(answer: Answer): Member["direct"] {
   if (!(answer instanceof KevaError)) return { answeredBy: answer.answeredBy };
-  // The token of an operator is valid on one node only. A refusal says nothing about the address.
+  // An operator token is valid on one node only, so a refusal does not mean a wrong address.
   return answer.status === 401 || answer.status === 403 ? undefined : { failure: answer.message };
 }
 
@@ -133,7 +134,7 @@ function ownStatus(view: ClusterStatus): ClusterStatus["members"][number]["statu
   return view.members.find(({ id }) => id === view.answeredBy)?.status;
 }
 
-/** TLS is configured for all nodes or for none. */
+/** The URL for `address` with the scheme of `other`, since all nodes use TLS or none does. */
 function urlLike(other: string, address: string): string {
   const scheme = other.startsWith("https:") ? "https" : "http";
   const parsed = parseEndpoints(address, scheme);

@@ -1,6 +1,6 @@
 /**
- * What a configuration says to client commands. Loaded only when something is not given as an option,
- * since what reads a configuration would be a third of the modules of `keva get`.
+ * Reads endpoints and other defaults for client commands from `keva.toml`. It is imported lazily,
+ * because the configuration code would be a third of the modules that `keva get` loads.
  */
 
 import { hostAndPort, namesClusterAuthority } from "../../base/mod.ts";
@@ -41,12 +41,12 @@ export function sourceOverridingProfile(context: Context, profile: string): stri
   return variable ?? [CONFIG_FILE, DEV_CONFIG_FILE].find((path) => disk.exists(path));
 }
 
-/** What is configured about the store for backups. */
+/** The S3 settings under `[backup]` in the local configuration, if there is one. */
 export function configuredBackupStore(context: Context): BackupConfig["store"] {
   return configHere(context)?.backup?.store ?? {};
 }
 
-/** What a node of the configuration has written for its clients, if this user can read it. */
+/** The cluster's CA certificates from the `ca.pem` of a local node, if this user can read it. */
 export function configuredAuthority(context: Context, first?: string): string | undefined {
   const config = configFor(context, first);
   if (config?.tls?.authority === undefined) return undefined;
@@ -68,7 +68,7 @@ function configFor(context: Context, first: string | undefined): ClusterConfig |
   return joined === undefined ? configHere(context) : readConfig(context, joined).config;
 }
 
-/** In order: the configuration here, that of a `keva dev` here; null without either. */
+/** Reads the named or local `keva.toml`, else that of a local `keva dev`. Null without either. */
 function configHere(context: Context): ClusterConfig | null {
   const isNamed = configPath(context, {}) !== CONFIG_FILE;
   for (const configFile of [configPath(context, {}), DEV_CONFIG_FILE]) {

@@ -1,8 +1,8 @@
 /**
  * Connects client commands to the cluster.
  *
- * Invariant: the token of a profile goes only to the endpoints of the profile, or to servers that have a
- * certificate of its authority and the origin of its cluster.
+ * Invariant: the token of a profile goes only to the endpoints of the profile, or to servers that
+ * have a certificate of its authority and the origin (unique id) of its cluster.
  */
 
 import { Secret, type TlsTrust } from "../../base/mod.ts";
@@ -37,7 +37,7 @@ export type ConnectOptions = TokenFlags & TlsFlags & {
   readonly profile?: string | undefined;
   /** Seconds. */
   readonly timeout: number;
-  /** The command may end the authority that the profile knows, so the profile is updated before. */
+  /** Update the profile first, because the command may retire the authority that it trusts. */
   readonly updatesFirst?: boolean;
 };
 
@@ -45,7 +45,7 @@ export type ConnectOptions = TokenFlags & TlsFlags & {
 export type ClusterTarget = {
   /** As URLs. */
   readonly endpoints: readonly string[];
-  /** The endpoints are from the flag or the variable. */
+  /** The user gave the endpoints, by `--endpoints` or KEVA_ENDPOINTS. */
   readonly isGiven: boolean;
   readonly token: Secret | undefined;
   readonly trust: ClientTls | undefined;
@@ -54,12 +54,12 @@ export type ClusterTarget = {
   readonly guard?: (send: Fetch) => Fetch;
 };
 
-/** These variables may be about another cluster than the profile that a flag names. */
+/** Variables that `--profile` overrides, because they may be meant for another cluster. */
 const CLUSTER_VARIABLES = ["KEVA_ENDPOINTS", "KEVA_TOKEN", "KEVA_TOKEN_FILE", "KEVA_CACERT"];
 
 /**
- * `first`: the node to begin with, if the configuration names it. The operator token is valid only
- * there.
+ * Returns a client for the cluster that the options select. `first` is the node to try first, if
+ * the configuration lists it, because an operator token is valid only on its own node.
  */
 export async function connect(
   context: Context,
@@ -82,7 +82,7 @@ export async function connectToEachNode(
   }));
 }
 
-/** The configuration may be from before a change of members. It counts if no node can tell. */
+/** Asks the cluster for its members' URLs. If that fails, returns the configured endpoints. */
 async function currentMembers(context: Context, target: ClusterTarget): Promise<readonly string[]> {
   const scheme = target.endpoints[0]?.split("://")[0];
   try {
@@ -112,7 +112,7 @@ export function fetchForTarget(
   return guard(trust?.fetch ?? context.fetch);
 }
 
-/** The variables that count. `--profile` is a flag, so it wins over those about the cluster. */
+/** The environment variables, without those that `--profile` overrides if it is given. */
 export function effectiveVariables(
   { env }: Context,
   { profile }: Pick<ConnectOptions, "profile">,
@@ -122,8 +122,8 @@ export function effectiveVariables(
 }
 
 /**
- * The endpoints are from the first of these that exists: the flag, the variable, a profile that is
- * named, the configuration, the one of `keva dev`, the current profile, the default.
+ * Chooses endpoints and credentials. The endpoints come from the first of these that exists: flag,
+ * variable, named profile, `keva.toml`, that of `keva dev`, current profile, default.
  */
 export async function findTarget(
   outer: Context,
@@ -156,7 +156,7 @@ export async function findTarget(
   const unpinned = { ...given, trust: local ?? given.trust };
   if (profile === undefined || (local && !isOfSameCluster(local, profile))) return unpinned;
   const secret = new Secret(profile.token);
-  // A token would override the name in a client certificate.
+  // A token would override a client certificate's name, so only a named profile adds one then.
   const own = given.trust?.own === undefined || named !== undefined ? secret : undefined;
   if (others === null) {
     const target = { ...given, token: given.token ?? own };
@@ -168,7 +168,7 @@ export async function findTarget(
   return { ...given, token: own, trust, guard: ownClusterOnly(context, profile) };
 }
 
-/** A trust in the `ca.pem` of a configured node, unless the user has named an authority. */
+/** TLS settings that trust the `ca.pem` of a local node, unless the user has named an authority. */
 async function configuredTrust(
   context: Context,
   { trust }: ClusterTarget,
@@ -181,13 +181,13 @@ async function configuredTrust(
   return made.ok ? made.value : undefined;
 }
 
-/** During a rotation, the node or the profile may know one authority more than the other. */
+/** Whether both trust the same authority. During a rotation, either may know a second one. */
 function isOfSameCluster({ authorities = "" }: ClientTls, { authority }: Profile): boolean {
   return areCertificatesAmong(authorities, authority) ||
     areCertificatesAmong(authority, authorities);
 }
 
-/** Throws {@link CommandError} if the authority is damaged. Undefined without TLS. */
+/** TLS settings that trust a profile's authority; undefined without TLS. Throws if damaged. */
 export function profileTls(
   context: Context,
   { name, authority }: Pick<Profile, "name" | "authority">,
@@ -199,7 +199,7 @@ export function profileTls(
   throw new CommandError(new Profiles(context).damaged(name));
 }
 
-/** A damaged profile is an error only if the command needs it. */
+/** The named or else the current profile. A damaged one is an error only if it is needed. */
 function findProfile(
   context: Context,
   { named, isNeeded }: { readonly named: string | undefined; readonly isNeeded: boolean },
@@ -230,7 +230,7 @@ async function atProfile(
   return { ...target, trust: trust?.authorities === undefined ? pinned : trust };
 }
 
-/** For endpoints from elsewhere: a trust that admits only the cluster of the profile, if any does. */
+/** For endpoints not taken from the profile: TLS settings that accept only its cluster, if any. */
 function pinnedFor(
   context: Context,
   target: ClusterTarget,
@@ -255,7 +255,7 @@ type GivenEndpoints = {
   readonly profile: Profile | undefined;
 };
 
-/** Without a scheme, the nodes of the profile have theirs. */
+/** Parses endpoints. The default scheme is https if TLS is expected or the profile has them so. */
 function givenEndpoints(
   context: Context,
   { text, options, expectsTls, profile }: GivenEndpoints,
@@ -273,16 +273,16 @@ function givenEndpoints(
 }
 
 /**
- * Keeps the token of a profile from clusters that were restored from a backup of its own. They have
- * the same authority, so TLS cannot tell them apart. The result wraps a `fetch`, and first asks each
- * endpoint that the profile lacks for its origin.
+ * Wraps a `fetch` so that a profile's token does not go to a cluster restored from a backup of the
+ * profile's cluster. Both have the same authority, so TLS cannot tell them apart. An endpoint that
+ * the profile lacks is therefore first asked for its origin (cluster id).
  */
 function ownClusterOnly(context: Context, profile: Profile): (send: Fetch) => Fetch {
   const origins = new Map(profile.endpoints.map((url) => [new URL(url).origin, profile.origin]));
   return (send) => async (input, init) => {
     const endpoint = new URL(String(input)).origin;
     if (!origins.has(endpoint)) {
-      // On a kept connection that the client does not know of, a lost write could look refused.
+      // Close the connection: if the client reused it unawares, a lost write could look refused.
       const probe = { headers: { connection: "close" }, signal: init?.signal ?? null };
       const answer = await send(`${endpoint}/v1/authority`, probe);
       if (answer.status >= 500) return answer; // so that the client tries another node

@@ -43,7 +43,7 @@ export function givenToken(context: Context, options: TokenFlags): Secret | unde
   return checked(path, text.ok ? text.value : "");
 }
 
-/** The token is sent in a header field, which cannot contain other characters. */
+/** Trims a token and checks that it is visible ASCII, because it is sent in an HTTP header. */
 function checked(source: string, given: string): Secret {
   const text = given.trim();
   if (/^[\x21-\x7e]+$/.test(text)) return new Secret(text);

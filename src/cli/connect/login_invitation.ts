@@ -23,7 +23,7 @@ import {
 } from "../../base/mod.ts";
 import { parseEndpoint, urlOf, type UserInvitation } from "../../client/mod.ts";
 
-/** `origin`, `name` and `secret` are those of `KevaClient.inviteUser`. */
+/** `origin` (the cluster's id), `name` and `secret` come from `KevaClient.inviteUser`. */
 export type LoginInvitation = Pick<UserInvitation, "origin" | "name" | "secret"> & {
   readonly clusterName: string;
   /** As `https://host:port`. */
@@ -55,7 +55,7 @@ export function parseLoginInvitation(
   return unpackInvitation(hash, text, { kind: "user", read });
 }
 
-/** Other blocks of the PEM text, such as a private key in the same file, are left out. */
+/** The certificates in a PEM text, as DER. Other blocks, such as a private key, are left out. */
 export function derCertificatesIn(pem: string): Uint8Array[] {
   const blocks = parsePem(pem);
   return blocks.ok

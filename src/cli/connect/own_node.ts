@@ -22,7 +22,6 @@ export type OwnNode = {
   readonly config: Config;
 };
 
-/** Throws `CommandError`. */
 export function findOwnNode(context: Context, given: NodeFlags): OwnNode {
   const flags = { ...given, ...configInDataDirectory(context, given) };
   const loaded = readConfig(context, flags);
@@ -38,7 +37,7 @@ export function findOwnNode(context: Context, given: NodeFlags): OwnNode {
 
 type OwnAccess = Omit<ConnectOptions, "timeout"> & { readonly node: string };
 
-/** How a command on its machine reaches that node, with the files in its data directory. */
+/** Options to connect to the node of a data directory, with the token and `ca.pem` in there. */
 export function ownNodeConnectOptions(context: Context, given: NodeFlags & TokenFlags): OwnAccess {
   const { config } = findOwnNode(context, given);
   const { self: { identity, address, userPort }, tls, workingDirectory } = config;

@@ -1,8 +1,8 @@
 /**
- * Keeps a profile current: it learns the members and the authority from the cluster.
+ * Keeps a profile current: it learns the members and the certificate authority from the cluster.
  *
- * This happens beside every command that uses the profile, because the node that it knows may be gone
- * before the next one. Only a change is written.
+ * This runs in the background of every command that uses the profile, because the known nodes may
+ * be gone before the next command. The file is written only if something has changed.
  */
 
 import { bytesEqual, isLoopback, isWildcard, limits } from "../../base/mod.ts";
@@ -21,14 +21,14 @@ import { certificatesText, derCertificatesIn } from "./login_invitation.ts";
 import { type Profile, Profiles } from "./profiles.ts";
 
 export type ProfileUpdateOptions = {
-  /** It must trust only the authority of the profile. */
+  /** This `fetch` must trust only the certificate authority of the profile. */
   readonly fetch: Fetch;
   readonly timeoutMs: number;
   readonly signal?: AbortSignal;
   readonly onFailure?: (error: KevaError) => void;
 };
 
-/** How long a command that has ended waits for the answers. */
+/** How long a command that has finished waits for the profile update. */
 const GRACE_MS = 500;
 
 export function updateProfileInBackground(
@@ -63,7 +63,7 @@ export function isUnknownAuthority({ code, cause }: KevaError): boolean {
   return code === "tlsFailed" && /UnknownIssuer|BadSignature/.test(String(cause));
 }
 
-/** Returns the current profile. If the cluster or the disk fails, the stored one stays. */
+/** Updates a profile from the cluster and returns it. On a failure, the stored one is kept. */
 export async function updateProfile(
   context: Context,
   profile: Profile,
@@ -89,7 +89,7 @@ export async function updateProfile(
   return updated;
 }
 
-/** The URLs of members, without those that mean another machine to whoever reaches `reached`. */
+/** Turns addresses into URLs. Drops wildcards, and loopback unless `reached` is loopback too. */
 export function memberUrls(addresses: readonly string[], reached: string): string[] {
   const scheme = reached.startsWith("https:") ? "https" : "http";
   return addresses.flatMap((address) => {
@@ -115,7 +115,7 @@ export function areCertificatesAmong(some: string, all: string): boolean {
   return derCertificatesIn(some).every((one) => known.some((other) => bytesEqual(one, other)));
 }
 
-/** The node that has answered comes first, so that later commands do not wait for a dead one. */
+/** The profile's new endpoints. The node that answered comes first, as it is known to be up. */
 async function newEndpoints(
   profile: Profile,
   options: ProfileUpdateOptions,
@@ -148,7 +148,7 @@ async function newAuthority(
   const at = derCertificatesIn(profile.authority).findIndex((one) => bytesEqual(one, newest));
   // A node that is cut off may have missed the beginning of a rotation, or its end.
   const isBehind = at > 0 || (at === 0 && !areCertificatesAmong(authority, profile.authority));
-  // The origin changes when the cluster is restored at the same addresses.
+  // The origin (cluster id) is updated too, since a restore at the same addresses changes it.
   return isBehind ? {} : { authority, ...typeof origin === "string" && { origin } };
 }
 

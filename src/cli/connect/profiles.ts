@@ -20,20 +20,20 @@ import { readTextFile } from "../io/text_file.ts";
 export type Profile = {
   readonly name: string;
   readonly cluster: string;
-  /** Tells clusters with the same name apart. */
+  /** The unique id of the cluster, which tells clusters with the same name apart. */
   readonly origin: string;
   /** The name of the token. */
   readonly user: string;
   readonly token: string;
   /** As URLs, in the order in which they are tried. */
   readonly endpoints: readonly string[];
-  /** Those of them that were members lately. The others, such as load balancers, always stay. */
+  /** The `endpoints` that are members. Updates keep all other endpoints, such as load balancers. */
   readonly members: readonly string[];
-  /** As PEM. Empty without TLS. */
+  /** The certificates of the trusted authority, as PEM. Empty without TLS. */
   readonly authority: string;
   /** The authority is not the built-in one, so it may also sign for other servers. */
   readonly isExternal: boolean;
-  /** The hash of the secret with which the token was got. */
+  /** The hash of the invitation's secret, by which a repeated login finds this profile. */
   readonly invitation: string;
 };
 
@@ -89,7 +89,7 @@ export class Profiles {
     return profile === null ? err(this.damaged(name)) : ok(profile);
   }
 
-  /** Throws {@link CommandError}. */
+  /** Like `read`, but throws {@link CommandError} if the profile is missing or damaged. */
   get(name: string): Profile {
     return orThrow(this.read(name));
   }
@@ -100,7 +100,7 @@ export class Profiles {
       "and log in again";
   }
 
-  /** The path of the copy of the authority, which is written again if it differs. */
+  /** Returns the path of the profile's `.pem` file, after rewriting it if it is out of date. */
   async authorityFile(name: string): Promise<string> {
     const file = authorityFileOf(name);
     if (this.readFile(file) !== this.get(name).authority) {
@@ -129,7 +129,7 @@ export class Profiles {
     }
   }
 
-  // The following methods need the lock.
+  // The following methods may be called only inside `locked`.
 
   async write({ name, ...fields }: Profile): Promise<void> {
     if (fields.authority !== "") await this.writeFile(authorityFileOf(name), fields.authority);
@@ -146,7 +146,7 @@ export class Profiles {
     this.removeFile(fileOf(name));
   }
 
-  /** Does nothing if the file has this text. */
+  /** Writes a file that only its owner can read, unless it has this text already. */
   async writeFile(file: string, text: string): Promise<void> {
     if (this.readFile(file) === text) return;
     await writePrivateFile(this.#context, `${this.directory}/${file}`, text);
@@ -173,7 +173,7 @@ export class Profiles {
     }
   }
 
-  /** A process that was killed may have left a file with a token. */
+  /** Removes the temporary files of killed processes, because they may contain a token. */
   #removeLeftovers(): void {
     const { disk } = this.#context.ports;
     for (const folder of [this.directory, `${this.directory}/profiles`]) {
@@ -192,7 +192,7 @@ function authorityFileOf(name: string): string {
   return `profiles/${name}.pem`;
 }
 
-/** Fields of later versions are kept. */
+/** Parses a profile, or returns null. Unknown fields are kept, as a later version may need them. */
 function parse(name: string, text: string): Profile | null {
   let fields: Record<string, unknown>;
   try {

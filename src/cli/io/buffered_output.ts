@@ -15,7 +15,7 @@ export type BufferedOutputOptions = {
   readonly send: (text: string) => Promise<void>;
 };
 
-/** The size of the buffer at the beginning. */
+/** The initial capacity of the buffer. */
 const BUFFER_CHARACTERS = 16 * 1024 * 1024;
 /** A full buffer grows by this after each `PAUSE_MS` without output. */
 const GROWTH_CHARACTERS = 4 * 1024 * 1024;

@@ -82,7 +82,7 @@ export class ItemReader {
       ? this.#isFirst && looksLikeBase64(key, value)
       : fromStrictBase64(String(key)) !== null;
     if (!isUnclear) return parseItem(item);
-    // The first release exported such items as they are: with a content type, and without a revision.
+    // The first release exported text with a content type and no revision, so that only warns.
     if (revision !== undefined || !("contentType" in fields)) return err(UNCLEAR);
     this.#warn(TAKEN_AS_TEXT);
     return parseItem(item);
@@ -99,7 +99,7 @@ function allOf(list: readonly unknown[], read: (item: unknown) => Items): Items 
   return ok(all);
 }
 
-/** The encoding according to the other fields. Undefined if they do not show it. */
+/** Infers from an item's other fields whether key and value are base64. Undefined if unclear. */
 function encodingOf(fields: Fields): ItemEncoding | undefined {
   if ("keyText" in fields || "valueText" in fields || "consistency" in fields) return "base64";
   if ("keyBase64" in fields || "valueBase64" in fields) return "text";

@@ -5,7 +5,7 @@ import type { Context } from "../context.ts";
 import { ignoreDiskError, usageError } from "../error.ts";
 
 export type PathSource = {
-  /** As in `--cacert`. */
+  /** The name of the flag, such as `--cacert`. */
   readonly flag: string;
   readonly given: string | undefined;
   readonly variable?: string;

@@ -18,7 +18,7 @@ const CHUNK_BYTES = 256 * 1024;
 export type InputSource = {
   /** Undefined or "-": standard input. */
   readonly file: string | undefined;
-  /** The error if standard input is a terminal, because the command would seem to hang. */
+  /** The error message if standard input is a terminal, where the command would seem to hang. */
   readonly missing: string;
 };
 
@@ -52,7 +52,7 @@ export async function readWholeInput(context: Context, source: InputSource): Pro
   return concat(chunks);
 }
 
-/** Reads it from `--file`, or from the arguments, into which a terminal may have split it. */
+/** Reads an invitation from `--file`, or from the arguments, into which pasting may split it. */
 export async function readInvitation<T>(
   context: Context,
   { words, file }: { readonly words: readonly string[]; readonly file: string | undefined },

@@ -11,18 +11,18 @@ import { printNotice } from "./messages.ts";
 
 /** A failure after which the command could not remove all that it had written. */
 export class IncompleteCleanupError extends CommandError {
-  /** `left` names what is left; `message` contains it. */
+  /** `left` says which files remain. `message` must include that text. */
   constructor(message: string, readonly left: string) {
     super(message);
   }
 }
 
-/** Less than the ten seconds after which Docker kills a container. */
+/** The time to clean up after a signal: less than the 10 s after which Docker kills a container. */
 const TIMEOUT_MS = 8_000;
 
 /**
- * Runs `work`, which a signal aborts. If it fails for that reason, `left` says what is left, unless
- * its error does.
+ * Runs `work`, which a signal aborts. The error then is "interrupted; " and `left`, which says what
+ * state remains, unless an {@link IncompleteCleanupError} says that instead.
  */
 export async function runInterruptibly<T>(
   context: Context,
@@ -62,7 +62,7 @@ export function onSignals(
   return () => removers.forEach((remove) => remove());
 }
 
-/** For a command that runs until Ctrl-C, which is then no failure. */
+/** Runs `work` until SIGINT or SIGTERM, which counts as a normal end. */
 export async function runUntilSignal(
   context: Context,
   work: (signal: AbortSignal) => Promise<void>,

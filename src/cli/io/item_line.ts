@@ -17,10 +17,10 @@ export type ItemLine = {
   readonly expiresMs?: number;
 };
 
-/** JSON takes up to six bytes per byte of the value. The rest is for the other fields. */
+/** The longest line: JSON takes up to six bytes per byte of the value, plus the other fields. */
 export const LINE_BYTES_MAX = 6 * limits.valueBytesCeiling + 64 * 1024;
 
-/** Shorter texts can be valid base64 by chance. */
+/** A shorter key and value are never guessed to be base64, since they may be valid by chance. */
 const ENCODED_LENGTH_MIN = 8;
 
 const TEXT_EXPECTED = "it must be text in quotes";
@@ -35,8 +35,8 @@ const schema = z.strictObject({
 });
 
 /**
- * If the key and value of the first item look like base64, the key is written as `key64`. Otherwise
- * `keva import` could not tell the file from the output of `--json`, and would warn.
+ * Formats an item as a line. If the first item's key and value look like base64, its key is written
+ * as `key64`, or `keva import` could not tell the file from `--json` output and would warn.
  */
 export function formatItem(item: ItemLine, isFirst: boolean): string {
   const { key, value, contentType, expiresMs } = item;

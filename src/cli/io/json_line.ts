@@ -5,7 +5,7 @@ import { fromUtf8 } from "../../base/mod.ts";
 /** Control characters and invisible characters, which `JSON.stringify` does not always escape. */
 const INVISIBLE = /[\p{C}\p{Zl}\p{Zp}]/gu;
 
-/** `key` and `value` are always base64. If they are text, `keyText` and `valueText` follow. */
+/** A JSON line with `key` and `value` in base64, and as `keyText` and `valueText` if text. */
 export function jsonLine(
   fields: {
     readonly key?: Uint8Array;

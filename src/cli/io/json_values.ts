@@ -6,7 +6,7 @@ import { usageError } from "../error.ts";
 import type { Line } from "./lines.ts";
 
 export type JsonValue = {
-  /** The line number at which it begins. */
+  /** The number of the line on which the value begins. */
   readonly line: number;
   readonly value: unknown;
 };

@@ -11,7 +11,7 @@ const MARK_BYTES_MAX = 3;
 /** The first bytes of gzip, zstd, xz and zip files. Text never begins with them. */
 const COMPRESSED = ["1f8b", "28b52f", "fd377a", "504b03"];
 
-/** Empty lines are counted, but not returned. Throws {@link CommandError} if it is not text. */
+/** Yields the non-empty lines with their numbers. Throws {@link CommandError} if it is not text. */
 export async function* readLines(
   chunks: AsyncIterable<Uint8Array>,
   bytesMax: number,
@@ -46,10 +46,7 @@ export async function* readLines(
   yield* complete(new Uint8Array(0));
 }
 
-/**
- * Converts text to UTF-8 without a byte order mark. PowerShell and some editors write UTF-16 or such
- * a mark.
- */
+/** Converts text to UTF-8 without a byte order mark. PowerShell writes UTF-16 or such a mark. */
 async function* asUtf8(
   chunks: AsyncIterable<Uint8Array>,
 ): AsyncGenerator<Uint8Array, void, void> {

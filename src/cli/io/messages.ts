@@ -1,4 +1,4 @@
-/** Lines on standard error that are no failure. They may repeat what a server or a file has said. */
+/** Notices and warnings on standard error. They are escaped, as they may quote a server or file. */
 
 import { printableText } from "../../base/mod.ts";
 import type { Context } from "../context.ts";

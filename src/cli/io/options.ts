@@ -211,7 +211,7 @@ export function idempotencyKeyOption() {
   );
 }
 
-/** Converts the values of `ifRevisionOption` and `idempotencyKeyOption` to options of the client. */
+/** Converts `--if-revision` and `--idempotency-key` to options of the client. */
 export function clientWriteOptions(
   { ifRevision, idempotencyKey }: {
     readonly ifRevision?: number | undefined;

@@ -7,7 +7,7 @@ import { CommandError, ignoreDiskError, usageError } from "../error.ts";
 import { givenFile, isStandardOutput } from "./given_path.ts";
 import { directoryOf } from "./text_file.ts";
 
-/** Renaming a file to such a path would replace the device. */
+/** Paths of devices. They are refused, because renaming a file to one would replace the device. */
 const DEVICE = /^\/+(dev\/(?!shm\/)|proc\/)/;
 
 export function outOption(what: string) {
@@ -18,8 +18,8 @@ export function outOption(what: string) {
 }
 
 /**
- * Prints the text that `make` returns, or replaces the file `out` by it. The path is tried first,
- * because a secret cannot be shown again.
+ * Prints the secret that `make` returns, or writes it to the file `out`. It first checks that the
+ * file can be written, because a secret cannot be shown again.
  */
 export async function printSecret(
   context: Context,
@@ -63,7 +63,7 @@ export async function writePrivateFile(
   try {
     await disk.syncDirectory(directoryOf(path));
   } catch (error) {
-    // The file is in place, and not every system can sync a directory.
+    // The error is ignored: the file is in place, and not every system can sync a directory.
     if (!(error instanceof DiskError)) throw error;
   }
 }

@@ -6,7 +6,7 @@ import { printableText } from "../../base/mod.ts";
 const NUMBER = /^(?:\d+(?:\.\d+)?(?: ms)?|-)$/;
 
 /**
- * The first row is the heading. Columns whose cells are all numbers are aligned to the right.
+ * Formats rows as a table, the first as its heading. Columns of numbers are aligned to the right.
  * Control characters are escaped, because cells may come from a server.
  */
 export function table(given: readonly (readonly string[])[]): string {

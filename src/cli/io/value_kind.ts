@@ -30,7 +30,7 @@ const BY_PLACEHOLDER: Readonly<Record<string, ValueKind>> = {
 
 const declared = new WeakMap<Parameter, ValueKind>();
 
-/** For a parameter whose placeholder, such as `<name>`, does not tell its kind. */
+/** Declares what Tab offers for a parameter whose placeholder, such as `<name>`, does not tell. */
 export function withValueKind<T extends Parameter>(kind: ValueKind, parameter: T): T {
   declared.set(parameter, kind);
   return parameter;

@@ -3,7 +3,7 @@
 import type { ProgramFailure } from "../../base/mod.ts";
 import { CommandError } from "../error.ts";
 
-/** As in shells. */
+/** The exit codes that shells use for a program that cannot run or is not found. */
 const EXIT_CANNOT_RUN = 126;
 const EXIT_NOT_FOUND = 127;
 

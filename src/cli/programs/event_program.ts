@@ -9,12 +9,12 @@ import { looksLikeQuotedKey } from "../io/key_argument.ts";
 import { printNotice, warn } from "../io/messages.ts";
 import { cannotRunError } from "./cannot_run.ts";
 
-/** Less than the ten seconds after which Docker kills a container. */
+/** The time from SIGTERM to SIGKILL: less than the 10 s after which Docker kills a container. */
 export const GRACE_SECONDS = 5;
 
 export type EventProgramOptions = {
   readonly command: readonly string[];
-  /** The input is the event as JSON instead of the value. */
+  /** The program's standard input is the event as JSON instead of the value. */
   readonly json?: true | undefined;
   readonly keepGoing?: true | undefined;
 };
@@ -26,7 +26,7 @@ export class EventProgram {
   /** The id of the event before the current one. */
   #previous: string | undefined;
 
-  /** Throws if the program is missing, because the first change may come days later. */
+  /** Throws at once if the program is missing, because the first change may come days later. */
   constructor(context: Context, options: EventProgramOptions) {
     const run = context.findProgram(options.command);
     if (run === undefined) throw cannotRunError(options.command, { isMissing: true, reason: "" });
@@ -35,7 +35,7 @@ export class EventProgram {
     this.#run = run;
   }
 
-  /** No event is read meanwhile, so those that wait are in the history of the node, not here. */
+  /** Runs the program for an event. Later events wait in the node's history, not in memory here. */
   async handle(event: WatchEvent, signal: AbortSignal): Promise<void> {
     if (event.kind === "reset") {
       warn(
@@ -69,7 +69,7 @@ export class EventProgram {
     else throw new CommandError(`${failure}${this.#howToRepeat(event)}`, ended.value);
   }
 
-  /** A watch cannot continue among the initial items, which have no ids. */
+  /** A hint on how to resume the watch at `event`. Empty for initial items, which have no ids. */
   #howToRepeat(event: WatchEvent): string {
     if (event.id === undefined || !("key" in event)) return "";
     const previous = this.#previous;
@@ -78,7 +78,7 @@ export class EventProgram {
   }
 }
 
-/** All are always set, so that none is inherited from a watch that has started this one. */
+/** The variables for the program. All are always set, so none is inherited from an outer watch. */
 function variablesOf(event: WatchEvent): Record<string, string> {
   const key = "key" in event ? event.key : new Uint8Array(0);
   return {
@@ -90,7 +90,7 @@ function variablesOf(event: WatchEvent): Record<string, string> {
   };
 }
 
-/** The key itself if a variable can hold it and commands take it literally, else its quoted form. */
+/** The key as text if a variable can hold it and commands read it literally, else quoted. */
 function keyArgument(key: Uint8Array): string {
   const text = fromUtf8(key);
   const isLiteral = text.ok && !text.value.includes("\0") && !looksLikeQuotedKey(text.value);

@@ -27,14 +27,14 @@ import { cannotRunError } from "./cannot_run.ts";
 
 const EXIT_BUSY = 75;
 const EXIT_LOST = 76;
-/** As in shells. */
+/** As in shells, the exit code after a signal is this plus the signal's number. */
 const EXIT_SIGNALLED = 128;
 
 const ENDING_SIGNALS = ["SIGINT", "SIGTERM", "SIGHUP"] as const;
 const TTL_SECONDS = 15;
 /** SIGKILL is sent this long before the lease can expire, because timers can be late. */
 const MARGIN = { shareOfTtl: 0.1, msMax: 1_000 };
-/** How often to look for processes that could not be stopped, and to try to keep the lock for them. */
+/** How often to check on processes that could not be stopped, and to retry keeping the lock. */
 const RETRY_MS = 250;
 
 export const LOCK_HOLDER_HELP = `
@@ -85,7 +85,7 @@ export function splitCommand(
 ): { readonly before: readonly string[]; readonly command: readonly string[] } {
   const at = args.indexOf("--");
   const command = at === -1 ? [] : args.slice(at + 1);
-  // With an empty variable in its place, a script would hold the lock forever.
+  // An empty command, as from an unset shell variable, would hold the lock forever.
   if (at !== -1 && !command[0]) throw usageError("there is no command after --");
   const before = words.slice(0, words.length - command.length);
   if (before.length === 0) throw usageError("the name is missing; it comes before --");
@@ -95,9 +95,9 @@ export function splitCommand(
 export type RunWithLockOptions = ConnectOptions & {
   readonly name: Uint8Array;
   readonly value: string;
-  /** Empty: hold the lock until a signal arrives. */
+  /** The program and its arguments. If empty, the lock is held until a signal arrives. */
   readonly command: readonly string[];
-  /** All three in seconds. */
+  /** `ttl`, `wait` and `grace` are in seconds. */
   readonly ttl: number;
   readonly wait?: number | undefined;
   readonly grace?: number | undefined;
@@ -124,12 +124,12 @@ class Holder {
   readonly #context: Context;
   readonly #options: HolderOptions;
   readonly #marginMs: number;
-  /** Its reason is the name of the signal. */
+  /** Aborted by a signal while no program runs. The abort reason is the signal's name. */
   readonly #interruption = new AbortController();
   #lock: Lock | undefined;
   #isRunning = false;
   #hasWaited = false;
-  /** The processes of the command that run although it was stopped. */
+  /** The ids of the command's processes that still run after SIGKILL. */
   #survivors: readonly number[] = [];
 
   constructor(context: Context, options: HolderOptions) {
@@ -150,7 +150,7 @@ class Holder {
       if (exitCode === null) throw lost(lock, `; the command ${end}`);
       if (exitCode !== 0) throw new QuietExit(exitCode);
     } finally {
-      // In this order, so that no process of this holder runs when the next one begins.
+      // The program is stopped before the release, so that it never runs beside the next holder.
       await program?.stop();
       if (this.#survivors.length === 0) await this.#release();
       stopListening();
@@ -192,7 +192,7 @@ class Holder {
     }
   }
 
-  /** Scripts get no line for ordinary waiting, because cron would mail it. */
+  /** Says whom we wait for. Ordinary waiting is shown only on a terminal, as cron would mail it. */
   #reportWait({ key, lease }: Listed): void {
     const { stderr } = this.#context;
     if (lease === undefined) {
@@ -211,7 +211,7 @@ class Holder {
     if (!lock.isHeld()) throw lost(lock, "");
   }
 
-  /** Returns its exit code, or null as soon as the lock is lost. */
+  /** Runs the program and returns its exit code, or null as soon as the lock is lost. */
   async #runProgram(lock: Lock, program: GuardedProgram): Promise<number | null> {
     this.#endIfInterrupted();
     if (!lock.isHeld()) throw lost(lock, "; the command was not started");
@@ -231,7 +231,7 @@ class Holder {
     return lock.isHeld() ? await started.value : null;
   }
 
-  /** Stops the processes of the command, waits for those that cannot be stopped, and says which it was. */
+  /** Stops the command, or waits for its end if that fails. Returns a phrase that says which. */
   async #endProgram(client: KevaClient, program: GuardedProgram): Promise<string> {
     const ended = new AbortController();
     const keeping = this.#keepOthersWaiting(client, ended.signal);
@@ -259,7 +259,10 @@ class Holder {
     }
   }
 
-  /** A lock counts as lost before its lease expires, so a renewal may still keep the next holder out. */
+  /**
+   * If the lock is lost, tries to keep the next holder out until `signal` aborts. That can work
+   * because a lock counts as lost before its lease expires.
+   */
   async #keepOthersWaiting(client: KevaClient, signal: AbortSignal): Promise<void> {
     await untilAnyAborted((this.#lock as Lock).signal, signal);
     while (!signal.aborted) {
@@ -271,7 +274,7 @@ class Holder {
     }
   }
 
-  /** Returns whether the lock is this holder's again. */
+  /** Renews the lease, or takes the lock again if processes survive. Returns whether it is held. */
   async #renewOrRetake(client: KevaClient, signal: AbortSignal): Promise<boolean> {
     const lock = this.#lock as Lock;
     if (lock.isHeld()) return true;
@@ -293,7 +296,7 @@ class Holder {
     if (aborted) throw new QuietExit(EXIT_SIGNALLED + SIGNALS[reason as SignalName]);
   }
 
-  /** A failure does not change the exit code, because the work is done and the lease expires. */
+  /** Releases the lock. A failure only warns, because the work is done and the lease expires. */
   async #release(): Promise<void> {
     try {
       await this.#lock?.release();

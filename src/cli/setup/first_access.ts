@@ -1,4 +1,4 @@
-/** The first policy of a cluster, and the invitations that `keva init` prints. Both can be repeated. */
+/** Adds a cluster's first policy and prints the invitations of `keva init`, idempotently. */
 
 import { hostAndPort, isWildcard, locationText, sleep } from "../../base/mod.ts";
 import { type KevaClient, KevaError, type TokenView } from "../../client/mod.ts";
@@ -19,26 +19,26 @@ export const ADMIN_NAME = "admin";
 const ADMIN_RULES = ["admin", "consume", "produce"].map((what) =>
   `p, role:${ADMIN_NAME}, *, ${what}`
 );
-/** The node may have to load its data and to be elected first. */
+/** The timeout of requests. It is long, as the node may have to load data and be elected first. */
 const TIMEOUT_MS = 30_000;
 const RETRY_MS = 500;
 const POLL_MS = 50;
 
 type NodeClient = { readonly client: KevaClient; readonly signal: AbortSignal };
 
-/** Whether an invitation for `keva login` with the cluster's authority works with these settings. */
+/** Whether these settings support `keva login`, which needs tokens and the built-in authority. */
 export function allowsLogin({ access, tls }: Config): boolean {
   return access.clients === "authenticated" && tls?.authority !== undefined &&
     tls.certificate === "" && tls.clientCertificates !== "required";
 }
 
 /**
- * Adds the policy. A backup that has tokens and rules keeps its own. If it has only tokens, their rules
- * may have been in files, so they must not be allowed everything.
+ * Adds the rules of the role admin, unless a restored backup has tokens and rules. If it has only
+ * tokens, their rules may have been in files, and without a policy they could do everything.
  */
 export async function addFirstPolicy(node: NodeClient): Promise<void> {
   const { client } = node;
-  // A new cluster raises its level only once by itself, and the process may have ended before that.
+  // A new cluster raises its format level by itself only once, which a crash may have prevented.
   await client.finishUpgrade(callOptions(node));
   const { missing, others } = await rulesOf(node);
   if (others > 0 && (await client.tokens(callOptions(node))).length > 0) return;
@@ -109,7 +109,7 @@ function machines(count: number): string {
   return count === 1 ? "one more machine" : `${count} more machines`;
 }
 
-/** Returns the earlier invitation while it is open, and a new one only if this node is still alone. */
+/** Returns the earlier invitation while it is open, and a new one only for a lone node. */
 async function joinInvitation(
   context: Context,
   node: FirstNode,
@@ -122,7 +122,7 @@ async function joinInvitation(
   if (open !== undefined && open.expiresMs === join?.expiresMs && join.location === location) {
     return { ...join, count: open.count ?? 1 };
   }
-  // If it is gone before its time, it was used up, withdrawn or replaced.
+  // An invitation that is gone before its expiry was used up, withdrawn or replaced.
   const wasEnded = join?.location === location && context.ports.clock.wallTime() < join.expiresMs;
   if (isJoiningOver || wasEnded || members.length > 1 || nodes === 1) return undefined;
   await untilListed(context, node);
@@ -131,7 +131,7 @@ async function joinInvitation(
   return { text, expiresMs, location, count };
 }
 
-/** An invitation has the address from the member registry, which a node corrects after its start. */
+/** Waits until the member registry has this node's current address, which invitations contain. */
 async function untilListed({ ports: { clock } }: Context, node: FirstNode): Promise<void> {
   const { address, peerPort } = node.config.self;
   while (!isWildcard(address)) {
@@ -154,7 +154,7 @@ async function loginInvitation(
     .filter(({ roles }) => roles.includes(ADMIN_NAME));
   const isOpen = open.some(({ expiresMs }) => expiresMs === login?.expiresMs);
   if (isOpen && login?.location === location) return login;
-  // If it is gone before its time, it was used or withdrawn.
+  // An invitation that is gone before its expiry was used or withdrawn, so no new one is made.
   if (open.length === 0 && clock.wallTime() < (login?.expiresMs ?? 0)) return undefined;
   const { missing, others } = await rulesOf(node);
   const hasAdmin = tokens.some(({ roles }) => others > 0 || roles.includes(ADMIN_NAME));

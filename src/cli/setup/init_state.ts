@@ -7,7 +7,7 @@ import { readTextFile, writeTextFile } from "../io/text_file.ts";
 export type PrintedInvitation = {
   readonly text: string;
   readonly expiresMs: number;
-  /** Where this node was at that time, because the invitation leads there. */
+  /** The node's addresses when the invitation was made. It is useless once they change. */
   readonly location: string;
 };
 

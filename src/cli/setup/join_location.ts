@@ -1,6 +1,6 @@
 /**
- * Where a node that joins keeps its data, and where it listens. Nodes may have one host name and share
- * a directory, in containers or on one machine. A repeated command must still find its own node.
+ * Chooses a joining node's data directory and address. Several nodes may share a host name and a
+ * directory, in containers or on one machine. A repeated command must still find its own node.
  */
 
 import {
@@ -34,26 +34,26 @@ import {
   tryLockForSetup,
 } from "./new_node.ts";
 
-/** The configuration with which a node has asked to join, until it has the answer. */
+/** The file that holds a node's configuration while its request to join is unanswered. */
 export const JOIN_DRAFT_FILE = `${CONFIG_FILE}.join`;
 
 const POLL_MS = 50;
 
 export type JoinOptions = NewNodeFlags & {
   readonly invitation: Invitation;
-  /** Undefined: the node chooses it. */
+  /** The name of the new node. If undefined, the node chooses one. */
   readonly name: string | undefined;
   readonly timeoutMs: number;
 };
 
 export type JoinDirectory = {
   readonly path: string;
-  /** The number in the default name of the node. */
+  /** The suffix of the node's default name, as in `host-2`; 1 means no suffix. */
   readonly number: number;
   readonly lock: DiskLock;
 };
 
-/** The given directory; else that of an earlier run on this machine; else the first unused one. */
+/** Locks the given data directory, else that of an earlier run here, else the first unused one. */
 export async function chooseJoinDirectory(
   context: Context,
   options: JoinOptions,
@@ -74,7 +74,7 @@ export async function chooseJoinDirectory(
   throw new CommandError("all usual data directories are taken; give --working-directory");
 }
 
-/** Null: it is the directory of another node. */
+/** Locks the data directory `path` for this join. Returns null if it belongs to another node. */
 async function tryDirectory(
   context: Context,
   path: string,
@@ -96,7 +96,7 @@ async function tryDirectory(
     if (lock !== null && hostIn(context, path) === host) return lock;
     lock?.release();
     if (lock === null && isBeside) return null;
-    // Without a file, the process that has the directory has not chosen its address yet.
+    // If the lock's holder has written no configuration yet, wait to see which address it chooses.
     if (lock === null && (host !== undefined || clock.now() >= giveUpAt)) {
       throw directoryInUseError(path);
     }
@@ -110,7 +110,7 @@ function hostIn(context: Context, path: string): string | undefined {
   return node?.location.host;
 }
 
-/** Whether a member runs on this machine. Then somebody wants several nodes here. */
+/** Whether a member runs on this machine, which shows that several nodes are wanted here. */
 export async function hasLocalMember(context: Context, { contacts }: Invitation): Promise<boolean> {
   const found = await Promise.all(
     contacts.map(({ location }) => isThisMachine(context, location.host)),
@@ -125,11 +125,11 @@ export type LocationSearch = JoinOptions & {
   readonly log: Ports["log"];
   /** Ports that the cluster has refused. */
   readonly refused: readonly number[];
-  /** Nodes that start at the same time on one machine begin their search at different ports. */
+  /** Added to the first port tried, so that nodes starting together on a machine differ. */
   readonly portOffset: number;
 };
 
-/** By default the ports of the inviting node, or the next free ones. */
+/** Chooses host and ports: by default the ports of the inviting node, or the next free ones. */
 export async function chooseJoinLocation(
   context: Context,
   search: LocationSearch,
@@ -154,7 +154,7 @@ async function joinHost(context: Context, search: LocationSearch): Promise<strin
   const location = inviter(invitation);
   if (isLoopback(location.host)) return location.host;
   if (await isNameAddress(context, search)) return name;
-  // Without a choice, no connection is needed. The member would log it as refused.
+  // A sole address is used without a test connection, which the member would log as refused.
   const [only, ...more] = externalAddresses(context).filter(({ host }) =>
     !isIpAddress(location.host) || host.includes(":") === location.host.includes(":")
   );
@@ -168,9 +168,9 @@ async function joinHost(context: Context, search: LocationSearch): Promise<strin
 }
 
 /**
- * A host name often has an address only on its own machine. So in a cluster that uses IP addresses, it
- * counts only if the operator has chosen it and it stands for more than loopback. A name that the node
- * has chosen must lead here from outside.
+ * Whether the node's name can serve as its address. A host name often resolves only on its own
+ * machine. So in a cluster of IP addresses, a name from the invitation must resolve to more than
+ * loopback. A name that the node chose itself must resolve to an external address of this machine.
  */
 async function isNameAddress(
   context: Context,

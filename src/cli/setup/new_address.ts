@@ -24,7 +24,7 @@ const PORTS_TRIED_MAX = 100;
 const ROUND_MS = 500;
 const ROUNDS_OF_GRACE = 6;
 const ROUNDS_PER_WARNING = 120;
-/** Networks of containers and virtual machines, which end at this machine. */
+/** Network devices of containers and virtual machines, which other machines cannot reach. */
 const INNER_DEVICE =
   /^(docker|br-[0-9a-f]{12}|virbr|lxcbr|lxdbr|incusbr|podman|cni|flannel|cali|cilium|kube-|vboxnet|vmnet)/;
 const LINK_LOCAL = /^(169\.254\.|fe[89ab].:)/i;
@@ -35,7 +35,7 @@ export type ChosenHost = {
   readonly others: readonly string[];
 };
 
-/** The address of a first node. Throws {@link CommandError} if several are equally likely. */
+/** Chooses a first node's address. Throws {@link CommandError} if several are equally likely. */
 export async function chooseFirstNodeHost(context: Context): Promise<ChosenHost> {
   const all = externalAddresses(context);
   const named = await addressesOfName(context, context.hostname());
@@ -58,7 +58,7 @@ export async function chooseFirstNodeHost(context: Context): Promise<ChosenHost>
   return { host, others: all.map((one) => one.host).filter((other) => other !== host) };
 }
 
-/** The address of a replica. If the machine has several, this waits until DNS lists one of them. */
+/** Chooses a replica's address. If the machine has several, waits until DNS lists one of them. */
 export async function hostListedInDns(context: Context, name: string, log: Log): Promise<string> {
   const { clock } = context.ports;
   for (let round = 1;; round++) {
@@ -113,7 +113,7 @@ export type PortSearch = {
   readonly taken?: readonly number[];
 };
 
-/** The first free ports from `first` on, or else from the usual ones on. */
+/** The first free pair of ports from `first` on, or else from `DEFAULT_PORTS` on. */
 export async function findFreePorts(
   context: Context,
   { listen, first, taken = [] }: PortSearch,

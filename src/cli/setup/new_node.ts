@@ -1,4 +1,4 @@
-/** What `keva init` and `keva join` both do for a new node: its name, directory and configuration. */
+/** What `keva init` and `keva join` both set up for a node: name, directory and configuration. */
 
 import { stringify } from "smol-toml";
 import { readPolicyFiles } from "../../access/mod.ts";
@@ -33,7 +33,7 @@ import {
 import { readTlsCredentials } from "../config/tls_files.ts";
 import { listenProblem } from "./new_address.ts";
 
-/** The flags of both commands. */
+/** The flags that `keva init` and `keva join` share. */
 export type NewNodeFlags = {
   readonly nodeIdentity?: string | undefined;
   readonly address?: string | undefined;
@@ -59,7 +59,7 @@ export function givenNodeName(context: Context, flags: NewNodeFlags): string | u
   throw usageError(`the name of a node must be ${NODE_NAME_RULE}`);
 }
 
-/** The host name for 1; for higher numbers, with that number. */
+/** The host name, with a suffix such as `-2` if `number` is above 1. */
 export function defaultNodeName(context: Context, number = 1): string {
   const suffix = number === 1 ? "" : `-${number}`;
   const name = context.hostname().slice(0, 64 - suffix.length) + suffix;
@@ -68,8 +68,8 @@ export function defaultNodeName(context: Context, number = 1): string {
 }
 
 /**
- * Keeps other `keva init` and `keva join` away from the directory. The lock of the data does not serve
- * for that, because it is released between their steps. Null if either is held.
+ * Locks the directory against other runs of `keva init` and `keva join`. A node's own `LOCK` file
+ * is not enough, because it is released between their steps. Null if either lock is held.
  */
 export function tryLockForSetup({ ports: { disk } }: Context, directory: string): DiskLock | null {
   return withDataDirectoryErrors(() => {
@@ -117,20 +117,20 @@ export function firstNodeInConfig(context: Context, configFile: string): NewNode
 
 export type NewConfig = NewNode & {
   readonly path: string;
-  /** The comment at the top. */
+  /** The comment at the top of the file. */
   readonly header: string;
-  /** By the names of the settings. */
+  /** The values to write, keyed by setting names such as `cluster.name`. */
   readonly values: Readonly<Record<string, string>>;
   readonly set: readonly string[];
 };
 
-/** A `keva.toml` with this node alone. The settings in `set` and in variables become a part of it. */
+/** A `keva.toml` that lists only this node, and has the settings from `set` and variables. */
 export function newConfig(
   context: Context,
   config: NewConfig,
 ): { readonly loaded: LoadedConfig; readonly text: string } {
   const { path, set, values } = config;
-  // In the file, it would let this node make a second cluster after it has lost its data.
+  // This variable is not saved, or the node could found a second cluster after losing its data.
   const { KEVA_CLUSTER_MAY_FOUND: _, ...env } = context.env;
   const draft = { path, text: configText(config, values) };
   const { origin, value } = parseConfig({ ...context, env }, draft, set);

@@ -80,7 +80,7 @@ export function devCommand(context: Context) {
 }
 
 async function dev(context: Context, options: DevOptions): Promise<void> {
-  // From here on, output does not block, so a paused terminal cannot stop the nodes.
+  // Opening the log makes output non-blocking, so that a paused terminal cannot stop the nodes.
   context.openLog({ level: "info", format: "text" });
   const cluster = await prepareDevCluster(context, options);
   await checkPorts(context, devNodes(context, cluster));
@@ -91,7 +91,7 @@ async function dev(context: Context, options: DevOptions): Promise<void> {
   await run.run().finally(() => requests.cancel());
 }
 
-/** Checks the ports first, because the logs of three nodes would hide the reason. */
+/** Fails early if a port is taken, because that error would get lost in the logs of the nodes. */
 async function checkPorts(context: Context, nodes: readonly NodeConfig[]): Promise<void> {
   for (const { address, userPort, peerPort } of nodes) {
     for (const port of [userPort, peerPort]) {

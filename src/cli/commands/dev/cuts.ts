@@ -1,6 +1,6 @@
 /**
- * Cut links in `keva dev`. Each node has a file with the ports that it must not reach. The node itself
- * keeps to it, because a firewall would need root.
+ * Simulates network partitions in `keva dev`. Each node has a "cuts file" with the ports that it
+ * must not reach. The node enforces this itself, because a firewall would need root.
  */
 
 import { type Connection, type Network, NetworkError, type Timer } from "../../../base/mod.ts";
@@ -9,7 +9,7 @@ import { readTextFile } from "../../io/text_file.ts";
 
 const POLL_MS = 50;
 
-/** The network of a node without the ports in `file`, which is watched until `cancel`. */
+/** A network that cannot reach the ports listed in `file`. It polls the file until `cancel`. */
 export function cuttableNetwork(context: Context, file: string): Network & Timer {
   const { network, clock } = context.ports;
   const open = new Map<Connection, number>();

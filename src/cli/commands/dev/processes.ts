@@ -16,7 +16,7 @@ const COLOURS = [36, 35, 33, 32, 34];
 export class DevProcesses {
   readonly #context: Context;
   readonly #cluster: DevCluster;
-  /** Nodes that were killed by a request, and may be started by another. */
+  /** Nodes ended by `keva dev kill`, which `keva dev start` may start again. */
   readonly #killed = new Set<string>();
   readonly #children = new Map<string, ChildProcess>();
   readonly #lastLines = new Map<string, string>();
@@ -96,7 +96,7 @@ export class DevProcesses {
     this.#over.resolve();
   }
 
-  /** Reports a node that has failed. The others continue, so that users can try out a failure. */
+  /** Reports a node that has ended. The other nodes continue, so users can try out failures. */
   #report(node: DevNode, { code, signal }: Awaited<ChildProcess["done"]>): void {
     const how = signal === null ? `ended with exit code ${code}` : `was ended by ${signal}`;
     const lastLine = this.#lastLines.get(node.identity);

@@ -1,4 +1,4 @@
-/** What the requests for a running `keva dev` do. */
+/** Carries out subcommands such as `keva dev kill` inside the running `keva dev`. */
 
 import { hostAndPort, listText, locationText, sleep } from "../../../base/mod.ts";
 import { KevaClient } from "../../../client/mod.ts";
@@ -33,7 +33,7 @@ export class DevRequestHandler {
     this.#run = run;
   }
 
-  /** Returns what was done. Throws if it cannot be done. */
+  /** Carries out a request and returns a message for the user. Throws if it fails. */
   async carryOut(request: DevRequest): Promise<string> {
     switch (request.kind) {
       case "add":
@@ -109,7 +109,7 @@ export class DevRequestHandler {
     return writeTextFile(this.#context, cutsFile, `${before} ${peerPort}`);
   }
 
-  /** For one node that runs, and if possible is not cut off, with its operator token. */
+  /** A client with the operator token of a running node, if possible not a cut-off one. */
   #client(avoided?: DevNode): KevaClient {
     const cuts = ({ identity, cutsFile }: DevNode) =>
       identity === avoided?.identity

@@ -1,6 +1,6 @@
 /**
- * How commands such as `keva dev kill` reach the running `keva dev`: as files in its data directory.
- * So only those who may change the data can give requests, and no further port is needed.
+ * Commands such as `keva dev kill` reach the running `keva dev` by files in its data directory. So
+ * only those who may change the data can send requests, and no further port is needed.
  */
 
 import { hex, sleep, type Timer } from "../../../base/mod.ts";
@@ -19,7 +19,7 @@ type Answer = { readonly isDone: boolean; readonly text: string };
 const POLL_MS = 100;
 const REQUEST = ".order";
 
-/** Returns what was done. Throws {@link CommandError}. */
+/** Sends a request to the running `keva dev`. Returns its answer, or throws if it failed. */
 export async function sendDevRequest(
   context: Context,
   data: string,
@@ -43,7 +43,7 @@ export async function sendDevRequest(
   }
 }
 
-/** Carries out requests until the result is cancelled. */
+/** Polls for request files and answers them, until the returned timer is cancelled. */
 export function serveDevRequests(
   context: Context,
   data: string,

@@ -28,12 +28,12 @@ Examples:
 const PROMPT = "keva> ";
 const LINE_BYTES_MAX = 16 * 1024 * 1024;
 const ENDING = ["exit", "quit"];
-/** Commands that do not end by themselves, or that start programs, which the shell may not. */
+/** Commands that `keva shell` refuses: they run until stopped, or start other programs. */
 const EXCLUDED = ["serve", "init", "dev", "shell", "lock", "elect", "ui"];
 
 type Run = (context: Context) => Promise<number>;
 
-/** `runCommand` runs a command with the arguments in its context. */
+/** Defines `keva shell`. `runCommand` runs one line, whose words it gets as `context.args`. */
 export function shellCommand(context: Context, runCommand: Run) {
   return clientCommand("shell")
     .summary("run several commands interactively")
@@ -41,8 +41,8 @@ export function shellCommand(context: Context, runCommand: Run) {
     .addHelpText("after", EPILOGUE)
     .action(async (_, command) => {
       const env = environment(context, command as unknown as Command);
-      // As a terminal, so that `put` and `import` do not read the following commands as their
-      // input.
+      // Standard input poses as a terminal, so that `put` and `import` do not read the following
+      // commands as their input.
       const stdin = { ...context.stdin, isTerminal: true };
       const findProgram = (): never => {
         throw usageError('the shell cannot start programs; run "keva watch" outside of it');
@@ -56,14 +56,14 @@ export function shellCommand(context: Context, runCommand: Run) {
 
 type RunLine = (words: readonly string[]) => Promise<number>;
 
-/** Passes the shell's options to all commands, by the variable that each option has. */
+/** Turns the shell's options into `KEVA_…` variables, so that they apply to every command. */
 function environment(context: Context, command: Command): Readonly<Record<string, string>> {
   const env = effectiveVariables(context, { profile: command.getOptionValue("profile" as never) });
   for (const option of command.options) {
     const name = option.attributeName();
     const value: unknown = command.getOptionValue(name as never);
     if (typeof value !== "string") continue;
-    // KEVA_TOKEN would override the file.
+    // KEVA_TOKEN takes precedence over KEVA_TOKEN_FILE, so `--token-file` must unset it.
     if (name === "tokenFile") delete env["KEVA_TOKEN"];
     env[`KEVA_${option.name().replaceAll("-", "_").toUpperCase()}`] = value;
   }

@@ -12,14 +12,14 @@ const FILE = "history";
 const LINES_MAX = 1_000;
 const BYTES_MAX = 1024 * 1024;
 
-/** Commands whose arguments are neither values nor secrets. */
+/** Commands that may be saved in the history file, since they take no values or secrets. */
 const KEPT = [
   ...["get", "list", "ls", "delete", "rm", "del", "watch", "export", "import"],
   ...["status", "keys", "help", "version"],
 ];
 
 export class ShellHistory {
-  /** The latest first. */
+  /** The lines typed so far, the latest first. */
   lines: string[];
   readonly #context: Context;
 
@@ -28,9 +28,7 @@ export class ShellHistory {
     this.lines = ignoreDiskError(() => this.#read()) ?? [];
   }
 
-  /**
-   * Adds a line, and updates the file. Errors of the disk are ignored, so that the shell works on.
-   */
+  /** Adds a line and updates the history file. Disk errors are ignored. */
   add(typed: string): void {
     const line = typed.trim();
     if (line === "" || line === this.lines[0]) return;

@@ -2,8 +2,8 @@
  * Splits a line of `keva shell` into words, as other shells do: at white space outside of quotes. A
  * backslash escapes the next character. $'…' is the form in which `keva list` prints some keys.
  *
- * This is not a package, because they accept ambiguous lines, for example with an open quote, and
- * guess what is meant. A wrong guess would change the wrong key or store a wrong value.
+ * Existing packages are not used, because they guess at ambiguous lines, such as one with an open
+ * quote. A wrong guess would change the wrong key or store a wrong value.
  */
 
 import { err, fromUtf8, ok, parseQuotedKey, type Result } from "../../../base/mod.ts";
@@ -13,7 +13,7 @@ const ESCAPED = /\$'(?:[^\\']|\\.)*'/suy;
 
 export function splitWords(line: string): Result<string[], string> {
   const words: string[] = [];
-  /** Null between words, since a word can be empty, as in "". */
+  /** The word being read. It is null between words, because "" is a valid word. */
   let word: string | null = null;
   let quote = "";
   for (let at = 0; at < line.length; at++) {
@@ -42,7 +42,7 @@ export function splitWords(line: string): Result<string[], string> {
   return ok(word === null ? words : [...words, word]);
 }
 
-/** If the bytes are not text, the quoted form remains, which commands accept as a key. */
+/** Decodes the $'…' at `at`. If that is not UTF-8, it stays quoted, which is valid as a key. */
 function escapedPart(line: string, at: number): Result<{ text: string; length: number }, string> {
   ESCAPED.lastIndex = at;
   const written = ESCAPED.exec(line)?.[0];
@@ -53,7 +53,7 @@ function escapedPart(line: string, at: number): Result<{ text: string; length: n
   return ok({ text: text.ok ? text.value : written, length: written.length });
 }
 
-/** In double quotes, a backslash is an ordinary character unless one of these follows. */
+/** Whether a backslash in double quotes escapes `char`. Otherwise it is an ordinary character. */
 function isEscapable(char: string | undefined): boolean {
   return char === '"' || char === "\\";
 }
