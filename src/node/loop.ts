@@ -126,7 +126,7 @@ export class Loop implements LoopControl {
     for (const batch of ready.confirmedReads) reads.confirmed(batch);
     if (applier.advance(raft)) this.#applyMoreSoon();
     else {
-      parts.directory.wal.freeReadBuffer();
+      parts.directory.wal.clearReadCache();
       parts.fullDisk.applied(ready.confirmedReads.at(-1)?.index ?? 0);
     }
     parts.members.review();
@@ -231,9 +231,12 @@ export class Loop implements LoopControl {
     const backupsClosed = backups?.close();
     links.close();
     const filesClosed = [this.parts.scrubber.close(), registry.close(), starts.close()];
-    await Promise.all([this.#haltMarking, snapshotsClosed, backupsClosed, ...filesClosed]);
-    await directory.release();
-    this.#closed.resolve();
+    try {
+      await Promise.all([this.#haltMarking, snapshotsClosed, backupsClosed, ...filesClosed]);
+      await directory.release();
+    } finally {
+      this.#closed.resolve();
+    }
   }
 
   /** Stops immediately, because this node was removed or its state cannot be trusted any more. */

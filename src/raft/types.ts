@@ -119,10 +119,7 @@ export type EvictedEntries = {
   readonly lengths: readonly number[];
 };
 
-/**
- * Why entries are read back from disk. Entries to `apply` are read in order, and their payloads up
- * to `limits.turnBytesMax` are valid only until the next such read. Those to `send` stay valid.
- */
+/** Why entries are read back from disk. Entries to `apply` are read in the order of the log. */
 export type ReadPurpose = "apply" | "send";
 
 type Envelope = { readonly from: NodeId; readonly to: NodeId; readonly term: Term };

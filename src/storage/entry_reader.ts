@@ -4,7 +4,7 @@
  * so an entry is identified by its index and its term.
  */
 
-import { type Disk, EMPTY, err, type Hash, limits, ok, type Result } from "../base/mod.ts";
+import { type Disk, err, type Hash, limits, ok, type Result } from "../base/mod.ts";
 import type { Entry, Index, ReadPurpose, Term } from "../raft/mod.ts";
 import { type StorageError, storageError, tryDisk } from "./errors.ts";
 import { parseFrame } from "./frame.ts";
@@ -58,9 +58,8 @@ export function addSeekPoint(places: SeekPoint[], offset: number, indexMax: Inde
 
 export class EntryReader {
   readonly #options: ReaderOptions;
-  /** All reads for the state machine share this buffer, because allocating is slow. */
-  #buffer: Uint8Array = EMPTY;
-  #buffered: LoadedSpan | undefined;
+  /** The span that is being applied. It is cached because applying it may take many turns. */
+  #cached: LoadedSpan | undefined;
 
   constructor(options: ReaderOptions) {
     this.#options = options;
@@ -72,37 +71,34 @@ export class EntryReader {
     const found: Entry[] = [];
     for (const span of spansOf(this.#options.segments, from)) {
       // Entries are applied in order, so the next one is never in an earlier span.
-      if (isForApply && this.#buffered !== undefined && isBefore(span, this.#buffered)) continue;
-      const { entries, fault } = isForApply
-        ? this.#loadBuffered(span)
-        : this.#load(span, new Uint8Array(span.end - span.offset));
+      if (isForApply && this.#cached !== undefined && isBefore(span, this.#cached)) continue;
+      const { entries, fault } = isForApply ? this.#loadCached(span) : this.#load(span);
       for (const entry of entries) {
         const { length } = found;
         if (entry.index === from + length && entry.term === terms[length]) found.push(entry);
       }
       if (fault !== undefined) return found.length > 0 ? ok(found) : err(fault);
-      // Entries to apply point into a shared buffer, so they must come from a single span.
+      // The cache must not move past an entry that the caller may ask for again.
       if (found.length > 0 && (isForApply || found.length === terms.length)) break;
     }
     if (found.length > 0) return ok(found);
     return err(storageError("missing", this.#options.path, `entry ${from} is in no segment`));
   }
 
-  freeBuffer(): void {
-    this.#buffer = EMPTY;
-    this.#buffered = undefined;
+  clearCache(): void {
+    this.#cached = undefined;
   }
 
-  #loadBuffered(span: Span): LoadedSpan {
-    const last = this.#buffered;
+  #loadCached(span: Span): LoadedSpan {
+    const last = this.#cached;
     if (last?.firstSequence === span.firstSequence && last.end === span.end) return last;
-    const lengthBytes = span.end - span.offset;
-    if (this.#buffer.length < lengthBytes) this.#buffer = new Uint8Array(2 * lengthBytes);
-    const loaded = this.#load(span, this.#buffer.subarray(0, lengthBytes));
-    return this.#buffered = { ...loaded, entries: loaded.entries.map(withOwnLongPayload) };
+    const loaded = this.#load(span);
+    return this.#cached = { ...loaded, entries: loaded.entries.map(withOwnLongPayload) };
   }
 
-  #load(span: Span, buffer: Uint8Array): LoadedSpan {
+  #load(span: Span): LoadedSpan {
+    // A buffer is never reused, because the answer to a write may still point into its entry.
+    const buffer = new Uint8Array(span.end - span.offset);
     const { disk, hash, seed } = this.#options;
     const path = `${this.#options.path}/${segmentName(span.firstSequence)}`;
     const entries: Entry[] = [];
@@ -149,7 +145,7 @@ function isBefore(one: Span, other: Span): boolean {
   return (one.firstSequence - other.firstSequence || one.offset - other.offset) < 0;
 }
 
-/** Copies a long payload out of the shared buffer, because the state machine keeps it as it is. */
+/** The state machine keeps a long payload without a copy, which would keep its whole span alive. */
 function withOwnLongPayload(entry: Entry): Entry {
   const isLong = entry.payload.length > limits.turnBytesMax;
   return isLong ? { ...entry, payload: entry.payload.slice() } : entry;

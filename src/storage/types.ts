@@ -158,7 +158,7 @@ export interface Wal {
    */
   read(from: Index, terms: readonly Term[], purpose: ReadPurpose): Result<Entry[], StorageError>;
   /** Frees the memory that `read` keeps for the next entries to apply. */
-  freeReadBuffer(): void;
+  clearReadCache(): void;
   /** Calls `onSpace` if the disk has at least `bytesNeeded` free. */
   retry(bytesNeeded?: number): void;
   /** Writes and syncs a byte if the log is idle, so that `status` shows a disk that hangs. */

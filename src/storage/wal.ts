@@ -159,8 +159,8 @@ export class SegmentedWal implements Wal {
     return this.#reader.read(from, terms, purpose);
   }
 
-  freeReadBuffer(): void {
-    this.#reader.freeBuffer();
+  clearReadCache(): void {
+    this.#reader.clearCache();
   }
 
   retry(bytesNeeded = 0): void {

@@ -1,8 +1,10 @@
 /** Old entries leave the memory before a snapshot covers them, and followers still get them. */
 
 import assert from "node:assert/strict";
+import { utf8 } from "../../src/base/mod.ts";
 import { overwrite } from "../storage/support.ts";
 import { SimCluster } from "../support/sim_cluster.ts";
+import { valueOf } from "../support/value_of.ts";
 
 const SNAPSHOT_BYTES = 4 * 1024 * 1024;
 
@@ -79,4 +81,34 @@ Deno.test("A follower that cannot apply yet, as while it loads a snapshot, leave
   applier.advance = advance;
   await cluster.converged();
   assert.equal(new Set(cluster.digests()).size, 1);
+});
+
+Deno.test("The answer to a write that was applied from disk shows that write", async () => {
+  const cluster = await SimCluster.started({ nodes: 3, logMemoryBytes: 0 });
+  const node = cluster.node(await cluster.leader());
+  const { applier } = node.parts;
+  const advance = applier.advance;
+  applier.advance = () => false;
+  const values = Array.from({ length: 24 }, (_, at) => utf8(`${at}`.padEnd(40_000)));
+  const outcomes = [];
+  for (const [at, value] of values.entries()) {
+    const key = utf8(`${at}`);
+    const steps = [
+      { kind: "put", key, value, lease: 0n, returnsPrevious: false },
+      { kind: "delete", keys: key, returnsPrevious: true },
+    ] as const;
+    const action = { kind: "if", checks: [], steps, elseSteps: [] } as const;
+    const { commit } = node.consensus;
+    outcomes.push(node.execute({ action }, cluster.clock.now() + 5_000));
+    await cluster.clock.until(() => node.consensus.commit > commit);
+  }
+  applier.advance = advance;
+  for (const [at, outcome] of (await cluster.wait(Promise.all(outcomes))).entries()) {
+    const applied = valueOf(outcome);
+    assert.ok(applied.kind === "actionApplied" && applied.result.kind === "branch");
+    const deleted = applied.result.results[1];
+    assert.ok(deleted?.kind === "items");
+    const found = deleted.items.map(({ key, item }) => [key, item.value.subarray(0, 2)]);
+    assert.deepEqual(found, [[utf8(`${at}`), values[at]?.subarray(0, 2)]]);
+  }
 });

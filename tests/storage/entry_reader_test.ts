@@ -59,17 +59,16 @@ Deno.test("Wal.read() returns nothing of a damaged frame", async () => {
   assert.equal(failure(directory.wal.read(1, [1], "send")).code, "corrupt");
 });
 
-Deno.test("Entries to send and entries to apply do not overwrite each other", async () => {
+Deno.test("Entries that were read stay valid after later reads", async () => {
   const directory = await openOn(new SimDisk());
   const log = Array.from({ length: 40 }, (_, at) => entry(at + 1, 1, `${at}`.padEnd(20_000)));
   for (const one of log) await appendAll(directory, [write(one.index, { entries: [one] })]);
   const sent = read(directory, log);
-  for (const one of log) {
-    const [applied] = value(directory.wal.read(one.index, [1, 1, 1], "apply"));
+  const applied = log.map(({ index }) => {
     read(directory, log.slice(0, 1));
-    assert.deepEqual(applied, one);
-  }
-  assert.deepEqual(sent, log);
+    return value(directory.wal.read(index, [1], "apply"))[0];
+  });
+  for (const [at, one] of log.entries()) assert.deepEqual([applied[at], sent[at]], [one, one]);
 });
 
 Deno.test("Wal.read() finds entries to apply that were stored since its last call", async () => {
