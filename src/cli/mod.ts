@@ -6,8 +6,7 @@
  * Invariants: the exit code is 0 for success, 1 for a failure and 2 for wrong usage, except in
  * `keva doctor`; results go to standard output, everything else to standard error; `get` and `put`
  * do not change the bytes of values; stack traces are printed only with `KEVA_TRACE=1`.
- * May import: base, client, config, diagnosis; storage and kv for `inspect`; types of node for
- * `serve`. Everything else comes from `Context`.
+ * May import: every lower layer. The disk, the network and the start of a node come from `Context`.
  */
 
 export type { Context, RunningNode, StartOptions } from "./context.ts";

@@ -82,7 +82,7 @@ async function inviteAndPrint(context: Context, node: FirstNode): Promise<void> 
   const join = await joinInvitation(context, node, saved);
   const login = await loginInvitation(context, node, { saved, tokens });
   await writeInitState(context, workingDirectory, {
-    from: saved.from,
+    ...saved,
     join,
     login,
     isJoiningOver: saved.isJoiningOver || (saved.join !== undefined && join === undefined),

@@ -407,6 +407,19 @@ Deno.test("init --from that is killed at any step is repeated, and its old token
   });
 });
 
+Deno.test("init --from --after-revision is repeated after it has printed its invitations", async () => {
+  const cluster = await createTestCluster(1);
+  const disk = diskWith({ "/shop.snap": await backupOf(cluster.node("n1").client()) });
+  await cluster.close();
+  await using site = new Site();
+  const host = machine(1, { disk });
+  const flags = ["--from", "/shop.snap", "--after-revision", "5000000000"];
+  await (await init(site, host, ...flags)).stop();
+  const founder = await init(site, host, ...flags);
+  const { revision } = await clientOf(founder, await logIn(founder)).put("greeting", "hello");
+  assert.ok(revision > 5_000_000_000, `${revision}`);
+});
+
 Deno.test("init that is killed at any step is repeated", async () => {
   const disk = diskWith();
   const states = recordStates(disk);
