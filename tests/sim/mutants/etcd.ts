@@ -122,12 +122,15 @@ export const ETCD_MUTANTS: readonly Mutant[] = [
     expects: /the number of leases after/,
   },
   {
-    name: "etcd-lease-never-ends",
+    name: "etcd-lease-ends-late",
     story: "The leader looks for expired leases by the time of the last command.",
-    ...of("node/expirer.ts"),
+    file: "src/node/expirer.ts",
     find: "leases.due(time.nowMs())",
     replace: "leases.due(state().timeMs)",
-    expects: /never: leases end/,
+    // A simulated cluster is never idle, and any command moves the time on.
+    net: "tests/node/lease_expiry_test.ts",
+    only: "one ends soon after its time to live",
+    expects: /AssertionError.*: [\d.]+ ms/,
   },
   {
     name: "etcd-lease-at-level-1",
