@@ -19,9 +19,7 @@ import { OPERATIONS, UNKNOWN_OUTCOME } from "./operations.ts";
 const NO_TOKEN = "none";
 const NAME_AND_OPERATION = /^(\w[-\w.]{0,63})(?:\/(\w*))?$/;
 const VERSIONS = [3, 2, 1];
-/**
- * The token expiry that clients are told. With one close to now, Deno would reconnect in a loop.
- */
+/** A far-off token expiry for clients. With a near one, Deno would reconnect in a loop. */
 const EXPIRES_AT = "2200-01-01T00:00:00.000Z";
 
 const offerSchema = z.lazy(() => z.object({ supportedVersions: z.array(z.int()) }));

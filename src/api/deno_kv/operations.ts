@@ -66,9 +66,7 @@ async function write(body: Uint8Array, { service, caller, database }: Call): Ans
   return ok(responseOf(encodeMessage(WRITE_OUTPUT, output)));
 }
 
-/**
- * Streams the changes of some keys. It just ends on an error, which clients get on reconnecting.
- */
+/** Streams changes of keys. An error ends the stream; the client sees it when it reconnects. */
 async function watch(body: Uint8Array, { service, caller, database }: Call): Answer {
   const wanted = parse(WATCH, body, (watch) => database.keysOf(watch));
   const begun = wanted.ok ? await service.watchKeys(caller, wanted.value) : wanted;
@@ -111,8 +109,8 @@ function responseOf(pieces: Uint8Array[]): Response {
 }
 
 /**
- * Streams a long response from the store's memory, without copying it first. A read may return 64
- * MiB, and cannot be shortened, because clients would treat a short page as the last one.
+ * Streams a long response without copying it whole. A read of up to 64 MiB cannot be split into
+ * pages, because clients would treat a short page as the last one.
  */
 function streamOf(pieces: readonly Uint8Array[]): ResponseStream {
   let at = 0;

@@ -93,8 +93,8 @@ export const distkvRoutes: readonly Route[] = [
 ];
 
 /**
- * The response to a write. It has `Idempotency-Replayed` only above format level 1, because a
- * cluster at that level may have older nodes, which do not send the header on these routes.
+ * Builds the response to a write. A replayed write gets the header `Idempotency-Replayed`, except
+ * at format level 1, where the cluster may have older nodes that do not send it on these routes.
  */
 function done({ replayed }: WriteAnswer, { level }: Service): Response {
   const isReplayed = replayed === true && level > 1;

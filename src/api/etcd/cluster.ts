@@ -23,8 +23,8 @@ export function authorization(request: Request): string | null {
 }
 
 /**
- * Lists the members. Patroni calls this before it logs in, so a caller without credentials gets a
- * single member with the address that it connected to, which reveals nothing.
+ * Lists the members. The client Patroni calls this before it logs in, so a caller without
+ * credentials gets a single member with the address that it connected to, which reveals nothing.
  */
 export const memberList: UnaryHandler<Nothing, typeof messages.MEMBERS_RESPONSE> = (
   _request,
@@ -80,7 +80,7 @@ export const status: UnaryHandler<Nothing, typeof messages.STATUS_RESPONSE> = (
 
 const ACTIVATE = 1;
 
-/** Keva has no alarms to clear: writes resume by themselves when disk or quota have room again. */
+/** Answers etcd's Alarm call with no alarms: Keva resumes writes by itself when it has room. */
 export const alarm: UnaryHandler<typeof messages.ALARM_REQUEST, typeof messages.WITH_HEADER> = (
   { action },
   { service },

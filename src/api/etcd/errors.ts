@@ -59,7 +59,7 @@ const CODES: Readonly<Partial<Record<ErrorCode, number>>> = {
 
 export const errors = {
   tooManyOperations: invalid("too many operations in txn request"),
-  /** A decoded request is too large. One too long even to decode gets `RESOURCE_EXHAUSTED`. */
+  /** The error for a request that could be decoded, but exceeds a size limit of the service. */
   tooLarge: withStatus(refusal("valueTooLarge", ""), [
     GrpcCode.invalidArgument,
     "request is too large",
@@ -118,8 +118,8 @@ export function errorTranslator(request: Request): TranslateError {
   if (!request.isHttp2) return etcdError;
   const isGo = isFromGoClient(request);
   const path = latin1Text(request.target);
-  // The Go client sets `hasleader` on all lease renewals, but would give up some leases after the
-  // error "no leader".
+  // Lease renewals never get the error "no leader", although the Go client asks for it with the
+  // header `hasleader`, because the client would then give up some leases.
   const wantsNoLeader = needsLeader(request) && !path.endsWith("/LeaseKeepAlive");
   const repeatsWrite = isGo
     ? path.endsWith("/LeaseGrant")

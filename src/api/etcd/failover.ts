@@ -11,10 +11,10 @@ import { needsLeader } from "./errors.ts";
 
 type IsStale<In> = (request: Decoded<In>) => boolean;
 
-/** The shortest timeout for a read attempt. With less, a healthy node could time out too. */
+/** A read's timeout is not cut below this, or a healthy node could time out too. */
 const READ_MS_MIN = 500;
 
-/** Adds failover to a write handler. A write is unsafe to repeat, so its timeout is not cut. */
+/** Makes a write of etcd's Go client fail fast without a leader, so it tries another node. */
 export function writeWithFailover<In, Out>(
   run: UnaryHandler<In, Out>,
   isStale?: NoInfer<IsStale<In>>,
@@ -26,7 +26,7 @@ export function writeWithFailover<In, Out>(
       : run(input, call);
 }
 
-/** Adds failover to a read handler: it gets half the timeout, leaving time for another node. */
+/** Gives a read of etcd's Go client half of its timeout, leaving time to try another node. */
 export function readWithFailover<In, Out>(
   run: UnaryHandler<In, Out>,
   isStale?: NoInfer<IsStale<In>>,

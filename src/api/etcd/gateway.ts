@@ -45,7 +45,7 @@ const STATUSES: Readonly<Record<number, number>> = {
   14: 503,
   16: 401,
 };
-/** The longest response that is buffered instead of streamed. That of a write always fits. */
+/** The longest response that is buffered instead of streamed. Write responses always fit. */
 const WHOLE_BYTES_MAX = 2 * limits.transactionResultBytesMax;
 /** The maximum number of requests in a stream. The gateway receives them all in one body. */
 const MESSAGES_MAX = limits.leasesPerCommandMax;
@@ -130,8 +130,8 @@ async function* linesOf<Out extends Schema>(
 }
 
 /**
- * Joins the pieces of a message, unless it is huge. Clients such as etcd3gw parse each HTTP/1.1
- * chunk as one message.
+ * Joins the encoded pieces of one message into one HTTP chunk, unless it is huge, because clients
+ * such as etcd3gw parse each chunk as one message.
  */
 async function* chunksOf(pieces: AsyncGenerator<Uint8Array, void>): typeof pieces {
   const first = await firstPieces(pieces);

@@ -91,9 +91,7 @@ export const list: UnaryHandler<Record<never, never>, typeof messages.LEASES_RES
   return ok({ header: headerOf(service, listed.value.revision), leases });
 };
 
-/**
- * Converts a TTL to seconds, but at least 1, because clients take 0 to mean that the lease ended.
- */
+/** Converts a TTL to seconds, at least 1, because clients take 0 to mean an ended lease. */
 function seconds(ttlMs: number): number {
   return Math.max(1, Math.floor(ttlMs / 1000));
 }

@@ -55,7 +55,7 @@ export function keyValueOf(key: Uint8Array, item: Item): KeyValueMessage {
   };
 }
 
-/** Converts many `values` a few at a time, so that other requests are served in between. */
+/** Maps `values`; a long list is mapped in batches, so other requests are served in between. */
 export function lazyList<T, U>(
   values: readonly T[],
   convert: (value: T) => U,
@@ -72,8 +72,8 @@ export function lazyList<T, U>(
 }
 
 /**
- * The error that aborts a long range response when the history of changes has dropped its revision.
- * Clients would mistake a shortened response for a complete one.
+ * The error that aborts a streamed range response when the revision being read is compacted away
+ * meanwhile. Just ending the response would make it look complete.
  */
 export function historyOverrun(): NetworkError {
   return new NetworkError(

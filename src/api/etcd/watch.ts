@@ -57,7 +57,7 @@ export const watch: StreamHandler<typeof WATCH_REQUEST, typeof WATCH_RESPONSE> =
 };
 
 class WatchSession implements MessageStream<Response> {
-  /** Whether a progress event is sent before the stream ends. The Go client resumes from it. */
+  /** Whether the stream ends with a progress event, from which etcd's Go client resumes. */
   readonly hasLastMessages: boolean;
   readonly #service: Service;
   readonly #stream: WatchStream<Watch>;
@@ -198,8 +198,8 @@ const REASON_PREFIXES: Readonly<Record<string, string>> = {
 const shared = new WeakMap<readonly Change[], (Event[] | undefined)[]>();
 
 /**
- * Encodes `changes` once for all watches that get them. Returns undefined if there are too many to
- * cache, or for the first watch that asks, because it may be the only one.
+ * Returns the encoded events for `changes`, cached for all watches that get them. Returns undefined
+ * if there are too many, or for the first watch that asks, because it may be the only one.
  */
 function sharedEvents(changes: readonly Change[], watch: Watch): Event[] | undefined {
   const known = shared.get(changes);

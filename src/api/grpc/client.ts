@@ -34,9 +34,7 @@ import type { Decoded, Encodable, Schema } from "../protobuf/schema.ts";
 import { MESSAGE_HEAD_BYTES } from "./frames.ts";
 import { GrpcCode } from "./status.ts";
 
-/**
- * Why a call failed. A broken connection is `unavailable`, a too long response `resourceExhausted`.
- */
+/** Why a call failed: a gRPC status code, which is `unavailable` for a broken connection. */
 export type GrpcFailure = { readonly code: number; readonly message: string };
 
 export type GrpcClientOptions = {

@@ -12,9 +12,7 @@ export const MESSAGE_HEAD_BYTES = 5;
 const MESSAGE_BYTES_MAX = 2 ** 31 - 1 - MESSAGE_HEAD_BYTES;
 /** The size limit of a streamed request message, which has at most two keys and some numbers. */
 const STREAMED_BYTES_MAX = 4 * limits.keyBytesMax;
-/**
- * The most messages decoded per event loop turn: as many lease renewals as fit into one command.
- */
+/** The most messages decoded per event loop turn. That many lease renewals fit one log entry. */
 const MESSAGES_PER_TURN_MAX = limits.leasesPerCommandMax;
 
 /** A message that is encoded piece by piece as it is sent. `length` is the total in bytes. */

@@ -15,7 +15,7 @@ const METHOD = {
   output: { status: [1, "int"] },
 } as const;
 
-/** The health methods, which know the gRPC services in `others`, and "" for the whole server. */
+/** Builds Check and Watch. They accept the service names of `others`, and "" for the server. */
 export function healthMethods(others: readonly Endpoint[]): Endpoint[] {
   const names = new Set(["", ...others.map(({ path }) => path.split("/")[1])]);
   return [

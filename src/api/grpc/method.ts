@@ -65,9 +65,9 @@ const UNIT_MS: Readonly<Record<string, number>> = {
   u: 1e-3,
   n: 1e-6,
 };
-/** The most characters of `grpc-message`. One may take 9 bytes; clients allow 8 KiB of trailers. */
+/** Cuts `grpc-message` to fit clients' 8 KiB trailer limit, at 9 bytes per escaped character. */
 const MESSAGE_LENGTH_MAX = 600;
-/** The most memory that a long response counts as holding; its values are in the store anyway. */
+/** The most bytes that one long response counts towards the limit on unsent responses. */
 const HELD_BYTES_MAX = limits.commandBytesMax;
 const CUT_OFF = new NetworkError("reset", "the message is not complete");
 const STOPPED = refusal("stopping", "The stream is not complete; call another node.");
@@ -88,7 +88,7 @@ export function unary<const In extends Schema, const Out extends Schema>(
     const long = await longMessage(body[0] as typeof body[number]).catch(abortedListReply);
     if (!long.ok) return failure(method, request, long.error);
     const { length, pieces } = long.value;
-    // A message without long lists keeps all of its values in memory until it is sent.
+    // A response holds one batch in memory if its lists are streamed, and otherwise all values.
     const heldBytes = Math.min(
       length,
       body[0]?.hasLongLists ? limits.turnBytesMax : HELD_BYTES_MAX,
@@ -230,8 +230,8 @@ function statusFields(
   const error = translate?.(original) ?? original;
   const { code, message } = grpcStatus(error);
   const text = (error.message ?? message).slice(0, MESSAGE_LENGTH_MAX).toWellFormed();
-  // HTTP 413 and 507 become RESOURCE_EXHAUSTED here and not in `grpcStatus`, because the REST
-  // routes in `dkv/` use that function too, and report other codes.
+  // HTTP 413 and 507 become RESOURCE_EXHAUSTED. `grpcStatus` does not do this, because the REST
+  // routes in `dkv/` also call it, and must report other codes for these errors.
   const isExhausted = [413, 507].includes(describeError(error).status);
   return {
     "grpc-status": String(error.grpcCode ?? (isExhausted ? GrpcCode.resourceExhausted : code)),

@@ -16,9 +16,9 @@ export class Accept {
   }
 
   /**
-   * Whether the client prefers the media type with the aliases `types` to the type `other`: it
-   * lists an alias with at least the weight of `other`, or it accepts the type and excludes
-   * `other`.
+   * Whether the client prefers a media type, known by the names `types`, to the type `other`. It
+   * does if it lists one of the names with at least the weight of `other`, or if it accepts the
+   * type and rules out `other`.
    */
   prefers(types: readonly [string, ...string[]], other: string): boolean {
     const weight = this.#named(types);

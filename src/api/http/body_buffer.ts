@@ -10,7 +10,7 @@ import { CHUNKED } from "./request.ts";
 
 /** A body up to this length gets all of its memory at once. */
 const FIRST_BYTES_MAX = 64 * 1024;
-/** Above this capacity the buffer jumps to its final size, because copying would block the node. */
+/** Above this size the buffer grows to its maximum at once, as repeated copying would be slow. */
 const COPIED_BYTES_MAX = 1024 * 1024;
 /** Spare bytes in front of a long body, so that it can become a log entry without being copied. */
 const ROOM_BYTES = 8 * 1024;

@@ -37,7 +37,7 @@ class TrafficCounter {
 /** Counts the responses of one route by status, and their durations. */
 export class RouteCounter {
   readonly method: string;
-  /** The declared path, such as `/key/{key}`. That of a request could reveal a key. */
+  /** The route's pattern, such as `/key/{key}`. An actual request path could reveal a key. */
   readonly path: string;
   readonly #answers = new Float64Array(STATUS_COUNT);
   readonly #durationMs = Histogram.ofLatency();

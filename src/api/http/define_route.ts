@@ -48,7 +48,7 @@ export type JsonBody<T> = {
 };
 
 export type Call<Key = Uint8Array, Query = unknown, Body = unknown> = {
-  /** The raw request. Its headers can only be read before an `await`, and parsing a body is one. */
+  /** The raw request. Its headers are gone after an `await`, so also if the route has a body. */
   readonly request: Request;
   readonly service: Service;
   readonly caller: Caller;
@@ -155,7 +155,7 @@ async function parseBody<T>(
   return body;
 }
 
-/** A JSON body that only `schema` validates. `form` completes the error "It must be JSON …". */
+/** Declares a JSON body that `schema` validates. Its error is "It must be JSON " + `form`. */
 export function smallBody<T>(
   { schema, example, form, bytesMax = 4096 }: Omit<JsonBody<T>, "parse"> & {
     readonly schema: ZodType<T>;

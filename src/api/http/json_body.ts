@@ -49,7 +49,7 @@ export async function pauseIfLong(
   if (body.length > TURN_BYTES_MAX) await service.pause();
 }
 
-/** Counts JSON values without parsing: each one follows a comma, a bracket or a brace. */
+/** Whether `json` has over `max` values, judged by its commas, brackets and braces. */
 function hasMoreValuesThan(json: Uint8Array, max: number): boolean {
   let values = 1;
   for (let at = 0; at < json.length; at++) {

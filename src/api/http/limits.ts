@@ -47,7 +47,7 @@ export type RequestLimits = HeadLimits & {
   readonly paths?: SpecialPaths | undefined;
 };
 
-/** The extra body size allowed for keys and other fields, in a message with a base64 value. */
+/** The body bytes allowed for keys and other fields, on top of the largest value in base64. */
 const WRAPPING_BYTES = 64 * 1024;
 
 export function bodyBytesMaxAt(path: string, { bodyBytesMax, paths }: RequestLimits): number {

@@ -105,7 +105,7 @@ export function allOrNothingStream(pieces: AsyncIterator<Uint8Array, void>): Res
   };
 }
 
-/** Whether a response sets `Cache-Control`. All others get `no-store`, to prevent stale values. */
+/** Whether a response sets its own `Cache-Control`. If not, the server adds `no-store`. */
 export function isCacheable({ headers }: Response): boolean {
   return headers["Cache-Control"] !== undefined;
 }

@@ -61,9 +61,7 @@ export type Route = {
 export type Endpoint =
   & Pick<Route, "method" | "path" | "permission" | "isChange" | "handle" | "query" | "problem">
   & {
-    /**
-     * Returns what to use as the `Authorization` header, for protocols that send tokens otherwise.
-     */
+    /** Replaces the `Authorization` header, for protocols that send their token elsewhere. */
     readonly authorization?: ((request: Request) => string | null) | undefined;
     /** Tells the metrics whether a request reads or writes, if a path has several operations. */
     readonly countsAs?: (request: Request) => Route["permission"];

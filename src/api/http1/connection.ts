@@ -53,7 +53,7 @@ export class ServerConnection {
   #pending: Pending[] = [];
   /** The body bytes read since this connection last yielded to the event loop. */
   #bytesOfTurn = 0;
-  /** A new connection starts in "head", not "idle", so its first request has the short timeout. */
+  /** The phase selects the timeout. It starts as "head", whose timeout is shorter than "idle". */
   #phase: Phase = "head";
   #phaseStartMs: number;
   /** True once the connection's last response is written. Further input is discarded. */
@@ -194,10 +194,7 @@ export class ServerConnection {
     return true;
   }
 
-  /**
-   * Called before a body is read. Refuses the request, or sends `100 Continue` if the client waits
-   * for it.
-   */
+  /** Sends `refused` if it is set. Otherwise accepts the body, with `100 Continue` if asked. */
   async #decide(refused: Response | null): Promise<void> {
     const reader = this.#reader;
     if (refused !== null) {

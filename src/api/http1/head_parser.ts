@@ -328,7 +328,7 @@ function isBlank(byte: number | undefined): boolean {
   return byte === SPACE || byte === TAB;
 }
 
-/** Decodes the HTTP method. Usual ones are constants, which saves a string for each request. */
+/** Decodes the HTTP method. Common methods return a constant, which avoids an allocation. */
 function knownMethod(bytes: Uint8Array, start: number, end: number): string {
   for (const method of METHODS) {
     if (method.length === end - start && startsWith(bytes, start, end, method)) return method;

@@ -37,14 +37,12 @@ import { Uploads } from "./uploads.ts";
 
 /** The connection's flow-control window. It can be large, as body memory is limited separately. */
 const RECEIVE_WINDOW = 16 * 1024 * 1024;
-/**
- * The control frames that a client may send for each response frame: a ping, two window updates.
- */
+/** Each response frame lets the client send this many more control frames (pings and so on). */
 const CONTROL_FRAMES_PER_ANSWER = 3;
 /** Each frame counts as this many extra bytes towards the limit of work per event loop turn. */
 const FRAME_WORK_BYTES = 256;
 
-/** The payload of keep-alive pings. It differs from the zeros of the ping that follows a GOAWAY. */
+/** The payload of keep-alive pings, to tell their answers from that of the shutdown ping. */
 const PROBE = new Uint8Array(8).fill(1);
 
 export type Http2Start = {
@@ -104,8 +102,8 @@ export class Http2Connection implements StreamOwner {
   }
 
   /**
-   * Whether the connection has no work. After a first GOAWAY it counts as busy until the client
-   * answers the ping sent with it, because requests may still be on their way.
+   * Whether the connection has no work. In a graceful shutdown it counts as busy until the client
+   * answers the ping after the first GOAWAY, because requests may still be on their way.
    */
   get idle(): boolean {
     return this.#streams.size === 0 && this.sender.flushing === null && this.#phase !== "announced";
@@ -282,17 +280,16 @@ export class Http2Connection implements StreamOwner {
     this.#idleSince = Infinity;
     stream.begin((flags & Flag.endStream) !== 0, this.#refused);
     if (this.#phase !== "open" || (!draining && this.#refused === null)) return;
-    // The server is draining or refuses this connection, so a GOAWAY is due. etcd's Go client
-    // reconnects at once, and fails a write that meets two GOAWAYs, so its GOAWAY waits for the
-    // next `expire`. That still lets a load balancer choose another node soon.
+    // The server is draining or refuses this connection, so it sends a GOAWAY. For etcd's Go client
+    // this waits until the next timeout check (`expire`): that client reconnects at once, and fails
+    // a write that gets a GOAWAY twice in a row.
     if (isFromGoClient(request)) this.#drainAt = clock.now();
     else this.drain();
   }
 
   /**
-   * Handles headers whose stream number is not new. Trailers for a closed stream are ignored, as
-   * they may have crossed its reset. A new request with such a number is an error (RFC 9113,
-   * 5.1.1).
+   * Handles a HEADERS frame on an earlier stream, which must be trailers (RFC 9113, 5.1.1). Those
+   * for a closed stream are ignored, as the client may have sent them before it saw the reset.
    */
   #takeTrailers({ stream: id, flags }: Frame, fields: readonly Field[]): void {
     this.#countControlFrame();
@@ -354,7 +351,7 @@ export class Http2Connection implements StreamOwner {
     else this.sender.data(stream);
   }
 
-  /** Returns the stream of a frame, or undefined if it was closed, maybe unknown to the client. */
+  /** Returns the stream of a frame, or undefined if that stream is already closed. */
   #streamOf({ stream }: Frame): Stream | undefined {
     if (stream % 2 === 1 && stream <= this.#highestStream) return this.#streams.get(stream);
     throw new ConnectionError(Code.protocol, `stream ${stream} was never opened`);

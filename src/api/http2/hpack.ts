@@ -11,7 +11,7 @@ import { CODE_BITS, type Field, STATIC_FIELDS } from "./hpack_tables.ts";
 
 const INDEXED = 0x80;
 const WITH_INDEXING = 0x40;
-/** The bit pattern of a dynamic table size update. Sent as it is, it sets the size to 0. */
+/** The first byte of a dynamic table size update. On its own, it sets the table size to 0. */
 export const SIZE_UPDATE = 0x20;
 const HUFFMAN = 0x80;
 const TABLE_BYTES_MAX = 4_096;

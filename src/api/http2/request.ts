@@ -128,7 +128,7 @@ export function checkTrailers(fields: readonly Field[], limits: RequestLimits): 
   return checkFields(fields, limits, []);
 }
 
-/** Validates header fields, sizes first, as a short HPACK block can repeat a long field often. */
+/** Validates header fields. Sizes are checked first, since HPACK can expand a block hugely. */
 function checkFields(
   fields: readonly Field[],
   limits: RequestLimits,

@@ -48,8 +48,8 @@ const WRONG_LENGTH = malformed("The body differs from Content-Length.");
 const ENDLESS_TRAILERS = malformed("A second header block must end the request.");
 
 /**
- * A gRPC refusal that etcd's Go client retries. It would not retry a write after a 503, or after a
- * second REFUSED_STREAM.
+ * The response that makes etcd's Go client retry a refused call on another node. It would not retry
+ * a write after an HTTP 503, or after a second REFUSED_STREAM.
  */
 export const GO_RETRY_RESPONSE: Response = {
   status: 200,
@@ -200,9 +200,7 @@ export class Stream implements DataSource {
     this.#openWindow();
   }
 
-  /**
-   * Opens the receive window beyond the body limit, so an oversized body fails instead of hanging.
-   */
+  /** Opens the receive window past the body limit, so a too long body fails and does not hang. */
   #openWindow(): void {
     const more = 2 * this.#request.bodyBytesMax;
     this.#receiveWindow += more;
@@ -256,9 +254,7 @@ export class Stream implements DataSource {
     this.#fail(refusal("requestTimeout", detail));
   }
 
-  /**
-   * Restarts the timeout after every `LONG_BYTES` transferred, as streams may share a slow network.
-   */
+  /** Restarts the timeout after every `LONG_BYTES`, so that a slow transfer is not cut off. */
   #noteProgress(nowMs: number): void {
     const bytes = this.#phase === "body" ? this.#receivedBytes : this.unsent.length;
     if (bytes > 0 && Math.abs(bytes - this.#waitingBytes) >= LONG_BYTES) {
@@ -277,9 +273,9 @@ export class Stream implements DataSource {
   }
 
   /**
-   * Aborts an incomplete response, usually by a reset with `code`. etcd clients resume a watch
-   * after INTERNAL_ERROR and repeat any call after CANCEL, so duplex streams and the Go client get
-   * those. Some repeat after every reset, so a gRPC write ends with trailers instead.
+   * Aborts an incomplete response by resetting the stream with `code`. Duplex streams get
+   * INTERNAL_ERROR and etcd's Go client gets CANCEL instead, after which clients retry. A gRPC
+   * write must not be retried, so it ends with error trailers and no reset.
    */
   giveUp(code: number): void {
     if (this.#phase === "closed") return;
@@ -384,10 +380,7 @@ export class Stream implements DataSource {
     this.#finish();
   }
 
-  /**
-   * Ends the stream. The rest of a refused request is drained first, as curl fails on an early
-   * reset.
-   */
+  /** Closes the stream once the rest of the request has arrived. An early reset breaks curl. */
   #finish(): void {
     if (this.#isRequestComplete) return this.close();
     this.#phase = "lingering";

@@ -25,7 +25,7 @@ export class Uploads {
   readonly #waiting = new Set<Upload>();
   readonly #budget: Http2Budget;
   readonly #longBodiesMax: number;
-  /** Whether bodies have stalled, so that all streams get windows until no long body is left. */
+  /** Whether active uploads have stalled. Until none is left, new ones start without waiting. */
   #hasStalled = false;
 
   constructor({ http2, limits: { bodyBytesInFlightMax, bodyBytesMax } }: ServerContext) {
@@ -44,7 +44,7 @@ export class Uploads {
     return this.#waiting.has(one);
   }
 
-  /** Gives the place of an upload to the next one. Call it when the memory of its body is free. */
+  /** Ends an upload, so that a waiting one can start. Call it once its body's memory is freed. */
   leave(one: Upload): void {
     if (!this.#active.delete(one)) return void this.#waiting.delete(one);
     this.#budget.longBodies--;

@@ -21,8 +21,8 @@ const POLICY = [
   "frame-ancestors 'none'",
   "base-uri 'none'",
   "form-action 'none'",
-  // Stored values are served from the page's origin, so 'self' would allow them as scripts. These
-  // two directives keep the page from loading any further script.
+  // Stored values are served from the page's origin, so `script-src 'self'` would allow them as
+  // scripts. These two directives keep the page from loading any further script.
   "require-trusted-types-for 'script'",
   "trusted-types 'none'",
 ].join("; ");

@@ -219,7 +219,7 @@ export function preEncoded<S extends Schema>(schema: S, message: Encodable<S>): 
   return { ...message as FieldValues, [ENCODED]: bytes } as Encodable<S>;
 }
 
-/** A part of an encoded message. Parts are collected first, as lengths precede their content. */
+/** A part of an encoded message: a varint, raw bytes, or a list that is streamed later. */
 type Part = number | Uint8Array | { readonly field: FieldInfo; readonly list: LongList };
 
 export class MessageEncoder<S extends Schema> {

@@ -73,11 +73,11 @@ export class Upstream {
       const at = (first + i) % endpoints.length;
       const endpoint = endpoints[at] as string;
       const response = await this.#attempt(endpoint, outgoing);
-      // A 503 also switches to the next node, or the page might retry at a cut-off node forever.
+      // A 503 counts as a failure too, or the web page might retry a partitioned node forever.
       const hasFailed = response === null || response.status === 503;
       if (hasFailed && this.#current === at) this.#current = (at + 1) % endpoints.length;
-      // An operator token is valid only on the node that made it, so a 401 switches back to the
-      // first endpoint, where `keva ui` has checked the token.
+      // A 401 switches back to the first endpoint, which accepted the token when `keva ui` started.
+      // A node's local admin token (operator token) is valid on no other node.
       if (response?.status === 401) this.#current = 0;
       if (response !== null) return response;
       if (outgoing.body === null) continue;

@@ -1,4 +1,4 @@
-/** For monitoring: metrics and the probes of load balancers. */
+/** The routes for monitoring: metrics, and the health checks of load balancers. */
 
 import { utf8 } from "../../base/mod.ts";
 import { exposition, nodeFamilies } from "../metrics/mod.ts";

@@ -31,7 +31,7 @@ const removed = { name: text, isComplete: z.boolean(), voters: z.array(text) };
 
 const name = required(anyText("The name of the member.", "host4"), "the name of the member");
 
-// The service itself validates `count` and `to`, so that its errors can say what is allowed.
+// `count` and `to` are passed on unchecked: the service validates them and says what is allowed.
 const count: QueryParameter<number> = {
   ...textParameter("How many nodes it admits.", "2"),
   required: true,

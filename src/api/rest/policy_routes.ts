@@ -52,7 +52,7 @@ export const policyRoutes: readonly Route[] = [
     summary: "Add a rule to those of the cluster",
     description: "Adds a rule, for all nodes.",
     permission: "admin",
-    // These options are headers, because older nodes refuse query parameters that they do not know.
+    // Options are sent as headers, because older nodes refuse unknown query parameters.
     headers: {
       ...asOfHeader,
       "Keva-Keep-Admin": {

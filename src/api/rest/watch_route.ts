@@ -71,8 +71,8 @@ export const watchRoute: Route = defineRoute({
     if (!after.ok) return after;
     const resumes = lastEventId !== null;
     const watch = { prefix, initial, after: after.value, resumes, consistency };
-    // A client without an event id reconnects to the same URL, whose `from` would skip the initial
-    // items. So with `from`, the event before those items has the id 0.
+    // A client that loses its connection during the initial items must get them again. Without an
+    // event id it would resume at `from` and skip them, so they are preceded by the id 0.
     const idBeforeItems = from === undefined ? "" : "0";
     const stream = new EventStream({ service, caller, request: watch, idBeforeItems });
     const waits = waitsForLeader(request);
@@ -87,9 +87,7 @@ export const watchRoute: Route = defineRoute({
 
 /** Makes a browser reconnect after 1 s; its default is 3 s. */
 const RETRY_LINE = "retry: 1000\n";
-/**
- * How many attempts a watch makes to start while there is no leader, each up to a request timeout.
- */
+/** How often a watch tries to start while there is no leader, before its stream ends. */
 const WAITS_MAX = 2;
 const EVENT_ID = /^(0|[1-9][0-9]{0,14})(?:\.([0-9]{1,9}))?$/;
 

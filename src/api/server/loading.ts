@@ -1,7 +1,6 @@
 /**
- * The HTTP server of a node whose start takes long, while it loads its data. It has no service, so
- * it cannot reveal data: `/livez` succeeds, and every other request is refused in the format of its
- * protocol.
+ * The temporary HTTP server that runs while a starting node loads its data. `/livez` succeeds, and
+ * every other request is refused in the format of its protocol.
  */
 
 import { limits } from "../../base/mod.ts";

@@ -86,9 +86,9 @@ const PAUSE_MS = 1_000;
  * executed.
  */
 const DRAIN_GRACE_MS = 200;
-/** A shutdown waits in steps this long, so a paused process cannot skip the grace period. */
+/** The grace period is slept in steps this long, so a pause of the process uses up only one. */
 const DRAIN_STEP_MS = 20;
-/** This many event loop turns suffice to accept a connection: Deno polls sockets every 61. */
+/** Enough event loop turns to accept a waiting connection: Deno polls sockets every 61 turns. */
 const ACCEPT_TURNS = 128;
 
 /** Starts the server for clients. Rejects with a NetworkError if it cannot listen on `address`. */
@@ -183,7 +183,7 @@ async function waitForLateRequests(
   if (counters.open === 0) {
     // Connections may be waiting to be accepted, so the event loop gets some turns to find them.
     const refused = counters.refused;
-    // The wait also ends after `graceMs`, because a busy process has long turns, and needs few.
+    // Event loop turns are slow in a busy process, so this loop also stops after `graceMs`.
     for (let turn = 0, ms = 0; turn < ACCEPT_TURNS && ms < graceMs; turn++) {
       const startedAt = clock.now();
       await clock.yield();
@@ -283,9 +283,7 @@ class Connections {
     });
   }
 
-  /**
-   * During a shutdown, closes the connections once all are idle. Until then any may send a request.
-   */
+  /** Closes all connections, but only once every one of them is idle. Used during a shutdown. */
   #closeIdle(): void {
     const all = [...this.#serving];
     this.endStreams(); // again, because a connection may have switched to HTTP/2 since
