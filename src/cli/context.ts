@@ -65,7 +65,7 @@ export type ReloadableTls = {
   readonly credentials: Partial<TlsCredentials>;
   /** Reads the files again. */
   readonly refresh: RefreshFiles;
-  /** What `refresh` has read, or an error if the node could not use it. */
+  /** Returns the credentials that `refresh` has read, or why they are unusable. */
   readonly source: () => Result<Partial<TlsCredentials>, string>;
 };
 
@@ -83,7 +83,7 @@ export type StartOptions = {
   readonly outside: S3Environment;
   /** False: the node opens no port for clients. */
   readonly http?: boolean;
-  /** Set by `keva replica`, whose autopilot gets the started node through `tend`. */
+  /** Set by `keva replica`, which manages membership itself. `tend` gets the started node. */
   readonly autopilot?: { readonly needsTwoVoters?: boolean; tend(node: Node): void } | undefined;
 };
 
@@ -94,7 +94,7 @@ export type RunningNode = {
   readonly peerAddress: Address;
   /** Resolves with the reason if the node fails. */
   readonly done: Promise<string>;
-  /** After `done`: whether starting again cannot help. */
+  /** Valid once `done` has resolved: true if a restart cannot fix the failure. */
   readonly isHaltPermanent?: boolean;
   /** Undefined while the node serves no clients. */
   readonly members?: MemberList["members"] | undefined;
@@ -130,7 +130,7 @@ export type Context = {
   readonly stateDirectory: string | undefined;
   /** The directory for profiles. Undefined if there is no home directory. */
   readonly configDirectory: string | undefined;
-  /** Background work, such as a profile update, adds a function here that `run` awaits last. */
+  /** Functions that are awaited before the command exits, as to finish a profile update. */
   readonly finishing?: (() => Promise<void>)[];
   /** Reads a line from the terminal. Returns "" after Ctrl-C, and null at the end of the input. */
   readonly readLine: (request: LineRequest) => Promise<string | null>;
@@ -143,9 +143,7 @@ export type Context = {
   openLog(settings: LogSettings): Log;
   /** Calls `run` for each such signal until the returned function is called. */
   onSignal(name: SignalName, run: () => void): () => void;
-  /**
-   * Starts this program again with other arguments. `line` is called for each line of its output.
-   */
+  /** Starts `keva` as a child process. `line` is called for each line of its output. */
   spawn(
     options: { readonly args: readonly string[]; readonly line: (text: string) => void },
   ): ChildProcess;

@@ -35,7 +35,7 @@ export function orThrow<T>(result: Result<T, string>): T {
   throw new CommandError(result.error);
 }
 
-/** The opposite of {@link orThrow}, for a running node, which must survive a bad file. */
+/** Runs `read`, and returns a {@link CommandError} as an error result instead of throwing it. */
 export function catchCommandError<T>(read: () => T): Result<T, string> {
   try {
     return ok(read());

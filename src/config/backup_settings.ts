@@ -4,7 +4,7 @@ import { ok, parseBackupLocation, parseStoreUrl, STORE_URL_RULE } from "../base/
 import { optionalSetting, setting, type SettingType, textType } from "./fields.ts";
 import { mustBe, valueError, type ValueType } from "./value_types.ts";
 
-/** How long backups are kept: all, then one of each day, then one of each month. */
+/** Retention: every backup is kept for `allMs`, daily ones for `daysMs`, monthly for `monthsMs`. */
 export type KeepTimes = {
   readonly allMs: number;
   readonly daysMs: number;

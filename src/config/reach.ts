@@ -61,7 +61,7 @@ export async function checkReachability(
   };
 }
 
-/** Whether any host is on another machine. So are names that cannot be resolved yet. */
+/** Whether any host is on another machine. A name that does not resolve counts as such. */
 async function anyElsewhere(hosts: readonly string[], resolve: ResolveHost): Promise<boolean> {
   const found = await Promise.all(hosts.map((host) => addressesOf(host, resolve)));
   return found.some((addresses) => addresses.length === 0 || !addresses.every(isLoopback));

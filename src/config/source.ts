@@ -35,7 +35,7 @@ export type ValueTree = { [key: string]: unknown };
 
 export type MergedSources = {
   readonly values: ValueTree;
-  /** The file line, variable or flag that set a value; for a missing one, its innermost table. */
+  /** Where the value at `path` was set. For a missing value, the line of the enclosing table. */
   origin(path: readonly PropertyKey[]): SettingOrigin;
   readonly warnings: readonly string[];
 };
@@ -117,9 +117,7 @@ export function mergeSources(sources: ConfigSources): Result<MergedSources, Conf
   });
 }
 
-/**
- * The log format for errors in the configuration itself. Works even if the file is not valid TOML.
- */
+/** Finds the configured log format without parsing the file, which may be invalid TOML. */
 export function requestedLogFormat({ file, env, set }: ConfigSources): "text" | "json" {
   const flag = set.findLast((one) => one.startsWith("log.format="))?.split("=")[1];
   const format = flag ?? env["KEVA_LOG_FORMAT"];

@@ -25,8 +25,7 @@ export function explainToml(text: string, { line, column, reason }: TomlFault): 
   const lines = whole.map((one) => one.slice(0, LINE_LENGTH_MAX));
   const faulty = lines[line - 1] ?? "";
   if (reason.includes("redefine")) return duplicate(lines, line) ?? reason;
-  // For an open string, the parser reports the end of the line, so search the line for curly
-  // quotes.
+  // At the end of a line (an unclosed string), a curly quote in that line is the likely cause.
   const character = charAt(whole[line - 1] ?? "", column) ?? CURLY_QUOTES.exec(faulty)?.[0];
   if (character !== undefined && /[^\x20-\x7e]/.test(character)) {
     return CURLY_QUOTES.test(character)

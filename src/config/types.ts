@@ -102,7 +102,7 @@ export type BackupConfig = {
 export type TlsConfig = {
   /** Present if the cluster is its own certificate authority: how long node certificates last. */
   readonly authority?: { readonly lifetimeMs: number };
-  /** Paths of PEM files, or "" without them: programs of earlier releases rely on strings here. */
+  /** Paths of PEM files. "" if there are none, since released callers expect a string. */
   readonly certificate: string;
   readonly privateKey: string;
   /** The path of a file with further authorities that may sign client certificates. */

@@ -39,7 +39,7 @@ export function availabilityFindings(cluster: Topology): Finding[] {
   ].map(withLostData);
 }
 
-/** If a node is refused for having another data directory, replaces the advice about networks. */
+/** If peers refuse a node because its data directory has changed, rewrites the finding's fix. */
 function withLostData(finding: Finding): Finding {
   if (!finding.cause.includes(" is bound to data directory ")) return finding;
   const { command: _, runOn: __, ...rest } = finding;
@@ -69,7 +69,7 @@ function consequence({ leader, margin, majority, voters }: Topology): string {
 
 /** Findings for nodes whose logs contradict each other. Such nodes may have stopped by now. */
 function forkFindings({ members, leader }: Topology): Finding[] {
-  // Both sides of a fork report each other, so only the leader's side counts if there is one.
+  // Nodes with conflicting logs report each other, so only the leader's side is used, if any.
   const witnesses = members.filter(({ status }) => !leader || status?.leader === leader.id);
   const reported = witnesses.flatMap(({ status }) => status?.forks ?? []);
   const forks = [...new Map(reported.map((fork) => [fork.id, fork])).values()];
@@ -266,7 +266,7 @@ function downBrief(cluster: Topology, down: readonly Member[]): Pick<Finding, "b
 /** Whether the member connects to others, while none of them can connect to it. */
 function isMisplaced({ members }: Topology, member: Member): boolean {
   const others = members.filter((one) => one !== member && one.status?.linksTo !== undefined);
-  // One failing peer may be at fault itself, so it takes two, or a changed address.
+  // A single peer may be at fault itself, so this needs two peers, or a changed address.
   return (others.length > 1 || newLocation(member) !== undefined) &&
     others.every((other) => !hasConnected(other, member)) &&
     others.some((other) => hasConnected(member, other));

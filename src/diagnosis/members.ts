@@ -44,7 +44,7 @@ function evenVoters({ voters, members }: Topology): Finding[] {
 function clientAddresses(members: readonly Member[]): Finding[] {
   // Members with an expired certificate are skipped, because their address may well be right.
   const asked = members.filter((one) => one.status && one.direct && !hasExpiredCertificate(one));
-  // Members that report a fork are skipped: their answer may have been taken for another cluster's.
+  // Members that report conflicting logs are skipped: they may have been taken for another cluster.
   const wrong = asked.filter(({ id, direct, status }) =>
     !status?.forks?.length && !(direct && "answeredBy" in direct && direct.answeredBy === id)
   );

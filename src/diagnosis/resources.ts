@@ -9,7 +9,7 @@ type Status = NonNullable<Member["status"]>;
 type Found = Omit<Finding, "nodes" | "severity"> & Partial<Pick<Finding, "severity">>;
 type Rule = (id: string, status: Status) => Found | undefined;
 
-/** Event loop delay is ignored this long after a start, when one pause decides its p99. */
+/** Event loop delay is not reported this long after a start, as one pause can dominate its p99. */
 const WARM_UP_MS = 60_000;
 const REPLACE_CERTIFICATE = {
   fix: "Replace the files of the certificate and its key, and send the node SIGHUP; with systemd:",

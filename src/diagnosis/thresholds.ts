@@ -22,11 +22,11 @@ export const thresholds = {
   connectionsFew: 1_000,
   /** The difference between clocks that is reported. Less can come from request latency. */
   clockSkewMs: 2_000,
-  /** The offset from cluster time that is a warning. That time slips at each change of leader. */
+  /** A clock this far from cluster time (the replicated time for expiry) gives a warning. */
   clusterTimeOffMs: 10_000,
-  /** How long it is worth knowing that a clock was set. */
+  /** A step of a node's wall clock is reported for this long. */
   clockSetAgoMs: DAY_MS,
-  /** The remaining lifetime of a certificate that an operator has to renew. */
+  /** A certificate that needs manual renewal is reported this long before it expires. */
   certificateLeftMs: 14 * DAY_MS,
   /** A backup is overdue after this many intervals: more than 1, because making one takes time. */
   backupIntervals: 1.5,

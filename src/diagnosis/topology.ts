@@ -31,7 +31,7 @@ export class Topology {
       return leader !== undefined && isLinkBroken(member, leader) ? "cutOff" : "healthy";
     }
     const kind = healthProblemOf(member, leader)?.kind ?? "healthy";
-    // A drain does not make a full disk less urgent.
+    // A full disk is reported even for a member that is drained, joining or leaving.
     return kind === "planned" && member.status?.diskFull ? "diskFull" : kind;
   }
 
@@ -61,8 +61,7 @@ export class Topology {
   /** Whether the member has not answered, although other nodes have links with it. */
   #isUpForOthers({ id, reachable }: Member): boolean {
     const linked = this.members.filter(({ status }) => status?.linked?.includes(id));
-    // If the answering node has a link with it too, the member is frozen: links outlast that
-    // briefly.
+    // A member that is silent although the answering node has a link with it is frozen, not up.
     return !reachable && linked.length > 0 && !linked.some(({ id }) => id === this.answeredBy);
   }
 }

@@ -15,8 +15,8 @@ export type Rates = {
 };
 
 /**
- * The reads or writes of some nodes together, each between an earlier and a later status. A node is
- * left out if it lacks the counters, or has restarted in between. Undefined if none remains.
+ * Computes the combined rates of reads or writes from two status samples per node. A node is left
+ * out if it lacks the counters, or has restarted in between. Undefined if none remains.
  */
 export function ratesBetween(
   samples: readonly (readonly [earlier: Sample | undefined, later: Sample | undefined])[],

@@ -77,7 +77,7 @@ export type Finding = {
   readonly command?: string;
   /** The node on whose machine `command` must run. Absent: any machine that reaches the cluster. */
   readonly runOn?: string;
-  /** The finding in one line, for `keva status`. Absent for kinds that it leaves to the doctor. */
+  /** The finding in one line, for `keva status`. Absent if it has no such short form. */
   readonly brief?: string;
 };
 

@@ -45,7 +45,7 @@ export function upgradeFindings(members: readonly Member[]): Finding[] {
   }];
 }
 
-/** The member's version, if known. Two releases are 0.1.0, so that gets the format level too. */
+/** The member's version, if known. Two releases report 0.1.0, so their format level is added. */
 export function versionOf({ status }: Member): string | undefined {
   if (status?.version !== "0.1.0") return status?.version;
   return `0.1.0+level${status.levelMax ?? LEVEL_MIN}`;

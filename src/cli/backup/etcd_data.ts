@@ -35,7 +35,7 @@ const FIRST_PAGE_ITEMS = 16;
 const PAGE_ITEMS_MAX = 2_048;
 const PAGE_BYTES = 2 * 1024 * 1024;
 const LEASES_AT_ONCE = 64;
-/** The TTL given to a lease that has ended in etcd. Keva waits half of it after an election. */
+/** The TTL for a lease that has ended in etcd. It is short, so that its items expire soon. */
 const ENDED_TTL_MS = 1_000;
 const SHOWN_KEY_BYTES = 100;
 
@@ -66,9 +66,9 @@ class Findings {
 
 /** Reads all of etcd once; a retry needs a new reader. Its methods throw {@link CommandError}. */
 export class EtcdReader {
-  /** Values that the new cluster can read, but by default not write again. */
+  /** Values above the default size limit: clients can read them, but not write them again. */
   readonly longValues = new Findings();
-  /** Leases that had items at the revision, and have ended since. */
+  /** The number of leases that had items at the revision being read, but have ended since. */
   endedLeases = 0;
   readonly #options: EtcdReaderOptions;
   readonly #faults = new Findings();

@@ -136,8 +136,8 @@ async function openRestorable(
   const { path, chunks } = await open(context, stored);
   const { digest, mayBePipe } = valueOf(await readBackupEnd(chunks, ports.hash));
   if (digest !== undefined) return { path, chunks, digest };
-  // A restore needs the digest first, but the end of the file gave none, so the data is read twice.
-  // If the end is damaged, the first pass finds where the damage begins.
+  // A restore needs the data's digest in advance. The backup's trailer did not provide it, so a
+  // first pass over the data computes it, or finds where the file is damaged.
   const unused = checkRestorable({ ...ports, path: stored.directory });
   if (!unused.ok) throw new CommandError(describeStorageError(unused.error));
   const spool = mayBePipe ? new Spool(ports, stored.directory) : undefined;
@@ -154,7 +154,6 @@ async function openRestorable(
   }
 }
 
-/** Returns the value of `result`, or throws its error as a {@link CommandError}. */
 function valueOf<T>(result: Result<T, Pick<BackupFault, "reason" | "left">>): T {
   if (result.ok) return result.value;
   const { reason, left } = result.error;

@@ -28,9 +28,9 @@ Examples:
 
 const EXIT_CODES = { ok: 0, warning: 1, critical: 2, unknown: 3 } as const;
 const TIMEOUT_SECONDS = 10;
-/** The wait before asking again, so that an election or a node's start is not reported. */
+/** The delay before a second check, which filters out brief problems such as an election. */
 const SECOND_LOOK_AFTER_MS = 1_000;
-/** Error codes that mean that nothing answered. Any other error shows that a server runs. */
+/** The error codes for a request that got no answer. Any other code shows that a server runs. */
 const SILENCE = ["unreachable", "timeout", "connectionLost"];
 
 type Verdict = "ok" | "warning" | "critical";
@@ -41,7 +41,7 @@ type Report = Pick<Diagnosis, "findings"> & Partial<Diagnosis> & {
 };
 
 const INDENT = " ".repeat(9);
-/** Lines of at most 100 columns with the indent, unless a single word is longer. */
+/** Matches one line of word-wrapped text, so that it fits into 100 columns after `INDENT`. */
 const LINE = /\S.{0,90}(?= |$)|\S+/g;
 
 export function doctorCommand(context: Context) {

@@ -208,7 +208,7 @@ class FileSink implements Sink {
   }
 }
 
-/** Paths of devices and pipes. They are refused, because the final rename would replace them. */
+/** Matches devices and pipes, which `--file` refuses: renaming a file would replace them. */
 const DEVICE = /^\/(dev|proc)\//;
 
 function openFile(context: Context, path: string): Sink {

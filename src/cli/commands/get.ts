@@ -64,7 +64,7 @@ export function getCommand(context: Context) {
     });
 }
 
-/** Adds a line end, so that the next prompt begins on a new line. */
+/** Adds a missing final newline, so that the shell's prompt begins on a new line. */
 function wholeLine(text: string): string {
   return text.endsWith("\n") ? text : `${text}\n`;
 }

@@ -29,7 +29,7 @@ Examples:
   keva export --endpoints old:3801 | keva import --endpoints new:3801`;
 
 const PARALLEL = 32;
-/** Half of the TLS connections that one address may open at once, to leave some for others. */
+/** The limit of `--parallel`: half of the TLS handshakes that a node allows per address. */
 const PARALLEL_MAX = limits.halfOpenClientsPerAddressMax / 2;
 
 export function importCommand(context: Context) {
@@ -75,7 +75,7 @@ function parallelFrom(text: string): number {
   return Math.min(Math.max(count, 1), PARALLEL_MAX);
 }
 
-/** An item with its place in the file as text, and its number in the order of the file. */
+/** An item with its position in the file: `place` for messages, `number` for ordering. */
 type Placed = { readonly item: ItemLine; readonly place: string; readonly number: number };
 
 type ImporterOptions = {
@@ -88,9 +88,7 @@ type ImporterOptions = {
 class Importer {
   readonly #options: ImporterOptions;
   readonly #writes = new Set<Promise<void>>();
-  /**
-   * The running write of each key. Items with the same key must be stored in the order of the file.
-   */
+  /** The pending write of each key, so that items with the same key are stored in file order. */
   readonly #keys = new Map<string, Promise<void>>();
   #started = 0;
   /** The number of writes that returned an error, but may have taken effect. */

@@ -213,8 +213,8 @@ async function joinAsNew(
       name = defaultNodeName(context, ++number);
       continue;
     }
-    // Other ports are tried only if members share this machine. Otherwise the member that has this
-    // address is a former node of this machine.
+    // If the address is taken, other ports are tried only when a member runs on this machine.
+    // Otherwise the address belongs to an earlier node of this machine, and the join fails.
     if (conflict !== "address" || listen || !await hasLocalMember(context, invitation)) {
       return joined;
     }

@@ -150,8 +150,8 @@ async function redeem(
 }
 
 /**
- * Chooses the name of the new profile. It replaces only a profile of the same user in the same
- * cluster, whose token has been revoked.
+ * Chooses the name of the new profile. An existing name is reused only if that profile is for the
+ * same user and cluster.
  */
 function profileName(
   { profiles, invitation, givenName }: Attempt,

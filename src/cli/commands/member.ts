@@ -167,7 +167,7 @@ async function removalOrder(client: KevaClient, names: readonly string[]): Promi
   const { answeredBy, members } = await client.status();
   const { invitations } = await client.members();
   const known = [...members.map(({ id }) => id), ...invitations.map(({ name }) => name)];
-  // Removing an unknown name fails if it is mistyped, and succeeds if it was removed before.
+  // Names that are not listed go first, so that a mistyped one fails before anything is changed.
   for (const name of names) if (!known.includes(name)) await client.removeMember(name);
   const left = members.filter(({ id, isVoter }) => isVoter !== false && !names.includes(id));
   const down = left.filter(({ reachable }) => !reachable).map(({ id }) => id);

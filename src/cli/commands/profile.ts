@@ -191,7 +191,7 @@ function chosen(context: Context, { profile }: ProfileFlag): Profile {
   throw new CommandError('there is no current profile; run "keva login" or "keva profile use"');
 }
 
-/** A profile's values for other programs. They cannot update a profile, so this does it first. */
+/** Updates the profile from the cluster, and returns its values for programs such as curl. */
 async function valuesOf(
   context: Context,
   flags: ProfileFlag,

@@ -159,7 +159,7 @@ function report(
     );
     if (isWhole) lines.push("That holds only if no directory is an older copy of its node's data.");
   }
-  // A node that has stopped for good may not know of later members, which may still be serving.
+  // A halted or damaged node may not know of newer members, so warn that those may still serve.
   if (used.isHalted || (absent.length > 0 && used.damage !== undefined)) {
     lines.push(
       "If the other nodes still serve clients, leave them running and do not restore this: " +

@@ -251,7 +251,7 @@ async function configure(
   return { config, set };
 }
 
-/** Replaces `keva.toml` even on a full disk, because a pod has a new address at each start. */
+/** Replaces `keva.toml`, even on a full disk: a restarted pod must record its new address. */
 async function writeConfig(context: Context, path: string, text: string): Promise<void> {
   try {
     await replaceFileEvenIfFull(context.ports.disk, { path, temporary: `${path}.new` }, utf8(text));

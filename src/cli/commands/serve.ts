@@ -85,7 +85,7 @@ export type StartedNode = {
   readonly signal: AbortSignal;
 };
 
-/** How `keva init`, `keva join` and `keva replica` take part in running a node. */
+/** Callbacks and options with which `keva init`, `join` and `replica` customise `runNode`. */
 export type NodeHooks = {
   /** Observes the running node until the returned timer is cancelled. */
   readonly observe?: (node: RunningNode) => Timer;

@@ -30,12 +30,12 @@ Examples:
   keva status --endpoints host1:3801,host2:3801
   watch keva status`;
 
-/** The findings that cause exit code 1. Scripts rely on this list, so all others are notes. */
+/** The kinds of findings that make `keva status` exit with 1. Scripts rely on this list. */
 const FAILING: readonly FindingKind[] = [
   ...["noLeader", "wrongData", "disputedData", "outage", "diskStalled", "diskFull"] as const,
   ...["fork", "cutOff", "unreachable", "wrongAddress", "oneWayLink", "brokenLink"] as const,
 ];
-/** These findings are left out, because the notes on tolerance and backups cover them. */
+/** Findings that `keva status` omits, as its notes on fault tolerance and backups cover them. */
 const IMPLIED: readonly FindingKind[] = ["evenVoters", "backupMissing"];
 
 export function statusCommand(context: Context) {

@@ -195,7 +195,7 @@ function cellsOf({ name, id, roles }: TokenView): string[] {
 
 const UNITS = [["d", 86_400_000], ["h", 3_600_000], ["min", 60_000]] as const;
 
-/** Formats a duration in its largest unit only, because the clocks of the machines may differ. */
+/** Formats a duration roughly, as in "3 h". Undefined if it is less than a minute. */
 function duration(ms: number): string | undefined {
   const unit = UNITS.find(([, unitMs]) => ms >= unitMs);
   return unit && `${Math.floor(ms / unit[1])} ${unit[0]}`;
@@ -220,8 +220,8 @@ function report(context: Context, change: TokenChange, words: typeof CREATED): v
 }
 
 /**
- * What an invitation says about the cluster. The endpoints are those that this command uses, such
- * as a load balancer, and the members.
+ * Collects the cluster's name, CA certificates and endpoints for an invitation. The endpoints are
+ * the members' addresses plus those that this command uses, such as a load balancer.
  */
 async function describeCluster(
   context: Context,

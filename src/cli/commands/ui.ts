@@ -53,7 +53,7 @@ export function uiCommand(context: Context) {
     );
 }
 
-/** Tries a request first: a wrong address, authority or token is easier to fix in a terminal. */
+/** Sends a test request, so that a wrong address, CA or token is reported in the terminal. */
 async function checkAccess(
   context: Context,
   target: ClusterTarget,

@@ -87,8 +87,8 @@ export function watchCommand(context: Context) {
 }
 
 /**
- * Returns the program to run: the words after the prefix and `--`. A single argument is always the
- * prefix, as in `-- -prefix`, and such a prefix is followed by a second `--`.
+ * Returns the program and its arguments from `keva watch PREFIX -- PROGRAM…`, if any. A prefix that
+ * begins with a hyphen needs `--` twice: `keva watch -- -prefix -- PROGRAM…`.
  */
 function commandIn({ args }: Context, [, ...rest]: readonly string[]): string[] | undefined {
   if (rest.length === 0) return undefined;

@@ -16,7 +16,7 @@ import { lookUpCandidates } from "./lookup.ts";
 import { cursorContextOf } from "./cursor_context.ts";
 import { parseTypedLine, type Quote, type Shell } from "./typed_line.ts";
 
-/** Loads the definitions of the commands. To save time, only `first` if that is a command. */
+/** Loads the definition of the command named `first`, or of all if there is no such command. */
 export type LoadCommands = (first: string) => Promise<Command>;
 
 export type CompletionRequest = {

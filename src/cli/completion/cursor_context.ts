@@ -33,7 +33,7 @@ export type CursorContext = {
   readonly allowsHyphen: boolean;
   /** Whether the command connects to a cluster. */
   readonly isClient: boolean;
-  /** The options on the whole line, by the names of their attributes. "" if one has no value. */
+  /** The values of all options on the line, keyed as in `tokenFile`. "" for a boolean flag. */
   readonly options: Readonly<Record<string, string>>;
 };
 

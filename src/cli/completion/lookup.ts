@@ -12,7 +12,7 @@ import type { Candidate, CursorContext } from "./cursor_context.ts";
 const INVISIBLE = /(?! )[\p{C}\p{Z}]/u;
 
 const SLASH = 0x2f;
-/** Keys per request. Keys that share a folder give one candidate, so more would be wasted. */
+/** Keys per list request. It is small, as all keys in one folder give only one completion. */
 const PAGE_ITEMS = 50;
 
 /** Collects candidates until the first failure or the timeout, and returns those found. */
@@ -38,7 +38,7 @@ export async function lookUpCandidates(
   return [...found.values()];
 }
 
-/** A context that prints no messages and, lacking `finishing`, does not update the profile. */
+/** Returns a context that prints no messages and starts no background update of the profile. */
 function quiet({ finishing: _, ...context }: Context): Context {
   const send = () => Promise.resolve();
   const stderr = { isTerminal: false, colour: false, closed: false, write: () => {}, send };

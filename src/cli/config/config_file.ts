@@ -48,7 +48,7 @@ export function parseConfig(
   return loaded.value;
 }
 
-/** Opens the log for errors in the configuration, in the format that the configuration sets. */
+/** Opens a log for use before the configuration is validated, in the configured log format. */
 export function openStartupLog(context: Context, flags: ConfigFlags): Log {
   const path = flags.configFile ?? context.env["KEVA_CONFIG_FILE"] ?? CONFIG_FILE;
   let text = "";
@@ -80,9 +80,9 @@ export type NodeFlags = ConfigFlags & {
 };
 
 /**
- * Returns flags that select the `keva.toml` in the data directory, if that file applies. One from
- * `keva init` or `keva join` applies if the chosen file is missing or does not list this node; any
- * other only if there is no other file. So the same command can start every node.
+ * Returns flags that select the `keva.toml` in the data directory, or undefined if it is not used.
+ * If `keva init` or `keva join` wrote it, it is used unless the usual configuration file lists this
+ * node. Otherwise it is used only if no other file exists or is named.
  */
 export function configInDataDirectory(
   context: Context,

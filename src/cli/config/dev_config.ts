@@ -93,7 +93,7 @@ export function devNodes(context: Context, cluster: DevCluster): DevNode[] {
   return everyNode(context, cluster).filter((node) => !disk.exists(removalMark(node)));
 }
 
-/** Chooses name and ports for a new node. Those of removed nodes, whose data stays, are skipped. */
+/** Chooses a name and ports for a new node that no present or removed node has used. */
 export function nextDevNode(
   context: Context,
   cluster: DevCluster,

@@ -87,7 +87,7 @@ export async function loadNodeKeys(
   };
 }
 
-/** When one of these files changes, the node reloads the keys. */
+/** Returns the files that a node watches in order to reload its keys when one changes. */
 export function watchedKeyFiles(context: Context, config: Config, flags: ConfigFlags): string[] {
   if (!usesNodeKeys(config)) return [];
   return [configPath(context, flags), ...authorisedFiles(config), keyPath(config)];

@@ -21,7 +21,7 @@ export class Reloader {
     this.#stopSignal = context.onSignal("SIGHUP", () => this.#reload?.());
   }
 
-  /** Records the files before the node reads them, to miss no change. Waits if a read hangs. */
+  /** Records each file's content. Call it before the node reads them, to miss no change. */
   async prepare(): Promise<void> {
     for (const group of this.#groups) await group.haveChanged();
   }

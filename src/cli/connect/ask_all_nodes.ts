@@ -80,7 +80,7 @@ async function askMember(asking: Asking, url: string, namedBy: ClusterStatus): P
   const answer = await send(`${url}/v1/authority`, { signal, redirect: "error" }).catch(() => null);
   const found = (await answer?.json().catch(() => null))?.origin;
   if (typeof found === "string" && found !== origin) return foreign(url);
-  // Without a built-in authority, a cluster tells strangers no origin, so any answer must do.
+  // The origin may be unknown (no built-in CA), so any answer but a 5xx error gets the token.
   const token = answer !== null && answer.status < 500 ? target.token : undefined;
   return await ask({ ...asking, target: { ...target, token } }, url);
 }
@@ -104,7 +104,7 @@ function merged(answers: ReadonlyMap<string, Answer>, firstUrl: string): Cluster
     const answer = answers.get(url);
     const direct = answer &&
       directOf(answer instanceof KevaError || isOwn(answer) ? answer : foreign(url));
-    // Answers come at different times, which under load looks like lag, so the smallest lag counts.
+    // Nodes answer at different times, which can look like lag, so the smallest value is used.
     const lags = views.filter((view) => view === newest || leaderAmong(view.members)?.status)
       .flatMap(reportIn).flatMap(({ lag }) => lag ?? []);
     const behind = status === undefined ? null : Math.max(0, commit - status.applied);

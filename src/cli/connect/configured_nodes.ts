@@ -32,7 +32,7 @@ export function configuredEndpoints(context: Context, first?: string): string[] 
     .map(({ address, userPort }) => `${scheme}://${hostAndPort(address, userPort)}`);
 }
 
-/** The variable or file that client commands follow here instead of the current profile, if any. */
+/** Names the variable or local `keva.toml` that overrides the current profile, if any. */
 export function sourceOverridingProfile(context: Context, profile: string): string | undefined {
   const { env, ports: { disk } } = context;
   const variable = ["KEVA_ENDPOINTS", "KEVA_CONFIG_FILE", "KEVA_TOKEN", "KEVA_TOKEN_FILE"]

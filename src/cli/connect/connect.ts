@@ -37,7 +37,7 @@ export type ConnectOptions = TokenFlags & TlsFlags & {
   readonly profile?: string | undefined;
   /** Seconds. */
   readonly timeout: number;
-  /** Update the profile first, because the command may retire the authority that it trusts. */
+  /** Update the profile before the command runs, which may retire the CA that it trusts. */
   readonly updatesFirst?: boolean;
 };
 
@@ -156,7 +156,7 @@ export async function findTarget(
   const unpinned = { ...given, trust: local ?? given.trust };
   if (profile === undefined || (local && !isOfSameCluster(local, profile))) return unpinned;
   const secret = new Secret(profile.token);
-  // A token would override a client certificate's name, so only a named profile adds one then.
+  // With a client certificate, the profile's token is sent only if the user named the profile.
   const own = given.trust?.own === undefined || named !== undefined ? secret : undefined;
   if (others === null) {
     const target = { ...given, token: given.token ?? own };
@@ -181,7 +181,7 @@ async function configuredTrust(
   return made.ok ? made.value : undefined;
 }
 
-/** Whether both trust the same authority. During a rotation, either may know a second one. */
+/** Whether the TLS settings and the profile share a CA. During a rotation, either may have two. */
 function isOfSameCluster({ authorities = "" }: ClientTls, { authority }: Profile): boolean {
   return areCertificatesAmong(authorities, authority) ||
     areCertificatesAmong(authority, authorities);
@@ -230,7 +230,7 @@ async function atProfile(
   return { ...target, trust: trust?.authorities === undefined ? pinned : trust };
 }
 
-/** For endpoints not taken from the profile: TLS settings that accept only its cluster, if any. */
+/** TLS settings that trust only the profile's CA. Undefined if they do not suit `target`. */
 function pinnedFor(
   context: Context,
   target: ClusterTarget,
@@ -255,7 +255,7 @@ type GivenEndpoints = {
   readonly profile: Profile | undefined;
 };
 
-/** Parses endpoints. The default scheme is https if TLS is expected or the profile has them so. */
+/** Parses endpoints. They default to https if TLS is expected or the profile has them as https. */
 function givenEndpoints(
   context: Context,
   { text, options, expectsTls, profile }: GivenEndpoints,
@@ -282,7 +282,7 @@ function ownClusterOnly(context: Context, profile: Profile): (send: Fetch) => Fe
   return (send) => async (input, init) => {
     const endpoint = new URL(String(input)).origin;
     if (!origins.has(endpoint)) {
-      // Close the connection: if the client reused it unawares, a lost write could look refused.
+      // The probe closes its connection: a write that failed on a reused one could look unsent.
       const probe = { headers: { connection: "close" }, signal: init?.signal ?? null };
       const answer = await send(`${endpoint}/v1/authority`, probe);
       if (answer.status >= 500) return answer; // so that the client tries another node

@@ -30,7 +30,7 @@ export type LoginInvitation = Pick<UserInvitation, "origin" | "name" | "secret">
   readonly endpoints: readonly string[];
   /** The certificates that clients trust, as PEM. Empty without TLS. */
   readonly authority: string;
-  /** The authority is not the built-in one, so it may also sign for other servers. */
+  /** True if `authority` is not the cluster's own CA, and so may also sign for other servers. */
   readonly isExternal?: boolean;
 };
 

@@ -146,7 +146,7 @@ async function newAuthority(
   if (newest === undefined) return {};
   const authority = certificatesText(all);
   const at = derCertificatesIn(profile.authority).findIndex((one) => bytesEqual(one, newest));
-  // A node that is cut off may have missed the beginning of a rotation, or its end.
+  // The answer is ignored if it is from a node that missed the start or end of a CA rotation.
   const isBehind = at > 0 || (at === 0 && !areCertificatesAmong(authority, profile.authority));
   // The origin (cluster id) is updated too, since a restore at the same addresses changes it.
   return isBehind ? {} : { authority, ...typeof origin === "string" && { origin } };

@@ -31,7 +31,7 @@ export type Profile = {
   readonly members: readonly string[];
   /** The certificates of the trusted authority, as PEM. Empty without TLS. */
   readonly authority: string;
-  /** The authority is not the built-in one, so it may also sign for other servers. */
+  /** True if `authority` is not the cluster's own CA, and so may also sign for other servers. */
   readonly isExternal: boolean;
   /** The hash of the invitation's secret, by which a repeated login finds this profile. */
   readonly invitation: string;

@@ -37,9 +37,7 @@ export class BufferedOutput {
     this.#options = options;
   }
 
-  /**
-   * Resolves when the buffer has room for more. Rejects if an earlier text could not be written.
-   */
+  /** Buffers `text`, and resolves when there is room for more. Rejects if output has failed. */
   async write(text: string): Promise<void> {
     this.#buffered.push(text);
     this.#bufferedCharacters += text.length;

@@ -82,7 +82,7 @@ export class ItemReader {
       ? this.#isFirst && looksLikeBase64(key, value)
       : fromStrictBase64(String(key)) !== null;
     if (!isUnclear) return parseItem(item);
-    // The first release exported text with a content type and no revision, so that only warns.
+    // Exports of the first release have a content type and no revision, and are taken as text.
     if (revision !== undefined || !("contentType" in fields)) return err(UNCLEAR);
     this.#warn(TAKEN_AS_TEXT);
     return parseItem(item);

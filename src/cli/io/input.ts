@@ -52,7 +52,7 @@ export async function readWholeInput(context: Context, source: InputSource): Pro
   return concat(chunks);
 }
 
-/** Reads an invitation from `--file`, or from the arguments, into which pasting may split it. */
+/** Reads an invitation from `--file`, or joins it from the arguments if pasting has split it. */
 export async function readInvitation<T>(
   context: Context,
   { words, file }: { readonly words: readonly string[]; readonly file: string | undefined },

@@ -21,8 +21,8 @@ export class IncompleteCleanupError extends CommandError {
 const TIMEOUT_MS = 8_000;
 
 /**
- * Runs `work`, which a signal aborts. The error then is "interrupted; " and `left`, which says what
- * state remains, unless an {@link IncompleteCleanupError} says that instead.
+ * Runs `work`, and aborts it on SIGINT, SIGTERM or SIGHUP. It then fails with "interrupted; LEFT",
+ * where `left` (or an {@link IncompleteCleanupError}) describes what remains on disk.
  */
 export async function runInterruptibly<T>(
   context: Context,

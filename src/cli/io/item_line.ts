@@ -20,7 +20,7 @@ export type ItemLine = {
 /** The longest line: JSON takes up to six bytes per byte of the value, plus the other fields. */
 export const LINE_BYTES_MAX = 6 * limits.valueBytesCeiling + 64 * 1024;
 
-/** A shorter key and value are never guessed to be base64, since they may be valid by chance. */
+/** The least length of key plus value for guessing base64. Short text is often valid by chance. */
 const ENCODED_LENGTH_MIN = 8;
 
 const TEXT_EXPECTED = "it must be text in quotes";

@@ -1,6 +1,4 @@
-/**
- * Reads a sequence of JSON values. Each is on one line, or formatted over several lines.
- */
+/** Reads a sequence of JSON values. Each is on one line, or formatted over several lines. */
 
 import { usageError } from "../error.ts";
 import type { Line } from "./lines.ts";
@@ -54,10 +52,7 @@ function parsed(text: string): unknown {
   }
 }
 
-/**
- * The number of opened minus that of closed brackets outside of strings. Minus infinity if a string
- * does not end on the line.
- */
+/** Counts the brackets that a line of JSON leaves open. -Infinity if a string is not closed. */
 function bracketsLeftOpen(line: string): number {
   let count = 0;
   for (let at = 0; at < line.length; at++) {

@@ -46,7 +46,7 @@ export async function* readLines(
   yield* complete(new Uint8Array(0));
 }
 
-/** Converts text to UTF-8 without a byte order mark. PowerShell writes UTF-16 or such a mark. */
+/** Converts UTF-16 to UTF-8 and drops a byte order mark, since PowerShell writes both. */
 async function* asUtf8(
   chunks: AsyncIterable<Uint8Array>,
 ): AsyncGenerator<Uint8Array, void, void> {

@@ -44,7 +44,7 @@ export function seedOption() {
   ).argParser<string[]>((value, all) => [...all ?? [], value]);
 }
 
-/** Converts the values of `seedOption` to the setting that they stand for. */
+/** Turns the `--seed` flags into the equivalent `--set cluster.seeds=…`. */
 export function withSeedsSetting<T extends { set: string[]; seed?: string[] | undefined }>(
   options: T,
 ): T {
@@ -224,7 +224,7 @@ export function clientWriteOptions(
   };
 }
 
-/** A parser for arguments. By default it accepts up to 15 digits, as a revision has. */
+/** Returns a parser for whole numbers from `min` to `max`. `complaint` is its error message. */
 export function wholeNumberParser(
   complaint: string,
   { min = 0, max = 1e15 - 1 } = {},

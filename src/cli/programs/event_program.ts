@@ -35,7 +35,7 @@ export class EventProgram {
     this.#run = run;
   }
 
-  /** Runs the program for an event. Later events wait in the node's history, not in memory here. */
+  /** Runs the program for one event of the watch, and resolves when the program has ended. */
   async handle(event: WatchEvent, signal: AbortSignal): Promise<void> {
     if (event.kind === "reset") {
       warn(

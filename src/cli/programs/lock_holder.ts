@@ -192,7 +192,7 @@ class Holder {
     }
   }
 
-  /** Says whom we wait for. Ordinary waiting is shown only on a terminal, as cron would mail it. */
+  /** Prints the key ahead in the lock's queue; normally only on a terminal, as cron mails it. */
   #reportWait({ key, lease }: Listed): void {
     const { stderr } = this.#context;
     if (lease === undefined) {
@@ -260,8 +260,8 @@ class Holder {
   }
 
   /**
-   * If the lock is lost, tries to keep the next holder out until `signal` aborts. That can work
-   * because a lock counts as lost before its lease expires.
+   * Once the lock counts as lost, tries to renew or retake it until `signal` aborts, so that no
+   * other holder starts while the program still runs. The lease may not have expired yet.
    */
   async #keepOthersWaiting(client: KevaClient, signal: AbortSignal): Promise<void> {
     await untilAnyAborted((this.#lock as Lock).signal, signal);

@@ -33,12 +33,12 @@ export function allowsLogin({ access, tls }: Config): boolean {
 }
 
 /**
- * Adds the rules of the role admin, unless a restored backup has tokens and rules. If it has only
- * tokens, their rules may have been in files, and without a policy they could do everything.
+ * Adds the policy rules for the role admin, unless a restored backup brought both tokens and rules.
+ * Tokens alone are not enough, because without any rule they could do everything.
  */
 export async function addFirstPolicy(node: NodeClient): Promise<void> {
   const { client } = node;
-  // A new cluster raises its format level by itself only once, which a crash may have prevented.
+  // Enables the newest data format, in case a crash kept the new cluster from doing so itself.
   await client.finishUpgrade(callOptions(node));
   const { missing, others } = await rulesOf(node);
   if (others > 0 && (await client.tokens(callOptions(node))).length > 0) return;
@@ -57,7 +57,7 @@ export type FirstNode = NodeClient & {
   readonly config: Config;
   /** The intended size of the cluster. */
   readonly nodes: number;
-  /** The node keeps running, so it can wait for the quorum that a grown cluster may lack. */
+  /** Whether to retry while the cluster is unavailable. True if the node keeps running. */
   readonly waits: boolean;
 };
 
@@ -109,7 +109,7 @@ function machines(count: number): string {
   return count === 1 ? "one more machine" : `${count} more machines`;
 }
 
-/** Returns the earlier invitation while it is open, and a new one only for a lone node. */
+/** Returns the invitation for `keva join`: the open one, or a new one if no node has joined. */
 async function joinInvitation(
   context: Context,
   node: FirstNode,
@@ -141,7 +141,7 @@ async function untilListed({ ports: { clock } }: Context, node: FirstNode): Prom
   }
 }
 
-/** Returns the earlier invitation while it is open, and a new one only before the first login. */
+/** Returns the invitation for `keva login`: the open one, or a new one if there is no admin. */
 async function loginInvitation(
   { ports: { hash, clock } }: Context,
   node: FirstNode,

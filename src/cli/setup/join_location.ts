@@ -125,7 +125,7 @@ export type LocationSearch = JoinOptions & {
   readonly log: Ports["log"];
   /** Ports that the cluster has refused. */
   readonly refused: readonly number[];
-  /** Added to the first port tried, so that nodes starting together on a machine differ. */
+  /** Added to the first port tried, so that nodes joining at once on a machine do not collide. */
   readonly portOffset: number;
 };
 
@@ -163,7 +163,7 @@ async function joinHost(context: Context, search: LocationSearch): Promise<strin
   const seeds = config.cluster.seeds ?? [];
   const found = await findOwnAddress({ ports, invitation, seeds, location, timeoutMs });
   if (!found.ok) throw new CommandError(found.error.reason);
-  // The name of the inviting node may stand for a loopback address on its own machine.
+  // A loopback result means that the inviting node is on this machine, so its host is used.
   return isLoopback(found.value) ? location.host : found.value;
 }
 

@@ -17,7 +17,7 @@ import { resolveHost } from "../config/config_file.ts";
 
 export type PortPair = Pick<Location, "peerPort" | "userPort">;
 
-/** The manual uses these ports. Every user may listen on them. */
+/** The default ports of a new node. They are above 1023, so they need no root. */
 export const DEFAULT_PORTS: PortPair = { peerPort: 3811, userPort: 3801 };
 
 const PORTS_TRIED_MAX = 100;
@@ -95,7 +95,7 @@ export async function isThisMachine(context: Context, host: string): Promise<boo
   return found.some((one) => isLoopback(one) || own.includes(normalizeHost(one)));
 }
 
-/** Empty if `name` is no host name, or has no address. */
+/** Resolves a host name to its addresses. Empty if `name` is invalid or cannot be resolved. */
 export async function addressesOfName(context: Context, name: string): Promise<string[]> {
   return parseHost(name) === null ? [] : await resolveHost(context, name).catch(() => []);
 }
@@ -141,7 +141,7 @@ export async function listenProblem(
   throw new CommandError(`cannot listen for clients: ${error.reason}; see --address and --listen`);
 }
 
-/** Null if this process can listen on the port. */
+/** Tries to listen on the port, and returns the error, or null if that works. */
 export async function listenError(
   network: Network,
   host: string,

@@ -176,7 +176,7 @@ export function checkAddressFlags({ self }: Config, flags: NewNodeFlags, configF
   );
 }
 
-/** Checks all that the node needs, so that no member is made that cannot start. */
+/** Checks address, TLS files, policy files and client port before the node becomes a member. */
 export async function checkNodeCanStart(context: Context, config: Config): Promise<void> {
   const { self } = config;
   if (isWildcard(self.address)) {

@@ -33,7 +33,7 @@ const NODE_REQUESTS = [
   ["start", "start a node that has ended"],
 ] as const;
 
-/** The highest first port with which the ports of five nodes are still valid. */
+/** The highest `--port` that leaves room for the client and peer ports of five nodes. */
 const PORT_MAX = 65_535 - 20;
 
 export function devCommand(context: Context) {

@@ -83,9 +83,7 @@ async function piped(context: Context, runLine: RunLine): Promise<void> {
   }
 }
 
-/**
- * The words of a line. As in scripts for other shells, it may be a comment or begin with `keva`.
- */
+/** Splits a line into words, without a leading `keva`. A `#` comment gives no words. */
 function commandOf(line: string): Result<string[], string> {
   if (line.trimStart().startsWith("#")) return ok([]);
   const words = splitWords(line);
