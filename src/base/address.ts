@@ -15,7 +15,7 @@ export function parseHost(text: string): string | null {
   if (isIpv6(text)) return text;
   const name = withoutDot(text);
   const labels = name.split(".");
-  // Resolvers turn "3801", "127.1" and "010.0.0.1" into unexpected addresses, so these are refused.
+  // Numeric hosts must be full IPv4 addresses, as resolvers read "127.1" or "3801" in odd ways.
   if (labels.every((label) => NUMBER.test(label))) {
     return isIpv4(text) ? text : null;
   }
@@ -41,10 +41,7 @@ function withoutDot(name: string): string {
   return name.endsWith(".") ? name.slice(0, -1) : name;
 }
 
-/**
- * Whether only this machine can reach the address. For names, this is certain only if they are
- * reserved for loopback (RFC 6761). The addresses of other names can change after the check.
- */
+/** Whether `host` is a loopback address, or a name that RFC 6761 reserves for loopback. */
 export function isLoopback(host: string): boolean {
   const name = normalizeHost(host);
   return name === "localhost" || name.endsWith(".localhost") || name === "::1" ||

@@ -14,7 +14,7 @@ const SCHEME = /^([a-z][a-z0-9+.-]*):\/\/(.*)$/is;
 const BUCKET = /^[a-z0-9][\w.-]{1,253}[a-z0-9]$/i;
 const KEY_LENGTH_MAX = 800;
 
-/** Parses a path or an `s3://` URL. An error is worded to follow the name of the setting. */
+/** Parses a path or an `s3://` URL. An error text omits its subject, as in "must be a path". */
 export function parseBackupLocation(text: string): Result<BackupLocation, string> {
   const [, scheme, rest = ""] = SCHEME.exec(text) ?? [];
   const shown = `"${printableText(text.slice(0, 64))}"`;

@@ -246,9 +246,7 @@ export class ByteWriter {
     return pieces;
   }
 
-  /**
-   * The bytes written so far. They belong to the caller; the writer continues with a new buffer.
-   */
+  /** Returns the bytes written so far for the caller to keep, and starts a new buffer. */
   finish(): Uint8Array {
     const bytes = this.view();
     this.#buffer = EMPTY; // most writers are used once, so the next buffer is allocated on demand
@@ -352,9 +350,7 @@ export class ByteReader {
     return this.#bytes.subarray(offset, this.#offset);
   }
 
-  /**
-   * A view of the next `length` bytes. It keeps the whole input in memory, so copy what you store.
-   */
+  /** Reads `length` bytes as a view, which keeps the whole input in memory. Copy it to store it. */
   raw(length: number): Uint8Array {
     const at = this.#take(length);
     if (this.#memory === null) return this.#bytes.subarray(at, at + length);
@@ -456,7 +452,7 @@ export function latin1Bytes(text: string): Uint8Array {
   return bytes;
 }
 
-/** Undefined when `text` is not base64. */
+/** Decodes base64. Returns undefined if `text` is not valid. */
 export function fromBase64(text: string): Uint8Array | undefined {
   try {
     return Uint8Array.fromBase64(text);

@@ -21,7 +21,7 @@ export type RefreshFiles = (again: () => void) => Promise<void>;
 
 type Copy = { readonly bytes: Uint8Array; readonly permissions: FilePermissions | undefined };
 
-/** The timeout of one file operation. It is shorter than a client's timeout for a reload. */
+/** The timeout of one file operation, short enough to answer a reload request in time. */
 const TIMEOUT_MS = 3_000;
 
 export class FileCopies implements FileReader {
@@ -29,7 +29,7 @@ export class FileCopies implements FileReader {
   readonly #files: () => readonly CopiedFile[];
   #copies = new Map<string, Copy | DiskError>();
   #running = Promise.resolve();
-  /** The refresh that follows the running one. All callers share it. */
+  /** The refresh that is queued behind the running one. Callers in the meantime share it. */
   #next: Promise<void> | null = null;
   #again: (() => void) | null = null;
 
@@ -38,7 +38,7 @@ export class FileCopies implements FileReader {
     this.#files = files;
   }
 
-  /** Set if a file did not answer in the last refresh. Reading its copy throws this error. */
+  /** The error of a file whose read timed out in the last refresh, if there is one. */
   get hang(): HangError | undefined {
     return this.#copies.values().find((copy) => copy instanceof HangError);
   }

@@ -35,8 +35,8 @@ export type HealthProblem = {
 };
 
 /**
- * The most serious problem of a member, or null. `leader` is the member that leads, with its report
- * if there is one. Without a leader, no member is to blame for having no link with it.
+ * Returns a member's most serious problem, or null. Its connection to the leader is checked only if
+ * `leader` is given.
  */
 export function healthProblemOf(
   { id, status }: ReportedMember,
@@ -57,7 +57,7 @@ export function healthProblemOf(
   return status.diskFull ? { kind: "diskFull", text: "has a full disk" } : null;
 }
 
-/** Whether clients should use a member. With a full disk it still reads, and forwards writes. */
+/** Whether clients should use a member: it is healthy, or its only problem is a full disk. */
 export function servesClients(member: ReportedMember, leader: ReportedMember | undefined): boolean {
   const problem = healthProblemOf(member, leader);
   return problem === null || problem.kind === "diskFull";

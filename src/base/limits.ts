@@ -16,7 +16,7 @@ export const limits = {
   valueBytesCeiling: 8 * MIB,
   /** Content type stored with a value. Longer: 400, effect none. */
   contentTypeBytesMax: 255,
-  /** Checks plus mutations per command at format level 1 and over HTTP. More: 400, effect none. */
+  /** Checks plus mutations per HTTP request, or format level 1 command. More: 400, effect none. */
   operationsPerCommandMax: 128,
   /** Checks plus mutations in one command from format level 2 on. Deno KV needs this many. */
   operationsPerLargeCommandMax: 1_100,
@@ -36,9 +36,7 @@ export const limits = {
   transactionBytesMax: 16 * MIB,
   transactionResultBytesMax: 2 * MIB,
 
-  /**
-   * Records (tokens and policy rules) of the cluster, and the size of one. More: 507, effect none.
-   */
+  /** Stored tokens, policy rules and similar records, and their sizes. More: 507, effect none. */
   recordsMax: 10_000,
   recordNameBytesMax: 256,
   recordBodyBytesMax: 4 * KIB,
@@ -68,7 +66,7 @@ export const limits = {
   loginAuthorityBytesMax: 16 * KIB,
   /** Endpoints in a user's invitation or in a profile. Further ones are left out. */
   profileEndpointsMax: 32,
-  /** Cache of verified tokens. Full: it is emptied, and tokens are verified again. */
+  /** Verified tokens that are cached. More: the cache is emptied. */
   knownTokensMax: 1_024,
   /** How long a change of tokens or policy waits until all reachable members have applied it. */
   recordChangeWaitMs: 1_000,
@@ -91,9 +89,7 @@ export const limits = {
   policyRulesMax: 5_000,
   /** One policy file. Larger: refused. */
   policyFileBytesMax: 1 * MIB,
-  /**
-   * Cache of the permissions of callers. Full: it is emptied, and permissions are computed again.
-   */
+  /** Callers whose permissions are cached. More: the cache is emptied. */
   knownCallersMax: 1_024,
 
   /** Nodes of one cluster. More: the configuration or the new node is refused. */
@@ -103,8 +99,8 @@ export const limits = {
   /** A surplus `keva replica` is removed after this long without a DNS entry or a connection. */
   replicaGoneMs: 30_000,
   /**
-   * How long an administrative request may have waited in this node if it lacks `Keva-As-Of` (the
-   * revision that its caller knew). Later, the caller may have given up: 503, effect none.
+   * How long an administrative request without a `Keva-As-Of` header may wait in this node. Longer:
+   * 503, effect none, because its caller may have given up.
    */
   adminWaitMsMax: 1_000,
   /** How long an invitation for a new node is valid, in cluster time. */
@@ -172,9 +168,9 @@ export const limits = {
   /** Items that a range read examines, and changes that it indexes or counts, in one loop turn. */
   rangeItemsPerTurnMax: 256,
   rangeChangesPerTurnMax: 2_048,
-  /** The items that one request keeps in memory. More: they are read again while they are sent. */
+  /** Result items that one request keeps in memory. More: they are read again while being sent. */
   keptItemsMax: 1_000,
-  /** The items of a range that is not sorted by key, which are all in memory. More: 400. */
+  /** A range read that is not sorted by key is sorted in memory, up to this size. More: 400. */
   sortedItemsMax: 10_000,
   sortedBytesMax: 16 * MIB,
   /**
@@ -191,21 +187,19 @@ export const limits = {
   leaderlessMsMax: 3_000,
   /** Changes that one stream of etcd watches examines in one loop turn. */
   streamChangesPerTurnMax: 8_192,
-  /** What one watch may read in one loop turn. A single larger value is still sent. */
+  /** Changes and bytes that one watch reads per loop turn. A single larger value is still sent. */
   watchChangesPerTurnMax: 1_024,
   watchBytesPerTurnMax: 256 * KIB,
   /** Watches woken in one loop turn. The others follow in later turns, between other work. */
   watchesWokenPerTurnMax: 32,
-  /** A watch without changes gets its current position this often. */
+  /** An idle watch is sent a progress event with the current revision this often. */
   watchProgressIntervalMs: 10_000,
   /** An idle watch of single keys gets a keep-alive message this often. */
   keyWatchQuietMs: 5_000,
   /** Open watches of this node's readiness, which need no credentials. More: 503. */
   readinessWatchesMax: 1_024,
 
-  /**
-   * One page of a list, in items and in bytes of keys and values. A single larger item still fits.
-   */
+  /** The items and bytes in one page of a list. A single larger item is still returned. */
   listItemsMax: 1_000,
   listBytesMax: 1 * MIB,
 
@@ -234,9 +228,7 @@ export const limits = {
 
   /** One frame between nodes. Larger: the link is closed before memory is allocated. */
   peerFrameBytesMax: 16 * MIB,
-  /**
-   * Frames queued for one peer. More: messages are dropped and counted, and Raft sends them again.
-   */
+  /** Frames queued for one peer. More: messages are dropped, and Raft sends them again. */
   peerQueueFramesMax: 8_192,
   peerQueueBytesMax: 64 * MIB,
   /** Accepted links that have not finished their handshake, in total and per address. */
@@ -264,8 +256,8 @@ export const limits = {
   snapshotBlockBytes: 128 * KIB,
 
   /**
-   * Longer values are processed in several turns of the event loop, and copied as rarely as
-   * possible. The system may take 5 ms to provide memory for one MiB.
+   * Bytes of a large value that are processed in one event loop turn. Larger values are also copied
+   * as rarely as possible, because allocating one MiB may take 5 ms.
    */
   turnBytesMax: 256 * KIB,
 
@@ -278,7 +270,7 @@ export const limits = {
    */
   walRoomBytes: 256 * KIB,
   walRoomFrameBytesMax: 16 * KIB,
-  /** Disk space reserved for votes on a full disk, enough for a few hundred elections. */
+  /** Disk space set aside so that Raft votes can still be stored when the disk is full. */
   walReserveBytes: 64 * KIB,
 
   /**
@@ -293,9 +285,8 @@ export const limits = {
   headerBytesMax: 16 * KIB,
   connectionsMax: 4_096,
   /**
-   * Client connections from one IP address: half of all, so that one address cannot lock out the
-   * others. An API server of Kubernetes opens 60, and one more for each custom resource type;
-   * several may share an address.
+   * Client connections from one IP address: half of `connectionsMax`, so that one address cannot
+   * lock out the rest. This fits several Kubernetes API servers, which open 60 or more each.
    */
   connectionsPerAddressMax: 2_048,
   /**
@@ -310,7 +301,7 @@ export const limits = {
   halfOpenClientsMax: 512,
   halfOpenClientsPerAddressMax: 256,
   clientHandshakeTimeoutMs: 5_000,
-  /** The certificates that a client sends, and the signatures that are checked. More: ignored. */
+  /** Certificates read from a client's TLS chain, and signatures checked in it. More: ignored. */
   clientChainCertificatesMax: 32,
   clientChainSignaturesMax: 32,
   /**
@@ -391,10 +382,10 @@ export const limits = {
   /** Default for `limits.request_timeout_ms`, and the most that one request may ask for. */
   requestTimeoutMs: 5_000,
   requestTimeoutMsMax: 60_000,
-  /** How long a readiness probe waits for its read round. */
+  /** How long a readiness probe waits for the leader to confirm a linearizable read. */
   readyTimeoutMs: 1_000,
   /** If a sync of the log takes longer, the node reports a stalled disk and is not ready. */
   diskStallMs: 2_000,
-  /** A successful sync proves for this long that the disk works, so no new probe is needed. */
+  /** After a successful sync, health checks trust the disk this long without testing it again. */
   diskProofMs: 50,
 } as const;

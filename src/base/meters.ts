@@ -5,7 +5,6 @@
 
 import { assert } from "./assert.ts";
 
-/** A snapshot of a histogram. */
 export type Distribution = {
   /** The inclusive upper bound of each bucket. One more bucket holds the values above the last. */
   readonly bounds: readonly number[];

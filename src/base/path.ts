@@ -6,7 +6,7 @@ const PATH_LENGTH_MAX = 1024;
 const SHELL_SYNTAX = /^~|\$(?=[\w{(])/;
 const QUOTES = /^["'“”‘’`]|["'“”‘’`]$/;
 
-/** Returns what is wrong with `path`, as text that follows the setting's name, or null. */
+/** Returns why `path` is invalid, as in "is an empty path", or null if it is valid. */
 export function pathProblem(path: string): string | null {
   if (path === "") return "is an empty path";
   if (path.length > PATH_LENGTH_MAX) {

@@ -92,8 +92,8 @@ export interface Process {
    */
   memoryLimitBytes?(): number | undefined;
   /**
-   * How many more files and sockets this process may open, at most `enough`. It finds out by
-   * opening them, so ask for many only at the start, when nothing else needs a file.
+   * Counts how many more files this process may open, up to `enough`, by opening them. So pass a
+   * large number only at startup, when nothing else needs a file descriptor.
    */
   spareFiles(enough: number): number;
   /** Schedules a full garbage collection, and the return of unused memory to the system. */
@@ -142,7 +142,7 @@ export type FilePermissions = {
  * directory.
  */
 export interface Disk {
-  /** The file must exist for `read` and `write` (which also reads), and must not for `create`. */
+  /** Opens an existing file to `read` or `write` (which also reads), or a new one to `create`. */
   open(path: string, mode: OpenMode): DiskFile;
   /** Whole content of a small file (identity, configuration). */
   read(path: string, sizeBytesMax: number): Uint8Array;
@@ -262,9 +262,9 @@ export interface Connection {
    * several. Absent when the client sent no certificate.
    */
   readonly certified?: string | undefined;
-  /** The fingerprint of the client's certificate, if `TlsCredentials.issued` lists it. */
+  /** The SHA-256 of the client's certificate, if the cluster's own CA issued that certificate. */
   readonly fingerprint?: string | undefined;
-  /** For a client with TLS: the protocol that the handshake has chosen, or empty. */
+  /** The application protocol that the TLS handshake chose, or empty. Absent without TLS. */
   readonly alpn?: string | undefined;
   /** Reads into `buffer`: the number of bytes, or null at the end of the stream. */
   read(buffer: Uint8Array): Promise<number | null>;
@@ -305,14 +305,14 @@ export type OwnAddress = { readonly host: string; readonly device: string };
 
 /** TLS 1.3 for clients, with certificates from a certificate authority. */
 export interface TlsNetwork {
-  /** When the certificate expires, or why the credentials cannot be used. */
+  /** Validates the credentials. Returns the certificate's expiry, or why they are unusable. */
   check(credentials: TlsCredentials): Result<Expiry, string>;
   /**
    * Lists why clients would refuse a server certificate, each reason with its remedy. The
    * certificate must have passed `check`, which also covers its expiry.
    */
   faults?(certificate: string, use: CertificateUse): Promise<string[]>;
-  /** Why these certificates cannot be `clientAuthorities`, or null. `check` includes this. */
+  /** Returns why `pem` is unusable as the CAs of client certificates, or null if it is usable. */
   checkAuthorities?(pem: string): string | null;
   /** Starts a TLS server. `options.credentials` must have passed `check`. */
   listen(address: Address, options: TlsListenOptions): Promise<TlsListener>;
@@ -325,7 +325,7 @@ export type TlsCredentials = {
   readonly privateKey: string;
   /** The authorities that may sign client certificates. Absent: clients need no certificate. */
   readonly clientAuthorities?: string | undefined;
-  /** Further authorities for clients, of which only the listed certificates are accepted. */
+  /** The cluster's own CAs, whose client certificates count only if listed in `fingerprints`. */
   readonly issued?: {
     readonly authorities: string;
     /** The SHA-256 fingerprints of the accepted certificates, in hexadecimal. */
@@ -357,7 +357,7 @@ export type Expiry = {
 
 export type TlsListenOptions = {
   readonly credentials: TlsCredentials;
-  /** Whether clients must have a certificate. Only with `clientAuthorities` or `issued`. */
+  /** Whether clients must have a certificate. Ignored if `credentials` names no CA for clients. */
   readonly clientsCertified: boolean;
   readonly accept: (connection: Connection) => void;
   /**

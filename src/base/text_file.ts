@@ -9,7 +9,7 @@ import { err, ok, type Result } from "./result.ts";
 const BYTE_ORDER_MARK = "\ufeff";
 const LINE_FEED = 0x0a;
 
-/** The text without its byte-order mark, each line ended by `\n`; or what is wrong with it. */
+/** Decodes a text file, drops its byte order mark, and turns all line ends into `\n`. */
 export function decodeTextFile(bytes: Uint8Array): Result<string, string> {
   const text = decoded(bytes);
   if (!text.ok) return text;
@@ -48,7 +48,7 @@ export function utf16Decoder([first, second]: Uint8Array): TextDecoder | null {
   return null;
 }
 
-/** Multi-byte characters in UTF-8 never contain a line feed, so each line can be checked alone. */
+/** Returns the number of the first line that is not valid UTF-8. */
 function firstWrongLine(bytes: Uint8Array): number {
   let line = 1;
   for (let from = 0; from < bytes.length; line++) {

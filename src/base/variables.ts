@@ -3,7 +3,7 @@
  * keeps quotes and Windows line endings.
  */
 
-/** This variable keeps its quotes, because existing data may have a cluster name with quotes. */
+/** Quotes are not stripped from this variable, as a stored cluster name may contain them. */
 const KEEPS_QUOTES = "KEVA_CLUSTER_NAME";
 const QUOTED = /^(["'])(.*)\1$/s;
 

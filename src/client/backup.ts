@@ -5,7 +5,7 @@ import { KevaError, notKevaError } from "./error.ts";
 import type { Transport } from "./transport.ts";
 import type { BackupStream } from "./types.ts";
 
-/** A node that sends nothing for so long is frozen or gone. */
+/** The download is aborted if the node sends nothing for this long. */
 const SILENCE_MS_MAX = 30_000;
 
 export async function openBackup(

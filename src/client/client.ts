@@ -210,7 +210,7 @@ export class KevaClient {
     return list(this.#pageRequests(options), options);
   }
 
-  /** The newest revision. Reads with it as their option `revision` all show the same state. */
+  /** Returns the newest revision. Pass it to several reads to make them see the same state. */
   revision(options: CallOptions = {}): Promise<number> {
     return currentRevision(this.#pageRequests(options));
   }
@@ -275,8 +275,7 @@ export class KevaClient {
       await this.#changeLease("DELETE", id, options);
       return true;
     } catch (error) {
-      // If the lease is missing after an attempt with unknown effect, that attempt may have ended
-      // it.
+      // An earlier attempt whose answer was lost may have revoked the lease, which counts as true.
       if (isLeaseMissing(error)) return error.effect === "unknown";
       throw error;
     }
@@ -353,8 +352,8 @@ export class KevaClient {
   }
 
   /**
-   * Sets the cluster's time, by which items expire, to the machines' clocks, and returns the size
-   * of the correction. No lifetime gets shorter. Safe to repeat.
+   * Adjusts the replicated clock by which items expire to the machines' clocks, and returns the
+   * size of the correction. No item expires sooner because of it. Safe to repeat.
    */
   async syncClock(options: CallOptions = {}): Promise<{ readonly byMs: number }> {
     const { byMs } = await this.#json({ method: "POST", target: "/v1/clock/sync" }, options);
@@ -450,8 +449,7 @@ export class KevaClient {
     options: TokenOptions = {},
   ): Promise<NewToken> {
     const { prefixes = [], readOnly = false } = options;
-    // These fields are sent only if needed, because older nodes refuse fields that they do not
-    // know.
+    // `prefixes` and `readOnly` are sent only if set, because older nodes refuse unknown fields.
     const access = (prefixes.length > 0 || readOnly) && { prefixes, readOnly };
     const sent = jsonRequest({ name, roles, ...access });
     const request = {

@@ -61,8 +61,8 @@ export class Discovery {
       const found = await Promise.all(members.map(async (member): Promise<KnownMember[]> => {
         const { id } = member;
         const at = id === answeredBy ? endpoint : await this.#probe(member, endpoint.scheme);
-        // The node that answered may be the one that is cut off, so a missing status does not count
-        // against a member unless the leader has answered.
+        // A member without a status stays in use if the leader's is missing too, because then the
+        // node that answered may be the one that is cut off.
         const isUnknown = member.status === undefined && leader?.status === undefined;
         const isServing = isUnknown || servesClients(member, leader);
         return at === null ? [] : [{ id, endpoint: at, isServing }];

@@ -5,7 +5,7 @@ import { notKevaError } from "./error.ts";
 import { jsonBytes, lifetimeFields } from "./json_fields.ts";
 import type { WatchEvent } from "./types.ts";
 
-/** Returns null for kinds of events that this version does not know. */
+/** Decodes one event. Returns null for kinds of events that this version does not know. */
 export type Decode<T> = (message: EventSourceMessage) => T | null;
 
 /**

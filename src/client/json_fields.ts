@@ -2,9 +2,7 @@
 
 import { latin1Bytes, latin1Text, utf8 } from "../base/mod.ts";
 
-/**
- * The bytes of a field: `name` if they are text, else `nameBase64`. Undefined if both are missing.
- */
+/** Reads bytes from the text field `name`, or else from the base64 field `${name}Base64`. */
 export function jsonBytes(fields: Record<string, unknown>, name: string): Uint8Array | undefined {
   const [text, encoded] = [fields[name], fields[`${name}Base64`]];
   if (typeof text === "string") return utf8(text);

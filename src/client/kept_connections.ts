@@ -8,7 +8,7 @@
 
 import { type Endpoint, urlOf } from "./endpoint.ts";
 
-/** Keyed by `fetch` function, because all clients that use one function share its connections. */
+/** The URLs of nodes that have answered, per `fetch` function, as each has its own connections. */
 const nodes = new WeakMap<typeof fetch, Set<string>>();
 
 export function recordAnswer(by: typeof fetch, endpoint: Endpoint): void {

@@ -12,14 +12,14 @@ import type { CallOptions, KeepOptions, KeptLease, Lease } from "./types.ts";
 
 /** The share of the TTL that is relied on, because clocks run at slightly different speeds. */
 const SAFE_SHARE = 0.99;
-/** At this rate, three renewals in a row may fail, or one may wait for an election. */
+/** Renewals per TTL: enough that three in a row may fail, or one may wait for an election. */
 const RENEWALS_PER_LIFETIME = 4;
 const RETRY_MS = 100;
 /** The longest timer. Timers stand still while a machine sleeps, so the time is checked often. */
 const TIMER_MS_MAX = 1_000;
 const RENEWAL_TIMEOUT_MS_MAX = 10_000;
 
-/** Measures by two clocks: the monotonic one stops during suspend, and wall time can go back. */
+/** Measures elapsed time by both clocks: monotonic time stops in suspend, wall time can go back. */
 export class Stopwatch {
   readonly #monotonicMs = performance.now();
   readonly #wallMs = Date.now();

@@ -5,7 +5,6 @@ import { jsonBytes, lifetimeFields } from "./json_fields.ts";
 import { bytesParameter, withParameters } from "./key_target.ts";
 import type { Listed, ListOptions } from "./types.ts";
 
-/** Requests one page. */
 export type RequestPage = (target: string) => Promise<Record<string, unknown>>;
 
 const LIST_ROUTE = "/v1/storage/keys";
@@ -38,8 +37,7 @@ async function pageOf(
   try {
     return await requestPage(withParameters(LIST_ROUTE, parameters));
   } catch (error) {
-    // A stale read fails if this node lags behind the revision. A linearizable one makes it catch
-    // up.
+    // If a stale read fails because the node lags behind the revision, retry it as linearizable.
     const { consistency, ...linearizable } = parameters;
     const isBehind = error instanceof KevaError && error.code === "revisionFuture";
     if (isBehind && consistency !== undefined) return await pageOf(requestPage, linearizable);

@@ -181,7 +181,7 @@ class Place implements Lock {
       }
     }
     if (!isListed) {
-      // Our key is gone or unreadable. A list hides unreadable keys, but this read throws for them.
+      // Our key is deleted, or we may not read it. In the second case this read throws the reason.
       await this.#client.get(this.key, options);
       this.#keyLost();
     }

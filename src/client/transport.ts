@@ -31,9 +31,8 @@ export type Request = {
   /** True for a change that does no harm if it happens twice, so that it may be retried. */
   readonly isRepeatable?: boolean;
   /**
-   * Set for administrative changes. The first node answers with a stamp of its current revision,
-   * which all later attempts send as `Keva-As-Of`, so that a delayed attempt cannot undo a newer
-   * change.
+   * The `Keva-As-Of` header of an administrative change. All attempts send the revision that the
+   * first node reported, so that a delayed attempt cannot undo a newer change.
    */
   readonly asOf?: AsOfStamp;
   readonly headers?: Readonly<Record<string, string>>;
@@ -42,9 +41,9 @@ export type Request = {
   readonly signal?: AbortSignal | undefined;
 };
 
-/** The value of `Keva-As-Of`: a stamp of the revision on which all attempts of a change rest. */
+/** The `Keva-As-Of` header, which names the revision that an administrative change is based on. */
 export class AsOfStamp {
-  /** "now" asks a node for a stamp. Older nodes ignore the header and make the change at once. */
+  /** "now" asks the node for its revision. Older nodes ignore it and make the change at once. */
   text = "now";
 }
 
@@ -64,7 +63,7 @@ const PAUSE_MS_MAX = 1_000;
 /** The part of the remaining time for one attempt, if another node can be tried after it. */
 const ATTEMPT_SHARE = 0.5;
 const ATTEMPT_MS_MIN = 250;
-/** The part of an attempt's time that the node gets, so that its answer arrives before the end. */
+/** The share of an attempt's time that is sent as `timeout`, so that the node answers in time. */
 const NODE_SHARE = 0.9;
 
 export class Transport {
@@ -312,7 +311,7 @@ function begin(request: Request): Deadline {
 type Attempt = {
   readonly endpoint: Endpoint;
   readonly isWrite: boolean;
-  /** Whether a keep-alive connection may be open, on which `fetch` may make a hidden attempt. */
+  /** Whether a keep-alive connection may be open, so that `fetch` may send the request twice. */
   readonly isKept: boolean;
   readonly refusal: "certain" | "last" | null;
   readonly cause: unknown;

@@ -26,7 +26,7 @@ export type WatchRequest = {
 
 type StreamRequest = Pick<WatchRequest, "target" | "timeoutMs" | "signal">;
 
-/** A watch this silent counts as dead, because nodes send an event at least every ten seconds. */
+/** A watch reconnects after this long without data. Nodes send an event every ten seconds. */
 const SILENCE_MS_MAX = 30_000;
 /** The pause before a new connection. It doubles after each failure, up to the maximum. */
 const PAUSE_MS_MIN = 50;
@@ -100,7 +100,7 @@ class Position {
   #id: string | undefined;
   /** Whether initial items are being received, which have no ids to continue from. */
   #isAmongItems = false;
-  /** Whether the last connection broke among the initial items. */
+  /** Whether the last connection broke while it was sending the existing items. */
   #needsReset = false;
 
   constructor({ initial, after }: WatchRequest) {
@@ -139,7 +139,7 @@ class Position {
     return this.#initial ? kind === "reset" : kind === "progress" && id === startId;
   }
 
-  /** Continues from the start of the last connection if there were no events. */
+  /** If no event has given a position yet, resumes where the last connection began. */
   startAt(startId: string | undefined): void {
     this.#id ??= startId;
   }

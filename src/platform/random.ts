@@ -11,8 +11,7 @@ export function systemRandom(): Random {
   return {
     below(bound) {
       assert(Number.isInteger(bound) && bound >= 1 && bound <= RANGE, `a bound, not ${bound}`);
-      // Values above the last multiple of `bound` would make small results more likely, so draw
-      // again.
+      // Reject values from the last multiple of `bound` on, as they would favour small results.
       const fair = RANGE - (RANGE % bound);
       let drawn: number;
       do {

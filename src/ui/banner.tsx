@@ -18,7 +18,7 @@ type Props = {
 
 export function Banner({ problem, status, isProxied, isStale, onStale }: Props): VNode {
   const { title, detail, ageMs, isAnswering } = problem;
-  // Under `keva ui`, no other nodes are linked: their scheme is unknown, and its token fails there.
+  // Behind the `keva ui` proxy, offer no links to other nodes, where its login would not work.
   const others = status && !isProxied ? otherNodes(status) : [];
   return (
     <aside class="banner bad" aria-label="Connection">

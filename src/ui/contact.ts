@@ -10,7 +10,7 @@ import { asSentence } from "./common/format.ts";
 import { asKevaError, POLL_MS, type Polled, usePoll } from "./common/poll.ts";
 import { type Sample, Samples } from "./overview/samples.ts";
 
-/** The polling interval in views that do not show the status. They send requests of their own. */
+/** How often the cluster status is polled while the current view does not show it. */
 const UNSHOWN_POLL_MS = 3_000;
 /** After a 403, the status is requested again this much later, in case the permission was given. */
 const FORBIDDEN_MS = 30_000;

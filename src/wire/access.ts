@@ -54,7 +54,7 @@ export type TokenChange = {
 
 /** An unused invitation for a user. The user's token will have the same name, id and roles. */
 export type OpenInvitation = TokenView & {
-  /** The invitation ends at this cluster time. */
+  /** When the invitation expires, in milliseconds since 1970 by the cluster's clock. */
   readonly expiresMs: number;
   /** The token that created the invitation, if any. Revoking that token ends the invitation. */
   readonly author?: string;

@@ -5,9 +5,7 @@ import type { MemberRole } from "./members.ts";
 export type NodeStatus = {
   readonly id: string;
   readonly version: string;
-  /**
-   * The unique identity of the cluster. Absent while it is being founded, and in older versions.
-   */
+  /** The unique id of the cluster. Absent while it is being founded, and in older versions. */
   readonly origin?: string;
   /** The cluster's format level, and the highest that this node supports. Absent means 1. */
   readonly level?: number;
@@ -28,21 +26,17 @@ export type NodeStatus = {
   readonly diskFull: boolean;
   /** How long the node has been waiting for its disk, if longer than `limits.diskStallMs`. */
   readonly diskStalledMs?: number;
-  /**
-   * The time since the node's last disk sync. Sent only to other members, and not on a full disk.
-   */
+  /** The time since the last disk sync. Sent only to other members, and not if the disk is full. */
   readonly syncedAgoMs?: number;
-  /** Set by the querying node if it gave up before this node's disk either synced or timed out. */
+  /** True if the node that collected this status stopped waiting for this node's disk check. */
   readonly isDiskUnproven?: boolean;
-  /** The cluster's time, by which items expire, as this node knows it. Absent in older versions. */
+  /** The replicated clock by which items expire, as this node sees it. Absent in older versions. */
   readonly clusterTimeMs?: number;
   /** The total by which `clusterTimeMs` was adjusted to match the machines' clocks. Absent: 0. */
   readonly timeCorrectionMs?: number;
   /** The clock of this node's machine. Older versions do not report it. */
   readonly wallTimeMs?: number;
-  /**
-   * When the machine's clock last jumped, and by how much. Absent if it has not since the start.
-   */
+  /** The last jump of the machine's clock since the node started, if there was one. */
   readonly clockSet?: { readonly byMs: number; readonly agoMs: number };
   /** The node serves no clients, because it will be stopped. */
   readonly drained?: boolean;
@@ -50,11 +44,9 @@ export type NodeStatus = {
   readonly bookRevision?: number;
   /** The node is being removed, and has answered its last request. */
   readonly hasLeft?: boolean;
-  /**
-   * The members linked to this node in both directions. In older versions only leaders report it.
-   */
+  /** The members connected to this node in both directions. Older followers do not report it. */
   readonly linked?: readonly string[];
-  /** The leader lists the members that have not answered it for an election timeout, if any. */
+  /** On the leader: the members that have not answered for an election timeout, if any. */
   readonly unheard?: readonly string[];
   /** Why the node serves no clients. `isPlanned` is true if it is drained, joining or leaving. */
   readonly outage?: { readonly reason: string; readonly isPlanned: boolean };
@@ -69,9 +61,7 @@ export type NodeStatus = {
   readonly damage?: DamageStatus;
   /** The nodes whose log history contradicts this node's, if there are any. */
   readonly forks?: readonly ForkStatus[];
-  /**
-   * Why this node cannot take part in the cluster, and what to do. Absent if no problem is known.
-   */
+  /** Why this node cannot take part in the cluster, and what to do. Absent if all is well. */
   readonly trouble?: string;
   /** An error for each configured address at which the node looked for members and found none. */
   readonly seedProblems?: readonly string[];
@@ -131,9 +121,7 @@ export type NodeStatus = {
   readonly writes?: RequestCounts;
 };
 
-/**
- * Request counts since the node started. `ratesBetween` in `diagnosis/` derives rates from them.
- */
+/** Request counts since the node started, from which clients compute rates. */
 export type RequestCounts = {
   /** The requests that failed through no fault of the client: the statuses from 500 on. */
   readonly errors: number;

@@ -8,7 +8,7 @@ import { isStandardInput } from "./standard_input.ts";
 /** All nodes in this process share one pool of file threads. */
 const threads = new FileThreads();
 
-/** `pipes` caches the content of pipes by path, because a pipe can be read only once. */
+/** Creates the disk. `pipes` caches the content of pipes by path, as they can be read only once. */
 export function backgroundDisk(pipes: Map<string, Uint8Array>): BackgroundDisk {
   /** Paths last read as regular files. A pipe there is refused, as it could block a thread. */
   const files = new Set<string>();

@@ -269,7 +269,7 @@ function guard<T>(path: string, operation: string, run: () => T): T {
   }
 }
 
-/** Like `guard`, but returns undefined if the file does not exist. */
+/** Runs a file call. Returns undefined if the file is missing, and otherwise throws DiskError. */
 function unlessMissing<T>(path: string, operation: string, run: () => T): T | undefined {
   try {
     return guard(path, operation, run);

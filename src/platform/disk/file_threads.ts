@@ -11,7 +11,7 @@ import { type FileCalls, fileCalls } from "./file_calls.ts";
 import { ownerCalls } from "./owner.ts";
 import { lacksFileDescriptors } from "../process/usage.ts";
 
-/** A thread costs about 15 MB, so a caller waits this long for a busy one before another starts. */
+/** How long a caller waits for a busy thread before a new one, which costs 15 MB, is started. */
 const WAIT_MS = 500;
 const IDLE_MS = 10_000;
 
@@ -73,7 +73,7 @@ export class FileThread {
   readonly #pending: ((answer: Answer) => void)[] = [];
   #failure: Answer | null = null;
 
-  /** The worker runs the timer for `onIdle`, because test runners would call one here a leak. */
+  /** Starts a worker. It runs its own idle timer, as tests report main-thread timers as leaks. */
   constructor(onIdle: () => void) {
     // The worker's code is passed as text, because an embedding program may bundle this module.
     const calls = `(${fileCalls})((${ownerCalls})(require("node:fs"), require("node:path")))`;

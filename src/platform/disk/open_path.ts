@@ -9,7 +9,7 @@
 
 import { dirname } from "node:path";
 
-/** A directory time younger than this is not trusted: coarse timestamps could hide a change. */
+/** The coarsest resolution of directory timestamps. A younger timestamp could hide a change. */
 const TIME_STEP_MS = 2_000;
 /** The file is checked at least this often, because some file systems keep no directory times. */
 const TRUSTED_MS = 1_000;

@@ -8,7 +8,7 @@ const STEP_BYTES = 4 * 1024 * 1024;
 const PAUSE_FACTOR = 3;
 /** Pauses are limited, so that a slow device frees space faster than it is filled. */
 const PAUSE_MS_MAX = 20;
-/** If more files wait, they are freed without pauses, because each keeps a descriptor open. */
+/** With more files queued than this, pauses are skipped, as each file keeps a descriptor open. */
 const WAITING_MAX = 4;
 
 export class SpaceReclaimer {

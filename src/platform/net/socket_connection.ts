@@ -98,7 +98,7 @@ export class SocketConnection implements Connection {
       writeFairly(() => {
         // A destroyed socket would report success. Its "close" event settles this write.
         if (this.#socket.destroyed) return;
-        // An empty array here was detached while it waited. Writing it would throw uncaught.
+        // `bytes` is empty only if its buffer was detached meanwhile. Writing it would crash.
         if (bytes.length === 0) return this.close();
         this.#socket.write(bytes, (error) => {
           if (error) this.#failure ??= BROKEN;

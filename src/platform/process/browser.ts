@@ -13,7 +13,7 @@ export type OpenBrowser = (url: string) => Promise<(() => void) | null>;
 /** Variables that may hold credentials, and so are not passed to the browser. */
 const OWN_VARIABLES = /^(KEVA|DKV|ETCDCTL)_/;
 
-/** Saves the environment for the browser. Opening it revokes this process's right to spawn. */
+/** Returns a function that opens the browser, and then revokes Deno's permission to spawn. */
 export function browserOpener(): OpenBrowser {
   const variables = Object.entries(variablesOfUser());
   const env = Object.fromEntries(variables.filter(([name]) => !OWN_VARIABLES.test(name)));
@@ -54,7 +54,7 @@ function openerOf(os: string, env: Record<string, string>): string[] {
   return env["DISPLAY"] || env["WAYLAND_DISPLAY"] ? ["xdg-open"] : [];
 }
 
-/** Chooses the home directory if snap is in use: such a browser has its own private /tmp. */
+/** Where to put the redirect file: the home directory if snap is used, as snaps cannot see /tmp. */
 function placeForFile({ HOME: home }: Record<string, string>): { dir?: string } {
   return home && tryOrUndefined(() => Deno.statSync(`${home}/snap`).isDirectory)
     ? { dir: home }

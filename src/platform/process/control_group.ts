@@ -40,8 +40,7 @@ function openFiles(): Deno.FsFile[] {
   const groups = tryOrUndefined(() => Deno.readTextFileSync("/proc/self/cgroup")) ?? "";
   return VERSIONS.flatMap(({ line, root, names }) => {
     const parts = line.exec(groups)?.[1]?.replace(/\/$/, "").split("/") ?? [];
-    // Every ancestor is tried, as a container may have its own group at the root and no deeper
-    // path.
+    // Try the cgroup and all its ancestors, because a container may mount its own at the root.
     return parts.map((_, at) => root + parts.slice(0, at + 1).join("/"))
       .flatMap((directory) => names.map((name) => `${directory}/${name}`));
   }).flatMap((path) => tryOrUndefined(() => Deno.openSync(path)) ?? []);

@@ -112,8 +112,7 @@ class Program implements GuardedProgram {
       this.#tellGuard(true);
       await new ProcessFamily(this.#pid).terminate(() => this.#deadline.leftMs);
     }
-    // The guard is killed, because at the end of its input it would signal a pid that may be
-    // reused.
+    // Kill the guard process: if its input just ended, it would signal a possibly reused pid.
     await Promise.try(() => this.#guard.kill("SIGKILL")).catch(() => {});
     await Promise.all([this.#guard.status, this.#orders.abort().catch(() => {})]);
   }
@@ -132,7 +131,7 @@ class Program implements GuardedProgram {
   }
 }
 
-/** Does the work of a guard and exits, if this process was started as one. */
+/** If this process was started as a guard, stops the guarded program at its deadline, and exits. */
 export async function guardIfAsked(): Promise<void> {
   if (Deno.args.length !== 1 || Deno.args[0] !== GUARD_ARGUMENT) return;
   // The guard ignores these signals, which a service manager sends to all processes of a service.
@@ -157,7 +156,7 @@ export async function guardIfAsked(): Promise<void> {
   Deno.exit(0);
 }
 
-/** Counts down by two clocks: the monotonic one stops during suspend, and wall time can go back. */
+/** Counts down by both clocks, as monotonic time stops in suspend and wall time can go back. */
 class Countdown {
   readonly #endsAtMs: number;
   readonly #endsAtWallMs: number;

@@ -70,7 +70,7 @@ export class Launcher {
     this.#pid = pid;
   }
 
-  /** Undefined if this process was not started by a launcher. */
+  /** Returns the launcher that started this process, or undefined if there is none. */
   static find(): Launcher | undefined {
     const pid = Deno.env.get(VARIABLE);
     if (pid === undefined) return undefined;

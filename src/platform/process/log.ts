@@ -26,7 +26,7 @@ type Event = {
 
 const COLOURS: Record<LogLevel, string> = { debug: "90", info: "36", warn: "33", error: "31" };
 
-/** Every line of the log carries the fields in `common`. */
+/** Creates a log that adds the fields in `common` to every line. */
 export function createLog(options: LogOptions, common: LogFields = {}): Log {
   const lowest = LOG_LEVELS.indexOf(options.level);
   const at = (level: LogLevel) => (name: string, fields: LogFields = {}): void => {

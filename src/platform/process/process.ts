@@ -72,10 +72,7 @@ export async function revokeSpawnPermissions(): Promise<void> {
   for (const name of ["run", "ffi", "import"] as const) await Deno.permissions.revoke({ name });
 }
 
-/**
- * The nice value for background work. At 10, such work takes more than twice as long on a busy
- * machine, without any gain for other processes.
- */
+/** The nice value for background work. At 10 it is far slower, with no gain for other processes. */
 const LOW_PRIORITY = 5;
 /** How long an exiting process waits for its remaining log lines to be written. */
 const FLUSH_TIMEOUT_MS = 1_000;

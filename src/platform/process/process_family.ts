@@ -24,12 +24,10 @@ export class ProcessFamily {
   }
 
   async signal(name: Deno.Signal | 0): Promise<Delivery> {
-    // Signal the group before listing it, so that a process created in between gets no second
-    // signal.
+    // Signal the group before listing it, so that a process started in between is signalled once.
     const group = send(-this.#leader, name);
     const members = await membersOf(this.#leader);
-    // The list may hide other users' processes, so if it is empty, the group signal's result
-    // counts.
+    // Other users' processes may be hidden, so with an empty list, use the group signal's result.
     if (members.length === 0) {
       return { isReceived: group === "sent", refusedBy: group === "refused" ? [this.#leader] : [] };
     }
@@ -90,8 +88,7 @@ function membersInProc(leader: number): Member[] {
   for (const { name } of tryOrUndefined(() => [...Deno.readDirSync("/proc")]) ?? []) {
     if (!/^\d+$/.test(name)) continue;
     const stat = tryOrUndefined(() => Deno.readTextFileSync(`/proc/${name}/stat`)) ?? "";
-    // The program's name, in parentheses, may contain anything, so parsing starts after the last
-    // ")".
+    // Parse after the last ")", because the program's name before it may contain anything.
     const fields = stat.slice(stat.lastIndexOf(")") + 2).split(" ");
     const [state, group, session, threads] = [fields[0], fields[2], fields[3], fields[17]];
     if (Number(session) !== leader) continue;

@@ -35,11 +35,9 @@ const NOT_BEFORE = new Date("1970-01-01T00:00:00Z");
 const NOT_AFTER = new Date("9999-12-31T23:59:59Z");
 
 /**
- * TLS requires certificates, but nodes only check the Ed25519 key. So each key has one certificate,
- * which any process can create: except for the signature, its content follows from the key.
- *
- * The certificate of `key` as PEM, signed with `signer`. The owner of the key signs it to prove the
- * key. A process that only needs it as trust anchor can sign it with any key.
+ * Creates the PEM certificate for a node's Ed25519 `key`. TLS requires one, although nodes check
+ * only the key. The key's owner signs with its own private key; a peer that needs the certificate
+ * only as a trust anchor can pass any `signer`.
  */
 export async function certificateOf(key: PublicKeyBytes, signer: CryptoKey): Promise<string> {
   const name = `CN=${key.toHex()}`;
@@ -242,7 +240,7 @@ async function isSignedBy(
   return bits > RSA_BITS.max ? "unknown" : await signed.verify({ publicKey, signatureOnly: true });
 }
 
-/** `type` is "dns" or "ip". */
+/** An entry of subjectAltName. `type` is "dns" or "ip". */
 export type HostName = { readonly type: string; readonly value: string };
 
 export type CertificateFacts = {

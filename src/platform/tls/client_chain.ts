@@ -24,7 +24,7 @@ export type VerifiedChain = {
 export class Authorities {
   readonly #links = new Map<string, ChainLink | undefined>();
 
-  /** Certificates that `before` has already parsed are reused. */
+  /** Parses the CA certificates in `pem`, and reuses those that `before` has already parsed. */
   constructor(pem = "", before?: Authorities) {
     for (const block of certificateBlocks(pem)) {
       this.#links.set(block, (before && before.#links.get(block)) ?? chainLinkOf(block));

@@ -65,7 +65,6 @@ function isGrease(cipher: number): boolean {
   return (cipher & 0x0f0f) === 0x0a0a && cipher >> 8 === (cipher & 0xff);
 }
 
-/** TLS has the high byte first, unlike `ByteReader`. */
 function bigEndian16(reader: ByteReader): number {
   return reader.u8() << 8 | reader.u8();
 }

@@ -26,7 +26,7 @@ const REASONS: readonly [says: RegExp, means: string][] = [
 const PASSPHRASE = "the private key is protected by a passphrase, which a server cannot ask for; " +
   '"openssl pkey -in OLD -out NEW" removes it';
 
-/** The expiry of the certificate, or why the pair cannot be used. */
+/** Validates a certificate with its private key. Returns the expiry, or why they are unusable. */
 export function checkPair(certificate: string, privateKey: string): Result<Expiry, string> {
   const chain = certificatesIn(certificate);
   const keys = parsePem(privateKey);

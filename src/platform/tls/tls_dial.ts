@@ -31,7 +31,7 @@ export function tlsDialer(
   return ok((address, timeoutMs) => mapErrors(address, () => dial(address, timeoutMs, tls.value)));
 }
 
-/** The handshake is left to the first read or write, whose caller has a timeout of its own. */
+/** Connects. The TLS handshake happens in the first read or write, outside of `timeoutMs`. */
 async function dial(address: Address, timeoutMs: number, tls: DenoTlsOptions): Promise<Connection> {
   // `Deno.connectTls` has no abort signal, but unlike `startTls` it takes a client certificate.
   const { host: hostname, port } = address;
@@ -49,7 +49,7 @@ async function dial(address: Address, timeoutMs: number, tls: DenoTlsOptions): P
   }
 }
 
-/** Explains TLS errors, because the default text in `network.ts` is about the keys of nodes. */
+/** Turns a TLS error of Deno into a NetworkError that says what is wrong. */
 function reworded(error: unknown): unknown {
   if (!(error instanceof Deno.errors.InvalidData)) return error;
   const [, says] = TLS_FAILURES.find(([pattern]) => pattern.test(error.message)) ?? [];

@@ -94,7 +94,7 @@ export async function listenForClients(
   };
 }
 
-/** The trusted authorities. A certificate from `issued` must also be listed in `fingerprints`. */
+/** The CAs for clients: the cluster's own (`issued`), limited to `fingerprints`, and others. */
 type Trust = {
   readonly issued: Authorities;
   readonly fingerprints: ReadonlySet<string>;
@@ -109,7 +109,7 @@ function trustOf({ issued, clientAuthorities }: TlsCredentials, before?: Trust):
   };
 }
 
-/** Tries `issued` first, so that revocation also holds if an authority is in both sets. */
+/** Verifies a client's chain. The cluster's own CAs come first, so that their revocations apply. */
 async function verify(
   { issued, others }: Trust,
   own: ChainLink,

@@ -6,9 +6,9 @@
 
 import { setImmediate } from "node:timers";
 
-/** How often `createFairYield` waits for a timer. */
+/** How often a yield waits for a timer, which makes Deno poll its sockets. */
 const TIMER_INTERVAL_MS = 20;
-/** A timer that takes longer ran behind other work, maybe without a poll, so it is repeated. */
+/** If a zero-delay timer takes longer, Deno may not have polled its sockets, so it is repeated. */
 const TIMER_LATE_MS = 3;
 const NOTHING = new Uint8Array();
 
@@ -19,7 +19,7 @@ const NOTHING = new Uint8Array();
  */
 export function createFairYield(): () => Promise<void> {
   let timerAt = -Infinity;
-  /** The timer wait that all callers share, because one that went on would keep Deno busy. */
+  /** The timer that all yielding callers wait for together, so that Deno really becomes idle. */
   let waiting: Promise<void> | undefined;
   const timer = () => new Promise((resolve) => setTimeout(resolve, 0));
   const wait = async (): Promise<void> => {

@@ -3,9 +3,8 @@
 import { limits, type Process } from "../../base/mod.ts";
 
 /**
- * The terms of an allocation size that makes V8 begin a full collection. By default that takes 64
- * MiB. With Keva's V8 flags (tools/npm/deno_options.js) it takes 4 % of the buffers plus a few
- * times the heap. The sum covers both cases.
+ * An allocation of `bytes + residentShare * RSS + heaps * heap size` makes V8 begin a full garbage
+ * collection, with its default flags and with Keva's (tools/npm/deno_options.js).
  */
 const ENOUGH = { bytes: 65 * 1024 * 1024, residentShare: 1 / 16, heaps: 3 };
 /** How long to wait for an incremental garbage collection to finish. */

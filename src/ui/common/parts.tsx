@@ -36,8 +36,7 @@ export function Notice({ tone, children }: NoticeProps): VNode {
 }
 
 export function ErrorNotice({ error }: { readonly error: KevaError }): VNode {
-  // The client's advice mentions the idempotency key, which a visitor cannot use, so it is
-  // replaced.
+  // Replace the client library's advice, whose idempotency key is of no use on this page.
   const next = error.effect === "unknown"
     ? "The change may have happened all the same. Trying again is safe."
     : error.next;

@@ -2,7 +2,7 @@
 
 import type { Consistency, KevaClient, Listed, ListOptions } from "../../client/mod.ts";
 
-/** The pause between two reads of keys. In a window with a watch, changes show sooner. */
+/** How often the key views poll. A tab that has a watch open shows changes sooner. */
 export const READ_PAUSE_MS = 5_000;
 
 export type Reader = {

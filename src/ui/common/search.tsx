@@ -15,7 +15,7 @@ export function Search({ label, value, onSearch }: Props): VNode {
   const [text, setText] = useState(value);
   const latest = useRef({ onSearch, sent: value });
   latest.current.onSearch = onSearch;
-  // Reported text comes back later as `value`, and must not overwrite what was typed since.
+  // Take over `value` only if it is not the echo of `onSearch`, which would undo newer typing.
   useEffect(() => {
     if (value !== latest.current.sent) setText(latest.current.sent = value);
   }, [value]);

@@ -17,7 +17,7 @@ const TIME = new Intl.DateTimeFormat(undefined, { timeStyle: "medium", hourCycle
 type Props = {
   readonly reader: Reader;
   readonly route: Route;
-  /** Called after changes, at most once in {@link POLL_MS}, and not while there are too many. */
+  /** Called after keys have changed, at most once per `POLL_MS`, and not during a flood. */
   readonly onChange: () => void;
 };
 

@@ -9,7 +9,7 @@ import { asKevaError } from "../common/poll.ts";
 import { linkTo, type Route } from "../common/route.ts";
 import { type Reader, readMetadata } from "../common/reader.ts";
 
-/** So many versions are read per click, because each takes a request. */
+/** How many earlier versions one click loads. Each takes a request. */
 const STEP = 10;
 const VERSIONS_MAX = 200;
 

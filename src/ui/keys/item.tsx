@@ -195,7 +195,7 @@ async function read(
   const more = { consistency, versions: true, timeoutMs: VALUE_TIMEOUT_MS };
   const item = await client.get(key, { ...options, ...more });
   if (item === null) return null;
-  // A get reports octet-stream for an item without a type too, so the metadata gives the real one.
+  // `get` also reports octet-stream for an item without a content type, so read the stored type.
   const about = item.contentType === "application/octet-stream"
     ? await readMetadata(reader, { key, ...options })
     : null;

@@ -8,7 +8,7 @@ import { useEffect, useRef, useState } from "preact/hooks";
 
 const WATCHES_MAX = 3;
 
-/** `sinceMs` is when the window was last used; null: it needs no watch any more. */
+/** A tab's claim to a watch. `sinceMs` is when the tab was last used, or null to withdraw. */
 type Claim = { readonly id: number; readonly sinceMs: number | null };
 
 export type WatchSlot = { readonly isMine: boolean; take(): void };

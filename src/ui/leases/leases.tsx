@@ -14,7 +14,7 @@ import { Search } from "../common/search.tsx";
 import { type LeasePage, type LockQueue, PAGE_LEASES, readLeasePage } from "./survey.ts";
 
 const KEYS_SHOWN = 5;
-/** The polling pause per request that a page of leases costs, which keeps the load constant. */
+/** Polling pauses this long for each request that the last poll made, to limit the load. */
 const PAUSE_MS_PER_REQUEST = 2_000;
 
 export function Leases(

@@ -18,7 +18,7 @@ type Props = {
   readonly title: string;
   readonly source: Polled<unknown>;
   readonly timesMs: readonly number[];
-  /** There are two series, and the second is dashed. */
+  /** The two lines of the plot. The second is dashed. */
   readonly series: readonly Series[];
 };
 
