@@ -112,12 +112,12 @@ export class DirectoryStore implements BackupStore {
     return guard(`cannot remove ${path}`, () => this.#files.remove(path));
   }
 
-  /** Shortens the time limit of file operations. They go on, so an unfinished file is removed. */
+  /** Shortens the time limit of file operations, but lets them run, so that cleanup still works. */
   interrupt(): void {
     for (const files of [this.#files, this.#sources]) files.hurry(INTERRUPTED_TIMEOUT_MS);
   }
 
-  /** Removes the file. If the directory hangs, this fails, and is repeated after the hang. */
+  /** Removes the file. If the file system hangs, this throws, and retries when the hang ends. */
   async #discard(path: string): Promise<void> {
     try {
       await this.#files.remove(path);
@@ -152,7 +152,7 @@ function storedFile(files: OutsideFiles, path: string): StoredFile {
   };
 }
 
-/** Reads the next chunk while the caller uses the one before it. */
+/** Yields the file in chunks, reading one chunk ahead, and closes it. */
 async function* chunksOf(
   file: BackgroundFile,
   what: string,

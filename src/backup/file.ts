@@ -67,7 +67,7 @@ export async function checkBackup(
   }, options.hash);
 }
 
-/** Opens a backup, calls `read`, and closes it. A string as error of `read` counts as damage. */
+/** Opens a backup, calls `read`, and closes it. If `read` fails with a string, it means damage. */
 export async function readBackup<T>(
   source: BackupSource,
   read: (reader: BackupReader) => Promise<Result<T, StorageError | string | BackupFault>>,

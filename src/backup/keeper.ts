@@ -44,12 +44,12 @@ export type StoredBackup = Pick<BackupName, "atMs" | "revision"> & {
   readonly path: string;
 };
 
-/** An unfinished file of this age was left by a killed process, because no backup takes so long. */
+/** The age at which an unfinished backup counts as left by a killed process, and is deleted. */
 const ABANDONED_MS = 24 * 3_600_000;
 
 export class BackupKeeper {
   readonly #options: KeeperOptions;
-  /** For files named by version 0.1.0, caches whether their content shows this cluster as owner. */
+  /** Caches whether a backup of version 0.1.0, whose name does not tell, is this cluster's. */
   readonly #isOwnByContent = new Map<string, boolean>();
   #hasReportedOthers = false;
 

@@ -19,7 +19,7 @@ export type RetentionPeriods = {
 export type RetentionOptions = {
   readonly keep: RetentionPeriods;
   readonly nowMs: number;
-  /** How much of the time since `atMs` may be due to wrong clocks. It does not count as age. */
+  /** How much of the time since `atMs` may be a clock error, and is not counted as age. */
   readonly doubtfulSince?: ((atMs: number) => number) | undefined;
   /** Whether the backup can be restored. An error means that it cannot be read now. */
   readonly isValid: (name: string) => Promise<Result<boolean, string>>;
@@ -61,7 +61,7 @@ export async function expiredBackups(
 const RECENT = "recent";
 const OVER = "over";
 
-/** The day or month of a backup, or `RECENT` if all of its age are kept, or `OVER` if none is. */
+/** The day or month for which one backup is kept. `RECENT` means keep all, `OVER` keep none. */
 function periodOf({ atMs }: Backup, { keep, nowMs, doubtfulSince }: RetentionOptions): string {
   const ageMs = nowMs - atMs - (doubtfulSince?.(atMs) ?? 0);
   if (ageMs <= keep.allMs) return RECENT;

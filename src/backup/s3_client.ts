@@ -54,7 +54,7 @@ export type S3Response = {
 
 /** The time limit for a request and its response, which together have a few MiB at most. */
 const TIMEOUT_MS = 60_000;
-/** The pauses between attempts. Stores that are overloaded ask for longer and longer ones. */
+/** The pauses between the attempts of a request. They grow, to relieve an overloaded store. */
 const PAUSES_MS = [500, 1_000, 2_000, 5_000, 10_000];
 /** The default size limit for a response, which is enough for a list of 1,000 files. */
 const TEXT_BYTES_MAX = 4 * 1024 * 1024;
@@ -62,7 +62,7 @@ const ERROR_BYTES_MAX = 64 * 1024;
 /** The HTTP status of a response with a range of a file. */
 const PARTIAL = 206;
 
-/** A client for one task, such as an upload. It keeps its address even if a profile changes. */
+/** An S3 client for one task, such as an upload. It resolves the endpoint only once. */
 export class S3Client {
   /** The address of the store, for messages. */
   readonly host: string;
@@ -196,8 +196,7 @@ export class S3Client {
   }
 
   #judged(request: S3Request, { status, headers }: Response, body: Uint8Array): S3Response {
-    // A store that needs long for a request sends the status 200 early, and may then report an
-    // error.
+    // S3 may send the status 200 early and then an error, so the body is checked too.
     const mayBeError = status !== PARTIAL && body.length <= ERROR_BYTES_MAX;
     const error = mayBeError ? parseDocument(body, "Error") : null;
     if (status < 300 && error === null) return { headers, body, code: "" };

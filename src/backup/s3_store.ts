@@ -129,8 +129,7 @@ async function namesAt(client: S3Client, start: string): Promise<string[]> {
       throw new StoreError(`${client.host} does not continue its list of files`);
     }
     asked.add(position);
-    // Keys are requested URL-encoded, because XML cannot contain every character that they may
-    // have.
+    // Keys are requested URL-encoded, because XML cannot contain every character.
     const query = { "list-type": "2", delimiter: "/", "encoding-type": "url", prefix: start };
     const { body } = await client.send({ method: "GET", key: "", query: { ...query, ...from } });
     const page = pageOf(body);

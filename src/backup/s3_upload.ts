@@ -59,8 +59,7 @@ export class Upload {
       method: "POST",
       key: this.#key,
       query: { uploads: "" },
-      // The response is awaited even after an interruption, because aborting the upload needs its
-      // id.
+      // The response is awaited even after an interruption: its id is needed to abort the upload.
       isForCleanup: true,
       onDoubt: () => this.#isBeginInDoubt = true,
     });
@@ -95,7 +94,7 @@ export class Upload {
     if (code !== "" || parseDocument(body, "CompleteMultipartUploadResult")) this.#id = undefined;
   }
 
-  /** Sends the request after which the file exists. */
+  /** Sends the request that creates the object: a single PUT, or the end of a multipart upload. */
   async #make(request: Omit<S3Request, "key">): Promise<S3Response> {
     const onDoubt = () => this.#isFileInDoubt = true;
     const response = await this.#client.send({ ...request, key: this.#key, onDoubt });
@@ -133,7 +132,7 @@ export class Upload {
       : [];
   }
 
-  /** Sends a DELETE. `failure` is the end of a sentence, as in "is left (…)". */
+  /** Deletes the object, a version or an upload. `failure` reads like "is left (reason)". */
   async #remove(
     query: Readonly<Record<string, string>>,
   ): Promise<{ readonly failure?: string; readonly isHidden?: boolean }> {

@@ -35,7 +35,7 @@ const FORMATS: readonly Format[] = [
 ];
 /** How many bytes are read to detect the format. Tar needs the most. */
 const START_BYTES = 262;
-/** A backup's first bytes. They are tested first, since a value may look like an archive. */
+/** The magic bytes of an uncompressed backup. No other format is looked for if they match. */
 const BACKUP_START = "KEVA";
 
 /** Decompresses the source if needed. Reading an unsupported format throws {@link StoreError}. */

@@ -36,7 +36,7 @@ export type ReceivedCall = Member & {
   readonly body: Uint8Array;
 };
 
-/** Why a call failed. `isRefused` means that the nodes differ in cluster or format level. */
+/** Why a one-off request failed. `isRefused`: the nodes differ in cluster or format level. */
 export type CallError = { readonly reason: string; readonly isRefused: boolean };
 
 /** The body of a request, or a function that makes it for the receiver's highest format level. */
@@ -88,7 +88,7 @@ export async function serveCall(
   // The name of the receiver is not checked, because a caller may know only an address.
   const isOld = isPredecessor?.(hex(greeting.cluster)) === true;
   const fits = isOld ? ok() : checkGreeting({ ...greeting, to: self.id }, self);
-  // A caller from before a restore may have a lower format level, so it is shown its own levels.
+  // A node of the cluster that this one was restored from is answered with its own format levels.
   const shown = isOld ? { ...self, levels: greeting.levels } : self;
   await stream.withDeadline(async () => {
     if (!fits.ok) return await stream.write(encodeRefusal(ports.hash, fits.error));
@@ -102,7 +102,7 @@ export async function serveCall(
   }, limits.callTimeoutMs);
 }
 
-/** Answers one call and closes the connection. This is for a port that accepts no links. */
+/** Answers a one-off request and closes the connection, on a port without replication links. */
 export async function answerCall(
   side: Side,
   dialed: PeerConnection,

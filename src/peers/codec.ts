@@ -28,7 +28,7 @@ import {
 import { type Frame, writeFrame } from "./frame.ts";
 import type { LinkEnds, PeerMessage } from "./types.ts";
 
-/** Kinds 1 to 9 are used by the handshake and by frames without a body (`frame.ts`). */
+/** The frame kind of each Raft message. The kinds 1 to 9 are for the handshake and pings. */
 const RAFT_KINDS = {
   voteRequest: 10,
   voteReply: 11,

@@ -36,15 +36,15 @@ export const PONG = 5;
  */
 export const PROGRESS_BODY = Uint8Array.of(1);
 /**
- * A frame without a body: the last one that its sender sends on this connection. The sender
- * continues on a new connection, which it has opened because a key has changed.
+ * The kind of the empty frame that says: the sender continues on a new connection, which it has
+ * opened because an authentication key has changed.
  */
 export const MOVED = 6;
 const LENGTH_BYTES = 4;
 /** The initial size of a stream's buffer, and the size from which a grown buffer is not reused. */
 const BUFFER_BYTES = 64 * 1024;
 const BUFFER_KEPT_BYTES_MAX = 1024 * 1024;
-/** The buffer has at least this much free space for a read, unless frames must be smaller. */
+/** The least free space that the buffer offers to a read, if the frame size limit allows it. */
 const SPACE_BYTES = 16 * 1024;
 
 export type Frame = { readonly kind: number; readonly body: Uint8Array };

@@ -60,7 +60,7 @@ export type SelfIdentity = {
   readonly levels: Levels;
 };
 
-/** The identity that another node has sent in a handshake. `process` needs format level 3. */
+/** The identity that another node has sent in a handshake. */
 export type Greeting = Omit<SelfIdentity, "id"> & { readonly from: NodeId; readonly to: NodeId };
 
 export function encodeHello(hash: Hash, self: SelfIdentity, to: NodeId): Uint8Array {

@@ -70,7 +70,7 @@ type Link = {
   moved: boolean;
   /** Resolves when all messages from this connection are delivered. */
   readonly ended: PromiseWithResolvers<void>;
-  /** If an unfinished frame has grown, tells the peer and returns true. Set after the handshake. */
+  /** Returns whether more of a partly received frame has arrived, and if so tells the peer. */
   reportProgress?: () => boolean;
   /** How often the peer was told that a long frame is still arriving. */
   reports: number;
@@ -166,7 +166,7 @@ export class IncomingLinks {
     const stream = new FrameStream(connection, ports, limits.handshakeBytesMax);
     const greeted = await stream.withDeadline(() => this.#greet(stream, key));
     if (greeted.ok && greeted.value.purpose === "call") {
-      // A call counts as an unfinished handshake until it ends, which limits the number of calls.
+      // A one-off request stays in `#halfOpen` until it ends, so the handshake limit covers it too.
       const call = { connection, key, stream, greeting: greeted.value.greeting };
       await serveCall(this.#options, call, this.#options.onCall);
       this.#halfOpen.delete(connection);

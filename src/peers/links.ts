@@ -47,7 +47,7 @@ export type LinksOptions = PredecessorOptions & {
   /** Stores each peer's last data directory and boot counter. By default they stay in memory. */
   readonly starts?: PeerStartStore;
   readonly onMessage: (from: NodeId, message: PeerMessage) => void;
-  /** Answers a call from another node. It must not reject. */
+  /** Answers a one-off request from another node, such as one to join. It must not reject. */
   readonly onCall: (request: ReceivedCall) => Promise<Uint8Array>;
   /** Sends `peer` a request over the links, and resolves to whether it has answered in time. */
   readonly answers: (peer: NodeId) => Promise<boolean>;
@@ -65,7 +65,7 @@ export type LinkKeys = {
   readonly authorised: KeysByNode | undefined;
   readonly peers: readonly {
     readonly id: NodeId;
-    /** The peer's key on its link to this node; null while that is down. */
+    /** The public key that the peer has proven on its link to this node; null if that is down. */
     readonly proven: PublicKeyBytes | null;
     /** The peer's key on this node's link to it. It differs from `proven` during a key change. */
     readonly dialed: PublicKeyBytes | null;
@@ -222,9 +222,9 @@ export class Links {
    */
   takeProgress(): { readonly to: NodeId[]; readonly from: NodeId[] } {
     const links = [...this.#outgoing];
-    // A slow transfer fills the queues of the network, which then delay the peer's progress reports
-    // too. If only one peer is that slow, it counts as making progress between its reports, so that
-    // the leader does not step down.
+    // A slow transfer congests the network, which also delays the peer's progress reports. So if
+    // only one peer is that slow, it counts as making progress between its reports. Otherwise the
+    // leader might step down.
     const isAlone = links.filter(([, link]) => link.isSlow).length === 1;
     const to = links.filter(([, link]) => link.takeProgress() || (isAlone && link.isSlow))
       .map(([peer]) => peer);

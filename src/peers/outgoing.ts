@@ -56,7 +56,7 @@ export type OutgoingOptions = {
   readonly onDown: () => void;
 };
 
-/** A transfer counts as slow once the peer has kept reporting its progress for this long. */
+/** Sending a message counts as slow once the peer has reported receiving it for this long. */
 const SLOW_TRANSFER_MS = 500;
 
 export class OutgoingLink {
@@ -79,7 +79,7 @@ export class OutgoingLink {
   #reasonLogged = "";
   #refusal: string | null = null;
   #problem: string | null = null;
-  /** How often the peer has said that a long frame is arriving: by now, and at `takeProgress`. */
+  /** The count of the peer's progress reports on long frames: now, and at `takeProgress`. */
   #reports = 0;
   #reportsTaken = 0;
   /** The times of the first and the last progress report of the peer's latest transfer. */

@@ -155,7 +155,7 @@ function newQueue(): BoundedQueue<PeerMessage> {
   return new BoundedQueue<PeerMessage>(bounds, messageBytes);
 }
 
-/** Whether a message may overtake others. No append may, because it refers to earlier appends. */
+/** Whether a message may skip the queue of bulk data. Appends may not: their order matters. */
 function isUrgent(message: PeerMessage): boolean {
   const { kind } = message;
   if (kind === "raft") return message.message.kind !== "append";

@@ -42,7 +42,7 @@ export interface Transport {
   checkKey(id: NodeId, key: PublicKeyBytes | null): string | null;
   /** The authorised keys of all nodes. Undefined in a cluster without keys. */
   readonly authorised: KeysByNode | undefined;
-  /** Replaces the authorised keys. Keys in `guests` allow single requests, but no links. */
+  /** Replaces the authorised keys. Keys in `guests` allow only one-off requests, as for a join. */
   authorise(authorised: KeysByNode, guests: readonly PublicKeyBytes[]): void;
 }
 

@@ -27,7 +27,7 @@ import type {
 } from "./types.ts";
 
 const ENTRY_KINDS: readonly EntryKind[] = ["noop", "command", "membership"];
-/** Marks a snapshot reference with term starts. Before format level 4, the voter count is here. */
+/** Written in place of a snapshot's voter count to say that a list of term ids comes first. */
 const HAS_TERM_STARTS = 0xffff;
 
 export function writePosition(writer: ByteWriter, position: Position): void {

@@ -110,14 +110,14 @@ export class Core {
   #commitTaken: Index;
   /** This node's latest acknowledgement of entries: the matched index, and the leader's term. */
   acknowledged: { readonly matched: Index; readonly term: Term } | null = null;
-  /** The highest index that the leader of `term` has said this node has. */
+  /** How far this node's log must reach, according to the heartbeats of the leader of `term`. */
   expected: { readonly index: Index; readonly term: Term } = { index: 0, term: 0 };
   #hardDirty = false;
-  /** When the commit index reaches this value, it is stored even if that costs an extra sync. */
+  /** The commit index is written to disk as soon as it reaches this value, even without entries. */
   commitToStore: Index = 0;
   applied: Index;
   snapshot: SnapshotRef;
-  /** The position and unique id of each term's first entry. The list is replaced, not mutated. */
+  /** The position and unique id of each term's first entry. A change creates a new array. */
   termStarts: readonly TermStart[];
   /** Whether a new cluster may begin with a majority instead of all voters (invariant R12). */
   mayBootstrapWithMajority = false;
@@ -175,8 +175,8 @@ export class Core {
   }
 
   /**
-   * The first election timeout after a start is short. If there is a leader, this node hears from
-   * it within two heartbeats. If not, the cluster need not wait a whole election timeout for one.
+   * Returns the first election timeout after a start, which is short: a leader would be heard
+   * within two heartbeats, and without one there is no reason to wait longer.
    */
   #firstTimeout(): number {
     const { electionTicks, heartbeatTicks, random } = this.options;
@@ -244,7 +244,7 @@ export class Core {
     return lowest;
   }
 
-  /** Whether an entry of this term is committed. Until then, `commit` may be outdated. */
+  /** Whether an entry of the current term is committed. Until then, `commit` may be outdated. */
   get committedInOwnTerm(): boolean {
     return this.log.term(this.#commit) === this.#term;
   }
@@ -281,7 +281,7 @@ export class Core {
   /** Records that a message from the leader of the current term has arrived. */
   heardLeader(leader: NodeId): void {
     if (this.role !== "follower" || this.leader !== leader) this.becomeFollower(this.#term, leader);
-    // A broken link may have shortened the election timeout. The leader is alive, so undo that.
+    // A lost connection shortens the election timeout. The leader is alive, so it is reset.
     if (this.ticksTimeout < this.options.electionTicks) this.resetElectionTimer();
     this.ticksElapsed = 0;
     this.ticksQuiet = 0;
@@ -340,7 +340,7 @@ export class Core {
     this.halted ??= reason;
   }
 
-  /** Forgets the ids of old terms, except the latest ones, which snapshots must contain. */
+  /** Drops the unique ids of old terms, except those that the next snapshots must contain. */
   trimTermStarts(): void {
     const { index } = this.snapshot.position;
     const later = this.termStarts.filter((start) => start.index > index);

@@ -35,7 +35,7 @@ function campaign(core: Core, kind: { pre: boolean; transfer: boolean }): void {
   const ticks = core.campaign?.ticks ?? 0;
   core.becomeFollower(core.term, null);
   core.role = "candidate";
-  // The votes will take as long as the pre-votes did, so the timeout is extended by that time.
+  // The timeout of a real election is extended by the time that its pre-vote took.
   const roundTripTicks = kind.pre ? 0 : Math.min(ticks, core.options.electionTicks);
   core.ticksTimeout = retryTicks(core) + roundTripTicks;
   core.campaign = { ...kind, granted: new Set(), refused: new Set(), ticks };

@@ -13,7 +13,7 @@ import type { Entry, EntryKind, EvictedEntries, Index, Term } from "./types.ts";
 const BLOCK_BYTES = 64 * 1024;
 const EVICTED_BLOCK_ENTRIES = 1024;
 
-/** An entry is stored as one byte, the index of its kind in this list, and then its payload. */
+/** In memory, each entry begins with one byte: the index of its kind in this list. */
 const KINDS: readonly EntryKind[] = ["noop", "command", "membership"];
 
 /** Consecutive entries in one buffer. An entry larger than a block has a block of its own. */
@@ -175,7 +175,6 @@ export class Entries {
     if (open !== undefined && (open.ends.at(-1) ?? 0) + lengthBytes <= open.bytes.length) {
       return open;
     }
-    // The entry needs a new block. The space wasted in the old one is smaller than this entry.
     const bytes = new Uint8Array(Math.max(BLOCK_BYTES, lengthBytes));
     return this.#add({ long: undefined, bytes, ends: [], terms: [] });
   }

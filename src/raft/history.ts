@@ -73,7 +73,7 @@ export function isOfOtherHistory(ref: SnapshotRef, known: SnapshotRef): boolean 
     !its.some((directory) => ours.includes(directory));
 }
 
-/** The log index from which `starts` lists every term. A full list may lack the oldest terms. */
+/** The log index from which `starts` is complete. At its length limit it may lack old terms. */
 function knownFrom(starts: readonly TermStart[]): Index {
   return starts.length < TERM_STARTS_MAX ? 0 : (starts[0] as TermStart).index;
 }

@@ -120,8 +120,8 @@ export class Progress {
   }
 
   /**
-   * Called once per heartbeat. Allows another probe. Returns true when no acknowledgement has come
-   * since the last heartbeat although entries are missing, so that a message is probably lost.
+   * Allows another probe at each heartbeat. Returns true if sent entries were not acknowledged
+   * since the last heartbeat, so that a message is probably lost.
    */
   heartbeat(last: Index): boolean {
     if (this.#mode === "probe") this.#probeSent = false;

@@ -23,7 +23,7 @@ export function reachedByMajority(
   return highest;
 }
 
-/** Counts the `values` of at least `value`. Sorting would be too slow for every acknowledgement. */
+/** Counts the `values` that are at least `value`. */
 function countReached(values: readonly number[], value: number): number {
   let count = 0;
   for (const one of values) if (one >= value) count++;

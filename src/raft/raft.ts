@@ -64,8 +64,8 @@ import type {
 import { isWellFormed } from "./well_formed.ts";
 
 /**
- * Entries that all followers have may take only this share of the log's memory limit. If they
- * stayed in memory longer, only a full garbage collection would free them.
+ * The share of the log's memory limit for entries that all followers already have. It is small,
+ * because entries that stay in memory for long are freed only by a full garbage collection.
  */
 const UNNEEDED_SHARE = 1 / 16;
 /**
@@ -137,7 +137,7 @@ export class Raft {
       return;
     }
     if (claimsLeadership(message) && (core.leader ?? message.from) !== message.from) {
-      // Two leaders in one term may write different entries that Raft takes for equal, so halt.
+      // A second leader in one term means that the logs may have diverged, so this node halts.
       core.haltDamaged(
         "forked",
         `both ${core.leader} and ${message.from} lead in term ${core.term}`,
@@ -169,7 +169,7 @@ export class Raft {
     return ok(appendAsLeader(core, "command", commands));
   }
 
-  /** On a leader whose term began before format level 4, appends a no-op with a unique term id. */
+  /** On a leader whose term has no unique id, as after an upgrade, appends a no-op with `id`. */
   identifyTerm(id: Uint8Array): void {
     const core = this.#core;
     const hasId = core.termStarts.at(-1)?.term === core.term;
@@ -375,7 +375,7 @@ export class Raft {
     return { position: { index, term }, membership, ...termStarts.length > 0 && { termStarts } };
   }
 
-  /** The position and unique id of each term's first entry. The list is replaced, not mutated. */
+  /** The position and unique id of each term's first entry. A change creates a new array. */
   get termStarts(): readonly TermStart[] {
     return this.#core.termStarts;
   }

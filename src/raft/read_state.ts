@@ -9,7 +9,7 @@ import type { Index, NodeId } from "./types.ts";
 /** Identifies a batch of reads. All reads join the same batch until its request is sent. */
 export type ReadTicket = number;
 
-/** The batches of reads up to `through` can be served once the entry at `index` is applied. */
+/** Reads with a batch number up to `through` can be served once the entry at `index` is applied. */
 export type ConfirmedReads = { readonly through: ReadTicket; readonly index: Index };
 
 /** A batch of reads whose ReadIndex request was sent to the leader and is not answered yet. */

@@ -109,7 +109,7 @@ export function sendCommitIndex(core: Core, to: NodeId, progress: Progress): voi
 
 /** Sends the follower its next entries, or starts a snapshot. Returns whether it sent entries. */
 function sendEntries(core: Core, to: NodeId, progress: Progress): boolean {
-  // A silent follower gets no entries from disk, or each heartbeat would cause a useless read.
+  // Entries are not read from disk for an unresponsive follower, which may never get them.
   if (core.log.isEvicted(progress.next) && !progress.isHeard(core.options.electionTicks)) {
     return false;
   }
@@ -121,7 +121,7 @@ function sendEntries(core: Core, to: NodeId, progress: Progress): boolean {
     core.send.push({ kind: "install", from, to, term, snapshot });
   }
   if (entries === null || entries.length === 0) return false;
-  // A probe is repeated at each heartbeat, so it omits long entries, which would clog a slow link.
+  // An append that searches for the match point is repeated often, so it omits long entries.
   const isLongProbe = progress.mode === "probe" && bytesOf(entries) > PROBE_BYTES_MAX;
   sendAppend(core, to, progress, isLongProbe ? [] : entries);
   if (isLongProbe) progress.probed();
@@ -180,8 +180,8 @@ export function sendCommitted(core: Core, to: NodeId, index: Index): void {
 }
 
 /**
- * Handles a follower with a full disk whose log ends at `index`. It does not answer appends after
- * that index, so the next probe goes there. If the following entries are gone, it gets a snapshot.
+ * Makes the leader probe at `index`, where the log of a follower with a full disk ends, because
+ * that follower answers no later appends. If the next entries are compacted, it gets a snapshot.
  */
 export function onLogEnd(core: Core, from: NodeId, index: Index): void {
   const progress = core.leadership?.progress.get(from);
@@ -353,8 +353,8 @@ export function onHeartbeat(core: Core, message: Heartbeat): void {
   if (message.commit > log.last.index) {
     return haltAfterLoss(core, message.from, `its log ends at ${log.last.index}`);
   }
-  // After a restart, the log may be an older copy with other entries. So unless it ends in the
-  // leader's term, only entries that an append has matched are committed.
+  // The heartbeat's commit index is trusted only if this log ends in the leader's term. Otherwise
+  // the log may be an old copy, so only entries that an append has matched are committed.
   const confirmed = acknowledged?.term === term ? acknowledged.matched : 0;
   core.commitTo(log.last.term === term ? message.commit : Math.min(message.commit, confirmed));
   core.send.push({ kind: "heartbeatResponse", from, to: message.from, term, round: message.round });

@@ -112,7 +112,7 @@ export type RecoveredLog = {
   readonly evicted?: EvictedEntries;
 };
 
-/** The first entries after the snapshot, which are committed. Their payloads were left on disk. */
+/** Describes the committed entries after the snapshot whose payloads recovery left on disk. */
 export type EvictedEntries = {
   readonly terms: readonly Term[];
   /** The length of each payload. */
@@ -125,8 +125,8 @@ export type ReadPurpose = "apply" | "send";
 type Envelope = { readonly from: NodeId; readonly to: NodeId; readonly term: Term };
 
 /**
- * `term` is the sender's term. Pre-vote requests and granted pre-vote replies contain the term of
- * the election that would follow.
+ * Raft's RequestVote. In a pre-vote (`pre`) and its granted reply, `term` is not the sender's term
+ * but that of the election that would follow.
  */
 export type VoteRequest = Envelope & {
   readonly kind: "voteRequest";
@@ -157,7 +157,7 @@ export type Rejected = Envelope & {
   readonly previous: Index;
   readonly hint: Position;
 };
-/** The response repeats `round`, so the leader knows which waiting reads it confirms. */
+/** A leader's heartbeat. The response repeats `round`, which tells which reads it confirms. */
 export type Heartbeat = Envelope & {
   readonly kind: "heartbeat";
   readonly commit: Index;

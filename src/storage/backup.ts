@@ -61,7 +61,7 @@ export class BackupReader {
     return this.#head;
   }
 
-  /** The bytes read so far; at the end, the size of the file. */
+  /** How many bytes were read so far. At the end, this is the size of the file. */
   get sizeBytes(): number {
     return this.#received.end;
   }

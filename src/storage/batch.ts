@@ -11,14 +11,14 @@ import type { FrameWriter } from "./frame.ts";
 import type { LogShape } from "./log_shape.ts";
 import { hasNoRecords, type LogRecord, recordBytes, recordsOf, writeRecord } from "./records.ts";
 
-/** Describes what one frame of the write-ahead log contains. */
+/** The contents of one frame (a checksummed, synced unit) of the write-ahead log. */
 export type Batch = {
   /** The writes whose last record is in this frame. */
   readonly writes: readonly LogWrite[];
   readonly entryCount: number;
   /** The largest index among the entries of the frame, or 0 if it has none. */
   readonly indexMax: Index;
-  /** The size of the largest record. Records are never split, so there must be space for it. */
+  /** The size of the largest record, for which a full disk must have space before a retry. */
   readonly recordBytesMax: number;
 };
 

@@ -34,7 +34,7 @@ export function appendOnlyFile(file: DiskFile, syncHandle: DiskFile, offset: num
   };
 }
 
-/** `append` and `finish` throw the errors of the file, also those of an earlier piece. */
+/** Writes a file in the background. A failure is thrown by a later `append` or by `finish`. */
 export class BulkWriter {
   readonly #file: AppendedFile;
   /** One buffer is filled while the other one is written. */
@@ -91,7 +91,7 @@ export class BulkWriter {
   }
 }
 
-/** Prevents an unhandled rejection. A failure is reported when the work is waited for. */
+/** Returns `work` marked as handled, so that it may reject before the caller awaits it. */
 export function awaitedLater<T>(work: Promise<T>): Promise<T> {
   work.catch(() => {});
   return work;

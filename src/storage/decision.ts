@@ -12,16 +12,16 @@
 import { assert } from "../base/mod.ts";
 import type { StorageErrorCode } from "./errors.ts";
 
-/** The row of a table that was chosen: the action to take, and the reason for it. */
+/** The outcome of a decision table of recovery: the action to take, and the reason for it. */
 export type Verdict<A extends string> = {
   readonly id: string;
   readonly action: A;
-  /** The error code. Only rows that refuse the start have one. */
+  /** The error code. It is set only if the action is to refuse the start. */
   readonly code?: StorageErrorCode;
   readonly reason: string;
 };
 
-/** A row matches if each condition that it names has one of the listed values. */
+/** A row of a decision table. It matches if each condition in `when` has a listed value. */
 export type DecisionRow<C extends Conditions, A extends string> = Verdict<A> & {
   readonly when: { readonly [K in keyof C]?: readonly C[K][] };
 };

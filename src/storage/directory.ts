@@ -78,8 +78,8 @@ export async function openDataDirectory(
     raiseLevel(formatVersion: number) {
       if (formatVersion <= wal.level) return;
       wal.level = formatVersion;
-      // A failed write of the identity file is ignored: older versions still refuse the first log
-      // frame of the new format level, and the next start tries again.
+      // A failure to record the new format level here is ignored: older versions still refuse the
+      // first log frame of that level, and the next start tries again.
       void identityFile.write(identityBytes(hash, { ...identity, formatVersion }));
     },
     checkPlace() {
@@ -124,7 +124,7 @@ async function openLocked(options: LockedOptions): Promise<Result<Opened, Storag
   const judged = judgeDirectory(options);
   if (!judged.ok) return judged;
   if (judged.value === undefined) {
-    // A node that has not finished joining must not found a cluster of its own.
+    // An interrupted join is an error, because initialising would found a separate cluster.
     if (disk.exists(joiningPath(path))) {
       return err(storageError("joining", path, "this node has not joined its cluster yet"));
     }
@@ -214,7 +214,7 @@ async function recover(
   if (!found.ok) return found;
   const { log, state, snapshots } = found.value;
   const identity = { ...before, boot: before.boot + 1 };
-  // No closure here may use `log` or `state`, or all recovered entries would stay in memory.
+  // The closures below must not capture `log` or `state`, which hold all recovered entries.
   const settled = await prepareWriting(options, log, identity);
   if (!settled.ok) return settled;
   for (const { row, path, offset, reason } of [...log.decisions, ...state.decisions]) {

@@ -19,7 +19,7 @@ export type Segment = {
    * larger of this and `sizeBytes`.
    */
   begunBytes?: number;
-  /** How often a failed write was cut off the end of the file. */
+  /** How many times the file was truncated to remove a failed write. */
   cuts?: number;
   /** The largest index among the entries of the segment, or 0 if it has none. */
   indexMax: Index;
@@ -33,7 +33,7 @@ export type SeekPoint = { readonly offset: number; readonly indexMax: Index };
 /** The byte range of a segment between two seek points, which is read from disk in one piece. */
 type Span = { readonly firstSequence: number; readonly offset: number; readonly end: number };
 
-/** The entries read from a part of a segment. If it is damaged, only those before `fault`. */
+/** The entries read from a byte range of a segment, up to the first damage (`fault`). */
 type LoadedSpan = Span & {
   readonly entries: readonly Entry[];
   readonly fault: StorageError | undefined;
@@ -48,7 +48,7 @@ type ReaderOptions = {
   readonly segments: readonly Segment[];
 };
 
-/** The least distance between two seek points, and so the usual size of a read. */
+/** The least distance between two indexed offsets of a segment, and so the usual size of a read. */
 const STEP_BYTES = 128 * 1024;
 
 /** Appends a seek point for the frame at `offset`, unless the previous point is close to it. */
@@ -58,7 +58,7 @@ export function addSeekPoint(places: SeekPoint[], offset: number, indexMax: Inde
 
 export class EntryReader {
   readonly #options: ReaderOptions;
-  /** The span that is being applied. It is cached because applying it may take many turns. */
+  /** The segment range that was last read for the state machine, which applies it bit by bit. */
   #cached: LoadedSpan | undefined;
 
   constructor(options: ReaderOptions) {
@@ -70,7 +70,7 @@ export class EntryReader {
     const isForApply = purpose === "apply";
     const found: Entry[] = [];
     for (const span of spansOf(this.#options.segments, from)) {
-      // Entries are applied in order, so the next one is never in an earlier span.
+      // Entries are applied in order, so byte ranges before the cached one are skipped.
       if (isForApply && this.#cached !== undefined && isBefore(span, this.#cached)) continue;
       const { entries, fault } = isForApply ? this.#loadCached(span) : this.#load(span);
       for (const entry of entries) {
@@ -78,7 +78,7 @@ export class EntryReader {
         if (entry.index === from + length && entry.term === terms[length]) found.push(entry);
       }
       if (fault !== undefined) return found.length > 0 ? ok(found) : err(fault);
-      // The cache must not move past an entry that the caller may ask for again.
+      // A read for applying stops at the first range with a match, so that this range stays cached.
       if (found.length > 0 && (isForApply || found.length === terms.length)) break;
     }
     if (found.length > 0) return ok(found);
@@ -97,7 +97,7 @@ export class EntryReader {
   }
 
   #load(span: Span): LoadedSpan {
-    // A buffer is never reused, because the answer to a write may still point into its entry.
+    // Each read gets a new buffer, because responses to clients may keep views of its entries.
     const buffer = new Uint8Array(span.end - span.offset);
     const { disk, hash, seed } = this.#options;
     const path = `${this.#options.path}/${segmentName(span.firstSequence)}`;
@@ -145,7 +145,7 @@ function isBefore(one: Span, other: Span): boolean {
   return (one.firstSequence - other.firstSequence || one.offset - other.offset) < 0;
 }
 
-/** The state machine keeps a long payload without a copy, which would keep its whole span alive. */
+/** Copies a long payload, so that the state machine does not keep the whole read buffer alive. */
 function withOwnLongPayload(entry: Entry): Entry {
   const isLong = entry.payload.length > limits.turnBytesMax;
   return isLong ? { ...entry, payload: entry.payload.slice() } : entry;

@@ -12,13 +12,13 @@ export type StorageErrorCode =
   | "foreign"
   /** A new data directory cannot be created, because the path already has data. */
   | "used"
-  /** A join was interrupted. */
+  /** An attempt to join a cluster was interrupted. */
   | "joining"
-  /** A restore or a recovery was interrupted. */
+  /** `keva restore` or `keva recover` was interrupted. */
   | "restoring"
-  /** The node has found out that it must not run again. */
+  /** An earlier run left the marker file `halted`, which forbids another start. */
   | "halted"
-  /** Durable data has changed. */
+  /** Stored data is damaged. */
   | "corrupt"
   /** A required file does not exist. */
   | "missing"
@@ -46,7 +46,7 @@ export type StorageError = {
   readonly remedy: string;
 };
 
-/** The advice for lost data. It names two ways, because other nodes may or may not have a copy. */
+/** The advice for lost data: replace the member if a majority runs, or else salvage. */
 const REPLACE_OR_RECOVER = "Keep what is left of the data directory. If a majority of the nodes " +
   'runs without this one, replace the member; otherwise "keva recover --salvage" saves what is ' +
   "sound (docs/runbooks.md, “A node lost its data”).";

@@ -16,7 +16,7 @@ import { assert, ByteWriter, concat, crc32Of, type Hash, LEVELS, limits } from "
 
 export const HEADER_BYTES = 32;
 const SECTOR_BYTES = 512;
-/** Frames start at multiples of this many bytes. */
+/** Frames start at file offsets that are multiples of this number. */
 export const ALIGNMENT = 8;
 /** The letters "KEVA" as a little-endian number. */
 const MAGIC = 0x4156454b;

@@ -15,7 +15,7 @@ import { sideFileBytes } from "./side_files.ts";
 import type { OpenOptions } from "./types.ts";
 
 const FIRST_SEQUENCE = 1;
-/** The `previous` checksum of the first frame, which has no frame before it. */
+/** Each frame stores the checksum of the frame before it. The first frame stores this value. */
 const NO_CHECK = 0;
 
 /** Creates the directory if it is missing, and locks it. */

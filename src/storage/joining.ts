@@ -50,7 +50,7 @@ export async function openJoiningDirectory(
     return found;
   }
   const { id, state } = found.value;
-  // Without voters, this node cannot elect itself before it has the log of the cluster.
+  // The log starts without voters, so that this node cannot elect itself before it has caught up.
   const start = emptyLog({ voters: [], learners: [] });
   return ok({
     id,
@@ -70,7 +70,7 @@ export function hasJoinedWith({ disk, path }: Place, invitationHash: Uint8Array)
   return used.ok && bytesEqual(used.value, invitationHash);
 }
 
-/** The file with the hash of the node's invitation, if any, for the periodic check for damage. */
+/** Returns the file with the hash of the node's invitation, so that the scrubber can check it. */
 export function joinedFile({ disk, path }: Place): RepairableFile {
   const found = tryDisk(() => disk.read(`${path}/${JOINED}`, JOINED_BYTES));
   return new RepairableFile(disk, `${path}/${JOINED}`, found.ok ? found.value : undefined);

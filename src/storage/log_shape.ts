@@ -21,7 +21,7 @@ type TermRun = { readonly from: Index; readonly term: Term };
 export class LogShape {
   #hard: HardState;
   #snapshotRef: SnapshotRef;
-  /** The entries up to this index are unknown, because their segments were deleted. */
+  /** The index after which the known entries begin. Earlier ones were in deleted segments. */
   #startIndex: Index;
   #startTerm: Term | undefined;
   #lastIndex: Index;

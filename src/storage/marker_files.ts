@@ -48,7 +48,7 @@ export function writeMarkerFile(
   });
 }
 
-/** Ignores a failure to remove the file, which only makes the next start more careful. */
+/** Removes a marker file. A failure is ignored: it only makes the next start more careful. */
 export async function removeMarkerFile({ disk, path }: Place, marker: MarkerFile): Promise<void> {
   await tryDiskAsync(() => {
     disk.remove(`${path}/${marker}`);
@@ -56,7 +56,7 @@ export async function removeMarkerFile({ disk, path }: Place, marker: MarkerFile
   });
 }
 
-/** Refuses a directory whose node has halted for good. */
+/** Fails if the directory has the marker file `halted`, which forbids another start. */
 export function checkNotHalted(place: Place): Result<void, StorageError> {
   const exists = tryDisk(() => place.disk.exists(`${place.path}/halted`));
   if (!exists.ok) return exists;

@@ -104,7 +104,7 @@ export function snapshotsOf(
 /** The size limit of a segment file: the largest that can be configured, plus one frame. */
 const SEGMENT_READ_BYTES_MAX = 1024 ** 3 + FRAME_BYTES_MAX;
 
-/** A repair that recovery decided on, for logging. `row` is its id in `decision.ts`. */
+/** A repair that recovery decided on, for logging. `row` is the id of its rule in `decision.ts`. */
 export type Decision = {
   readonly row: string;
   readonly path: string;
@@ -142,7 +142,7 @@ export function segmentSequences(disk: Disk, walPath: string): number[] {
   return disk.list(walPath).map(segmentSequence).filter((sequence) => sequence !== undefined);
 }
 
-/** Reads all segments. Fails if there is none. */
+/** Reads and replays all segments of the write-ahead log. Fails if there is none. */
 export function recoverLog(source: LogSource): Result<FoundLog, StorageError> {
   const reading = readLog(source);
   for (let step = reading.next();; step = reading.next()) if (step.done) return step.value;
@@ -160,7 +160,7 @@ function* readLog(
   const segments: Segment[] = [];
   let replay: Replay | undefined;
   let end: ChainEnd | undefined;
-  /** All segments pass through one buffer, because allocating takes longer than reading. */
+  /** One buffer is reused for all segments, because allocating takes longer than reading. */
   let spare: Uint8Array = EMPTY;
   for (const [position, named] of sequences.entries()) {
     const path = `${walPath}/${segmentName(named)}`;
@@ -295,7 +295,7 @@ export function recoverState(
   const path = `${snapshotsPath}/${snapshotName(snapshotRef.position)}`;
   if (row.action === "refuse") {
     const { error } = file;
-    // A snapshot that this process cannot read need not be damaged, so its own error is returned.
+    // An error of access, version or I/O does not prove damage, so it is returned unchanged.
     if (logReaches && error && ["denied", "version", "io"].includes(error.code)) return err(error);
     const reason = withDetail(row.reason, error?.reason);
     return err(storageError(row.code ?? "corrupt", path, reason, error?.offset));

@@ -10,7 +10,7 @@ import { writeDurably } from "./segment.ts";
 export class RepairableFile {
   readonly path: string;
   readonly #disk: Disk;
-  /** The contents that the file may have, the newest last. After a failed write there are two. */
+  /** What the file may contain: the last written content, and that of a failed write after it. */
   #contents: Uint8Array[];
   /** Calls run one after the other, so that an older content never replaces a newer one. */
   #queue: Promise<unknown> = Promise.resolve();

@@ -45,7 +45,7 @@ export type RestoredState<E> = {
 export type RestoredRole =
   /** The node is among the new cluster's first members, which may differ from those in `ref`. */
   | { readonly kind: "founder"; readonly membership: Membership }
-  /** The node keeps no data, because it gets all from the leader. */
+  /** The node joins the new cluster with an empty log, and gets the data from the leader. */
   | { readonly kind: "joiner"; readonly joined: NonNullable<InitialiseOptions["joined"]> };
 
 /**
@@ -230,6 +230,6 @@ function removeRestored(
     const exists = tryDisk(() => disk.exists(file));
     if (!exists.ok || exists.value) onLeft?.(file);
   }
-  // A marker file that cannot be removed does not prevent another restore.
+  // A failure to remove the `restoring` marker is ignored, because it blocks no later restore.
   if (!isRepeated) tryDisk(() => disk.remove(restoringPath(path)));
 }

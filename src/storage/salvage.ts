@@ -47,7 +47,7 @@ import { readSyncedEnd } from "./synced_end.ts";
 import type { Identity, SnapshotStore } from "./types.ts";
 
 export type SalvagedDirectory = {
-  /** Rebuilt without the epoch if the identity file is lost. If the log is too, `node` is empty. */
+  /** If its file is lost, the identity is rebuilt without the epoch, and perhaps the node name. */
   readonly identity: Identity;
   readonly recovered: RecoveredLog;
   readonly snapshots: SnapshotStore;
@@ -60,7 +60,7 @@ export type SalvageReport = {
   readonly knownThrough: Index;
   /** The end of the log cannot be read, so there may have been entries after `knownThrough`. */
   readonly isEndLost: boolean;
-  /** Set if even the best snapshot is damaged: its format level, and its valid blocks. */
+  /** Set if only a damaged snapshot is left: its format level, and the blocks that are valid. */
   readonly partial?: { readonly level: number; blocks(): Iterable<Uint8Array> };
 };
 
@@ -196,13 +196,13 @@ function readLog(
   return log;
 }
 
-/** The entries that continue `start` without a gap. */
+/** Collects the readable entries that follow the snapshot `start` without a gap. */
 class ValidLog {
   readonly entries: Entry[] = [];
-  /** The last index of the whole log, by the records that can be read. */
+  /** The last index of the whole log, as far as the readable records show. */
   end: Index = 0;
   isEndLost = true;
-  /** Whether records were lost that may have replaced the entries after `#commit`. */
+  /** Whether unreadable records were skipped, which may have replaced uncommitted entries. */
   #isAfterGap = false;
   #commit: Index;
   /** Whether the log contradicts the snapshot `start`, so that later entries do not follow it. */

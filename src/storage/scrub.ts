@@ -106,7 +106,7 @@ export class DirectoryScrub implements Scrub {
         await reader.zeros(() => Math.max(segment.sizeBytes, segment.begunBytes ?? 0));
     const fault = await this.#read(`${path}/wal/${segmentName(firstSequence)}`, pause, check);
     if (!fault || !wal.segments.includes(segment)) return;
-    // If a failed write was cut off meanwhile, data found after the last frame is not damage.
+    // A fault after the last frame is ignored if the file was truncated during the check.
     if (segment.cuts !== cuts && (fault.offset ?? 0) >= endOffset) return;
     yield { fault, repair: (help) => this.#dropSegment(segment, help) };
   }
@@ -121,7 +121,7 @@ export class DirectoryScrub implements Scrub {
       help.needSnapshot(needed);
       return false;
     }
-    // Without the segment, the node can start only from this snapshot, so it is verified first.
+    // Once the segment is deleted, a start depends on the snapshot, so that is verified first.
     if (snapshotRef.index > 0 && await this.#readSnapshot(snapshotRef, help.pause) !== null) {
       return false;
     }
@@ -171,7 +171,7 @@ export class DirectoryScrub implements Scrub {
     const file = opened.value;
     const reader = new FileVerifier(file, { hash, pause });
     const checked = await tryDiskAsync(() => check(reader, file));
-    // The result is void if the node has deleted the file meanwhile, which truncates a large one.
+    // The result is ignored if the check was cancelled or the file was deleted meanwhile.
     const isVoid = reader.isCancelled || file.isAtPath?.() === false;
     tryDisk(() => file.close());
     const fault = checked.ok ? checked.value : checked.error;

@@ -9,7 +9,7 @@ export type SnapshotContext = {
   readonly cluster: Uint8Array;
   readonly path: string;
   readonly incomingPath: string;
-  /** Set in a restore. No node runs then, so long syncs cannot delay the writes to its log. */
+  /** Set during `keva restore`, when no node runs, so that snapshots can be written in bulk. */
   readonly isOffline?: true;
   /** Called when a snapshot is durable under its final name. */
   readonly added: (ref: SnapshotRef) => void;

@@ -112,7 +112,7 @@ export class SnapshotStream {
     this.#encoder = new SnapshotEncoder(new FrameWriter(hash));
   }
 
-  /** Encodes the first frame. It omits the unique ids of terms, which prove membership to peers. */
+  /** Encodes the first frame, without the terms' random ids, which prove cluster membership. */
   head({ ref: { position, membership }, ...rest }: SnapshotHead): Chunks {
     return this.#encode({ kind: "head", head: { ...rest, ref: { position, membership } } });
   }
@@ -163,7 +163,7 @@ export class SnapshotDecoder {
   #blocks = 0;
   #bytes = 0;
   #ended = false;
-  /** The buffer for all short frames, because allocating one for each is slower than reading it. */
+  /** The buffer that all short frames reuse, because allocating is slower than reading. */
   #buffer = new Uint8Array(0);
 
   constructor(file: ReadableFile, hash: Hash) {

@@ -89,7 +89,6 @@ function checkHead(
   { cluster, position }: Expected,
 ): Result<SnapshotHead, StorageError> {
   if (!part.ok) return part;
-  // The decoder accepts only a head as first part, but may return undefined.
   if (part.value?.kind !== "head") return err(storageError("corrupt", path, "it has no head", 0));
   const { head } = part.value;
   if (cluster !== undefined && !bytesEqual(head.cluster, cluster)) {

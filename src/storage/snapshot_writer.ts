@@ -35,7 +35,7 @@ export class SnapshotFileWriter implements SnapshotWriter {
   readonly #encoder: SnapshotEncoder;
   #file: DiskFile | undefined;
   #dirtyBytes = 0;
-  /** These two are set only in a restore, which can write in bulk because no node uses the disk. */
+  /** The bulk writer and its second file handle, which are used only during `keva restore`. */
   readonly #bulk: BulkWriter | undefined;
   readonly #syncHandle: DiskFile | undefined;
   #blocks = 0;

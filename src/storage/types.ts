@@ -68,7 +68,7 @@ export type LoadStep = { readonly bytes: number; readonly share: number };
 /** Callbacks during recovery. They run while the directory is locked and still unchanged. */
 export type RecoveryLoader = {
   segmentRead(step: LoadStep): Promise<void>;
-  /** Whether `recovered.entries` must have this entry although committed ones stay on disk. */
+  /** Whether a committed entry must be loaded into memory. Other committed ones stay on disk. */
   readonly needs: (entry: Entry) => boolean;
   /**
    * Loads the snapshot at which the log starts, so that recovery need not read it too. True only if
@@ -134,7 +134,7 @@ export type RepairContext = {
   needSnapshot(index: Index): void;
 };
 
-/** The callbacks of the log. None is called from within the `append` or `retry` that causes it. */
+/** The callbacks of the write-ahead log. They are never called from within `append` or `retry`. */
 export type WalEvents = {
   /** Called with writes that have become durable, in the order in which they were appended. */
   onStored(writes: readonly LogWrite[]): void;
@@ -176,13 +176,13 @@ export type WalMeters = {
 
 export type WalStatus = {
   readonly state: "open" | "full" | "failed" | "closed";
-  /** The frames, bytes and syncs that this process has written. */
+  /** Counters of the frames, bytes and syncs since this process started. */
   readonly frames: number;
   readonly bytes: number;
   readonly syncs: number;
-  /** How long the log has been waiting for the disk, with one frame or probe; 0 if it is idle. */
+  /** How long the current write or sync has been waiting for the disk; 0 if the log is idle. */
   readonly pendingSyncMs: number;
-  /** The time since a frame or probe was synced, or since the start. */
+  /** The time since the last sync of the log, or since the start. */
   readonly syncedAgoMs: number;
   readonly queuedWrites: number;
   /** Number of segments on disk, and their total size. */
@@ -209,9 +209,8 @@ export interface SnapshotStore {
 
 export interface SnapshotWriter {
   /**
-   * Appends a block of about `limits.snapshotBlockBytes` bytes, or with one larger item. Every item
-   * fits into a frame, because its command did. Waits for a sync after every MiB. The block may
-   * come in pieces.
+   * Appends one block, given in pieces, of about `limits.snapshotBlockBytes` bytes or with one
+   * larger item. Waits for a sync after every MiB.
    */
   append(...block: readonly Uint8Array[]): Promise<Result<void, StorageError>>;
   /** While this is true, `append` waits for a sync only after several MiB. */

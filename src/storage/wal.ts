@@ -45,7 +45,7 @@ export type WalOptions = {
   readonly onDisplaced: (segment: DiskFile) => Promise<StorageError>;
 };
 
-/** The state that recovery found. */
+/** The state of the log after recovery, from which the writer continues. */
 export type WalStart = {
   readonly segments: Segment[];
   /** The last segment, open for writing. */
@@ -87,7 +87,7 @@ export class SegmentedWal implements Wal {
   #shapeStored: LogShape;
   #end: ChainEnd;
   #state: WalStatus["state"] = "open";
-  /** Whether a file holds space for votes on a full disk. Commands are written only if it does. */
+  /** Whether the file that reserves disk space for votes exists. Client writes require it. */
   #hasReserve: boolean;
   /** Size of the largest record that did not fit since the disk became full. */
   #bytesRefused = 0;
@@ -97,7 +97,7 @@ export class SegmentedWal implements Wal {
   #isExhausted = false;
   /** Whether a partly written frame was cut off the file, which was not synced since. */
   #isCutUnsynced = false;
-  /** Set by `retry` until the log has checked whether the disk has this many free bytes. */
+  /** The free bytes that `retry` has asked for, until the free space has been checked. */
   #bytesWanted: number | undefined;
   #running: Promise<void> | undefined;
   #retiring: Promise<void> = Promise.resolve();
@@ -144,8 +144,8 @@ export class SegmentedWal implements Wal {
   }
 
   /**
-   * Adapts the truncation of the first write after the disk was full. Parts of earlier writes may
-   * be on disk, so the log may end later or earlier than Raft assumes.
+   * Fits `truncateFrom` to the log on disk, for the first write after the disk was full. Parts of
+   * refused writes may be stored, so the log may end later or earlier than Raft assumes.
    */
   #fitted(write: LogWrite): LogWrite {
     const { truncateFrom, ...rest } = write;
@@ -207,7 +207,7 @@ export class SegmentedWal implements Wal {
       this.#segments.some(({ firstSequence }) => firstSequence === sequence);
   }
 
-  /** Whether the file that holds space for a full disk should now exist and contain only zeros. */
+  /** Whether the file that reserves disk space for votes exists and is not being rewritten. */
   get hasReserve(): boolean {
     return this.#hasReserve && !this.#isReserveWanted;
   }
@@ -288,8 +288,8 @@ export class SegmentedWal implements Wal {
   }
 
   async #run(): Promise<void> {
-    // Waits for the end of the turn, so that all its writes share a frame and no event is called
-    // from within `append`.
+    // Yields once, so that writes appended together share a frame, and no callback runs from within
+    // `append`.
     await undefined;
     while (this.#isWorking && this.#hasWork) {
       this.#waitingSince = this.#options.clock.now();
@@ -300,9 +300,8 @@ export class SegmentedWal implements Wal {
         if (this.#isReserveWanted) await this.#renewReserve();
         if (!this.#passEmpty()) continue;
         const sealed = await this.#nextFrame();
-        // If the log failed while it began a segment, that segment may already use this frame's
-        // sequence number. The next start would refuse a log with both, so the frame is not
-        // written.
+        // Nothing is written after a failure: a half-created segment may already have this frame's
+        // sequence number, and the next start would refuse a log with both.
         if (this.#state === "failed") break;
         await this.#write(sealed);
         await this.#sync();
@@ -469,7 +468,7 @@ export class SegmentedWal implements Wal {
   async #lookForSpace(bytesWanted: number): Promise<void> {
     this.#bytesWanted = undefined;
     const { disk, path, events } = this.#options;
-    // Requires more space than needed, so that the next writes do not fill the disk again.
+    // A margin is added to the needed space, so that the next writes do not fill the disk again.
     const bytes = Math.max(bytesWanted, this.#bytesRefused) + limits.walReserveBytes;
     if (disk.freeBytes(path) < bytes) return;
     this.#hasReserve ||= await makeReserve(disk, path);
@@ -487,8 +486,8 @@ export class SegmentedWal implements Wal {
   }
 
   /**
-   * Begins a new segment. The old one is checked before and after: if the directory was replaced by
-   * a copy, only the old segment shows that.
+   * Begins a new segment. Checks before and after that the old one is still at its path, because
+   * only that reveals a data directory that was replaced by a copy.
    */
   async #roll(create = createSegment): Promise<void> {
     try {
@@ -537,7 +536,7 @@ export class SegmentedWal implements Wal {
         disk.remove(`${path}/${segmentName(oldest.firstSequence)}`);
         this.#segments.shift();
         await disk.syncDirectory(path); // after each segment, or a crash could leave a gap
-        // Freeing many files at once would delay syncs. A full or closing log has no time to wait.
+        // Freeing many files at once would delay syncs, so each is awaited unless full or closing.
         if (this.#state === "open" && disk.freed !== undefined) await disk.freed();
       }
     } catch (error) {

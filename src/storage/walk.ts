@@ -34,7 +34,7 @@ import {
   type SegmentHead,
 } from "./segment.ts";
 
-/** The last valid frame, which the next one must continue. */
+/** The sequence number and checksum of the last valid frame, which the next one must continue. */
 export type ChainEnd = { readonly sequence: number; readonly check: number };
 
 export type SegmentInput = {
