@@ -51,7 +51,7 @@ export function casbinRowsOf(rules: readonly Rule[]): CasbinRow[] {
   });
 }
 
-/** The caller's name in requests to Casbin. No real name equals it, as none has quotes. */
+/** Stands for the caller in requests to Casbin. No real name equals it, as none has quotes. */
 const CALLER = '"caller"';
 
 export class RuleEvaluator {

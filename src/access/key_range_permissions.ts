@@ -80,8 +80,8 @@ export class KeyRangePermissions {
 }
 
 /**
- * A key, split into its last character code (-1 for the empty key) and the text before it. This
- * form can express the end of a prefix without copying the prefix.
+ * A bound of a key range, split into its last character code (-1 for the empty key) and the text
+ * before it. This form can express the first key after a prefix without copying the prefix.
  */
 export type KeyBoundary = { readonly head: string; readonly last: number };
 

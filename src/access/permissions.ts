@@ -68,7 +68,7 @@ export class Permissions {
     const matching = this.#rows.filter((row) =>
       subjects.has(row[0]) && row[2] === action && text.startsWith(row[1])
     );
-    // Casbin ignores a repeated rule, so the repetition must not change which row is named.
+    // Duplicate rules are dropped, as Casbin does, so they cannot change which rule is reported.
     const distinct = new Map(matching.map((row) => [JSON.stringify(row), row]));
     return this.#evaluator.explain([...distinct.values()], text, action);
   }
@@ -86,8 +86,7 @@ export class Permissions {
 
   /** Those of the caller's name and roles that have rules, sorted and without duplicates. */
   #subjectsOf({ name, roles }: CallerNames): string[] {
-    // A name that is not in canonical spelling could be mistaken for another subject, such as a
-    // role.
+    // A name that is not in canonical spelling is ignored, as it could be mistaken for a role.
     const own = name !== null && isCallerName(name) ? [name, ...this.#rolesOf.get(name) ?? []] : [];
     const all = new Set([...own, ...roles.filter(isPlainName).map(roleSubject)]);
     return [...all].filter((subject) => this.#rowsOf.has(subject)).sort();

@@ -22,7 +22,7 @@ export const ACTIONS = ["read", "write", "watch", "inspect", "admin"] as const;
 
 export type Action = typeof ACTIONS[number];
 
-/** The words for actions in rules: their names, and those of the older system mökv. */
+/** Maps the action words of rules to actions. `consume` and `produce` come from mökv's policies. */
 const WORDS: Readonly<Record<string, readonly Action[]>> = {
   ...Object.fromEntries(ACTIONS.map((action) => [action, [action]])),
   consume: ["read", "watch"],
@@ -48,7 +48,7 @@ const ROLE = "role:";
 /** The characters of a prefix that must be escaped. */
 const ESCAPED = /[^A-Za-z0-9._~:/?#[\]@!$&'()+;=|^`{}<>\\-]/g;
 
-/** Whether the rule has only names that a token could have, as format levels below 3 need. */
+/** Whether all names in the rule are valid token names. Format levels below 3 allow no others. */
 export function hasPlainNames(rule: Rule): boolean {
   return rule.kind === "role"
     ? isPlainName(rule.name)

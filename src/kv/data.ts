@@ -43,13 +43,13 @@ export function digestOf(
 export class ReplicatedData {
   /** The index of the last applied entry. */
   applied = 0;
-  /** Cluster time: the highest time that a leader has put into a command, plus corrections. */
+  /** Cluster time, the replicated clock: the highest timestamp of a command, plus corrections. */
   timeMs = 0;
   /** Clients of etcd's API cannot read or watch revisions before this one. */
   compacted = 0;
   /** Whether `put` increments an item's version, instead of storing the version it is given. */
   isCounting = false;
-  /** Items and expiry times can be read here. Only the methods of this class may change them. */
+  /** Read-only access to items and expiry times. Only the methods of this class change them. */
   readonly items: Pick<Items, "sizeBytes" | "unusedBytes" | "range" | "count" | "deferOrder">;
   readonly expiries: Pick<Expiries, "nextMs" | "due">;
   readonly views: Views;
@@ -173,10 +173,7 @@ export class ReplicatedData {
     this.records.version = this.records.deletedAt = applied;
   }
 
-  /**
-   * Sets the expiry time of a loaded item. Returns false if it is missing or has a lifetime
-   * already.
-   */
+  /** Sets a loaded item's expiry time. False if it is missing, or has an expiry time or a lease. */
   restoreExpiry(key: Uint8Array, expiresMs: number): boolean {
     const slot = this.#items.find(key);
     if (slot === NO_SLOT || this.#items.expiresMs(slot) !== 0) return false;

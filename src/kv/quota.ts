@@ -61,7 +61,7 @@ export function exceedsQuota(
   mutations: readonly Mutation[],
   quotaBytes: number,
 ): boolean {
-  // A cheap upper bound comes first: if even that fits the quota, no item has to be looked up.
+  // If the mutations fit the quota even when every put adds a new item, no lookup is needed.
   let bytesMax = data.usedBytes;
   for (const one of mutations) {
     if (one.kind !== "put") continue;
@@ -90,7 +90,7 @@ function growthOf(data: Data, mutations: readonly Mutation[]): number {
   return growth;
 }
 
-/** The quotas of all members, from their own records and from format level 3's shared record. */
+/** The quotas of all members, from one record per member or (format level 3) one for all. */
 export function memberQuotas(source: Source): MemberQuotas {
   return new Map([...SHARED.get(source) ?? [], ...ownQuotas(source)]);
 }

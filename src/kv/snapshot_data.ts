@@ -127,7 +127,7 @@ export class SnapshotData {
 type Block = readonly Uint8Array[];
 type Expiry = readonly [keyText: string, expiresMs: number];
 
-/** Buffers expiry times for a block or so. Keeping all until the end would copy every key. */
+/** Collects items' expiry times, and is flushed often so as not to hold a copy of every key. */
 class WaitingExpiries {
   bytes = 0;
   #expiries: Expiry[] = [];
@@ -138,10 +138,7 @@ class WaitingExpiries {
     this.bytes += expiryBytes(expiry);
   }
 
-  /**
-   * Encodes and clears the buffered expiry times. They are sorted, because they load fastest that
-   * way.
-   */
+  /** Encodes and clears the collected expiry times, in ascending order, which loads fastest. */
   blocks(): Iterable<Block> {
     const expiries = this.#expiries.sort((a, b) => a[1] - b[1]);
     [this.#expiries, this.bytes] = [[], 0];

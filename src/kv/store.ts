@@ -109,7 +109,7 @@ export class KvState {
     return this.#data.applied;
   }
 
-  /** Cluster time: the highest time that a leader has put into a command, plus corrections. */
+  /** Cluster time, the replicated clock: the highest timestamp of a command, plus corrections. */
   get timeMs(): number {
     return this.#data.timeMs;
   }
@@ -193,7 +193,7 @@ export class KvState {
     return this.#data.get(key)?.itemAlone;
   }
 
-  /** The items as of an applied `revision`, unless it is forgotten or still being indexed. */
+  /** The items as of `revision`, unless the history has dropped it or is still indexing changes. */
   at(revision: Revision): RevisionView | "forgotten" | "indexing" {
     assert(revision <= this.applied, "a revision of the past");
     return this.#revisionViews.at(revision);
@@ -241,7 +241,7 @@ export class KvState {
     return kept && { outcome: outcomeOf(kept), timeMs: kept.timeMs };
   }
 
-  /** Idempotency keys used up to this cluster time may be forgotten. It is 0 if none is. */
+  /** The time up to which outcomes of idempotent requests may have been dropped; 0 if none was. */
   get requestsForgottenMs(): number {
     return this.#data.requests.forgottenMs;
   }
@@ -287,8 +287,8 @@ export class KvState {
   }
 
   /**
-   * Announces that `bytes` of log follow the next entry without a pause, as when a node starts.
-   * They are then applied faster, with the same result.
+   * Takes the size of the log that is still to be applied, as at a start. Entries are then applied
+   * faster, with the same result: sorting of keys is deferred, and history may be skipped.
    */
   expect(bytes: number): void {
     this.#data.items.deferOrder(bytes > 0);

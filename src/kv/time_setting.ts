@@ -20,8 +20,8 @@ import type { RecordSource, Revision, Write } from "./types.ts";
 export const TIME_LEVEL = 4;
 
 /**
- * A forward jump of cluster time. It happened when all nodes restarted after the entry `revision`.
- * If a correction caused it, `revision` is 0, because all expiry times have moved with it.
+ * A step forward of the replicated clock, made when all nodes restarted after the entry `revision`.
+ * A clock correction can make one too: `revision` is then 0, as all expiry times moved with it.
  */
 export type TimeJump = {
   readonly revision: Revision;
@@ -46,9 +46,9 @@ type Move = {
 
 export type TimeSetting = {
   readonly correctionMs: number;
-  /** How far the sum of the corrections is below its highest value. */
+  /** How far corrections have set the clock back: the highest `correctionMs` minus the present. */
   readonly setBackMs: number;
-  /** The forward jumps of cluster time that were not undone, oldest first. */
+  /** The steps by which the replicated clock has skipped ahead, unless undone; oldest first. */
   readonly jumps: readonly TimeJump[];
   /** The shift of expiry times that is under way, or null. No item expires until it is complete. */
   readonly move: Move | null;
@@ -102,7 +102,7 @@ export function correctTimeCommand(state: RecordSource, nowMs: number, byMs: num
   });
 }
 
-/** The total size of the recent forward jumps of time that the leader may still undo unasked. */
+/** How far the replicated clock has recently jumped forward; the leader may still undo that. */
 export function undoableJumpsMs({ jumps }: TimeSetting, nowMs: number): number {
   let sumMs = 0;
   let doubtedMs = 0;
@@ -114,7 +114,7 @@ export function undoableJumpsMs({ jumps }: TimeSetting, nowMs: number): number {
   return doubtedMs;
 }
 
-/** Carries out a time correction that was just written, if any, and returns the new setting. */
+/** Applies a newly stored clock correction, if any, to the clock, leases and expiry times. */
 export function followTimeSetting(data: ReplicatedData, setting: TimeSetting): TimeSetting {
   if (setting.move?.untilRevision !== 0) return setting;
   const { byMs, sinceMs } = setting.move;
@@ -136,7 +136,7 @@ export function moveItems(data: ReplicatedData, setting: TimeSetting, count: num
   let { reachedMs } = setting.move;
   let isDone = true;
   const keys: Uint8Array[] = [];
-  // Shifted items land among those already visited, so no item is shifted twice.
+  // The scan runs against the direction of the shift, so it never meets a shifted item again.
   for (const { key, created, revision, expiresMs } of data.expiringBeyond(reachedMs, byMs < 0)) {
     isDone = count-- > 0 || expiresMs === reachedMs;
     if (!isDone) break;

@@ -87,7 +87,7 @@ export type PutRequest = {
   readonly value: Uint8Array;
   /** The number of unused bytes before `value` in its buffer. The encoder may overwrite them. */
   readonly valueRoomBytes?: number | undefined;
-  /** The content type is empty if the writer has specified none. */
+  /** The media type of the value, or empty if the writer gave none. */
   readonly contentType: string;
   /** Without a lifetime, the item does not expire. */
   readonly lifetime?: Lifetime;

@@ -10,10 +10,7 @@ import type { ServiceError } from "./errors.ts";
 
 /** The authenticated sender of a request. */
 export type Caller = {
-  /**
-   * The name in the token or client certificate, as rules spell it. It is null if there was
-   * neither.
-   */
+  /** The name in the token or client certificate, escaped as in rules; null without either. */
   readonly name: string | null;
   /** A hash that replaces the name if that is too long to be stored with an idempotency key. */
   readonly shortName?: string;
@@ -118,7 +115,7 @@ export const openAccess: Access = {
   checkRange: () => null,
   readable: () => ok(EVERY_KEY),
   version: 0,
-  // Each call creates a notifier, because a shared one would keep closed nodes in memory.
+  // Each call creates a notifier, as the listeners of a shared one would keep nodes in memory.
   get changes(): ChangeNotifier {
     return new ChangeNotifier();
   },

@@ -38,8 +38,8 @@ export type AdminParts = Omit<AdminGateOptions, "log"> & {
 
 export type AdminOptions = RequestOptions & {
   /**
-   * The stamp (revision known to the caller) that an earlier `outdated` error supplied. Any other
-   * text causes that error, with a new stamp.
+   * The revision that the caller knew, as an earlier `outdated` error has supplied it. The change
+   * must not affect anything newer. Any other text causes that error.
    */
   readonly asOf?: string | undefined;
 };
@@ -83,7 +83,7 @@ export class AdminGate {
     return refused;
   }
 
-  /** Calls `look` when this node has all acknowledged writes. Reads are not logged. */
+  /** Runs `look` as a linearizable read, if the caller has the permission `admin`. */
   async read<T>(caller: Caller, look: () => Result<T, ServiceError>): Answer<T> {
     const { replica, access, deadline } = this.#options;
     // The permission is checked again, because this node may not have known of a revocation.
@@ -92,7 +92,7 @@ export class AdminGate {
     return refused === null ? look() : err(refused);
   }
 
-  /** Authorises, logs and runs a change that ignores `asOf`, as `act` checks that it still fits. */
+  /** Authorises, logs and runs a change. `act` must itself be safe for a delayed request. */
   async run<T>(caller: Caller, action: AdminAction, act: () => Answer<T>): Answer<T> {
     const refused = this.#checkPermission(caller, action) ??
       (this.#options.replica.hasHung ? TOO_OLD : null);

@@ -69,10 +69,7 @@ export class Commands {
     return this.#clock.now() + Math.min(options.timeoutMs ?? this.#timeoutMs, this.timeoutMsMax);
   }
 
-  /**
-   * Copies `options` for a further step of a request, with the time that is left until
-   * `deadlineAt`.
-   */
+  /** Copies `options`, with the timeout set to the time that is left until `deadlineAt`. */
   until<T extends RequestOptions>(deadlineAt: number, options: T): T {
     return { ...options, timeoutMs: deadlineAt - this.#clock.now() };
   }

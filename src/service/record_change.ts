@@ -9,7 +9,7 @@ import { type Answer, refusal, type ServiceError, writeFailure } from "./errors.
 type RecordChange = {
   readonly revision: Revision;
   /**
-   * Members that had not applied the change within `limits.recordChangeWaitMs`, or did not answer.
+   * Members that did not confirm within `limits.recordChangeWaitMs` that they applied the change.
    */
   readonly pending: readonly string[];
 };

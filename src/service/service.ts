@@ -123,7 +123,7 @@ export class Service {
   readonly leases: LeaseService;
   readonly actions: ActionService;
   readonly rangeWatches: RangeWatches;
-  /** Long computations wait for this between their parts, so that other requests are served. */
+  /** Yields to the event loop, so that other requests are served during a long computation. */
   readonly pause: () => Promise<void>;
   readonly #replica: Replica;
   readonly #clock: Clock;
@@ -333,8 +333,8 @@ export class Service {
     const permission = new PermissionCheck(this.#access, caller, check);
     const commands = this.#commands;
     const deadlineAt = commands.deadline(options);
-    // An answer that reveals values needs current rules, unless the caller has no name: then no
-    // rule applies to it.
+    // If the answer reveals values, permission is checked against up-to-date access rules.
+    // Anonymous callers skip this, as no rule applies to them.
     const isGuarded = caller.name !== null && revealsValues(request);
     const level = requiredLevel(request);
     const refused = check() ??
@@ -380,8 +380,7 @@ export class Service {
   }
 
   /**
-   * Starts a watch of single keys. Its first result reflects all writes acknowledged before the
-   * call.
+   * Starts a watch of single keys. Its first result has all writes acknowledged before the call.
    */
   async watchKeys(caller: Caller, keys: readonly Uint8Array[]): Answer<KeyWatch> {
     const [replica, access] = [this.#replica, this.#access];

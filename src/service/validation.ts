@@ -25,7 +25,7 @@ export function checkKey(key: Uint8Array): ServiceError | null {
   return refusal("keyTooLong", detail);
 }
 
-/** Checks a key or a range. A bound may be one byte longer than a key, so as to follow any key. */
+/** Checks a key or a range. A bound may have one extra byte, to lie just after the longest key. */
 export function checkKeys(keys: Keys): ServiceError | null {
   if (keys instanceof Uint8Array) return checkKey(keys);
   const long = [keys.start, keys.end].find((bound) =>
@@ -41,8 +41,8 @@ export function checkValue(value: Uint8Array, valueBytesMax: number): ServiceErr
 }
 
 /**
- * Only visible ASCII and inner spaces are allowed. The content type is sent in a header, so with a
- * line break in it, a client could add headers to the responses of others.
+ * Checks that a content type has only visible ASCII and inner spaces. It is sent in a header, so
+ * with a line break in it, a client could add headers to the responses of others.
  */
 export function checkContentType(contentType: string): ServiceError | null {
   const { contentTypeBytesMax: max } = limits;
@@ -64,7 +64,7 @@ export function checkOperationCount(
   return refusal("bodyInvalid", detail);
 }
 
-/** A write or transaction becomes one command in the log, whose size is limited. */
+/** Refuses a write or transaction that is too large for one log entry. */
 export function checkCommandSize(what: string, bytes: number): ServiceError | null {
   if (bytes <= limits.commandBytesMax) return null;
   const detail = `The ${what} needs up to ${bytes} bytes; ${limits.commandBytesMax} are allowed.`;

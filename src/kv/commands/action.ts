@@ -114,7 +114,7 @@ function oneOrNone(key: Uint8Array, item: Item | null): KeyValue[] {
   return item === null ? [] : [{ key, item }];
 }
 
-/** Counts the items towards the size of the result, and drops fields that results lack. */
+/** Keeps only the fields that results encode, and counts the items towards their size limit. */
 function returned(items: readonly KeyValue[], draft: Draft): KeyValue[] {
   return items.map(({ key, item: { value, revision, created, version, lease } }) => {
     draft.countReturned(KEY_VALUE_BYTES + key.length + value.length);

@@ -238,7 +238,7 @@ function writeKeys(writer: ByteWriter, keys: Keys): void {
   else writeRange(writer.u8(1), keys);
 }
 
-/** Reads a key or a range. A bound may be one byte longer than a key, so as to follow any key. */
+/** Reads a key or a range. A bound may have one extra byte, to lie just after the longest key. */
 function readKeys(reader: ByteReader): Keys {
   return readBoolean(reader) ? readRange(reader, limits.keyBytesMax + 1) : readKey(reader);
 }

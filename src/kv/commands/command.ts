@@ -175,7 +175,7 @@ export type StampedCommand = Command & {
   readonly named?: NamedRequest;
 };
 
-/** A request's idempotency key in UTF-8, and its encoded command without that key, as views. */
+/** A request's idempotency key in UTF-8 (`name`), and its encoded command without it (`plain`). */
 export type NamedRequest = { readonly name: Uint8Array; readonly plain: Uint8Array };
 
 /** Encodes without checking limits, so the result must pass `checkCommand` before it is logged. */
@@ -378,7 +378,7 @@ function readCommand(reader: ByteReader): StampedCommand {
   return { ...readPlain(reader, named, timeMs), named: { name, plain } };
 }
 
-/** Reads a command after its kind and time. `timeMs` is passed in to avoid copying the result. */
+/** Reads the rest of a command whose kind and time have been read already. */
 function readPlain(reader: ByteReader, kind: number, timeMs: number): StampedCommand {
   if (kind === ACTION) return { timeMs, action: readAction(reader) };
   const checks = readList(reader, readCheck);
@@ -522,7 +522,7 @@ function writeKeyMutation(writer: ByteWriter, mutation: KeyMutation): void {
   writer.bytes(mutation.key).text(mutation.contentType).bytes(mutation.value);
 }
 
-/** Writes the kind of a put, which depends on its lifetime, and the lifetime. */
+/** Writes a put's kind byte, which says what sort of lifetime it has, and then that lifetime. */
 function writeLifetime(writer: ByteWriter, lifetime: Lifetime | undefined): void {
   if (lifetime === undefined) return void writer.u8(PUT);
   if ("lease" in lifetime) return void writer.u8(PUT_IN_LEASE).i64(lifetime.lease);

@@ -40,7 +40,7 @@ export class Draft {
   #bytesCompared = 0;
   /** The changed items by their key as Latin-1 text. A deleted item is null. */
   readonly #changed = new Map<string, Item | null>();
-  /** The items of the last deleted range. To save time, only a later read marks them deleted. */
+  /** The items of the last `deleteRange`. To save time, they enter `#changed` at the next read. */
   #deleted: readonly KeyValue[] = [];
 
   constructor(before: StateBefore, revision: Revision) {

@@ -19,7 +19,7 @@ import type { KeyRange, Revision } from "../types.ts";
 const PAGE_CHANGES = PAGE_SLOTS / 2;
 /** The memory that one change takes in these tables and in the index of `revision_view.ts`. */
 const CHANGE_BYTES = 256;
-/** The key length that `CHANGE_BYTES` allows for. Longer keys count their extra bytes too. */
+/** Keys up to this length are included in `CHANGE_BYTES`. Longer ones add their extra bytes. */
 const INDEXED_KEY_BYTES = 96;
 const TYPES = new ContentTypes();
 
@@ -59,7 +59,7 @@ export class ChangeLog {
   /** The number of the oldest change whose previous item is still kept. */
   pastHead = 0;
   sizeBytes = 0;
-  /** The part of `sizeBytes` that `releasePrevious` would free. */
+  /** The part of `sizeBytes` that replaced items take, which `releasePrevious` frees. */
   previousSizeBytes = 0;
   readonly #pages: Page[] = [];
   #pagesGone = 0;
@@ -149,10 +149,7 @@ export class ChangeLog {
     return (slabs[slot] as Slab).part(slots.offset(slot), slots.keyBytes(slot));
   }
 
-  /**
-   * Whether the key of change `at` is in the range. It is faster than `key`, which allocates a
-   * view.
-   */
+  /** Whether the key of change `at` is in the range. Unlike `key()`, this allocates no view. */
   isIn(at: number, { start, end }: KeyRange): boolean {
     const [{ slots, slabs }, slot] = [this.#page(at), slotOf(at)];
     const slab = slabs[slot] as Slab;

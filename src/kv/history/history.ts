@@ -91,7 +91,7 @@ export class History {
   readonly log = new ChangeLog();
   /** The configured size limit of the history. If set, it replaces the default limits. */
   bytesMax: number | undefined;
-  /** Lowers the default limits on a node with little memory. */
+  /** Caps the history's default size limit, for a node with little memory. */
   defaultBytesMax = Infinity;
   #isExtended = false;
   #isSkipping = false;
@@ -128,7 +128,7 @@ export class History {
     this.#isExtended = true;
   }
 
-  /** Lets the changes before `revision` go sooner, as clients of etcd have compacted them. */
+  /** Marks the changes before `revision` as compacted, so that trimming removes them sooner. */
   release(revision: Revision): void {
     this.#neededFrom = revision;
     this.#trim(revision);
@@ -150,8 +150,8 @@ export class History {
   }
 
   /**
-   * Announces that `bytes` of log follow the next entry. Changes that they would push out of the
-   * history are then not added at all.
+   * Takes the size of the log that is still to be applied. If that exceeds the history's limit and
+   * the history is empty, changes are not recorded, as they would be dropped again.
    */
   expect(bytes: number): void {
     this.#isSkipping = bytes > this.#limitBytes && this.log.end === 0;

@@ -19,7 +19,7 @@ import type { History } from "./history.ts";
 import { newTree, type Tree } from "../items/tree.ts";
 import type { Item, KeyRange, KeyValue, Revision } from "../types.ts";
 
-/** For each key, the numbers of its changes. It covers the changes from `from` to before `end`. */
+/** Maps each key to the numbers of its changes, for the changes from `from` to before `end`. */
 type Index = { readonly byKey: Tree<number[]>; readonly from: number; end: number };
 
 /** A partial result. `rest` is the range that is left to examine, or null if nothing is left. */
@@ -36,9 +36,9 @@ export class RevisionViews {
   }
 
   /**
-   * Returns a view that is valid until the next entry is applied. "forgotten" means that the
-   * history no longer reaches back to `revision`. "indexing" means that the changes are still being
-   * indexed, so ask again in a later turn of the event loop.
+   * Returns the items as of `revision`, valid until the next entry is applied. "forgotten" means
+   * that the history no longer reaches back that far. "indexing" means that the changes are still
+   * being indexed, so ask again in a later turn of the event loop.
    */
   at(revision: Revision): RevisionView | "forgotten" | "indexing" {
     const { log, pastFloor } = this.#history;

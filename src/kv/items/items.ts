@@ -132,7 +132,7 @@ export class Items {
     this.fetched = this.#slabs.fetch(run.slots.subarray(0, run.length));
   }
 
-  /** The item in `slot`. Its bytes may be freed by the next change, unless its slab is held. */
+  /** The item in `slot`. The next write may free its bytes, unless `slab.hold()` was called. */
   at(slot: Slot): StoredItem {
     return new StoredItem(this.#slots, this.#slabs.of(slot), slot, this.#types);
   }
@@ -243,7 +243,7 @@ export class StoredItem implements Digestible {
     return this.version > 1 || this.lease !== undefined;
   }
 
-  /** Keeps this item valid for good, by leaving its slab (buffer) to the garbage collector. */
+  /** Keeps this item's bytes valid: only the garbage collector may then free its buffer. */
   lent(): this {
     this.slab.lend();
     return this;
@@ -272,9 +272,8 @@ export class StoredItem implements Digestible {
   }
 
   /**
-   * The item with a copy of its value, unless the value is long. Single reads use this, because
-   * once a view of a slab (shared buffer) is handed out, only the garbage collector can free it
-   * (invariant S6).
+   * The item with a copy of its value, unless that is long. Single reads use this, as a view would
+   * keep the whole shared buffer in memory until garbage collection (invariant S6).
    */
   get itemAlone(): Item {
     return this.#withValue(this.slab.valueCopy(this.valueOffset, this.length));

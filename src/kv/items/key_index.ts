@@ -5,10 +5,7 @@
 
 import { NO_SLOT, type Slot } from "./slots.ts";
 
-/**
- * The first bits of a hash choose a table. A single table would take 50 ms to grow at a million
- * keys.
- */
+/** This many hash bits choose one of several tables, as one large table is slow to resize. */
 const TABLE_BITS = 6;
 const BUCKETS_MIN = 16;
 /** A table doubles when more than this many quarters of the buckets are used. */

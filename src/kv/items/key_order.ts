@@ -49,7 +49,7 @@ export class KeyOrder {
     return this.#runs;
   }
 
-  /** Adds `slot`. `compare` compares its key, which must not be in the order yet. */
+  /** Inserts `slot`, whose key must be new. `compare` compares that key with another slot's. */
   add(slot: Slot, compare: Comparison): void {
     if (this.#runs.length === 0) this.#runs.push(new Run(this.#epoch));
     // A key above all others is appended without a search, as happens when a snapshot is loaded.
@@ -59,7 +59,7 @@ export class KeyOrder {
       ? { run: this.#runs.length - 1, position: last.length }
       : placeOf(this.#runs, compare);
     if (this.#run(at).length === RUN_SLOTS) {
-      // When keys are added in ascending order, splitting would leave every run half empty.
+      // A new highest key starts a new run, or else ascending inserts would leave runs half empty.
       const kept = isLast ? RUN_SLOTS : RUN_SLOTS / 2;
       if (isLast) this.#runs.push(new Run(this.#epoch));
       else this.#split(at, kept);
@@ -149,7 +149,7 @@ export function* descendingSlots(runs: SortedRuns, below?: Comparison): Generato
   }
 }
 
-/** Counts the keys between those that `from` (inclusive) and `below` (exclusive) search for. */
+/** Counts the keys from the bound `from` (inclusive) to the bound `below` (exclusive). */
 export function countBetween(runs: SortedRuns, from: Comparison, below?: Comparison): number {
   const start = placeOf(runs, from);
   const end = below === undefined ? { run: runs.length, position: 0 } : placeOf(runs, below);

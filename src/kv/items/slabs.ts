@@ -75,10 +75,7 @@ export class Slab {
     if (--this.#users === 0 && !this.#isLent) this.#memory.transfer(0);
   }
 
-  /**
-   * Leaves the memory to the garbage collector, so that views of it stay valid after the last
-   * `drop`.
-   */
+  /** Stops `drop` from freeing the memory, so that views of it stay valid while they are in use. */
   lend(): void {
     this.#checkUsable();
     this.#isLent = true;
@@ -90,10 +87,7 @@ export class Slab {
     return new Uint8Array(this.#memory, start, lengthBytes);
   }
 
-  /**
-   * Returns a view of an item's value. That begins at `start`, unless it is long and kept
-   * separately.
-   */
+  /** An item's value: the separately stored long value if there is one, or a view at `start`. */
   value(start: number, lengthBytes: number): Uint8Array {
     return this.#longValue ?? this.part(start, lengthBytes);
   }
@@ -129,7 +123,7 @@ export class Slab {
   }
 }
 
-/** Copies of old items, each of which would otherwise keep its whole slab in memory. */
+/** Packs copies of old items into new buffers, so that their original buffers can be freed. */
 export class ItemCopies {
   #open: Slab | undefined;
 
@@ -161,7 +155,7 @@ export class Slabs {
    * history keeps their slabs in memory, and moved items would count towards its limit.
    */
   #openForMoved = NO_SLAB;
-  /** Slabs emptied by the last change. They are freed later, as the old item may yet be read. */
+  /** Slabs that the last write emptied. Freeing them waits, as the replaced item may be read. */
   readonly #emptied: Slab[] = [];
   #sizeBytes = 0;
   #itemBytes = 0;
@@ -276,8 +270,7 @@ export class Slabs {
     const last = this.#openForMoved;
     if (this.#slabs[last]?.hasRoomFor(lengthBytes)) return last;
     this.#openForMoved = this.#add(new Slab());
-    // The full slab may need compacting. That fills at most four fifths of the new one, so the item
-    // being moved still fits.
+    // Compacting the full slab fills at most four fifths of the new one, so the item still fits.
     if (last !== NO_SLAB) this.#tidy(last);
     return this.#openForMoved;
   }

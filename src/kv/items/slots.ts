@@ -68,9 +68,7 @@ export class Slots {
     this.#set(slot, OFFSET, offset);
   }
 
-  /**
-   * Sets the lengths of the key, the content type and the value, which are stored in this order.
-   */
+  /** Sets the lengths of an item's key, content type and value, which are stored in this order. */
   measure(slot: Slot, keyBytes: number, typeBytes: number, valueBytes: number): void {
     this.#set(slot, KEY_BYTES, keyBytes);
     this.#set(slot, TYPE_BYTES, typeBytes | this.#get(slot, TYPE_BYTES) & LEASED);

@@ -38,8 +38,7 @@ export class Views {
     const newest = this.#open.at(-1);
     if (newest === undefined || stored.revision > newest.revision) return;
     if (newest.kept.has(slot)) return; // saved already, when its expiry time was shifted
-    // An item that the view has read need not be saved, unless an older view may look for it here
-    // (invariant S13).
+    // A single open view needs no copy of an item that it has already read (invariant S13).
     if (this.#open.length === 1 && newest.hasPassed(stored)) return;
     newest.kept.set(slot, this.#items.copyAt(slot, this.#copies));
     newest.keptBytes += bytesOf(stored);
@@ -79,10 +78,7 @@ export class View {
     for (const slot of ascendingSlots(this.#runs, compare, prepare)) yield this.#at(slot);
   }
 
-  /**
-   * All items in key order. The view cannot be read again, so it need not keep items that were
-   * read.
-   */
+  /** All items in key order. Call it only once: items that were read are not preserved any more. */
   *entriesOnce(): Generator<StoredItem> {
     assert(this.#passed === undefined, "a view is read once");
     for (const stored of this.#entries()) {

@@ -236,7 +236,7 @@ export class SnapshotDataCopy {
     return ok(bytes[0] === HEADER ? headerWithApplied(this.#applied, bytes) : bytes);
   }
 
-  /** Describes the copy. Fails if the original is incomplete or does not have `digest`. */
+  /** Returns the copy's size and digest. Fails if the original is incomplete or lacks `digest`. */
   finish(digest: string): Result<CopiedSnapshotData, string> {
     const finished = this.#reader.finish(digest);
     if (!finished.ok) return finished;

@@ -53,7 +53,7 @@ export class SnapshotSummary {
     this.size++;
   }
 
-  /** Always succeeds, because the items are not kept. The digest reveals a damaged expiry time. */
+  /** Adds an item's expiry time to the digest. It cannot check the item, so it returns true. */
   restoreExpiry(key: Uint8Array, expiresMs: number): boolean {
     this.#expiries.add(...expiryDigestInput(this.#hash, key, expiresMs));
     this.#expiryCount++;

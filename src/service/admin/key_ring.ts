@@ -80,8 +80,7 @@ export class KeyRing {
     const deleted = without([...this.#stillTrusted, ...before], read.value);
     this.#stillTrusted = deleted.filter(({ node, key }) => replica.keepsTrusting(node, key.bytes));
     this.#audit("key revoked", without(without(before, read.value), this.#stillTrusted));
-    // The node's own key is reloaded last, so that an error in it does not keep a revoked key
-    // valid.
+    // The node's own key is reloaded last, so that an error in it cannot hold up a revocation.
     const changed = this.#changeOwn(ownSource());
     this.#warnIfUnlisted();
     return changed.ok ? this.#reportStillTrusted() : changed;
@@ -116,8 +115,7 @@ export class KeyRing {
   }
 
   /**
-   * Switches to a new key of this node. The old one stays valid as long as it is listed as
-   * authorised.
+   * Switches to a new key of this node. The old one stays valid while it is listed as authorised.
    */
   async #change({ privateKeyPem, own }: OwnKey): Promise<void> {
     const { replica, endpoint, log } = this.#options;
@@ -171,7 +169,7 @@ export class KeyRing {
 
   #isListed(keys: readonly NodeKey[], own: PublicKey): boolean {
     const { id, hasJoined } = this.#options.replica;
-    // In these cases other nodes get this node's key from the member registry, not from files.
+    // No file need list the key if other nodes get it from the replicated member registry.
     if (hasJoined || this.#options.isKeyInRegistry) return true;
     return keys.some(({ node, key }) => node === id && bytesEqual(key.bytes, own.bytes));
   }

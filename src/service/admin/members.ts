@@ -207,10 +207,7 @@ export class MemberService {
   }
 }
 
-/**
- * A watch of the member list. A slow reader skips to the newest list, with the events that led to
- * it.
- */
+/** A watch of the member list. A slow reader gets only the newest list, and what changed in it. */
 export class MemberWatch {
   readonly #options: MemberServiceOptions;
   readonly #list: () => Result<MemberList, ServiceError>;

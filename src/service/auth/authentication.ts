@@ -109,8 +109,8 @@ export class Authentication {
     const name = callerName(commonName);
     if (!name.ok) return err(noName(`its common name is refused, because ${name.error}`));
     const bytes = utf8(name.value);
-    // A name too long to store with an idempotency key gets a hash as its short name. That begins
-    // with a comma, which no real name contains.
+    // A name too long to store with an idempotency key is replaced there by its hash. The leading
+    // comma keeps that apart from real names.
     const short = bytes.length > STORED_NAME_BYTES_MAX &&
       { shortName: `,${hex(this.#options.hash.sha256(bytes))}` };
     const identified = ok({

@@ -116,10 +116,7 @@ export class AuthorityService {
     return this.#options.authority?.inUse?.isReady === false ? this.#pending() : null;
   }
 
-  /**
-   * Returns the authority's certificates. Anybody may call this, so it causes no traffic between
-   * nodes.
-   */
+  /** Returns the authority's certificates from local state, as anybody may call this. */
   show(): Result<AuthorityView, ServiceError> {
     const { replica, authority: { inUse } = {} } = this.#options;
     const origin = replica.origin === null ? {} : { origin: replica.origin };
@@ -142,7 +139,7 @@ export class AuthorityService {
     });
   }
 
-  /** Issues a client certificate. A retry with the same `options.asOf` gets the same one. */
+  /** Issues a client certificate. A retry with the same `asOf` gets the same certificate. */
   issue(caller: Caller, request: IssueRequest, options: AdminOptions): Answer<IssuedCertificate> {
     return this.#change(caller, { action: "ca issue", ...options }, async (change) => {
       const issued = await this.#issue(request, change);

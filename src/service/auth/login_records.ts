@@ -72,7 +72,7 @@ export function checkStillOpen(
   return steadyTimeMs(replica) < expiresMs ? null : "has expired";
 }
 
-/** Cluster time without corrections, so that these cannot prolong or revive an invitation. */
+/** The replicated clock without its corrections, which must not prolong or revive an invitation. */
 export function steadyTimeMs({ clusterTimeMs, state }: Replica): number {
   return clusterTimeMs - state.timeSetting.correctionMs;
 }

@@ -216,10 +216,7 @@ export class Logins {
     return { ...tokenView(name, check), revision, token };
   }
 
-  /**
-   * Catches up with the cluster. Unauthenticated callers share one read, so they cannot fill the
-   * queue.
-   */
+  /** Waits for a read barrier. Callers share one, so anonymous ones cannot fill the read queue. */
   #catchUp(deadlineAt: number): Promise<ServiceError | null> {
     return this.#catchingUp ??= linearize(this.#options.replica, deadlineAt)
       .finally(() => this.#catchingUp = null);

@@ -53,7 +53,7 @@ export type PolicyQuestion = {
   readonly key?: Uint8Array | undefined;
 };
 
-/** The first format level at which rules may name any certificate, not only plain names. */
+/** The first format level at which rules may contain names that are not valid token names. */
 const ANY_NAMES_LEVEL = 3;
 
 export class Policies {

@@ -61,7 +61,7 @@ export const RULES = new RecordTable<RuleRecord>({
   write: (writer, { rule }) => writer.raw(utf8(ruleText(rule))),
 });
 
-/** An empty record that every first rule rewrites, so that commands can detect a first rule. */
+/** An empty record that is rewritten when a rule is added to an empty policy, to detect that. */
 const FIRST_RULE = new SettingRecord<null>({ name: "policy", read: () => null, write: () => {} });
 /** The first format level that can store the record `FIRST_RULE`. */
 const FIRST_RULE_LEVEL = 3;
@@ -93,7 +93,7 @@ export class PolicyInForce {
     const read = options.files?.() ?? ok([]);
     if (!read.ok) return read;
     policy.#fileRules = read.value;
-    // Notices the first rule at once, so that Casbin is loaded before a request needs it.
+    // Checks for rules whenever entries are applied, so Casbin is loaded before a request needs it.
     options.replica.advances.listen(() => policy.#follow());
     policy.#follow();
     if (policy.exists) await policy.#loaded.promise;
@@ -191,7 +191,7 @@ export class PolicyInForce {
   }
 }
 
-/** The name of a rule's record is its hash, because a rule can be longer than a name. */
+/** The record that stores a rule. It is named by the rule's hash, as record names are short. */
 export function ruleRecord(hash: Hash, rule: Rule): RuleRecord {
   return { name: hex(hash.sha256(utf8(ruleText(rule)))), rule };
 }

@@ -26,7 +26,7 @@ export type TokenRulesOptions = {
   readonly policy?: PolicyInForce;
   /** Whether every client must authenticate. */
   readonly required?: boolean;
-  /** Whether clients may have certificates of another authority, and so unknown names. */
+  /** Whether clients may use certificates of an external CA, whose names are unknown here. */
   readonly acceptsCertificates?: boolean;
 };
 
@@ -43,12 +43,9 @@ export type RulesChange = Write & { readonly rules: readonly string[] };
 
 export const NO_RULES: RulesChange = { checks: [], mutations: [], rules: [] };
 
-/** The role that existing callers get with the first rule, so that they keep their access. */
+/** The role that existing callers get when the first rule is added, so they keep their access. */
 const FULL_ACCESS = "full-access";
-/**
- * The most callers or rules that one command handles, to stay below
- * `limits.operationsPerCommandMax`.
- */
+/** The most callers or rules per command, which keeps it below `limits.operationsPerCommandMax`. */
 const OTHERS_MAX = 100;
 const ROLE_LENGTH_MAX = 64;
 

@@ -65,7 +65,7 @@ export function newLoginSecret(random: Random): Secret {
   return new Secret(random.bytes(SECRET_BYTES).toBase64(BASE64));
 }
 
-/** The token for an invitation. The inviter cannot compute it, as it needs the user's nonce. */
+/** Derives a token from an invitation's secret and the user's nonce, which the inviter lacks. */
 export function loginTokenText(
   id: string,
   { secret, nonce }: { readonly secret: string; readonly nonce: string },
@@ -83,7 +83,7 @@ export function tokenIdOf(text: string): string | null {
   return TEXT.exec(text)?.[1] ?? null;
 }
 
-/** A token's id. A text chosen by an operator contains none, so its hash supplies one. */
+/** The id within a token's text, or one derived from its hash if an operator chose the text. */
 export function anyTokenId(text: string, hash: Hash): string {
   return tokenIdOf(text) ?? hex(hash.sha256(utf8(text)).slice(0, ID_BYTES));
 }

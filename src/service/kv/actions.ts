@@ -169,7 +169,7 @@ export class ActionService {
     if (!done.ok) return done;
     const { revision } = done.value;
     const result = done.value.result as ActionStepResult;
-    // No rule applies to a caller without a name, so the permission is not checked again.
+    // Access rules never apply to anonymous callers, so their permission needs no second check.
     if (caller.name === null) return ok({ revision, result });
     const failed = revealsValues(step, result)
       ? await linearize(replica, commands.deadline(options))
@@ -246,7 +246,7 @@ export class ActionService {
     if (revision > 0 && revision < state.compacted) return err(REFUSALS.compacted);
     const ranges = keys instanceof Uint8Array ? NO_RANGES : this.#visible(caller, keys);
     if (!ranges.ok) return ranges;
-    // A long read undoes the changes made meanwhile, so the history gets its larger size limit.
+    // A long read needs the history to see its revision during later writes, so that is enlarged.
     state.history.extend();
     const reader = revision === 0 ? present : present.at(revision);
     const result = await answerQuery(query, { reader, ranges: ranges.value, budget });
@@ -265,7 +265,7 @@ function checkCondition({ keys, target, operand }: ActionCheck): ServiceError | 
     (target === "value" ? checkValue(operand, limits.valueBytesCeiling) : null);
 }
 
-/** A transaction without compares may name no key, but still needs valid credentials. */
+/** Checks only the caller's credentials, for a transaction that may name no key at all. */
 function checkIdentity(access: Access, caller: Caller): ServiceError | null {
   const known = access.readable(caller, "read");
   return known.ok ? null : known.error;

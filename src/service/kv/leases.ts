@@ -140,10 +140,7 @@ export class LeaseService {
     return ok({ revision: state.applied, leases: [...state.leases.frozen()] });
   }
 
-  /**
-   * Refuses a caller that may not write all items of the lease. Adding an item and revoking need
-   * that.
-   */
+  /** Refuses a caller that may not write all items of the lease, as attaching and revoking need. */
   checkItems(caller: Caller, id: LeaseId): ServiceError | null {
     const { access, replica } = this.#options;
     if (this.#writesAll(caller)) return null;

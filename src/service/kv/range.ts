@@ -115,7 +115,7 @@ async function inKeyOrder(query: RangeQuery, source: Source, count: number): Pro
   if (!isFiltered && Math.min(count, limit) > source.budget.items) {
     return ok({ kind: "items", items: many, count, more: count > limit });
   }
-  // With a filter, only looking for one more item shows whether the limit has cut the result.
+  // With a filter, `count` may be too high, so one extra item is read to see if there are more.
   const items: KeyValue[] = [];
   let found = 0;
   for await (const page of matching(query, source, isFiltered ? limit + 1 : limit)) {

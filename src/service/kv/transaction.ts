@@ -80,9 +80,9 @@ export function transactionOf(request: TransactRequest, valueBytesMax: number): 
 const FORMER_VALUE_BYTES_MAX = 1024 * 1024;
 
 /**
- * The size limit for appends, and possibly a second one that another version would have used. The
- * limit is part of the command, so a repeated request is only recognised if it is sent with the
- * same limit.
+ * The size limits to try for appends: this version's default and an older one, if they can differ.
+ * The limit is part of the command, so a retry with an idempotency key is only recognised if it has
+ * the same limit as the first attempt.
  */
 export function appendLimits(
   { steps, elseSteps }: TransactRequest,
@@ -159,7 +159,7 @@ function firstRefused<T>(
   return null;
 }
 
-/** A caller that may write a key may also check its revision, as with If-Match. */
+/** Authorises a check. Comparing a value needs `read`; for other checks `write` is enough too. */
 function checkCondition(check: KeyCheck, { caller, access }: CheckContext): ServiceError | null {
   const { kind, key } = check;
   const refused = checkKey(key);

@@ -73,10 +73,7 @@ type Watch<W> = {
   lastSent: Revision;
   /** The revision at which a change of the access rules has ended the watch, or else 0. */
   resumesAt: Revision;
-  /**
-   * The tick of the stream's timer at which the watch gets a progress event, unless a change is
-   * sent.
-   */
+  /** The timer tick at which the watch gets a progress event, unless a change is sent first. */
   progressAt: number;
 };
 
@@ -93,10 +90,7 @@ export class RangeWatches {
     this.#options = options;
   }
 
-  /**
-   * Opens a stream. With `needsLeader` it ends when this node has no leader, so its client fails
-   * over.
-   */
+  /** Opens a stream of watches. With `needsLeader`, it ends when this node has no leader. */
   async open<W extends RangeWatchRequest>(
     caller: Caller,
     { needsLeader }: { readonly needsLeader: boolean },
@@ -190,10 +184,7 @@ export class WatchStream<W extends RangeWatchRequest> {
     this.#options.all.count--;
   }
 
-  /**
-   * Requests a progress event for all watches, which follows their changes up to the present
-   * revision.
-   */
+  /** Requests one progress event for all watches, sent after their changes up to this moment. */
   requestProgress(): void {
     this.#isAskedAgain = this.#requestedProgress !== null;
     this.#requestedProgress ??= this.#options.commands.known;
@@ -248,10 +239,7 @@ export class WatchStream<W extends RangeWatchRequest> {
     this.#waiter.wake();
   }
 
-  /**
-   * Removes all watches and stops the timer. Every stream must be ended; repeated calls are
-   * harmless.
-   */
+  /** Removes all watches and stops the timer. It must be called, and may be called repeatedly. */
   end(): void {
     this.#timer.cancel();
     this.#options.all.batches.clear();
@@ -266,10 +254,7 @@ export class WatchStream<W extends RangeWatchRequest> {
     return refusal("overloaded", detail);
   }
 
-  /**
-   * Ends each watch whose visible keys have changed with the rules, so that its client reads them
-   * again.
-   */
+  /** Ends each watch for which new access rules show other keys, so its client reads them again. */
   #followRules(): ServiceError | null {
     const differs = this.#permissions.update();
     if (!differs.ok) return differs.error;
@@ -287,8 +272,7 @@ export class WatchStream<W extends RangeWatchRequest> {
     const { replica: { state }, all } = this.#options;
     let countMax: number = limits.streamChangesPerTurnMax;
     let bytesMax: number = limits.watchBytesPerTurnMax;
-    // A watch with further changes goes to the end of the queue, and is not served twice in one
-    // call.
+    // Each queued watch is served once per call. One with further changes is queued again.
     for (const watch of this.#due.values().take(this.#due.size)) {
       if (countMax <= 0 || bytesMax <= 0) return;
       this.#due.delete(watch);
@@ -337,7 +321,7 @@ export class WatchStream<W extends RangeWatchRequest> {
     for (const watch of this.#quiet.values().take(countMax)) {
       this.#quiet.delete(watch);
       const position = watch.cursor.revision;
-      // A future revision is not reported, nor is a cursor below 1 (lost, or not yet advanced).
+      // Skips a watch that starts in the future, or whose cursor is lost or has not moved yet.
       if (position > revision || position < 1) continue;
       events.push({ kind: "progress", watch: watch.request, revision: position });
     }

@@ -20,10 +20,7 @@ export class ReadinessWatch {
     this.#options = options;
   }
 
-  /**
-   * Waits until the readiness differs from the last result, and returns it. Returns null after
-   * `end`.
-   */
+  /** Waits until readiness differs from the last result, and returns it; null after `end`. */
   async next(): Promise<boolean | null> {
     while (!this.#isEnded) {
       const isReady = await this.#options.probe();

@@ -9,7 +9,7 @@ import type { EntryBatch, EntryQuery, KeyRange, KvState, Revision } from "../../
 
 const BATCHES_MAX = 16;
 
-/** Equal ranges, and only those, have the same id. */
+/** A cache key for a range: equal ranges, and only those, have the same one. */
 export function rangeIdOf({ start, end }: KeyRange): string {
   return `${start.length} ${latin1Text(start)}${end === null ? "" : ` ${latin1Text(end)}`}`;
 }
@@ -41,10 +41,7 @@ export class SharedBatches {
     return batch;
   }
 
-  /**
-   * Empties the cache. Call it regularly, because batches can hold memory that the history has
-   * freed.
-   */
+  /** Empties the cache. Call it regularly, as it can keep changes that the history has dropped. */
   clear(): void {
     this.#batches.clear();
     this.#history = undefined;

@@ -32,7 +32,7 @@ const COMPARED_BYTES = 256;
 export class Waker {
   readonly #options: WakerOptions;
   readonly #asleep = new Map<string, Set<Sleeper>>();
-  /** How many keys of `#asleep` have each length. */
+  /** For each length, how many of the watched prefixes have it. */
   readonly #lengths = new Map<number, number>();
   /** The functions that resume the watches which were woken and have not run yet. */
   readonly #due = new Set<() => void>();

@@ -177,10 +177,7 @@ export class Watch {
     return events;
   }
 
-  /**
-   * Advances the cursor to the present, so that a caller that resumes skips the changes of other
-   * keys.
-   */
+  /** Makes a progress event at the present revision, so a resumed watch skips unrelated changes. */
   #progress(): WatchEvent {
     this.#cursor.moveTo(this.#options.replica.state.now);
     return { kind: "progress", revision: this.#cursor.revision };
