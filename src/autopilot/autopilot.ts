@@ -11,7 +11,7 @@ import { factsText, surveyReplicas } from "./survey.ts";
 import { Maintenance } from "./maintenance.ts";
 import { Volume } from "./volume.ts";
 
-/** The two ways to run the node. Both resolve when it has stopped, and reject if it has failed. */
+/** Callbacks that run the node. Both resolve when it has stopped, and reject if it has failed. */
 export type NodeRunners = {
   /** Bootstraps a cluster with this node as its only member. Must be safe to repeat. */
   found(): Promise<void>;
@@ -19,10 +19,10 @@ export type NodeRunners = {
   serve(): Promise<void>;
 };
 
-/** The pause between two attempts. It doubles while the replica waits. */
+/** The pause between two attempts to found or join a cluster. It doubles up to the maximum. */
 const PAUSE_MS_MIN = 100;
 const PAUSE_MS_MAX = 1_000;
-/** A reason to wait is logged only after this time, because most go away sooner. */
+/** A replica logs why it cannot join only after this time, as most obstacles go away sooner. */
 const GRACE_MS = 3_000;
 const REPEAT_MS = 60_000;
 const PROCESS_BYTES = 8;
@@ -170,8 +170,8 @@ export class Autopilot {
 }
 
 /**
- * Whether the node could serve clients, ignoring the autopilot's own objection to a second cluster.
- * If that counted, two clusters of one name would take turns in serving.
+ * Whether the node could serve clients if the autopilot had not blocked it because of a second
+ * cluster. Counting that block would make two clusters of one name take turns in serving.
  */
 function isFit({ parts: { outage: { failure, objection } } }: Node): boolean {
   return failure === null || failure.reason === objection;

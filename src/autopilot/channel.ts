@@ -64,7 +64,7 @@ export class Channel {
       trusted: [this.#current.key],
       accept: (connection, key) =>
         void answerCall({ ports, self: role("replica") }, { connection, key }, answerBytes),
-      refused: () => {}, // the caller reports it
+      refused: () => {}, // the calling replica reports the refusal
     });
   }
 

@@ -46,8 +46,8 @@ export async function claimCluster(
   const stored = await volume.update({ promise: claim });
   if (!stored.ok) return stored;
   const request = { kind: "claim", claim, initialMembers } as const;
-  // Members are asked in a fixed order, so that two replicas with the founder's name cannot each
-  // collect a part of the promises.
+  // The initial members are asked to support this founder in a fixed order, so that two replicas
+  // with the founder's name cannot each win some of them.
   for (const name of others) {
     const { address } = survey.found.find((one) => one.name === name) as FoundReplica;
     const promised = await channel.ask(address, request, "promise");

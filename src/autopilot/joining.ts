@@ -13,10 +13,7 @@ import { type Answer, refusal, type ReplicaApplication } from "./messages.ts";
 import type { AutopilotOptions } from "./options.ts";
 import { factsText, originOf, type Survey } from "./survey.ts";
 
-/**
- * The time limit for making an invitation. It is below that of a call, so the caller gets an
- * answer.
- */
+/** The time limit for making an invitation. It ends before the requesting replica gives up. */
 const INVITE_TIMEOUT_MS = 5_000;
 const JOIN_TIMEOUT_MS = 10_000;
 
@@ -43,7 +40,7 @@ export async function joinReplicas(
         "data aside",
     );
   }
-  // This write comes first, so that a replica with an unwritable volume uses up no invitations.
+  // The volume is written before asking, so that an unwritable one uses up no invitations.
   const stored = await volume.update({ hasSeenCluster: true });
   if (!stored.ok) return stored;
   const request = { kind: "apply", name: self, asOf: member.registry.revision } as const;

@@ -31,7 +31,7 @@ export class Maintenance {
   readonly #options: AutopilotOptions;
   readonly #channel: Channel;
   readonly #timer: Timer;
-  /** For each member that seems to be scaled away, by data directory: since when it is missing. */
+  /** When each member that DNS does not list was first missed, keyed by its data directory's id. */
   #goneSince = new Map<string, number>();
   #warnAt = 0;
   #surveyAt = 0;
@@ -68,8 +68,7 @@ export class Maintenance {
     const { self, initialMembers, ports: { clock, log } } = this.#options;
     if (initialMembers.includes(self)) return;
     const deadlineAt = clock.now() + limits.replicaLeaveMs;
-    // A pre-stop hook may have drained the node. It would then refuse its own removal, so the drain
-    // ends.
+    // A node drained by a pre-stop hook would refuse its own removal, so this ends the drain.
     await this.node.endDrain();
     let [ledAt, reason] = [clock.now(), "there is no leader"];
     while (clock.now() < Math.min(deadlineAt, ledAt + LEADERLESS_MS_MAX) && !this.#isStopped) {
@@ -77,8 +76,7 @@ export class Maintenance {
         const problem = await this.#remove(self, Infinity, deadlineAt);
         if (problem === null) return log.info("this replica has left the cluster");
         reason = problem;
-        // A removed member loses its leader before it hears of its removal, so it keeps waiting
-        // then too.
+        // A member loses its leader during its own removal, so that is no reason to give up.
         if (this.node.leader !== null || problem === BEGUN) ledAt = clock.now();
       }
       await sleep(clock, RETRY_MS);
@@ -99,8 +97,8 @@ export class Maintenance {
     if (this.#isStopped) return;
     if (outage.objection === LOOKING) outage.objection = null;
     if (!surveyed.ok) return this.#goneSince.clear();
-    // The node learns the other replicas' registries, as after a long absence it may know no
-    // member's key.
+    // After a long absence the node may know no member's key, so it adopts newer member registries
+    // from the other replicas.
     for (const { registry, history } of surveyed.value.found) {
       const contradicts = history !== undefined && forks.received(history);
       if (registry !== null && !contradicts) node.learnRegistry(registry);

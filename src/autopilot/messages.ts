@@ -29,7 +29,7 @@ const HOLDINGS = ["nothing", "memory", "data"] as const;
 export type Report = {
   readonly kind: "report";
   readonly name: NodeId;
-  /** A random id, so that two replicas with one name differ. */
+  /** A random id of the replica's process, which tells two replicas with one name apart. */
   readonly process: string;
   readonly holds: typeof HOLDINGS[number];
   /** Whether the replica's node runs and knows a leader. */
@@ -46,10 +46,7 @@ export type FoundingClaim = {
   readonly initialMembers: readonly NodeId[];
 };
 
-/**
- * A replica's request for an invitation. A member of that name from before revision `asOf` is
- * removed.
- */
+/** A replica's request for an invitation. It replaces a same-named member older than `asOf`. */
 export type ReplicaApplication = {
   readonly kind: "apply";
   readonly name: NodeId;

@@ -17,10 +17,7 @@ export type AutopilotOptions = {
   readonly listen: string;
   /** The DNS name that resolves to all replicas, and the port of their autopilots. */
   readonly dns: Address;
-  /**
-   * The sorted names of the replicas that found the cluster. The first one asks the others to
-   * agree.
-   */
+  /** The sorted names of the replicas that form a new cluster. The first one founds it. */
   readonly initialMembers: readonly NodeId[];
   readonly secret: string;
   /**

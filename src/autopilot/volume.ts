@@ -52,7 +52,7 @@ export class Volume {
   /** Whether the directory has the data of a node, even if that is unreadable. */
   get hasData(): boolean {
     if (checkUnused(this.#place).ok) return false;
-    // A join writes the identity file last, so during a join only that file shows complete data.
+    // During a join, the data is complete only once the file `identity`, written last, exists.
     return this.#state.stage !== "joining" || mayHaveIdentity(this.#place);
   }
 
@@ -69,7 +69,7 @@ export class Volume {
     return isRemoval && !isSuccessionNotice(registry.value) ? registry.value : null;
   }
 
-  /** Stores a change. `state` shows it before it is durable, for concurrent decisions. */
+  /** Stores a change of `state`. Concurrent callers see it at once, before it is durable. */
   async update(change: Partial<VolumeState>): Promise<Result<void, string>> {
     const bytes = encodeState(this.#state = { ...this.#state, ...change });
     const written = this.#written.then(() => this.#write(bytes));
@@ -80,8 +80,7 @@ export class Volume {
   async #write(bytes: Uint8Array): Promise<Result<void, string>> {
     const { disk, path } = this.#place;
     try {
-      // The directory may be new, so its parents are synced. A power loss could otherwise undo the
-      // write.
+      // A power loss could undo a newly created directory, so its parents are synced.
       await syncAncestors(disk, path);
     } catch (error) {
       if (!(error instanceof DiskError)) throw error;
@@ -90,10 +89,7 @@ export class Volume {
     return described(await this.file.store(bytes));
   }
 
-  /**
-   * Fails if somebody has put data here while the replica waited. That data may still be being
-   * copied.
-   */
+  /** Fails if a member's data has appeared in the directory, as it may still be being copied. */
   checkVacant(): Result<void, string> {
     if (!this.isMember) return ok();
     return err(`${this.#place.path} has data now; when that is complete, restart this replica`);

@@ -7,16 +7,10 @@ import type { Check, RecordSource, Revision } from "../kv/mod.ts";
 
 export type Author = { readonly name: string; readonly revision: Revision };
 
-/**
- * The record of a client certificate is named by this prefix and its id. Token names have no
- * spaces.
- */
+/** Starts the record name of a client certificate. No token name can, as those have no spaces. */
 export const CERTIFICATE_PREFIX = "certificate ";
 
-/**
- * Looks up a token or certificate by its record name. Undefined if it has none, like the operator
- * token.
- */
+/** Looks up the record of the token or certificate `name`. The operator token has none. */
 export function authorNamed(state: RecordSource, name: string): Author | undefined {
   const record = state.record(kindOf(name), name);
   return record && { name, revision: record.revision };
@@ -26,7 +20,7 @@ export function isRevoked(state: RecordSource, { name, revision }: Author): bool
   return authorNamed(state, name)?.revision !== revision;
 }
 
-/** A transaction check that holds until the author is revoked. */
+/** A precondition for a write: the token or certificate has not been revoked. */
 export function authorCheck({ name, revision }: Author): Check {
   return { kind: "record", of: kindOf(name), name, revision };
 }

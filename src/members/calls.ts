@@ -34,12 +34,12 @@ import {
 } from "./registry.ts";
 import { SECRET_BYTES } from "./invitation.ts";
 
-/** Where a node is, and the newest registry that it knows. The answer is an introduction too. */
+/** A node's address and newest member registry, which nodes exchange when they lack a link. */
 export type Introduction = {
   readonly kind: "introduction";
   readonly location: Location;
   readonly registry: MemberRegistry | null;
-  /** The receiver ignores `registry` if this log history contradicts its own. */
+  /** A summary of the sender's log. If it contradicts the receiver's, `registry` is ignored. */
   readonly history?: History | undefined;
   /** Proof that the called node may have lost data. It is sent only together with `history`. */
   readonly receipt?: Receipt | undefined;
@@ -53,11 +53,11 @@ export type Application = Pick<RegistryEntry, "location" | "keys" | "version"> &
   readonly kind: "application";
   readonly secret: Uint8Array;
   readonly isSpare: boolean;
-  /** How much data the node accepts. */
+  /** The storage quota of the joining node. */
   readonly quotaBytes?: number | undefined;
 };
 
-/** What a new node has in common with an existing member, if it may choose another. */
+/** What a joining node must change to be admitted, because a member already uses it. */
 export type Conflict = "name" | "address";
 
 export type CallMessage =

@@ -38,7 +38,7 @@ export type Invitation = {
   readonly epoch: Uint8Array;
   /** In a cluster with keys, this is also the private key with which the new node connects. */
   readonly secret: Uint8Array;
-  /** The members to ask. */
+  /** The members that the new node asks for admission. */
   readonly contacts: readonly Pick<RegistryEntry, "location" | "keys">[];
   /** Settings of the inviting node that the new node takes over, by their names in `keva.toml`. */
   readonly settings: Readonly<Record<string, string>>;

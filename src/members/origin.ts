@@ -9,8 +9,8 @@ import { isBootstrapping, type Membership } from "../raft/mod.ts";
 const ORIGIN_BYTES = 16;
 
 /**
- * Computes the cluster's unique id, which its first member registry keeps, from the random ids of
- * the first voters' data directories. Null until the log has recorded those.
+ * Computes the cluster's unique id as a hash of the random ids of the first voters' data
+ * directories. Null until the log has recorded those ids.
  */
 export function originOfFounders(hash: Hash, membership: Membership): string | null {
   if (membership.voters.length === 0 || isBootstrapping(membership)) return null;

@@ -23,7 +23,7 @@ export const PREDECESSOR = new SettingRecord<Predecessor>({
     writeKeys(writer.text(cluster).text(origin), keys.slice(0, limits.nodesMax)),
 });
 
-/** The revision of the empty registry that tells a node that its cluster has a successor. */
+/** A registry with this revision is a notice that a restored cluster has replaced the old one. */
 const SUCCEEDED = Number.MAX_SAFE_INTEGER;
 
 /**

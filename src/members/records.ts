@@ -72,7 +72,7 @@ export type StoredInvitation = {
   /** SHA-256 of the invitation's secret, in hexadecimal. */
   readonly hash: string;
   readonly name: NodeId;
-  /** When it expires, in cluster time without corrections (steady time). 0 if it was withdrawn. */
+  /** The expiry time, in cluster time without clock corrections. 0 if it was withdrawn. */
   readonly expiresMs: number;
   /** The public key that belongs to the invitation's secret; empty in a cluster without keys. */
   readonly keys: readonly PublicKeyBytes[];
@@ -144,10 +144,7 @@ export function hasChangedSince(
   return mayBeForgotten || later.some((one) => one.name === name);
 }
 
-/**
- * Writes the first registry of a cluster. In a restored one, it replaces the records of the old
- * one.
- */
+/** The command that writes a cluster's first member registry, and deletes one from a backup. */
 export function bootstrapCommand(
   state: RecordSource,
   registry: Pick<StoredRegistry, "cluster" | "origin"> & Required<RegistryChange>,
@@ -171,8 +168,8 @@ export function readmissionHash(hash: Hash, name: NodeId): string {
 }
 
 /**
- * The name of the record which says that an invitation for several nodes has admitted `directory`.
- * The record is a used invitation for that one member, and no secret matches its hash.
+ * The record name under which a multi-node invitation notes that it has admitted the node with the
+ * data directory `directory`. It looks like the hash of a secret, but no secret matches it.
  */
 export function admissionHash(hash: Hash, invitation: string, directory: string): string {
   return hex(hash.sha256(utf8(`the invitation ${invitation} has admitted ${directory}`)));
@@ -188,7 +185,7 @@ export function changeCommand(registry: StoredRegistry, change: RegistryChange):
   for (const entry of registry.removed.slice(0, -limits.removedMembersMax)) {
     mutations.push(MEMBERS.delete(recordName(entry)));
   }
-  // The last used invitation is kept, because `membersChangedAt` needs its revision.
+  // The last used invitation is kept, because its revision tells when a node last joined.
   const lastUsed = registry.invitations.findLast(({ usedBy }) => usedBy !== null);
   for (const { hash } of registry.invitations.slice(0, -limits.invitationsMax)) {
     if (hash !== lastUsed?.hash) mutations.push(INVITATIONS.delete(hash));

@@ -16,7 +16,7 @@ export type RestoreConfig = {
   readonly members: readonly { readonly id: NodeId; readonly location?: Location }[];
   /** Whether the configuration file was written by `keva join`. */
   readonly isOfJoinedNode?: boolean;
-  /** The operator wants exactly these nodes as founders. */
+  /** Set by `--as-configured`: exactly the nodes in `members` found the restored cluster. */
   readonly asConfigured?: boolean;
 };
 
@@ -35,7 +35,7 @@ export type RestoredMembers = {
  */
 export const REVISIONS_SKIPPED = 1e12;
 
-/** Stands for the cluster's unique id in the registry of a node that awaits readmission. */
+/** The placeholder for the cluster's unique id while a restored node waits to be readmitted. */
 const UNKNOWN_ORIGIN = "";
 
 /** Decides who founds a restored cluster and who joins later. `old` is the backup's registry. */

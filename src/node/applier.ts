@@ -40,7 +40,7 @@ export type ApplierOptions = {
   /** The highest format level that this node supports. */
   readonly levelMax: number;
   readonly historyBytes?: number | undefined;
-  /** The payload size of the committed entries that the node applies again after its start. */
+  /** The payload size of the committed entries that are replayed from the log after a restart. */
   readonly replayBytes?: number | undefined;
   readonly hooks: ApplierHooks;
 };
@@ -56,7 +56,7 @@ export class Applier {
   /** Payload bytes and entries applied since the last snapshot, to schedule the next one. */
   #bytesSince = 0;
   #entriesSince = 0;
-  /** The bytes of `replayBytes` that are not applied yet. */
+  /** The payload bytes of the log that remain to be replayed after a restart. */
   #replayBytes: number;
 
   constructor(options: ApplierOptions, kv: KvState) {

@@ -35,20 +35,17 @@ export const CLOCKS_WAIT_MS = 2_000;
 const LOOK_INTERVAL_MS = 1_000;
 /** Clocks that differ by less than this count as equal. Smaller changes are not reported. */
 export const CLOCK_SKEW_MS = 2_000;
-/** Smaller jumps of cluster time are not recorded in the log. */
+/** A forward leap of cluster time after a restart is recorded in the log from this size on. */
 const JUMP_MS_MIN = 60_000;
 
 export class ClusterTime {
   readonly #context: Context;
   #jump: TimeJump | null = null;
-  /** Steady time minus monotonic time. Null until this node knows it. */
+  /** Uncorrected cluster time minus monotonic time. Null until this node knows the former. */
   #aheadMs: number | null = null;
   /** Wall time minus monotonic time of this machine, at the last check. */
   #wallAheadMs: number;
-  /**
-   * Wall time of other nodes minus our monotonic time. Null for old versions, which do not report
-   * it.
-   */
+  /** Each peer's wall clock minus our monotonic time. Null if its version does not report it. */
   readonly #othersAheadMs = new Map<NodeId, number | null>();
   /** When this node, as leader, began to wait for the wall clocks of the other voters. */
   #waitingSince: number | null = null;
@@ -82,8 +79,8 @@ export class ClusterTime {
   }
 
   /**
-   * The forward jump of cluster time that this leader made when it took the time from the wall
-   * clocks. Null if there was none, or once the log has recorded it.
+   * How cluster time leapt forward when this leader took it from the wall clocks, after a restart
+   * of all nodes. Null if it did not, or once the log has recorded the leap.
    */
   get jump(): TimeJump | null {
     if (this.#jump === null) return null;
@@ -91,16 +88,13 @@ export class ClusterTime {
     return revision > this.#jump.revision ? null : this.#jump;
   }
 
-  /**
-   * The command that records a pending jump of cluster time. The leader appends it before any
-   * other.
-   */
+  /** The command that writes `jump` into the log, or null. The leader appends it first. */
   get firstCommand(): Write | null {
     const { jump } = this;
     return jump && recordTimeJumpCommand(this.#context.state(), jump);
   }
 
-  /** Drops the pending time jump. Call it once a command after `firstCommand` has been applied. */
+  /** Clears `jump`. Call it once `firstCommand`, which records it in the log, has been applied. */
   forgetJump(): void {
     this.#jump = null;
   }
@@ -169,8 +163,7 @@ export class ClusterTime {
 
   async #ask(member: NodeId): Promise<void> {
     const { clock, cluster, raft } = this.#context;
-    // A node that does not know the time waits longer, as a late, inexact answer is better than
-    // none.
+    // A node that lacks the cluster time waits longer, as a late answer is better than none.
     const status = await cluster.ask(member, this.isKnown ? undefined : CLOCKS_WAIT_MS);
     if (status === undefined) return;
     const { wallTimeMs, clusterTimeMs, timeCorrectionMs = 0 } = status;
@@ -180,8 +173,7 @@ export class ClusterTime {
     const isLeader = member === raft.leader;
     if (isLeader) this.#askAt = clock.now() + (clusterTimeMs === undefined ? 0 : ASK_INTERVAL_MS);
     if (clusterTimeMs === undefined || !(isLeader || this.#aheadMs === null)) return;
-    // The answer's travel time is not added, so this node is slightly behind the sender, never
-    // ahead.
+    // Network delay is not added, so this node's time is behind the sender's, never ahead.
     this.#aheadMs = clusterTimeMs - timeCorrectionMs - monotonicMs;
   }
 
@@ -190,9 +182,8 @@ export class ClusterTime {
     const { applied: revision, timeMs: fromMs, level, timeSetting } = state();
     const clocks = this.#clocksAheadMs;
     const clocksMs = Math.floor(this.#monotonicMs() + medianOf(clocks));
-    // If cluster time was once set back to match wrong wall clocks, that much of the gap to the
-    // wall clocks is not elapsed time, and is withheld. A later correction adds it, and postpones
-    // expiries.
+    // The gap between the last applied time and the wall clocks counts as downtime, except for what
+    // an earlier correction has set cluster time back by. That part must not expire items.
     const gapMs = clocksMs - fromMs;
     const withheldMs = gapMs < CLOCK_SKEW_MS ? 0 : Math.min(gapMs, timeSetting.setBackMs);
     const toMs = clocksMs - withheldMs;

@@ -36,8 +36,8 @@ export class ClusterView {
   }
 
   /**
-   * The status of any member, also of this one. Asks until its disk has synced something or counts
-   * as stalled, but not after `deadlineAt`.
+   * Gets the status of any member, including this node. Repeats the request until the member
+   * reports a recent disk sync or a stalled disk, or until `deadlineAt`.
    */
   async check(member: NodeId, deadlineAt = Infinity): Promise<NodeStatus | undefined> {
     const { clock, self, collector } = this.#context;
@@ -104,7 +104,7 @@ export function checkReadiness(
   commit: Index,
   leader?: ReportedMember,
 ): string | null {
-  // This is checked first, because a drained node is about to be stopped, however healthy it is.
+  // A drained node is about to be stopped, so it is not ready, however healthy it is.
   if (status?.drained === true) return "is drained";
   const followed = status?.leader ? { id: status.leader } : undefined;
   const problem = healthProblemOf({ id: status?.id ?? "", status }, leader ?? followed);

@@ -44,7 +44,7 @@ export type NodeContext = LoopControl & {
   readonly state: () => KvState;
   /** Whether this node's state differs from the majority's, and waits to be replaced. */
   readonly isDiverged: () => boolean;
-  /** The identity of the cluster. Null while it is being founded. */
+  /** The unique id of the cluster. Null while it is being founded. */
   readonly origin: () => string | null;
   /** Whether this node serves clients; see outage.ts. */
   readonly outage: {

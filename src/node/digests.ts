@@ -25,11 +25,11 @@ import type { NodeContext } from "./context.ts";
 
 /** The first format level whose nodes understand the messages about state digests. */
 const LEVEL_MIN = 2;
-/** How many digests are sent again to a node that connects, because it may have missed them. */
+/** How many recent state hashes are sent to a peer that connects, as it may have missed them. */
 const REPEATED = 8;
-/** How long to wait for a majority of equal digests before a dispute is reported. */
+/** How long the nodes' state hashes may differ without a majority before an error is logged. */
 const GRACE_MS = 10_000;
-/** The pause between requests for the leader's snapshot, in which the leader can take one. */
+/** How often a node with a wrong state asks the leader for a snapshot to replace it. */
 const REQUEST_INTERVAL_MS = 5_000;
 
 type Dispute = {
@@ -46,7 +46,7 @@ type Dispute = {
 export class Digests {
   readonly #context: NodeContext;
   readonly #place: { readonly disk: Disk; readonly path: string };
-  /** The digests of all nodes, for the latest indexes. */
+  /** The state hash that each node has reported, for the latest log indexes. */
   readonly #known = new Map<Index, Map<NodeId, string>>();
   /** The latest case, since the start, in which the state of this node was found to be wrong. */
   #wrong: { readonly index: Index; readonly at: number; isReplaced: boolean } | null = null;
@@ -56,8 +56,8 @@ export class Digests {
   #dispute: Dispute | null = null;
   #requestAt = 0;
   /**
-   * The marker file `diverged` stays until the log starts at this index, that of the repair
-   * snapshot.
+   * The index of the snapshot that repaired the state. Until the log starts there, the marker file
+   * `diverged` stays on disk.
    */
   #markerNeededUntil: Index | null = null;
 
@@ -126,7 +126,7 @@ export class Digests {
     for (const one of latest) this.#send(peer, one);
   }
 
-  /** A snapshot of the leader has replaced the state. */
+  /** Ends a divergence or dispute, because a snapshot from the leader has replaced the state. */
   restored(index: Index): void {
     const { self, log, outage } = this.#context;
     for (const digests of this.#known.values()) digests.delete(self);

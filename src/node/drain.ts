@@ -71,10 +71,7 @@ export class Drain {
     this.#set(false);
   }
 
-  /**
-   * Hands leadership only to a node with all committed entries, because writes wait until the next
-   * leader has them.
-   */
+  /** Transfers leadership to a node with all committed entries, so that writes hardly wait. */
   handOver(): void {
     const { raft } = this.#context;
     const behind = [...raft.matched].filter(([, matched]) => matched < raft.commit);
@@ -111,8 +108,7 @@ export class Drain {
     // A node with wrong data applies nothing, so it cannot catch up.
     const current = isDiverged() ? ok() : await catchUp(deadlineAt);
     if (!current.ok) return err(current.error.reason);
-    // With a full disk, the node applies entries that its log lacks, so this takes the higher
-    // index.
+    // With a full disk, the applied index may be ahead of the log, so the higher one counts.
     const commit = Math.max(raft.commit, state().applied);
     while (true) {
       this.#isDeciding = true;

@@ -30,10 +30,7 @@ export class Expirer {
     if (this.#review() && !this.#busy) void this.#removeAll();
   }
 
-  /**
-   * Updates the grace periods of leases if this node is an up-to-date leader. Returns whether it
-   * is.
-   */
+  /** Returns whether this node is an up-to-date leader. If so, updates leases' grace periods. */
   #review(): boolean {
     const { time, raft, state } = this.#context;
     const leads = raft.role === "leader" && raft.termAt(state().applied) === raft.term;

@@ -39,9 +39,9 @@ type Context = NodeContext & {
 
 /** A peer counts as running for this long after its last call. Running nodes call more often. */
 const PRESENT_MS = 15_000;
-/** A non-member's history is forgotten after this time, as no removal would clear it. */
+/** A conflicting log history that a non-member has reported is forgotten after this time. */
 const STRANGER_MS = 3_600_000;
-/** A node that must halt waits this long, to exchange log histories with all peers first. */
+/** A node whose log has forked halts only after this time, so that all peers learn of the fork. */
 const GRACE_MS = 3_000;
 const RUNBOOK = '"Nodes have different histories" in docs/runbooks.md';
 
@@ -64,7 +64,7 @@ export class Forks {
    * unique.
    */
   readonly #reports = new Map<string, Report>();
-  /** The peers that have received this node's history since `#announced` last changed. */
+  /** The peers that have received the current summary of this node's log history. */
   readonly #told = new Set<NodeId>();
   #announced: { starts: readonly TermStart[]; committed: number } = { starts: [], committed: 0 };
   #commitAtTick = 0;
@@ -95,8 +95,8 @@ export class Forks {
   }
 
   /**
-   * Whether terms may get ids. That needs format level 4, which a new cluster gets if all its nodes
-   * support it.
+   * Whether a leader may give its term a random id, by which forked logs are told apart. That needs
+   * format level 4, which a new cluster gets if all its nodes support it.
    */
   get #mayIdentify(): boolean {
     const { raft, self, links, state, level: { max: levelMax } } = this.#context;
@@ -110,15 +110,12 @@ export class Forks {
       .every((id) => id === self || (links.levelOf(id) ?? absent) >= HISTORY_LEVEL);
   }
 
-  /** Why this node serves no clients; null while its history may go on. */
+  /** Why a fork of the log keeps this node from serving clients, or null. */
   get verdict(): string | null {
     return this.#verdict?.reason ?? null;
   }
 
-  /**
-   * Describes the fork if this node has no leader and hears nodes of another history. Otherwise
-   * null.
-   */
+  /** An error message if this node has no leader and hears peers whose logs contradict its own. */
   get problem(): string | null {
     const present = this.#rivals.filter((one) => this.#isPresent(one));
     if (present.length === 0 || this.#context.raft.leader !== null) return null;
@@ -147,8 +144,8 @@ export class Forks {
 
   /** Whether messages from and to `peer` must be dropped. */
   isCutOff(peer: NodeId): boolean {
-    // While it is undecided which history continues, this node talks to nobody. Otherwise members
-    // that have not noticed the fork would go on serving with its vote.
+    // If the log has forked and it is undecided which side continues, this node talks to nobody.
+    // Otherwise members that have not noticed the fork would go on serving with its vote.
     if (this.#verdict?.isFinal === false) return true;
     return this.#rivals.length > 0 &&
       this.#rivals.some(({ history: { from } }) =>
@@ -240,8 +237,8 @@ export class Forks {
     if (raft.role === "leader" && raft.termStarts.length === 0 && this.#mayIdentify) {
       raft.identifyTerm(this.termId());
     }
-    // This stores the commit index once it stands still, because after a restore nothing else tells
-    // acknowledged writes from entries that were never committed.
+    // The commit index is stored once it stops changing. If this data directory is later restored
+    // from a copy, nothing else shows which of its entries were committed.
     if (raft.commit === this.#commitAtTick) raft.storeCommit(raft.commit);
     this.#commitAtTick = raft.commit;
     for (const [key, report] of this.#reports) {
@@ -344,7 +341,7 @@ export class Forks {
   }
 }
 
-/** The advice for a node that may be the only one with some acknowledged writes. */
+/** The part of an error message that says how to save writes that only this node may have. */
 export function forkRemedy(node: NodeOptions): string {
   return `${node.self} keeps its data, which ${saveDataCommand(node)} saves while it is stopped; ` +
     `see ${RUNBOOK}`;

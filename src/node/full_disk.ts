@@ -87,8 +87,7 @@ export class FullDisk {
     const { diskFull, applied, lastIndex } = decodeStatus(bytes) ?? {};
     if (diskFull !== true || !Number.isSafeInteger(applied)) return void this.#others.delete(from);
     this.#others.set(from, { at: this.#context.clock.now(), applied: applied as Index });
-    // The peer reports at every tick, so nothing is sent on a busy link, where copies would pile
-    // up.
+    // The peer asks at every tick, so a busy link is skipped, or duplicates would pile up.
     if (!this.#context.links.isBusy(from)) this.#context.raft.sendCommitted(from, applied as Index);
     if (Number.isSafeInteger(lastIndex)) this.#context.raft.endsAt(from, lastIndex as Index);
   }

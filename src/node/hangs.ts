@@ -17,10 +17,7 @@ export class HangDetector {
     this.#tickedAt = clock.now();
   }
 
-  /**
-   * Whether a hang has just ended. This is true even before the next tick, because a request may be
-   * read sooner.
-   */
+  /** Whether the process has just resumed from a pause, even if no tick has noticed that yet. */
   get isRecent(): boolean {
     return this.#isOverdue || this.#clock.now() < this.#backlogUntil;
   }

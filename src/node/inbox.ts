@@ -133,10 +133,7 @@ export class Inbox {
   }
 }
 
-/**
- * Whether the message is accepted even from a node with another history, so both can report the
- * fork.
- */
+/** Whether a message is accepted even from a peer whose log has forked from this node's. */
 function isForRivals(message: PeerMessage): boolean {
   if (message.kind === "statusReply") {
     return message.id !== KEY_REPORT_ID && message.id !== UNREQUESTED_STATUS_ID;

@@ -43,9 +43,7 @@ export class LeaseGrace {
   #term = 0;
   #tickedMs = 0;
   #interruptedMs = 0;
-  /**
-   * The last applied entry and when it was seen; below it, an entry whose commit delay is measured.
-   */
+  /** The last applied index and when it was seen, to notice that applying has stalled. */
   #applied = { index: 0, atMs: 0 };
   #timed = { index: 0, atMs: 0 };
   #served: Served | null = null;

@@ -168,7 +168,7 @@ export class Loop implements LoopControl {
     parts.writes.tick();
     this.input(() => members.tick());
     this.input(() => parts.forks.tick());
-    if (this.#stopped) return; // it was removed, or its history cannot go on
+    if (this.#stopped) return; // halted: the node was removed, or its log has forked
     parts.digests.tick();
     // A leader that serves no clients keeps trying to hand leadership over, unless the cause is a
     // fork or a second cluster: the followers share those problems, and would hand it back.
@@ -250,11 +250,9 @@ export class Loop implements LoopControl {
     const { self } = this.#options;
     const remedies = {
       forked: forkRemedy(this.#options),
-      // For a cloned directory the advice is not to replace the member: that would remove the
-      // original.
+      // A copy is not told to run `member replace`, which would remove the original node.
       clone: "leave the original as it is, and do not start this copy again",
-      // The advice is to keep the directory: if all nodes were restored, it may be among the best
-      // left.
+      // The directory should be kept: if all nodes were restored, it may have the newest data.
       lost: `with this data directory ${self} could make the cluster lose writes, so keep it ` +
         `aside (${saveDataCommand(this.#options)} saves its writes); if the other nodes have a ` +
         `leader, run "keva member replace ${shellWord(self)}", and ` +

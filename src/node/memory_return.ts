@@ -29,7 +29,7 @@ export class MemoryReturn {
   readonly #ports: Ports;
   #peakBytes = 0;
   #dueAt = Infinity;
-  /** The log in memory may contain deleted values until a snapshot reaches this index. */
+  /** The index of the last large deletion. Its values stay in memory until a snapshot covers it. */
   #deletedAt: Index = Infinity;
   readonly #memoryBytes: number | undefined;
   #limit = { bytes: Infinity, until: 0 };
@@ -43,10 +43,7 @@ export class MemoryReturn {
     this.#memoryBytes = memoryBytes;
   }
 
-  /**
-   * Called when `bytes` have become garbage. Returns memory at once, as new data is about to need
-   * it.
-   */
+  /** Gives memory back to the system at once if the `bytes` that became garbage are enough. */
   dropped(bytes: number): void {
     if (bytes >= FREED_BYTES_MIN) this.#ports.process.returnMemory?.();
   }

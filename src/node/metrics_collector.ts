@@ -50,7 +50,7 @@ type Context = NodeContext & {
 
 /** Recent percentiles cover the last one to two periods of this length. */
 const PERIOD_MS = 60_000;
-/** With fewer syncs than this, the status reports no median of their duration. */
+/** The status reports the median fsync time only after this many syncs. */
 const SYNCS_MIN = 5;
 /** The reasons for refusing clients that an operator has caused. All other reasons are faults. */
 const PLANNED = [failures.drained(null), failures.leaving(null), failures.joining(null, null)];

@@ -43,7 +43,7 @@ export class Node implements Replica {
     this.outages = this.parts.outage.changes;
     this.memberChanges = this.parts.members.changes;
     this.memberOperations = this.parts.members.operations;
-    this.parts.outage.review(); // or the end of an outage that the node starts with would be no change
+    this.parts.outage.review(); // so that listeners notice when an initial outage ends
   }
 
   execute(command: Command, deadlineAt: number): Promise<Result<Outcome, Failure>> {
@@ -93,10 +93,7 @@ export class Node implements Replica {
     return this.parts.outage.failure ?? this.parts.outage.lackOfVoters;
   }
 
-  /**
-   * Resolves when the entries that were committed before this start are applied, or the node gives
-   * up.
-   */
+  /** Resolves when the node has replayed its committed log after the start, or cannot go on. */
   get replayed(): Promise<void> {
     return this.#loop.replayed;
   }

@@ -36,10 +36,7 @@ export type NodeMember = { readonly id: NodeId; readonly location: Location };
 export type Seed = { readonly host: string; readonly port?: number };
 
 export type MemorySettings = {
-  /**
-   * The memory for the history of changes, which watches read. Absent: the default in
-   * `base/limits.ts`.
-   */
+  /** The memory for the history of changes, which watches read. Absent: a default. */
   readonly historyBytes?: number | undefined;
   /** The memory that the process may use. Absent: the limit that the system reports. */
   readonly memoryBytes?: number | undefined;
@@ -74,7 +71,7 @@ export type NodeOptions = {
   readonly keys?: {
     readonly endpoint: SecureEndpoint;
     readonly own: PublicKeyBytes;
-    /** Returns the private key in use, as text, for the proofs of `members/receipts.ts`. */
+    /** Returns this node's private key as text. `members/receipts.ts` derives secrets from it. */
     readonly privateKey: () => string;
     readonly authorised: KeysByNode;
     /** In these two functions, `secret` is the 32 bytes of a private key. */

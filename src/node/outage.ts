@@ -48,7 +48,7 @@ export class Outage {
     return drain.isDrained ? failures.drained(leader) : null;
   }
 
-  /** Why the autopilot keeps this node from serving, or null. */
+  /** Why `keva replica` keeps this node from serving, such as a second cluster; or null. */
   get objection(): string | null {
     return this.#objection;
   }

@@ -179,10 +179,7 @@ export class Parts implements NodeContext {
     for (const { file } of [registry, this.starts]) directory.scrub.keep(file);
   }
 
-  /**
-   * After a rise of the format level, locks older versions out of the links and the data directory
-   * (invariant N9).
-   */
+  /** Locks older Keva versions out of the links and the data directory, whose format has risen. */
   onLevelRaised(): void {
     this.log.info("level raised", { level: this.level.min });
     this.directory.raiseLevel(this.level.min);

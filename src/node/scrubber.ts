@@ -10,16 +10,16 @@ import type { NodeContext } from "./context.ts";
 
 type Context = NodeContext & { readonly snapshots: { renew(index: Index): void } };
 
-/** A pause after a step of work lasts `share` times as long as the step, and at least `msMin`. */
+/** The length of a pause: `share` times as long as the work before it, and at least `msMin`. */
 type Rest = { readonly share: number; readonly msMin: number };
 
 const BETWEEN_PASSES: Rest = { share: 4, msMin: 10_000 };
 const BETWEEN_PIECES: Rest = { share: 10, msMin: 8 };
-/** The shorter pause for files that a repair or a follower is waiting for. */
+/** The pause between pieces of a file when a repair or a follower is waiting for that file. */
 const BETWEEN_URGENT_PIECES: Rest = { share: 1, msMin: 0 };
 /** The longest pause within a pass over all files, so that the pass also ends on a busy machine. */
 const PIECE_REST_MS_MAX = 100;
-/** How often the node checks that its directory is still in place, and continues repairs. */
+/** How often the node retries repairs, and checks that its data directory was not moved. */
 const REVIEW_MS = 500;
 
 export class Scrubber {
@@ -99,8 +99,7 @@ export class Scrubber {
   async #record(findings: AsyncIterable<FileDamage>): Promise<void> {
     const { clock, log, directory } = this.#context;
     for await (const damage of findings) {
-      // If the whole directory is gone, `checkPlace` halts the node, so single files are not
-      // reported.
+      // If the whole directory is gone, `checkPlace` halts the node, and no file is reported.
       if (this.#isClosed || !directory.checkPlace()) return;
       if (this.#unrepaired.has(damage.fault.path)) continue;
       this.#unrepaired.set(damage.fault.path, damage);

@@ -21,8 +21,8 @@ import type { Failure } from "./types.ts";
 type Context = NodeContext & { readonly time: ClusterTime; readonly cluster: ClusterView };
 
 /**
- * How often the leader compares cluster time with the voters' wall clocks if a correction is
- * possible, and (below) if one is likely.
+ * How often the leader checks cluster time against the voters' wall clocks while it may still
+ * correct it by itself. The shorter interval applies if its own clock disagrees.
  */
 const REVIEW_MS = 5_000;
 const SUSPECT_REVIEW_MS = 500;
@@ -100,8 +100,7 @@ export class TimeCorrection {
         if (outcome.value.kind !== "writeApplied") return err(BUSY);
         log.warn("cluster time set to the clocks", { byMs });
         doneMs += byMs;
-        // A follower gets the outcome before it has applied the command, so this waits until it
-        // has.
+        // A follower gets the outcome before it applies the command, so this waits for that.
         const { revision } = outcome.value;
         await pollUntil(clock, () => state().applied >= revision, { pollMs: POLL_MS, deadlineAt });
       }
@@ -111,8 +110,8 @@ export class TimeCorrection {
   }
 
   /**
-   * The next step that moves cluster time towards wall clocks that are `offMs` ahead, or 0. Earlier
-   * jumps of cluster time are undone one at a time, because each affects different items.
+   * The next step that moves cluster time towards wall clocks that are `offMs` ahead, or 0. Forward
+   * leaps from earlier restarts are undone one at a time, as each affects other items.
    */
   #nextStepMs(offMs: number, isUnasked: boolean): number {
     const { time, state } = this.#context;
@@ -129,14 +128,13 @@ export class TimeCorrection {
     if (isUnasked && !isExplained) return 0;
     const undoMs = last.fromMs - last.toMs;
     if (offMs <= undoMs - CLOCK_SKEW_MS) return undoMs;
-    // If a time jump made at a restart is only partly undone, the rest shortens lifetimes. So this
-    // goes further back, by up to `setBackMs`, and the next step forward postpones the expiry
-    // times.
+    // Undoing only a part of a restart's forward leap would leave items with shortened lifetimes.
+    // So this goes further back, and the next step forward postpones their expiry times.
     const furtherMs = last.revision === 0 ? 0 : Math.min(offMs - undoMs, timeSetting.setBackMs);
     return furtherMs < CLOCK_SKEW_MS ? offMs : offMs - furtherMs;
   }
 
-  /** Whether cluster time has jumped to a time that this machine's clock has not reached. */
+  /** Whether cluster time once leapt to a time that this machine's wall clock has not reached. */
   get #isSuspect(): boolean {
     const { clock, state } = this.#context;
     return state().timeSetting.jumps.some(({ toMs }) => clock.wallTime() + CLOCK_SKEW_MS < toMs);
@@ -149,8 +147,8 @@ export class TimeCorrection {
   }
 
   /**
-   * Gets a pending time jump into the log. An empty command is enough, because the leader puts
-   * `ClusterTime.firstCommand` before any command.
+   * Records in the log that cluster time leapt forward after a restart. An empty command is enough,
+   * because the leader puts that record (`ClusterTime.firstCommand`) before any command.
    */
   async #noteJump(deadlineAt: number): Promise<void> {
     const { time, execute } = this.#context;

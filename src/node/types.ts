@@ -30,7 +30,7 @@ export type Backup = {
   readonly cluster: string;
   /** The cluster id in hexadecimal. It is not unique: clusters of the same name may share it. */
   readonly clusterId: string;
-  /** The unique identity of the cluster. During the bootstrap it equals `clusterId`. */
+  /** The unique id of the cluster. During the bootstrap it equals `clusterId`. */
   readonly origin: string;
   /** The revision of the last write that the backup contains. */
   readonly revision: number;
@@ -84,7 +84,7 @@ export interface Replica {
   readonly id: NodeId;
   /** Whether this node joined by invitation, rather than founding the cluster. */
   readonly hasJoined: boolean;
-  /** The unique identity of the cluster. Null while the cluster is being founded. */
+  /** The unique id of the cluster. Null while the cluster is being founded. */
   readonly origin: string | null;
   /** Whether the process was paused until just now, so that arriving requests may be old. */
   readonly hasHung: boolean;
@@ -164,7 +164,7 @@ export interface Replica {
 
 export type MemberChangeOptions = {
   readonly deadlineAt: number;
-  /** Members and invitations that are newer than this revision are left alone. */
+  /** The last revision that the caller knew. Newer members and invitations are left unchanged. */
   readonly asOf: number;
   /** The record name of the caller's token or certificate. Revoking it ends its invitations. */
   readonly author: string | null;
@@ -172,7 +172,7 @@ export type MemberChangeOptions = {
 
 export interface MemberOperations {
   invite(name: NodeId, options: MemberChangeOptions): MemberAnswer<NewInvitation>;
-  /** Makes one invitation for `count` self-named nodes, and ends the previous such one. */
+  /** Makes one invitation for `count` nodes that choose their names. It replaces the last one. */
   inviteSeveral(count: number, options: MemberChangeOptions): MemberAnswer<NewInvitation>;
   /** Ends the invitation of `inviteSeveral`, if there is one. */
   withdraw(options: MemberChangeOptions): MemberAnswer<void>;
@@ -180,7 +180,7 @@ export interface MemberOperations {
   remove(name: NodeId, options: MemberChangeOptions): MemberAnswer<Removal>;
   /** Removes a member that is down, and invites a node with the same name. */
   replace(name: NodeId, options: MemberChangeOptions): MemberAnswer<NewInvitation & Removal>;
-  /** Invites `name`, and removes an unreachable member of that name, even a new one. */
+  /** Invites `name`, and removes an unreachable member of that name, even one that just joined. */
   inviteAnew(name: NodeId, options: MemberChangeOptions): MemberAnswer<NewInvitation>;
   /** Records the address at which a member runs now. */
   move(name: NodeId, to: Location, deadlineAt: number): MemberAnswer<void>;

@@ -56,7 +56,7 @@ export type FileBudget = { readonly connectionsMax: number; readonly openFilesMa
 type Backend = FileBudget & {
   readonly node: Node;
   readonly keyRing: KeyRing | undefined;
-  /** Closes the server of {@link openLoadingPort}, if there is one. */
+  /** Closes the temporary server that answers health probes while the node loads. */
   readonly freePort: () => Promise<void>;
 };
 
@@ -67,8 +67,7 @@ export async function openClientApi(
   const { config, ports, log } = options;
   const operator = await operatorToken(config, ports);
   if (!operator.ok) return operator;
-  // The log is applied first, or clients would be checked by the outdated tokens and rules of the
-  // snapshot.
+  // Clients wait until the log is replayed, as the snapshot's tokens and rules may be outdated.
   if (isAuthenticated(config)) await backend.node.replayed;
   const policy = await policyOf(options, backend.node);
   if (!policy.ok) return policy;

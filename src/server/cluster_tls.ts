@@ -70,8 +70,8 @@ type OwnCertificate = Pick<TlsCredentials, "certificate" | "privateKey"> & {
  */
 const CHECK_INTERVAL_MS = 1_000;
 /**
- * A format level too low for a certificate authority is reported only after this time, in which a
- * new cluster raises its level.
+ * How long to wait before warning that the cluster's data format is too old for a certificate
+ * authority. A new cluster raises its format level within this time.
  */
 const LEVEL_WAIT_MS = 5_000;
 const LOCAL_HOSTS = ["localhost", "127.0.0.1", "::1"];
@@ -168,8 +168,8 @@ export class ClusterTls implements AuthorityInUse {
 
   #review(): void {
     if (this.#unfollow === undefined) return;
-    // Changes are published synchronously, so that a revocation is in force by the time this node
-    // confirms that it has applied it.
+    // The TLS listener is updated synchronously, so that a revoked certificate is refused by the
+    // time this node confirms the revocation.
     if (this.#follow()) this.#publish();
     if (this.#isOfCluster) this.#store.keep(this.#trust);
     else if (!this.#isCreating) void this.#create();

@@ -54,8 +54,7 @@ export function embeddedOptions(options: OpenOptions): KevaNodeOptions {
     const text = configText([{ ...ALONE, userPort: port ?? ALONE.userPort }]);
     const config = configFromText(text, { identity: ALONE.identity, workingDirectory: directory });
     const inside = new MemoryNetwork(ports.clock).at(ALONE.address);
-    // There are no other nodes, so the peer port exists only in memory. Only the client port is
-    // real.
+    // A single node has no peers, so its peer port is in memory. Only the client port is real.
     const listen: Network["listen"] = (address, accept) =>
       address.port === ALONE.peerPort
         ? inside.listen(address, accept)

@@ -23,17 +23,11 @@ import { type Node, type NodeMember, type StartError, startNode } from "../node/
 import { groupKeysByNode, KeyRing } from "../service/mod.ts";
 import type { KevaNodeOptions } from "./options.ts";
 
-/**
- * This many clients may connect even if the limit on open files is too low, so an operator can get
- * in.
- */
+/** This many clients may always connect, however low the limit on open files is. */
 const CONNECTIONS_MIN = 8;
-/**
- * After this time, `stop` fails pending requests with an error that says whether a write may
- * happen.
- */
+/** How long `stop` waits for pending requests before it fails them. */
 const STOP_TIMEOUT_MS = 3_000;
-/** The HTTP server waits longer than `STOP_TIMEOUT_MS`, so that those errors are still sent. */
+/** How long `stop` waits for HTTP connections: longer, so that failed requests get an answer. */
 const DRAIN_TIMEOUT_MS = 4_000;
 /** How long a halted node keeps its connections, in order to refuse the requests on them. */
 const REFUSING_TIMEOUT_MS = 2_000;
@@ -60,8 +54,7 @@ export class KevaNode {
     this.#parts = parts;
     this.done = done;
     const bound = parts.api.http?.address ?? { host: self.address, port: self.userPort };
-    // `listen` can be a wildcard such as 0.0.0.0, so the node's configured address is reported
-    // instead.
+    // `listen` can be a wildcard such as 0.0.0.0, so the configured address is reported instead.
     this.userAddress = parts.config.listen === undefined ? bound : { ...bound, host: self.address };
     this.peerAddress = { host: self.address, port: self.peerPort };
   }

@@ -12,10 +12,7 @@ import type { LoadStep } from "../storage/mod.ts";
 /** Progress is shown only once this much data was read. Smaller starts are normally quick. */
 const LARGE_BYTES = 32 * 1024 * 1024;
 const INTERVAL_MS = 2_000;
-/**
- * Before the temporary port closes, open requests get this long to be refused, so that their
- * clients know that they had no effect.
- */
+/** How long the temporary server for health probes may finish its answers before it closes. */
 const DRAIN_TIMEOUT_MS = 500;
 
 type Port = Result<Pick<HttpServer, "drain">, string>;
@@ -49,10 +46,7 @@ export class LoadProgress {
     this.#timer ??= this.#options.clock.every(INTERVAL_MS, () => this.#show());
   }
 
-  /**
-   * Called when the files are read. Reports the progress until `node` has applied its committed
-   * log.
-   */
+  /** Reports the progress of replaying the log, until `node` has applied its committed entries. */
   follow(node: Pick<Node, "status" | "replayed">): void {
     if (this.#timer === undefined) return;
     const { applied, commit } = node.status();

@@ -20,7 +20,7 @@ export type KevaNodeOptions = {
   readonly keys?: NodeKeys | undefined;
   /** The certificates and keys from the files that `config.tls` names. */
   readonly tls?: NodeTls | undefined;
-  /** How to reach stores for backups. Absent: as the environment variables of this process say. */
+  /** How to reach S3 for backups. Absent: as the environment variables of this process say. */
   readonly outside?: S3Environment;
   /** If false, the node opens no port for clients, and is used only through `KevaNode.client()`. */
   readonly http?: boolean;

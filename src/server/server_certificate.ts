@@ -36,7 +36,7 @@ export type ServerCertificateOptions = {
   readonly tls: NodeTls;
   readonly hosts: CertificateUse["hosts"];
   readonly counters: TlsCounters;
-  /** Gets the credentials after each change. It starts with `tls.credentials`. */
+  /** The TLS listener, which is given the new credentials whenever the files have changed. */
   readonly listener: { use(credentials: TlsFiles): void };
 };
 

@@ -70,10 +70,7 @@ export class Backups {
   #isLooking = false;
   #lookAt = 0;
   #isSearched = false;
-  /**
-   * The last backup that other nodes reported or the backup store has. The replicated state may
-   * know a newer one.
-   */
+  /** The newest backup that other nodes have reported, or that was found in the backup store. */
   #learned: LastBackup | undefined;
   /** The backup that this node is making, or has made last. */
   #job: Job | undefined;
@@ -162,10 +159,7 @@ export class Backups {
     }
   }
 
-  /**
-   * Whether the backup is of this cluster. Version 0.1.0 also reports those of clusters with the
-   * same name.
-   */
+  /** Whether the backup is of this cluster. Keva 0.1.0 also reports those of same-named ones. */
   #isOwn({ by, path }: LastBackup): boolean {
     return by !== "" || (this.#context.origin() !== null && this.#keeper.hasOwnName(path));
   }
@@ -187,8 +181,8 @@ export class Backups {
   }
 
   /**
-   * How much of the time since `atMs` comes from time jumps that wrong clocks may have caused. That
-   * part does not count towards a backup's age.
+   * How far cluster time has jumped forward since `atMs`, if wrong wall clocks may be the cause.
+   * This is subtracted from a backup's age, so that it is not deleted too early.
    */
   #doubtfulSince(atMs: number): number {
     const { timeSetting } = this.#context.state();
@@ -221,8 +215,8 @@ export class Backups {
 
   get #isDue(): boolean {
     const { time } = this.#context;
-    // No backup is due until a jump of cluster time is in the log. The chosen node would otherwise
-    // take the jump for elapsed time, and delete old backups.
+    // After a restart, cluster time may leap forward to the wall clocks. Backups wait until the log
+    // has recorded that leap, or old backups would be deleted as if the time had really passed.
     if (!time.isKnown || time.jump !== null) return false;
     const ageMs = this.#nowMs() - (this.#last?.atMs ?? 0);
     // A negative age means that clocks were set back while the cluster was down, and counts as due.
@@ -271,7 +265,7 @@ export class Backups {
       this.#failed.clear();
       this.#failures = 0;
       this.#problem = undefined;
-      // Half an interval must pass on the monotonic clock, so a time jump starts no backup at once.
+      // The next backup waits half an interval of monotonic time, even if cluster time leaps ahead.
       this.#retryAt = this.#context.clock.now() + this.#plan.everyMs / 2;
       return void this.#record();
     }

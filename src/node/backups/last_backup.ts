@@ -11,10 +11,7 @@ import type { LastBackup } from "../../wire/mod.ts";
 const RECORD = { of: "setting", name: "backup" } as const;
 export const SETTINGS_LEVEL = 2;
 
-/**
- * The last backup in the replicated state, unless a restore brought that record from another
- * cluster.
- */
+/** The last backup that the replicated state records, unless another cluster has made it. */
 export function recordedBackup(state: KvState, clusterId: string): LastBackup | undefined {
   const record = state.record(RECORD.of, RECORD.name);
   const text = record && fromUtf8(record.body);

@@ -28,7 +28,7 @@ import type { Member, NodeId } from "../../raft/mod.ts";
  */
 const SIZE_TOLERANCE = 0.95;
 
-/** The registry change that adds the caller. `version` stays empty until it has all data. */
+/** The registry change that adds a joining node. Its `version` is set once it has caught up. */
 export function admissionChange(
   { id, directory, host }: ReceivedCall,
   invitation: StoredInvitation,

@@ -154,10 +154,7 @@ export class MemberChanges implements MemberOperations {
     });
   }
 
-  /**
-   * Whether the member has replaced one of the same name, and is still catching up or not yet a
-   * voter.
-   */
+  /** Whether the member has replaced one of the same name, and has not finished joining. */
   #isNewSuccessor(
     { removed }: StoredRegistry,
     { id, directory, version, desiredRole }: RegistryEntry,
@@ -273,10 +270,7 @@ export class MemberChanges implements MemberOperations {
     });
   }
 
-  /**
-   * Stores an invitation together with the changes of `plan`, and withdraws earlier ones for the
-   * name.
-   */
+  /** Stores an invitation for `name` in place of earlier ones, with the changes of `plan`. */
   async #invite(
     name: NodeId,
     { deadlineAt, asOf, author, count }: MemberChangeOptions & { readonly count?: number },
@@ -339,7 +333,7 @@ export class MemberChanges implements MemberOperations {
   }
 
   #withdrawn(registry: StoredRegistry, name: NodeId): StoredInvitation[] {
-    // Expired invitations are withdrawn too (time 0), because another node's clock may be behind.
+    // Passing time 0 includes expired invitations, which a node with a slow clock could accept.
     return openInvitations(registry, 0).filter((one) => one.name === name)
       .map((one) => ({ ...one, expiresMs: 0 }));
   }

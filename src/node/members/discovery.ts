@@ -33,7 +33,7 @@ import type { MemberParts } from "./parts.ts";
 import type { Receipts } from "./receipts.ts";
 import { Seeds } from "./seeds.ts";
 
-/** The pause between two searches. It doubles while members stay away. */
+/** The pause between two searches for unreachable members. It doubles up to the maximum. */
 const PAUSE_MS_MIN = 250;
 const PAUSE_MS_MAX = 4_000;
 
@@ -52,8 +52,8 @@ export class Discovery {
   readonly #busy = new Set<string>();
   #pauseMs = PAUSE_MS_MIN;
   /**
-   * The first search starts at once, so that a node learns of a restore of its cluster before it
-   * votes.
+   * When to search for members next. It starts at 0, so that a node learns of a restore of its
+   * cluster before it votes.
    */
   #searchAt = 0;
   #refusalCount = 0;
@@ -66,10 +66,7 @@ export class Discovery {
     this.seeds = new Seeds(parts, async (peers, at) => await this.visit(peers, at) !== undefined);
   }
 
-  /**
-   * Brings the next search for members forward, because a link has broken or the registry has
-   * changed.
-   */
+  /** Searches for members soon, because a link has broken or the registry has changed. */
   hurry(): void {
     const soon = this.#parts.clock.now() + PAUSE_MS_MIN;
     this.#searchAt = Math.min(this.#searchAt, soon);
@@ -79,8 +76,7 @@ export class Discovery {
   tick(): void {
     const { node, registry, links, raft, level } = this.#parts;
     const now = node.ports.clock.now();
-    // A new refusal starts a search at once, because the refusing node may belong to a second
-    // cluster.
+    // A peer that newly refuses our link may be in a second cluster, so the search starts at once.
     const wasRefusedBy = this.#refusalCount;
     this.#refusalCount = links.refusals.size;
     if (now < this.#searchAt && this.#refusalCount <= wasRefusedBy) return;
@@ -141,8 +137,8 @@ export class Discovery {
       if (theirs !== null && hasMember(theirs, caller)) otherCluster.examine(caller, theirs);
       return introduce(null);
     }
-    // The caller has proved that this node lost data. Below format level 4, logs have no term ids
-    // to compare, so the caller's registry is checked to see whether this node runs on an old copy.
+    // The caller has proved that this node lost data. If the caller's member registry is newer than
+    // our leader's, this node runs on an old copy, and may have to halt.
     if (isForgotten && theirs !== null) foreignRegistry.examine(theirs);
     const removal = this.#removalOf(caller, theirs);
     if (removal !== null) return introduce(removal);
@@ -172,16 +168,13 @@ export class Discovery {
     return { kind: "introduction", location: ownLocation(node), registry, history };
   }
 
-  /** Whether the other node's history contradicts ours. Its registry must then be ignored. */
+  /** Whether the other node's log has forked from ours, so that its registry must be ignored. */
   #contradicts({ id, directory }: Member, { history }: Introduction): boolean {
     return history !== undefined &&
       this.#parts.forks.received({ ...history, from: { id, directory } });
   }
 
-  /**
-   * If the caller was removed, returns the empty registry that tells it so without naming the
-   * members.
-   */
+  /** The notice for a removed caller, which is a registry without members. Null for others. */
   #removalOf(caller: Member, theirs: MemberRegistry | null): MemberRegistry | null {
     const { newest, applied } = this.#parts.registry;
     if (newest === null || hasMember(newest, caller)) return null;

@@ -16,7 +16,7 @@ import {
 } from "../../raft/mod.ts";
 import type { MemberParts } from "./parts.ts";
 
-/** A majority waits this long for the other nodes, so that a node with data has time to object. */
+/** A majority waits this long before it founds a cluster, so that a node with data can object. */
 const WAIT_MS = 2_000;
 
 export class FirstStart {
@@ -32,8 +32,7 @@ export class FirstStart {
   get #isMajorityEnough(): boolean {
     const { node, links, registry } = this.#parts;
     if (!this.#acceptsMajority || node.ports.clock.now() < this.#waitUntil) return false;
-    // A refused link or a known member registry shows that the cluster exists already, so both
-    // forbid it.
+    // A refused link or a known member registry shows that the cluster exists already.
     return links.refusals.size === 0 && registry.newest === null && this.#olderNodes.length === 0;
   }
 

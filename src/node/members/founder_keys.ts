@@ -16,10 +16,7 @@ import type { MemberParts } from "./parts.ts";
 /** The public keys of each founding member, in hexadecimal, as one node's key files list them. */
 type KeyReport = Readonly<Record<NodeId, readonly string[]>>;
 
-/**
- * Key reports are sent as status replies with this id. No request has it, so version 0.1.0 ignores
- * them.
- */
+/** The message id that marks a status reply as a list of keys. Keva 0.1.0 ignores such replies. */
 export const KEY_REPORT_ID = Number.MAX_SAFE_INTEGER;
 
 const CHECK_INTERVAL_MS = 500;
@@ -100,8 +97,8 @@ export class FounderKeys {
   }
 
   /**
-   * On the leader, deletes revoked keys from the member registry. It keeps keys that it accepts
-   * itself, because they would be put back.
+   * On the leader, deletes revoked keys from the member registry, except those that the leader
+   * itself still accepts, as they would be added again.
    */
   async #store({ revoked }: KeyVerdicts): Promise<void> {
     const { self, clock, log, registry, raft, execute } = this.#parts;

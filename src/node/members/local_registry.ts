@@ -43,7 +43,7 @@ import type { NodeOptions } from "../options.ts";
 
 const STORE_RETRY_MS = 1_000;
 
-/** The founding members' keys that most of their key files grant or revoke (`founder_keys.ts`). */
+/** The public keys that a majority of the founding members' key files list, or do not list. */
 export type KeyVerdicts = { readonly granted: KeysByNode; readonly revoked: KeysByNode };
 
 export class LocalRegistry {
@@ -52,7 +52,7 @@ export class LocalRegistry {
   readonly cluster: string;
   /** Called when peers, addresses or keys may have changed. */
   onChange = (): void => {};
-  /** After a restore, the backup's member registry. Null if this node started with its own. */
+  /** The member registry from the backup, if this node was restored and started without its own. */
   readonly inherited: StoredRegistry | null;
   readonly file: SideFile;
   readonly #node: NodeOptions;
@@ -136,10 +136,7 @@ export class LocalRegistry {
       "empty data directory";
   }
 
-  /**
-   * Takes over the member registry of `state` if it has changed. Call it after entries were
-   * applied.
-   */
+  /** Adopts the member registry in `state` if it has changed. Call it after applying entries. */
   follow(state: KvState): void {
     if (state.recordsVersion === this.#recordsVersion) return;
     this.#recordsVersion = state.recordsVersion;
@@ -150,28 +147,24 @@ export class LocalRegistry {
     if (isSame) return;
     this.#predecessor = PREDECESSOR.get(state) ?? null;
     if (this.#take(applied)) return;
-    // A registry learned from another log history may have the same revision, so the applied one
-    // wins.
+    // A peer with a forked log may have sent another registry with this revision. Ours wins.
     if (applied.revision === this.#newest?.revision && hasMember(applied, this.self)) {
       this.#newest = applied;
     }
-    this.onChange(); // the guests may have changed
+    this.onChange(); // the keys of invited nodes may have changed
   }
 
-  /** Drops `registry`, which belongs to another history, and goes back to the applied registry. */
+  /** Drops `registry`, which came from a forked log, and goes back to the applied registry. */
   reject(registry: MemberRegistry): void {
     this.#rejectedRevision = registry.revision;
     this.#newest = this.#applied;
     this.onChange();
   }
 
-  /**
-   * Adopts a member registry from another node if it is newer (invariant M1). Returns whether it
-   * was.
-   */
+  /** Adopts a peer's member registry if it is newer than this node's. Returns whether it was. */
   learn(registry: MemberRegistry): boolean {
-    // A provisional registry is only a restored node's guess, and is ignored. A founding member
-    // that adopted it would never found the cluster.
+    // A restored node that awaits readmission sends a provisional registry made from its backup. It
+    // is ignored, because a founding member that adopted it would never found the cluster.
     return !isProvisional(registry) && registry.revision !== this.#rejectedRevision &&
       this.#take(registry);
   }
@@ -297,7 +290,7 @@ export class LocalRegistry {
       if (isSameLocation(entry.location, location)) return [];
       return [`${id} is at ${locationText(entry.location)}`];
     });
-    if (this.hasJoined) return wrong; // its file lists no founders
+    if (this.hasJoined) return wrong; // a joined node's keva.toml lists no founders
     const missing = this.entries.filter(({ id, isFounder }) =>
       isFounder && !members.some((member) => member.id === id)
     );

@@ -39,10 +39,10 @@ import { Reconciler } from "./reconciler.ts";
 /** The time that other nodes have to start before their absence is logged. */
 const GRACE_MS = 3_000;
 const REPEAT_MS = 60_000;
-/** A removed node runs on for a moment, so that its clients can ask it for the other members. */
+/** A removed node runs this much longer, so that its clients can ask it for the other members. */
 const LINGER_MS = 2_000;
 
-/** The kinds of messages that are sent to a leader or candidate. All others are sent by one. */
+/** The Raft messages that go to a leader or candidate. All other kinds come from one. */
 const ANSWERS: ReadonlySet<Message["kind"]> = new Set(
   ["voteReply", "accepted", "rejected", "heartbeatResponse", "readRequest"],
 );
@@ -117,7 +117,7 @@ export class Members {
     };
   }
 
-  /** The identity of the cluster. Null while it is being founded. */
+  /** The unique id of the cluster. Null while it is being founded. */
   get origin(): string | null {
     const { node, registry, raft } = this.#parts;
     if (isProvisional(registry.newest)) return null;
@@ -183,10 +183,7 @@ export class Members {
     return this.#ownEntry.announceKey(key);
   }
 
-  /**
-   * Follows changes of registry, membership and leader. Called each turn, after entries are
-   * applied.
-   */
+  /** Reacts to a new registry, membership or leader. Called each turn, after applying entries. */
   review(): void {
     const { raft, registry, state } = this.#parts;
     registry.follow(state());
@@ -299,8 +296,7 @@ export class Members {
         !isVoter(membership, node.self));
     const before = this.#listed;
     this.#listed = registry.entries.map((entry) => listedMember(entry, membership));
-    // While a new node catches up, it reports no events, because they happened before it was
-    // invited.
+    // A new node that is catching up reports no member events, as they predate its joining.
     const events = wasJoining && this.#isJoining ? [] : memberEvents(before, this.#listed);
     for (const { kind, id } of events) {
       this.eventCounts.set(kind, (this.eventCounts.get(kind) ?? 0) + 1);
@@ -325,8 +321,8 @@ export class Members {
   }
 
   /**
-   * Warns of an outdated configuration. It runs with a delay, as moved nodes first correct their
-   * entries.
+   * Warns if `keva.toml` differs from the member registry. It waits a moment first, so that moved
+   * nodes can correct their addresses in the registry.
    */
   #logContradictions(): void {
     const { node: { ports: { clock, log }, members, mayFound }, registry } = this.#parts;

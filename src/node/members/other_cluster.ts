@@ -17,15 +17,15 @@ import { majority, type Member, memberIds, type NodeId } from "../../raft/mod.ts
 import { clusterId } from "../options.ts";
 import type { MemberParts } from "./parts.ts";
 
-/** How long a call from another cluster counts. It covers three calls, four seconds apart. */
+/** A node of another cluster counts as running for this long after a call. It calls every 4 s. */
 const CALLS_MS = 12_000;
 
 export class OtherCluster {
   readonly #parts: MemberParts;
   readonly #onGiveWay: () => void;
   /**
-   * Until this time, the node readily believes a caller that says it has founded a second cluster:
-   * for seconds after a restore, or for its whole run if it started empty.
+   * Until this time, one caller is enough to convince this node that it has founded a second
+   * cluster by mistake. That is seconds after a restore, or for ever if it started without data.
    */
   readonly #newUntil: number;
   /** When nodes of another cluster have last called, by their data directories. */
@@ -71,7 +71,7 @@ export class OtherCluster {
       hasMember(theirs, registry.self)
     ) return;
     if (entryOf(theirs, registry.self.id) === undefined) return;
-    // The caller may be left over from an abandoned restore, so then only a majority is believed.
+    // A single caller may be left over from an abandoned restore. If so, a majority must call.
     const mayBeLeftOver = clock.now() > this.#newUntil && theirs.revision > REVISIONS_SKIPPED;
     if (mayBeLeftOver && !this.#hasMajorityCalled(caller, theirs)) return;
     const isAlone = memberIds(raft.membership).length === 1;
@@ -96,10 +96,7 @@ export class OtherCluster {
     return successionNotice(predecessor);
   }
 
-  /**
-   * Whether the registry `theirs` belongs to another restore of the same cluster, and lists this
-   * node.
-   */
+  /** Whether `theirs` is the registry of another restore of this cluster, and lists this node. */
   #isOtherRestore(theirs: MemberRegistry): boolean {
     const { inherited, predecessor, newest, self } = this.#parts.registry;
     return ![inherited, predecessor, newest].some((known) => known?.origin === theirs.origin) &&
@@ -115,16 +112,12 @@ export class OtherCluster {
     if (theirs.origin !== inherited?.origin || clock.now() > this.#newUntil) {
       return false;
     }
-    // Their registry must be newer than the backup's, as an older one also lists members that it
-    // lacks.
+    // Only a registry that is newer than the backup's can show that members have joined since.
     return theirs.revision > inherited.revision &&
       this.#majorityElsewhere(theirs).some((one) => !hasMember(inherited, one));
   }
 
-  /**
-   * Records a call. Returns whether a majority of the voters in `theirs` has called within
-   * `CALLS_MS`.
-   */
+  /** Records a call. Returns whether a majority of the voters in `theirs` has called recently. */
   #hasMajorityCalled(caller: Member, theirs: MemberRegistry): boolean {
     const now = this.#parts.clock.now();
     for (const [key, at] of this.#calledAt) if (at < now - CALLS_MS) this.#calledAt.delete(key);
@@ -134,10 +127,7 @@ export class OtherCluster {
     return callers.length >= majority(votersOf(theirs).length);
   }
 
-  /**
-   * The voters of `theirs` outside this cluster, if they are a majority of `theirs`. Otherwise
-   * empty.
-   */
+  /** The voters in `theirs` that are not our members, if they are a majority there; else none. */
   #majorityElsewhere(theirs: MemberRegistry): RegistryEntry[] {
     const ids = memberIds(this.#parts.raft.membership);
     const voters = votersOf(theirs);

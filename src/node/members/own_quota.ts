@@ -17,16 +17,16 @@ const BASE_BYTES = 128 * MIB;
 const MEMORY_PER_BYTE = 2.3;
 /** At least this share of the memory is for items, so that a small node can store something. */
 const MEMORY_SHARE_MIN = 0.2;
-/** By default, the history of changes takes at most half of the memory beyond `spareBytes`. */
+/** The change history for watches gets at most half of the memory beyond `spareBytes`. */
 const HISTORY = { spareBytes: 384 * MIB, bytesMin: 16 * MIB };
 /**
- * State that the quota does not count lowers the quota in steps of this size, because each change
- * of the quota is a log entry.
+ * Memory use that is not counted as data lowers the node's quota in steps of this size, because
+ * each change of the quota costs a log entry.
  */
 const UNCOUNTED_STEP_BYTES = 16 * MIB;
 /** The highest quota. Items need up to 4 % of their size on V8's heap, which ends at 4 GiB. */
 const QUOTA_BYTES_MAX = 64 * 1024 * MIB;
-/** A node records its quota only once the data exceeds this size or half of that quota. */
+/** A node writes its quota to the log only once the data exceeds this size or half the quota. */
 const ANNOUNCED_FROM_BYTES = 16 * MIB;
 const RETRY_MS = 100;
 const MEASURE_MS = 10_000;
@@ -46,8 +46,8 @@ export function ownQuotaBytes(
   const freeBytes = memoryBytes - BASE_BYTES -
     (settings.historyBytes ?? limits.extendedHistoryBytes);
   const roomBytes = Math.max(freeBytes / MEMORY_PER_BYTE, memoryBytes * MEMORY_SHARE_MIN);
-  // Uncounted state takes at most half of the room for items, because users cannot delete the
-  // remembered requests in it.
+  // State that is not counted as data, such as remembered requests, lowers the quota by at most
+  // half, because users cannot delete it.
   const takenBytes = uncountedBytes - uncountedBytes % UNCOUNTED_STEP_BYTES;
   const bytes = Math.max(roomBytes - takenBytes, roomBytes / 2);
   return Math.min(Math.ceil(bytes / MIB) * MIB, QUOTA_BYTES_MAX);
@@ -85,10 +85,7 @@ export class OwnQuota {
     this.#update();
   }
 
-  /**
-   * Recomputes the quota now and then, because a container's memory limit can change while the node
-   * runs.
-   */
+  /** Recomputes the quota periodically, because a container's memory limit can change. */
   #measure(): void {
     const { node: { storage, ports: { clock, process } }, state } = this.#parts;
     if (clock.now() < this.#measureAt) return;

@@ -29,10 +29,7 @@ export class PeerStarts implements PeerStartStore {
     return this.#starts.get(peer);
   }
 
-  /**
-   * Records a peer's start. A failed write is ignored: the node only knows less after its next
-   * start.
-   */
+  /** Records that a peer has started. A failed write of the file is harmless, and is ignored. */
   set(peer: NodeId, start: PeerStart): void {
     const last = this.#starts.get(peer);
     const isKnown = last?.boot === start.boot && last.process === start.process &&

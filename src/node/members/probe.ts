@@ -7,8 +7,8 @@ import { type Address, hex, limits, type Listener, NetworkError } from "../../ba
 import type { Ports } from "../options.ts";
 
 /**
- * Answers each connection with the directory id. Rejects with {@link NetworkError} if it cannot
- * listen.
+ * Answers each connection with the id of the data directory, so that the cluster can check a
+ * joining node's address. Rejects with {@link NetworkError} if it cannot listen.
  */
 export function answerProbes(
   { network }: Pick<Ports, "network">,

@@ -40,7 +40,7 @@ type StoredReceipt = {
   readonly directory: string;
   readonly receipt: Receipt;
   readonly callerSecret: Uint8Array;
-  /** A hash of the member list and the private key. When it changes, a new receipt is due. */
+  /** A hash of the members and this node's private key, to notice when the record is outdated. */
   readonly stamp: Uint8Array;
 };
 
@@ -77,14 +77,14 @@ export class Receipts {
     return keys === undefined ? [] : [keys.publicKeyOf(this.#callerSecret)];
   }
 
-  /** Whether this node made `receipt` but has no record of it, and so has lost data. */
+  /** Whether a caller's `receipt` proves that this node lost data: it made it, but lacks it now. */
   isForgotten(receipt: Receipt | undefined): boolean {
     const { directory } = this.#parts.registry.self;
     return receipt !== undefined && this.#isGenuine(receipt, directory) &&
       receipt.number > (this.#stored(directory)?.receipt.number ?? 0);
   }
 
-  /** Whether this node made `receipt` on a lost data directory that `theirs` still lists. */
+  /** Whether `receipt` proves that this node has lost the data directory that `theirs` lists. */
   isOfLostDirectory(receipt: Receipt | undefined, theirs: MemberRegistry): boolean {
     const { self } = this.#parts.registry;
     const directory = entryOf(theirs, self.id)?.directory ?? self.directory;
@@ -133,8 +133,8 @@ export class Receipts {
   }
 
   /**
-   * The command that stores a new receipt and deletes those of former members. Null if none is
-   * needed.
+   * The command that stores a new proof (receipt) by which members can later show this node that it
+   * has lost data. It also deletes those of former members. Null if the stored one is current.
    */
   #nextReceipt(): Write | null {
     const { node, registry: { applied, self }, raft, state } = this.#parts;

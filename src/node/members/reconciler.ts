@@ -39,7 +39,7 @@ import type { MemberParts } from "./parts.ts";
 
 /** The pause after a command has failed. */
 const RETRY_MS = 1_000;
-/** The first member registry keeps at most this many keys per member, more than can be in use. */
+/** The most keys per member that are copied from the key files into the first member registry. */
 const FOUNDER_KEYS_MAX = 8;
 
 export class Reconciler {
@@ -51,7 +51,7 @@ export class Reconciler {
    * commit index, so this is a commit index from less than an election timeout ago.
    */
   #target: { readonly index: Index; readonly until: number } = { index: 0, until: 0 };
-  /** For each voter without a link, since when that is so. */
+  /** When each unreachable voter was first missed. */
   readonly #silentSince = new Map<NodeId, number>();
   readonly #finishingSince = new Map<string, number>();
 
@@ -190,7 +190,7 @@ export class Reconciler {
     const keys = old.entries.flatMap((entry) => entry.keys);
     const predecessor = replacesOldCluster(founders, old)
       ? PREDECESSOR.set({ ...old, keys })
-      : PREDECESSOR.delete(); // The backup may have brought one.
+      : PREDECESSOR.delete(); // The backup may name a predecessor of its own.
     return this.#execute({ ...command, mutations: [...command.mutations, predecessor] });
   }
 
@@ -223,10 +223,7 @@ export class Reconciler {
       (status.bookRevision ?? 0) >= registry.revision;
   }
 
-  /**
-   * Whether a leaving member still answers requests. The leader waits for at most one request
-   * timeout.
-   */
+  /** Whether a leaving member still has open requests, which delay its removal up to a timeout. */
   #isFinishing({ id, directory, desiredRole }: RegistryEntry, status: NodeStatus): boolean {
     if (desiredRole !== "leaving" || isVoter(this.#parts.raft.membership, id)) return false;
     const since = this.#finishingSince.get(directory) ?? this.#now;
@@ -264,10 +261,7 @@ export class Reconciler {
     }
   }
 
-  /**
-   * A voter that has been unreachable for too long, if a spare can replace it and nobody is
-   * leaving.
-   */
+  /** A voter that was unreachable for too long, if there is a spare and no member is leaving. */
   #overdueVoter({ entries }: StoredRegistry): RegistryEntry | undefined {
     const { replaceAfterMs = Infinity } = this.#parts.node;
     const has = (desiredRole: RegistryEntry["desiredRole"]) =>

@@ -4,7 +4,7 @@ import { limits } from "../../base/mod.ts";
 import type { Write } from "../../kv/mod.ts";
 import type { NodeContext } from "../context.ts";
 
-/** The pause after the limit on records was hit. It is long, as each attempt is a log entry. */
+/** The retry delay when the cluster has too many records. Each attempt costs a log entry. */
 const FULL_RETRY_MS = 10_000;
 
 /** Returns a function to call at each tick. It executes the command that `plan` returns, if any. */

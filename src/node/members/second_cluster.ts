@@ -70,10 +70,7 @@ export function twoClustersRemedy(self: NodeId): string {
     'again; to give that cluster up, stop its nodes, delete the file "halted" in this one, and restart it';
 }
 
-/**
- * Calls a member of the backed-up cluster, with that cluster's id, to find out whether it still
- * runs.
- */
+/** Finds out whether a member of the cluster that the backup came from still runs. */
 async function callOldMember(
   { id, location, keys: theirKeys }: RegistryEntry,
   { node, old, identity }: { node: NodeOptions; old: StoredRegistry; identity: Identity },
@@ -90,8 +87,7 @@ async function callOldMember(
     const request = encodeCall({ kind: "introduction", location: own, registry: null });
     const answer = await call({ ports, self: asOld }, dialed, request);
     if (answer.ok) return answer.value.cluster === old.cluster ? "running" : "gone";
-    // A member that proves its key and then hangs up runs, but does not know this node's key:
-    // "silent".
+    // "silent" means that the member runs, but hung up because it does not know this node's key.
     return dialed.key !== null && !answer.error.isRefused ? "silent" : "gone";
   } catch (error) {
     if (error instanceof NetworkError) return "gone";

@@ -21,7 +21,7 @@ type Visit = (peers: readonly NodeId[], address: Address) => Promise<boolean>;
 type SeedState = {
   readonly seed: Seed;
   isBusy: boolean;
-  /** When to try the seed even if no member is missing. */
+  /** When to test this DNS name next, even if no member is missing. */
   checkAt: number;
   failingSince: number | null;
   problem: string | null;
@@ -34,13 +34,10 @@ export const SEED_WARNING = "a seed does not work";
 
 const ADDRESSES_MAX = 100;
 const ADDRESSES_SHOWN = 3;
-/**
- * A seed is reported only after failing this long, since nodes and their DNS names need time to
- * start.
- */
+/** A failing seed (DNS name of members) is logged only after this time, as nodes start slowly. */
 const GRACE_MS = 3_000;
 const CHECK_INTERVAL_MS = 60_000;
-/** A seed that keeps failing and recovering is logged once in this time. */
+/** A seed (DNS name of members) that keeps failing and recovering is logged once in this time. */
 const QUIET_MS = 600_000;
 
 /**
@@ -90,8 +87,8 @@ export class Seeds {
       this.#withResolved(linked.flatMap(([, addresses]) => addresses.slice(0, 1))),
     ]);
     const others = found.value.filter((address) => !contains(ownAddresses, address));
-    // With keys, a call must name the nodes that may answer. Missing members go last, because the
-    // list is tried from its end.
+    // An authenticated call must list the nodes that may answer. Their keys are tried from the end
+    // of the list, so the missing members go last.
     const expected = [...linked.map(([id]) => id), ...missing];
     const answers = await Promise.all(
       others.map(async (address) =>

@@ -2,9 +2,9 @@
 
 /** If the state exceeds this multiple of `snapshotBytes`, snapshots are taken less often. */
 const STATE_TO_LOG_MAX = 4;
-/** Voters take snapshots at different log sizes, which differ by up to this share of the data. */
+/** Voters stagger their snapshots: their log size limits differ by up to this share of the data. */
 const STAGGER_SHARE = 1 / 4;
-/** The log may grow as large as the data only if the free space is this multiple of the data. */
+/** With less free disk space than this multiple of the data, snapshots are not postponed. */
 const FREE_TO_DATA_MIN = 3;
 
 export type LogGrowth = {

@@ -93,8 +93,7 @@ export class SnapshotSender {
     transfer.heardAt = this.#options.clock.now();
     if (ack.refused !== undefined) {
       this.#options.log.warn("snapshot refused", { by: from, reason: ack.refused });
-      // A refusal after the last chunk may mean that verification failed, so our own file is
-      // checked.
+      // A refusal after the last chunk may mean that our file is damaged, so it is checked.
       if (transfer.sent === transfer.reader.sizeBytes) this.#options.onSuspect();
       return this.#fail(from);
     }

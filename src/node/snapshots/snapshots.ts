@@ -265,8 +265,8 @@ export class Snapshots {
   }
 
   /**
-   * Takes early snapshots and times transfers out, except to the peers in `reading`, which are
-   * still receiving a long message.
+   * Takes a snapshot if much was deleted, and fails stalled snapshot transfers. The peers in
+   * `reading` are still receiving a long message, and get more time.
    */
   tick(reading: readonly NodeId[]): void {
     this.#takeEarly();

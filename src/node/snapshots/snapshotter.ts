@@ -16,17 +16,13 @@ import type { SnapshotMetrics } from "../types.ts";
 import { Pacer } from "./pace.ts";
 
 /**
- * While a snapshot is written, overwritten items are kept in memory for it. Copies up to this share
- * of the written bytes are normal. With more, the snapshot is written faster, at the cost of
- * clients.
+ * Items that are overwritten during a snapshot stay in memory until it has written them. If they
+ * exceed this share of the bytes written, the snapshot speeds up, which slows clients down.
  */
 const KEPT_SHARE = 1 / 32;
-/** When the old items kept for a snapshot exceed `KEPT_SHARE` by this much, it skips its pauses. */
+/** A snapshot stops pausing once it holds this many excess bytes of overwritten items. */
 const NO_PAUSES_FROM_BYTES = 16 * 1024 * 1024;
-/**
- * When the old items kept for a snapshot exceed `KEPT_SHARE` by this much, it writes larger
- * batches.
- */
+/** A snapshot writes larger batches once it holds this many excess bytes of overwritten items. */
 const URGENT_FROM_BYTES = 32 * 1024 * 1024;
 /** The pause after a snapshot has failed. */
 const RETRY_MS = 10_000;

@@ -63,10 +63,7 @@ export function outlineOf(
   };
 }
 
-/**
- * The index from which two logs contradict each other, or undefined if one Raft cluster can have
- * both.
- */
+/** The index at which two logs have forked, or undefined if one Raft cluster can have both. */
 export function contradictionOf(one: LogOutline, other: LogOutline): Index | undefined {
   return [findFork(one.termStarts, other.termStarts), forkOfEntries(one, other)]
     .find((fork) => isContradiction(fork, one, other))?.index;
@@ -83,7 +80,7 @@ export function onlyFirstChangedMembers(one: LogOutline, other: LogOutline, inde
   return !has && one.registryRevision > other.registryRevision;
 }
 
-/** Finds a fork by comparing entries, because terms have no ids below format level 4. */
+/** Finds where two logs differ by comparing their entries, for old formats without term ids. */
 function forkOfEntries(one: LogOutline, other: LogOutline): Fork {
   const index = Math.min(firstDifference(one, other), firstDifference(other, one));
   const from = ({ termEnds }: LogOutline) =>

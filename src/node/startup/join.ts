@@ -241,8 +241,7 @@ async function ask(
   const answer = await call({ ports, self }, dialed.value, request);
   if (!answer.ok) {
     const { reason, isRefused } = answer.error;
-    // A member with this node's name refuses already in the handshake, which counts as a name
-    // conflict.
+    // A member with this node's name refuses the handshake, which is reported as a name conflict.
     if (isRefused && isSameNameRefusal(reason)) {
       return err({ reason: nameTakenText(self.id), isFinal: true, isSent: true, conflict: "name" });
     }

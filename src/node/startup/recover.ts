@@ -61,10 +61,7 @@ export type FoundNode = {
   readonly id: NodeId;
   /** The last entry of the node's log. */
   readonly last: Position;
-  /**
-   * The node has stopped for good. It may lack writes that it has acknowledged, or have another
-   * history.
-   */
+  /** The node has halted permanently. Its log may lack acknowledged writes, or have forked. */
   readonly isHalted: boolean;
   /** The node's state differed from the majority's, so its snapshot may have wrong data. */
   readonly isDiverged: boolean;
@@ -75,7 +72,7 @@ export type FoundNode = {
     readonly fault: string;
     /** The highest index that the damaged files show to have existed. */
     readonly knownThrough: number;
-    /** There may have been further entries. */
+    /** Whether the end of the log is missing, so that entries after `knownThrough` may be lost. */
     readonly isEndLost: boolean;
   };
   /** Whether it is halted, diverged, an old copy or damaged, and so may lack writes. */
@@ -172,12 +169,11 @@ export function openRecovery(
   if (best === undefined) return refuse(`${unusable.join("; ")}; restore a backup`);
   if (best.node.last.index === 0) return refuse(`${paths.join(" and ")} has no data`);
   const trusted = opened.filter(({ node }) => !node.isDoubtful);
-  // A majority of trusted logs has every acknowledged write, so the best of them is preferred to a
-  // doubtful log, which could only add wrong writes.
+  // A log is trusted unless it is damaged, halted, diverged or an old copy. If trusted logs are a
+  // majority, they have every acknowledged write, so the best of them is preferred.
   const hasMajority = ({ directory }: Candidate) =>
     2 * missingIn(trusted, directory).length < latestMembership(directory).voters.length;
-  // Trusted logs may still be old copies. That shows if they lack entries that another log has
-  // committed.
+  // A log without known faults is still an old copy if it lacks entries committed in another.
   const logOf = ({ node }: Candidate) => (opened.find((one) => one.node === node) as Opened).log;
   const isBehind = (one: Candidate, other: Candidate) =>
     logOf(other).commit > one.node.last.index &&
@@ -237,18 +233,14 @@ function rivalsIn(opened: readonly Opened[], used: FoundNode): ForkedDirectory[]
       return index === undefined ? [] : [{ node, other: other.node, index, commit: log.commit }];
     })
   );
-  // Without a log that contradicts the chosen one, which may be too short, all conflicts are
-  // returned.
+  // The chosen log may be too short to show a fork. Then the forks among the others are returned.
   const direct = all.filter(({ other }) => other === used);
   return direct.length > 0 ? direct : all;
 }
 
 type Candidate = { readonly node: FoundNode; readonly directory: StoppedDirectory };
 
-/**
- * Whether `one` is the better source. A whole older state is better than a newer one with lost
- * items.
- */
+/** Whether `one` is better to recover from: an intact snapshot counts first, then a newer log. */
 function isBetter(one: Candidate, other: Candidate | undefined): boolean {
   if (other === undefined) return true;
   const [isWhole, isOtherWhole] = [one, other].map(({ node, directory }) =>
@@ -266,7 +258,7 @@ function missingIn(opened: readonly Opened[], directory: StoppedDirectory): Node
   ).map(({ id }) => id);
 }
 
-/** Summarises a directory. `seen` lists the starts that nodes have recorded of their peers. */
+/** Summarises a data directory. It is an old copy if `seen` has a later start of it. */
 function describe(
   directory: StoppedDirectory,
   { place, seen }: { place: Parameters<typeof readSideFile>[0]; seen: readonly PeerStart[] },

@@ -76,7 +76,7 @@ export async function startNode(options: NodeOptions): Promise<Result<Node, Star
     return found;
   }
   const { kv, level, registry } = found.value;
-  directory.raiseLevel(level.min); // the last start may have ended before this
+  directory.raiseLevel(level.min); // the previous run may have crashed before doing so
   const recovered = latestMembership(directory);
   const starts = new PeerStarts(options);
   const links = new Links({
@@ -176,8 +176,7 @@ function membershipMismatch(
   // If the members have changed, the log or other nodes have a registry, so no match is required.
   if (hasChangesInLog(directory)) return null;
   const known = [...recovered.voters, ...recovered.learners].map(({ id }) => id).sort();
-  // After a restore, configured nodes that had joined the old cluster are left out: they join
-  // later.
+  // After a restore, nodes that had joined the old cluster are ignored, as they rejoin later.
   const configured = members.map(({ id }) => id)
     .filter((id) => known.includes(id) || entryOf(old, id)?.isFounder !== false).sort();
   if (known.join() === configured.join()) return null;

@@ -8,7 +8,7 @@ import { loadSnapshot } from "../applier.ts";
 import { levelOfEntry } from "../cluster_level.ts";
 import type { NodeOptions } from "../options.ts";
 
-/** Loading yields to the event loop after this time. Only health probes and signals wait for it. */
+/** Loading yields to the event loop this often, so that health probes and signals are handled. */
 const TURN_MS = 50;
 
 export class StateLoader implements RecoveryLoader {

@@ -25,10 +25,7 @@ export class Writes {
   readonly #pending: PendingWrites;
   /** A leader that has refused writes because it does not lead. It is asked again after a tick. */
   #refusedBy: NodeId | null = null;
-  /**
-   * Since when writes are held back, to be forwarded together with this node's next append
-   * response.
-   */
+  /** When this follower began to hold writes back, to send them with its next acknowledgement. */
   #gatheringSince: number | null = null;
 
   constructor(context: Context) {
@@ -81,7 +78,7 @@ export class Writes {
     if (this.#pending.waiting === 0 || leader === null || leader === this.#refusedBy) return;
     if (leader === self) {
       this.#propose(this.#pending.drain());
-      if (this.#pending.waiting > 0) this.#refusedBy = self; // it is handing leadership over
+      if (this.#pending.waiting > 0) this.#refusedBy = self; // refused, as during a handover
       return;
     }
     // Nothing is forwarded while the leader has no link back, because its answer would be lost.
@@ -116,8 +113,8 @@ export class Writes {
       if (problem === null) submissions.push({ command, deadlineAt, settle });
       else settle(err(failures.unreadable(problem)));
     });
-    // A leader that waits for a second voter refuses forwarded writes too. The sender may believe
-    // that it is that voter, because of an entry that this leader has lost in a crash.
+    // A leader that waits for its second voter refuses forwarded writes too. Their sender may
+    // wrongly believe that it is that voter, if the leader lost its promotion in a crash.
     if (outage.lackOfVoters !== null) submissions.forEach(({ settle }) => settle("notLeader"));
     else if (submissions.length > 0) this.#propose(submissions);
   }
@@ -135,10 +132,7 @@ export class Writes {
     this.#proposals.skippedTo(index, this.#leader);
   }
 
-  /**
-   * Fails all proposals with an unknown outcome. Called when this node's state is found to be
-   * wrong.
-   */
+  /** Fails all proposals with an unknown outcome, because this node's state has diverged. */
   disown(): void {
     this.#proposals.failAll(failures.outcomeLost(this.#leader));
   }
@@ -160,10 +154,7 @@ export class Writes {
     this.#pending.close(this.#leader);
   }
 
-  /**
-   * Whether to hold writes back until this node's sync ends. The wait is limited, as the disk may
-   * be slow.
-   */
+  /** Whether to delay forwarding, briefly, until this node has synced and acknowledges entries. */
   #isGathering(): boolean {
     const now = this.#context.clock.now();
     this.#gatheringSince ??= now;
