@@ -1,27 +1,33 @@
 /** The program `keva`: runs the command line with the real ports. */
 
 import manifest from "./deno.json" with { type: "json" };
-import { type Context, reportCrash, run, runsNode, startsPrograms } from "./src/cli/mod.ts";
+import {
+  commandMayStartNode,
+  type Context,
+  needsSubprocessPermission,
+  reportCrash,
+  run,
+} from "./src/cli/mod.ts";
 import {
   browserOpener,
-  guardedPrograms,
-  guardIfAsked,
+  createDeadlineProgramRunner,
+  createProgramFinder,
   gunzip,
-  inputPrograms,
-  launchIfFirstProcess,
   realPorts,
+  relaunchAsChildIfPid1,
   revokeSpawnPermissions,
+  runGuardProcessIfRequested,
   runPrivilegedSetup,
-  storeAccess,
+  s3FetchAndEnvironment,
   thisProcess,
   tlsDialer,
   tlsFetch,
 } from "./src/platform/mod.ts";
 
-await launchIfFirstProcess();
-await guardIfAsked();
+await relaunchAsChildIfPid1();
+await runGuardProcessIfRequested();
 // Before the variables are changed below.
-const [prepareProgram, findProgram] = [guardedPrograms(), inputPrograms()];
+const [prepareProgram, findProgram] = [createDeadlineProgramRunner(), createProgramFinder()];
 const openBrowser = browserOpener();
 // Otherwise the runtime trusts public certificate authorities in addition to the configured ones.
 Deno.env.set("DENO_TLS_CA_STORE", "");
@@ -30,8 +36,8 @@ const noProxy = Deno.env.get("NO_PROXY") ?? Deno.env.get("no_proxy") ?? "";
 Deno.env.set("NO_PROXY", `${noProxy},localhost,127.0.0.0/8,::1`);
 
 const process = thisProcess();
-if (runsNode(process.args)) runPrivilegedSetup();
-if (!startsPrograms(process.args)) await revokeSpawnPermissions();
+if (commandMayStartNode(process.args)) runPrivilegedSetup();
+if (!needsSubprocessPermission(process.args)) await revokeSpawnPermissions();
 const ports = realPorts();
 
 const context: Context = {
@@ -42,7 +48,7 @@ const context: Context = {
   fetch,
   tlsFetch,
   tlsDialer,
-  outside: storeAccess(),
+  outside: s3FetchAndEnvironment(),
   gunzip,
   prepareProgram,
   findProgram,

@@ -5,7 +5,7 @@ import * as m from "../../src/api/etcd/messages.ts";
 import { MESSAGE_HEAD_BYTES } from "../../src/api/grpc/frames.ts";
 import { FrameReader } from "../../src/api/http2/frame_reader.ts";
 import {
-  bigU32At,
+  bigEndianU32At,
   Flag,
   FRAME_PAYLOAD_BYTES_MAX,
   FrameType,
@@ -188,7 +188,7 @@ class Stream {
   }
 
   async next<S extends Schema>(schema: S): Promise<Decoded<S>> {
-    const length = bigU32At(await this.#take(MESSAGE_HEAD_BYTES), 1);
+    const length = bigEndianU32At(await this.#take(MESSAGE_HEAD_BYTES), 1);
     const message = decodeMessage(schema, await this.#take(length));
     assert.ok(message.ok);
     return message.value;
@@ -242,7 +242,7 @@ class Stream {
     const { type, flags, stream, payload } = frame;
     assert.ok(type !== FrameType.resetStream, "the call was reset");
     assert.ok(type !== FrameType.headers || !(flags & Flag.endStream), "the call has ended");
-    if (type === FrameType.windowUpdate && stream === 1) this.#window += bigU32At(payload, 0);
+    if (type === FrameType.windowUpdate && stream === 1) this.#window += bigEndianU32At(payload, 0);
     if (type !== FrameType.data) return;
     this.#received.push(payload.slice());
     this.#receivedBytes += payload.length;

@@ -5,7 +5,7 @@
 
 import { MESSAGE_HEAD_BYTES } from "../../src/api/grpc/frames.ts";
 import {
-  bigU32At,
+  bigEndianU32At,
   Flag,
   FRAME_HEAD_BYTES,
   FRAME_PAYLOAD_BYTES_MAX,
@@ -176,7 +176,7 @@ export class Http2Connection extends Connection {
 function takeMessages(call: Call, { bytes, start, end }: Span): void {
   for (let at = start; at < end;) {
     const messageAt = at + MESSAGE_HEAD_BYTES;
-    const next = messageAt > end ? messageAt : messageAt + bigU32At(bytes, at + 1);
+    const next = messageAt > end ? messageAt : messageAt + bigEndianU32At(bytes, at + 1);
     if (next > end) {
       call.parts.push(bytes.slice(at, end));
       call.missingBytes = next - end;

@@ -99,7 +99,7 @@ function messageOf(kind: CallKind, valueBytes: number): Uint8Array[] {
 
 /** The revision in an answer, or 0. */
 export function revisionOf(message: MessageReader): number {
-  if (!message.find(etcd.WITH_HEADER.header[0])) return 0;
+  if (!message.find(etcd.HEADER_ONLY_RESPONSE.header[0])) return 0;
   const header = message.inner();
   return header.find(etcd.HEADER.revision[0]) ? header.value : 0;
 }

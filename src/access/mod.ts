@@ -9,13 +9,13 @@
 
 export { casbinRowsOf, loadRuleEvaluator, type RuleEvaluator } from "./casbin.ts";
 export { type KeyBoundary, sameBounds } from "./key_range_permissions.ts";
-export { callerName, isPlainName, parseCallerName } from "./name.ts";
-export { type CallerNames, Permissions } from "./permissions.ts";
-export { parsePolicy, readPolicyFiles, type SourcedRule } from "./policy_file.ts";
+export { callerNameFromCommonName, isTokenOrRoleName, parseCallerName } from "./name.ts";
+export { type CallerNameAndRoles, Permissions } from "./permissions.ts";
+export { parsePolicy, readPolicyFiles, type RuleWithLocation } from "./policy_file.ts";
 export {
   type Action,
   ACTIONS,
-  hasPlainNames,
+  hasOnlyTokenOrRoleNames,
   parseRule,
   roleSubject,
   type Rule,

@@ -20,19 +20,19 @@ const ESCAPED = /[%,;"]|(?! )[\p{C}\p{Z}]|^ | $|^\*$/gu;
 const NOT_ASCII = /[^ -~]+/g;
 
 /** Whether `text` can be the name of a token or a role. Every version of Keva accepts these. */
-export function isPlainName(text: string): boolean {
+export function isTokenOrRoleName(text: string): boolean {
   return PLAIN.test(text);
 }
 
 /** Whether `text` is a caller's name in its canonical spelling. */
 export function isCallerName(text: string): boolean {
-  if (isPlainName(text)) return true;
+  if (isTokenOrRoleName(text)) return true;
   const parsed = parseCallerName(text);
   return parsed.ok && parsed.value === text;
 }
 
 /** The canonical spelling of a certificate's common name, or why it is not a valid name. */
-export function callerName(commonName: string): Result<string, string> {
+export function callerNameFromCommonName(commonName: string): Result<string, string> {
   if (commonName === "") return err("it is empty");
   if (CONTROL.test(commonName)) return err("it has a line break or another control character");
   if (RESERVED.test(commonName)) {
@@ -44,7 +44,10 @@ export function callerName(commonName: string): Result<string, string> {
   return ok(spelling(commonName));
 }
 
-/** Like {@link callerName}, for a name that somebody has written, with or without escapes. */
+/**
+ * Like {@link callerNameFromCommonName}, for a name that somebody has written, with or without
+ * escapes.
+ */
 export function parseCallerName(text: string): Result<string, string> {
   if (text === "*") return err("no rule applies to everybody, so name each caller or a role");
   if (!text.isWellFormed()) return err("it is not valid Unicode");
@@ -58,7 +61,7 @@ export function parseCallerName(text: string): Result<string, string> {
     );
   }
   try {
-    return callerName(decodeURIComponent(text));
+    return callerNameFromCommonName(decodeURIComponent(text));
   } catch (error) {
     if (error instanceof URIError) return err("% begins an escape of UTF-8, so write %25 for it");
     throw error;

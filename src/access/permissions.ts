@@ -11,7 +11,7 @@
 
 import { latin1Text, limits } from "../base/mod.ts";
 import { type CasbinRow, casbinRowsOf, type RuleEvaluator } from "./casbin.ts";
-import { isCallerName, isPlainName } from "./name.ts";
+import { isCallerName, isTokenOrRoleName } from "./name.ts";
 import { type Action, roleSubject, type Rule } from "./rule.ts";
 import {
   type AllowedRange,
@@ -19,7 +19,10 @@ import {
   KeyRangePermissions,
 } from "./key_range_permissions.ts";
 
-export type CallerNames = { readonly name: string | null; readonly roles: readonly string[] };
+export type CallerNameAndRoles = {
+  readonly name: string | null;
+  readonly roles: readonly string[];
+};
 
 type Rows = ReadonlyMap<string, readonly CasbinRow[]>;
 
@@ -33,7 +36,7 @@ export class Permissions {
   /** Caches permissions by the set of subjects, because many callers have the same roles. */
   readonly #known = new Map<string, CallerPermissions>();
   /** Caches permissions by the caller object, which most requests reuse. */
-  readonly #ofCaller = new WeakMap<CallerNames, CallerPermissions>();
+  readonly #ofCaller = new WeakMap<CallerNameAndRoles, CallerPermissions>();
 
   constructor(evaluator: RuleEvaluator, rules: readonly Rule[]) {
     this.#evaluator = evaluator;
@@ -49,7 +52,7 @@ export class Permissions {
     this.#rolesOf = rolesOf;
   }
 
-  of(who: CallerNames): CallerPermissions {
+  of(who: CallerNameAndRoles): CallerPermissions {
     const known = this.#ofCaller.get(who);
     if (known !== undefined) return known;
     const permissions = this.#bySubjects(this.#subjectsOf(who));
@@ -59,7 +62,7 @@ export class Permissions {
 
   /** Casbin's decision with the matching rules, and the row that decided, or null. */
   explain(
-    who: CallerNames,
+    who: CallerNameAndRoles,
     action: Action,
     key?: Uint8Array,
   ): { readonly allowed: boolean; readonly by: CasbinRow | null } {
@@ -85,10 +88,10 @@ export class Permissions {
   }
 
   /** Those of the caller's name and roles that have rules, sorted and without duplicates. */
-  #subjectsOf({ name, roles }: CallerNames): string[] {
+  #subjectsOf({ name, roles }: CallerNameAndRoles): string[] {
     // A name that is not in canonical spelling is ignored, as it could be mistaken for a role.
     const own = name !== null && isCallerName(name) ? [name, ...this.#rolesOf.get(name) ?? []] : [];
-    const all = new Set([...own, ...roles.filter(isPlainName).map(roleSubject)]);
+    const all = new Set([...own, ...roles.filter(isTokenOrRoleName).map(roleSubject)]);
     return [...all].filter((subject) => this.#rowsOf.has(subject)).sort();
   }
 }

@@ -7,7 +7,7 @@ import { decodeTextFile, type Disk, DiskError, err, limits, ok, type Result } fr
 import { parseRule, type Rule, ruleFields, ruleText } from "./rule.ts";
 
 /** A rule and where it was defined, such as `policy.csv:3`. */
-export type SourcedRule = { readonly rule: Rule; readonly source: string };
+export type RuleWithLocation = { readonly rule: Rule; readonly source: string };
 
 /** Parsing stops after this many errors, because the others are probably of the same kind. */
 const ERRORS_SHOWN_MAX = 10;
@@ -19,8 +19,8 @@ const COLUMN =
 const SEPARATOR_LINE = /^"?sep=.?"?$/i;
 
 /** All rules, or the errors: one sentence on each line, with file and line number. */
-export function parsePolicy(path: string, text: string): Result<SourcedRule[], string> {
-  const rules = new Map<string, SourcedRule>();
+export function parsePolicy(path: string, text: string): Result<RuleWithLocation[], string> {
+  const rules = new Map<string, RuleWithLocation>();
   const errors: string[] = [];
   let isFirst = true;
   for (const [at, content] of text.split("\n").entries()) {
@@ -47,8 +47,8 @@ function namesColumns(line: string): boolean {
 export function readPolicyFiles(
   disk: Pick<Disk, "read">,
   paths: readonly string[],
-): Result<SourcedRule[], string> {
-  const rules: SourcedRule[] = [];
+): Result<RuleWithLocation[], string> {
+  const rules: RuleWithLocation[] = [];
   for (const path of paths) {
     const text = readText(disk, path);
     if (!text.ok) return text;

@@ -15,7 +15,7 @@
  */
 
 import { err, latin1Text, limits, ok, printableText, type Result, utf8 } from "../base/mod.ts";
-import { isPlainName, parseCallerName } from "./name.ts";
+import { isTokenOrRoleName, parseCallerName } from "./name.ts";
 
 /** The actions that a caller can be allowed to do. */
 export const ACTIONS = ["read", "write", "watch", "inspect", "admin"] as const;
@@ -49,10 +49,10 @@ const ROLE = "role:";
 const ESCAPED = /[^A-Za-z0-9._~:/?#[\]@!$&'()+;=|^`{}<>\\-]/g;
 
 /** Whether all names in the rule are valid token names. Format levels below 3 allow no others. */
-export function hasPlainNames(rule: Rule): boolean {
+export function hasOnlyTokenOrRoleNames(rule: Rule): boolean {
   return rule.kind === "role"
-    ? isPlainName(rule.name)
-    : rule.subject.startsWith(ROLE) || isPlainName(rule.subject);
+    ? isTokenOrRoleName(rule.name)
+    : rule.subject.startsWith(ROLE) || isTokenOrRoleName(rule.subject);
 }
 
 /** How a role is written in rules: `role:NAME`. */
@@ -127,7 +127,7 @@ function parsePermission(fields: readonly string[]): Result<Rule, string> {
 
 function parseSubject(text: string): Result<string, string> {
   if (!text.startsWith(ROLE)) return parseCallerName(text);
-  return isPlainName(text.slice(ROLE.length)) ? ok(text) : err("write a name, or role:NAME");
+  return isTokenOrRoleName(text.slice(ROLE.length)) ? ok(text) : err("write a name, or role:NAME");
 }
 
 function parseRole(fields: readonly string[]): Result<Rule, string> {
@@ -136,7 +136,7 @@ function parseRole(fields: readonly string[]): Result<Rule, string> {
   if (nameText.startsWith(ROLE)) return err("a role cannot have roles: write a name");
   const name = parseCallerName(nameText);
   if (!name.ok) return err(`${quoted(nameText)} is not a name: ${name.error}`);
-  if (!role.startsWith(ROLE) || !isPlainName(role.slice(ROLE.length))) {
+  if (!role.startsWith(ROLE) || !isTokenOrRoleName(role.slice(ROLE.length))) {
     return err(`${quoted(role)} is not a role: write role:NAME`);
   }
   return ok({ kind: "role", name: name.value, role: role.slice(ROLE.length) });

@@ -2,17 +2,23 @@
 
 import { err, hex, type Listener, NetworkError, ok, type Result, sleep } from "../base/mod.ts";
 import type { Node } from "../node/mod.ts";
-import { Channel, hasOtherKey } from "./channel.ts";
-import { answerClaim, type AutopilotParts, claimCluster } from "./founding.ts";
-import { answerApplication, joinReplicas } from "./joining.ts";
-import { type Answer, refusal, type Report, type ReportRequest, type Request } from "./messages.ts";
+import { AutopilotRpcChannel, isSharedKeyMismatch } from "./channel.ts";
+import { answerFoundingRequest, type AutopilotParts, requestFoundingConsent } from "./founding.ts";
+import { answerInvitationRequest, joinReplicas } from "./joining.ts";
+import {
+  type Answer,
+  refusal,
+  type ReplicaReportRequest,
+  type Report,
+  type Request,
+} from "./messages.ts";
 import type { AutopilotOptions } from "./options.ts";
-import { factsText, surveyReplicas } from "./survey.ts";
+import { joinProblemsInOneLine, surveyReplicas } from "./survey.ts";
 import { Maintenance } from "./maintenance.ts";
 import { Volume } from "./volume.ts";
 
 /** Callbacks that run the node. Both resolve when it has stopped, and reject if it has failed. */
-export type NodeRunners = {
+export type NodeRunCallbacks = {
   /** Bootstraps a cluster with this node as its only member. Must be safe to repeat. */
   found(): Promise<void>;
   /** Runs the node on its data, and passes it to {@link Autopilot.tend} once it has started. */
@@ -33,7 +39,11 @@ export class Autopilot {
   #maintenance: Maintenance | null = null;
 
   constructor(options: AutopilotOptions) {
-    this.#parts = { options, channel: new Channel(options), volume: new Volume(options) };
+    this.#parts = {
+      options,
+      channel: new AutopilotRpcChannel(options),
+      volume: new Volume(options),
+    };
     this.#process = hex(options.ports.random.bytes(PROCESS_BYTES));
   }
 
@@ -41,7 +51,7 @@ export class Autopilot {
    * Founds or joins a cluster and runs the node until it is stopped. Rejects if one of `runs`
    * rejects.
    */
-  async run(runs: NodeRunners): Promise<Result<void, string>> {
+  async run(runs: NodeRunCallbacks): Promise<Result<void, string>> {
     const { channel, volume } = this.#parts;
     let listener: Listener;
     try {
@@ -77,7 +87,7 @@ export class Autopilot {
     await this.#maintenance?.leave();
   }
 
-  async #serve(runs: NodeRunners): Promise<"stopped" | "removed"> {
+  async #serve(runs: NodeRunCallbacks): Promise<"stopped" | "removed"> {
     try {
       await runs.serve();
       return "stopped";
@@ -130,28 +140,28 @@ export class Autopilot {
     }
     // Replicas with another secret may be a healthy cluster, so this error does not suggest a
     // recovery.
-    const mismatches = silent.map(({ reason }) => reason).filter(hasOtherKey);
+    const mismatches = silent.map(({ reason }) => reason).filter(isSharedKeyMismatch);
     if (mismatches.length > 0 && !holders.some(({ hasLeader }) => hasLeader)) {
       return err(
-        `${factsText(mismatches)}; start all replicas with the same ones, and let ` +
+        `${joinProblemsInOneLine(mismatches)}; start all replicas with the same ones, and let ` +
           `${options.dns.host} list no others`,
       );
     }
     return holders.length > 0 || volume.hasData
       ? await joinReplicas(this.#parts, { found: others, silent })
-      : await claimCluster(this.#parts, surveyed.value);
+      : await requestFoundingConsent(this.#parts, surveyed.value);
   }
 
   #answer(request: Request): Promise<Answer> {
     const { options } = this.#parts;
     if (request.kind === "look") return Promise.resolve(this.#report(request));
-    if (request.kind === "claim") return answerClaim(this.#parts, request);
+    if (request.kind === "claim") return answerFoundingRequest(this.#parts, request);
     return this.#maintenance === null
       ? Promise.resolve(refusal(`the node of ${options.self} does not run`))
-      : answerApplication(options, this.#maintenance.node, request);
+      : answerInvitationRequest(options, this.#maintenance.node, request);
   }
 
-  #report({ wantsHistory }: ReportRequest): Report {
+  #report({ wantsHistory }: ReplicaReportRequest): Report {
     const { options: { self: name }, volume } = this.#parts;
     const node = this.#maintenance?.node;
     // A cluster that is still being founded is not reported as data, because founding may start

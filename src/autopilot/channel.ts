@@ -31,14 +31,16 @@ const LEVELS_OF_CALLS = { min: LEVEL_MIN, max: LEVELS.max };
 const NO_ID = new Uint8Array(16);
 const OTHER_KEY = "has another secret, --dns or cluster.name";
 
-/** Whether an error of {@link Channel.ask} says that the replicas' shared keys differ. */
-export function hasOtherKey(reason: string): boolean {
+/**
+ * Whether an error of {@link AutopilotRpcChannel.ask} says that the replicas' shared keys differ.
+ */
+export function isSharedKeyMismatch(reason: string): boolean {
   return reason.endsWith(OTHER_KEY);
 }
 
 type SharedKey = { readonly endpoint: SecureEndpoint; readonly key: PublicKeyBytes };
 
-export class Channel {
+export class AutopilotRpcChannel {
   readonly #options: AutopilotOptions;
   readonly #current: SharedKey;
   readonly #former: SharedKey | undefined;

@@ -12,15 +12,15 @@
  */
 
 import { err, hex, listText, type Result } from "../base/mod.ts";
-import type { Channel } from "./channel.ts";
-import { type Answer, type FoundingClaim, refusal } from "./messages.ts";
+import type { AutopilotRpcChannel } from "./channel.ts";
+import { type Answer, type FoundingRequest, refusal } from "./messages.ts";
 import type { AutopilotOptions } from "./options.ts";
-import { factsText, type FoundReplica, type Survey } from "./survey.ts";
+import { type FoundReplica, joinProblemsInOneLine, type ReplicaSurveyResult } from "./survey.ts";
 import type { Volume } from "./volume.ts";
 
 export type AutopilotParts = {
   readonly options: AutopilotOptions;
-  readonly channel: Channel;
+  readonly channel: AutopilotRpcChannel;
   readonly volume: Volume;
 };
 
@@ -33,9 +33,9 @@ const EXISTED =
   "only for a new, empty cluster, empty the volumes of all replicas at once";
 
 /** Succeeds if this replica is to found the cluster now. The error says what it waits for. */
-export async function claimCluster(
+export async function requestFoundingConsent(
   { options, channel, volume }: AutopilotParts,
-  survey: Survey,
+  survey: ReplicaSurveyResult,
 ): Promise<Result<void, string>> {
   const { self, initialMembers, ports: { random } } = options;
   const reason = volume.state.hasSeenCluster ? EXISTED : checkSurvey(options, survey);
@@ -58,23 +58,23 @@ export async function claimCluster(
 
 function checkSurvey(
   { self, initialMembers, dns }: AutopilotOptions,
-  { found, silent }: Survey,
+  { found, silent }: ReplicaSurveyResult,
 ): string | null {
   if (found.some(({ holds }) => holds !== "nothing")) return EXISTED;
   const missing = initialMembers.filter((name) =>
     name !== self && !found.some((one) => one.name === name)
   );
   if (missing.length === 0 && silent.length === 0) return null;
-  const facts = factsText([
+  const facts = joinProblemsInOneLine([
     ...missing.length > 0 ? [`${listText(missing)} cannot be found at ${dns.host}`] : [],
     ...silent.map(({ reason }) => reason),
   ]);
   return `a new cluster needs all replicas, because they may have data, but ${facts}; ${RECOVERY_HINT}`;
 }
 
-export async function answerClaim(
+export async function answerFoundingRequest(
   { options: { self, initialMembers }, volume }: AutopilotParts,
-  { claim, initialMembers: theirs }: FoundingClaim,
+  { claim, initialMembers: theirs }: FoundingRequest,
 ): Promise<Answer> {
   const { hasSeenCluster, promise } = volume.state;
   if (theirs.join() !== initialMembers.join()) {

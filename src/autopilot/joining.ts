@@ -9,9 +9,9 @@ import { err, listText, ok, type Result } from "../base/mod.ts";
 import { parseInvitation } from "../members/mod.ts";
 import { joinCluster, type Node } from "../node/mod.ts";
 import { type AutopilotParts, RECOVERY_HINT } from "./founding.ts";
-import { type Answer, refusal, type ReplicaApplication } from "./messages.ts";
+import { type Answer, refusal, type ReplicaInvitationRequest } from "./messages.ts";
 import type { AutopilotOptions } from "./options.ts";
-import { factsText, originOf, type Survey } from "./survey.ts";
+import { joinProblemsInOneLine, type ReplicaSurveyResult, uniqueClusterIdOf } from "./survey.ts";
 
 /** The time limit for making an invitation. It ends before the requesting replica gives up. */
 const INVITE_TIMEOUT_MS = 5_000;
@@ -20,18 +20,20 @@ const JOIN_TIMEOUT_MS = 10_000;
 /** Gets an invitation from one of the other replicas and joins. The error says what is missing. */
 export async function joinReplicas(
   parts: AutopilotParts,
-  others: Survey,
+  others: ReplicaSurveyResult,
 ): Promise<Result<void, string>> {
   const { options: { self, directory, ports: { random } }, channel, volume } = parts;
   const members = others.found.filter(({ hasLeader, registry }) =>
-    hasLeader && originOf(registry) !== null
+    hasLeader && uniqueClusterIdOf(registry) !== null
   );
   // The choice is random, so that one member that cannot help does not block this replica.
   const member = members[random.below(Math.max(1, members.length))];
   if (!member?.registry) return err(withoutLeader(others));
   // If the members belong to two clusters, this replica joins neither. It could give one of them
   // its second voter, and then both would accept writes.
-  const isSplit = members.some(({ registry }) => originOf(registry) !== originOf(member.registry));
+  const isSplit = members.some(({ registry }) =>
+    uniqueClusterIdOf(registry) !== uniqueClusterIdOf(member.registry)
+  );
   if (isSplit) return err(differentClustersText(members.map(({ name }) => name)));
   const { removal } = volume;
   if (removal !== null && removal.origin !== member.registry.origin) {
@@ -56,12 +58,12 @@ export function differentClustersText(names: readonly string[]): string {
     "decide which data counts, and move the other data aside";
 }
 
-function withoutLeader({ found, silent }: Survey): string {
+function withoutLeader({ found, silent }: ReplicaSurveyResult): string {
   const names = found.filter(({ holds }) => holds === "data").map(({ name }) => name).sort();
   const state = names.length === 0
     ? "no replica with data answers"
     : `the cluster has no quorum, and data is left on ${listText(names)}`;
-  const facts = factsText([state, ...silent.map(({ reason }) => reason)]);
+  const facts = joinProblemsInOneLine([state, ...silent.map(({ reason }) => reason)]);
   return `${facts}: start the others; ${RECOVERY_HINT}`;
 }
 
@@ -84,10 +86,10 @@ async function join(options: AutopilotOptions, text: string): Promise<Result<voi
   return joined.ok ? ok() : err(joined.error.reason);
 }
 
-export async function answerApplication(
+export async function answerInvitationRequest(
   { ports: { clock, log } }: AutopilotOptions,
   node: Node,
-  { name, asOf }: ReplicaApplication,
+  { name, asOf }: ReplicaInvitationRequest,
 ): Promise<Answer> {
   const options = { deadlineAt: clock.now() + INVITE_TIMEOUT_MS, asOf, author: null };
   const invited = await node.memberOperations.inviteAnew(name, options);

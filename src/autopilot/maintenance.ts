@@ -10,11 +10,16 @@ import { limits, normalizeHost, sleep, type Timer } from "../base/mod.ts";
 import { entryOf, type MemberRegistry, type RegistryEntry } from "../members/mod.ts";
 import type { Node } from "../node/mod.ts";
 import { isVoter, type NodeId } from "../raft/mod.ts";
-import type { Channel } from "./channel.ts";
+import type { AutopilotRpcChannel } from "./channel.ts";
 import { differentClustersText } from "./joining.ts";
-import { isSameSeries } from "./names.ts";
+import { haveSameNamePrefix } from "./names.ts";
 import type { AutopilotOptions } from "./options.ts";
-import { findAddresses, originOf, type Survey, surveyReplicas } from "./survey.ts";
+import {
+  findAddresses,
+  type ReplicaSurveyResult,
+  surveyReplicas,
+  uniqueClusterIdOf,
+} from "./survey.ts";
 
 const CHECK_INTERVAL_MS = 2_000;
 /** How often a healthy replica asks all other replicas, in order to notice a second cluster. */
@@ -29,7 +34,7 @@ const LEADERLESS_MS_MAX = 4_000;
 export class Maintenance {
   readonly node: Node;
   readonly #options: AutopilotOptions;
-  readonly #channel: Channel;
+  readonly #channel: AutopilotRpcChannel;
   readonly #timer: Timer;
   /** When each member that DNS does not list was first missed, keyed by its data directory's id. */
   #goneSince = new Map<string, number>();
@@ -38,7 +43,7 @@ export class Maintenance {
   #isBusy = false;
   #isStopped = false;
 
-  constructor(options: AutopilotOptions, channel: Channel, node: Node) {
+  constructor(options: AutopilotOptions, channel: AutopilotRpcChannel, node: Node) {
     this.node = node;
     this.#options = options;
     this.#channel = channel;
@@ -111,10 +116,10 @@ export class Maintenance {
    * Blocks this node if a second cluster under the same DNS name could serve too, because clients
    * would get answers from both. Two clusters never merge, so an operator must resolve this.
    */
-  #checkOtherClusters({ found }: Survey): void {
+  #checkOtherClusters({ found }: ReplicaSurveyResult): void {
     const { self, initialMembers, ports: { clock, log } } = this.#options;
-    const own = originOf(this.node.registry);
-    const others = found.filter(({ registry }) => (originOf(registry) ?? own) !== own);
+    const own = uniqueClusterIdOf(this.node.registry);
+    const others = found.filter(({ registry }) => (uniqueClusterIdOf(registry) ?? own) !== own);
     const reason = differentClustersText([self, ...others.map(({ name }) => name)]);
     const couldServe = others.some(({ hasLeader, registry }) =>
       hasLeader && (initialMembers.length === 1 || (registry as MemberRegistry).entries.length > 1)
@@ -132,12 +137,15 @@ export class Maintenance {
     if (node.leader !== node.id) return [];
     return node.linkKeys().peers.flatMap(({ id, isUp }) => {
       const isFurther = !initialMembers.includes(id) &&
-        initialMembers.some((name) => isSameSeries(name, id));
+        initialMembers.some((name) => haveSameNamePrefix(name, id));
       return isFurther && !isUp ? entryOf(node.registry, id) ?? [] : [];
     });
   }
 
-  async #removeGone(unlinked: readonly RegistryEntry[], { found, silent }: Survey): Promise<void> {
+  async #removeGone(
+    unlinked: readonly RegistryEntry[],
+    { found, silent }: ReplicaSurveyResult,
+  ): Promise<void> {
     const { clock, log, network } = this.#options.ports;
     const asOf = this.node.registry?.revision ?? 0;
     const before = this.#goneSince;

@@ -14,12 +14,17 @@
  */
 
 import { type ByteReader, ByteWriter, decode, type Result, utf8 } from "../base/mod.ts";
-import { type MemberRegistry, readRegistry, readShortList, writeRegistry } from "../members/mod.ts";
 import {
-  type History,
-  HISTORY_LEVEL,
+  type MemberRegistry,
+  readRegistry,
+  readU8PrefixedList,
+  writeRegistry,
+} from "../members/mod.ts";
+import {
+  type LogHistorySummary,
   type NodeId,
   readHistory,
+  TERM_ID_FORMAT_LEVEL,
   writeHistory,
 } from "../raft/mod.ts";
 
@@ -36,26 +41,26 @@ export type Report = {
   readonly hasLeader: boolean;
   /** The newest member registry that the replica's node knows. Null if the node does not run. */
   readonly registry: MemberRegistry | null;
-  readonly history?: History | undefined;
+  readonly history?: LogHistorySummary | undefined;
 };
 
 /** The first initial member's request that the receiver promises to support no other founder. */
-export type FoundingClaim = {
+export type FoundingRequest = {
   readonly kind: "claim";
   readonly claim: string;
   readonly initialMembers: readonly NodeId[];
 };
 
 /** A replica's request for an invitation. It replaces a same-named member older than `asOf`. */
-export type ReplicaApplication = {
+export type ReplicaInvitationRequest = {
   readonly kind: "apply";
   readonly name: NodeId;
   readonly asOf: number;
 };
 
-export type ReportRequest = { readonly kind: "look"; readonly wantsHistory?: boolean };
+export type ReplicaReportRequest = { readonly kind: "look"; readonly wantsHistory?: boolean };
 
-export type Request = ReportRequest | FoundingClaim | ReplicaApplication;
+export type Request = ReplicaReportRequest | FoundingRequest | ReplicaInvitationRequest;
 
 export type Answer =
   | Report
@@ -74,7 +79,7 @@ export function encodeMessage(message: Request | Answer, level = 0): Uint8Array 
   const writer = new ByteWriter().u8(KINDS[message.kind]);
   switch (message.kind) {
     case "look":
-      return (level >= HISTORY_LEVEL ? writer.u8(1) : writer).finish();
+      return (level >= TERM_ID_FORMAT_LEVEL ? writer.u8(1) : writer).finish();
     case "promise":
       return writer.finish();
     case "claim":
@@ -105,7 +110,11 @@ function readMessage(reader: ByteReader): Request | Answer {
       return { kind: "look", wantsHistory: reader.remaining > 0 && reader.flag() };
     case KINDS.claim: {
       const claim = reader.text();
-      return { kind: "claim", claim, initialMembers: readShortList(reader, () => reader.text()) };
+      return {
+        kind: "claim",
+        claim,
+        initialMembers: readU8PrefixedList(reader, () => reader.text()),
+      };
     }
     case KINDS.apply:
       return { kind: "apply", name: reader.text(), asOf: reader.u64() };

@@ -10,5 +10,5 @@
  * May import: base, raft, storage, peers, members, node.
  */
 
-export { Autopilot, type NodeRunners } from "./autopilot.ts";
-export { numberedNames } from "./names.ts";
+export { Autopilot, type NodeRunCallbacks } from "./autopilot.ts";
+export { statefulSetPodNames } from "./names.ts";

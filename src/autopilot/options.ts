@@ -1,6 +1,6 @@
 /** What the autopilot of one replica is started with. */
 
-import type { Address, Location, PublicKeyBytes, SecureEndpoint } from "../base/mod.ts";
+import type { Address, NodeLocation, PublicKeyBytes, SecureEndpoint } from "../base/mod.ts";
 import type { MemorySettings, Ports } from "../node/mod.ts";
 import type { NodeId } from "../raft/mod.ts";
 
@@ -12,7 +12,7 @@ export type AutopilotOptions = {
   /** The data directory. */
   readonly directory: string;
   readonly storage?: MemorySettings;
-  readonly location: Location;
+  readonly location: NodeLocation;
   /** The address on which all ports of this replica listen. */
   readonly listen: string;
   /** The DNS name that resolves to all replicas, and the port of their autopilots. */

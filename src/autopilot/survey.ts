@@ -10,14 +10,14 @@ import {
   problemListText,
   type Result,
 } from "../base/mod.ts";
-import { isProvisional, type MemberRegistry } from "../members/mod.ts";
-import type { Channel } from "./channel.ts";
+import { isAwaitingReadmission, type MemberRegistry } from "../members/mod.ts";
+import type { AutopilotRpcChannel } from "./channel.ts";
 import type { Report } from "./messages.ts";
 import type { AutopilotOptions } from "./options.ts";
 
 export type FoundReplica = Report & { readonly address: Address };
 
-export type Survey = {
+export type ReplicaSurveyResult = {
   /** The replicas that have answered, including this one if DNS lists it. */
   readonly found: readonly FoundReplica[];
   /** The addresses at which no replica of this cluster has answered. */
@@ -26,8 +26,8 @@ export type Survey = {
 
 export async function surveyReplicas(
   { ports: { network }, dns, location }: AutopilotOptions,
-  channel: Channel,
-): Promise<Result<Survey, string>> {
+  channel: AutopilotRpcChannel,
+): Promise<Result<ReplicaSurveyResult, string>> {
   const all = await findAddresses(network, dns.host);
   if (!all.ok) return all;
   const ask = (hosts: string[]) => askAll(channel, hosts.map((host) => ({ host, port: dns.port })));
@@ -42,7 +42,10 @@ export async function surveyReplicas(
   );
 }
 
-async function askAll(channel: Channel, addresses: readonly Address[]): Promise<Survey> {
+async function askAll(
+  channel: AutopilotRpcChannel,
+  addresses: readonly Address[],
+): Promise<ReplicaSurveyResult> {
   const answers = await Promise.all(
     addresses.slice(0, 2 * limits.nodesMax).map(async (address) => (
       { address, report: await channel.ask(address, { kind: "look" }, "report") }
@@ -58,13 +61,13 @@ async function askAll(channel: Channel, addresses: readonly Address[]): Promise<
 }
 
 /** Joins several findings into a part of one sentence. */
-export function factsText(facts: readonly string[]): string {
+export function joinProblemsInOneLine(facts: readonly string[]): string {
   return problemListText(facts).replaceAll("\n", ", ");
 }
 
 /** The unique identity of the cluster that has this registry. Null while it is not known. */
-export function originOf(registry: MemberRegistry | null): string | null {
-  return registry === null || isProvisional(registry) ? null : registry.origin;
+export function uniqueClusterIdOf(registry: MemberRegistry | null): string | null {
+  return registry === null || isAwaitingReadmission(registry) ? null : registry.origin;
 }
 
 /** Resolves a DNS name. Sorting keeps messages the same while DNS rotates its answers. */

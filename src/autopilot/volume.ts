@@ -1,9 +1,9 @@
 /** A replica's data directory, and what the autopilot remembers there (storage/FORMAT.md). */
 
 import { ByteWriter, decode, DiskError, err, ok, type Result } from "../base/mod.ts";
-import { decodeRegistry, isSuccessionNotice, type MemberRegistry } from "../members/mod.ts";
+import { decodeRegistry, isClusterReplacedNotice, type MemberRegistry } from "../members/mod.ts";
 import {
-  checkUnused,
+  checkDirectoryHasNoData,
   describeStorageError,
   discardData,
   mayHaveIdentity,
@@ -51,7 +51,7 @@ export class Volume {
 
   /** Whether the directory has the data of a node, even if that is unreadable. */
   get hasData(): boolean {
-    if (checkUnused(this.#place).ok) return false;
+    if (checkDirectoryHasNoData(this.#place).ok) return false;
     // During a join, the data is complete only once the file `identity`, written last, exists.
     return this.#state.stage !== "joining" || mayHaveIdentity(this.#place);
   }
@@ -66,7 +66,7 @@ export class Volume {
     const read = this.hasData ? readSideFile(this.#place, "members") : undefined;
     const registry = read?.ok && read.value !== undefined ? decodeRegistry(read.value) : undefined;
     const isRemoval = registry?.ok && registry.value.entries.length === 0;
-    return isRemoval && !isSuccessionNotice(registry.value) ? registry.value : null;
+    return isRemoval && !isClusterReplacedNotice(registry.value) ? registry.value : null;
   }
 
   /** Stores a change of `state`. Concurrent callers see it at once, before it is durable. */

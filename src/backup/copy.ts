@@ -5,13 +5,13 @@ import { type RecordSource, SnapshotDataCopy } from "../kv/mod.ts";
 import {
   type BackupReader,
   type BackupSource,
-  digestAtEnd,
+  readTrailerDigest,
   TRAILER_BYTES,
 } from "../storage/mod.ts";
 import {
   type BackupFault,
   catchStoreErrors,
-  checkRevision,
+  checkHeadRevisionMatchesData,
   type LoadOptions,
   toBackupFault,
 } from "./file.ts";
@@ -22,40 +22,40 @@ export type RestorableBackup = BackupSource & {
   readonly digest: string;
 };
 
-export type BackupEnd = {
+export type BackupTrailerInfo = {
   /** The hash of the state according to the file's last frame. Undefined if that is not valid. */
   readonly digest: string | undefined;
   /** Whether the file may be a pipe, which can be read only once. */
   readonly mayBePipe: boolean;
 };
 
-export async function readBackupEnd(
+export async function readBackupTrailer(
   file: StoredFile,
   hash: Hash,
-): Promise<Result<BackupEnd, BackupFault>> {
+): Promise<Result<BackupTrailerInfo, BackupFault>> {
   return await catchStoreErrors(async () => {
     const end = await file.end(TRAILER_BYTES);
-    return ok({ digest: digestAtEnd(end, hash), mayBePipe: end.length === 0 });
+    return ok({ digest: readTrailerDigest(end, hash), mayBePipe: end.length === 0 });
   });
 }
 
-export type CopyOptions = LoadOptions & {
+export type BackupConversionOptions = LoadOptions & {
   readonly backup: RestorableBackup;
   /** The revision after which the new cluster continues. */
   readonly revision: number;
 };
 
 /** Converts a backup into the snapshot blocks of a new cluster, and checks each block. */
-export class BackupCopy {
+export class BackupToSnapshotConverter {
   /** The number of items. Like `digest` and `records`, it is set after the last block. */
   size = 0;
   digest = "";
   records: RecordSource | undefined;
   readonly #reader: BackupReader;
-  readonly #options: CopyOptions;
+  readonly #options: BackupConversionOptions;
   readonly #snapshotData: SnapshotDataCopy;
 
-  constructor(reader: BackupReader, options: CopyOptions) {
+  constructor(reader: BackupReader, options: BackupConversionOptions) {
     this.#reader = reader;
     this.#options = options;
     this.#snapshotData = new SnapshotDataCopy(options.hash, options.revision);
@@ -85,6 +85,6 @@ export class BackupCopy {
     this.size = copied.value.size;
     this.digest = copied.value.digest;
     this.records = copied.value.records;
-    return checkRevision(this.#reader, copied.value);
+    return checkHeadRevisionMatchesData(this.#reader, copied.value);
   }
 }

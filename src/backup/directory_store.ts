@@ -3,15 +3,15 @@
 import {
   type BackgroundFile,
   DiskError,
-  HangError,
-  OutsideFiles,
-  type OutsidePorts,
+  FileTimeoutError,
   printableText,
+  TimeLimitedFiles,
+  type TimeLimitedFilesPorts,
 } from "../base/mod.ts";
-import { awaitedLater, BulkWriter } from "../storage/mod.ts";
+import { BulkWriter, suppressUnhandledRejection } from "../storage/mod.ts";
 import {
+  BACKUP_CLEANUP_TIMEOUT_MS,
   type BackupStore,
-  CLEANUP_MS,
   discardAfterError,
   type StoredFile,
   StoreError,
@@ -22,21 +22,21 @@ import {
 const READ_BYTES = 1024 * 1024;
 /** The time limit for reading a pipe is long, because the program that writes to it may be slow. */
 const PIPE_TIMEOUT_MS = 24 * 3_600_000;
-const INTERRUPTED_TIMEOUT_MS = CLEANUP_MS - 500;
+const INTERRUPTED_TIMEOUT_MS = BACKUP_CLEANUP_TIMEOUT_MS - 500;
 
 export class DirectoryStore implements BackupStore {
   readonly location: string;
-  readonly #files: OutsideFiles;
+  readonly #files: TimeLimitedFiles;
   /** The file access for reading. Its time limit is longer if the source may be a pipe. */
-  readonly #sources: OutsideFiles;
+  readonly #sources: TimeLimitedFiles;
   /** The path of the directory with a final slash, or empty for the current directory. */
   readonly #prefix: string;
 
   /** An empty `directory` means the current directory. */
-  constructor(ports: OutsidePorts, directory: string, { mayReadPipes = false } = {}) {
+  constructor(ports: TimeLimitedFilesPorts, directory: string, { mayReadPipes = false } = {}) {
     this.location = directory || ".";
-    this.#files = new OutsideFiles(ports);
-    this.#sources = mayReadPipes ? new OutsideFiles(ports, PIPE_TIMEOUT_MS) : this.#files;
+    this.#files = new TimeLimitedFiles(ports);
+    this.#sources = mayReadPipes ? new TimeLimitedFiles(ports, PIPE_TIMEOUT_MS) : this.#files;
     this.#prefix = directory === "" ? "" : directory.replace(/\/*$/, "/");
   }
 
@@ -80,7 +80,7 @@ export class DirectoryStore implements BackupStore {
     try {
       await guard(what, async () => {
         const file = await this.#files.open(temporary, "create").catch((error) => {
-          if (error instanceof HangError) written = temporary;
+          if (error instanceof FileTimeoutError) written = temporary;
           throw error;
         });
         written = temporary;
@@ -122,7 +122,9 @@ export class DirectoryStore implements BackupStore {
     try {
       await this.#files.remove(path);
     } catch (error) {
-      if (error instanceof HangError) error.ended.then(() => this.#discard(path)).catch(() => {});
+      if (error instanceof FileTimeoutError) {
+        error.ended.then(() => this.#discard(path)).catch(() => {});
+      }
       throw error;
     }
   }
@@ -133,7 +135,7 @@ export class DirectoryStore implements BackupStore {
   }
 }
 
-function storedFile(files: OutsideFiles, path: string): StoredFile {
+function storedFile(files: TimeLimitedFiles, path: string): StoredFile {
   const what = `cannot read ${path}`;
   let opening: Promise<BackgroundFile> | undefined;
   // The file is opened only once, because a pipe cannot be opened again.
@@ -157,7 +159,8 @@ async function* chunksOf(
   file: BackgroundFile,
   what: string,
 ): AsyncGenerator<Uint8Array, void, void> {
-  const read = (offset: number) => awaitedLater(guard(what, () => file.readAt(offset, READ_BYTES)));
+  const read = (offset: number) =>
+    suppressUnhandledRejection(guard(what, () => file.readAt(offset, READ_BYTES)));
   let next = read(0);
   try {
     for (let offset = READ_BYTES;; offset += READ_BYTES) {

@@ -43,7 +43,7 @@ export async function loadBackup(
     const state = await loadSnapshotData(reader, options);
     if (!state.ok) return state;
     const { head, sizeBytes } = reader;
-    const fault = checkRevision(reader, state.value);
+    const fault = checkHeadRevisionMatchesData(reader, state.value);
     return fault === undefined ? ok({ head, sizeBytes, state: state.value }) : err(fault);
   }, options.hash);
 }
@@ -62,7 +62,7 @@ export async function checkBackup(
     const { head, sizeBytes } = reader;
     const { size, recordSource: records } = summary.value;
     const digest = summary.value.digest();
-    const fault = checkRevision(reader, summary.value);
+    const fault = checkHeadRevisionMatchesData(reader, summary.value);
     return fault === undefined ? ok({ head, sizeBytes, size, digest, records }) : err(fault);
   }, options.hash);
 }
@@ -86,7 +86,7 @@ export async function readBackup<T>(
   });
 }
 
-export function checkRevision(
+export function checkHeadRevisionMatchesData(
   { head }: BackupReader,
   { applied }: { readonly applied: number },
 ): string | undefined {

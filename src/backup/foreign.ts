@@ -4,14 +4,14 @@ import { type Hash, utf8 } from "../base/mod.ts";
 import { type Item, type Lease, type SnapshotDataHead, SnapshotDataWriter } from "../kv/mod.ts";
 import { SnapshotStream } from "../storage/mod.ts";
 
-export type ForeignData = SnapshotDataHead & {
+export type ImportedDatabase = SnapshotDataHead & {
   /** A text that identifies the source database. The backup's cluster id is derived from it. */
   readonly source: string;
   /** The data of the source database. An error that this iterable throws cancels the backup. */
-  readonly parts: AsyncIterable<ForeignPart>;
+  readonly parts: AsyncIterable<ImportedDataBatch>;
 };
 
-export type ForeignPart = {
+export type ImportedDataBatch = {
   /** The leases that no earlier part had. */
   readonly leases: readonly Lease[];
   readonly items: readonly (readonly [key: Uint8Array, item: Item])[];
@@ -20,9 +20,9 @@ export type ForeignPart = {
 const ID_BYTES = 16;
 
 /** Yields the bytes of the backup file. Each chunk is valid until the next one is requested. */
-export async function* encodeForeignBackup(
+export async function* encodeImportAsBackup(
   hash: Hash,
-  data: ForeignData,
+  data: ImportedDatabase,
 ): AsyncGenerator<Uint8Array, void, undefined> {
   const snapshotData = new SnapshotDataWriter(hash);
   const file = new SnapshotStream(hash);

@@ -13,20 +13,20 @@ import {
   pathInStore,
   tryStore,
 } from "./file.ts";
-import { type BackupName, backupName, clusterInName, parseBackupName } from "./name.ts";
+import { type BackupName, backupName, parseBackupName, sanitiseClusterName } from "./name.ts";
 import { expiredBackups, type RetentionPeriods } from "./retention.ts";
 import { saveBackup } from "./save.ts";
 import { type BackupStore, TEMP_SUFFIX } from "./store.ts";
 
 /** What `keva.toml` says about scheduled backups. */
-export type BackupPlan = {
+export type ScheduledBackupSettings = {
   readonly store: BackupStore;
   readonly everyMs: number;
   readonly keep: RetentionPeriods;
 };
 
-export type KeeperOptions = {
-  readonly plan: BackupPlan;
+export type BackupManagerOptions = {
+  readonly plan: ScheduledBackupSettings;
   readonly hash: Hash;
   readonly log: Log;
   readonly cluster: string;
@@ -47,13 +47,13 @@ export type StoredBackup = Pick<BackupName, "atMs" | "revision"> & {
 /** The age at which an unfinished backup counts as left by a killed process, and is deleted. */
 const ABANDONED_MS = 24 * 3_600_000;
 
-export class BackupKeeper {
-  readonly #options: KeeperOptions;
+export class ScheduledBackupManager {
+  readonly #options: BackupManagerOptions;
   /** Caches whether a backup of version 0.1.0, whose name does not tell, is this cluster's. */
   readonly #isOwnByContent = new Map<string, boolean>();
   #hasReportedOthers = false;
 
-  constructor(options: KeeperOptions) {
+  constructor(options: BackupManagerOptions) {
     this.#options = options;
   }
 
@@ -124,7 +124,7 @@ export class BackupKeeper {
     const others: string[] = [];
     for (const file of names) {
       const name = parseBackupName(file);
-      if (name?.cluster !== clusterInName(this.#options.cluster)) continue;
+      if (name?.cluster !== sanitiseClusterName(this.#options.cluster)) continue;
       const isShared = this.#isNamedAfter(sharedId, file);
       if (isShared && nowMs - name.atMs <= keep.allMs) continue;
       if (isShared && !known.has(file)) {
@@ -172,7 +172,7 @@ export class BackupKeeper {
 
   #isNamedAfter(id: string, file: string): boolean {
     const name = parseBackupName(file);
-    return name?.cluster === clusterInName(this.#options.cluster) && id.startsWith(name.id);
+    return name?.cluster === sanitiseClusterName(this.#options.cluster) && id.startsWith(name.id);
   }
 
   /** Whether `name` is the unfinished file of a process that was killed. */

@@ -8,7 +8,7 @@
  * May import: base, kv, storage.
  */
 
-export { BackupCopy, readBackupEnd, type RestorableBackup } from "./copy.ts";
+export { BackupToSnapshotConverter, readBackupTrailer, type RestorableBackup } from "./copy.ts";
 export {
   type BackupFault,
   checkBackup,
@@ -20,12 +20,21 @@ export {
   pathInStore,
   readBackup,
 } from "./file.ts";
-export { encodeForeignBackup, type ForeignData, type ForeignPart } from "./foreign.ts";
-export { BackupKeeper, type BackupPlan, type StoredBackup } from "./keeper.ts";
+export { encodeImportAsBackup, type ImportedDatabase, type ImportedDataBatch } from "./foreign.ts";
+export {
+  ScheduledBackupManager,
+  type ScheduledBackupSettings,
+  type StoredBackup,
+} from "./keeper.ts";
 export { BACKUP_SUFFIX, backupName } from "./name.ts";
 export { openStore, splitLocation } from "./open.ts";
 export type { S3Environment } from "./s3_access.ts";
 export { saveBackup } from "./save.ts";
 export { Spool } from "./spool.ts";
-export { type BackupStore, CLEANUP_MS, type StoredFile, StoreError } from "./store.ts";
+export {
+  BACKUP_CLEANUP_TIMEOUT_MS,
+  type BackupStore,
+  type StoredFile,
+  StoreError,
+} from "./store.ts";
 export { type Gunzip, unpackBackup } from "./unpack.ts";

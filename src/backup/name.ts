@@ -21,7 +21,7 @@ const DAY_MS = 86_400_000;
 
 export function backupName({ cluster, id, revision, atMs }: BackupName): string {
   const digits = String(revision).padStart(16, "0");
-  return `${clusterInName(cluster)}-${id.slice(0, ID_LENGTH)}-${digits}-${
+  return `${sanitiseClusterName(cluster)}-${id.slice(0, ID_LENGTH)}-${digits}-${
     compactUtcTime(atMs)
   }${BACKUP_SUFFIX}`;
 }
@@ -36,7 +36,7 @@ export function parseBackupName(name: string): BackupName | null {
 }
 
 /** Replaces the characters of a cluster name that a file name cannot have. */
-export function clusterInName(cluster: string): string {
+export function sanitiseClusterName(cluster: string): string {
   return cluster.replace(/[^\w.-]/g, "_");
 }
 

@@ -5,10 +5,10 @@ import {
   type Clock,
   type Disk,
   type Hash,
-  OutsideFiles,
+  TimeLimitedFiles,
 } from "../base/mod.ts";
 import { DirectoryStore } from "./directory_store.ts";
-import { s3Access, type S3Environment, type S3Settings } from "./s3_access.ts";
+import { resolveS3ConnectionConfig, type S3Environment, type S3Settings } from "./s3_access.ts";
 import { S3Store } from "./s3_store.ts";
 import type { BackupStore } from "./store.ts";
 
@@ -26,9 +26,15 @@ export function openStore(
 ): BackupStore {
   if (location.kind === "path") return new DirectoryStore(ports, location.path, { mayReadPipes });
   const { bucket, key: prefix } = location;
-  const sources = { settings, outside, files: new OutsideFiles(ports) };
+  const sources = { settings, outside, files: new TimeLimitedFiles(ports) };
   const { clock, hash } = ports;
-  return new S3Store({ bucket, prefix, clock, hash, access: () => s3Access(sources) });
+  return new S3Store({
+    bucket,
+    prefix,
+    clock,
+    hash,
+    access: () => resolveS3ConnectionConfig(sources),
+  });
 }
 
 /** Splits the location of a file into its directory or bucket prefix, and its name. */

@@ -5,25 +5,29 @@
  */
 
 import {
-  type Addressing,
-  ADDRESSINGS,
   decodeTextFile,
   DiskError,
-  type OutsideFiles,
-  parseStoreUrl,
+  parseS3EndpointUrl,
   printableText,
   type Result,
+  S3_ADDRESSING_STYLES,
+  S3_URL_REQUIREMENT_TEXT,
+  type S3AddressingStyle,
   Secret,
-  STORE_URL_RULE,
+  type TimeLimitedFiles,
 } from "../base/mod.ts";
 import type { BucketUrlOptions } from "./s3_address.ts";
-import { configProfile, credentialsProfile, type ProfileValues } from "./s3_profile.ts";
+import {
+  parseAwsConfigProfile,
+  parseAwsCredentialsProfile,
+  type ProfileValues,
+} from "./s3_profile.ts";
 import { StoreError } from "./store.ts";
 
 export type S3Settings = {
   readonly endpoint?: string | undefined;
   readonly region?: string | undefined;
-  readonly addressing?: Addressing | undefined;
+  readonly addressing?: S3AddressingStyle | undefined;
   /** The path of a file in the format of `~/.aws/credentials`. */
   readonly credentials?: string | undefined;
 };
@@ -42,10 +46,10 @@ export type S3Environment = {
   readonly home?: string | undefined;
 };
 
-export type AccessSources = {
+export type S3ConfigSources = {
   readonly settings: S3Settings;
   readonly outside: S3Environment;
-  readonly files: OutsideFiles;
+  readonly files: TimeLimitedFiles;
 };
 
 export type Credentials = {
@@ -56,7 +60,7 @@ export type Credentials = {
   readonly source: string;
 };
 
-export type S3Access = BucketUrlOptions & {
+export type S3ConnectionConfig = BucketUrlOptions & {
   readonly credentials: Credentials;
   readonly web: WebFetch;
 };
@@ -73,7 +77,9 @@ const KEY_NAMES = ["aws_access_key_id", "aws_secret_access_key"];
 const UNSUPPORTED = ["role_arn", "sso_session", "sso_start_url", "credential_process"];
 
 /** Finds address and credentials. Each call rereads the files, because credentials expire. */
-export async function s3Access(sources: AccessSources): Promise<S3Access> {
+export async function resolveS3ConnectionConfig(
+  sources: S3ConfigSources,
+): Promise<S3ConnectionConfig> {
   const { settings, outside: { variables } } = sources;
   const isConsulted = isProfileMeant(sources);
   const config = isConsulted ? await configOf(sources) : undefined;
@@ -116,8 +122,8 @@ function mustBe({ name, text }: Given, allowed: string): StoreError {
 
 function endpointOf(given: Given | undefined): string | undefined {
   if (given === undefined) return undefined;
-  const endpoint = parseStoreUrl(given.text);
-  if (endpoint === null) throw mustBe(given, STORE_URL_RULE);
+  const endpoint = parseS3EndpointUrl(given.text);
+  if (endpoint === null) throw mustBe(given, S3_URL_REQUIREMENT_TEXT);
   return endpoint;
 }
 
@@ -129,14 +135,14 @@ function regionOf(given: Given | undefined, endpoint: string | undefined): strin
   return endpoint === undefined ? given.text.toLowerCase() : given.text;
 }
 
-function addressingOf(given: Given | undefined): Addressing {
+function addressingOf(given: Given | undefined): S3AddressingStyle {
   if (given === undefined) return "auto";
-  const addressing = ADDRESSINGS.find((one) => one === given.text.toLowerCase());
-  if (addressing === undefined) throw mustBe(given, `one of ${ADDRESSINGS.join(", ")}`);
+  const addressing = S3_ADDRESSING_STYLES.find((one) => one === given.text.toLowerCase());
+  if (addressing === undefined) throw mustBe(given, `one of ${S3_ADDRESSING_STYLES.join(", ")}`);
   return addressing;
 }
 
-async function webOf(sources: AccessSources, bundle: Given | undefined): Promise<WebFetch> {
+async function webOf(sources: S3ConfigSources, bundle: Given | undefined): Promise<WebFetch> {
   const { web, webTrusting } = sources.outside;
   if (bundle === undefined || webTrusting === undefined) return web;
   const path = expanded(sources, bundle.text);
@@ -150,21 +156,21 @@ async function webOf(sources: AccessSources, bundle: Given | undefined): Promise
  * Whether values should be taken from a profile. If endpoint and credentials are given, the default
  * profile is probably about another store, and its region would be wrong for this one.
  */
-function isProfileMeant({ settings, outside: { variables } }: AccessSources): boolean {
+function isProfileMeant({ settings, outside: { variables } }: S3ConfigSources): boolean {
   const has = (...names: string[]) => names.some((name) => variables[name] !== undefined);
   const hasEndpoint = !!settings.endpoint || has("AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL");
   const hasKeys = !!settings.credentials || has("AWS_ACCESS_KEY_ID", "AWS_SHARED_CREDENTIALS_FILE");
   return has("AWS_PROFILE", "AWS_CONFIG_FILE") || !hasEndpoint || !hasKeys;
 }
 
-async function configOf(sources: AccessSources): Promise<Profile | undefined> {
+async function configOf(sources: S3ConfigSources): Promise<Profile | undefined> {
   const named = sources.outside.variables["AWS_CONFIG_FILE"];
   const path = named === undefined ? inHome(sources, "config") : expanded(sources, named);
   if (path === undefined) return undefined;
   const what = `the profiles in ${path}`;
   const text = await readText(sources, { path, what, isOptional: true });
   const name = profileName(sources);
-  return { path, name, values: configProfile(text, name) };
+  return { path, name, values: parseAwsConfigProfile(text, name) };
 }
 
 /**
@@ -172,7 +178,7 @@ async function configOf(sources: AccessSources): Promise<Profile | undefined> {
  * may have other values.
  */
 async function credentialsOf(
-  sources: AccessSources,
+  sources: S3ConfigSources,
   config: Profile | undefined,
 ): Promise<{ readonly value: Credentials; readonly profile?: Profile | undefined }> {
   const { settings, outside: { variables } } = sources;
@@ -197,7 +203,7 @@ async function credentialsOf(
 }
 
 function whyNone(
-  { outside: { variables } }: AccessSources,
+  { outside: { variables } }: S3ConfigSources,
   [shared, config]: readonly (Profile | undefined)[],
 ): string {
   for (const profile of [shared, config]) {
@@ -221,10 +227,13 @@ function refuse(reason: string): never {
   throw new StoreError(reason);
 }
 
-async function credentialsFile(sources: AccessSources, file: Omit<File, "what">): Promise<Profile> {
+async function credentialsFile(
+  sources: S3ConfigSources,
+  file: Omit<File, "what">,
+): Promise<Profile> {
   const what = `the credentials for the store in ${file.path}`;
   const name = profileName(sources);
-  const values = credentialsProfile(await readText(sources, { ...file, what }), name);
+  const values = parseAwsCredentialsProfile(await readText(sources, { ...file, what }), name);
   return { path: file.path, name, values };
 }
 
@@ -251,16 +260,16 @@ function credentialsIn(
   };
 }
 
-function profileName({ outside: { variables } }: AccessSources): string {
+function profileName({ outside: { variables } }: S3ConfigSources): string {
   return variables["AWS_PROFILE"] ?? "default";
 }
 
-function inHome({ outside: { home } }: AccessSources, name: string): string | undefined {
+function inHome({ outside: { home } }: S3ConfigSources, name: string): string | undefined {
   return home === undefined ? undefined : `${home}/.aws/${name}`;
 }
 
 /** Expands `~`, because paths from systemd, Docker or a profile have not passed through a shell. */
-function expanded({ outside: { home } }: AccessSources, path: string): string {
+function expanded({ outside: { home } }: S3ConfigSources, path: string): string {
   return home !== undefined && path.startsWith("~/") ? home + path.slice(1) : path;
 }
 
@@ -272,7 +281,7 @@ type File = {
   readonly isOptional?: boolean;
 };
 
-async function readText({ files }: AccessSources, file: File): Promise<string> {
+async function readText({ files }: S3ConfigSources, file: File): Promise<string> {
   const unusable = (reason: string) =>
     refuse(`${printableText(file.what)} cannot be used: ${reason}`);
   try {

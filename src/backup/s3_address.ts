@@ -1,12 +1,12 @@
 /** The URL of a bucket, at Amazon's store or at another one. */
 
-import type { Addressing } from "../base/mod.ts";
+import type { S3AddressingStyle } from "../base/mod.ts";
 
 export type BucketUrlOptions = {
   /** The URL of the store. The default is Amazon S3 in the region. */
   readonly endpoint?: string | undefined;
   readonly region: string;
-  readonly addressing: Addressing;
+  readonly addressing: S3AddressingStyle;
 };
 
 /** The prefixes of Amazon's regions that have a domain other than amazonaws.com. */

@@ -12,16 +12,16 @@ import {
   unlessAborted,
 } from "../base/mod.ts";
 import { compactUtcTime } from "./name.ts";
-import type { Credentials, S3Access } from "./s3_access.ts";
+import type { Credentials, S3ConnectionConfig } from "./s3_access.ts";
 import { bucketUrl } from "./s3_address.ts";
 import { connectionFailure, responseFailure, S3Failure } from "./s3_failure.ts";
-import { parseDocument, textOf } from "./s3_xml.ts";
-import { CLEANUP_MS } from "./store.ts";
+import { childElementText, parseDocument } from "./s3_xml.ts";
+import { BACKUP_CLEANUP_TIMEOUT_MS } from "./store.ts";
 
 export type S3ClientOptions = {
   readonly bucket: string;
   /** Reads the address and the credentials of the store. Rejects with {@link StoreError}. */
-  readonly access: () => Promise<S3Access>;
+  readonly access: () => Promise<S3ConnectionConfig>;
   readonly clock: Clock;
   readonly hash: Hash;
   /** Aborts all requests. The reason of the signal must be a {@link StoreError}. */
@@ -39,7 +39,10 @@ export type S3Request = {
   readonly expected?: readonly string[];
   /** The size limit for the response. The default is enough for a list of files. */
   readonly bytesMax?: number;
-  /** If true, the request may go on for {@link CLEANUP_MS} after the client was aborted. */
+  /**
+   * If true, the request may go on for {@link BACKUP_CLEANUP_TIMEOUT_MS} after the client was
+   * aborted.
+   */
   readonly isForCleanup?: boolean;
   /** Called after each failed attempt that the store may carry out nevertheless. */
   readonly onDoubt?: () => void;
@@ -67,14 +70,14 @@ export class S3Client {
   /** The address of the store, for messages. */
   readonly host: string;
   readonly #options: S3ClientOptions;
-  readonly #access: S3Access;
+  readonly #access: S3ConnectionConfig;
   /** The URL of the bucket, without a slash at its end. */
   readonly #base: string;
   #credentials: Credentials;
   /** The deadline for requests that clean up. It is set when the client is aborted. */
   #deadlineAt: number | undefined;
 
-  private constructor(options: S3ClientOptions, access: S3Access) {
+  private constructor(options: S3ClientOptions, access: S3ConnectionConfig) {
     this.#options = options;
     this.#access = access;
     this.#credentials = access.credentials;
@@ -94,7 +97,7 @@ export class S3Client {
     const ending = new AbortController();
     let timer: Timer | undefined;
     const limit = () => {
-      this.#deadlineAt ??= clock.now() + CLEANUP_MS;
+      this.#deadlineAt ??= clock.now() + BACKUP_CLEANUP_TIMEOUT_MS;
       const late = new S3Failure(`${this.host} did not answer in time`, { isInDoubt: true });
       timer = clock.after(Math.max(0, this.#deadlineAt - clock.now()), () => ending.abort(late));
     };
@@ -200,13 +203,13 @@ export class S3Client {
     const mayBeError = status !== PARTIAL && body.length <= ERROR_BYTES_MAX;
     const error = mayBeError ? parseDocument(body, "Error") : null;
     if (status < 300 && error === null) return { headers, body, code: "" };
-    const code = textOf(error, "Code").trim();
+    const code = childElementText(error, "Code").trim();
     if (request.expected?.includes(code)) return { headers, body, code };
     const answer = {
       status,
       code,
-      message: textOf(error, "Message"),
-      region: headers.get("x-amz-bucket-region") ?? textOf(error, "Region"),
+      message: childElementText(error, "Message"),
+      region: headers.get("x-amz-bucket-region") ?? childElementText(error, "Region"),
     };
     throw responseFailure(answer, {
       host: this.host,

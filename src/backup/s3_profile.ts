@@ -4,12 +4,12 @@
 export type ProfileValues = ReadonlyMap<string, string>;
 
 /** Reads a profile of a credentials file. Lines above the first heading apply to all profiles. */
-export function credentialsProfile(text: string, profile: string): ProfileValues {
+export function parseAwsCredentialsProfile(text: string, profile: string): ProfileValues {
   return sectionOf(text, ["", profile]);
 }
 
 /** Reads a profile of a config file, including the `[services NAME]` section that it refers to. */
-export function configProfile(text: string, profile: string): ProfileValues {
+export function parseAwsConfigProfile(text: string, profile: string): ProfileValues {
   const own = sectionOf(text, [`profile ${profile}`, ...profile === "default" ? [profile] : []]);
   const services = own.get("services");
   if (services === undefined) return own;

@@ -6,7 +6,7 @@
 import { EMPTY, printableText } from "../base/mod.ts";
 import { S3Client, type S3ClientOptions } from "./s3_client.ts";
 import { Upload } from "./s3_upload.ts";
-import { childrenOf, parseDocument, textOf } from "./s3_xml.ts";
+import { childElementText, childrenOf, parseDocument } from "./s3_xml.ts";
 import {
   type BackupStore,
   discardAfterError,
@@ -149,12 +149,12 @@ type Page = {
 function pageOf(body: Uint8Array): Page | null {
   const list = parseDocument(body, "ListBucketResult");
   if (list === null) return null;
-  const isEncoded = textOf(list, "EncodingType").trim() === "url";
-  const keys = childrenOf(list, "Contents").map((file) => textOf(file, "Key"))
+  const isEncoded = childElementText(list, "EncodingType").trim() === "url";
+  const keys = childrenOf(list, "Contents").map((file) => childElementText(file, "Key"))
     .map((key) => isEncoded ? new URLSearchParams(`=${key}`).get("") ?? key : key);
-  const truncated = textOf(list, "IsTruncated").trim().toLowerCase();
+  const truncated = childElementText(list, "IsTruncated").trim().toLowerCase();
   // Some stores send an empty token on the last page, and some send none on earlier pages.
-  const token = textOf(list, "NextContinuationToken");
+  const token = childElementText(list, "NextContinuationToken");
   if (token.trim() !== "" && truncated !== "false") {
     return { keys, next: { "continuation-token": token } };
   }

@@ -6,7 +6,7 @@
 import { printableText } from "../base/mod.ts";
 import type { S3Client, S3Request, S3Response } from "./s3_client.ts";
 import { S3Failure } from "./s3_failure.ts";
-import { escapeXml, parseDocument, textOf } from "./s3_xml.ts";
+import { childElementText, escapeXml, parseDocument } from "./s3_xml.ts";
 import { StoreError } from "./store.ts";
 
 /** The smallest part that stores accept. Up to three copies of a part are in memory. */
@@ -63,7 +63,7 @@ export class Upload {
       isForCleanup: true,
       onDoubt: () => this.#isBeginInDoubt = true,
     });
-    const id = textOf(parseDocument(body, "InitiateMultipartUploadResult"), "UploadId");
+    const id = childElementText(parseDocument(body, "InitiateMultipartUploadResult"), "UploadId");
     if (id !== "") return id;
     this.#isBeginInDoubt = true;
     throw new StoreError(`${this.#client.host} does not begin an upload like an S3 store`);

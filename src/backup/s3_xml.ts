@@ -19,7 +19,7 @@ export function childrenOf(parent: XmlElement | null, name: string): XmlElement[
 }
 
 /** The text of the first child with this name. Empty if there is none. */
-export function textOf(parent: XmlElement | null, name: string): string {
+export function childElementText(parent: XmlElement | null, name: string): string {
   return childrenOf(parent, name)[0]?.text ?? "";
 }
 

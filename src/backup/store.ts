@@ -4,7 +4,7 @@
  * The time limit for removing an unfinished backup when the process stops. It is well below the 10
  * seconds after which Docker kills a container.
  */
-export const CLEANUP_MS = 3_000;
+export const BACKUP_CLEANUP_TIMEOUT_MS = 3_000;
 /** The suffix of a backup in a directory until it was read back and checked. */
 export const TEMP_SUFFIX = ".tmp";
 
@@ -26,7 +26,8 @@ export interface BackupStore {
   remove(name: string): Promise<void>;
   /**
    * Makes calls that wait for the store fail soon. What was written of a new file is still removed,
-   * for up to {@link CLEANUP_MS}. Without this method, calls end only between two chunks.
+   * for up to {@link BACKUP_CLEANUP_TIMEOUT_MS}. Without this method, calls end only between two
+   * chunks.
    */
   interrupt?(): void;
 }

@@ -70,27 +70,27 @@ export function parseAddress(
 }
 
 /** Where a node is reached. A host name stays a name, and is resolved for each connection. */
-export type Location = {
+export type NodeLocation = {
   readonly host: string;
   readonly peerPort: number;
   readonly userPort: number;
 };
 
-export function peerAddressOf({ host, peerPort }: Location): Address {
+export function peerAddressOf({ host, peerPort }: NodeLocation): Address {
   return { host, port: peerPort };
 }
 
 /** Formats a location as `host:peerPort,host:userPort`, the form that the command line takes. */
-export function locationText({ host, peerPort, userPort }: Location): string {
+export function locationText({ host, peerPort, userPort }: NodeLocation): string {
   return `${hostAndPort(host, peerPort)},${hostAndPort(host, userPort)}`;
 }
 
-export function isSameLocation(one: Location, other: Location): boolean {
+export function isSameLocation(one: NodeLocation, other: NodeLocation): boolean {
   return locationText(one).toLowerCase() === locationText(other).toLowerCase();
 }
 
 /** The reverse of {@link locationText}. The second host may be left out. */
-export function parseLocation(text: string): Result<Location, string> {
+export function parseLocation(text: string): Result<NodeLocation, string> {
   const [first = "", second = "", ...more] = text.split(",");
   const peer = parseAddress(first);
   const isPort = peer !== null && /^\s*\d+\s*$/.test(second);

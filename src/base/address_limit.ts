@@ -2,14 +2,14 @@
 
 import { assert } from "./assert.ts";
 
-export type AddressLimitOptions = { readonly max: number; readonly perAddressMax: number };
+export type ConnectionLimiterOptions = { readonly max: number; readonly perAddressMax: number };
 
-export class AddressLimit {
-  readonly #options: AddressLimitOptions;
+export class ConnectionLimiter {
+  readonly #options: ConnectionLimiterOptions;
   readonly #perAddress = new Map<string, number>();
   #total = 0;
 
-  constructor(options: AddressLimitOptions) {
+  constructor(options: ConnectionLimiterOptions) {
     this.#options = options;
   }
 

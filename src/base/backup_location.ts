@@ -38,13 +38,13 @@ export function parseBackupLocation(text: string): Result<BackupLocation, string
 }
 
 /** Where the name of the bucket is in a request: in the path, or in the host (`virtual`). */
-export const ADDRESSINGS = ["auto", "path", "virtual"] as const;
-export type Addressing = typeof ADDRESSINGS[number];
+export const S3_ADDRESSING_STYLES = ["auto", "path", "virtual"] as const;
+export type S3AddressingStyle = typeof S3_ADDRESSING_STYLES[number];
 
-export const STORE_URL_RULE = "http:// or https:// with a host";
+export const S3_URL_REQUIREMENT_TEXT = "http:// or https:// with a host";
 
 /** Returns the URL of an S3 store without a trailing slash, or null if `text` is not valid. */
-export function parseStoreUrl(text: string): string | null {
+export function parseS3EndpointUrl(text: string): string | null {
   const url = URL.parse(text);
   const isPlain = url !== null && /^https?:$/.test(url.protocol) && url.username === "" &&
     url.search === "" && url.hash === "";

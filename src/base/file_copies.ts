@@ -5,7 +5,7 @@
 
 import { assert } from "./assert.ts";
 import { limits } from "./limits.ts";
-import { HangError, OutsideFiles, type OutsidePorts } from "./outside_files.ts";
+import { FileTimeoutError, TimeLimitedFiles, type TimeLimitedFilesPorts } from "./outside_files.ts";
 import { type Disk, DiskError, type FilePermissions, type Log } from "./ports.ts";
 
 export type FileReader = Pick<Disk, "read" | "permissions">;
@@ -25,7 +25,7 @@ type Copy = { readonly bytes: Uint8Array; readonly permissions: FilePermissions 
 const TIMEOUT_MS = 3_000;
 
 export class FileCopies implements FileReader {
-  readonly #outside: OutsideFiles;
+  readonly #outside: TimeLimitedFiles;
   readonly #files: () => readonly CopiedFile[];
   #copies = new Map<string, Copy | DiskError>();
   #running = Promise.resolve();
@@ -33,14 +33,14 @@ export class FileCopies implements FileReader {
   #next: Promise<void> | null = null;
   #again: (() => void) | null = null;
 
-  constructor(ports: OutsidePorts, files: () => readonly CopiedFile[]) {
-    this.#outside = new OutsideFiles(ports, TIMEOUT_MS);
+  constructor(ports: TimeLimitedFilesPorts, files: () => readonly CopiedFile[]) {
+    this.#outside = new TimeLimitedFiles(ports, TIMEOUT_MS);
     this.#files = files;
   }
 
   /** The error of a file whose read timed out in the last refresh, if there is one. */
-  get hang(): HangError | undefined {
-    return this.#copies.values().find((copy) => copy instanceof HangError);
+  get hang(): FileTimeoutError | undefined {
+    return this.#copies.values().find((copy) => copy instanceof FileTimeoutError);
   }
 
   async refresh(again?: () => void): Promise<void> {

@@ -18,7 +18,10 @@ export type HealthReport = {
 };
 
 /** A member and its status. The status is absent if the member did not answer. */
-export type ReportedMember = { readonly id: string; readonly status?: HealthReport | undefined };
+export type MemberWithHealthReport = {
+  readonly id: string;
+  readonly status?: HealthReport | undefined;
+};
 
 export type HealthProblem = {
   readonly kind:
@@ -39,8 +42,8 @@ export type HealthProblem = {
  * `leader` is given.
  */
 export function healthProblemOf(
-  { id, status }: ReportedMember,
-  leader: ReportedMember | undefined,
+  { id, status }: MemberWithHealthReport,
+  leader: MemberWithHealthReport | undefined,
 ): HealthProblem | null {
   if (status === undefined) return { kind: "unreachable", text: "cannot be reached" };
   const { outage } = status;
@@ -58,7 +61,10 @@ export function healthProblemOf(
 }
 
 /** Whether clients should use a member: it is healthy, or its only problem is a full disk. */
-export function servesClients(member: ReportedMember, leader: ReportedMember | undefined): boolean {
+export function servesClients(
+  member: MemberWithHealthReport,
+  leader: MemberWithHealthReport | undefined,
+): boolean {
   const problem = healthProblemOf(member, leader);
   return problem === null || problem.kind === "diskFull";
 }
@@ -67,7 +73,9 @@ export function servesClients(member: ReportedMember, leader: ReportedMember | u
  * Finds the leader with the highest term. A leader that did not answer still counts if a member
  * that is connected to it names it as leader.
  */
-export function leaderAmong<T extends ReportedMember>(members: readonly T[]): T | undefined {
+export function leaderAmong<T extends MemberWithHealthReport>(
+  members: readonly T[],
+): T | undefined {
   let newest: { readonly leader: T; readonly term: number } | undefined;
   for (const member of members) {
     const { status } = member;
@@ -84,13 +92,13 @@ export function leaderAmong<T extends ReportedMember>(members: readonly T[]): T 
 }
 
 /** Whether either member reports that messages to or from the other one do not get through. */
-export function isLinkBroken(one: ReportedMember, other: ReportedMember): boolean {
-  const misses = ({ status }: ReportedMember, { id }: ReportedMember) =>
+export function isLinkBroken(one: MemberWithHealthReport, other: MemberWithHealthReport): boolean {
+  const misses = ({ status }: MemberWithHealthReport, { id }: MemberWithHealthReport) =>
     status?.linked?.includes(id) === false || status?.unheard?.includes(id) === true;
   return one.id !== other.id && (misses(one, other) || misses(other, one));
 }
 
-function isCutOff(member: ReportedMember, leader: ReportedMember): boolean {
+function isCutOff(member: MemberWithHealthReport, leader: MemberWithHealthReport): boolean {
   if (member.id === leader.id) return false;
   const isDeposed = member.status?.role === "leader";
   return isDeposed || member.status?.leader === null || isLinkBroken(member, leader);

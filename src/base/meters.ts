@@ -5,7 +5,7 @@
 
 import { assert } from "./assert.ts";
 
-export type Distribution = {
+export type HistogramSnapshot = {
   /** The inclusive upper bound of each bucket. One more bucket holds the values above the last. */
   readonly bounds: readonly number[];
   /** The number of values in each bucket, one more than there are bounds. */
@@ -53,7 +53,7 @@ export class Histogram {
     this.#sum += value;
   }
 
-  snapshot(): Distribution {
+  snapshot(): HistogramSnapshot {
     return { bounds: this.#bounds, counts: this.#counts.slice(), sum: this.#sum };
   }
 }
@@ -61,8 +61,8 @@ export class Histogram {
 /** The recent part of a histogram: the values of the current period and of the one before. */
 export class RecentHistogram {
   readonly #histogram: Histogram;
-  #periodStart: Distribution;
-  #previousStart: Distribution;
+  #periodStart: HistogramSnapshot;
+  #previousStart: HistogramSnapshot;
 
   constructor(histogram: Histogram) {
     this.#histogram = histogram;
@@ -85,7 +85,7 @@ export class RecentHistogram {
   }
 }
 
-type Buckets = Pick<Distribution, "bounds" | "counts">;
+type Buckets = Pick<HistogramSnapshot, "bounds" | "counts">;
 
 export function totalCount({ counts }: Pick<Buckets, "counts">): number {
   return counts.reduce((sum, count) => sum + count, 0);

@@ -3,7 +3,7 @@
  * a network share that hangs, so no call blocks, and each one ends after a time limit.
  *
  * The operating system cannot cancel a call that hangs. Until that call has ended, all further
- * calls on the same `OutsideFiles` fail at once, so that they do not pile up. So each component
+ * calls on the same `TimeLimitedFiles` fail at once, so that they do not pile up. So each component
  * creates one instance of its own, and keeps it.
  *
  * The real disk runs the calls on separate threads (`platform/disk/file_threads.ts`). In tests,
@@ -22,7 +22,7 @@ import {
 } from "./ports.ts";
 
 /** A call did not end in time. It may still take effect. */
-export class HangError extends DiskError {
+export class FileTimeoutError extends DiskError {
   /** Resolves when the call that hangs has ended. */
   readonly ended: Promise<void>;
 
@@ -32,24 +32,27 @@ export class HangError extends DiskError {
   }
 }
 
-export type OutsidePorts = { readonly disk: Disk; readonly clock: Pick<Clock, "after"> };
+export type TimeLimitedFilesPorts = { readonly disk: Disk; readonly clock: Pick<Clock, "after"> };
 
 /** The default timeout: long enough for a disk to spin up, or a network share to be mounted. */
 const TIMEOUT_MS = 15_000;
 /** Sync and close get a longer timeout, because some file systems send all data only then. */
 const FLUSH_TIMEOUT_FACTOR = 8;
 
-/** File calls with a time limit. They reject with DiskError, or {@link HangError} on a timeout. */
-export class OutsideFiles implements BackgroundDisk {
+/**
+ * File calls with a time limit. They reject with DiskError, or {@link FileTimeoutError} on a
+ * timeout.
+ */
+export class TimeLimitedFiles implements BackgroundDisk {
   readonly #disk: BackgroundDisk;
-  readonly #clock: OutsidePorts["clock"];
+  readonly #clock: TimeLimitedFilesPorts["clock"];
   readonly #timeoutMs: number;
   #timeoutMsMax = Infinity;
   /** For each running call, a function that gives it another time limit. */
   readonly #running = new Set<(timeoutMs: number) => void>();
   #hanging: Promise<void> | null = null;
 
-  constructor({ disk, clock }: OutsidePorts, timeoutMs = TIMEOUT_MS) {
+  constructor({ disk, clock }: TimeLimitedFilesPorts, timeoutMs = TIMEOUT_MS) {
     this.#disk = disk.background ?? asBackground(disk);
     this.#clock = clock;
     this.#timeoutMs = timeoutMs;
@@ -117,7 +120,7 @@ export class OutsideFiles implements BackgroundDisk {
 
   #call<T>({ path, operation, isFlush }: Call, run: () => Promise<T>): Promise<T> {
     if (this.#hanging !== null) {
-      return Promise.reject(new HangError(path, operation, this.#hanging));
+      return Promise.reject(new FileTimeoutError(path, operation, this.#hanging));
     }
     return new Promise((resolve, reject) => {
       const answered = run().then(resolve, reject);
@@ -130,7 +133,7 @@ export class OutsideFiles implements BackgroundDisk {
         timers.push(this.#clock.after(Math.min(timeoutMs, this.#timeoutMsMax), () => {
           end();
           this.#hanging ??= answered.then(() => void (this.#hanging = null));
-          reject(new HangError(path, operation, this.#hanging));
+          reject(new FileTimeoutError(path, operation, this.#hanging));
         }));
       };
       limit(this.#timeoutMs * (isFlush ? FLUSH_TIMEOUT_FACTOR : 1));

@@ -168,8 +168,8 @@ export interface Disk {
   /** Identifies the file system that holds `path`. Absent if there is only one file system. */
   deviceOf?(path: string): number;
   /**
-   * Asynchronous file access, which only `OutsideFiles` uses, for paths outside the data directory.
-   * Absent if the synchronous methods can never hang.
+   * Asynchronous file access, which only `TimeLimitedFiles` uses, for paths outside the data
+   * directory. Absent if the synchronous methods can never hang.
    */
   readonly background?: BackgroundDisk;
 }
@@ -295,23 +295,23 @@ export interface Network {
   /** Looks up the SRV records of `name`. Absent on networks without names. */
   resolveService?(name: string): Promise<Address[]>;
   /** The IP addresses of this machine. Absent on simulated networks. */
-  ownAddresses?(): OwnAddress[];
+  ownAddresses?(): InterfaceAddress[];
 }
 
 /** An IP address of this machine, with the name of its network interface. */
-export type OwnAddress = { readonly host: string; readonly device: string };
+export type InterfaceAddress = { readonly host: string; readonly device: string };
 
 // --- TLS for clients --------------------------------------------------------------------------
 
 /** TLS 1.3 for clients, with certificates from a certificate authority. */
 export interface TlsNetwork {
   /** Validates the credentials. Returns the certificate's expiry, or why they are unusable. */
-  check(credentials: TlsCredentials): Result<Expiry, string>;
+  check(credentials: TlsCredentials): Result<CertificateExpiry, string>;
   /**
    * Lists why clients would refuse a server certificate, each reason with its remedy. The
    * certificate must have passed `check`, which also covers its expiry.
    */
-  faults?(certificate: string, use: CertificateUse): Promise<string[]>;
+  faults?(certificate: string, use: CertificateCheckContext): Promise<string[]>;
   /** Returns why `pem` is unusable as the CAs of client certificates, or null if it is usable. */
   checkAuthorities?(pem: string): string | null;
   /** Starts a TLS server. `options.credentials` must have passed `check`. */
@@ -333,7 +333,7 @@ export type TlsCredentials = {
   };
 };
 
-export type CertificateUse = {
+export type CertificateCheckContext = {
   /** The address of the server, and its other names. The certificate has to be for one of them. */
   readonly hosts: readonly [string, ...string[]];
   /** The current time, in milliseconds since 1970. */
@@ -341,14 +341,14 @@ export type CertificateUse = {
 };
 
 /** The TLS settings of a client. */
-export type TlsTrust = {
+export type TlsClientSettings = {
   /** The authorities that may sign the server's certificate, as PEM. */
   readonly authorities?: string | undefined;
   /** The client's own certificate, for servers that require one. */
   readonly own?: Pick<TlsCredentials, "certificate" | "privateKey"> | undefined;
 };
 
-export type Expiry = {
+export type CertificateExpiry = {
   /** The expiry time, in milliseconds since 1970. */
   readonly atMs: number;
   /** The expiry time in ISO 8601. */

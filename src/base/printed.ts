@@ -61,13 +61,13 @@ function withEscapes(text: string): string {
  * A whole value for a terminal. Lines and tabs are kept, and control characters are escaped, so
  * that a value cannot control the terminal. Values that are not UTF-8 are escaped byte by byte.
  */
-export function terminalText(value: Uint8Array): string {
+export function escapeForTerminal(value: Uint8Array): string {
   const text = fromUtf8(value);
   return text.ok ? text.value.replace(CONTROLS_TERMINAL, escape) : escaped(value);
 }
 
 /** The first `bytesMax` bytes of a value, followed by its size when there are more. */
-export function printedValue(value: Uint8Array, bytesMax = 64): string {
+export function escapedValuePreview(value: Uint8Array, bytesMax = 64): string {
   if (value.length <= bytesMax) return escaped(value);
   let end = bytesMax;
   while (end > bytesMax - 3 && isInsideCharacter(value[end] as number)) end--;
@@ -110,12 +110,12 @@ function isInsideCharacter(byte: number): boolean {
 }
 
 /** The id of a lease as 16 hexadecimal digits, as etcdctl prints it. */
-export function leaseText(id: bigint): string {
+export function formatLeaseId(id: bigint): string {
   return BigInt.asUintN(64, id).toString(16).padStart(16, "0");
 }
 
 /** Parses a lease id, also with capitals, `0x` or fewer digits. Returns null if not valid. */
-export function parseLeaseText(text: string): bigint | null {
+export function parseLeaseIdHex(text: string): bigint | null {
   const digits = /^(?:0x)?([0-9a-f]{1,16})$/i.exec(text)?.[1];
   return digits === undefined ? null : BigInt.asIntN(64, BigInt(`0x${digits}`));
 }

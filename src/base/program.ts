@@ -44,7 +44,7 @@ export type PrepareProgram = (
   options: { readonly command: readonly string[]; readonly graceMs: number },
 ) => Promise<Result<GuardedProgram, string>>;
 
-export type ProgramRun = {
+export type ProgramRunOptions = {
   /** Environment variables in addition to those of this process. */
   readonly variables: Readonly<Record<string, string>>;
   /** The program's standard input, which it need not read. Stdout and stderr are inherited. */
@@ -55,7 +55,7 @@ export type ProgramRun = {
 };
 
 /** Returns the exit code, or 128 plus the number of the signal that ended the program. */
-export type RunProgram = (run: ProgramRun) => Promise<Result<number, ProgramFailure>>;
+export type RunProgram = (run: ProgramRunOptions) => Promise<Result<number, ProgramFailure>>;
 
 /** Returns a function that runs `command`, or undefined if the program does not exist. */
 export type FindProgram = (command: readonly string[]) => RunProgram | undefined;

@@ -14,16 +14,16 @@ import type {
   Result,
   SecureNetwork,
   SignalName,
+  TlsClientSettings,
   TlsCredentials,
   TlsNetwork,
-  TlsTrust,
 } from "../base/mod.ts";
 import type { Gunzip, S3Environment } from "../backup/mod.ts";
 import type { Fetch, KevaClient } from "../client/mod.ts";
 import type { Config } from "../config/mod.ts";
 import type { Node, Ports, StartError } from "../node/mod.ts";
 import type { MemberList } from "../wire/mod.ts";
-import type { NodeKeys } from "../service/mod.ts";
+import type { ReloadableNodeKeys } from "../service/mod.ts";
 
 export type CommandPorts = Omit<Ports, "log"> & {
   readonly ed25519: Ed25519;
@@ -41,7 +41,7 @@ export type StandardInput = {
   ended(): Promise<void>;
 };
 
-export type LineRequest = {
+export type ReadLineOptions = {
   readonly prompt: string;
   /** Earlier lines, the latest first. */
   readonly history: readonly string[];
@@ -70,15 +70,15 @@ export type ReloadableTls = {
 };
 
 /** What is needed to read configuration, keys and certificates, from the disk or from copies. */
-export type FileContext = Pick<Context, "env"> & {
+export type FileReadingContext = Pick<Context, "env"> & {
   readonly ports: Pick<CommandPorts, "ed25519" | "tlsNetwork"> & { readonly disk: FileReader };
 };
 
-export type StartOptions = {
+export type NodeStartOptions = {
   readonly config: Config;
   readonly ports: CommandPorts;
   readonly log: Log;
-  readonly keys?: NodeKeys | undefined;
+  readonly keys?: ReloadableNodeKeys | undefined;
   readonly tls?: ReloadableTls | undefined;
   readonly outside: S3Environment;
   /** False: the node opens no port for clients. */
@@ -106,7 +106,7 @@ export type RunningNode = {
   stop(): Promise<void>;
 };
 
-export type StartNode = (options: StartOptions) => Promise<Result<RunningNode, StartError>>;
+export type StartNode = (options: NodeStartOptions) => Promise<Result<RunningNode, StartError>>;
 
 export type Context = {
   readonly args: readonly string[];
@@ -116,9 +116,11 @@ export type Context = {
   readonly ports: CommandPorts;
   readonly fetch: Fetch;
   /** A `fetch` with these trusted authorities and client certificate, or an error in them. */
-  tlsFetch(trust: TlsTrust): Result<Fetch, string>;
+  tlsFetch(trust: TlsClientSettings): Result<Fetch, string>;
   /** Like `tlsFetch`, but opens connections for HTTP/2. */
-  tlsDialer(trust: TlsTrust & { readonly authorities: string }): Result<Network["dial"], string>;
+  tlsDialer(
+    trust: TlsClientSettings & { readonly authorities: string },
+  ): Result<Network["dial"], string>;
   /** Access to external stores for backups. */
   readonly outside: S3Environment;
   readonly gunzip: Gunzip;
@@ -133,7 +135,7 @@ export type Context = {
   /** Functions that are awaited before the command exits, as to finish a profile update. */
   readonly finishing?: (() => Promise<void>)[];
   /** Reads a line from the terminal. Returns "" after Ctrl-C, and null at the end of the input. */
-  readonly readLine: (request: LineRequest) => Promise<string | null>;
+  readonly readLine: (request: ReadLineOptions) => Promise<string | null>;
   hostname(): string;
   /** Lowers the CPU priority of this process. */
   lowerPriority(): void;

@@ -87,7 +87,11 @@ export function describeError(error: unknown, trace: boolean): { text: string; e
 }
 
 /** Formats an error of the argument parser, and escapes control characters in quoted arguments. */
-export function usageText(complaint: string, command: Command, args: readonly string[]): string {
+export function formatUsageError(
+  complaint: string,
+  command: Command,
+  args: readonly string[],
+): string {
   let text = complaint.replace(/^error: /, "keva: ");
   for (const typed of args.flatMap((arg) => [arg, arg.slice(arg.indexOf("=") + 1)])) {
     const safe = printableText(typed);

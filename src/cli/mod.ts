@@ -9,5 +9,5 @@
  * May import: every lower layer. The disk, the network and the start of a node come from `Context`.
  */
 
-export type { Context, RunningNode, StartOptions } from "./context.ts";
-export { reportCrash, run, runsNode, startsPrograms } from "./run.ts";
+export type { Context, NodeStartOptions, RunningNode } from "./context.ts";
+export { commandMayStartNode, needsSubprocessPermission, reportCrash, run } from "./run.ts";

@@ -9,9 +9,9 @@ import {
   describeError,
   EXIT_FAILED,
   EXIT_USAGE,
+  formatUsageError,
   QuietExit,
   usageError,
-  usageText,
 } from "./error.ts";
 import { ALIASES } from "./io/aliases.ts";
 
@@ -83,7 +83,8 @@ const GROUPS: Readonly<Record<string, Loaders>> = {
       return (context) =>
         completionCommand(
           context,
-          (first) => buildProgram(context, Object.hasOwn(COMMANDS, first) ? first : "help"),
+          (first) =>
+            buildCommandLineParser(context, Object.hasOwn(COMMANDS, first) ? first : "help"),
         );
     },
   },
@@ -180,7 +181,7 @@ export async function run(given: Context): Promise<number> {
       context.stdout.write(`${context.version}\n`);
       return 0;
     }
-    const program = await buildProgram(context, args[0]);
+    const program = await buildCommandLineParser(context, args[0]);
     if (args.length === 0) program.help({ error: true });
     try {
       await program.parseAsync(args, { from: "user" });
@@ -198,12 +199,12 @@ export async function run(given: Context): Promise<number> {
 }
 
 /** Whether the command that the arguments name may run a node in this process. */
-export function runsNode(args: readonly string[]): boolean {
+export function commandMayStartNode(args: readonly string[]): boolean {
   return ["serve", "init", "join", "replica"].includes(withCommand(args)[0] ?? "");
 }
 
 /** Whether the command that the arguments name needs the permission to start other programs. */
-export function startsPrograms(args: readonly string[]): boolean {
+export function needsSubprocessPermission(args: readonly string[]): boolean {
   const [name = "", ...rest] = withCommand(args);
   if (name === "ui") return !rest.includes("--no-open");
   return ["dev", "lock", "elect"].includes(name) || (name === "watch" && rest.includes("--"));
@@ -248,7 +249,7 @@ function commandFirst(args: readonly string[]): readonly string[] {
 }
 
 /** Builds the parser with only the named command, or with all for the help and `keva shell`. */
-export async function buildProgram(context: Context, name = "help"): Promise<Command> {
+export async function buildCommandLineParser(context: Context, name = "help"): Promise<Command> {
   const program = new Command("keva")
     .description("A distributed key-value store: linearizable, durable, one binary.")
     .version(context.version, "-V, --version", "print the version")
@@ -309,7 +310,7 @@ function setUp(command: Command, context: Context): void {
   command.helpOption("-h, --help", "print help").exitOverride().configureOutput({
     writeOut: (text) => context.stdout.write(text),
     writeErr: (text) => context.stderr.write(text),
-    outputError: (text, write) => write(usageText(text, command, context.args)),
+    outputError: (text, write) => write(formatUsageError(text, command, context.args)),
     getOutHelpWidth: () => 100,
     getErrHelpWidth: () => 100,
     getOutHasColors: () => context.stdout.colour,

@@ -6,13 +6,19 @@ import { Discovery } from "./discovery.ts";
 import { requestDrain } from "./drain.ts";
 import { parseEndpoint } from "./endpoint.ts";
 import { KevaError, notKevaError } from "./error.ts";
-import { base64, jsonBytes } from "./json_fields.ts";
+import { base64, bytesFromJsonField } from "./json_fields.ts";
 import { LeaseKeeper, Stopwatch } from "./kept_lease.ts";
 import { bytesParameter, keyTarget, withParameters } from "./key_target.ts";
-import { currentRevision, list, readParameters, type RequestPage } from "./list.ts";
+import { currentRevision, list, type ListPageFetcher, queryParametersForRead } from "./list.ts";
 import { acquireLock, holder, watchHolder } from "./lock.ts";
-import { NodeOrder } from "./node_order.ts";
-import { type Answer, AsOfStamp, type Fetch, type Request, Transport } from "./transport.ts";
+import { EndpointSelector } from "./node_order.ts";
+import {
+  type Answer,
+  AsOfRevisionHeader,
+  type Fetch,
+  type Request,
+  Transport,
+} from "./transport.ts";
 import type {
   AuthorityView,
   BackupStream,
@@ -70,7 +76,7 @@ import type {
   WatchOptions,
   WriteOptions,
 } from "./types.ts";
-import { transactionAnswer, transactionText, TXN_ROUTE } from "./txn.ts";
+import { parseTransactionAnswer, transactionToJson, TXN_ROUTE } from "./txn.ts";
 import { watch, watchMembers } from "./watch.ts";
 
 export type { Fetch };
@@ -124,7 +130,7 @@ export class KevaClient {
     });
     const [first, ...others] = endpoints;
     if (first === undefined) throw badEndpoint("no endpoint was given");
-    const nodes = new NodeOrder([first, ...others]);
+    const nodes = new EndpointSelector([first, ...others]);
     this.#transport = new Transport(nodes, { fetch: options.fetch ?? fetch, token: options.token });
     if (options.discover !== false) this.#discovery = new Discovery(this.#transport, nodes);
     this.#timeoutMs = options.timeoutMs ?? TIMEOUT_MS;
@@ -132,7 +138,7 @@ export class KevaClient {
 
   /** The item, or null if the key does not exist. Linearizable unless `consistency` is `stale`. */
   async get(key: Bytes, options: GetOptions = {}): Promise<Item | null> {
-    const target = withParameters(keyTarget(bytesOf(key)), readParameters(options));
+    const target = withParameters(keyTarget(bytesOf(key)), queryParametersForRead(options));
     const request = { method: "GET", target, sendsTimeout: true } as const;
     const { response, body } = await this.#send(request, options);
     if (response.status === 204) return null;
@@ -224,10 +230,10 @@ export class KevaClient {
     options: TransactionOptions = {},
   ): Promise<TransactionAnswer> {
     const { idempotencyKey = randomKey() } = options;
-    const body = utf8(transactionText(transaction));
+    const body = utf8(transactionToJson(transaction));
     const headers = { "content-type": JSON_TYPE };
     const about = { target: TXN_ROUTE, headers, body, sendsTimeout: true, idempotencyKey };
-    return transactionAnswer(await this.#json({ method: "POST", ...about }, options));
+    return parseTransactionAnswer(await this.#json({ method: "POST", ...about }, options));
   }
 
   /**
@@ -287,7 +293,7 @@ export class KevaClient {
     try {
       const fields = await this.#json({ method: "GET", target, sendsTimeout: true }, options);
       const items = fields["items"] as readonly Record<string, unknown>[] | undefined;
-      const keys = items?.map((item) => jsonBytes(item, "key") as Uint8Array);
+      const keys = items?.map((item) => bytesFromJsonField(item, "key") as Uint8Array);
       return {
         ...leaseIn(fields),
         remainingMs: Number(fields["remainingMs"]),
@@ -456,7 +462,7 @@ export class KevaClient {
       method: "POST",
       target: "/v1/tokens",
       ...sent,
-      asOf: new AsOfStamp(),
+      asOf: new AsOfRevisionHeader(),
     } as const;
     return await this.#json(request, options);
   }
@@ -464,7 +470,12 @@ export class KevaClient {
   /** Creates a one-time secret for {@link logIn}. It replaces earlier ones for the name. */
   async inviteUser(name: string, options: InviteOptions = {}): Promise<UserInvitation> {
     const sent = jsonRequest({ name, roles: options.roles, ttlMs: options.ttlMs });
-    const about = { target: USER_INVITATIONS, ...sent, isRepeatable: true, asOf: new AsOfStamp() };
+    const about = {
+      target: USER_INVITATIONS,
+      ...sent,
+      isRepeatable: true,
+      asOf: new AsOfRevisionHeader(),
+    };
     return await this.#json({ method: "POST", ...about }, options);
   }
 
@@ -484,7 +495,7 @@ export class KevaClient {
   /** Revokes a token, or the invitation for one. */
   async revokeToken(nameOrId: string, options: CallOptions = {}): Promise<TokenChange> {
     const target = `/v1/tokens?name=${encodeURIComponent(nameOrId)}`;
-    return await this.#json({ method: "DELETE", target, asOf: new AsOfStamp() }, options);
+    return await this.#json({ method: "DELETE", target, asOf: new AsOfRevisionHeader() }, options);
   }
 
   /** All rules that apply on the node that answers. */
@@ -502,14 +513,14 @@ export class KevaClient {
       method: "POST",
       target: "/v1/policy",
       ...sent,
-      asOf: new AsOfStamp(),
+      asOf: new AsOfRevisionHeader(),
     } as const;
     return await this.#json(request, options);
   }
 
   async removePolicy(rule: string, options: CallOptions = {}): Promise<PolicyChange> {
     const target = `/v1/policy?rule=${encodeURIComponent(rule)}`;
-    return await this.#json({ method: "DELETE", target, asOf: new AsOfStamp() }, options);
+    return await this.#json({ method: "DELETE", target, asOf: new AsOfRevisionHeader() }, options);
   }
 
   /** Whether the policy allows an action, and which rule decides. */
@@ -559,7 +570,7 @@ export class KevaClient {
   /** Revokes the certificate with this id, or all with this name, and closes their connections. */
   async revokeCertificate(nameOrId: string, options: CallOptions = {}): Promise<Revocation> {
     const target = `${CERTIFICATES}?name=${encodeURIComponent(nameOrId)}`;
-    return await this.#json({ method: "DELETE", target, asOf: new AsOfStamp() }, options);
+    return await this.#json({ method: "DELETE", target, asOf: new AsOfRevisionHeader() }, options);
   }
 
   /** Stops the search for members, which runs in the background. Calls still work afterwards. */
@@ -575,7 +586,7 @@ export class KevaClient {
       ? target
       : withParameters(target, { name: encodeURIComponent(name) });
     const request = { method, target: named, sendsTimeout: true, isRepeatable: true };
-    return await this.#json({ ...request, asOf: new AsOfStamp() }, options);
+    return await this.#json({ ...request, asOf: new AsOfRevisionHeader() }, options);
   }
 
   #changeAuthority<T>(
@@ -586,7 +597,7 @@ export class KevaClient {
       method: "POST",
       ...change,
       isRepeatable: true,
-      asOf: new AsOfStamp(),
+      asOf: new AsOfRevisionHeader(),
     } as const;
     return this.#json(request, options);
   }
@@ -596,7 +607,7 @@ export class KevaClient {
     return this.#send({ method, target, sendsTimeout: true, isRepeatable: true }, options);
   }
 
-  #pageRequests(options: CallOptions): RequestPage {
+  #pageRequests(options: CallOptions): ListPageFetcher {
     return (target) => this.#json({ method: "GET", target, sendsTimeout: true }, options);
   }
 

@@ -8,7 +8,7 @@
 import { leaderAmong, servesClients } from "../base/mod.ts";
 import { type Endpoint, parseEndpoint, type Scheme } from "./endpoint.ts";
 import { KevaError } from "./error.ts";
-import type { KnownMember, NodeOrder } from "./node_order.ts";
+import type { DiscoveredMember, EndpointSelector } from "./node_order.ts";
 import type { Transport } from "./transport.ts";
 import type { ClusterStatus, MemberStatus } from "./types.ts";
 
@@ -22,12 +22,12 @@ const PROBE_TIMEOUT_MS = 1_000;
 
 export class Discovery {
   readonly #transport: Transport;
-  readonly #nodes: NodeOrder;
+  readonly #nodes: EndpointSelector;
   readonly #ending = new AbortController();
   #running: Promise<void> | null = null;
   #begunAtMs = -Infinity;
 
-  constructor(transport: Transport, nodes: NodeOrder) {
+  constructor(transport: Transport, nodes: EndpointSelector) {
     this.#transport = transport;
     this.#nodes = nodes;
     transport.onNodeStopping = () => this.begin();
@@ -58,7 +58,7 @@ export class Discovery {
       const { endpoint, body } = await this.#transport.send(request);
       const { answeredBy, members } = JSON.parse(new TextDecoder().decode(body)) as ClusterStatus;
       const leader = leaderAmong(members);
-      const found = await Promise.all(members.map(async (member): Promise<KnownMember[]> => {
+      const found = await Promise.all(members.map(async (member): Promise<DiscoveredMember[]> => {
         const { id } = member;
         const at = id === answeredBy ? endpoint : await this.#probe(member, endpoint.scheme);
         // A member without a status stays in use if the leader's is missing too, because then the

@@ -2,7 +2,7 @@
 
 import { parseEndpoint } from "./endpoint.ts";
 import { KevaError } from "./error.ts";
-import { type Answer, AsOfStamp, type Transport } from "./transport.ts";
+import { type Answer, AsOfRevisionHeader, type Transport } from "./transport.ts";
 import type { ClusterStatus } from "./types.ts";
 
 const TARGET = "/v1/cluster/drain";
@@ -34,7 +34,7 @@ export async function requestDrain(transport: Transport, request: DrainRequest):
     method,
     target: `${TARGET}?node=${encodeURIComponent(node)}`,
     sendsTimeout: method === "POST",
-    asOf: new AsOfStamp(),
+    asOf: new AsOfRevisionHeader(),
     timeoutMs: Math.max(1, endsAtMs - performance.now()),
     signal,
   });

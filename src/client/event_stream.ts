@@ -2,11 +2,11 @@
 
 import { createParser, type EventSourceMessage } from "eventsource-parser";
 import { notKevaError } from "./error.ts";
-import { jsonBytes, lifetimeFields } from "./json_fields.ts";
+import { bytesFromJsonField, pickLeaseOrExpiry } from "./json_fields.ts";
 import type { WatchEvent } from "./types.ts";
 
 /** Decodes one event. Returns null for kinds of events that this version does not know. */
-export type Decode<T> = (message: EventSourceMessage) => T | null;
+export type EventDecoder<T> = (message: EventSourceMessage) => T | null;
 
 /**
  * Yields the events in `body`, and reads only as much as the caller consumes, so that a slow caller
@@ -15,7 +15,7 @@ export type Decode<T> = (message: EventSourceMessage) => T | null;
  */
 export async function* readEvents<T>(
   body: ReadableStream<Uint8Array>,
-  { decode, beforeRead }: { readonly decode: Decode<T>; readonly beforeRead: () => void },
+  { decode, beforeRead }: { readonly decode: EventDecoder<T>; readonly beforeRead: () => void },
 ): AsyncGenerator<T, void, void> {
   const messages: EventSourceMessage[] = [];
   const parser = createParser({ onEvent: (message) => void messages.push(message) });
@@ -46,7 +46,7 @@ export function decodeWatchEvent({ event: kind, data, id }: EventSourceMessage):
     case "put": {
       const [key, value] = [bytesIn(fields, "key"), bytesIn(fields, "value")];
       const contentType = String(fields["contentType"] ?? "");
-      return { kind, key, value, contentType, ...lifetimeFields(fields), ...common };
+      return { kind, key, value, contentType, ...pickLeaseOrExpiry(fields), ...common };
     }
     case "delete":
       return { kind, key: bytesIn(fields, "key"), ...common };
@@ -69,7 +69,7 @@ export function parseEventData(data: string): Record<string, unknown> {
 }
 
 function bytesIn(fields: Record<string, unknown>, name: string): Uint8Array {
-  const bytes = jsonBytes(fields, name);
+  const bytes = bytesFromJsonField(fields, name);
   if (bytes === undefined) throw notKevaError(`an event of the watch has no ${name}`);
   return bytes;
 }

@@ -11,7 +11,7 @@ import { type Endpoint, urlOf } from "./endpoint.ts";
 /** The URLs of nodes that have answered, per `fetch` function, as each has its own connections. */
 const nodes = new WeakMap<typeof fetch, Set<string>>();
 
-export function recordAnswer(by: typeof fetch, endpoint: Endpoint): void {
+export function markConnectionOpen(by: typeof fetch, endpoint: Endpoint): void {
   const known = nodes.get(by) ?? new Set();
   nodes.set(by, known.add(urlOf(endpoint)));
 }
@@ -21,6 +21,6 @@ export function mayHaveOpenConnection(by: typeof fetch, endpoint: Endpoint): boo
 }
 
 /** Forgets a node that refused a connection: it is not running, so no connection to it is open. */
-export function recordRefusal(by: typeof fetch, endpoint: Endpoint): void {
+export function markConnectionRefused(by: typeof fetch, endpoint: Endpoint): void {
   nodes.get(by)?.delete(urlOf(endpoint));
 }

@@ -1,17 +1,17 @@
 /** Reads a list page by page. Without a revision, each page shows the newest state. */
 
 import { KevaError, notKevaError } from "./error.ts";
-import { jsonBytes, lifetimeFields } from "./json_fields.ts";
+import { bytesFromJsonField, pickLeaseOrExpiry } from "./json_fields.ts";
 import { bytesParameter, withParameters } from "./key_target.ts";
 import type { Listed, ListOptions } from "./types.ts";
 
-export type RequestPage = (target: string) => Promise<Record<string, unknown>>;
+export type ListPageFetcher = (target: string) => Promise<Record<string, unknown>>;
 
 const LIST_ROUTE = "/v1/storage/keys";
 const PAGE_ITEMS_MAX = 1_000;
 
 export async function* list(
-  requestPage: RequestPage,
+  requestPage: ListPageFetcher,
   options: ListOptions,
 ): AsyncGenerator<Listed, void, void> {
   let left = options.limit ?? Infinity;
@@ -31,7 +31,7 @@ export async function* list(
 }
 
 async function pageOf(
-  requestPage: RequestPage,
+  requestPage: ListPageFetcher,
   parameters: Record<string, string>,
 ): Promise<Record<string, unknown>> {
   try {
@@ -45,12 +45,12 @@ async function pageOf(
   }
 }
 
-export async function currentRevision(requestPage: RequestPage): Promise<number> {
+export async function currentRevision(requestPage: ListPageFetcher): Promise<number> {
   return Number((await pageOf(requestPage, { keys_only: "true", limit: "1" }))["revision"]);
 }
 
 /** The query parameters that `list` and `get` share. Unset ones are omitted for older nodes. */
-export function readParameters(
+export function queryParametersForRead(
   { consistency, revision, versions }: Pick<ListOptions, "consistency" | "revision" | "versions">,
 ): Record<string, string> {
   return {
@@ -69,7 +69,7 @@ function parametersOf(options: ListOptions): Record<string, string> {
     ...bytesParameter("after", after),
     ...reverse === true && { reverse: "true" },
     ...values === true && { values: "true" },
-    ...readParameters(options),
+    ...queryParametersForRead(options),
   };
 }
 
@@ -78,13 +78,13 @@ function itemOf(item: Record<string, unknown>): Listed {
   const about = {
     revision: Number(revision),
     contentType: String(contentType),
-    ...lifetimeFields(item),
+    ...pickLeaseOrExpiry(item),
     ...version !== undefined &&
       { createdRevision: Number(createdRevision), version: Number(version) },
     bytes: Number(bytes),
   };
-  const key = jsonBytes(item, "key");
-  const value = jsonBytes(item, "value");
+  const key = bytesFromJsonField(item, "key");
+  const value = bytesFromJsonField(item, "value");
   if (key === undefined) throw notKevaError("the node listed an item without a key");
   return value === undefined ? { key, ...about } : { key, ...about, value };
 }

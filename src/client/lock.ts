@@ -25,7 +25,12 @@ import type {
   PutAnswer,
   PutOptions,
 } from "./types.ts";
-import { ifAvailable, isTransient, wakeUps, type WatchClient } from "./wake_ups.ts";
+import {
+  ignoreTransientError,
+  isTransient,
+  ticksOnChangeOrInterval,
+  type WatchClient,
+} from "./wake_ups.ts";
 
 /** The methods of `KevaClient` that locks use. */
 type Client = LeaseRenewer & WatchClient & {
@@ -146,7 +151,7 @@ class Place implements Lock {
       while (true) {
         const isLastRead = deadline.signal.aborted || options.waitMs === 0;
         const read = this.#ahead(callOptions(options));
-        const ahead = await (isLastRead ? read : ifAvailable(read));
+        const ahead = await (isLastRead ? read : ignoreTransientError(read));
         if (!this.isHeld()) throw this.signal.reason;
         if (ahead === null) break;
         if (ahead === undefined) await pause(RETRY_MS, waiting.signal);
@@ -193,8 +198,10 @@ class Place implements Lock {
     { key, signal }: { readonly key: Uint8Array; readonly signal: AbortSignal },
   ): Promise<void> {
     const intervalMs = Math.min(this.#keeper.intervalMs, READ_INTERVAL_MS_MAX);
-    for await (const _ of wakeUps(this.#client, { prefix: key, intervalMs, signal })) {
-      const item = await ifAvailable(this.#client.get(key, { versions: true, signal }));
+    for await (
+      const _ of ticksOnChangeOrInterval(this.#client, { prefix: key, intervalMs, signal })
+    ) {
+      const item = await ignoreTransientError(this.#client.get(key, { versions: true, signal }));
       if (item !== undefined && !holds(item)) return;
     }
   }
@@ -232,8 +239,8 @@ export async function* watchHolder(
   yield last;
   const { signal } = options;
   const queue = { prefix: prefixOf(name), intervalMs: READ_INTERVAL_MS_MAX, signal };
-  for await (const _ of wakeUps(client, queue)) {
-    const now = await ifAvailable(holder(client, name, options));
+  for await (const _ of ticksOnChangeOrInterval(client, queue)) {
+    const now = await ignoreTransientError(holder(client, name, options));
     if (now !== undefined && !isSame(now, last)) yield last = now;
   }
 }

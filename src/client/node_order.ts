@@ -8,7 +8,7 @@
 import { type Endpoint, endpointText } from "./endpoint.ts";
 
 /** A member of the cluster, and the endpoint at which it answered. */
-export type KnownMember = {
+export type DiscoveredMember = {
   readonly id: string;
   readonly endpoint: Endpoint;
   /** False if the member is drained, cut off or otherwise unfit. It is then tried last. */
@@ -18,10 +18,10 @@ export type KnownMember = {
 /** For this time after a failure, a node is tried after all others. */
 const AVOIDED_MS = 3_000;
 
-export class NodeOrder {
+export class EndpointSelector {
   /** The endpoints that the user gave. Once members are known, these are tried after them. */
   readonly given: readonly Endpoint[];
-  #members: readonly KnownMember[] = [];
+  #members: readonly DiscoveredMember[] = [];
   #leader: string | null = null;
   /** The endpoint that answered last. */
   #preferred: Endpoint;
@@ -63,7 +63,7 @@ export class NodeOrder {
     if (id === null || !this.#members.some((member) => member.id === id)) this.#isOutdated = true;
   }
 
-  setMembers(members: readonly KnownMember[], leader: string | null): void {
+  setMembers(members: readonly DiscoveredMember[], leader: string | null): void {
     this.#members = members;
     this.#leader = leader;
     this.#isOutdated = leader === null;
@@ -80,7 +80,7 @@ export class NodeOrder {
     const leaders = serving.filter(({ id }) => id === this.#leader);
     const others = serving.filter(({ id }) => id !== this.#leader);
     const first = kind === "read" ? this.#turn++ : 0;
-    const turned = others.map((_, i) => others[(first + i) % others.length] as KnownMember);
+    const turned = others.map((_, i) => others[(first + i) % others.length] as DiscoveredMember);
     const all = kind === "write" ? [...leaders, ...turned] : [...turned, ...leaders];
     return [...all, ...unfit].map(({ endpoint }) => endpoint);
   }

@@ -16,7 +16,7 @@ const RULES: Readonly<Record<string, Rule>> = {
   "authorization": { form: VISIBLE, code: "tokenUnsendable", what: "token" },
 };
 
-export function checkSendable(fields: Readonly<Record<string, string>>): void {
+export function validateHeaderValues(fields: Readonly<Record<string, string>>): void {
   for (const [name, value] of Object.entries(fields)) {
     const rule = RULES[name];
     if (rule === undefined || rule.form.test(value)) continue;

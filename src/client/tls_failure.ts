@@ -87,6 +87,6 @@ export function tlsFailure(endpoint: Endpoint, failure: unknown): TlsFailure | n
  * A hint for the message about a broken connection. With TLS 1.3, a node can refuse the client
  * certificate after the handshake, and some runtimes report only that the connection was closed.
  */
-export function tlsHint({ scheme }: Endpoint): string {
+export function clientCertificateHint({ scheme }: Endpoint): string {
   return scheme === "https" ? "; perhaps the node does not accept the client certificate" : "";
 }

@@ -10,10 +10,14 @@ import { limits, unlessAborted } from "../base/mod.ts";
 import { Deadline, pause } from "./deadline.ts";
 import { type Endpoint, endpointText, urlOf } from "./endpoint.ts";
 import { errorFromResponse, KevaError, UNKNOWN_EFFECT_ADVICE } from "./error.ts";
-import { mayHaveOpenConnection, recordAnswer, recordRefusal } from "./kept_connections.ts";
-import type { NodeOrder } from "./node_order.ts";
-import { checkSendable } from "./sendable.ts";
-import { fetchErrorText, tlsFailure, tlsHint } from "./tls_failure.ts";
+import {
+  markConnectionOpen,
+  markConnectionRefused,
+  mayHaveOpenConnection,
+} from "./kept_connections.ts";
+import type { EndpointSelector } from "./node_order.ts";
+import { validateHeaderValues } from "./sendable.ts";
+import { clientCertificateHint, fetchErrorText, tlsFailure } from "./tls_failure.ts";
 
 export type Fetch = typeof fetch;
 
@@ -34,7 +38,7 @@ export type Request = {
    * The `Keva-As-Of` header of an administrative change. All attempts send the revision that the
    * first node reported, so that a delayed attempt cannot undo a newer change.
    */
-  readonly asOf?: AsOfStamp;
+  readonly asOf?: AsOfRevisionHeader;
   readonly headers?: Readonly<Record<string, string>>;
   readonly body?: Uint8Array;
   readonly timeoutMs: number;
@@ -42,7 +46,7 @@ export type Request = {
 };
 
 /** The `Keva-As-Of` header, which names the revision that an administrative change is based on. */
-export class AsOfStamp {
+export class AsOfRevisionHeader {
   /** "now" asks the node for its revision. Older nodes ignore it and make the change at once. */
   text = "now";
 }
@@ -72,12 +76,12 @@ export class Transport {
    * so this is the last chance to ask it for the other members.
    */
   onNodeStopping = (): void => {};
-  readonly #nodes: NodeOrder;
+  readonly #nodes: EndpointSelector;
   readonly #fetch: Fetch;
   readonly #credentials: Readonly<Record<string, string>>;
 
   constructor(
-    nodes: NodeOrder,
+    nodes: EndpointSelector,
     options: { readonly fetch: Fetch; readonly token: string | undefined },
   ) {
     const { token } = options;
@@ -88,7 +92,7 @@ export class Transport {
 
   /** Returns the first successful answer. Throws {@link KevaError} if there is none. */
   async send(request: Request): Promise<Answer> {
-    checkSendable(this.#fields(request));
+    validateHeaderValues(this.#fields(request));
     const deadline = begin(request);
     try {
       return await this.#rounds(request, deadline, wholeAnswer);
@@ -102,7 +106,7 @@ export class Transport {
    * caller reads the body, and can end it by the signal of the request.
    */
   async open(request: Request): Promise<Response> {
-    checkSendable(this.#fields(request));
+    validateHeaderValues(this.#fields(request));
     const deadline = begin(request);
     try {
       return await this.#rounds(request, deadline, (_, response, attempt) => {
@@ -208,7 +212,7 @@ export class Transport {
         signal: deadline.signal,
         ...request.body === undefined ? {} : { body: request.body as BodyInit },
       });
-      recordAnswer(call, endpoint);
+      markConnectionOpen(call, endpoint);
       const stamp = response.status === 412 ? response.headers.get(AS_OF) : null;
       if (request.asOf !== undefined && stamp !== null) {
         await unlessAborted(response.arrayBuffer(), deadline.signal);
@@ -221,7 +225,7 @@ export class Transport {
       return await receive(endpoint, response, deadline);
     } catch (cause) {
       const refusal = refusalOf(cause);
-      if (refusal !== null) recordRefusal(call, endpoint);
+      if (refusal !== null) markConnectionRefused(call, endpoint);
       return attemptError({ endpoint, isWrite, isKept, refusal, cause, deadline });
     }
   }
@@ -356,7 +360,7 @@ function attemptError(
   }
   // The hint about client certificates is left out if the node has answered before.
   const message = `the connection to ${where} broke before the answer was complete` +
-    (isKept ? "" : tlsHint(endpoint));
+    (isKept ? "" : clientCertificateHint(endpoint));
   return new KevaError({ code: "connectionLost", effect, message, next, cause });
 }
 

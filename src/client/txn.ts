@@ -1,6 +1,6 @@
 /** Converts transactions to JSON, and their results from JSON. */
 
-import { base64, jsonBytes, lifetimeFields } from "./json_fields.ts";
+import { base64, bytesFromJsonField, pickLeaseOrExpiry } from "./json_fields.ts";
 import type {
   Transaction,
   TransactionAnswer,
@@ -11,7 +11,7 @@ import type {
 
 export const TXN_ROUTE = "/v1/storage/txn";
 
-export function transactionText(transaction: Transaction): string {
+export function transactionToJson(transaction: Transaction): string {
   const { checks = [], then = [], else: otherwise = [], ...unknown } = transaction;
   // Unknown fields are sent too, so that the node can report them as errors.
   return JSON.stringify({
@@ -22,7 +22,7 @@ export function transactionText(transaction: Transaction): string {
   });
 }
 
-export function transactionAnswer(json: Record<string, unknown>): TransactionAnswer {
+export function parseTransactionAnswer(json: Record<string, unknown>): TransactionAnswer {
   const { revision, failedCheck, results } = json;
   return {
     revision: Number(revision),
@@ -54,9 +54,9 @@ function resultOf(result: Record<string, unknown>): TransactionResult {
 }
 
 function itemOf(result: Record<string, unknown>) {
-  const value = jsonBytes(result, "value");
+  const value = bytesFromJsonField(result, "value");
   if (value === undefined) return null;
   const { revision, contentType } = result;
-  const about = { contentType: String(contentType), ...lifetimeFields(result) };
+  const about = { contentType: String(contentType), ...pickLeaseOrExpiry(result) };
   return { value, ...about, revision: Number(revision) };
 }

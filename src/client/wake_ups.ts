@@ -17,7 +17,7 @@ type WakeUpOptions = {
  * watch alone is not enough: its node may be frozen or cut off, or the caller may lack the
  * permission.
  */
-export async function* wakeUps(
+export async function* ticksOnChangeOrInterval(
   client: WatchClient,
   { prefix, intervalMs, signal }: WakeUpOptions,
 ): AsyncGenerator<void, void, void> {
@@ -57,7 +57,7 @@ async function watchFor(
 }
 
 /** The result of a read, or undefined if the cluster cannot answer at the moment. */
-export async function ifAvailable<T>(read: Promise<T>): Promise<T | undefined> {
+export async function ignoreTransientError<T>(read: Promise<T>): Promise<T | undefined> {
   try {
     return await read;
   } catch (error) {

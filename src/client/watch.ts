@@ -9,7 +9,7 @@
 import { abortableBody } from "../base/mod.ts";
 import { pause } from "./deadline.ts";
 import { KevaError, notKevaError } from "./error.ts";
-import { type Decode, decodeWatchEvent, parseEventData, readEvents } from "./event_stream.ts";
+import { decodeWatchEvent, type EventDecoder, parseEventData, readEvents } from "./event_stream.ts";
 import type { Transport } from "./transport.ts";
 import type { MemberUpdate, WatchEvent } from "./types.ts";
 
@@ -161,7 +161,10 @@ class WatchConnection {
     if (request.signal?.aborted) this.#end();
   }
 
-  async *events<T>(from: Record<string, string>, decode: Decode<T>): AsyncGenerator<T, void, void> {
+  async *events<T>(
+    from: Record<string, string>,
+    decode: EventDecoder<T>,
+  ): AsyncGenerator<T, void, void> {
     const { target, timeoutMs } = this.#request;
     const { signal } = this.#ending;
     const headers = { accept: ACCEPT, ...from };

@@ -1,11 +1,16 @@
 /** The types of the settings under `[backup]`, and of other durations such as `30d`. */
 
-import { ok, parseBackupLocation, parseStoreUrl, STORE_URL_RULE } from "../base/mod.ts";
+import {
+  ok,
+  parseBackupLocation,
+  parseS3EndpointUrl,
+  S3_URL_REQUIREMENT_TEXT,
+} from "../base/mod.ts";
 import { optionalSetting, setting, type SettingType, textType } from "./fields.ts";
-import { mustBe, valueError, type ValueType } from "./value_types.ts";
+import { expectedValueError, valueError, type ValueType } from "./value_types.ts";
 
 /** Retention: every backup is kept for `allMs`, daily ones for `daysMs`, monthly for `monthsMs`. */
-export type KeepTimes = {
+export type BackupRetention = {
   readonly allMs: number;
   readonly daysMs: number;
   readonly monthsMs: number;
@@ -21,11 +26,11 @@ const UNITS_MS: Readonly<Record<string, number>> = {
 const EVERY_MS_MAX = 365 * 86_400_000;
 const KEEP_MS_MAX = 100 * 365 * 86_400_000;
 
-export function locationSetting(absent: string): SettingType<string | undefined> {
+export function backupLocationSetting(absent: string): SettingType<string | undefined> {
   const allowed = "a directory or s3://BUCKET/PREFIX";
   const type: ValueType<string> = {
     read: (given) => {
-      if (typeof given !== "string") return mustBe(allowed, given);
+      if (typeof given !== "string") return expectedValueError(allowed, given);
       const parsed = parseBackupLocation(given);
       return parsed.ok ? ok(given) : valueError(parsed.error);
     },
@@ -40,20 +45,20 @@ export function intervalSetting(defaultValue: string): SettingType<string> {
   return setting(type, defaultValue, { unit: "time", allowed });
 }
 
-export function delaySetting(absent: string): SettingType<string | undefined> {
+export function optionalIntervalSetting(absent: string): SettingType<string | undefined> {
   const { read, unit, allowed } = intervalSetting("");
   return optionalSetting({ read }, absent, { unit, allowed });
 }
 
-export function keepSetting(defaultValue: string): SettingType<string> {
+export function retentionSetting(defaultValue: string): SettingType<string> {
   const allowed = "1 to 3 times, each longer than the one before";
-  const type = textType(allowed, (text) => parseKeepTimes(text) === null ? null : text);
+  const type = textType(allowed, (text) => parseBackupRetention(text) === null ? null : text);
   return setting(type, defaultValue, { unit: "time", allowed });
 }
 
 export function urlSetting(absent: string): SettingType<string | undefined> {
-  const type = textType(STORE_URL_RULE, parseStoreUrl);
-  return optionalSetting(type, absent, { unit: "URL", allowed: STORE_URL_RULE });
+  const type = textType(S3_URL_REQUIREMENT_TEXT, parseS3EndpointUrl);
+  return optionalSetting(type, absent, { unit: "URL", allowed: S3_URL_REQUIREMENT_TEXT });
 }
 
 /** Parses a duration such as `48h` or `30d`. Null if `text` is not one. */
@@ -63,7 +68,7 @@ export function parseDurationMs(text: string): number | null {
   return ms > 0 && ms <= KEEP_MS_MAX ? ms : null;
 }
 
-export function parseKeepTimes(text: string): KeepTimes | null {
+export function parseBackupRetention(text: string): BackupRetention | null {
   const times = text.split(",").map(parseDurationMs);
   const isRising = times.every((ms, at) => ms !== null && ms > (times[at - 1] ?? 0));
   if (!isRising || times.length > 3) return null;

@@ -18,15 +18,15 @@ import {
   type Result,
 } from "../base/mod.ts";
 import { publicKeyLine } from "../keys/mod.ts";
-import { parseDurationMs, parseKeepTimes } from "./backup_settings.ts";
+import { parseBackupRetention, parseDurationMs } from "./backup_settings.ts";
 import {
   allowedKeysAt,
-  HEARTBEATS_PER_WAIT_TIME,
-  HEARTBEATS_PER_WAIT_TIME_MIN,
+  describeValidKeyPlacements,
+  HEARTBEATS_PER_TIMEOUT,
+  HEARTBEATS_PER_TIMEOUT_MIN,
   type RawConfig,
   schema,
   settings,
-  tablesWithKey,
 } from "./schema.ts";
 import {
   type ConfigProblem,
@@ -36,9 +36,14 @@ import {
   mergeSources,
   originText,
   type SettingOrigin,
-  shownName,
+  shortenNameForError,
 } from "./source.ts";
-import { howToAuthenticate, isAuthenticated, listenHost, unauthenticatedPorts } from "./trust.ts";
+import {
+  howToAuthenticate,
+  listenHost,
+  requiresClientAuthentication,
+  unauthenticatedPorts,
+} from "./trust.ts";
 import type { BackupConfig, ClusterConfig, Config, TlsConfig } from "./types.ts";
 import type { ValueError } from "./value_types.ts";
 
@@ -114,7 +119,7 @@ export function nodeConfig(
         "insecure = true at the top of the file",
     });
   }
-  const workingDirectory = choice.workingDirectory ?? defaultDirectory(self.identity);
+  const workingDirectory = choice.workingDirectory ?? defaultDataDirectory(self.identity);
   return ok(
     deepFreeze({ ...config, self, workingDirectory, sharedSettings: sharedSettings(loaded) }),
   );
@@ -132,7 +137,7 @@ function sharedSettings({ value, origin }: LoadedConfig): Record<string, string>
 export const DEFAULT_DATA_ROOT = "./keva-data";
 
 /** The data directory of a node for which none is given. */
-export function defaultDirectory(identity: string): string {
+export function defaultDataDirectory(identity: string): string {
   return `${DEFAULT_DATA_ROOT}/${directoryName(identity)}`;
 }
 
@@ -160,12 +165,15 @@ function problemOf({ path, message }: ValueError, merged: MergedSources): Config
 function unknownKey(path: readonly PropertyKey[], merged: MergedSources): ConfigProblem {
   const table = path.slice(0, -1);
   const key = String(path.at(-1));
-  const place = tablesWithKey(key).join(" or ");
+  const place = describeValidKeyPlacements(key).join(" or ");
   const hint = place === ""
     ? didYouMean(key, allowedKeysAt(table)) || `; known here: ${allowedKeysAt(table).join(", ")}`
     : `; ${key} belongs ${place}`;
   const where = originText(merged.origin(path));
-  return { where, message: `unknown key ${fieldName([...table, shownName(key)])}${hint}` };
+  return {
+    where,
+    message: `unknown key ${fieldName([...table, shortenNameForError(key)])}${hint}`,
+  };
 }
 
 /** A setting's name, as in `limits.value_bytes_max`. List positions are left out. */
@@ -200,14 +208,14 @@ function crossChecks(raw: RawConfig, merged: MergedSources): ConfigProblem[] {
     }
   });
   problems.push(...tlsProblems(raw, at));
-  if (raw.access.policy.length > 0 && !isAuthenticated(clusterConfig(raw))) {
+  if (raw.access.policy.length > 0 && !requiresClientAuthentication(clusterConfig(raw))) {
     problems.push({
       where: at("access", "policy"),
       message: "access.policy would refuse all clients, because they are not authenticated; set " +
         'access.clients = "authenticated"',
     });
   }
-  const heartbeatMsMax = Math.floor(shortestWaitMs(raw) / HEARTBEATS_PER_WAIT_TIME_MIN);
+  const heartbeatMsMax = Math.floor(shortestWaitMs(raw) / HEARTBEATS_PER_TIMEOUT_MIN);
   if ((raw.timing.heartbeat_ms ?? 0) > heartbeatMsMax) {
     problems.push({
       where: at("timing", "heartbeat_ms"),
@@ -257,7 +265,7 @@ function tlsConfig({ tls }: RawConfig): TlsConfig | undefined {
 function backupConfig({ backup }: RawConfig): BackupConfig {
   const { to, every, keep, endpoint, region, addressing, credentials } = backup;
   const location = parseBackupLocation(to ?? "");
-  const [everyMs, kept] = [parseDurationMs(every), parseKeepTimes(keep)];
+  const [everyMs, kept] = [parseDurationMs(every), parseBackupRetention(keep)];
   assert(everyMs !== null && kept !== null, "settings are checked when they are read");
   return {
     ...location.ok && { to: location.value },
@@ -306,7 +314,7 @@ function clusterConfig(raw: RawConfig): ClusterConfig {
     access: raw.access,
     timing: {
       heartbeatIntervalMs: raw.timing.heartbeat_ms ??
-        Math.round(shortestWaitMs(raw) / HEARTBEATS_PER_WAIT_TIME),
+        Math.round(shortestWaitMs(raw) / HEARTBEATS_PER_TIMEOUT),
     },
     storage: {
       segmentBytes: raw.storage.segment_bytes,

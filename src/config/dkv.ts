@@ -10,7 +10,7 @@
 import { err, ok, printableText, type Result } from "../base/mod.ts";
 import type { ConfigProblem } from "./source.ts";
 
-export type DkvConfig = {
+export type LegacyEnvConfig = {
   readonly file: { readonly path: string; readonly text: string };
   readonly identity: string;
 };
@@ -31,7 +31,7 @@ const LEVELS: Readonly<Record<string, string>> = {
 };
 
 /** Builds a configuration from the `DKV_…` variables. Null if DKV_CLUSTER is not set. */
-export function configFromDkv(env: Variables): Result<DkvConfig | null, ConfigProblem> {
+export function configFromLegacyEnv(env: Variables): Result<LegacyEnvConfig | null, ConfigProblem> {
   const { DKV_CLUSTER, DKV_NODE_ID, DKV_REST_PORT, DKV_RPC_PORT } = env;
   if (DKV_CLUSTER === undefined) return ok(null);
   const members: Member[] = [];

@@ -14,7 +14,13 @@ import {
   pathProblem,
 } from "../base/mod.ts";
 import { parsePublicKey, type PublicKey } from "../keys/mod.ts";
-import { list, mustBe, valueError, type ValueType, withDefault } from "./value_types.ts";
+import {
+  expectedValueError,
+  list,
+  valueError,
+  type ValueType,
+  withDefault,
+} from "./value_types.ts";
 
 export type SettingMeta = {
   readonly unit: string;
@@ -33,13 +39,13 @@ const PATHS_MAX = 100;
 type Range = { readonly min: number; readonly max: number };
 
 /** A type for integers in a range. `what` names them in errors, as in "a port number". */
-export function wholeNumber(what: string, { min, max }: Range): ValueType<number> {
+export function wholeNumberType(what: string, { min, max }: Range): ValueType<number> {
   return {
     read: (given) => {
       const value = typeof given === "string" && /^\d{1,15}$/.test(given) ? Number(given) : given;
       return Number.isInteger(value) && isWithin(value, { min, max })
         ? ok(value)
-        : mustBe(`${what} from ${min} to ${max}`, value);
+        : expectedValueError(`${what} from ${min} to ${max}`, value);
     },
   };
 }
@@ -49,14 +55,17 @@ export function integerSetting(
   unit: string,
   { defaultValue, min, max }: Range & { readonly defaultValue: number },
 ): SettingType<number> {
-  const type = wholeNumber(`a whole number of ${unit}`, { min, max });
+  const type = wholeNumberType(`a whole number of ${unit}`, { min, max });
   return setting(type, defaultValue, { unit, allowed: `${min} to ${max}` });
 }
 
 /** A size without a default. `absent` describes what happens without it. */
-export function optionalBytes(absent: string, range: Range): SettingType<number | undefined> {
+export function optionalByteSizeSetting(
+  absent: string,
+  range: Range,
+): SettingType<number | undefined> {
   const about = { unit: "bytes", allowed: `${range.min} to ${range.max}` };
-  return optionalSetting(wholeNumber("a whole number of bytes", range), absent, about);
+  return optionalSetting(wholeNumberType("a whole number of bytes", range), absent, about);
 }
 
 /** A type for seconds, which may have a fraction. It converts them to whole milliseconds. */
@@ -67,7 +76,7 @@ export function secondsType({ min, max }: Range): ValueType<number> {
       const value = isNumber ? Number(given) : given;
       return isWithin(value, { min, max })
         ? ok(Math.round(value * 1000))
-        : mustBe(`a number of seconds from ${min} to ${max}`, value);
+        : expectedValueError(`a number of seconds from ${min} to ${max}`, value);
     },
   };
 }
@@ -81,7 +90,7 @@ export function textType<T>(allowed: string, parse: (text: string) => T | null):
   return {
     read: (given) => {
       const parsed = typeof given === "string" ? parse(given) : null;
-      return parsed === null ? mustBe(allowed, given) : ok(parsed);
+      return parsed === null ? expectedValueError(allowed, given) : ok(parsed);
     },
   };
 }
@@ -100,14 +109,14 @@ export function booleanSetting(defaultValue: boolean): SettingType<boolean> {
   const type: ValueType<boolean> = {
     read: (given) => {
       if (given === true || given === "true") return ok(true);
-      return given === false || given === "false" ? ok(false) : mustBe(allowed, given);
+      return given === false || given === "false" ? ok(false) : expectedValueError(allowed, given);
     },
   };
   return setting(type, defaultValue, { unit: "choice", allowed });
 }
 
 /** A name without a default. `absent` describes what happens without it. */
-export function optionalName(absent: string): SettingType<string | undefined> {
+export function optionalNameSetting(absent: string): SettingType<string | undefined> {
   return optionalSetting(nameType, absent, { unit: "name", allowed: NODE_NAME_RULE });
 }
 
@@ -132,7 +141,7 @@ export function hostSetting(absent: string): SettingType<string | undefined> {
 function path(allowed: string): ValueType<string> {
   return {
     read: (given) => {
-      if (typeof given !== "string") return mustBe(allowed, given);
+      if (typeof given !== "string") return expectedValueError(allowed, given);
       const found = pathProblem(given);
       return found === null ? ok(given) : valueError(found);
     },
@@ -152,7 +161,7 @@ export function pathsSetting(): SettingType<string[]> {
 }
 
 /** Host names, as a list or separated by commas. */
-export function hostNames(): SettingType<string[]> {
+export function hostNamesSetting(): SettingType<string[]> {
   const allowed = "host names without ports";
   const name = textType(allowed, (text) => {
     const host = parseHost(text.trim());
@@ -185,11 +194,11 @@ function listSetting<T>(
 }
 
 /** The type of a node's `public_key`: one key, or several while one replaces another. */
-export function publicKeys(): ValueType<PublicKey[] | undefined> {
+export function publicKeysType(): ValueType<PublicKey[] | undefined> {
   const allowed = 'a public key as "keva keygen" prints it, or a list of them';
   const key: ValueType<PublicKey> = {
     read: (given) => {
-      if (typeof given !== "string") return mustBe(allowed, given);
+      if (typeof given !== "string") return expectedValueError(allowed, given);
       const parsed = parsePublicKey(given);
       return parsed.ok ? parsed : valueError(`is not a valid public key: ${parsed.error}`);
     },
@@ -202,7 +211,7 @@ export function publicKeys(): ValueType<PublicKey[] | undefined> {
 }
 
 /** The `[[node]]` tables. At least one is required. */
-export function nodeTables<T>(node: ValueType<T>): ValueType<T[]> {
+export function nodeTablesType<T>(node: ValueType<T>): ValueType<T[]> {
   return list(node, { allowed: "one or more [[node]] tables", min: 1, max: limits.nodesMax });
 }
 

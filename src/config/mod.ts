@@ -9,7 +9,7 @@
  */
 
 export * from "./config.ts";
-export { configFromDkv, type DkvConfig } from "./dkv.ts";
+export { configFromLegacyEnv, type LegacyEnvConfig } from "./dkv.ts";
 export { checkReachability } from "./reach.ts";
 export { type Setting, settings } from "./schema.ts";
 export {
@@ -21,17 +21,17 @@ export {
   type SettingOrigin,
 } from "./source.ts";
 export {
-  AUTHORITY_FILE,
   bootstrapQuorum,
-  clientHosts,
-  isAuthenticated,
-  isKeyInRegistry,
-  isOfJoinedNode,
+  CA_CERTIFICATE_FILE,
+  clientFacingHostNames,
+  EMPTY_AUTHORIZED_KEYS_PATH,
+  isJoinedNodeConfig,
+  isNodeKeyInMemberRegistry,
   listenHost,
-  NO_KEYS_FILE,
+  requiresClientAuthentication,
   securityWarnings,
   tlsFiles,
   usesNodeKeys,
 } from "./trust.ts";
 export type * from "./types.ts";
-export { explainYaml } from "./yaml.ts";
+export { errorMessageIfYaml } from "./yaml.ts";

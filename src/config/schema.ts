@@ -3,34 +3,34 @@
  * `keva.toml.example` with this file.
  */
 
-import { ADDRESSINGS, limits } from "../base/mod.ts";
+import { limits, S3_ADDRESSING_STYLES } from "../base/mod.ts";
 import {
-  delaySetting,
+  backupLocationSetting,
   intervalSetting,
-  keepSetting,
-  locationSetting,
+  optionalIntervalSetting,
+  retentionSetting,
   urlSetting,
 } from "./backup_settings.ts";
 import {
   booleanSetting,
   choiceSetting,
-  hostNames,
+  hostNamesSetting,
   hostSetting,
   hostType,
   integerSetting,
   nameSetting,
   nameType,
-  nodeTables,
-  optionalBytes,
-  optionalName,
+  nodeTablesType,
+  optionalByteSizeSetting,
+  optionalNameSetting,
   optionalSetting,
   pathSetting,
   pathsSetting,
-  publicKeys,
+  publicKeysType,
   secondsType,
   seedsSetting,
   type SettingMeta,
-  wholeNumber,
+  wholeNumberType,
 } from "./fields.ts";
 import { table, type ValueOf, withDefault } from "./value_types.ts";
 
@@ -38,12 +38,12 @@ const KIB = 1024;
 const MIB = 1024 * KIB;
 const GIB = 1024 * MIB;
 
-const port = wholeNumber("a port number", { min: 1, max: 65_535 });
+const port = wholeNumberType("a port number", { min: 1, max: 65_535 });
 
 /** Heartbeats per election timeout, so that a few lost or late ones do not cause an election. */
-export const HEARTBEATS_PER_WAIT_TIME = 10;
+export const HEARTBEATS_PER_TIMEOUT = 10;
 /** At least this many heartbeats must fit into the shortest election timeout. */
-export const HEARTBEATS_PER_WAIT_TIME_MIN = 3;
+export const HEARTBEATS_PER_TIMEOUT_MIN = 3;
 
 const nodeSchema = table({
   identity: nameType,
@@ -55,7 +55,7 @@ const nodeSchema = table({
   /** The election timeout, in seconds in the file and in milliseconds once read. */
   wait_time: withDefault(secondsType({ min: 0.1, max: 60 }), 1000),
   /** The public keys by which other nodes authenticate this one. */
-  public_key: publicKeys(),
+  public_key: publicKeysType(),
 });
 
 const tables = {
@@ -64,13 +64,13 @@ const tables = {
     may_found: booleanSetting(true),
     bootstrap: choiceSetting(["auto", "all", "majority"], "auto"),
     seeds: seedsSetting(),
-    replace_after: delaySetting("none, so that no voter is replaced automatically"),
+    replace_after: optionalIntervalSetting("none, so that no voter is replaced automatically"),
   }),
   network: table({
     listen: hostSetting("the address of the node"),
   }),
   http: table({
-    hosts: hostNames(),
+    hosts: hostNamesSetting(),
     client_threads: integerSetting("threads", {
       defaultValue: 0,
       min: 0,
@@ -95,7 +95,7 @@ const tables = {
   }),
   timing: table({
     heartbeat_ms: optionalSetting(
-      wholeNumber("a whole number of milliseconds", { min: 5, max: 20_000 }),
+      wholeNumberType("a whole number of milliseconds", { min: 5, max: 20_000 }),
       "a tenth of the shortest wait_time",
       {
         unit: "milliseconds",
@@ -115,23 +115,26 @@ const tables = {
       min: 100,
       max: 100_000_000,
     }),
-    history_bytes: optionalBytes("32 MiB, and 256 MiB once etcd's API is used", {
+    history_bytes: optionalByteSizeSetting("32 MiB, and 256 MiB once etcd's API is used", {
       min: MIB,
       max: 4 * GIB,
     }),
-    memory_bytes: optionalBytes("the limit of the control group, or of the machine", {
+    memory_bytes: optionalByteSizeSetting("the limit of the control group, or of the machine", {
       min: 64 * MIB,
       max: 65_536 * GIB,
     }),
-    quota_bytes: optionalBytes("what fits into the memory", { min: MIB, max: 65_536 * GIB }),
+    quota_bytes: optionalByteSizeSetting("what fits into the memory", {
+      min: MIB,
+      max: 65_536 * GIB,
+    }),
   }),
   backup: table({
-    to: locationSetting("none, so that there are no scheduled backups"),
+    to: backupLocationSetting("none, so that there are no scheduled backups"),
     every: intervalSetting("1h"),
-    keep: keepSetting("48h, 30d"),
+    keep: retentionSetting("48h, 30d"),
     endpoint: urlSetting("Amazon's store, or $AWS_ENDPOINT_URL"),
-    region: optionalName("$AWS_REGION, or us-east-1"),
-    addressing: choiceSetting(ADDRESSINGS, "auto"),
+    region: optionalNameSetting("$AWS_REGION, or us-east-1"),
+    addressing: choiceSetting(S3_ADDRESSING_STYLES, "auto"),
     credentials: pathSetting("none, for $AWS_ACCESS_KEY_ID and $AWS_SECRET_ACCESS_KEY"),
   }),
   limits: table({
@@ -164,7 +167,7 @@ const tables = {
 
 export const schema = table({
   insecure: booleanSetting(false),
-  node: nodeTables(nodeSchema),
+  node: nodeTablesType(nodeSchema),
   ...tables,
 });
 
@@ -202,7 +205,7 @@ export function allowedKeysAt(path: readonly PropertyKey[]): string[] {
 }
 
 /** Says where a misplaced key belongs, for example "in [limits]". */
-export function tablesWithKey(key: string): string[] {
+export function describeValidKeyPlacements(key: string): string[] {
   const { node: _, ...top } = schema.fields;
   if (Object.hasOwn(top, key) && !Object.hasOwn(tables, key)) {
     return ["above the first table of the file"];

@@ -11,8 +11,8 @@ import { type AST, parseTOML } from "toml-eslint-parser";
 import { closest, distance } from "fastest-levenshtein";
 import { err, ok, printableText, PROBLEMS_MAX, type Result } from "../base/mod.ts";
 import { type Setting, settings } from "./schema.ts";
-import { explainToml } from "./toml_error.ts";
-import { explainYaml } from "./yaml.ts";
+import { explainTomlError } from "./toml_error.ts";
+import { errorMessageIfYaml } from "./yaml.ts";
 
 export type ConfigSources = {
   readonly file: { readonly path: string; readonly text: string };
@@ -31,10 +31,10 @@ export type SettingOrigin =
 /** An error, and the file and line, variable or flag that caused it. */
 export type ConfigProblem = { readonly where: string; readonly message: string };
 
-export type ValueTree = { [key: string]: unknown };
+export type RawSettingsTree = { [key: string]: unknown };
 
 export type MergedSources = {
-  readonly values: ValueTree;
+  readonly values: RawSettingsTree;
   /** Where the value at `path` was set. For a missing value, the line of the enclosing table. */
   origin(path: readonly PropertyKey[]): SettingOrigin;
   readonly warnings: readonly string[];
@@ -69,7 +69,7 @@ const BEGINNING_LENGTH = 16 * 1024;
 const NAME_LENGTH_MAX = 64;
 
 /** An unknown name for use in an error: shortened, with control characters escaped. */
-export function shownName(name: string): string {
+export function shortenNameForError(name: string): string {
   const start = printableText(name.slice(0, NAME_LENGTH_MAX));
   return name.length > NAME_LENGTH_MAX ? `${start}…` : start;
 }
@@ -133,19 +133,19 @@ export function didYouMean(given: string, known: readonly string[]): string {
   return isClose ? `; did you mean "${best}"?` : "";
 }
 
-function readToml(path: string, text: string): Result<ValueTree, ConfigProblem> {
+function readToml(path: string, text: string): Result<RawSettingsTree, ConfigProblem> {
   try {
-    return ok(parse(text) as ValueTree);
+    return ok(parse(text) as RawSettingsTree);
   } catch (error) {
     if (!(error instanceof TomlError)) throw error;
-    const yaml = explainYaml(text);
+    const yaml = errorMessageIfYaml(text);
     if (yaml !== undefined) return err({ where: path, message: yaml });
     const { line, column, message } = error;
     // The first line is the message. The others show the place in the file.
     const reason = message.split("\n", 1)[0]?.replace("Invalid TOML document: ", "") ?? "";
     return err({
       where: `${path}:${line}:${column}`,
-      message: `not valid TOML: ${explainToml(text, { line, column, reason })}`,
+      message: `not valid TOML: ${explainTomlError(text, { line, column, reason })}`,
     });
   }
 }
@@ -241,7 +241,7 @@ function pathKey(path: readonly PropertyKey[]): string {
 }
 
 /** Sets the value at `path`. Returns false if the file has a plain value in place of its table. */
-function setValue(values: ValueTree, path: readonly string[], value: string): boolean {
+function setValue(values: RawSettingsTree, path: readonly string[], value: string): boolean {
   const [first, second] = path as [string, string?];
   if (second === undefined) {
     values[first] = value;
@@ -249,7 +249,7 @@ function setValue(values: ValueTree, path: readonly string[], value: string): bo
   }
   const table = values[first] ??= {};
   if (typeof table !== "object" || table === null) return false;
-  (table as ValueTree)[second] = value;
+  (table as RawSettingsTree)[second] = value;
   return true;
 }
 
@@ -257,14 +257,14 @@ function findSetting(
   assignment: string,
   known: readonly Setting[],
 ): Result<{ setting: Setting; value: string }, ConfigProblem> {
-  const where = `--set ${shownName(assignment)}`;
+  const where = `--set ${shortenNameForError(assignment)}`;
   const split = assignment.indexOf("=");
   if (split < 1) return err({ where, message: `must be name=value, as in log.level=debug` });
   const name = assignment.slice(0, split);
   const setting = known.find((one) => one.name === name);
   if (setting !== undefined) return ok({ setting, value: assignment.slice(split + 1) });
   const hint = didYouMean(name, known.map((one) => one.name));
-  return err({ where, message: `unknown setting "${shownName(name)}"${hint}` });
+  return err({ where, message: `unknown setting "${shortenNameForError(name)}"${hint}` });
 }
 
 /**
@@ -278,7 +278,7 @@ function unknownVariables(env: ConfigSources["env"], settings: readonly Setting[
     name.startsWith("KEVA_") && !known.has(name) && !/^KEVA_(SERVICE|PORT)(_|$)/.test(name)
   );
   const warnings = unknown.slice(0, PROBLEMS_MAX).map((name) =>
-    `unknown variable ${shownName(name)}${didYouMean(name, [...known])}`
+    `unknown variable ${shortenNameForError(name)}${didYouMean(name, [...known])}`
   );
   const left = unknown.length - warnings.length;
   return left === 0 ? warnings : [...warnings, `${left} more unknown variables`];

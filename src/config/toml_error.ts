@@ -20,7 +20,7 @@ const HEADER = /^\s*(?<header>(?<open>\[\[?)\s*(?<name>[^\]]+?)\s*\]\]?)/;
 /** Longer lines are cut, so that the regular expressions take little time. */
 const LINE_LENGTH_MAX = 500;
 
-export function explainToml(text: string, { line, column, reason }: TomlFault): string {
+export function explainTomlError(text: string, { line, column, reason }: TomlFault): string {
   const whole = text.split(/\r?\n/);
   const lines = whole.map((one) => one.slice(0, LINE_LENGTH_MAX));
   const faulty = lines[line - 1] ?? "";

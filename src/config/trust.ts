@@ -4,7 +4,7 @@ import { hostAndPort, isLoopback } from "../base/mod.ts";
 import type { ClusterConfig, Config, NodeConfig, TlsConfig } from "./types.ts";
 
 /** The file in a data directory with the cluster's CA certificates, for clients to trust. */
-export const AUTHORITY_FILE = "ca.pem";
+export const CA_CERTIFICATE_FILE = "ca.pem";
 
 export function tlsFiles(tls: TlsConfig | undefined): string[] {
   return [tls?.certificate, tls?.privateKey, tls?.clientCa].flatMap((path) => path || []);
@@ -14,7 +14,7 @@ export function tlsFiles(tls: TlsConfig | undefined): string[] {
  * A value for `keys.authorized_keys` that turns node keys on without listing any. The member
  * registry has all keys, and a copy in a file would go stale.
  */
-export const NO_KEYS_FILE = "/dev/null";
+export const EMPTY_AUTHORIZED_KEYS_PATH = "/dev/null";
 
 /** Whether nodes authenticate each other by keys. */
 export function usesNodeKeys({ nodes, keys }: ClusterConfig): boolean {
@@ -22,14 +22,14 @@ export function usesNodeKeys({ nodes, keys }: ClusterConfig): boolean {
 }
 
 /** Whether the configuration is that of a node that has joined, as `keva join` writes it. */
-export function isOfJoinedNode({ cluster, nodes }: ClusterConfig): boolean {
+export function isJoinedNodeConfig({ cluster, nodes }: ClusterConfig): boolean {
   return cluster.mayFound === false && nodes.length === 1 && Boolean(cluster.seeds?.length);
 }
 
 /** Whether peers get this node's key from the member registry, as after `keva init` or `join`. */
-export function isKeyInRegistry(config: ClusterConfig): boolean {
-  return isOfJoinedNode(config) ||
-    (config.nodes.length === 1 && config.keys.authorizedKeys === NO_KEYS_FILE);
+export function isNodeKeyInMemberRegistry(config: ClusterConfig): boolean {
+  return isJoinedNodeConfig(config) ||
+    (config.nodes.length === 1 && config.keys.authorizedKeys === EMPTY_AUTHORIZED_KEYS_PATH);
 }
 
 /**
@@ -42,7 +42,7 @@ export function bootstrapQuorum({ cluster, nodes }: ClusterConfig): "all" | "maj
 }
 
 /** Whether clients must authenticate themselves. */
-export function isAuthenticated({ access, tls }: ClusterConfig): boolean {
+export function requiresClientAuthentication({ access, tls }: ClusterConfig): boolean {
   return access.clients === "authenticated" || tls?.clientCertificates === "required";
 }
 
@@ -52,7 +52,7 @@ export function listenHost({ listen }: ClusterConfig, self: NodeConfig): string 
 }
 
 /** The names under which clients may reach this node, and of which its certificate needs one. */
-export function clientHosts({ self, http }: Config): [string, ...string[]] {
+export function clientFacingHostNames({ self, http }: Config): [string, ...string[]] {
   return [self.address, ...http.hosts];
 }
 
@@ -66,7 +66,7 @@ export function securityWarnings(config: Config): string[] {
   }
   const unproven = [
     ...usesNodeKeys(config) ? [] : ["links between nodes"],
-    ...isAuthenticated(config) ? [] : ["clients"],
+    ...requiresClientAuthentication(config) ? [] : ["clients"],
   ];
   if (unproven.length === 0) return [];
   return [`${unproven.join(" and ")} are not authenticated; only this machine can reach them`];
@@ -83,8 +83,10 @@ export function unauthenticatedPorts(config: ClusterConfig, self: NodeConfig): s
   const { userPort, peerPort } = self;
   const host = reachedAt(config, self);
   const user = hostAndPort(host, userPort);
-  if (usesNodeKeys(config)) return isAuthenticated(config) ? null : user;
-  return isAuthenticated(config) ? hostAndPort(host, peerPort) : `${user} or port ${peerPort}`;
+  if (usesNodeKeys(config)) return requiresClientAuthentication(config) ? null : user;
+  return requiresClientAuthentication(config)
+    ? hostAndPort(host, peerPort)
+    : `${user} or port ${peerPort}`;
 }
 
 /** The node's address, or, if only this machine can reach that, the one on which it listens. */
@@ -96,7 +98,7 @@ function reachedAt(config: ClusterConfig, self: NodeConfig): string {
 export function howToAuthenticate(config: ClusterConfig): string {
   const steps = [
     ...usesNodeKeys(config) ? [] : ["give the nodes keys (keva keygen)"],
-    ...isAuthenticated(config) ? [] : ['set access.clients = "authenticated"'],
+    ...requiresClientAuthentication(config) ? [] : ['set access.clients = "authenticated"'],
   ];
   return steps.join(" and ");
 }

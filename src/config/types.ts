@@ -1,8 +1,8 @@
 /** The checked configuration. */
 
-import type { Addressing, BackupLocation } from "../base/mod.ts";
+import type { BackupLocation, S3AddressingStyle } from "../base/mod.ts";
 import type { PublicKey } from "../keys/mod.ts";
-import type { KeepTimes } from "./backup_settings.ts";
+import type { BackupRetention } from "./backup_settings.ts";
 
 export type NodeConfig = {
   readonly identity: string;
@@ -87,12 +87,12 @@ export type BackupConfig = {
   /** Absent: there are no scheduled backups. */
   readonly to?: BackupLocation;
   readonly everyMs: number;
-  readonly keep: KeepTimes;
+  readonly keep: BackupRetention;
   /** Settings for S3-compatible stores. Absent ones come from the `AWS_…` variables. */
   readonly store: {
     readonly endpoint?: string;
     readonly region?: string;
-    readonly addressing?: Addressing;
+    readonly addressing?: S3AddressingStyle;
     /** The path of a file with the access keys. */
     readonly credentials?: string;
   };

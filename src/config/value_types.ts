@@ -56,7 +56,7 @@ export function list<T>(
 ): ValueType<T[]> {
   return {
     read: (given) => {
-      if (!Array.isArray(given) || given.length < min) return mustBe(allowed, given);
+      if (!Array.isArray(given) || given.length < min) return expectedValueError(allowed, given);
       if (given.length > max) return valueError(`has more than ${max} entries`);
       const faults: ValueError[] = [];
       const values = given.map((one, at) => partOf(element.read(one), at, faults));
@@ -71,7 +71,10 @@ export function withDefault<T, D>(type: ValueType<T>, defaultValue: D): ValueTyp
 }
 
 /** An error with the allowed values and the given one. */
-export function mustBe(allowed: string, given: unknown): Result<never, readonly ValueError[]> {
+export function expectedValueError(
+  allowed: string,
+  given: unknown,
+): Result<never, readonly ValueError[]> {
   return valueError(
     given === undefined
       ? `is missing; it must be ${allowed}`

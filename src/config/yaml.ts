@@ -7,7 +7,7 @@ const YAML_LINE = /^(---|%YAML|- |["']?[\w.-]+["']?[ \t]*:(\s|$))/;
 const TOML_LINE = /^(\[\[?[\w.]+\]\]?\s*(#|$)|[\w.-]+\s*=)/;
 
 /** An error message if the text is YAML. Undefined otherwise, also for TOML with a stray colon. */
-export function explainYaml(given: string): string | undefined {
+export function errorMessageIfYaml(given: string): string | undefined {
   // Removes the characters that result from reading a file in the wrong encoding.
   const text = given.replace(/[\0\ufeff\ufffd]/g, "");
   const lines = text.split(/[\r\n]/).filter((line) => !/^\s*(#|$)/.test(line));

@@ -1,9 +1,9 @@
 /** Rules about what stops a cluster or a member from working: leader, data, disks and links. */
 
 import { isLinkBroken, listText, parseAddress, shellWord } from "../base/mod.ts";
-import { dataDirectoryCommand } from "./resources.ts";
+import { suggestDataDirectoryCommand } from "./resources.ts";
 import { namesWithAddresses } from "./text.ts";
-import { hasConnected, type Topology } from "./topology.ts";
+import { type ClusterHealthView, hasConnected } from "./topology.ts";
 import type { Finding, Member, Severity } from "./types.ts";
 
 const WRONG_DATA = '"A node has wrong data" in docs/runbooks.md';
@@ -11,7 +11,7 @@ const CHECK_LINKS = 'check the network, and "keva keys list" if the nodes have k
 const FORK_RUNBOOK = '"Nodes have different histories" in docs/runbooks.md';
 const FORK_CAUSE = "Data directories were restored from copies of different ages, or were lost";
 
-export function availabilityFindings(cluster: Topology): Finding[] {
+export function availabilityFindings(cluster: ClusterHealthView): Finding[] {
   const down = cluster.having("unreachable");
   const forks = forkFindings(cluster);
   // A node whose log contradicts the others' (a fork) gets no other finding, because the advice
@@ -48,17 +48,17 @@ function withLostData(finding: Finding): Finding {
   return { ...rest, fix };
 }
 
-function severityOf(cluster: Topology, members: readonly Member[]): Severity {
+function severityOf(cluster: ClusterHealthView, members: readonly Member[]): Severity {
   const hasVoter = members.some((member) => cluster.voters.includes(member));
   return hasVoter && cluster.margin <= 0 ? "critical" : "warning";
 }
 
-function about(cluster: Topology, member: Member): Pick<Finding, "severity" | "nodes"> {
+function about(cluster: ClusterHealthView, member: Member): Pick<Finding, "severity" | "nodes"> {
   return { severity: severityOf(cluster, [member]), nodes: [member.id] };
 }
 
 /** What the failed voters mean for writes, as the end of a sentence. */
-function consequence({ leader, margin, majority, voters }: Topology): string {
+function consequence({ leader, margin, majority, voters }: ClusterHealthView): string {
   if (leader === undefined) return "";
   const needed = `${majority} of ${voters.length} nodes`;
   if (margin > 0) return `; writes work as long as ${needed} are up`;
@@ -68,7 +68,7 @@ function consequence({ leader, margin, majority, voters }: Topology): string {
 }
 
 /** Findings for nodes whose logs contradict each other. Such nodes may have stopped by now. */
-function forkFindings({ members, leader }: Topology): Finding[] {
+function forkFindings({ members, leader }: ClusterHealthView): Finding[] {
   // Nodes with conflicting logs report each other, so only the leader's side is used, if any.
   const witnesses = members.filter(({ status }) => !leader || status?.leader === leader.id);
   const reported = witnesses.flatMap(({ status }) => status?.forks ?? []);
@@ -110,7 +110,7 @@ function undecidedFork(nodes: string[]): Finding {
   };
 }
 
-function noLeader(cluster: Topology, down: readonly Member[]): Finding {
+function noLeader(cluster: ClusterHealthView, down: readonly Member[]): Finding {
   const { members, majority, voters, answeredBy } = cluster;
   const problem = "there is no leader, so neither writes nor linearizable reads work";
   const found = (reason: string, fix: string): Finding => ({
@@ -161,7 +161,7 @@ function wrongData({ id, status }: Member): Finding {
   };
 }
 
-function disputedData({ members }: Topology): Finding[] {
+function disputedData({ members }: ClusterHealthView): Finding[] {
   const reporting = members.filter(({ status }) => status?.disputedAt !== undefined);
   if (reporting.length === 0) return [];
   const problem = `nodes had different data at entry ${reporting[0]?.status?.disputedAt}`;
@@ -176,7 +176,7 @@ function disputedData({ members }: Topology): Finding[] {
   }];
 }
 
-function outage(cluster: Topology, member: Member): Finding {
+function outage(cluster: ClusterHealthView, member: Member): Finding {
   const { id, status } = member;
   return {
     kind: "outage",
@@ -190,7 +190,7 @@ function outage(cluster: Topology, member: Member): Finding {
   };
 }
 
-function diskStalled(cluster: Topology, member: Member): Finding {
+function diskStalled(cluster: ClusterHealthView, member: Member): Finding {
   const { id, status } = member;
   const seconds = Math.round((status?.diskStalledMs ?? 0) / 1000);
   const problem = `the disk of ${id} has not answered for ${seconds} seconds`;
@@ -208,7 +208,7 @@ function diskStalled(cluster: Topology, member: Member): Finding {
   };
 }
 
-function diskFull(cluster: Topology, member: Member): Finding {
+function diskFull(cluster: ClusterHealthView, member: Member): Finding {
   const problem = `the disk of ${member.id} is full`;
   return {
     kind: "diskFull",
@@ -216,12 +216,12 @@ function diskFull(cluster: Topology, member: Member): Finding {
     problem,
     cause: `The node stores no writes, but still answers reads${consequence(cluster)}.`,
     fix: "Free or add space, but delete nothing in the data directory. The node goes on by itself.",
-    ...dataDirectoryCommand("df -h", member),
+    ...suggestDataDirectoryCommand("df -h", member),
     brief: `${problem}: free or add space; reads still work`,
   };
 }
 
-function cutOff(cluster: Topology, member: Member): Finding {
+function cutOff(cluster: ClusterHealthView, member: Member): Finding {
   const { id, status } = member;
   const leader = cluster.leader as Member;
   const problem = `${id} is cut off from the leader ${leader.id}`;
@@ -234,7 +234,7 @@ function cutOff(cluster: Topology, member: Member): Finding {
   return { ...link, ...common, kind: "cutOff", nodes: [id], problem, cause };
 }
 
-function unreachable(cluster: Topology, down: readonly Member[]): Finding {
+function unreachable(cluster: ClusterHealthView, down: readonly Member[]): Finding {
   const [{ id, role }] = down as [Member];
   const isAlone = down.length === 1;
   const change = role === "joining" || role === "leaving" ? "remove" : "replace";
@@ -258,13 +258,13 @@ function unreachable(cluster: Topology, down: readonly Member[]): Finding {
 }
 
 /** The one-line text for members that are down. Without a leader, `noLeader` names them instead. */
-function downBrief(cluster: Topology, down: readonly Member[]): Pick<Finding, "brief"> {
+function downBrief(cluster: ClusterHealthView, down: readonly Member[]): Pick<Finding, "brief"> {
   if (cluster.leader === undefined) return {};
   return { brief: `${namesWithAddresses(down)} cannot be reached${consequence(cluster)}` };
 }
 
 /** Whether the member connects to others, while none of them can connect to it. */
-function isMisplaced({ members }: Topology, member: Member): boolean {
+function isMisplaced({ members }: ClusterHealthView, member: Member): boolean {
   const others = members.filter((one) => one !== member && one.status?.linksTo !== undefined);
   // A single peer may be at fault itself, so this needs two peers, or a changed address.
   return (others.length > 1 || newLocation(member) !== undefined) &&
@@ -277,7 +277,7 @@ function newLocation({ status, peerAddress }: Member): string | undefined {
   return status?.location?.startsWith(`${peerAddress},`) ? undefined : status?.location;
 }
 
-function wrongAddress(cluster: Topology, member: Member): Finding {
+function wrongAddress(cluster: ClusterHealthView, member: Member): Finding {
   const { id, peerAddress } = member;
   const location = newLocation(member);
   const move = `keva member move ${shellWord(id)} --to`;
@@ -302,7 +302,7 @@ function wrongAddress(cluster: Topology, member: Member): Finding {
 }
 
 /** Broken links between running nodes. A follower cut off from the leader is `cutOff` instead. */
-function brokenLinks(cluster: Topology): Finding[] {
+function brokenLinks(cluster: ClusterHealthView): Finding[] {
   const up = cluster.members.filter((member) =>
     !["unreachable", "cutOff"].includes(cluster.stateOf(member))
   );
@@ -322,7 +322,7 @@ function brokenLinks(cluster: Topology): Finding[] {
   ];
 }
 
-function linkFinding(cluster: Topology, one: Member, other: Member): Finding {
+function linkFinding(cluster: ClusterHealthView, one: Member, other: Member): Finding {
   const { state, from } = cluster.linkOf(one, other);
   const isOneWay = state === "oneWay";
   const [caller, called] = isOneWay && from === one.id ? [other, one] : [one, other];

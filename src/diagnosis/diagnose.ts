@@ -6,14 +6,14 @@ import { backupFindings, backupState } from "./backups.ts";
 import { clockFindings } from "./clocks.ts";
 import { memberFindings } from "./members.ts";
 import { quotaFindings, resourceFindings } from "./resources.ts";
-import { Topology } from "./topology.ts";
+import { ClusterHealthView } from "./topology.ts";
 import type { Cluster, Diagnosis, Finding, Severity } from "./types.ts";
 import { upgradeFindings } from "./upgrade.ts";
 
 const RANKS: Readonly<Record<Severity, number>> = { critical: 0, warning: 1, hint: 2 };
 
 export function diagnose(status: Cluster): Diagnosis {
-  const cluster = new Topology(status);
+  const cluster = new ClusterHealthView(status);
   const { members, leader } = cluster;
   const backup = backupState(members);
   // The later sort by severity is stable, so findings of equal severity keep this order.

@@ -4,10 +4,10 @@ import { shellWord } from "../base/mod.ts";
 import { hasExpiredCertificate } from "./resources.ts";
 import { durationText, faultToleranceText } from "./text.ts";
 import { thresholds } from "./thresholds.ts";
-import type { Topology } from "./topology.ts";
+import type { ClusterHealthView } from "./topology.ts";
 import type { Finding, Member } from "./types.ts";
 
-export function memberFindings(cluster: Topology): Finding[] {
+export function memberFindings(cluster: ClusterHealthView): Finding[] {
   return [
     ...evenVoters(cluster),
     ...clientAddresses(cluster.members),
@@ -26,7 +26,7 @@ export function memberFindings(cluster: Topology): Finding[] {
 
 type Found = Omit<Finding, "nodes">;
 
-function evenVoters({ voters, members }: Topology): Finding[] {
+function evenVoters({ voters, members }: ClusterHealthView): Finding[] {
   const isChanging = members.some(({ role }) => role === "joining" || role === "leaving");
   if (voters.length % 2 === 1 || voters.length === 0 || isChanging) return [];
   return [{

@@ -51,7 +51,7 @@ export function quotaFindings(members: readonly Member[], leader: Member | undef
 }
 
 /** A command that runs `program` on a node's data directory, if the node reports that path. */
-export function dataDirectoryCommand(
+export function suggestDataDirectoryCommand(
   program: string,
   { id, status }: Pick<Member, "id" | "status">,
 ): Pick<Finding, "command" | "runOn"> {
@@ -107,7 +107,7 @@ function diskLow(id: string, status: Status): Found | undefined {
       bytesText(size)
     } are free${snapshot}. A full disk stops writes.`,
     fix: "Free or add space, but delete nothing in the data directory.",
-    ...dataDirectoryCommand("df -h", { id, status }),
+    ...suggestDataDirectoryCommand("df -h", { id, status }),
   };
 }
 

@@ -3,7 +3,7 @@
 import { healthProblemOf, isLinkBroken, leaderAmong } from "../base/mod.ts";
 import type { Cluster, Link, Member, MemberState } from "./types.ts";
 
-export class Topology {
+export class ClusterHealthView {
   readonly members: readonly Member[];
   readonly answeredBy: string;
   readonly leader: Member | undefined;

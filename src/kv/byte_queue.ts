@@ -11,7 +11,7 @@ import { assert } from "../base/mod.ts";
 
 const CHUNK_BYTES = 64 * 1024;
 /** Returns the length of the element that begins at offset `at` of `bytes`. */
-export type LengthAt = (bytes: Uint8Array, at: number) => number;
+export type ElementLengthReader = (bytes: Uint8Array, at: number) => number;
 
 /** Consecutive elements, as views of the chunks that contain them. */
 export type ElementBatch = { readonly count: number; readonly parts: readonly Uint8Array[] };
@@ -22,7 +22,7 @@ export type QueuePosition = number;
 type Chunk = { readonly bytes: Uint8Array; used: number };
 
 export class ByteQueue {
-  readonly #lengthAt: LengthAt;
+  readonly #lengthAt: ElementLengthReader;
   readonly #chunks: Chunk[] = [];
   /** The number of chunks that were removed. */
   #chunksGone = 0;
@@ -31,7 +31,7 @@ export class ByteQueue {
   #size = 0;
   #sizeBytes = 0;
 
-  constructor(lengthAt: LengthAt) {
+  constructor(lengthAt: ElementLengthReader) {
     this.#lengthAt = lengthAt;
   }
 
@@ -106,7 +106,7 @@ function* runsOf(
   chunks: readonly Uint8Array[],
   head: number,
   bytesMax: number,
-  lengthAt: LengthAt,
+  lengthAt: ElementLengthReader,
 ): Generator<ElementBatch, void, undefined> {
   let parts: Uint8Array[] = [];
   let [count, sizeBytes] = [0, 0];

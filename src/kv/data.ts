@@ -6,22 +6,22 @@
 import { type Hash, invariant, limits } from "../base/mod.ts";
 import { ItemsDigest } from "./items/digest.ts";
 import { Expiries } from "./items/expiries.ts";
-import { HEAD_BYTES, SnapshotData } from "./snapshot_data.ts";
-import { countsAfterRewrite, Items, type StoredItem } from "./items/items.ts";
+import { BLOCK_PREFIX_BYTES, SnapshotData } from "./snapshot_data.ts";
+import { Items, type StoredItem, versionAfterRewrite } from "./items/items.ts";
 import { Leases } from "./items/leases.ts";
-import { levelOf } from "./level.ts";
-import { usedBytesOf } from "./quota.ts";
+import { storedFormatLevel } from "./level.ts";
+import { itemQuotaBytes } from "./quota.ts";
 import { Records } from "./records.ts";
-import { Requests } from "./requests.ts";
+import { IdempotencyStore } from "./requests.ts";
 import { NO_SLOT, type Slot } from "./items/slots.ts";
 import type { Item, LeaseId } from "./types.ts";
-import { Views } from "./items/views.ts";
+import { PointInTimeViews } from "./items/views.ts";
 
 /**
  * The digest of the whole state. Items and expiry times are passed as digests, because a snapshot
  * is checked without loading them.
  */
-export function digestOf(
+export function computeStateDigest(
   data: Pick<
     ReplicatedData,
     "applied" | "timeMs" | "compacted" | "size" | "records" | "requests" | "leases"
@@ -52,9 +52,9 @@ export class ReplicatedData {
   /** Read-only access to items and expiry times. Only the methods of this class change them. */
   readonly items: Pick<Items, "sizeBytes" | "unusedBytes" | "range" | "count" | "deferOrder">;
   readonly expiries: Pick<Expiries, "nextMs" | "due">;
-  readonly views: Views;
+  readonly views: PointInTimeViews;
   readonly records: Records;
-  readonly requests: Requests;
+  readonly requests: IdempotencyStore;
   readonly leases: Leases;
   /** Called when an item was stored or deleted. */
   onChange: (item: StoredItem | null, previous: StoredItem | null) => void = () => {};
@@ -69,10 +69,10 @@ export class ReplicatedData {
   constructor(hash: Hash) {
     this.#hash = hash;
     this.items = this.#items = new Items(hash);
-    this.views = new Views(this.#items);
+    this.views = new PointInTimeViews(this.#items);
     this.#digest = new ItemsDigest(hash);
     this.records = new Records(hash);
-    this.requests = new Requests(hash);
+    this.requests = new IdempotencyStore(hash);
     this.leases = new Leases(hash, this.#items);
     this.expiries = this.#expiries = new Expiries(hash, this.#items);
   }
@@ -104,14 +104,14 @@ export class ReplicatedData {
     if (previous === null) slot = this.#items.add(key, value, contentType);
     else this.#items.rewrite(slot, key, value, contentType);
     const counts = previous !== null && this.isCounting
-      ? countsAfterRewrite(previous, revision)
+      ? versionAfterRewrite(previous, revision)
       : item;
     this.#items.setRevision(slot, revision, counts);
     this.#setLifetime(slot, key, item.expiresMs ?? 0, lease);
     const stored = this.#items.at(slot);
     this.#digest.add(keyCheck, key.length, stored);
     if (stored.isCounted) this.#countedItems++;
-    this.#usedBytes += usedBytesOf(stored);
+    this.#usedBytes += itemQuotaBytes(stored);
     this.onChange(stored, previous);
     return previous !== null;
   }
@@ -144,7 +144,7 @@ export class ReplicatedData {
 
   /** A checksum of the state in 16 hexadecimal digits, equal on all nodes at the same index. */
   digest(): string {
-    return digestOf(this, this.#digest, this.#expiries);
+    return computeStateDigest(this, this.#digest, this.#expiries);
   }
 
   /** Freezes the present state for a snapshot. Nothing is copied until an item changes. */
@@ -154,13 +154,13 @@ export class ReplicatedData {
       timeMs: this.timeMs,
       size: this.#items.size,
       digest: this.digest(),
-      level: levelOf(this.records),
+      level: storedFormatLevel(this.records),
       compacted: this.compacted,
       leases: this.leases.frozen(),
       items: this.views.open(this.applied),
       hasCounts: this.#countedItems > 0,
       records: this.records.all(),
-      requests: this.requests.frozen(limits.snapshotBlockBytes - HEAD_BYTES),
+      requests: this.requests.frozen(limits.snapshotBlockBytes - BLOCK_PREFIX_BYTES),
       requestsForgottenMs: this.requests.forgottenMs,
     });
   }
@@ -187,7 +187,7 @@ export class ReplicatedData {
     const stored = this.#items.at(slot);
     this.#digest.remove(keyCheck, stored.keyBytes, stored);
     if (stored.isCounted) this.#countedItems--;
-    this.#usedBytes -= usedBytesOf(stored);
+    this.#usedBytes -= itemQuotaBytes(stored);
     this.views.keep(slot, stored);
     return stored;
   }

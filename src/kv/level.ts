@@ -4,12 +4,12 @@
  */
 
 import { LEVELS } from "../base/mod.ts";
-import { decodeCommand, WRITE } from "./commands/command.ts";
+import { decodeCommand, WRITE_COMMAND_TAG } from "./commands/command.ts";
 import { SettingRecord } from "./record_table.ts";
 import type { StateRecord, Write } from "./types.ts";
 
 /** The first format level with actions (etcd's commands), leases and versions of items. */
-export const ACTIONS_LEVEL = 3;
+export const ETCD_API_FORMAT_LEVEL = 3;
 
 const LEVEL = new SettingRecord<number>({
   name: "level",
@@ -20,7 +20,7 @@ const LEVEL = new SettingRecord<number>({
 const FIRST_CHECK_OFFSET = 11;
 const RECORD_CHECK = 32;
 
-export function levelOf(
+export function storedFormatLevel(
   records: { get(of: "setting", name: string): StateRecord | undefined },
 ): number {
   return readLevel(records.get("setting", LEVEL.name)?.body);
@@ -38,9 +38,9 @@ export function levelRecord(level: number, revision: number): StateRecord {
 }
 
 /** The format level that an encoded command raises the cluster to, or 0 for any other command. */
-export function levelSetBy(command: Uint8Array): number {
+export function formatLevelSetByCommand(command: Uint8Array): number {
   // Decoding is slow, so first skip commands that are not writes beginning with a record check.
-  if (command[0] !== WRITE || command[FIRST_CHECK_OFFSET] !== RECORD_CHECK) return 0;
+  if (command[0] !== WRITE_COMMAND_TAG || command[FIRST_CHECK_OFFSET] !== RECORD_CHECK) return 0;
   const decoded = decodeCommand(command);
   if (!decoded.ok || !("mutations" in decoded.value)) return 0;
   for (const mutation of decoded.value.mutations) {
@@ -51,10 +51,10 @@ export function levelSetBy(command: Uint8Array): number {
 }
 
 /** Why a node that supports format levels up to `levelMax` cannot apply `command`, or null. */
-export function checkCommand(command: Uint8Array, levelMax: number): string | null {
+export function checkCommandSupported(command: Uint8Array, levelMax: number): string | null {
   const decoded = decodeCommand(command);
   if (!decoded.ok) return decoded.error;
-  const level = levelSetBy(command);
+  const level = formatLevelSetByCommand(command);
   return level > levelMax ? `it is of level ${level}` : null;
 }
 

@@ -16,12 +16,17 @@ export {
   encodeCommand,
   encodeLongCommand,
   outcomeBytesMax,
-  stampCommand,
-  type StampedCommand,
+  setCommandTimestamp,
+  type TimestampedCommand,
   writeOutcome,
 } from "./commands/command.ts";
 export { describeCommand } from "./commands/describe.ts";
-export type { Change, Cursor, EntryBatch, EntryQuery } from "./history/history.ts";
+export type {
+  Change,
+  Cursor,
+  LogEntryChangesBatch,
+  LogEntryChangesQuery,
+} from "./history/history.ts";
 export type { SnapshotData } from "./snapshot_data.ts";
 export {
   checkSnapshotData,
@@ -31,26 +36,31 @@ export {
 } from "./snapshot/loader.ts";
 export { type SnapshotDataHead, SnapshotDataWriter } from "./snapshot/writer.ts";
 export { KvState } from "./store.ts";
-export { ACTIONS_LEVEL, checkCommand, levelSetBy, raiseLevelCommand } from "./level.ts";
-export { leaseOf } from "./items/leases.ts";
+export {
+  checkCommandSupported,
+  ETCD_API_FORMAT_LEVEL,
+  formatLevelSetByCommand,
+  raiseLevelCommand,
+} from "./level.ts";
+export { leaseIdOfLifetime } from "./items/leases.ts";
 export type { RevisionView } from "./history/revision_view.ts";
 export {
-  comparedBytes,
-  isWithinBounds,
-  numericFieldOf,
+  itemVersionOrRevision,
+  matchesRevisionFilters,
   rangeOfKeys,
   satisfiesCheck,
   sortItems,
+  valueBytesToCompare,
   withoutValue,
 } from "./commands/query.ts";
-export { QUOTA_LEVEL, setQuotasCommand } from "./quota.ts";
-export { RecordTable, SettingRecord, type Stored } from "./record_table.ts";
+export { QUOTA_FORMAT_LEVEL, setQuotasCommand } from "./quota.ts";
+export { RecordTable, SettingRecord, type WithRevision } from "./record_table.ts";
 export {
   correctTimeCommand,
+  recentClockJumpsTotalMs,
   recordTimeJumpCommand,
-  TIME_LEVEL,
+  TIME_CORRECTION_FORMAT_LEVEL,
   type TimeJump,
-  undoableJumpsMs,
 } from "./time_setting.ts";
 export type * from "./types.ts";
-export type { View } from "./items/views.ts";
+export type { PointInTimeView } from "./items/views.ts";

@@ -17,7 +17,7 @@ import type { StoredItem } from "./items/items.ts";
 import { RecordTable, SettingRecord } from "./record_table.ts";
 import type { Mutation, RecordSource, Write } from "./types.ts";
 
-export const QUOTA_LEVEL = 3;
+export const QUOTA_FORMAT_LEVEL = 3;
 const OWN_RECORDS_LEVEL = 4;
 
 /** The quota of each member in bytes, by the id of its data directory. */
@@ -51,7 +51,7 @@ const ITEM_BYTES = 64;
 const UTF8_BYTES_PER_UNIT_MAX = 3;
 
 /** The bytes that an item counts towards the quota. */
-export function usedBytesOf({ keyBytes, typeBytes, length }: StoredItem): number {
+export function itemQuotaBytes({ keyBytes, typeBytes, length }: StoredItem): number {
   return ITEM_BYTES + keyBytes + typeBytes + length;
 }
 
@@ -80,7 +80,7 @@ function growthOf(data: Data, mutations: readonly Mutation[]): number {
     if (one.kind !== "put" && one.kind !== "delete") continue;
     const name = latin1Text(one.key);
     const stored = data.get(one.key);
-    const before = changed.get(name) ?? (stored === undefined ? 0 : usedBytesOf(stored));
+    const before = changed.get(name) ?? (stored === undefined ? 0 : itemQuotaBytes(stored));
     const after = one.kind === "delete"
       ? 0
       : ITEM_BYTES + one.key.length + utf8(one.contentType).length + one.value.length;

@@ -16,7 +16,7 @@ import type {
 } from "./types.ts";
 
 /** A value with the revision at which it was last written. */
-export type Stored<T> = T & { readonly revision: Revision };
+export type WithRevision<T> = T & { readonly revision: Revision };
 
 type Codec<T> = {
   /** Decodes the body of a record. `name` is the record's name without the prefix of its table. */
@@ -38,7 +38,7 @@ export class RecordTable<T extends object> {
   readonly #kind: RecordKind;
   readonly #prefix: string;
   /** Caches decoded records. A write replaces the record's object, so no entry goes stale. */
-  readonly #decoded = new WeakMap<StateRecord, Stored<T>>();
+  readonly #decoded = new WeakMap<StateRecord, WithRevision<T>>();
 
   constructor(options: TableOptions<T>) {
     this.#options = options;
@@ -47,13 +47,13 @@ export class RecordTable<T extends object> {
   }
 
   /** The decoded record `name`. The same object is returned until the record is written again. */
-  get(state: RecordSource, name: string): Stored<T> | undefined {
+  get(state: RecordSource, name: string): WithRevision<T> | undefined {
     const record = state.record(this.#kind, this.#prefix + name);
     return record && this.#decode(record);
   }
 
   /** All values, ordered by name. */
-  all(state: RecordSource): Stored<T>[] {
+  all(state: RecordSource): WithRevision<T>[] {
     return this.#records(state).flatMap((record) => this.#decode(record) ?? []);
   }
 
@@ -98,7 +98,7 @@ export class RecordTable<T extends object> {
     return state.records(this.#kind).filter(({ name }) => name.startsWith(this.#prefix));
   }
 
-  #decode(record: StateRecord): Stored<T> | undefined {
+  #decode(record: StateRecord): WithRevision<T> | undefined {
     const known = this.#decoded.get(record);
     if (known !== undefined) return known;
     const { read, ignoresMalformed } = this.#options;

@@ -15,7 +15,7 @@ import {
   limits,
   utf8,
 } from "../base/mod.ts";
-import { type Digestible, ItemsDigest } from "./items/digest.ts";
+import { type ItemDigestInput, ItemsDigest } from "./items/digest.ts";
 import type { Mutation, RecordKind, RecordName, StateRecord } from "./types.ts";
 
 const KINDS: readonly RecordKind[] = [
@@ -106,7 +106,7 @@ export class Records {
     return this.#records.delete(key);
   }
 
-  #digested({ kind, name, body, revision }: StateRecord): [number, number, Digestible] {
+  #digested({ kind, name, body, revision }: StateRecord): [number, number, ItemDigestInput] {
     const bytes = utf8(name);
     const check = this.#hash.crc32(body);
     const digestible = { check, contentType: kind, length: body.length, revision };

@@ -25,7 +25,7 @@ import {
   u32At,
 } from "../base/mod.ts";
 import { ByteQueue, type ElementBatch, type QueuePosition } from "./byte_queue.ts";
-import { type Digestible, ItemsDigest } from "./items/digest.ts";
+import { type ItemDigestInput, ItemsDigest } from "./items/digest.ts";
 
 /** The size of the length field before the name of an encoded request. */
 const LENGTH_BYTES = 2;
@@ -44,7 +44,7 @@ export type StoredRequest = {
   readonly timeMs: number;
 };
 
-export class Requests {
+export class IdempotencyStore {
   readonly #hash: Hash;
   readonly #digest: ItemsDigest;
   /** The requests, oldest first. Each is encoded as in a snapshot, in about 70 bytes. */
@@ -152,7 +152,7 @@ export class Requests {
     return this.size > limits.requestsMax || this.#queue.sizeBytes > limits.requestsBytesMax;
   }
 
-  #digestible(request: Uint8Array): Digestible {
+  #digestible(request: Uint8Array): ItemDigestInput {
     const { length } = request;
     return { check: this.#hash.crc32(request), contentType: "", length, revision: 0 };
   }

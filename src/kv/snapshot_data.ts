@@ -27,25 +27,25 @@
 import { ByteWriter, latin1Text, limits } from "../base/mod.ts";
 import type { ElementBatch } from "./byte_queue.ts";
 import type { StoredItem } from "./items/items.ts";
-import { COUNTS_BYTES_MAX, writeCounts } from "./items/item_codec.ts";
+import { VERSION_AND_LEASE_BYTES_MAX, writeVersionAndLease } from "./items/item_codec.ts";
 import { LEASE_BYTES, writeLease } from "./items/leases.ts";
 import { writeRecordName } from "./records.ts";
 import type { Item, Lease, StateRecord } from "./types.ts";
-import type { View } from "./items/views.ts";
+import type { PointInTimeView } from "./items/views.ts";
 
-export const HEADER = 1;
-export const ITEMS = 2;
-export const RECORDS = 3;
-export const REQUESTS = 4;
-export const FORGOTTEN = 5;
-export const EXPIRIES = 6;
-export const COUNTED_ITEMS = 7;
-export const LEASES = 8;
-export const COMPACTED = 9;
-export const FORMAT = 1;
+export const HEADER_BLOCK_TAG = 1;
+export const ITEMS_BLOCK_TAG = 2;
+export const RECORDS_BLOCK_TAG = 3;
+export const REQUESTS_BLOCK_TAG = 4;
+export const REQUEST_EVICTION_BLOCK_TAG = 5;
+export const EXPIRIES_BLOCK_TAG = 6;
+export const VERSIONED_ITEMS_BLOCK_TAG = 7;
+export const LEASES_BLOCK_TAG = 8;
+export const COMPACTED_REVISION_BLOCK_TAG = 9;
+export const SNAPSHOT_DATA_VERSION = 1;
 
 /** The size of a block's head, which has its kind (u8) and the number of its elements (u32). */
-export const HEAD_BYTES = 5;
+export const BLOCK_PREFIX_BYTES = 5;
 
 type Frozen = {
   readonly applied: number;
@@ -55,7 +55,7 @@ type Frozen = {
   readonly level: number;
   readonly compacted: number;
   readonly leases: Iterable<Lease>;
-  readonly items: View;
+  readonly items: PointInTimeView;
   /** Whether any item has a lease, or a version above 1. */
   readonly hasCounts: boolean;
   readonly records: readonly StateRecord[];
@@ -103,24 +103,26 @@ export class SnapshotData {
     const expiries = new WaitingExpiries();
     const write = (block: ByteWriter, stored: StoredItem): void => {
       writeItem(block, stored);
-      if (hasCounts) writeCounts(block, stored);
+      if (hasCounts) writeVersionAndLease(block, stored);
       if (stored.expiresMs !== 0) expiries.add(stored);
     };
-    const [kind, sizeOf] = hasCounts ? [COUNTED_ITEMS, countedItemBytes] : [ITEMS, itemBytes];
+    const [kind, sizeOf] = hasCounts
+      ? [VERSIONED_ITEMS_BLOCK_TAG, countedItemBytes]
+      : [ITEMS_BLOCK_TAG, itemBytes];
     for (const block of section(kind, items.entriesOnce(), sizeOf, write)) {
       yield block;
       if (expiries.bytes > limits.snapshotBlockBytes / 2) yield* expiries.blocks();
     }
     yield* recordBlocks(records);
     for (const { count, parts } of requests) {
-      const block = new ByteWriter(limits.snapshotBlockBytes).u8(REQUESTS).u32(count);
+      const block = new ByteWriter(limits.snapshotBlockBytes).u8(REQUESTS_BLOCK_TAG).u32(count);
       for (const part of parts) block.raw(part);
       yield block.pieces();
     }
     yield* expiries.blocks();
     if (compacted > 0) yield compactedBlock(compacted);
     if (requestsForgottenMs === 0) return;
-    yield new ByteWriter().u8(FORGOTTEN).u64(requestsForgottenMs).pieces();
+    yield new ByteWriter().u8(REQUEST_EVICTION_BLOCK_TAG).u64(requestsForgottenMs).pieces();
   }
 }
 
@@ -142,32 +144,36 @@ class WaitingExpiries {
   blocks(): Iterable<Block> {
     const expiries = this.#expiries.sort((a, b) => a[1] - b[1]);
     [this.#expiries, this.bytes] = [[], 0];
-    return section(EXPIRIES, expiries, expiryBytes, writeExpiry);
+    return section(EXPIRIES_BLOCK_TAG, expiries, expiryBytes, writeExpiry);
   }
 }
 
 export function headerBlock(applied: number, timeMs: number, size: number): Block {
-  return new ByteWriter().u8(HEADER).u8(FORMAT).u64(applied).u64(timeMs).u64(size).pieces();
+  return new ByteWriter().u8(HEADER_BLOCK_TAG).u8(SNAPSHOT_DATA_VERSION).u64(applied).u64(timeMs)
+    .u64(size).pieces();
 }
 
 export function compactedBlock(revision: number): Block {
-  return new ByteWriter().u8(COMPACTED).u64(revision).pieces();
+  return new ByteWriter().u8(COMPACTED_REVISION_BLOCK_TAG).u64(revision).pieces();
 }
 
 export function leaseBlocks(leases: Iterable<Lease>): Iterable<Block> {
-  return section(LEASES, leases, () => LEASE_BYTES, writeLease);
+  return section(LEASES_BLOCK_TAG, leases, () => LEASE_BYTES, writeLease);
 }
 
 export function recordBlocks(records: Iterable<StateRecord>): Iterable<Block> {
-  return section(RECORDS, records, recordBytes, writeRecord);
+  return section(RECORDS_BLOCK_TAG, records, recordBytes, writeRecord);
 }
 
 /** Encodes snapshot blocks from items that come from elsewhere, such as an import from etcd. */
 export function itemBlocks(items: Iterable<readonly [Uint8Array, Item]>): Iterable<Block> {
   const sizeOf = ([key, { contentType, value }]: readonly [Uint8Array, Item]) =>
-    18 + key.length + 3 * contentType.length + value.length + COUNTS_BYTES_MAX;
-  return section(COUNTED_ITEMS, items, sizeOf, (block, [key, item]) => {
-    writeCounts(block.bytes(key).text(item.contentType).u64(item.revision).bytes(item.value), item);
+    18 + key.length + 3 * contentType.length + value.length + VERSION_AND_LEASE_BYTES_MAX;
+  return section(VERSIONED_ITEMS_BLOCK_TAG, items, sizeOf, (block, [key, item]) => {
+    writeVersionAndLease(
+      block.bytes(key).text(item.contentType).u64(item.revision).bytes(item.value),
+      item,
+    );
   });
 }
 
@@ -214,7 +220,7 @@ function writeItem(block: ByteWriter, stored: StoredItem): void {
 }
 
 function countedItemBytes(stored: StoredItem): number {
-  return itemBytes(stored) + COUNTS_BYTES_MAX;
+  return itemBytes(stored) + VERSION_AND_LEASE_BYTES_MAX;
 }
 
 function expiryBytes([text]: Expiry): number {

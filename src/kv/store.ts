@@ -24,28 +24,28 @@ import {
 import { isStep } from "./commands/action_codec.ts";
 import {
   decodeCommand,
-  decodeFirstOutcome,
-  type NamedRequest,
-  type StampedCommand,
+  decodeOriginalOutcome,
+  type IdempotentRequest,
+  type TimestampedCommand,
   writeOutcome,
 } from "./commands/command.ts";
 import { ReplicatedData } from "./data.ts";
-import { Draft } from "./commands/draft.ts";
-import { expiryOf } from "./items/expiries.ts";
+import { TransactionDraft } from "./commands/draft.ts";
+import { expiryTimeMs } from "./items/expiries.ts";
 import { type Cursor, History } from "./history/history.ts";
 import type { SnapshotData } from "./snapshot_data.ts";
-import { leaseOf, type Leases } from "./items/leases.ts";
-import { ACTIONS_LEVEL, levelOf } from "./level.ts";
+import { leaseIdOfLifetime, type Leases } from "./items/leases.ts";
+import { ETCD_API_FORMAT_LEVEL, storedFormatLevel } from "./level.ts";
 import { planActionStep } from "./commands/action.ts";
 import { type RevisionView, RevisionViews } from "./history/revision_view.ts";
-import { exceedsQuota, type MemberQuotas, memberQuotas, QUOTA_LEVEL } from "./quota.ts";
+import { exceedsQuota, type MemberQuotas, memberQuotas, QUOTA_FORMAT_LEVEL } from "./quota.ts";
 import type { StoredRequest } from "./requests.ts";
 import {
-  followTimeSetting,
-  moveItems,
-  type TimeSetting,
-  timeSettingOf,
-  undoableJumpsMs,
+  applyTimeCorrection,
+  recentClockJumpsTotalMs,
+  shiftItemExpiryTimes,
+  storedTimeCorrectionState,
+  type TimeCorrectionState,
 } from "./time_setting.ts";
 import { planSteps } from "./commands/transaction.ts";
 import type {
@@ -54,21 +54,21 @@ import type {
   ActionStep,
   Check,
   Command,
-  FirstOutcome,
+  CommandRefusalReason,
   Item,
   KeyRange,
   Lease,
   LeaseId,
   Mutation,
+  OriginalOutcome,
   Outcome,
   RecordKind,
-  Refusal,
   Revision,
   StateRecord,
   Transaction,
   Write,
 } from "./types.ts";
-import type { View } from "./items/views.ts";
+import type { PointInTimeView } from "./items/views.ts";
 
 /** In `KvState.work`, reading or writing this many bytes counts like accessing one item. */
 const BYTES_PER_WORK = 4096;
@@ -83,7 +83,7 @@ export class KvState {
   #work = 0;
   #quotas: MemberQuotas = new Map();
   #quotaBytes = Infinity;
-  #timeSetting: TimeSetting;
+  #timeSetting: TimeCorrectionState;
   /** The number of changes in the history for the entry at `applied`. */
   #changesOfEntry = 0;
 
@@ -92,9 +92,9 @@ export class KvState {
     this.#data = data;
     this.history = new History(data.applied);
     this.#revisionViews = new RevisionViews(data, this.history);
-    data.isCounting = this.level >= ACTIONS_LEVEL;
+    data.isCounting = this.level >= ETCD_API_FORMAT_LEVEL;
     this.#followQuota();
-    this.#timeSetting = timeSettingOf(this);
+    this.#timeSetting = storedTimeCorrectionState(this);
     data.onChange = (item, previous) => {
       const at = { revision: data.applied, position: this.#changesOfEntry++ };
       this.history.add(at, item, previous);
@@ -114,13 +114,13 @@ export class KvState {
     return this.#data.timeMs;
   }
 
-  get timeSetting(): TimeSetting {
+  get timeSetting(): TimeCorrectionState {
     return this.#timeSetting;
   }
 
   /** The cluster's format level: the version of the format of its log, files and messages. */
   get level(): number {
-    return levelOf(this.#data.records);
+    return storedFormatLevel(this.#data.records);
   }
 
   /** The number of items. */
@@ -236,7 +236,9 @@ export class KvState {
   }
 
   /** The outcome of the request `name` (caller and idempotency key), if it is remembered. */
-  request(name: string): { readonly outcome: FirstOutcome; readonly timeMs: number } | undefined {
+  request(
+    name: string,
+  ): { readonly outcome: OriginalOutcome; readonly timeMs: number } | undefined {
     const kept = this.#data.requests.get(utf8(name));
     return kept && { outcome: outcomeOf(kept), timeMs: kept.timeMs };
   }
@@ -257,7 +259,7 @@ export class KvState {
   }
 
   /** The items as they are now. Later changes do not affect the view, which must be closed. */
-  view(): View {
+  view(): PointInTimeView {
     return this.#data.views.open(this.applied);
   }
 
@@ -307,9 +309,9 @@ export class KvState {
   }
 
   /** Executes a command with an idempotency key. A repetition only gets the first outcome. */
-  #executeOnce(command: StampedCommand, { name, plain }: NamedRequest): Outcome {
+  #executeOnce(command: TimestampedCommand, { name, plain }: IdempotentRequest): Outcome {
     const { requests } = this.#data;
-    requests.forgetUntil(this.timeMs - undoableJumpsMs(this.#timeSetting, this.timeMs));
+    requests.forgetUntil(this.timeMs - recentClockJumpsTotalMs(this.#timeSetting, this.timeMs));
     const proof = requests.proofOf(plain);
     const kept = requests.get(name);
     if (kept !== undefined) {
@@ -323,7 +325,7 @@ export class KvState {
     return result;
   }
 
-  #execute(command: Command): FirstOutcome {
+  #execute(command: Command): OriginalOutcome {
     if ("mutations" in command) return this.#write(command);
     if (!("action" in command)) return this.#transact(command);
     const result = this.#data.isCounting ? this.#act(command.action) : err("levelTooLow" as const);
@@ -332,7 +334,7 @@ export class KvState {
       : { kind: "refused", reason: result.error };
   }
 
-  #write({ checks, mutations }: Write): FirstOutcome {
+  #write({ checks, mutations }: Write): OriginalOutcome {
     const check = this.#firstFailed(checks);
     if (check >= 0) {
       return { kind: "checkFailed", check, revision: this.#revisionOf(checks[check] as Check) };
@@ -344,17 +346,17 @@ export class KvState {
     if (this.recordsVersion === this.applied) {
       this.#followLevel();
       this.#followQuota();
-      this.#timeSetting = followTimeSetting(this.#data, timeSettingOf(this));
+      this.#timeSetting = applyTimeCorrection(this.#data, storedTimeCorrectionState(this));
     }
     return { kind: "writeApplied", revision: this.applied, existed };
   }
 
   /** Plans all steps before changing anything, so that all or none apply (invariant S3). */
-  #transact({ checks, steps, elseSteps }: Transaction): FirstOutcome {
+  #transact({ checks, steps, elseSteps }: Transaction): OriginalOutcome {
     const check = this.#firstFailed(checks);
     const isElse = check >= 0;
     const taken = isElse ? elseSteps : steps;
-    const draft = new Draft(this, this.applied);
+    const draft = new TransactionDraft(this, this.applied);
     const results = planSteps(taken, draft);
     this.#countPlanning(draft);
     if (!results.ok) return { kind: "stepFailed", isElse, ...results.error };
@@ -369,23 +371,23 @@ export class KvState {
     };
   }
 
-  #countPlanning({ cost }: Draft): void {
+  #countPlanning({ cost }: TransactionDraft): void {
     this.#work += cost.items + cost.bytes / BYTES_PER_WORK;
   }
 
   /** Applies a draft's mutations, or none if they break a lease's limits or the quota. */
-  #commit({ mutations }: Draft): Refusal | null {
+  #commit({ mutations }: TransactionDraft): CommandRefusalReason | null {
     const reason = this.#checkLimits(mutations);
     if (reason === null) { for (const mutation of mutations) this.#mutate(mutation); }
     return reason;
   }
 
-  #checkLimits(mutations: readonly Mutation[]): Refusal | null {
+  #checkLimits(mutations: readonly Mutation[]): CommandRefusalReason | null {
     return this.#data.leases.checkPuts(mutations) ??
       (exceedsQuota(this.#data, mutations, this.#quotaBytes) ? "quotaExceeded" : null);
   }
 
-  #act(action: Action): Result<ActionResult, Refusal> {
+  #act(action: Action): Result<ActionResult, CommandRefusalReason> {
     if (isStep(action)) return this.#applyStep(action);
     const { leases } = this.#data;
     this.#work += "ids" in action ? action.ids.length : 1;
@@ -423,9 +425,9 @@ export class KvState {
     }
   }
 
-  #applyStep(step: ActionStep): Result<ActionResult, Refusal> {
+  #applyStep(step: ActionStep): Result<ActionResult, CommandRefusalReason> {
     this.history.extend();
-    const draft = new Draft(this, this.applied);
+    const draft = new TransactionDraft(this, this.applied);
     const result = planActionStep(step, draft);
     this.#countPlanning(draft);
     const reason = result.ok ? this.#commit(draft) : null;
@@ -433,7 +435,7 @@ export class KvState {
   }
 
   #startLease({ id, ttlMs }: Pick<Lease, "id" | "ttlMs">): Lease {
-    const lease = { id, ttlMs, expiresMs: expiryOf({ afterMs: ttlMs }, this.timeMs) };
+    const lease = { id, ttlMs, expiresMs: expiryTimeMs({ afterMs: ttlMs }, this.timeMs) };
     this.#data.leases.set(lease);
     return lease;
   }
@@ -448,13 +450,13 @@ export class KvState {
    * show wrong versions, so they are marked as compacted, unless the cluster is still empty.
    */
   #followLevel(): void {
-    const isCounting = this.level >= ACTIONS_LEVEL;
+    const isCounting = this.level >= ETCD_API_FORMAT_LEVEL;
     if (isCounting && !this.#data.isCounting && this.size > 0) this.#data.compacted = this.applied;
     this.#data.isCounting = isCounting;
   }
 
   #followQuota(): void {
-    this.#quotas = this.level < QUOTA_LEVEL ? new Map() : memberQuotas(this);
+    this.#quotas = this.level < QUOTA_FORMAT_LEVEL ? new Map() : memberQuotas(this);
     this.#quotaBytes = Math.min(...this.#quotas.values());
   }
 
@@ -487,8 +489,8 @@ export class KvState {
       case "put": {
         const { key, value, contentType, lifetime } = mutation;
         this.#work += 1 + value.length / BYTES_PER_WORK;
-        const expiresMs = expiryOf(lifetime, this.timeMs);
-        const [revision, lease] = [this.applied, leaseOf(lifetime)];
+        const expiresMs = expiryTimeMs(lifetime, this.timeMs);
+        const [revision, lease] = [this.applied, leaseIdOfLifetime(lifetime)];
         return this.#data.put(key, { value, contentType, revision, expiresMs, lease });
       }
       case "delete":
@@ -497,7 +499,11 @@ export class KvState {
       case "expire": {
         if (this.#timeSetting.move !== null) {
           this.#work += mutation.countMax;
-          this.#timeSetting = moveItems(this.#data, this.#timeSetting, mutation.countMax);
+          this.#timeSetting = shiftItemExpiryTimes(
+            this.#data,
+            this.#timeSetting,
+            mutation.countMax,
+          );
           return false;
         }
         const keys = this.#data.expiries.due(this.timeMs, mutation.countMax);
@@ -516,8 +522,8 @@ export class KvState {
   }
 }
 
-function outcomeOf({ outcome }: StoredRequest): FirstOutcome {
-  const decoded = decodeFirstOutcome(outcome);
+function outcomeOf({ outcome }: StoredRequest): OriginalOutcome {
+  const decoded = decodeOriginalOutcome(outcome);
   assert(decoded.ok, "a remembered request has a valid outcome");
   return decoded.value;
 }

@@ -17,7 +17,7 @@ import { readList, writeBoolean, writeList } from "./items/item_codec.ts";
 import { SettingRecord } from "./record_table.ts";
 import type { RecordSource, Revision, Write } from "./types.ts";
 
-export const TIME_LEVEL = 4;
+export const TIME_CORRECTION_FORMAT_LEVEL = 4;
 
 /**
  * A step forward of the replicated clock, made when all nodes restarted after the entry `revision`.
@@ -44,7 +44,7 @@ type Move = {
   readonly reachedMs: number;
 };
 
-export type TimeSetting = {
+export type TimeCorrectionState = {
   readonly correctionMs: number;
   /** How far corrections have set the clock back: the highest `correctionMs` minus the present. */
   readonly setBackMs: number;
@@ -54,7 +54,7 @@ export type TimeSetting = {
   readonly move: Move | null;
 };
 
-const TIME = new SettingRecord<TimeSetting>({
+const TIME = new SettingRecord<TimeCorrectionState>({
   name: "time",
   read: readSetting,
   write: writeSetting,
@@ -64,14 +64,14 @@ const TIME = new SettingRecord<TimeSetting>({
 const JUMPS_MAX = 16;
 /** How many expiry times a time correction shifts at once. `expire` commands shift the rest. */
 const FIRST_BATCH_ITEMS = 1_000;
-const NEVER_SET: TimeSetting = { correctionMs: 0, setBackMs: 0, jumps: [], move: null };
+const NEVER_SET: TimeCorrectionState = { correctionMs: 0, setBackMs: 0, jumps: [], move: null };
 
-export function timeSettingOf(state: RecordSource): TimeSetting {
+export function storedTimeCorrectionState(state: RecordSource): TimeCorrectionState {
   return TIME.get(state) ?? NEVER_SET;
 }
 
 export function recordTimeJumpCommand(state: RecordSource, jump: TimeJump): Write {
-  const old = timeSettingOf(state);
+  const old = storedTimeCorrectionState(state);
   return TIME.update(state, { ...old, jumps: [...old.jumps, jump].slice(-JUMPS_MAX) });
 }
 
@@ -81,7 +81,7 @@ export function recordTimeJumpCommand(state: RecordSource, jump: TimeJump): Writ
  * The previous correction must be complete.
  */
 export function correctTimeCommand(state: RecordSource, nowMs: number, byMs: number): Write {
-  const old = timeSettingOf(state);
+  const old = storedTimeCorrectionState(state);
   const undone = byMs < 0 ? old.jumps.at(-1) : undefined;
   const afterRevision = undone?.revision ?? 0;
   const sinceMs = undone?.revision ? undone.toMs : 0;
@@ -103,7 +103,7 @@ export function correctTimeCommand(state: RecordSource, nowMs: number, byMs: num
 }
 
 /** How far the replicated clock has recently jumped forward; the leader may still undo that. */
-export function undoableJumpsMs({ jumps }: TimeSetting, nowMs: number): number {
+export function recentClockJumpsTotalMs({ jumps }: TimeCorrectionState, nowMs: number): number {
   let sumMs = 0;
   let doubtedMs = 0;
   for (let at = jumps.length - 1; at >= 0; at--) {
@@ -115,7 +115,10 @@ export function undoableJumpsMs({ jumps }: TimeSetting, nowMs: number): number {
 }
 
 /** Applies a newly stored clock correction, if any, to the clock, leases and expiry times. */
-export function followTimeSetting(data: ReplicatedData, setting: TimeSetting): TimeSetting {
+export function applyTimeCorrection(
+  data: ReplicatedData,
+  setting: TimeCorrectionState,
+): TimeCorrectionState {
   if (setting.move?.untilRevision !== 0) return setting;
   const { byMs, sinceMs } = setting.move;
   const moved = (timeMs: number) => timeMs < sinceMs ? timeMs : movedBy(byMs, timeMs);
@@ -126,11 +129,15 @@ export function followTimeSetting(data: ReplicatedData, setting: TimeSetting): T
     data.leases.set({ ...lease, expiresMs: moved(lease.expiresMs) });
   }
   const move = { ...setting.move, untilRevision: data.applied };
-  return moveItems(data, { ...setting, move }, FIRST_BATCH_ITEMS);
+  return shiftItemExpiryTimes(data, { ...setting, move }, FIRST_BATCH_ITEMS);
 }
 
 /** Shifts the expiry times of about `count` more items, and returns the updated setting. */
-export function moveItems(data: ReplicatedData, setting: TimeSetting, count: number): TimeSetting {
+export function shiftItemExpiryTimes(
+  data: ReplicatedData,
+  setting: TimeCorrectionState,
+  count: number,
+): TimeCorrectionState {
   if (setting.move === null) return setting;
   const { byMs, afterRevision, untilRevision } = setting.move;
   let { reachedMs } = setting.move;
@@ -158,7 +165,7 @@ function movedBy(byMs: number, timeMs: number): number {
   return Math.min(Math.max(1, timeMs + byMs), Number.MAX_SAFE_INTEGER);
 }
 
-function writeSetting(writer: ByteWriter, setting: TimeSetting): void {
+function writeSetting(writer: ByteWriter, setting: TimeCorrectionState): void {
   const { correctionMs, setBackMs, jumps, move } = setting;
   writer.i64(BigInt(correctionMs)).u64(setBackMs);
   writeList(writer, jumps, (_, { revision, fromMs, toMs }) => {
@@ -170,7 +177,7 @@ function writeSetting(writer: ByteWriter, setting: TimeSetting): void {
   writer.u64(move.untilRevision).u64(move.reachedMs);
 }
 
-function readSetting(reader: ByteReader): TimeSetting {
+function readSetting(reader: ByteReader): TimeCorrectionState {
   const correctionMs = Number(reader.i64());
   const setBackMs = reader.u64();
   const jumps = readList(

@@ -51,7 +51,7 @@ export type Lifetime =
 export type KeyRange = { readonly start: Uint8Array; readonly end: Uint8Array | null };
 
 /** One key, or a range of them. */
-export type Keys = Uint8Array | KeyRange;
+export type KeyOrRange = Uint8Array | KeyRange;
 
 /** The kind of a record (the cluster's own data). Format level 1 has only tokens and policy. */
 export type RecordKind = "token" | "policy" | "setting" | "member" | "invitation" | "login";
@@ -163,7 +163,7 @@ export type Transaction = {
  * numbers are 0, and there is no value.
  */
 export type ActionCheck =
-  & { readonly keys: Keys; readonly relation: "equal" | "greater" | "less" | "notEqual" }
+  & { readonly keys: KeyOrRange; readonly relation: "equal" | "greater" | "less" | "notEqual" }
   & (
     | { readonly target: "version" | "created" | "revision" | "lease"; readonly operand: bigint }
     | { readonly target: "value"; readonly operand: Uint8Array }
@@ -173,7 +173,7 @@ export type ActionCheck =
 export type NumberRange = readonly [min: number, max: number];
 
 export type RangeQuery = {
-  readonly keys: Keys;
+  readonly keys: KeyOrRange;
   /** The most items to return, or 0 for no limit. */
   readonly limit: number;
   readonly sortBy: "key" | "version" | "created" | "revision" | "value";
@@ -198,7 +198,7 @@ export type ActionStep =
     readonly lease: LeaseId | null;
     readonly returnsPrevious: boolean;
   }
-  | { readonly kind: "delete"; readonly keys: Keys; readonly returnsPrevious: boolean }
+  | { readonly kind: "delete"; readonly keys: KeyOrRange; readonly returnsPrevious: boolean }
   | {
     readonly kind: "if";
     readonly checks: readonly ActionCheck[];
@@ -244,7 +244,7 @@ export type ActionResult =
   /** The leases that were granted or renewed; none for the other actions. */
   | { readonly kind: "leases"; readonly leases: readonly Lease[] };
 
-export type Refusal =
+export type CommandRefusalReason =
   | Extract<StepFailure, "tooManyItems" | "tooManyBytes" | "resultsTooLong">
   | "levelTooLow"
   | "itemMissing"
@@ -324,16 +324,16 @@ export type Outcome =
   }
   | { readonly kind: "actionApplied"; readonly revision: Revision; readonly result: ActionResult }
   /** Nothing was changed, because of `reason`, such as a missing lease or an exceeded quota. */
-  | { readonly kind: "refused"; readonly reason: Refusal }
+  | { readonly kind: "refused"; readonly reason: CommandRefusalReason }
   /** Nothing was changed, because there would be more than `limits.recordsMax` records. */
   | { readonly kind: "recordsFull" }
   /** Nothing was changed, because the same request was applied before, with this outcome. */
-  | { readonly kind: "repeated"; readonly first: FirstOutcome }
+  | { readonly kind: "repeated"; readonly first: OriginalOutcome }
   /** Nothing was changed, because another request has used the same idempotency key. */
   | { readonly kind: "requestReused" };
 
 /** The outcome of a command that is applied for the first time, and is not a repeated request. */
-export type FirstOutcome = Exclude<Outcome, { kind: "repeated" } | { kind: "requestReused" }>;
+export type OriginalOutcome = Exclude<Outcome, { kind: "repeated" } | { kind: "requestReused" }>;
 
 /** Read access to the records of a state, or of a snapshot that was checked without loading it. */
 export type RecordSource = {

@@ -18,10 +18,10 @@ import {
   ByteWriter,
   decode,
   DecodeError,
-  type Location,
+  type NodeLocation,
   type Result,
 } from "../base/mod.ts";
-import { type History, readHistory, writeHistory } from "../raft/mod.ts";
+import { type LogHistorySummary, readHistory, writeHistory } from "../raft/mod.ts";
 import {
   type MemberRegistry,
   readKeys,
@@ -35,18 +35,18 @@ import {
 import { SECRET_BYTES } from "./invitation.ts";
 
 /** A node's address and newest member registry, which nodes exchange when they lack a link. */
-export type Introduction = {
+export type PeerDiscoveryMessage = {
   readonly kind: "introduction";
-  readonly location: Location;
+  readonly location: NodeLocation;
   readonly registry: MemberRegistry | null;
   /** A summary of the sender's log. If it contradicts the receiver's, `registry` is ignored. */
-  readonly history?: History | undefined;
+  readonly history?: LogHistorySummary | undefined;
   /** Proof that the called node may have lost data. It is sent only together with `history`. */
-  readonly receipt?: Receipt | undefined;
+  readonly receipt?: PastMembershipProof | undefined;
 };
 
 /** Proof that the called node once knew the caller as a member; see `node/members/receipts.ts`. */
-export type Receipt = { readonly number: number; readonly proof: Uint8Array };
+export type PastMembershipProof = { readonly number: number; readonly proof: Uint8Array };
 
 /** A new node asks to join. Its name and data directory are in the handshake of the call. */
 export type Application = Pick<RegistryEntry, "location" | "keys" | "version"> & {
@@ -58,22 +58,22 @@ export type Application = Pick<RegistryEntry, "location" | "keys" | "version"> &
 };
 
 /** What a joining node must change to be admitted, because a member already uses it. */
-export type Conflict = "name" | "address";
+export type JoinConflictKind = "name" | "address";
 
-export type CallMessage =
-  | Introduction
+export type MemberRpcMessage =
+  | PeerDiscoveryMessage
   | Application
   | { readonly kind: "admission"; readonly registry: MemberRegistry }
   /** With `isFinal`, nothing was changed, and asking again would not help. */
   | { readonly kind: "refusal"; readonly isFinal: boolean; readonly reason: string }
-  | { readonly kind: "conflict"; readonly what: Conflict; readonly reason: string };
+  | { readonly kind: "conflict"; readonly what: JoinConflictKind; readonly reason: string };
 
 const KINDS = { introduction: 1, application: 2, admission: 3, refusal: 4, conflict: 5 } as const;
 /** The size limit of a request to join, so that its content fits into a member's record. */
 const APPLICATION_BYTES_MAX = 1024;
 const PROOF_BYTES = 32;
 
-export function encodeCall(message: CallMessage): Uint8Array {
+export function encodeMemberRpc(message: MemberRpcMessage): Uint8Array {
   const writer = new ByteWriter().u8(KINDS[message.kind]);
   switch (message.kind) {
     case "introduction":
@@ -81,7 +81,7 @@ export function encodeCall(message: CallMessage): Uint8Array {
       if (message.registry !== null) writeRegistry(writer, message.registry);
       if (message.history === undefined) return writer.finish();
       writeHistory(writer, message.history);
-      return (message.receipt ? writeReceipt(writer, message.receipt) : writer).finish();
+      return (message.receipt ? writeMembershipProof(writer, message.receipt) : writer).finish();
     case "application":
       writeLocation(writer.raw(message.secret).u8(Number(message.isSpare)), message.location);
       writeKeys(writer, message.keys).text(message.version);
@@ -95,25 +95,28 @@ export function encodeCall(message: CallMessage): Uint8Array {
   }
 }
 
-export function decodeCall(bytes: Uint8Array): Result<CallMessage, string> {
+export function decodeMemberRpc(bytes: Uint8Array): Result<MemberRpcMessage, string> {
   return decode(bytes, readCall);
 }
 
-export function writeReceipt(writer: ByteWriter, { number, proof }: Receipt): ByteWriter {
+export function writeMembershipProof(
+  writer: ByteWriter,
+  { number, proof }: PastMembershipProof,
+): ByteWriter {
   return writer.u64(number).raw(proof);
 }
 
-export function readReceipt(reader: ByteReader): Receipt {
+export function readMembershipProof(reader: ByteReader): PastMembershipProof {
   return { number: reader.u64(), proof: reader.raw(PROOF_BYTES) };
 }
 
-function readCall(reader: ByteReader): CallMessage {
+function readCall(reader: ByteReader): MemberRpcMessage {
   switch (reader.tag(Object.values(KINDS), "kind of call")) {
     case KINDS.introduction: {
       const location = readLocation(reader);
       const registry = reader.flag() ? readRegistry(reader) : null;
       const history = reader.remaining > 0 && { history: readHistory(reader) };
-      const receipt = reader.remaining > 0 && { receipt: readReceipt(reader) };
+      const receipt = reader.remaining > 0 && { receipt: readMembershipProof(reader) };
       return { kind: "introduction", location, registry, ...history, ...receipt };
     }
     case KINDS.application:

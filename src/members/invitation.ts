@@ -22,18 +22,18 @@ import type { NodeId } from "../raft/mod.ts";
 import {
   readKeys,
   readLocation,
-  readShortList,
+  readU8PrefixedList,
   type RegistryEntry,
   writeKeys,
   writeLocation,
 } from "./registry.ts";
 
 /** The name in an invitation that admits several nodes. No real node can have this name. */
-export const ANY_NAME = "";
+export const ANY_NODE_NAME = "";
 
 export type Invitation = {
   readonly clusterName: string;
-  /** {@link ANY_NAME} if the new nodes choose their names. */
+  /** {@link ANY_NODE_NAME} if the new nodes choose their names. */
   readonly name: NodeId;
   readonly epoch: Uint8Array;
   /** In a cluster with keys, this is also the private key with which the new node connects. */
@@ -74,10 +74,10 @@ function readInvitation(reader: ByteReader): Invitation {
     name: reader.text(),
     epoch: reader.raw(EPOCH_BYTES),
     secret: reader.raw(SECRET_BYTES),
-    contacts: readShortList(
+    contacts: readU8PrefixedList(
       reader,
       () => ({ location: readLocation(reader), keys: readKeys(reader) }),
     ),
-    settings: Object.fromEntries(readShortList(reader, () => [reader.text(), reader.text()])),
+    settings: Object.fromEntries(readU8PrefixedList(reader, () => [reader.text(), reader.text()])),
   };
 }

@@ -8,7 +8,7 @@ import { limits, type PublicKeyBytes } from "../base/mod.ts";
 import { SettingRecord } from "../kv/mod.ts";
 import { type MemberRegistry, readKeys, writeKeys } from "./registry.ts";
 
-export type Predecessor = {
+export type PredecessorCluster = {
   /** The cluster id that the old cluster uses in handshakes, in hexadecimal. */
   readonly cluster: string;
   readonly origin: string;
@@ -16,7 +16,7 @@ export type Predecessor = {
   readonly keys: readonly PublicKeyBytes[];
 };
 
-export const PREDECESSOR = new SettingRecord<Predecessor>({
+export const PREDECESSOR_CLUSTER_RECORD = new SettingRecord<PredecessorCluster>({
   name: "predecessor",
   read: (reader) => ({ cluster: reader.text(), origin: reader.text(), keys: readKeys(reader) }),
   write: (writer, { cluster, origin, keys }) =>
@@ -30,10 +30,10 @@ const SUCCEEDED = Number.MAX_SAFE_INTEGER;
  * The notice that tells a node that a restored cluster has replaced its own. It has the form of a
  * removal (an empty registry), so that nodes of format level 2 understand it too.
  */
-export function successionNotice({ origin }: Predecessor): MemberRegistry {
+export function clusterReplacedNotice({ origin }: PredecessorCluster): MemberRegistry {
   return { origin, revision: SUCCEEDED, entries: [] };
 }
 
-export function isSuccessionNotice({ revision }: MemberRegistry): boolean {
+export function isClusterReplacedNotice({ revision }: MemberRegistry): boolean {
   return revision === SUCCEEDED;
 }

@@ -20,11 +20,11 @@ import {
   RecordTable,
   type Revision,
   SettingRecord,
-  type Stored,
+  type WithRevision,
   type Write,
 } from "../kv/mod.ts";
 import type { NodeId } from "../raft/mod.ts";
-import { type Author, authorCheck, isRevoked } from "./author.ts";
+import { authorNotRevokedCheck, type InvitationAuthor, isRevoked } from "./author.ts";
 import {
   entryOf,
   type MemberRegistry,
@@ -34,19 +34,19 @@ import {
   writeKeys,
   writeRegistryEntry,
 } from "./registry.ts";
-import { ANY_NAME } from "./invitation.ts";
+import { ANY_NODE_NAME } from "./invitation.ts";
 
 /** The first format level with a member registry. */
-export const REGISTRY_LEVEL = 2;
+export const REGISTRY_FORMAT_LEVEL = 2;
 
 /**
  * The first format level at which invitations record who made them, and a restored cluster records
  * the cluster that it came from.
  */
-export const ORIGIN_LEVEL = 3;
+export const PROVENANCE_FORMAT_LEVEL = 3;
 
 /** The first format level with invitations for a number of nodes. */
-export const COUNTED_INVITATION_LEVEL = 3;
+export const MULTI_INVITE_FORMAT_LEVEL = 3;
 
 const HEAD = new SettingRecord<Pick<StoredRegistry, "cluster" | "origin">>({
   name: "members",
@@ -77,19 +77,21 @@ export type StoredInvitation = {
   /** The public key that belongs to the invitation's secret; empty in a cluster without keys. */
   readonly keys: readonly PublicKeyBytes[];
   readonly usedBy: { readonly directory: string; readonly host: string } | null;
-  /** How many more nodes an invitation for {@link ANY_NAME} admits. Its `usedBy` stays null. */
+  /**
+   * How many more nodes an invitation for {@link ANY_NODE_NAME} admits. Its `usedBy` stays null.
+   */
   readonly count?: number;
   /** The token or certificate that made the invitation. Revoking it withdraws the invitation. */
-  readonly author?: Author;
+  readonly author?: InvitationAuthor;
 };
 
 export type StoredRegistry = MemberRegistry & {
   /** The id of the cluster, in hexadecimal. */
   readonly cluster: string;
   /** The latest removed members, oldest first, with the revisions of their removals. */
-  readonly removed: readonly Stored<RegistryEntry>[];
+  readonly removed: readonly WithRevision<RegistryEntry>[];
   /** Oldest first. Used and expired ones stay for a while, so that a refusal can say why. */
-  readonly invitations: readonly Stored<StoredInvitation>[];
+  readonly invitations: readonly WithRevision<StoredInvitation>[];
 };
 
 /** New or changed parts of a registry. */
@@ -100,18 +102,18 @@ export type RegistryChange = {
 
 /** The member registry that this cluster has written (not one from a backup), or null. */
 export function storedRegistry(state: RecordSource, cluster: string): StoredRegistry | null {
-  const registry = anyRegistry(state);
+  const registry = storedRegistryOfAnyCluster(state);
   return registry?.cluster === cluster ? registry : null;
 }
 
 /** The registry that a restored cluster has from its backup, until it writes its own. */
-export function inheritedRegistry(state: RecordSource, cluster: string): StoredRegistry | null {
-  const registry = anyRegistry(state);
+export function registryFromBackup(state: RecordSource, cluster: string): StoredRegistry | null {
+  const registry = storedRegistryOfAnyCluster(state);
   return registry?.cluster === cluster ? null : registry;
 }
 
 /** The registry in `state`, whichever cluster has written it. */
-export function anyRegistry(state: RecordSource): StoredRegistry | null {
+export function storedRegistryOfAnyCluster(state: RecordSource): StoredRegistry | null {
   const head = HEAD.get(state);
   if (head === undefined) return null;
   const all = oldestFirst(MEMBERS.all(state));
@@ -129,12 +131,12 @@ export function anyRegistry(state: RecordSource): StoredRegistry | null {
 }
 
 /** A check that holds while the registry has this revision. */
-export function registryIsAt(revision: Revision): Check {
+export function registryRevisionCheck(revision: Revision): Check {
   return HEAD.isAt(revision);
 }
 
 /** Whether `name` was invited, has joined, or has lost its invitation after `revision`. */
-export function hasChangedSince(
+export function invitationChangedSince(
   { invitations }: StoredRegistry,
   name: NodeId,
   revision: number,
@@ -145,14 +147,14 @@ export function hasChangedSince(
 }
 
 /** The command that writes a cluster's first member registry, and deletes one from a backup. */
-export function bootstrapCommand(
+export function firstRegistryCommand(
   state: RecordSource,
   registry: Pick<StoredRegistry, "cluster" | "origin"> & Required<RegistryChange>,
 ): Write {
   const revision = HEAD.revision(state);
   const deletions = [MEMBERS, INVITATIONS]
     .flatMap((table) => table.names(state).map((name) => table.delete(name)));
-  const { checks, mutations } = changeCommand(
+  const { checks, mutations } = changeRegistryCommand(
     { ...registry, revision, removed: [], invitations: [] },
     registry,
   );
@@ -163,7 +165,7 @@ export function bootstrapCommand(
  * The record name of the invitation that readmits a node after a restore. It looks like the hash of
  * an invitation's secret, but no secret matches it.
  */
-export function readmissionHash(hash: Hash, name: NodeId): string {
+export function readmissionRecordName(hash: Hash, name: NodeId): string {
   return hex(hash.sha256(utf8(`a node returns after a restore, and its name is ${name}`)));
 }
 
@@ -171,7 +173,7 @@ export function readmissionHash(hash: Hash, name: NodeId): string {
  * The record name under which a multi-node invitation notes that it has admitted the node with the
  * data directory `directory`. It looks like the hash of a secret, but no secret matches it.
  */
-export function admissionHash(hash: Hash, invitation: string, directory: string): string {
+export function admissionRecordName(hash: Hash, invitation: string, directory: string): string {
   return hex(hash.sha256(utf8(`the invitation ${invitation} has admitted ${directory}`)));
 }
 
@@ -179,7 +181,7 @@ export function admissionHash(hash: Hash, invitation: string, directory: string)
  * The write that applies `change` if the registry is still unchanged. It also deletes the oldest
  * removed members and invitations beyond their limits.
  */
-export function changeCommand(registry: StoredRegistry, change: RegistryChange): Write {
+export function changeRegistryCommand(registry: StoredRegistry, change: RegistryChange): Write {
   const { entries = [], invitations = [] } = change;
   const mutations = [HEAD.set(registry)];
   for (const entry of registry.removed.slice(0, -limits.removedMembersMax)) {
@@ -198,8 +200,8 @@ export function changeCommand(registry: StoredRegistry, change: RegistryChange):
     mutations.push(MEMBERS.set(entry));
   }
   for (const invitation of invitations) mutations.push(INVITATIONS.set(invitation));
-  const authors = invitations.flatMap(({ author }) => author ?? []).map(authorCheck);
-  return { checks: [registryIsAt(registry.revision), ...authors], mutations };
+  const authors = invitations.flatMap(({ author }) => author ?? []).map(authorNotRevokedCheck);
+  return { checks: [registryRevisionCheck(registry.revision), ...authors], mutations };
 }
 
 /** The invitations that can still be used at `nowMs`. */
@@ -232,7 +234,7 @@ function writeInvitation(writer: ByteWriter, invitation: StoredInvitation): void
   writeKeys(writer.text(name).u64(expiresMs), keys);
   writer.u8(Number(usedBy !== null));
   if (usedBy !== null) writer.text(usedBy.directory).text(usedBy.host);
-  if (name === ANY_NAME) writer.u8(count);
+  if (name === ANY_NODE_NAME) writer.u8(count);
   if (author !== undefined) writer.text(author.name).u64(author.revision);
 }
 
@@ -244,11 +246,11 @@ function readInvitation(reader: ByteReader, hash: string): StoredInvitation {
     expiresMs: reader.u64(),
     keys: readKeys(reader),
     usedBy: reader.flag() ? { directory: reader.text(), host: reader.text() } : null,
-    ...name === ANY_NAME && { count: reader.u8() },
+    ...name === ANY_NODE_NAME && { count: reader.u8() },
     ...reader.remaining > 0 && { author: { name: reader.text(), revision: reader.u64() } },
   };
 }
 
-function oldestFirst<T>(values: Stored<T>[]): Stored<T>[] {
+function oldestFirst<T>(values: WithRevision<T>[]): WithRevision<T>[] {
   return values.sort((a, b) => a.revision - b.revision);
 }

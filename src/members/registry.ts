@@ -10,7 +10,7 @@ import {
   type ByteReader,
   ByteWriter,
   decode,
-  type Location,
+  type NodeLocation,
   type PublicKeyBytes,
   type Result,
 } from "../base/mod.ts";
@@ -23,7 +23,7 @@ export type RegistryEntry = Member & {
   readonly desiredRole: typeof DESIRED_ROLES[number];
   /** Whether the member was in `keva.toml` at the cluster's founding, rather than invited. */
   readonly isFounder: boolean;
-  readonly location: Location;
+  readonly location: NodeLocation;
   /** The member's public keys: two during a rotation, and none in a cluster without keys. */
   readonly keys: readonly PublicKeyBytes[];
   readonly version: string;
@@ -59,7 +59,7 @@ export function hasMember(registry: MemberRegistry, { id, directory }: Member): 
  * has a founding member of this name without a data directory, and `newer` shows that another
  * directory has taken that place.
  */
-export function tookPlaceOfLateFounder(
+export function isFounderSlotTakenByOther(
   own: MemberRegistry | null,
   newer: MemberRegistry,
   id: NodeId,
@@ -90,7 +90,7 @@ export function readRegistry(reader: ByteReader): MemberRegistry {
   return {
     origin: reader.text(),
     revision: reader.u64(),
-    entries: readShortList(reader, readRegistryEntry),
+    entries: readU8PrefixedList(reader, readRegistryEntry),
   };
 }
 
@@ -114,11 +114,11 @@ export function readRegistryEntry(reader: ByteReader): RegistryEntry {
   };
 }
 
-export function writeLocation(writer: ByteWriter, location: Location): ByteWriter {
+export function writeLocation(writer: ByteWriter, location: NodeLocation): ByteWriter {
   return writer.text(location.host).u16(location.peerPort).u16(location.userPort);
 }
 
-export function readLocation(reader: ByteReader): Location {
+export function readLocation(reader: ByteReader): NodeLocation {
   return { host: reader.text(), peerPort: reader.u16(), userPort: reader.u16() };
 }
 
@@ -129,10 +129,10 @@ export function writeKeys(writer: ByteWriter, keys: readonly PublicKeyBytes[]): 
 }
 
 export function readKeys(reader: ByteReader): PublicKeyBytes[] {
-  return readShortList(reader, () => reader.raw(KEY_BYTES).slice());
+  return readU8PrefixedList(reader, () => reader.raw(KEY_BYTES).slice());
 }
 
 /** Reads a one-byte count, and then that many elements. */
-export function readShortList<T>(reader: ByteReader, read: (reader: ByteReader) => T): T[] {
+export function readU8PrefixedList<T>(reader: ByteReader, read: (reader: ByteReader) => T): T[] {
   return Array.from({ length: reader.u8() }, () => read(reader));
 }

@@ -6,14 +6,14 @@
  * asks the founders to admit it again, and they know it from the member registry in the backup.
  */
 
-import { err, isSameLocation, listText, type Location, ok, type Result } from "../base/mod.ts";
+import { err, isSameLocation, listText, type NodeLocation, ok, type Result } from "../base/mod.ts";
 import type { Member, NodeId } from "../raft/mod.ts";
 import { entryOf, type MemberRegistry, type RegistryEntry } from "./registry.ts";
 
 export type RestoreConfig = {
   readonly self: NodeId;
   /** The nodes of `keva.toml`. */
-  readonly members: readonly { readonly id: NodeId; readonly location?: Location }[];
+  readonly members: readonly { readonly id: NodeId; readonly location?: NodeLocation }[];
   /** Whether the configuration file was written by `keva join`. */
   readonly isOfJoinedNode?: boolean;
   /** Set by `--as-configured`: exactly the nodes in `members` found the restored cluster. */
@@ -45,7 +45,7 @@ export function restoredMembers(
 ): Result<RestoredMembers, string> {
   const founders = foundersOf(staying(old), configured);
   if (!founders.ok) return founders;
-  const returning = returningMembers(founders.value, old).map(({ id }) => id);
+  const returning = membersToReadmit(founders.value, old).map(({ id }) => id);
   const leftOut = !replacesOldCluster(founders.value, old) ? [] : staying(old).map(({ id }) => id)
     .filter((id) => !founders.value.includes(id) && !returning.includes(id));
   return ok({ founders: founders.value.toSorted(), returning, leftOut });
@@ -94,7 +94,7 @@ export function replacesOldCluster(
 }
 
 /** The nodes that had joined the old cluster, and that the restored cluster admits again. */
-export function returningMembers(
+export function membersToReadmit(
   founders: readonly NodeId[],
   old: MemberRegistry | null,
 ): RegistryEntry[] {
@@ -106,7 +106,7 @@ export function returningMembers(
  * The registry with which a restored node looks for the cluster until it is admitted again. The
  * addresses and keys of configured nodes come from the configuration, because they may be newer.
  */
-export function provisionalRegistry(
+export function registryUntilReadmitted(
   old: MemberRegistry,
   self: Member,
   { members }: RestoreConfig,
@@ -119,6 +119,6 @@ export function provisionalRegistry(
   return { origin: UNKNOWN_ORIGIN, revision: 1, entries };
 }
 
-export function isProvisional(registry: MemberRegistry | null): boolean {
+export function isAwaitingReadmission(registry: MemberRegistry | null): boolean {
   return registry?.origin === UNKNOWN_ORIGIN;
 }

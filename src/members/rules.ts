@@ -90,7 +90,7 @@ function without(members: readonly Member[], { id }: Member): Member[] {
   return members.filter((member) => member.id !== id);
 }
 
-export type RemovalFacts = Pick<LeaderView, "registry" | "membership"> & {
+export type RemovalCheckInput = Pick<LeaderView, "registry" | "membership"> & {
   /** For each member that cannot store writes, the reason, such as "cannot be reached". */
   readonly problems: ReadonlyMap<NodeId, string>;
 };
@@ -98,7 +98,7 @@ export type RemovalFacts = Pick<LeaderView, "registry" | "membership"> & {
 /** Why `id` must not be removed now, as the rest of a sentence; null if it may be. */
 export function checkRemoval(
   id: NodeId,
-  { registry, membership, problems }: RemovalFacts,
+  { registry, membership, problems }: RemovalCheckInput,
 ): string | null {
   if (!isVoter(membership, id)) return null;
   const others = membership.voters.map((voter) => voter.id).filter((voter) => voter !== id);

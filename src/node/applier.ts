@@ -18,7 +18,11 @@ import {
   type Raft,
   type SnapshotRef,
 } from "../raft/mod.ts";
-import { describeStorageError, type LoadStep, type SnapshotStore } from "../storage/mod.ts";
+import {
+  describeStorageError,
+  type SnapshotStore,
+  type StartupLoadProgress,
+} from "../storage/mod.ts";
 
 export type ApplierHooks = {
   /** An entry was applied. `outcome` is null for entries that are not commands. */
@@ -212,13 +216,13 @@ export class Applier {
 }
 
 /** Options for loading a snapshot. The loader awaits `pause` often, so that other work can run. */
-export type LoadOptions = { readonly hash: Hash; readonly pause: () => Promise<void> };
+export type SnapshotLoadOptions = { readonly hash: Hash; readonly pause: () => Promise<void> };
 
 /** Loads the state machine from the snapshot `ref`. Index 0 stands for the empty state. */
 export async function loadSnapshot(
   snapshots: SnapshotStore,
   ref: SnapshotRef,
-  options: { readonly hash: Hash; readonly pause: (step: LoadStep) => Promise<void> },
+  options: { readonly hash: Hash; readonly pause: (step: StartupLoadProgress) => Promise<void> },
 ): Promise<Result<KvState, string>> {
   if (ref.position.index === 0) return ok(new KvState(options.hash));
   const opened = snapshots.open(ref.position);

@@ -9,10 +9,10 @@
  */
 
 import type { Levels } from "../base/mod.ts";
-import { type KvState, levelSetBy } from "../kv/mod.ts";
-import { type Entry, HISTORY_LEVEL, termStartOf } from "../raft/mod.ts";
+import { formatLevelSetByCommand, type KvState } from "../kv/mod.ts";
+import { type Entry, TERM_ID_FORMAT_LEVEL, termStartFromEntry } from "../raft/mod.ts";
 
-export class ClusterLevel implements Levels {
+export class ClusterFormatLevel implements Levels {
   /** The highest format level that this node supports. */
   readonly max: number;
   #min: number;
@@ -36,7 +36,7 @@ export class ClusterLevel implements Levels {
 
   #raiseBy(entries: readonly Entry[]): boolean {
     let level = 0;
-    for (const entry of entries) level = Math.max(level, levelOfEntry(entry));
+    for (const entry of entries) level = Math.max(level, formatLevelOfEntry(entry));
     return this.raise(level);
   }
 
@@ -49,13 +49,13 @@ export class ClusterLevel implements Levels {
 }
 
 /** The format level that an entry sets or requires, or 0 if it does neither. */
-export function levelOfEntry(entry: Entry): number {
-  if (entry.kind === "command") return levelSetBy(entry.payload);
-  return termStartOf(entry) === undefined ? 0 : HISTORY_LEVEL;
+export function formatLevelOfEntry(entry: Entry): number {
+  if (entry.kind === "command") return formatLevelSetByCommand(entry.payload);
+  return termStartFromEntry(entry) === undefined ? 0 : TERM_ID_FORMAT_LEVEL;
 }
 
 /** An error message if the data's format level is too high for this version, or else null. */
-export function checkLevelSupported({ min, max }: Levels): string | null {
+export function checkFormatLevelSupported({ min, max }: Levels): string | null {
   if (min <= max) return null;
   return `the data has level ${min}, but this version of Keva supports only levels up to ${max}: ` +
     "use the version that wrote it, or a newer one";

@@ -13,7 +13,12 @@
  */
 
 import { assert } from "../base/mod.ts";
-import { recordTimeJumpCommand, TIME_LEVEL, type TimeJump, type Write } from "../kv/mod.ts";
+import {
+  recordTimeJumpCommand,
+  TIME_CORRECTION_FORMAT_LEVEL,
+  type TimeJump,
+  type Write,
+} from "../kv/mod.ts";
 import { majority, type NodeId } from "../raft/mod.ts";
 import type { NodeStatus } from "../wire/mod.ts";
 import type { ClusterView } from "./cluster_view.ts";
@@ -30,7 +35,7 @@ export type ClockStatus = Pick<
 const ASK_INTERVAL_MS = 10_000;
 const ASK_RETRY_MS = 500;
 /** How long a node waits for other nodes to report the time of their wall clocks. */
-export const CLOCKS_WAIT_MS = 2_000;
+export const PEER_CLOCKS_TIMEOUT_MS = 2_000;
 /** How often the clock of this machine is checked. */
 const LOOK_INTERVAL_MS = 1_000;
 /** Clocks that differ by less than this count as equal. Smaller changes are not reported. */
@@ -151,7 +156,7 @@ export class ClusterTime {
     this.#waitingSince ??= clock.now();
     const hasClocks = majorityTimeMs(this.#clocksAheadMs, voters.length) !== null ||
       voters.every(({ id }) => id === self || this.#othersAheadMs.has(id)) ||
-      clock.now() >= this.#waitingSince + CLOCKS_WAIT_MS;
+      clock.now() >= this.#waitingSince + PEER_CLOCKS_TIMEOUT_MS;
     if (hasClocks && raft.termAt(state().applied) === raft.term) this.#takeFromClocks();
     return this.isKnown;
   }
@@ -164,7 +169,7 @@ export class ClusterTime {
   async #ask(member: NodeId): Promise<void> {
     const { clock, cluster, raft } = this.#context;
     // A node that lacks the cluster time waits longer, as a late answer is better than none.
-    const status = await cluster.ask(member, this.isKnown ? undefined : CLOCKS_WAIT_MS);
+    const status = await cluster.ask(member, this.isKnown ? undefined : PEER_CLOCKS_TIMEOUT_MS);
     if (status === undefined) return;
     const { wallTimeMs, clusterTimeMs, timeCorrectionMs = 0 } = status;
     const monotonicMs = this.#monotonicMs();
@@ -194,7 +199,8 @@ export class ClusterTime {
         behindMs: fromMs - toMs,
       });
     }
-    const isJump = level >= TIME_LEVEL && fromMs > 0 && toMs - fromMs >= JUMP_MS_MIN;
+    const isJump = level >= TIME_CORRECTION_FORMAT_LEVEL && fromMs > 0 &&
+      toMs - fromMs >= JUMP_MS_MIN;
     if (isJump) this.#jump = { revision, fromMs, toMs };
   }
 

@@ -4,7 +4,7 @@ import {
   fromUtf8,
   healthProblemOf,
   limits,
-  type ReportedMember,
+  type MemberWithHealthReport,
   sleep,
   utf8,
 } from "../base/mod.ts";
@@ -102,7 +102,7 @@ export function decodeStatus(bytes: Uint8Array): NodeStatus | undefined {
 export function checkReadiness(
   status: NodeStatus | undefined,
   commit: Index,
-  leader?: ReportedMember,
+  leader?: MemberWithHealthReport,
 ): string | null {
   // A drained node is about to be stopped, so it is not ready, however healthy it is.
   if (status?.drained === true) return "is drained";

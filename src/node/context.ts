@@ -11,7 +11,7 @@ import type { Command, KvState, Outcome } from "../kv/mod.ts";
 import type { Links } from "../peers/mod.ts";
 import type { NodeId, Raft } from "../raft/mod.ts";
 import type { DataDirectory } from "../storage/mod.ts";
-import type { ClusterLevel } from "./cluster_level.ts";
+import type { ClusterFormatLevel } from "./cluster_level.ts";
 import type { NodeOptions } from "./options.ts";
 import type { Failure } from "./types.ts";
 
@@ -39,7 +39,7 @@ export type NodeContext = LoopControl & {
   readonly directory: DataDirectory;
   readonly raft: Raft;
   readonly links: Links;
-  readonly level: ClusterLevel;
+  readonly level: ClusterFormatLevel;
   /** Returns the applied state. Do not keep it: installing a snapshot replaces the object. */
   readonly state: () => KvState;
   /** Whether this node's state differs from the majority's, and waits to be replaced. */

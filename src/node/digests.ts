@@ -43,7 +43,7 @@ type Dispute = {
   differsFromLeader: boolean;
 };
 
-export class Digests {
+export class StateDigestComparer {
   readonly #context: NodeContext;
   readonly #place: { readonly disk: Disk; readonly path: string };
   /** The state hash that each node has reported, for the latest log indexes. */

@@ -11,21 +11,21 @@
 import { EMPTY, limits, listText, shellWord } from "../base/mod.ts";
 import { membersChangedAt, type StoredRegistry } from "../members/mod.ts";
 import {
-  canBothServe,
+  canBothReachQuorum,
   findFork,
   findRestoredCopy,
   type Fork,
+  forkViolatesRaftSafety,
   hasMajorityWithout,
-  type History,
-  HISTORY_LEVEL,
   isBootstrapping,
-  isContradiction,
   isVoter,
+  type LogHistorySummary,
   type Member,
   memberIds,
   type Message,
   type NodeId,
   TERM_ID_BYTES,
+  TERM_ID_FORMAT_LEVEL,
   TERM_STARTS_MAX,
   type TermStart,
 } from "../raft/mod.ts";
@@ -49,7 +49,7 @@ const RUNBOOK = '"Nodes have different histories" in docs/runbooks.md';
 type Verdict = { readonly reason: string; readonly isFinal: boolean };
 
 type Report = {
-  readonly history: History;
+  readonly history: LogHistorySummary;
   fork: Fork;
   /** This node's term starts (the first entry of each term) when `fork` was computed. */
   comparedWith: readonly TermStart[];
@@ -57,7 +57,7 @@ type Report = {
   heardAt: number;
 };
 
-export class Forks {
+export class LogForkDetector {
   readonly #context: Context;
   /**
    * The histories that other nodes reported, keyed by data directory, since names may not be
@@ -77,7 +77,7 @@ export class Forks {
     this.#context = context;
   }
 
-  get own(): History {
+  get own(): LogHistorySummary {
     const { registry: { self: from, applied: registry }, raft, origin } = this.#context;
     const { term, commit, membership: { voters } } = raft;
     const termStarts = raft.termStarts.slice(-TERM_STARTS_MAX);
@@ -101,13 +101,13 @@ export class Forks {
   get #mayIdentify(): boolean {
     const { raft, self, links, state, level: { max: levelMax } } = this.#context;
     const { termStarts, membership } = raft;
-    if (termStarts.length > 0 || state().level >= HISTORY_LEVEL) return true;
-    if (!isBootstrapping(membership) || levelMax < HISTORY_LEVEL) return false;
+    if (termStarts.length > 0 || state().level >= TERM_ID_FORMAT_LEVEL) return true;
+    if (!isBootstrapping(membership) || levelMax < TERM_ID_FORMAT_LEVEL) return false;
     // An unconnected node may run an older version, so it counts as level 0, unless the cluster may
     // be founded without it.
     const absent = raft.bootstrapsWithMajority ? levelMax : 0;
     return memberIds(membership)
-      .every((id) => id === self || (links.levelOf(id) ?? absent) >= HISTORY_LEVEL);
+      .every((id) => id === self || (links.levelOf(id) ?? absent) >= TERM_ID_FORMAT_LEVEL);
   }
 
   /** Why a fork of the log keeps this node from serving clients, or null. */
@@ -119,7 +119,7 @@ export class Forks {
   get problem(): string | null {
     const present = this.#rivals.filter((one) => this.#isPresent(one));
     if (present.length === 0 || this.#context.raft.leader !== null) return null;
-    return `${this.#finding(present)}; ${forkRemedy(this.#context.node)}`;
+    return `${this.#finding(present)}; ${logForkAdviceText(this.#context.node)}`;
   }
 
   /**
@@ -176,7 +176,7 @@ export class Forks {
   }
 
   /** Records another node's log history. Returns whether it contradicts this node's. */
-  received(history: History): boolean {
+  received(history: LogHistorySummary): boolean {
     const { raft, self } = this.#context;
     const { id, directory } = history.from;
     if (id === self) return false;
@@ -210,7 +210,7 @@ export class Forks {
     const { links, level: { max: levelMax } } = this.#context;
     const level = links.levelOf(peer);
     if (level === null) return false;
-    const isTooOld = Math.min(level, levelMax) < HISTORY_LEVEL;
+    const isTooOld = Math.min(level, levelMax) < TERM_ID_FORMAT_LEVEL;
     if (!isTooOld && !links.send(peer, { kind: "history", history: this.own })) return false;
     this.#told.add(peer);
     return true;
@@ -254,7 +254,7 @@ export class Forks {
     }
     this.#compare();
     if (this.#verdict === null || now < this.#haltAt) return;
-    haltForGood(`${this.#verdict.reason}; ${forkRemedy(node)}`);
+    haltForGood(`${this.#verdict.reason}; ${logForkAdviceText(node)}`);
   }
 
   #compare(): void {
@@ -266,7 +266,7 @@ export class Forks {
         report.fork = findFork(raft.termStarts, report.history.termStarts);
       }
       const { history, fork, contradicts: was } = report;
-      report.contradicts = isContradiction(fork, raft, history);
+      report.contradicts = forkViolatesRaftSafety(fork, raft, history);
       if (report.contradicts) rivals.push(report);
       if (was || !report.contradicts) continue;
       log.error("a node has another history", { node: history.from.id, from: fork.index });
@@ -299,9 +299,9 @@ export class Forks {
     // After changes of members, both sides of a fork can have a majority. This finds the rivals
     // that have one, so that the side that was restored from a copy can stop.
     const serving = rivals.filter(({ history: theirs }) => {
-      if (theirs.origin !== own.origin || !canBothServe(own, theirs)) return false;
+      if (theirs.origin !== own.origin || !canBothReachQuorum(own, theirs)) return false;
       const opponents = [own, ...present.map(({ history }) => history)].filter((one) =>
-        isContradiction(findFork(one.termStarts, theirs.termStarts), one, theirs)
+        forkViolatesRaftSafety(findFork(one.termStarts, theirs.termStarts), one, theirs)
       );
       return hasMajorityWithout(theirs, opponents.map(({ from }) => from));
     });
@@ -342,11 +342,13 @@ export class Forks {
 }
 
 /** The part of an error message that says how to save writes that only this node may have. */
-export function forkRemedy(node: NodeOptions): string {
-  return `${node.self} keeps its data, which ${saveDataCommand(node)} saves while it is stopped; ` +
+export function logForkAdviceText(node: NodeOptions): string {
+  return `${node.self} keeps its data, which ${
+    recoverCommandLineText(node)
+  } saves while it is stopped; ` +
     `see ${RUNBOOK}`;
 }
 
-export function saveDataCommand({ directory }: NodeOptions): string {
+export function recoverCommandLineText({ directory }: NodeOptions): string {
   return `"keva recover ${shellWord(directory)} --to FILE.snap"`;
 }

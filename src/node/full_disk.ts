@@ -22,7 +22,7 @@ export const UNREQUESTED_STATUS_ID = 0;
 
 const RETRY_MS = 1_000;
 
-export class FullDisk {
+export class FullDiskHandler {
   readonly #context: Context;
   #isFull = false;
   #retryAt = 0;

@@ -6,7 +6,7 @@ import { describeStorageError, type StorageError } from "../storage/mod.ts";
 import { encodeStatus } from "./cluster_view.ts";
 import { UNREQUESTED_STATUS_ID } from "./full_disk.ts";
 import type { Loop } from "./loop.ts";
-import { KEY_REPORT_ID } from "./members/founder_keys.ts";
+import { KEY_REPORT_MESSAGE_ID } from "./members/founder_keys.ts";
 
 export class Inbox {
   readonly #loop: Loop;
@@ -39,7 +39,7 @@ export class Inbox {
         return void links.send(from, { kind: "statusReply", id: message.id, status });
       }
       case "statusReply":
-        if (message.id === KEY_REPORT_ID) {
+        if (message.id === KEY_REPORT_MESSAGE_ID) {
           return members.founderKeys.received(from, message.status);
         }
         if (message.id === UNREQUESTED_STATUS_ID) {
@@ -136,7 +136,7 @@ export class Inbox {
 /** Whether a message is accepted even from a peer whose log has forked from this node's. */
 function isForRivals(message: PeerMessage): boolean {
   if (message.kind === "statusReply") {
-    return message.id !== KEY_REPORT_ID && message.id !== UNREQUESTED_STATUS_ID;
+    return message.id !== KEY_REPORT_MESSAGE_ID && message.id !== UNREQUESTED_STATUS_ID;
   }
   return message.kind === "history" || message.kind === "statusRequest";
 }

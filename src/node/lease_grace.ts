@@ -13,14 +13,14 @@
  */
 
 import { limits } from "../base/mod.ts";
-import { type Lease, SettingRecord, TIME_LEVEL, type Write } from "../kv/mod.ts";
+import { type Lease, SettingRecord, TIME_CORRECTION_FORMAT_LEVEL, type Write } from "../kv/mod.ts";
 import type { ClusterTime } from "./cluster_time.ts";
 import type { NodeContext } from "./context.ts";
-import type { FullDisk } from "./full_disk.ts";
+import type { FullDiskHandler } from "./full_disk.ts";
 
 export type LeaseGraceContext = NodeContext & {
   readonly time: ClusterTime;
-  readonly fullDisk: FullDisk;
+  readonly fullDisk: FullDiskHandler;
 };
 
 /**
@@ -91,7 +91,7 @@ export class LeaseGrace {
   takeCommand(): Write | null {
     const served = this.#served;
     if (served === null || served.servedMs < served.storedMs + STORE_INTERVAL_MS) return null;
-    if (this.#context.state().level < TIME_LEVEL) return null;
+    if (this.#context.state().level < TIME_CORRECTION_FORMAT_LEVEL) return null;
     served.storedMs = served.servedMs;
     return { checks: [], mutations: [GRACE.set(served)] };
   }

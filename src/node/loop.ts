@@ -16,13 +16,13 @@ import {
   type Outcome,
   outcomeBytesMax,
 } from "../kv/mod.ts";
-import { isCloneRefusal } from "../peers/mod.ts";
+import { isDuplicateProcessRefusal } from "../peers/mod.ts";
 import type { LogDamage, Message } from "../raft/mod.ts";
 import { writeMarkerFile } from "../storage/mod.ts";
 import type { LoopControl } from "./context.ts";
-import { forkRemedy, saveDataCommand } from "./forks.ts";
-import type { HaltPermanence, NodeOptions } from "./options.ts";
-import { type OpenedParts, Parts } from "./parts.ts";
+import { logForkAdviceText, recoverCommandLineText } from "./forks.ts";
+import type { NodeHaltOptions, NodeOptions } from "./options.ts";
+import { type OpenedNodeResources, Parts } from "./parts.ts";
 import { finishRequests } from "./shutdown.ts";
 import type { Failure } from "./types.ts";
 import { failures } from "./writes/submission.ts";
@@ -45,7 +45,7 @@ export class Loop implements LoopControl {
   /** The write of the marker file `halted`, for which closing waits. */
   #haltMarking: Promise<void> | undefined;
 
-  constructor(options: NodeOptions, started: OpenedParts) {
+  constructor(options: NodeOptions, started: OpenedNodeResources) {
     this.#options = options;
     this.parts = new Parts(options, started, this);
     this.#replayEnd = this.parts.raft.commit;
@@ -159,7 +159,10 @@ export class Loop implements LoopControl {
     parts.hangs.tick();
     const { copyRefusal } = parts.links;
     if (copyRefusal !== null) {
-      return this.#haltDamaged(isCloneRefusal(copyRefusal) ? "clone" : "lost", copyRefusal);
+      return this.#haltDamaged(
+        isDuplicateProcessRefusal(copyRefusal) ? "clone" : "lost",
+        copyRefusal,
+      );
     }
     const { to, from } = parts.links.takeProgress();
     for (const peer of to) raft.transferring(peer, "to");
@@ -240,7 +243,7 @@ export class Loop implements LoopControl {
   }
 
   /** Stops immediately, because this node was removed or its state cannot be trusted any more. */
-  halt(reason: string, permanence?: HaltPermanence): void {
+  halt(reason: string, permanence?: NodeHaltOptions): void {
     if (this.#stopped) return;
     this.#options.ports.log.error("node halted", { reason });
     void this.#close().then(() => this.#options.onHalt(reason, permanence));
@@ -249,12 +252,14 @@ export class Loop implements LoopControl {
   #haltDamaged(damage: LogDamage | "clone", finding: string): void {
     const { self } = this.#options;
     const remedies = {
-      forked: forkRemedy(this.#options),
+      forked: logForkAdviceText(this.#options),
       // A copy is not told to run `member replace`, which would remove the original node.
       clone: "leave the original as it is, and do not start this copy again",
       // The directory should be kept: if all nodes were restored, it may have the newest data.
       lost: `with this data directory ${self} could make the cluster lose writes, so keep it ` +
-        `aside (${saveDataCommand(this.#options)} saves its writes); if the other nodes have a ` +
+        `aside (${
+          recoverCommandLineText(this.#options)
+        } saves its writes); if the other nodes have a ` +
         `leader, run "keva member replace ${shellWord(self)}", and ` +
         'otherwise see "A node has stopped for good" in docs/runbooks.md',
     };

@@ -25,7 +25,7 @@ const LIMIT_KEPT_MS = 10_000;
 
 type Ports = { readonly clock: Clock; readonly process: Omit<Process, "spareFiles"> };
 
-export class MemoryReturn {
+export class MemoryReleaseScheduler {
   readonly #ports: Ports;
   #peakBytes = 0;
   #dueAt = Infinity;

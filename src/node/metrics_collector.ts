@@ -17,10 +17,10 @@ import type { Applier } from "./applier.ts";
 import type { Backups } from "./backups/backups.ts";
 import type { ClusterTime } from "./cluster_time.ts";
 import type { NodeContext } from "./context.ts";
-import type { Digests } from "./digests.ts";
+import type { StateDigestComparer } from "./digests.ts";
 import type { Drain } from "./drain.ts";
-import type { Forks } from "./forks.ts";
-import type { FullDisk } from "./full_disk.ts";
+import type { LogForkDetector } from "./forks.ts";
+import type { FullDiskHandler } from "./full_disk.ts";
 import type { LocalRegistry } from "./members/local_registry.ts";
 import type { Members } from "./members/members.ts";
 import { type NodeOptions, ownLocation } from "./options.ts";
@@ -42,9 +42,9 @@ type Context = NodeContext & {
   readonly registry: LocalRegistry;
   readonly time: ClusterTime;
   readonly drain: Drain;
-  readonly digests: Digests;
-  readonly forks: Forks;
-  readonly fullDisk: FullDisk;
+  readonly digests: StateDigestComparer;
+  readonly forks: LogForkDetector;
+  readonly fullDisk: FullDiskHandler;
   readonly backups: Backups | undefined;
 };
 

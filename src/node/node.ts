@@ -6,13 +6,13 @@
 import { type ChangeNotifier, err, ok, type PublicKeyBytes, type Result } from "../base/mod.ts";
 import { type Command, type KvState, type Outcome, raiseLevelCommand } from "../kv/mod.ts";
 import type { MemberRegistry } from "../members/mod.ts";
-import type { KeysByNode, LinkKeys } from "../peers/mod.ts";
+import type { KeysByNode, LinkKeyStatus } from "../peers/mod.ts";
 import { type Index, isVoter, type Membership, type NodeId, type RaftStatus } from "../raft/mod.ts";
 import type { MemberList, NodeStatus } from "../wire/mod.ts";
 import { Inbox } from "./inbox.ts";
 import { Loop } from "./loop.ts";
 import type { NodeOptions } from "./options.ts";
-import type { OpenedParts, Parts } from "./parts.ts";
+import type { OpenedNodeResources, Parts } from "./parts.ts";
 import type {
   Backup,
   ClientsStatus,
@@ -34,7 +34,7 @@ export class Node implements Replica {
   readonly memberOperations: MemberOperations;
   readonly #loop: Loop;
 
-  constructor(options: NodeOptions, started: OpenedParts) {
+  constructor(options: NodeOptions, started: OpenedNodeResources) {
     this.id = options.self;
     this.#loop = new Loop(options, started);
     this.parts = this.#loop.parts;
@@ -188,7 +188,7 @@ export class Node implements Replica {
     this.parts.links.renew();
   }
 
-  linkKeys(): LinkKeys {
+  linkKeys(): LinkKeyStatus {
     return this.parts.links.keys();
   }
 

@@ -6,19 +6,19 @@ import {
   type Clock,
   type Disk,
   type Hash,
-  type Location,
   type Log,
   type Network,
+  type NodeLocation,
   type Process,
   type PublicKeyBytes,
   type Random,
   type SecureEndpoint,
   utf8,
 } from "../base/mod.ts";
-import type { BackupPlan } from "../backup/mod.ts";
+import type { ScheduledBackupSettings } from "../backup/mod.ts";
 import type { KeysByNode } from "../peers/mod.ts";
 import type { NodeId } from "../raft/mod.ts";
-import type { LoadStep } from "../storage/mod.ts";
+import type { StartupLoadProgress } from "../storage/mod.ts";
 
 export type Ports = {
   readonly clock: Clock;
@@ -30,7 +30,7 @@ export type Ports = {
   readonly log: Log;
 };
 
-export type NodeMember = { readonly id: NodeId; readonly location: Location };
+export type NodeMember = { readonly id: NodeId; readonly location: NodeLocation };
 
 /** A DNS name under which members may be found. A host that begins with "_" names SRV records. */
 export type Seed = { readonly host: string; readonly port?: number };
@@ -89,17 +89,17 @@ export type NodeOptions = {
     readonly logMemoryBytes?: number | undefined;
   };
   /** Absent: there are no scheduled backups. */
-  readonly backup?: BackupPlan;
+  readonly backup?: ScheduledBackupSettings;
   /** Reports the progress of the start. The node holds the lock of its directory by then. */
-  readonly onLoad?: (part: "log" | "snapshot", step: LoadStep) => void;
+  readonly onLoad?: (part: "log" | "snapshot", step: StartupLoadProgress) => void;
   /** The node has stopped because of an error or its removal. Its process must end. */
-  readonly onHalt: (reason: string, permanence?: HaltPermanence) => void;
+  readonly onHalt: (reason: string, permanence?: NodeHaltOptions) => void;
 };
 
 /** `isPermanent` means that restarting the node cannot help until an operator has acted. */
-export type HaltPermanence = { readonly isPermanent?: boolean };
+export type NodeHaltOptions = { readonly isPermanent?: boolean };
 
-export function ownLocation({ self, members }: NodeOptions): Location {
+export function ownLocation({ self, members }: NodeOptions): NodeLocation {
   const member = members.find(({ id }) => id === self);
   assert(member !== undefined, "a node is in its own configuration");
   return member.location;

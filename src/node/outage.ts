@@ -2,9 +2,9 @@
 
 import { ChangeNotifier } from "../base/mod.ts";
 import type { NodeContext } from "./context.ts";
-import type { Digests } from "./digests.ts";
+import type { StateDigestComparer } from "./digests.ts";
 import type { Drain } from "./drain.ts";
-import type { Forks } from "./forks.ts";
+import type { LogForkDetector } from "./forks.ts";
 import type { Members } from "./members/members.ts";
 import type { Reads } from "./reads.ts";
 import type { Failure } from "./types.ts";
@@ -12,15 +12,15 @@ import { failures } from "./writes/submission.ts";
 import type { Writes } from "./writes/writes.ts";
 
 type Context = NodeContext & {
-  readonly digests: Digests;
-  readonly forks: Forks;
+  readonly digests: StateDigestComparer;
+  readonly forks: LogForkDetector;
   readonly members: Members;
   readonly drain: Drain;
   readonly reads: Reads;
   readonly writes: Writes;
 };
 
-export class Outage {
+export class OutageTracker {
   /** Notifies its listeners when an outage begins or ends. */
   readonly changes = new ChangeNotifier();
   readonly #context: Context;

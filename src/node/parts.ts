@@ -8,23 +8,23 @@ import { type DataDirectory, describeStorageError } from "../storage/mod.ts";
 import type { NodeStatus } from "../wire/mod.ts";
 import { Applier } from "./applier.ts";
 import { Backups } from "./backups/backups.ts";
-import type { ClusterLevel } from "./cluster_level.ts";
+import type { ClusterFormatLevel } from "./cluster_level.ts";
 import { ClusterTime } from "./cluster_time.ts";
 import { ClusterView } from "./cluster_view.ts";
 import type { LoopControl, NodeContext } from "./context.ts";
-import { Digests } from "./digests.ts";
+import { StateDigestComparer } from "./digests.ts";
 import { Drain } from "./drain.ts";
 import { Expirer } from "./expirer.ts";
-import { Forks } from "./forks.ts";
-import { FullDisk } from "./full_disk.ts";
+import { LogForkDetector } from "./forks.ts";
+import { FullDiskHandler } from "./full_disk.ts";
 import { HangDetector } from "./hangs.ts";
 import type { LocalRegistry } from "./members/local_registry.ts";
 import { Members } from "./members/members.ts";
-import type { PeerStarts } from "./members/peer_starts.ts";
-import { MemoryReturn } from "./memory_return.ts";
+import type { PeerBootRecordFile } from "./members/peer_starts.ts";
+import { MemoryReleaseScheduler } from "./memory_return.ts";
 import { NodeMetricsCollector } from "./metrics_collector.ts";
 import type { NodeOptions } from "./options.ts";
-import { Outage } from "./outage.ts";
+import { OutageTracker } from "./outage.ts";
 import { Reads } from "./reads.ts";
 import { Scrubber } from "./scrubber.ts";
 import { Snapshots } from "./snapshots/snapshots.ts";
@@ -32,13 +32,13 @@ import { TimeCorrection } from "./time_correction.ts";
 import { Writes } from "./writes/writes.ts";
 
 /** The parts that are open before the node is created. */
-export type OpenedParts = {
+export type OpenedNodeResources = {
   readonly directory: DataDirectory;
   readonly links: Links;
-  readonly starts: PeerStarts;
+  readonly starts: PeerBootRecordFile;
   readonly registry: LocalRegistry;
   readonly kv: KvState;
-  readonly level: ClusterLevel;
+  readonly level: ClusterFormatLevel;
 };
 
 /** Ticks per election timeout. */
@@ -56,14 +56,14 @@ export class Parts implements NodeContext {
   readonly raft: Raft;
   readonly directory: DataDirectory;
   readonly links: Links;
-  readonly starts: PeerStarts;
-  readonly level: ClusterLevel;
+  readonly starts: PeerBootRecordFile;
+  readonly level: ClusterFormatLevel;
   readonly applier: Applier;
   readonly writes: Writes;
   readonly reads = new Reads();
   readonly snapshots: Snapshots;
   readonly scrubber: Scrubber;
-  readonly fullDisk: FullDisk;
+  readonly fullDisk: FullDiskHandler;
   readonly cluster: ClusterView;
   readonly time: ClusterTime;
   readonly timeCorrection: TimeCorrection;
@@ -72,11 +72,11 @@ export class Parts implements NodeContext {
   readonly expirer: Expirer;
   readonly drain: Drain;
   readonly backups: Backups | undefined;
-  readonly digests: Digests;
-  readonly forks: Forks;
-  readonly memory: MemoryReturn;
+  readonly digests: StateDigestComparer;
+  readonly forks: LogForkDetector;
+  readonly memory: MemoryReleaseScheduler;
   readonly hangs: HangDetector;
-  readonly outage: Outage;
+  readonly outage: OutageTracker;
   readonly #loop: LoopControl;
 
   readonly input: LoopControl["input"] = (act) => this.#loop.input(act);
@@ -95,7 +95,7 @@ export class Parts implements NodeContext {
 
   constructor(
     options: NodeOptions,
-    started: OpenedParts,
+    started: OpenedNodeResources,
     loop: LoopControl & { schedule(): void },
   ) {
     const { clock } = options.ports;
@@ -159,9 +159,9 @@ export class Parts implements NodeContext {
       replayBytes: directory.recovered.evicted?.lengths.reduce((sum, bytes) => sum + bytes),
       isDiverged: this.isDiverged,
     }, kv);
-    this.digests = new Digests(this);
-    this.forks = new Forks(this);
-    this.fullDisk = new FullDisk(this);
+    this.digests = new StateDigestComparer(this);
+    this.forks = new LogForkDetector(this);
+    this.fullDisk = new FullDiskHandler(this);
     this.cluster = new ClusterView(this);
     this.time = new ClusterTime(this);
     this.timeCorrection = new TimeCorrection(this);
@@ -170,11 +170,11 @@ export class Parts implements NodeContext {
     this.scrubber = new Scrubber(this);
     this.members = new Members(this);
     this.drain = new Drain(this);
-    this.outage = new Outage(this);
+    this.outage = new OutageTracker(this);
     this.collector = new NodeMetricsCollector(this);
     this.expirer = new Expirer(this);
     this.backups = options.backup && new Backups(this, options.backup);
-    this.memory = new MemoryReturn(options.ports, options.storage.memoryBytes);
+    this.memory = new MemoryReleaseScheduler(options.ports, options.storage.memoryBytes);
     this.hangs = new HangDetector(clock, tickMs);
     for (const { file } of [registry, this.starts]) directory.scrub.keep(file);
   }

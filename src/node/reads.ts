@@ -7,7 +7,7 @@
  */
 
 import { err, Histogram, limits, ok, type Result } from "../base/mod.ts";
-import type { ConfirmedReads, Index, NodeId, ReadTicket } from "../raft/mod.ts";
+import type { ConfirmedReads, Index, NodeId, ReadBatchId } from "../raft/mod.ts";
 import { failures } from "./writes/submission.ts";
 import type { Failure } from "./types.ts";
 
@@ -17,7 +17,7 @@ type Reader = {
 };
 
 /** Reads that share one confirmation by the leader. `ticket` identifies that confirmation. */
-type Batch = { readonly ticket: ReadTicket; index: Index | null; readers: Reader[] };
+type Batch = { readonly ticket: ReadBatchId; index: Index | null; readers: Reader[] };
 
 export class Reads {
   /** The waiting batches of reads, oldest first. Their read indexes never decrease. */
@@ -34,7 +34,7 @@ export class Reads {
    * Waits until the leader has confirmed a read index for `ticket`, and it is applied. Never
    * rejects.
    */
-  wait(ticket: ReadTicket, deadlineAt: number): Promise<Result<void, Failure>> {
+  wait(ticket: ReadBatchId, deadlineAt: number): Promise<Result<void, Failure>> {
     if (this.#count >= limits.readsWaitingMax) {
       return Promise.resolve(err(failures.overloaded("reads", null)));
     }

@@ -4,7 +4,7 @@
  */
 
 import type { Index } from "../raft/mod.ts";
-import { describeFault, type FileDamage, type ScrubPause } from "../storage/mod.ts";
+import { describeWithoutRemedy, type FileDamage, type ScrubPause } from "../storage/mod.ts";
 import type { DamageStatus } from "../wire/mod.ts";
 import type { NodeContext } from "./context.ts";
 
@@ -46,7 +46,7 @@ export class Scrubber {
     return {
       found: this.#found,
       unrepaired: this.#unrepaired.size,
-      reason: open === undefined ? this.#last.text : describeFault(open.fault),
+      reason: open === undefined ? this.#last.text : describeWithoutRemedy(open.fault),
       agoMs: Math.round(this.#context.clock.now() - this.#last.at),
     };
   }
@@ -104,7 +104,7 @@ export class Scrubber {
       if (this.#unrepaired.has(damage.fault.path)) continue;
       this.#unrepaired.set(damage.fault.path, damage);
       this.#found++;
-      this.#last = { text: describeFault(damage.fault), at: clock.now() };
+      this.#last = { text: describeWithoutRemedy(damage.fault), at: clock.now() };
       log.error("file damaged; keep the node running until it is replaced", {
         reason: this.#last.text,
       });

@@ -12,8 +12,13 @@
  */
 
 import { err, limits, ok, pollUntil, type Result, sleep } from "../base/mod.ts";
-import { correctTimeCommand, undoableJumpsMs } from "../kv/mod.ts";
-import { CLOCK_SKEW_MS, CLOCKS_WAIT_MS, type ClusterTime, majorityTimeMs } from "./cluster_time.ts";
+import { correctTimeCommand, recentClockJumpsTotalMs } from "../kv/mod.ts";
+import {
+  CLOCK_SKEW_MS,
+  type ClusterTime,
+  majorityTimeMs,
+  PEER_CLOCKS_TIMEOUT_MS,
+} from "./cluster_time.ts";
 import type { ClusterView } from "./cluster_view.ts";
 import type { NodeContext } from "./context.ts";
 import type { Failure } from "./types.ts";
@@ -65,7 +70,10 @@ export class TimeCorrection {
     const deadlineAt = clock.now() + limits.requestTimeoutMs;
     if (time.jump !== null) return void this.#alone(this.#noteJump(deadlineAt));
     const { timeSetting } = state();
-    if (timeSetting.setBackMs < CLOCK_SKEW_MS && undoableJumpsMs(timeSetting, time.nowMs()) === 0) {
+    if (
+      timeSetting.setBackMs < CLOCK_SKEW_MS &&
+      recentClockJumpsTotalMs(timeSetting, time.nowMs()) === 0
+    ) {
       this.#reviewed.term = raft.term;
       return;
     }
@@ -124,7 +132,7 @@ export class TimeCorrection {
     const nowMs = time.estimateMs;
     const isJustAfter = nowMs < last.toMs + HOLD_MS;
     const isExplained = nowMs + offMs < last.toMs &&
-      (isJustAfter || -offMs <= undoableJumpsMs(timeSetting, nowMs) + CLOCK_SKEW_MS);
+      (isJustAfter || -offMs <= recentClockJumpsTotalMs(timeSetting, nowMs) + CLOCK_SKEW_MS);
     if (isUnasked && !isExplained) return 0;
     const undoMs = last.fromMs - last.toMs;
     if (offMs <= undoMs - CLOCK_SKEW_MS) return undoMs;
@@ -169,7 +177,7 @@ export class TimeCorrection {
   async #correctionByClocks(): Promise<number | null> {
     const { self, raft: { membership: { voters } }, time, cluster } = this.#context;
     const answers = await Promise.all(
-      voters.map(({ id }) => id === self ? time.status : cluster.ask(id, CLOCKS_WAIT_MS)),
+      voters.map(({ id }) => id === self ? time.status : cluster.ask(id, PEER_CLOCKS_TIMEOUT_MS)),
     );
     const corrections = answers.flatMap((status) => {
       const { wallTimeMs, clusterTimeMs, timeCorrectionMs = 0 } = status ?? {};

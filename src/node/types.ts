@@ -5,15 +5,15 @@
 
 import type {
   ChangeNotifier,
-  Distribution,
-  Location,
+  HistogramSnapshot,
+  NodeLocation,
   ProcessUsage,
   PublicKeyBytes,
   Result,
   Secret,
 } from "../base/mod.ts";
 import type { Command, KvState, Outcome } from "../kv/mod.ts";
-import type { KeysByNode, LinkKeys, Links } from "../peers/mod.ts";
+import type { KeysByNode, LinkKeyStatus, Links } from "../peers/mod.ts";
 import type { NodeId } from "../raft/mod.ts";
 import type { WalStatus } from "../storage/mod.ts";
 import type {
@@ -143,7 +143,7 @@ export interface Replica {
   /** Moves the links to this node's new key, without losing messages. */
   renewLinks(): void;
   /** The authorised keys, and which of them are in use. */
-  linkKeys(): LinkKeys;
+  linkKeys(): LinkKeyStatus;
   /** The members, as far as this node knows them. */
   memberList(): MemberList;
   /** Notifies its listeners when the result of `memberList` may have changed. */
@@ -171,22 +171,25 @@ export type MemberChangeOptions = {
 };
 
 export interface MemberOperations {
-  invite(name: NodeId, options: MemberChangeOptions): MemberAnswer<NewInvitation>;
+  invite(name: NodeId, options: MemberChangeOptions): MemberOperationResult<NewInvitation>;
   /** Makes one invitation for `count` nodes that choose their names. It replaces the last one. */
-  inviteSeveral(count: number, options: MemberChangeOptions): MemberAnswer<NewInvitation>;
+  inviteSeveral(count: number, options: MemberChangeOptions): MemberOperationResult<NewInvitation>;
   /** Ends the invitation of `inviteSeveral`, if there is one. */
-  withdraw(options: MemberChangeOptions): MemberAnswer<void>;
+  withdraw(options: MemberChangeOptions): MemberOperationResult<void>;
   /** Removes a member, or withdraws the invitation for this name. */
-  remove(name: NodeId, options: MemberChangeOptions): MemberAnswer<Removal>;
+  remove(name: NodeId, options: MemberChangeOptions): MemberOperationResult<Removal>;
   /** Removes a member that is down, and invites a node with the same name. */
-  replace(name: NodeId, options: MemberChangeOptions): MemberAnswer<NewInvitation & Removal>;
+  replace(
+    name: NodeId,
+    options: MemberChangeOptions,
+  ): MemberOperationResult<NewInvitation & Removal>;
   /** Invites `name`, and removes an unreachable member of that name, even one that just joined. */
-  inviteAnew(name: NodeId, options: MemberChangeOptions): MemberAnswer<NewInvitation>;
+  inviteAnew(name: NodeId, options: MemberChangeOptions): MemberOperationResult<NewInvitation>;
   /** Records the address at which a member runs now. */
-  move(name: NodeId, to: Location, deadlineAt: number): MemberAnswer<void>;
+  move(name: NodeId, to: NodeLocation, deadlineAt: number): MemberOperationResult<void>;
 }
 
-export type MemberAnswer<T> = Promise<Result<T, MemberError>>;
+export type MemberOperationResult<T> = Promise<Result<T, MemberError>>;
 
 export type MemberError = Omit<Failure, "code"> & {
   readonly code:
@@ -236,24 +239,27 @@ export type NodeMetrics = {
     /** On the leader: Raft's match index of each follower. */
     readonly matched: ReadonlyMap<NodeId, number>;
     /** The number of entries in each AppendEntries message that is not empty. */
-    readonly appendEntries: Distribution;
+    readonly appendEntries: HistogramSnapshot;
   };
-  readonly wal: WalStatus & { readonly syncMs: Distribution; readonly frameEntries: Distribution };
+  readonly wal: WalStatus & {
+    readonly syncMs: HistogramSnapshot;
+    readonly frameEntries: HistogramSnapshot;
+  };
   readonly writes: {
     readonly pending: number;
     /** Commands that this node has appended to its log as leader. */
     readonly proposals: number;
     /** Number of commands in each frame forwarded to a leader. */
-    readonly forwardCommands: Distribution;
+    readonly forwardCommands: HistogramSnapshot;
   };
   readonly reads: {
     readonly pending: number;
     /** Number of reads in each released batch. */
-    readonly batchReads: Distribution;
+    readonly batchReads: HistogramSnapshot;
   };
   readonly links: Links["counters"] & { readonly up: ReadonlyMap<NodeId, boolean> };
   readonly snapshots: SnapshotMetrics;
-  readonly loopDelayMs: Distribution;
+  readonly loopDelayMs: HistogramSnapshot;
   /** Bytes in memory. `unused` is the space between items. */
   readonly memory: Readonly<Record<"items" | "unused" | "history" | "views" | "log", number>>;
   readonly process: ProcessUsage;
@@ -261,7 +267,7 @@ export type NodeMetrics = {
 
 export type SnapshotMetrics = {
   /** Duration of each snapshot that was taken. */
-  readonly durationMs: Distribution;
+  readonly durationMs: HistogramSnapshot;
   readonly failed: number;
   /** Size of the last snapshot. Undefined before the first. */
   readonly lastBytes: number | undefined;

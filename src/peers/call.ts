@@ -12,8 +12,8 @@ import type { Member } from "../raft/mod.ts";
 import { encodeFrame } from "./frame.ts";
 import {
   checkGreeting,
-  decodeAnswer,
   decodeHello,
+  decodeWelcomeOrRefusal,
   encodeCallGreeting,
   encodeRefusal,
   encodeWelcome,
@@ -21,7 +21,7 @@ import {
   isRefusal,
   type SelfIdentity,
 } from "./handshake.ts";
-import type { LinkPorts } from "./outgoing.ts";
+import type { LinkDependencies } from "./outgoing.ts";
 import { FrameStream } from "./stream.ts";
 import type { PeerConnection } from "./transport.ts";
 
@@ -42,7 +42,10 @@ export type CallError = { readonly reason: string; readonly isRefused: boolean }
 /** The body of a request, or a function that makes it for the receiver's highest format level. */
 export type CallRequest = Uint8Array | ((levelMax: number) => Uint8Array);
 
-type Side = { readonly ports: Pick<LinkPorts, "clock" | "hash">; readonly self: SelfIdentity };
+type Side = {
+  readonly ports: Pick<LinkDependencies, "clock" | "hash">;
+  readonly self: SelfIdentity;
+};
 
 /** Sends `request`, returns the answer, and closes the connection. */
 export async function call(
@@ -57,7 +60,7 @@ export async function call(
     const frame = await stream.next();
     if (!frame.ok) return err(frame.error.reason);
     isRefused = isRefusal(frame.value);
-    return decodeAnswer(frame.value);
+    return decodeWelcomeOrRefusal(frame.value);
   });
   const answer = !welcome.ok ? welcome : await stream.withDeadline(async () => {
     const body = typeof request === "function" ? request(welcome.value.levels.max) : request;
@@ -73,14 +76,14 @@ export type IncomingCall = PeerConnection & {
   readonly greeting: Greeting;
 };
 
-export type PredecessorOptions = {
+export type PreRestoreClusterOptions = {
   /** Whether this cluster was restored from the one with this id (hex), whose nodes may call it. */
   readonly isPredecessor?: ((cluster: string) => boolean) | undefined;
 };
 
 /** Finishes the handshake of an incoming call, reads its one request, and sends the answer. */
 export async function serveCall(
-  { ports, self, isPredecessor }: Side & PredecessorOptions,
+  { ports, self, isPredecessor }: Side & PreRestoreClusterOptions,
   incoming: IncomingCall,
   answer: (request: ReceivedCall) => Promise<Uint8Array>,
 ): Promise<void> {

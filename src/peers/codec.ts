@@ -26,7 +26,7 @@ import {
   writeSnapshotRef,
 } from "../raft/mod.ts";
 import { type Frame, writeFrame } from "./frame.ts";
-import type { LinkEnds, PeerMessage } from "./types.ts";
+import type { LinkSenderAndReceiver, PeerMessage } from "./types.ts";
 
 /** The frame kind of each Raft message. The kinds 1 to 9 are for the handshake and pings. */
 const RAFT_KINDS = {
@@ -68,7 +68,10 @@ export function encodeMessage(writer: ByteWriter, hash: Hash, message: PeerMessa
 }
 
 /** Decodes a message. Its byte strings are views of the frame's body, not copies. */
-export function decodeMessage(frame: Frame, ends: LinkEnds): Result<PeerMessage, string> {
+export function decodeMessage(
+  frame: Frame,
+  ends: LinkSenderAndReceiver,
+): Result<PeerMessage, string> {
   return decode(frame.body, (reader) => readMessage(frame.kind, reader, ends));
 }
 
@@ -133,7 +136,11 @@ function writeRaft(body: ByteWriter, message: Exclude<Message, { kind: "install"
   }
 }
 
-function readRaft(kind: RaftKind, reader: ByteReader, { from, to }: LinkEnds): Message {
+function readRaft(
+  kind: RaftKind,
+  reader: ByteReader,
+  { from, to }: LinkSenderAndReceiver,
+): Message {
   const term = reader.u64();
   switch (kind) {
     case RAFT_KINDS.voteRequest: {
@@ -208,7 +215,7 @@ function writeOther(body: ByteWriter, message: Exclude<PeerMessage, { kind: "raf
   }
 }
 
-function readMessage(kind: number, reader: ByteReader, ends: LinkEnds): PeerMessage {
+function readMessage(kind: number, reader: ByteReader, ends: LinkSenderAndReceiver): PeerMessage {
   const raftKind = RAFT_KIND_LIST.find((one) => one === kind);
   if (raftKind !== undefined) return { kind: "raft", message: readRaft(raftKind, reader, ends) };
   switch (kind) {

@@ -39,7 +39,7 @@ export const PROGRESS_BODY = Uint8Array.of(1);
  * The kind of the empty frame that says: the sender continues on a new connection, which it has
  * opened because an authentication key has changed.
  */
-export const MOVED = 6;
+export const LINK_MOVED_FRAME_KIND = 6;
 const LENGTH_BYTES = 4;
 /** The initial size of a stream's buffer, and the size from which a grown buffer is not reused. */
 const BUFFER_BYTES = 64 * 1024;

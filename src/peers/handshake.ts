@@ -67,7 +67,7 @@ export function encodeHello(hash: Hash, self: SelfIdentity, to: NodeId): Uint8Ar
   return encodeGreeting(hash, HELLO, self, to);
 }
 
-export function encodeRenewal(hash: Hash, self: SelfIdentity, to: NodeId): Uint8Array {
+export function encodeLinkRenewalHello(hash: Hash, self: SelfIdentity, to: NodeId): Uint8Array {
   return encodeGreeting(hash, RENEWAL, self, to);
 }
 
@@ -92,7 +92,7 @@ export function decodeHello(frame: Frame): Result<Greeting, string> {
 }
 
 /** Decodes the answer to this node's greeting; a refusal becomes an error. */
-export function decodeAnswer(frame: Frame): Result<Greeting, string> {
+export function decodeWelcomeOrRefusal(frame: Frame): Result<Greeting, string> {
   if (frame.kind === WELCOME) return decode(frame.body, readGreeting);
   if (frame.kind !== REFUSAL) return err("the answer is neither greeting nor refusal");
   const reason = decode(frame.body, (reader) => reader.text());
@@ -104,11 +104,13 @@ export function isCall(frame: Frame): boolean {
 }
 
 /** Whether the dialer moves an existing link to this connection. */
-export function isRenewal(frame: Frame): boolean {
+export function isLinkRenewalHello(frame: Frame): boolean {
   return frame.kind === RENEWAL;
 }
 
-/** Whether the peer refused the link. `decodeAnswer` then returns its reason as the error. */
+/**
+ * Whether the peer refused the link. `decodeWelcomeOrRefusal` then returns its reason as the error.
+ */
 export function isRefusal(frame: Frame): boolean {
   return frame.kind === REFUSAL;
 }

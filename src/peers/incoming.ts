@@ -18,9 +18,9 @@ import {
   type Result,
 } from "../base/mod.ts";
 import type { NodeId } from "../raft/mod.ts";
-import { type PredecessorOptions, type ReceivedCall, serveCall } from "./call.ts";
+import { type PreRestoreClusterOptions, type ReceivedCall, serveCall } from "./call.ts";
 import { decodeMessage } from "./codec.ts";
-import { encodeFrame, MOVED, PING, PONG, PROGRESS_BODY } from "./frame.ts";
+import { encodeFrame, LINK_MOVED_FRAME_KIND, PING, PONG, PROGRESS_BODY } from "./frame.ts";
 import { closeWhenIdle, Liveness } from "./liveness.ts";
 import {
   checkGreeting,
@@ -29,19 +29,19 @@ import {
   encodeWelcome,
   type Greeting,
   isCall,
-  isRenewal,
+  isLinkRenewalHello,
   printableNodeId,
   type SelfIdentity,
 } from "./handshake.ts";
 import type { PeerIdentities } from "./peer_identities.ts";
-import type { LinkPorts } from "./outgoing.ts";
+import type { LinkDependencies } from "./outgoing.ts";
 import { RecentRefusals, type RefusedConnection } from "./refusals.ts";
 import { FrameStream, type StreamEnd } from "./stream.ts";
 import type { Transport } from "./transport.ts";
 import type { PeerMessage } from "./types.ts";
 
-export type IncomingOptions = PredecessorOptions & {
-  readonly ports: LinkPorts;
+export type IncomingOptions = PreRestoreClusterOptions & {
+  readonly ports: LinkDependencies;
   readonly self: SelfIdentity;
   readonly identities: PeerIdentities;
   readonly transport: Transport;
@@ -238,7 +238,7 @@ export class IncomingLinks {
       return err(refusal);
     }
     const written = await stream.write(encodeWelcome(ports.hash, self, hello.value.from));
-    const purpose = isRenewal(frame.value) ? "renewal" : "link";
+    const purpose = isLinkRenewalHello(frame.value) ? "renewal" : "link";
     return written.ok ? ok({ greeting: hello.value, purpose }) : written;
   }
 
@@ -294,7 +294,7 @@ export class IncomingLinks {
         if (!isLeaving && this.#live.get(peer) !== link || this.#closed) return REPLACED;
         if (!frame.ok) return frame.error;
         if (frame.value.kind === PING) continue;
-        if (frame.value.kind === MOVED) {
+        if (frame.value.kind === LINK_MOVED_FRAME_KIND) {
           link.moved = true;
           if (isLeaving) return REPLACED;
           continue; // the handshake on the new connection is not finished yet

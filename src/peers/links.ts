@@ -14,17 +14,22 @@ import {
   sleep,
 } from "../base/mod.ts";
 import type { NodeId } from "../raft/mod.ts";
-import { call, type CallRequest, type PredecessorOptions, type ReceivedCall } from "./call.ts";
+import {
+  call,
+  type CallRequest,
+  type PreRestoreClusterOptions,
+  type ReceivedCall,
+} from "./call.ts";
 import type { Greeting, SelfIdentity } from "./handshake.ts";
 import {
-  cloneRefusal,
-  isCopyRefusal,
+  duplicateProcessRefusal,
+  isCopiedDataDirRefusal,
   type MemberCheck,
+  type PeerBootRecordStore,
   PeerIdentities,
-  type PeerStartStore,
 } from "./peer_identities.ts";
 import { type IncomingCounters, IncomingLinks } from "./incoming.ts";
-import { type LinkPorts, OutgoingLink } from "./outgoing.ts";
+import { type LinkDependencies, OutgoingLink } from "./outgoing.ts";
 import type { RefusedConnection } from "./refusals.ts";
 import { errorMessage } from "./stream.ts";
 import type { KeysByNode, PeerConnection, Transport } from "./transport.ts";
@@ -33,8 +38,8 @@ import type { PeerMessage } from "./types.ts";
 /** The possible addresses of each peer, the most likely one first. */
 export type PeerAddresses = ReadonlyMap<NodeId, readonly Address[]>;
 
-export type LinksOptions = PredecessorOptions & {
-  readonly ports: LinkPorts;
+export type LinksOptions = PreRestoreClusterOptions & {
+  readonly ports: LinkDependencies;
   readonly transport: Transport;
   readonly self: SelfIdentity;
   /** The address on which this node listens for peers. */
@@ -45,7 +50,7 @@ export type LinksOptions = PredecessorOptions & {
   /** Whether `peer` is listed as a member, but has never taken part in the running cluster. */
   readonly isUnbound?: (peer: NodeId) => boolean;
   /** Stores each peer's last data directory and boot counter. By default they stay in memory. */
-  readonly starts?: PeerStartStore;
+  readonly starts?: PeerBootRecordStore;
   readonly onMessage: (from: NodeId, message: PeerMessage) => void;
   /** Answers a one-off request from another node, such as one to join. It must not reject. */
   readonly onCall: (request: ReceivedCall) => Promise<Uint8Array>;
@@ -60,7 +65,7 @@ export type LinksOptions = PredecessorOptions & {
   readonly onDown: (peer: NodeId) => void;
 };
 
-export type LinkKeys = {
+export type LinkKeyStatus = {
   /** The authorised keys of all nodes. Undefined in a cluster without keys. */
   readonly authorised: KeysByNode | undefined;
   readonly peers: readonly {
@@ -134,7 +139,7 @@ export class Links {
     const giveUpAt = clock.now() + limits.handshakeTimeoutMs / 3;
     const hasRival = () => this.#identities.isLaterStart(greeting) && this.isConnected(from);
     while (hasRival() && clock.now() < giveUpAt) {
-      if (await answers(from) && hasRival()) return cloneRefusal(from);
+      if (await answers(from) && hasRival()) return duplicateProcessRefusal(from);
       if (hasRival()) await sleep(clock, limits.reconnectDelayMsMin);
     }
     return null;
@@ -281,7 +286,7 @@ export class Links {
   /** A peer's reason for refusing this node if a copy of its data directory has run, or null. */
   get copyRefusal(): string | null {
     for (const [peer, refusal] of this.refusals) {
-      if (isCopyRefusal(refusal)) return `${peer} has ${refusal}`;
+      if (isCopiedDataDirRefusal(refusal)) return `${peer} has ${refusal}`;
     }
     return null;
   }
@@ -310,7 +315,7 @@ export class Links {
   }
 
   /** The authorised keys, and the keys in use on the links. */
-  keys(): LinkKeys {
+  keys(): LinkKeyStatus {
     const { transport } = this.#options;
     return {
       authorised: transport.authorised,

@@ -12,7 +12,7 @@ export { answerCall, call, type CallRequest, type ReceivedCall } from "./call.ts
 export { isSameNameRefusal, type SelfIdentity } from "./handshake.ts";
 export {
   type CallTarget,
-  type LinkKeys,
+  type LinkKeyStatus,
   Links,
   type LinksOptions,
   type PeerAddresses,
@@ -24,10 +24,14 @@ export {
   PlainTransport,
   type Transport,
 } from "./transport.ts";
-export { isCloneRefusal, type PeerStart, type PeerStartStore } from "./peer_identities.ts";
-export type { LinkPorts } from "./outgoing.ts";
+export {
+  isDuplicateProcessRefusal,
+  type PeerBootRecord,
+  type PeerBootRecordStore,
+} from "./peer_identities.ts";
+export type { LinkDependencies } from "./outgoing.ts";
 export type {
-  Forward,
+  ForwardedCommands,
   ForwardReply,
   PeerMessage,
   SnapshotAck,

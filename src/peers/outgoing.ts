@@ -22,9 +22,9 @@ import {
 import type { NodeId } from "../raft/mod.ts";
 import {
   checkGreeting,
-  decodeAnswer,
+  decodeWelcomeOrRefusal,
   encodeHello,
-  encodeRenewal,
+  encodeLinkRenewalHello,
   type Greeting,
   isRefusal,
   type SelfIdentity,
@@ -37,7 +37,7 @@ import { errorMessage, FrameStream } from "./stream.ts";
 import type { PeerConnection, Transport } from "./transport.ts";
 import type { PeerMessage } from "./types.ts";
 
-export type LinkPorts = {
+export type LinkDependencies = {
   readonly clock: Clock;
   readonly random: Random;
   readonly hash: Hash;
@@ -45,7 +45,7 @@ export type LinkPorts = {
 };
 
 export type OutgoingOptions = {
-  readonly ports: LinkPorts;
+  readonly ports: LinkDependencies;
   readonly self: SelfIdentity;
   readonly identities: PeerIdentities;
   readonly transport: Transport;
@@ -185,7 +185,7 @@ export class OutgoingLink {
     this.#renewAgain = this.#isRenewing;
     if (this.#isRenewing) return;
     this.#isRenewing = true;
-    const opened = await this.#open(encodeRenewal);
+    const opened = await this.#open(encodeLinkRenewalHello);
     if (opened.ok && this.up && !this.#closed && !this.#queue.isMoveWaiting) {
       return this.#queue.moveTo(opened.value);
     }
@@ -358,7 +358,7 @@ export class OutgoingLink {
     if (!written.ok) return written;
     const frame = await stream.next();
     if (!frame.ok) return err(frame.error.reason);
-    const answer = decodeAnswer(frame.value);
+    const answer = decodeWelcomeOrRefusal(frame.value);
     this.#refusal = isRefusal(frame.value) && !answer.ok ? answer.error : null;
     if (!answer.ok) return answer;
     if (answer.value.from !== peer) return err(`${answer.value.from} answered instead of ${peer}`);

@@ -15,40 +15,40 @@ import type { Greeting } from "./handshake.ts";
 /** Returns why the node `id` with this data directory (in hex) is not a member, or else null. */
 export type MemberCheck = (id: NodeId, directory: string) => string | null;
 
-export type PeerStart = Pick<Greeting, "directory" | "boot" | "process">;
+export type PeerBootRecord = Pick<Greeting, "directory" | "boot" | "process">;
 
 /** The data directory and boot counter with which each peer last connected, kept over restarts. */
-export type PeerStartStore = {
-  get(peer: NodeId): PeerStart | undefined;
-  set(peer: NodeId, start: PeerStart): unknown;
+export type PeerBootRecordStore = {
+  get(peer: NodeId): PeerBootRecord | undefined;
+  set(peer: NodeId, start: PeerBootRecord): unknown;
 };
 
 const COPY_REFUSAL =
   / was at start \d+ of its data directory before| already runs in another process/;
 
-export function cloneRefusal(peer: NodeId): string {
+export function duplicateProcessRefusal(peer: NodeId): string {
   return `${peer} already runs in another process, on a copy of its data directory`;
 }
 
 /** Whether a peer has refused this node because it runs on a copy of a running node's data. */
-export function isCloneRefusal(reason: string): boolean {
-  return reason.endsWith(cloneRefusal(""));
+export function isDuplicateProcessRefusal(reason: string): boolean {
+  return reason.endsWith(duplicateProcessRefusal(""));
 }
 
 /** Whether a peer has refused this node because another copy of its data directory has run. */
-export function isCopyRefusal(reason: string): boolean {
+export function isCopiedDataDirRefusal(reason: string): boolean {
   return COPY_REFUSAL.test(reason);
 }
 
 type Options = {
-  readonly starts?: PeerStartStore | undefined;
+  readonly starts?: PeerBootRecordStore | undefined;
   /** Whether `peer` may change its data directory, because nothing relies on the old one. */
   readonly mayChange?: (peer: NodeId) => boolean;
 };
 
 export class PeerIdentities {
   readonly #seen = new Map<NodeId, Greeting>();
-  readonly #starts: PeerStartStore;
+  readonly #starts: PeerBootRecordStore;
   readonly #checkMember: MemberCheck;
   readonly #mayChange: (peer: NodeId) => boolean;
 
@@ -114,7 +114,7 @@ export class PeerIdentities {
   }
 }
 
-function isCopy({ boot, process }: PeerStart, last: PeerStart): boolean {
+function isCopy({ boot, process }: PeerBootRecord, last: PeerBootRecord): boolean {
   const isOtherProcess = process !== undefined && (last.process ?? process) !== process;
   return boot < last.boot || (boot === last.boot && isOtherProcess);
 }

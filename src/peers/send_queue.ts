@@ -7,7 +7,7 @@
 
 import { BoundedQueue, ByteWriter, type Hash, limits } from "../base/mod.ts";
 import { encodeMessage, messageBytes } from "./codec.ts";
-import { encodeFrame, MOVED, PING } from "./frame.ts";
+import { encodeFrame, LINK_MOVED_FRAME_KIND, PING } from "./frame.ts";
 import type { FrameStream } from "./stream.ts";
 import type { PeerConnection } from "./transport.ts";
 import type { PeerMessage } from "./types.ts";
@@ -143,7 +143,7 @@ export class SendQueue {
 
   async #move(from: OpenConnection, to: OpenConnection): Promise<void> {
     this.#next = null;
-    const written = await from.stream.write(encodeFrame(this.#hash, MOVED));
+    const written = await from.stream.write(encodeFrame(this.#hash, LINK_MOVED_FRAME_KIND));
     const isMoved = written.ok && this.#connection === from;
     if (isMoved) this.#connection = to;
     this.#onMoved(from, to, isMoved);

@@ -3,10 +3,18 @@
  * them from the link, whose peer was identified in the handshake.
  */
 
-import type { History, Index, Message, NodeId, Position, SnapshotRef, Term } from "../raft/mod.ts";
+import type {
+  Index,
+  LogHistorySummary,
+  Message,
+  NodeId,
+  Position,
+  SnapshotRef,
+  Term,
+} from "../raft/mod.ts";
 
 /** Commands that a follower received from clients and forwards to the leader. */
-export type Forward = {
+export type ForwardedCommands = {
   readonly kind: "forward";
   /** An id that the sender chooses and the reply repeats. */
   readonly id: number;
@@ -15,7 +23,9 @@ export type Forward = {
   readonly commands: readonly Uint8Array[];
 };
 
-/** One encoded reply per command of the {@link Forward} with this `id`, in the same order. */
+/**
+ * One encoded reply per command of the {@link ForwardedCommands} with this `id`, in the same order.
+ */
 export type ForwardReply = {
   readonly kind: "forwardReply";
   readonly id: number;
@@ -59,20 +69,20 @@ export type StatusReply = {
 export type StateDigest = { readonly index: Index; readonly digest: string };
 
 /** Asks the leader for a snapshot of at least this index. It needs format level 2. */
-export type StateRequest = { readonly kind: "stateRequest"; readonly index: Index };
+export type LeaderSnapshotRequest = { readonly kind: "stateRequest"; readonly index: Index };
 
 export type PeerMessage =
   | { readonly kind: "raft"; readonly message: Message }
-  | Forward
+  | ForwardedCommands
   | ForwardReply
   | SnapshotChunk
   | SnapshotAck
   | StatusRequest
   | StatusReply
   | { readonly kind: "digest" } & StateDigest
-  | StateRequest
+  | LeaderSnapshotRequest
   /** A summary of the sender's log, to detect diverged logs. It needs format level 4. */
-  | { readonly kind: "history"; readonly history: History };
+  | { readonly kind: "history"; readonly history: LogHistorySummary };
 
 /** The sender and the receiver of the messages on a link. */
-export type LinkEnds = { readonly from: NodeId; readonly to: NodeId };
+export type LinkSenderAndReceiver = { readonly from: NodeId; readonly to: NodeId };

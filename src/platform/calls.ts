@@ -19,6 +19,6 @@ export function withTimeout<T>(work: Promise<T>, timeoutMs: number, reason: stri
 }
 
 /** Checks a Deno permission without prompting, because a prompt would block an embedded node. */
-export function isGranted(permission: Deno.PermissionDescriptor): boolean {
+export function hasDenoPermission(permission: Deno.PermissionDescriptor): boolean {
   return Deno.permissions.querySync(permission).state === "granted";
 }

@@ -3,7 +3,7 @@
 import { uptime } from "node:os";
 import { setImmediate } from "node:timers";
 import type { Clock, Timer } from "../base/mod.ts";
-import { isGranted } from "./calls.ts";
+import { hasDenoPermission } from "./calls.ts";
 import { createFairYield } from "./workarounds/event_loop.ts";
 
 /** The longest delay that `setTimeout` supports. With a longer one it would fire at once. */
@@ -13,8 +13,8 @@ export function systemClock(): Clock {
   return {
     now: () => performance.now(),
     wallTime: () => Date.now(),
-    ...isGranted({ name: "sys", kind: "osUptime" }) && {
-      sleptMs: sleepMeter(() => uptime() * 1000, () => performance.now()),
+    ...hasDenoPermission({ name: "sys", kind: "osUptime" }) && {
+      sleptMs: createSuspendTimeMeter(() => uptime() * 1000, () => performance.now()),
     },
     after: (delayMs, run) => {
       const id = setTimeout(run, Math.min(delayMs, DELAY_MS_MAX));
@@ -33,7 +33,7 @@ const UPTIME_STEP_MS = 1_000;
  * Returns a function that tells how long the machine has slept, or up to two seconds less. It reads
  * the uptime at most once a second, because every write calls it.
  */
-export function sleepMeter(uptimeMs: () => number, now: () => number): () => number {
+export function createSuspendTimeMeter(uptimeMs: () => number, now: () => number): () => number {
   const startMs = uptimeMs() - now();
   let sleptMs = 0;
   let readAt = now();

@@ -18,7 +18,7 @@ import { TERM_ID_BYTES } from "./history.ts";
 import type {
   Entry,
   EntryKind,
-  History,
+  LogHistorySummary,
   Member,
   Membership,
   Position,
@@ -96,7 +96,7 @@ function readTermStarts(reader: ByteReader): TermStart[] {
   return starts;
 }
 
-export function writeHistory(writer: ByteWriter, history: History): ByteWriter {
+export function writeHistory(writer: ByteWriter, history: LogHistorySummary): ByteWriter {
   const { from, origin, term, commit } = history;
   writer.text(from.id).text(from.directory).text(origin).u64(term).u64(commit);
   writeTermStarts(writer, history.termStarts);
@@ -104,7 +104,7 @@ export function writeHistory(writer: ByteWriter, history: History): ByteWriter {
   return writer.u64(history.membersChangedAt);
 }
 
-export function readHistory(reader: ByteReader): History {
+export function readHistory(reader: ByteReader): LogHistorySummary {
   return {
     from: { id: reader.text(), directory: reader.text() },
     origin: reader.text(),

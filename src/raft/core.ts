@@ -13,7 +13,7 @@
 
 import { invariant, type Random, type Result } from "../base/mod.ts";
 import { decodeMembership } from "./codec.ts";
-import { latestTermStarts, termStartOf } from "./history.ts";
+import { latestTermStarts, termStartFromEntry } from "./history.ts";
 import { Log } from "./log.ts";
 import { isBootstrapping, isVoter, memberIds, Memberships } from "./membership.ts";
 import type { Progress } from "./progress.ts";
@@ -36,7 +36,7 @@ import type {
 } from "./types.ts";
 
 /** The log on disk, from which entries are read for a follower or state machine that lags far. */
-export type StoredLog = {
+export type DiskLogReader = {
   /** When the log takes more memory than this, applied and synced entries stay only on disk. */
   readonly keptBytes: number;
   /**
@@ -62,7 +62,7 @@ export type RaftOptions = {
   /** Makes a unique id for the no-op with which this node begins a term. The default is empty. */
   readonly termId?: () => Uint8Array;
   /** Access to the log on disk. Without it, all entries after the snapshot stay in memory. */
-  readonly stored?: StoredLog;
+  readonly stored?: DiskLogReader;
   /**
    * A follower starts an election when it has not heard from a leader for this many ticks, plus a
    * random part of up to 60 %.
@@ -414,7 +414,7 @@ export class Core {
   }
 
   #adopt(entry: Entry): void {
-    const start = termStartOf(entry);
+    const start = termStartFromEntry(entry);
     if (start !== undefined) this.termStarts = [...this.termStarts, start];
     if (entry.kind !== "membership") return;
     const membership = decodeMembership(entry.payload);

@@ -15,10 +15,18 @@
 
 import { hex } from "../base/mod.ts";
 import { majority } from "./quorum.ts";
-import type { Entry, History, Index, Member, SnapshotRef, Term, TermStart } from "./types.ts";
+import type {
+  Entry,
+  Index,
+  LogHistorySummary,
+  Member,
+  SnapshotRef,
+  Term,
+  TermStart,
+} from "./types.ts";
 
 /** The first format level at which a leader begins its term with a no-op that has a unique id. */
-export const HISTORY_LEVEL = 4;
+export const TERM_ID_FORMAT_LEVEL = 4;
 
 /** How many term ids a snapshot or message has at most. All versions must use the same limit. */
 export const TERM_STARTS_MAX = 128;
@@ -26,7 +34,7 @@ export const TERM_STARTS_MAX = 128;
 /** The length of the random id of a term. */
 export const TERM_ID_BYTES = 24;
 
-export function termStartOf({ kind, index, term, payload }: Entry): TermStart | undefined {
+export function termStartFromEntry({ kind, index, term, payload }: Entry): TermStart | undefined {
   if (kind !== "noop" || payload.length !== TERM_ID_BYTES) return undefined;
   return { index, term, id: hex(payload) };
 }
@@ -61,7 +69,7 @@ export function findFork(ours: readonly TermStart[], theirs: readonly TermStart[
  * of one name share their id, so this compares the unique ids of their terms, or else the data
  * directories of their voters.
  */
-export function isOfOtherHistory(ref: SnapshotRef, known: SnapshotRef): boolean {
+export function isSnapshotOfForkedLog(ref: SnapshotRef, known: SnapshotRef): boolean {
   if (ref.position.index > known.position.index) return false;
   if (ref.termStarts?.length && known.termStarts?.length) {
     return findFork(ref.termStarts, known.termStarts).ours.length > 0;
@@ -79,22 +87,22 @@ function knownFrom(starts: readonly TermStart[]): Index {
 }
 
 /** The commit index and the term of one of two nodes whose logs diverge. */
-export type ForkSide = { readonly commit: Index; readonly term: Term };
+export type ForkedNodeState = { readonly commit: Index; readonly term: Term };
 
 /**
  * Whether two logs diverge in a way that Raft cannot produce. It is normal that they end in
  * different entries, as long as at most one node has committed its own.
  */
-export function isContradiction(
+export function forkViolatesRaftSafety(
   { index, ours, theirs }: Fork,
-  we: ForkSide,
-  they: ForkSide,
+  we: ForkedNodeState,
+  they: ForkedNodeState,
 ): boolean {
   if (index === Infinity) return false;
   if (we.commit >= index && they.commit >= index) return true;
   const hasTwoLeaders = ours.some(({ term }) => theirs.some((one) => one.term === term));
   // A leader has all entries that were committed in its term or before (Raft thesis §3.6.1).
-  const overrules = (starts: readonly TermStart[], other: ForkSide) =>
+  const overrules = (starts: readonly TermStart[], other: ForkedNodeState) =>
     other.commit >= index && (starts.at(-1)?.term ?? -1) >= other.term;
   return hasTwoLeaders || overrules(theirs, we) || overrules(ours, they);
 }
@@ -104,7 +112,11 @@ export function isContradiction(
  * later changes of members. Undefined if both have changed their members since the fork. Clocks and
  * log lengths do not help here, because a copy may have run first, or longer.
  */
-export function findRestoredCopy(fork: Fork, one: History, other: History): History | undefined {
+export function findRestoredCopy(
+  fork: Fork,
+  one: LogHistorySummary,
+  other: LogHistorySummary,
+): LogHistorySummary | undefined {
   if (Math.min(one.membersChangedAt, other.membersChangedAt) >= fork.index) return undefined;
   // If no node has joined or left, the voters can differ only because learners were promoted.
   const lead = one.membersChangedAt - other.membersChangedAt ||
@@ -113,18 +125,21 @@ export function findRestoredCopy(fork: Fork, one: History, other: History): Hist
 }
 
 /** Whether `history` still has a majority of its voters if the members in `lost` are missing. */
-export function hasMajorityWithout({ voters }: History, lost: readonly Member[]): boolean {
+export function hasMajorityWithout(
+  { voters }: LogHistorySummary,
+  lost: readonly Member[],
+): boolean {
   const left = voters.filter((voter) => !lost.some((one) => isMember(voter, one)));
   return left.length >= majority(voters.length);
 }
 
 /** Whether two diverged clusters, which may share voters, could both have a majority at once. */
-export function canBothServe(one: History, other: History): boolean {
+export function canBothReachQuorum(one: LogHistorySummary, other: LogHistorySummary): boolean {
   const shared =
     one.voters.filter((voter) =>
       other.voters.some((its) => isMember(voter, its) || isMember(its, voter))
     ).length;
-  const needed = ({ voters }: History) =>
+  const needed = ({ voters }: LogHistorySummary) =>
     Math.max(0, majority(voters.length) - (voters.length - shared));
   return needed(one) + needed(other) <= shared;
 }

@@ -85,7 +85,7 @@ export function isBootstrapping({ voters }: Membership): boolean {
   return voters.length > 0 && voters.every(({ directory }) => directory === "");
 }
 
-export function memberOf(membership: Membership, id: NodeId): Member | undefined {
+export function findMemberById(membership: Membership, id: NodeId): Member | undefined {
   return [...membership.voters, ...membership.learners].find((member) => member.id === id);
 }
 

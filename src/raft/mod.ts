@@ -10,20 +10,20 @@
 export * from "./codec.ts";
 export type { LogDamage, RaftOptions } from "./core.ts";
 export {
-  canBothServe,
+  canBothReachQuorum,
   findFork,
   findRestoredCopy,
   type Fork,
+  forkViolatesRaftSafety,
   hasMajorityWithout,
-  HISTORY_LEVEL,
-  isContradiction,
-  isOfOtherHistory,
+  isSnapshotOfForkedLog,
   TERM_ID_BYTES,
+  TERM_ID_FORMAT_LEVEL,
   TERM_STARTS_MAX,
-  termStartOf,
+  termStartFromEntry,
 } from "./history.ts";
-export { isBootstrapping, isVoter, memberIds, memberOf } from "./membership.ts";
+export { findMemberById, isBootstrapping, isVoter, memberIds } from "./membership.ts";
 export { majority } from "./quorum.ts";
 export { type ChangeError, type ProposeError, Raft, type RaftStatus, type Ready } from "./raft.ts";
-export type { ConfirmedReads, ReadTicket } from "./read_state.ts";
+export type { ConfirmedReads, ReadBatchId } from "./read_state.ts";
 export * from "./types.ts";

@@ -11,7 +11,7 @@ export function majority(voters: number): number {
 }
 
 /** The highest value that at least `needed` of `values` have reached; by default a majority. */
-export function reachedByMajority(
+export function highestValueWithQuorum(
   values: readonly number[],
   needed = majority(values.length),
 ): number {

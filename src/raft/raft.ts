@@ -20,7 +20,7 @@ import {
 } from "./election.ts";
 import { latestTermStarts } from "./history.ts";
 import { checkChange, isBootstrapping } from "./membership.ts";
-import type { ConfirmedReads, ReadTicket } from "./read_state.ts";
+import type { ConfirmedReads, ReadBatchId } from "./read_state.ts";
 import {
   advanceReads,
   joinBatch,
@@ -32,19 +32,19 @@ import {
 import {
   advanceCommit,
   appendAsLeader,
+  hasHeardFromMajority,
   onAccepted,
   onAppend,
+  onFullFollowerLogEnd,
   onHeartbeat,
-  onLogEnd,
   onRejected,
-  reachesMajority,
   replicate,
   sendCommitted,
   tickLeader,
-  trackMembers,
+  updateFollowerProgressMap,
 } from "./replication.ts";
 import { compact, onInstall } from "./snapshot.ts";
-import { giveWay, tickTransfer, transfer } from "./transfer.ts";
+import { handOverToLaggingVoter, tickTransfer, transfer } from "./transfer.ts";
 import type {
   Entry,
   HardState,
@@ -198,12 +198,12 @@ export class Raft {
     if (refused !== null) return err({ refused });
     const before = core.membership;
     const position = appendAsLeader(core, "membership", [encodeMembership(membership)]);
-    trackMembers(core, before);
+    updateFollowerProgressMap(core, before);
     return ok(position);
   }
 
   /** Begins a linearizable read. Returns its batch number, which `Ready.confirmedReads` reports. */
-  read(): ReadTicket {
+  read(): ReadBatchId {
     return joinBatch(this.#core);
   }
 
@@ -276,7 +276,7 @@ export class Raft {
 
   /** Tells a leader that the log of `peer`, whose disk is full, ends at `index`. */
   endsAt(peer: NodeId, index: Index): void {
-    onLogEnd(this.#core, peer, index);
+    onFullFollowerLogEnd(this.#core, peer, index);
   }
 
   /** Reports that messages to `peer` were lost, or its snapshot did not arrive. */
@@ -320,7 +320,7 @@ export class Raft {
    * because the other nodes have no space for its entries.
    */
   giveWay(): void {
-    giveWay(this.#core);
+    handOverToLaggingVoter(this.#core);
   }
 
   // --- Outputs ----------------------------------------------------------------------------------
@@ -475,7 +475,7 @@ export class Raft {
   /** Whether this node leads, and has heard a majority within half of an election timeout. */
   get hearsMajority(): boolean {
     const { leadership, options: { electionTicks } } = this.#core;
-    return leadership !== null && reachesMajority(this.#core, leadership, electionTicks / 2);
+    return leadership !== null && hasHeardFromMajority(this.#core, leadership, electionTicks / 2);
   }
 
   // --- Internals --------------------------------------------------------------------------------

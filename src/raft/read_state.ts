@@ -7,16 +7,16 @@ import type { Random } from "../base/mod.ts";
 import type { Index, NodeId } from "./types.ts";
 
 /** Identifies a batch of reads. All reads join the same batch until its request is sent. */
-export type ReadTicket = number;
+export type ReadBatchId = number;
 
 /** Reads with a batch number up to `through` can be served once the entry at `index` is applied. */
-export type ConfirmedReads = { readonly through: ReadTicket; readonly index: Index };
+export type ConfirmedReads = { readonly through: ReadBatchId; readonly index: Index };
 
 /** A batch of reads whose ReadIndex request was sent to the leader and is not answered yet. */
 export type ReadInFlight = {
   /** A unique number of the request, so that a late answer to an earlier one is recognised. */
   readonly attempt: number;
-  readonly through: ReadTicket;
+  readonly through: ReadBatchId;
   ticks: number;
 };
 
@@ -29,7 +29,7 @@ export type WaitingReadRequest = {
 
 export type ReadState = {
   /** The number of the next batch of reads, which new reads join. */
-  ticket: ReadTicket;
+  ticket: ReadBatchId;
   /** Whether any read has joined the next batch. */
   joined: boolean;
   flight: ReadInFlight | null;

@@ -17,13 +17,13 @@
  */
 
 import type { Core, Leadership } from "./core.ts";
-import { reachedByMajority } from "./quorum.ts";
+import { highestValueWithQuorum } from "./quorum.ts";
 import { sendCommitIndex, sendHeartbeat } from "./replication.ts";
-import type { ReadTicket } from "./read_state.ts";
+import type { ReadBatchId } from "./read_state.ts";
 import type { HeartbeatResponse, NodeId, ReadReply, ReadRequest } from "./types.ts";
 
 /** Adds a read to the next batch, and returns the number of that batch. */
-export function joinBatch(core: Core): ReadTicket {
+export function joinBatch(core: Core): ReadBatchId {
   core.reads.joined = true;
   return core.reads.ticket;
 }
@@ -117,7 +117,7 @@ function confirmedFor(core: Core, leadership: Leadership, asker: NodeId): number
   const rounds = core.membership.voters.map(({ id }) =>
     id === self || id === asker ? reads.round : leadership.progress.get(id)?.round ?? 0
   );
-  return reachedByMajority(rounds, core.quorum);
+  return highestValueWithQuorum(rounds, core.quorum);
 }
 
 function answer(core: Core, to: NodeId, attempt: number, index: number): void {

@@ -6,9 +6,9 @@
 import { assert, EMPTY, limits } from "../base/mod.ts";
 import type { Core, Leadership } from "./core.ts";
 import { entryBytes } from "./log.ts";
-import { isSameMember, memberOf } from "./membership.ts";
+import { findMemberById, isSameMember } from "./membership.ts";
 import { Progress } from "./progress.ts";
-import { reachedByMajority } from "./quorum.ts";
+import { highestValueWithQuorum } from "./quorum.ts";
 import { advanceTransfer } from "./transfer.ts";
 import {
   type Accepted,
@@ -46,7 +46,7 @@ export function becomeLeader(core: Core): void {
   core.reads.arrived.clear();
   core.reads.asked.clear();
   appendAsLeader(core, "noop", [core.options.termId?.() ?? EMPTY]);
-  trackMembers(core, core.membership);
+  updateFollowerProgressMap(core, core.membership);
 }
 
 /** Appends entries of the current term and returns the position of the first. */
@@ -67,10 +67,10 @@ export function appendAsLeader(
  * starts from the beginning, because the entries that it acknowledged were in its old directory.
  * The first probe contains the newest entry, which the caller has just appended.
  */
-export function trackMembers(core: Core, before: Membership): void {
+export function updateFollowerProgressMap(core: Core, before: Membership): void {
   const { progress } = leadershipOf(core);
   for (const id of progress.keys()) {
-    const [was, is] = [memberOf(before, id), memberOf(core.membership, id)];
+    const [was, is] = [findMemberById(before, id), findMemberById(core.membership, id)];
     if (!was || !is || !isSameMember(was, is)) progress.delete(id);
   }
   for (const id of core.others) {
@@ -183,7 +183,7 @@ export function sendCommitted(core: Core, to: NodeId, index: Index): void {
  * Makes the leader probe at `index`, where the log of a follower with a full disk ends, because
  * that follower answers no later appends. If the next entries are compacted, it gets a snapshot.
  */
-export function onLogEnd(core: Core, from: NodeId, index: Index): void {
+export function onFullFollowerLogEnd(core: Core, from: NodeId, index: Index): void {
   const progress = core.leadership?.progress.get(from);
   if (progress === undefined || progress.mode === "snapshot") return;
   const end = Math.min(index, core.log.last.index);
@@ -206,7 +206,7 @@ export function tickLeader(core: Core): void {
     }
   }
   for (const progress of leadership.progress.values()) progress.ticksSilent++;
-  if (!reachesMajority(core, leadership)) core.becomeFollower(core.term, null);
+  if (!hasHeardFromMajority(core, leadership)) core.becomeFollower(core.term, null);
 }
 
 /** Makes a follower that stopped acknowledging answer again, with an empty append or a probe. */
@@ -237,7 +237,7 @@ export function sendHeartbeat(core: Core, to: NodeId, progress: Progress): void 
 }
 
 /** Whether messages from a majority have arrived within `ticks`. */
-export function reachesMajority(
+export function hasHeardFromMajority(
   core: Core,
   { progress }: Leadership,
   ticks = core.options.electionTicks,
@@ -245,7 +245,7 @@ export function reachesMajority(
   const heard = core.membership.voters.map(({ id }) =>
     id === core.id || progress.get(id)?.isHeard(ticks) ? 1 : 0
   );
-  return reachedByMajority(heard, core.quorum) === 1;
+  return highestValueWithQuorum(heard, core.quorum) === 1;
 }
 
 export function onAccepted(core: Core, message: Accepted): void {
@@ -285,7 +285,7 @@ export function advanceCommit(core: Core): void {
   const held = core.membership.voters.map(({ id }) =>
     id === core.id ? core.log.stable : leadership.progress.get(id)?.matched ?? 0
   );
-  const index = reachedByMajority(held, core.quorum);
+  const index = highestValueWithQuorum(held, core.quorum);
   if (index <= core.commit || core.log.term(index) !== core.term) return;
   core.commitTo(index);
   // A leader that removed itself steps down when the removal is committed (Raft thesis §4.2.2).

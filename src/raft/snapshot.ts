@@ -5,13 +5,13 @@
 
 import { limits } from "../base/mod.ts";
 import type { Core } from "./core.ts";
-import type { Index, Install, SnapshotRef } from "./types.ts";
+import type { Index, InstallSnapshotMessage, SnapshotRef } from "./types.ts";
 
 /**
  * Installs the leader's snapshot, which is already verified and durable. It is ignored if it is not
  * newer than the commit index.
  */
-export function onInstall(core: Core, message: Install): void {
+export function onInstall(core: Core, message: InstallSnapshotMessage): void {
   core.heardLeader(message.from);
   const { position } = message.snapshot;
   if (!core.confirmCommitted(position, message.from)) return;

@@ -2,7 +2,7 @@
 
 import type { Core } from "./core.ts";
 import { isVoter } from "./membership.ts";
-import { reachedByMajority } from "./quorum.ts";
+import { highestValueWithQuorum } from "./quorum.ts";
 import type { NodeId } from "./types.ts";
 
 /**
@@ -41,7 +41,7 @@ export function advanceTransfer(core: Core, from: NodeId): void {
  * majority has stored, so that it can commit in its term. Nobody is asked if too few voters would
  * elect it.
  */
-export function giveWay(core: Core): void {
+export function handOverToLaggingVoter(core: Core): void {
   const { leadership, options: { electionTicks, random } } = core;
   if (leadership === null) return;
   const voters = core.membership.voters.map(({ id }) => {
@@ -49,7 +49,7 @@ export function giveWay(core: Core): void {
     if (progress === undefined) return { id, holds: core.log.stable, isHeard: true };
     return { id, holds: progress.matched, isHeard: progress.isHeard(electionTicks) };
   });
-  const common = reachedByMajority(voters.map(({ holds }) => holds), core.quorum);
+  const common = highestValueWithQuorum(voters.map(({ holds }) => holds), core.quorum);
   const electors = voters.filter(({ holds, isHeard }) => isHeard && holds <= common);
   const fit = electors.filter(({ id, holds }) => id !== core.id && holds === common);
   if (electors.length < core.quorum || fit.length === 0) return;

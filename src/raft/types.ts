@@ -62,7 +62,7 @@ export type SnapshotRef = {
 };
 
 /** What a node tells others about its log, so that they can compare it with theirs. */
-export type History = {
+export type LogHistorySummary = {
   readonly from: Member;
   /** The unique id of the sender's cluster; empty while the cluster is being founded. */
   readonly origin: string;
@@ -178,7 +178,10 @@ export type ReadReply = Envelope & {
  * The leader no longer has the entries that the follower needs, so it sends a snapshot. The
  * transport delivers this message when the snapshot file is complete, verified and durable.
  */
-export type Install = Envelope & { readonly kind: "install"; readonly snapshot: SnapshotRef };
+export type InstallSnapshotMessage = Envelope & {
+  readonly kind: "install";
+  readonly snapshot: SnapshotRef;
+};
 /** The leader tells the follower to start an election immediately (Raft thesis §3.10). */
 export type TimeoutNow = Envelope & { readonly kind: "timeoutNow" };
 
@@ -192,7 +195,7 @@ export type Message =
   | HeartbeatResponse
   | ReadRequest
   | ReadReply
-  | Install
+  | InstallSnapshotMessage
   | TimeoutNow;
 
 export type Role = "follower" | "candidate" | "leader";

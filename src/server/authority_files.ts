@@ -4,25 +4,25 @@
  */
 
 import {
+  containsClusterCaName,
   type Disk,
   DiskError,
   err,
   type Hash,
   latin1Text,
   type Log,
-  namesClusterAuthority,
   ok,
   parsePem,
   type Result,
   utf8,
 } from "../base/mod.ts";
-import { AUTHORITY_FILE } from "../config/mod.ts";
+import { CA_CERTIFICATE_FILE } from "../config/mod.ts";
 import {
-  type ClusterTrust,
-  decodeTrust,
-  encodeTrust,
-  type Stored,
+  type ClusterTrustStore,
+  decodeTrustStore,
+  encodeTrustStore,
   trustedCertificates,
+  type WithRevision,
 } from "../service/mod.ts";
 import { describeStorageError, SideFile, writeDurably } from "../storage/mod.ts";
 
@@ -36,7 +36,7 @@ export class AuthorityFiles {
   readonly file: SideFile;
   readonly #place: Place;
   readonly #log: Log;
-  #written: Stored<ClusterTrust> | undefined;
+  #written: WithRevision<ClusterTrustStore> | undefined;
   #writing: Promise<void> | undefined;
   #problem: string | null = null;
 
@@ -50,7 +50,7 @@ export class AuthorityFiles {
    * Reads the stored authority. Ignores a damaged copy, but fails if `ca.pem` is of another
    * authority.
    */
-  read(): Result<Stored<ClusterTrust> | undefined, string> {
+  read(): Result<WithRevision<ClusterTrustStore> | undefined, string> {
     if (this.#isPemForeign()) {
       return err(
         `${this.#pemPath} has a certificate of another authority, and tls.authority would ` +
@@ -58,12 +58,12 @@ export class AuthorityFiles {
       );
     }
     const bytes = this.file.found;
-    const copy = bytes.ok && bytes.value !== undefined ? decodeTrust(bytes.value) : undefined;
+    const copy = bytes.ok && bytes.value !== undefined ? decodeTrustStore(bytes.value) : undefined;
     return ok(copy?.ok ? copy.value : undefined);
   }
 
   /** Writes `trust` to the files unless they have it, and logs failures. Call it regularly. */
-  keep(trust: Stored<ClusterTrust>): void {
+  keep(trust: WithRevision<ClusterTrustStore>): void {
     if (trust === this.#written || this.#writing !== undefined) return;
     this.#writing = this.#write(trust).then((problem) => {
       if (problem === null) this.#written = trust;
@@ -81,8 +81,8 @@ export class AuthorityFiles {
   }
 
   /** Writes both files. Returns the reason of a failure, or null. */
-  async #write(trust: Stored<ClusterTrust>): Promise<string | null> {
-    const copied = await this.file.store(encodeTrust(trust));
+  async #write(trust: WithRevision<ClusterTrustStore>): Promise<string | null> {
+    const copied = await this.file.store(encodeTrustStore(trust));
     if (!copied.ok) return describeStorageError(copied.error);
     const pem = trustedCertificates(trust.authority);
     try {
@@ -99,7 +99,7 @@ export class AuthorityFiles {
   #isPemForeign(): boolean {
     const blocks = parsePem(this.#readPem());
     return blocks.ok &&
-      blocks.value.some(({ bytes }) => !namesClusterAuthority(bytes));
+      blocks.value.some(({ bytes }) => !containsClusterCaName(bytes));
   }
 
   /** The text of `ca.pem`, or an empty string if the file cannot be read. */
@@ -113,6 +113,6 @@ export class AuthorityFiles {
   }
 
   get #pemPath(): string {
-    return `${this.#place.path}/${AUTHORITY_FILE}`;
+    return `${this.#place.path}/${CA_CERTIFICATE_FILE}`;
   }
 }

@@ -20,7 +20,12 @@ import {
   type TlsCredentials,
   utf8,
 } from "../base/mod.ts";
-import { clientHosts, type Config, isAuthenticated, listenHost } from "../config/mod.ts";
+import {
+  clientFacingHostNames,
+  type Config,
+  listenHost,
+  requiresClientAuthentication,
+} from "../config/mod.ts";
 import { ClusterTls, type ClusterTlsOptions, credentialsWhileLoading } from "./cluster_tls.ts";
 import type { KevaNodeOptions } from "./options.ts";
 import type { Node, StartError } from "../node/mod.ts";
@@ -51,9 +56,12 @@ export type ClientApi = {
 };
 
 /** How many clients may connect. `openFilesMax` is set if the open file limit reduced that. */
-export type FileBudget = { readonly connectionsMax: number; readonly openFilesMax?: number };
+export type ClientConnectionLimit = {
+  readonly connectionsMax: number;
+  readonly openFilesMax?: number;
+};
 
-type Backend = FileBudget & {
+type Backend = ClientConnectionLimit & {
   readonly node: Node;
   readonly keyRing: KeyRing | undefined;
   /** Closes the temporary server that answers health probes while the node loads. */
@@ -68,10 +76,10 @@ export async function openClientApi(
   const operator = await operatorToken(config, ports);
   if (!operator.ok) return operator;
   // Clients wait until the log is replayed, as the snapshot's tokens and rules may be outdated.
-  if (isAuthenticated(config)) await backend.node.replayed;
+  if (requiresClientAuthentication(config)) await backend.node.replayed;
   const policy = await policyOf(options, backend.node);
   if (!policy.ok) return policy;
-  if (isAuthenticated(config)) {
+  if (requiresClientAuthentication(config)) {
     backend.node.keepRecords();
     policy.value.changes.listen(() => backend.node.keepRecords());
   }
@@ -97,9 +105,9 @@ export async function openClientApi(
  * Opens the port for clients while the node still loads its data, so that health probes get
  * answers.
  */
-export async function openLoadingPort(
+export async function serveProbesWhileLoading(
   options: KevaNodeOptions,
-  budget: FileBudget,
+  budget: ClientConnectionLimit,
 ): Promise<Result<Pick<HttpServer, "drain">, string>> {
   const authority = authorityOptions(options);
   const issued = authority ? await credentialsWhileLoading(authority) : ok(undefined);
@@ -127,7 +135,7 @@ function authorityOptions(
 
 function httpOptions(
   { config, ports, log }: KevaNodeOptions,
-  { connectionsMax }: FileBudget,
+  { connectionsMax }: ClientConnectionLimit,
 ): Omit<HttpOptions, "network" | "service"> {
   const { connectionsPerAddressMax } = config.limits;
   return {
@@ -157,7 +165,7 @@ function serviceOf(
   { operator, policy, clusterTls }: Pick<ClientApi, "operator" | "policy" | "clusterTls">,
 ): Service {
   const { valueBytesMax, requestTimeoutMs } = config.limits;
-  const required = isAuthenticated(config);
+  const required = requiresClientAuthentication(config);
   const { hash, random } = ports;
   const authentication = new Authentication({ replica: node, hash, required, operator });
   const acceptsCertificates = config.tls?.clientCa !== undefined;
@@ -209,7 +217,7 @@ async function serveClients(
         ports,
         log,
         tls: nodeTls,
-        hosts: clientHosts(config),
+        hosts: clientFacingHostNames(config),
         counters: http.counters,
         listener: clusterTls ?? { use: (files) => network.use(complete(files)) },
       });
@@ -245,7 +253,7 @@ async function operatorToken(
   config: Config,
   ports: KevaNodeOptions["ports"],
 ): Promise<Result<OperatorToken | undefined, StartError>> {
-  const token = isAuthenticated(config) ? makeOperatorToken(ports) : undefined;
+  const token = requiresClientAuthentication(config) ? makeOperatorToken(ports) : undefined;
   const path = `${config.workingDirectory}/operator.token`;
   const temporary = `${path}.new`;
   try {

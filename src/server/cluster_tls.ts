@@ -26,15 +26,15 @@ import type { Config } from "../config/mod.ts";
 import type { Replica } from "../node/mod.ts";
 import {
   type Authority,
-  type AuthorityInUse,
-  type ClusterTrust,
+  type ClusterTrustStore,
   createAuthority,
   newAuthority,
+  type NodeTlsAuthorityState,
+  readTrustStore,
   signCertificate,
   type SigningPorts,
-  type Stored,
-  storedTrust,
   trustedCertificates,
+  type WithRevision,
 } from "../service/mod.ts";
 import { AuthorityFiles } from "./authority_files.ts";
 import { hasCertificate, type TlsFiles } from "./server_certificate.ts";
@@ -76,12 +76,12 @@ const CHECK_INTERVAL_MS = 1_000;
 const LEVEL_WAIT_MS = 5_000;
 const LOCAL_HOSTS = ["localhost", "127.0.0.1", "::1"];
 
-export class ClusterTls implements AuthorityInUse {
+export class ClusterTls implements NodeTlsAuthorityState {
   readonly #options: ClusterTlsOptions;
   readonly #store: AuthorityFiles;
   #files: TlsFiles;
   /** The certificate authority in use. Its revision is -1 while it is the node's temporary one. */
-  #trust: Stored<ClusterTrust>;
+  #trust: WithRevision<ClusterTrustStore>;
   #own: OwnCertificate | undefined;
   #port: TlsPort | undefined;
   #recordsVersion = -1;
@@ -94,7 +94,7 @@ export class ClusterTls implements AuthorityInUse {
   private constructor(
     options: ClusterTlsOptions,
     store: AuthorityFiles,
-    trust: Stored<ClusterTrust>,
+    trust: WithRevision<ClusterTrustStore>,
   ) {
     this.#options = options;
     this.#store = store;
@@ -185,7 +185,7 @@ export class ClusterTls implements AuthorityInUse {
     const { recordsVersion: revision, applied } = replica.state;
     if (revision === this.#recordsVersion) return false;
     this.#recordsVersion = revision;
-    const stored = applied < this.#trust.revision ? undefined : storedTrust(replica);
+    const stored = applied < this.#trust.revision ? undefined : readTrustStore(replica);
     if (stored === undefined || textOf(stored) === textOf(this.#trust)) return false;
     this.#trust = { ...stored, revision };
     return true;
@@ -278,12 +278,12 @@ export async function credentialsWhileLoading(
   return ok(credentialsOf(trust, { files, own }));
 }
 
-async function ownTrust(ports: SigningPorts): Promise<Stored<ClusterTrust>> {
+async function ownTrust(ports: SigningPorts): Promise<WithRevision<ClusterTrustStore>> {
   return { revision: -1, authority: await newAuthority(ports), fingerprints: [] };
 }
 
 function credentialsOf(
-  { authority, fingerprints }: ClusterTrust,
+  { authority, fingerprints }: ClusterTrustStore,
   { files, own }: { files: TlsFiles; own: OwnCertificate | undefined },
 ): TlsCredentials {
   const issued = { authorities: trustedCertificates(authority), fingerprints };
@@ -313,6 +313,6 @@ function hostsOf({ self, http }: ClusterTlsOptions["config"], address: string): 
   return [...new Set(hosts.flatMap((host) => parseHost(host) ?? []).map(normalizeHost))];
 }
 
-function textOf({ authority, fingerprints }: ClusterTrust): string {
+function textOf({ authority, fingerprints }: ClusterTrustStore): string {
   return [trustedCertificates(authority), ...fingerprints].join();
 }

@@ -2,22 +2,27 @@
 
 import manifest from "../../deno.json" with { type: "json" };
 import type { InProcessFetch } from "../api/mod.ts";
-import { type BackupPlan, openStore } from "../backup/mod.ts";
+import { openStore, type ScheduledBackupSettings } from "../backup/mod.ts";
 import { type Address, err, limits, type Log, ok, type Process, type Result } from "../base/mod.ts";
 import {
   bootstrapQuorum,
   type Config,
-  isAuthenticated,
-  isKeyInRegistry,
+  isNodeKeyInMemberRegistry,
   listenHost,
   type NodeConfig,
+  requiresClientAuthentication,
   tlsFiles,
 } from "../config/mod.ts";
 import { KevaClient, type MemberList } from "../client/mod.ts";
 import { privateKeyPem } from "../keys/mod.ts";
-import { ed25519, storeAccess } from "../platform/mod.ts";
+import { ed25519, s3FetchAndEnvironment } from "../platform/mod.ts";
 import { embeddedOptions, type OpenOptions } from "./embedded_options.ts";
-import { type ClientApi, type FileBudget, openClientApi, openLoadingPort } from "./client_api.ts";
+import {
+  type ClientApi,
+  type ClientConnectionLimit,
+  openClientApi,
+  serveProbesWhileLoading,
+} from "./client_api.ts";
 import { LoadProgress } from "./loading.ts";
 import { type Node, type NodeMember, type StartError, startNode } from "../node/mod.ts";
 import { groupKeysByNode, KeyRing } from "../service/mod.ts";
@@ -92,7 +97,7 @@ export class KevaNode {
     const loading = new LoadProgress({
       clock: ports.clock,
       log,
-      openPort: options.http === false ? undefined : () => openLoadingPort(options, files),
+      openPort: options.http === false ? undefined : () => serveProbesWhileLoading(options, files),
     });
     const started = await startNode({
       ports,
@@ -110,7 +115,7 @@ export class KevaNode {
         ...config.sharedSettings,
         // Invited nodes inherit the need to authenticate even if no file sets it, so that no new
         // member serves anonymous clients.
-        ...isAuthenticated(config) && { "access.clients": "authenticated" },
+        ...requiresClientAuthentication(config) && { "access.clients": "authenticated" },
         wait_time: String(config.self.electionTimeoutMs / 1000),
       },
       ...keys && endpoint && {
@@ -145,7 +150,7 @@ export class KevaNode {
     const keyRing = keys && endpoint && new KeyRing({
       ...keys,
       endpoint: { use: (pem) => endpoint.use(privateKey = pem) },
-      isKeyInRegistry: isKeyInRegistry(config),
+      isKeyInRegistry: isNodeKeyInMemberRegistry(config),
       replica: node,
       hash: ports.hash,
       log,
@@ -243,7 +248,12 @@ export class KevaNode {
  * up all file descriptors, and the node could no longer write to its disk or connect to other
  * nodes.
  */
-function affordable(wanted: number, reserved: number, process: Process, log: Log): FileBudget {
+function affordable(
+  wanted: number,
+  reserved: number,
+  process: Process,
+  log: Log,
+): ClientConnectionLimit {
   const spare = process.spareFiles(wanted + reserved);
   const connections = Math.max(CONNECTIONS_MIN, spare - reserved);
   if (connections >= wanted) return { connectionsMax: wanted };
@@ -253,11 +263,11 @@ function affordable(wanted: number, reserved: number, process: Process, log: Log
 }
 
 /** The schedule and destination of backups, or undefined if none are configured. */
-function backupPlan(options: KevaNodeOptions): BackupPlan | undefined {
+function backupPlan(options: KevaNodeOptions): ScheduledBackupSettings | undefined {
   const { config: { backup }, ports } = options;
   if (backup?.to === undefined) return undefined;
   const { everyMs, keep, store: settings } = backup;
-  const reached = { ports, settings, outside: options.outside ?? storeAccess() };
+  const reached = { ports, settings, outside: options.outside ?? s3FetchAndEnvironment() };
   return { store: openStore(backup.to, reached), everyMs, keep };
 }
 

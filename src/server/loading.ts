@@ -7,7 +7,7 @@
 import type { HttpServer } from "../api/mod.ts";
 import type { Clock, Log, Result, Timer } from "../base/mod.ts";
 import type { Node } from "../node/mod.ts";
-import type { LoadStep } from "../storage/mod.ts";
+import type { StartupLoadProgress } from "../storage/mod.ts";
 
 /** Progress is shown only once this much data was read. Smaller starts are normally quick. */
 const LARGE_BYTES = 32 * 1024 * 1024;
@@ -38,7 +38,7 @@ export class LoadProgress {
     this.#openPort = options.openPort;
   }
 
-  read(part: string, { bytes, share }: LoadStep): void {
+  read(part: string, { bytes, share }: StartupLoadProgress): void {
     this.#step = `read ${part}`;
     this.#share = () => share;
     this.#readBytes += bytes;

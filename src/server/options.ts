@@ -4,8 +4,8 @@ import type { S3Environment } from "../backup/mod.ts";
 import type { CertificateSigner, Log, SecureNetwork, TlsNetwork } from "../base/mod.ts";
 import type { Config } from "../config/mod.ts";
 import type { Ports } from "../node/mod.ts";
-import type { NodeKeys } from "../service/mod.ts";
-import type { NodeTls } from "./server_certificate.ts";
+import type { ReloadableNodeKeys } from "../service/mod.ts";
+import type { ReloadableTlsCredentials } from "./server_certificate.ts";
 
 export type KevaNodeOptions = {
   readonly config: Config;
@@ -17,9 +17,9 @@ export type KevaNodeOptions = {
   };
   readonly log: Log;
   /** The keys with which nodes authenticate each other. Absent: they do not. */
-  readonly keys?: NodeKeys | undefined;
+  readonly keys?: ReloadableNodeKeys | undefined;
   /** The certificates and keys from the files that `config.tls` names. */
-  readonly tls?: NodeTls | undefined;
+  readonly tls?: ReloadableTlsCredentials | undefined;
   /** How to reach S3 for backups. Absent: as the environment variables of this process say. */
   readonly outside?: S3Environment;
   /** If false, the node opens no port for clients, and is used only through `KevaNode.client()`. */

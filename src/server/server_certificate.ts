@@ -2,7 +2,7 @@
 
 import type { TlsCounters } from "../api/mod.ts";
 import type {
-  CertificateUse,
+  CertificateCheckContext,
   Clock,
   Log,
   RefreshFiles,
@@ -20,7 +20,7 @@ export function hasCertificate(files: TlsFiles): files is TlsCredentials {
 }
 
 /** The server certificate, and a function that reads it again. Both give only valid credentials. */
-export type NodeTls = {
+export type ReloadableTlsCredentials = {
   readonly credentials: TlsFiles;
   readonly source: () => Result<TlsFiles, string>;
   /**
@@ -33,8 +33,8 @@ export type NodeTls = {
 export type ServerCertificateOptions = {
   readonly ports: { readonly tlsNetwork: TlsNetwork; readonly clock: Clock };
   readonly log: Log;
-  readonly tls: NodeTls;
-  readonly hosts: CertificateUse["hosts"];
+  readonly tls: ReloadableTlsCredentials;
+  readonly hosts: CertificateCheckContext["hosts"];
   readonly counters: TlsCounters;
   /** The TLS listener, which is given the new credentials whenever the files have changed. */
   readonly listener: { use(credentials: TlsFiles): void };

@@ -31,7 +31,7 @@ export type AdminGateOptions = {
 };
 
 /** What all administrative services are built from. */
-export type AdminParts = Omit<AdminGateOptions, "log"> & {
+export type AdminDependencies = Omit<AdminGateOptions, "log"> & {
   readonly gate: AdminGate;
   readonly commands: Commands;
 };
@@ -63,7 +63,10 @@ const TOO_OLD = refusal(
  * The error for a change that is older than the state it would affect. The caller may send the
  * change again with a new stamp (`asOf`), which names the present revision.
  */
-export const OUTDATED = refusal("outdated", "The cluster has changed since the request was made.");
+export const OUTDATED_REQUEST_ERROR = refusal(
+  "outdated",
+  "The cluster has changed since the request was made.",
+);
 
 export class AdminGate {
   readonly #options: AdminGateOptions;
@@ -125,7 +128,7 @@ export class AdminGate {
       const own = clock.now() < lateAt ? replica.state.applied : atArrival;
       const asOf = hasStamp ? countIn(request.asOf, scope) : own;
       const answer = asOf === undefined
-        ? err(OUTDATED)
+        ? err(OUTDATED_REQUEST_ERROR)
         : await this.#logged(caller, request, () => act({ asOf, deadlineAt }));
       if (answer.ok || answer.error.code !== "outdated") return answer;
       if (hasStamp) return err({ ...answer.error, asOf: `${scope}.${replica.state.applied}` });
@@ -147,7 +150,7 @@ export class AdminGate {
     const refused = this.#checkPermission(caller, request);
     if (refused !== null) return err(refused);
     const asOf = `${this.#localScope}.${this.#localChanges}`;
-    if (request.asOf !== asOf) return err({ ...OUTDATED, asOf });
+    if (request.asOf !== asOf) return err({ ...OUTDATED_REQUEST_ERROR, asOf });
     return await this.#logged(caller, request, counted);
   }
 

@@ -4,9 +4,9 @@ import { assert, type Clock, err, limits, ok, sleep } from "../base/mod.ts";
 import {
   type Action,
   type ActionResult,
-  ACTIONS_LEVEL,
   type Command,
-  type FirstOutcome,
+  ETCD_API_FORMAT_LEVEL,
+  type OriginalOutcome,
   type Revision,
 } from "../kv/mod.ts";
 import type { Replica } from "../node/mod.ts";
@@ -31,7 +31,7 @@ export type CommandsOptions = {
 };
 
 export type ExecutedCommand = {
-  readonly outcome: Exclude<FirstOutcome, { kind: "refused" }>;
+  readonly outcome: Exclude<OriginalOutcome, { kind: "refused" }>;
   readonly replayed: { readonly replayed?: true };
 };
 
@@ -109,7 +109,7 @@ export class Commands {
     if (idempotencyKey !== undefined) {
       const refused = checkIdempotencyKey(idempotencyKey);
       if (refused !== null) return err(refused);
-      named = { ...command, request: requestName(caller, idempotencyKey) };
+      named = { ...command, request: callerScopedIdempotencyKey(caller, idempotencyKey) };
     }
     if (!this.#hasCaughtUp && caller.name !== null) {
       const failed = await linearize(this.#replica, deadlineAt);
@@ -139,9 +139,9 @@ export class Commands {
     options: CommandOptions,
   ): Answer<WriteAnswer & { readonly result: ActionResult }> {
     const deadlineAt = this.deadline(options);
-    const refused = this.hasLevel(ACTIONS_LEVEL)
+    const refused = this.hasLevel(ETCD_API_FORMAT_LEVEL)
       ? null
-      : await this.checkLevel(ACTIONS_LEVEL, deadlineAt) ?? permission.check();
+      : await this.checkLevel(ETCD_API_FORMAT_LEVEL, deadlineAt) ?? permission.check();
     if (refused !== null) return err(refused);
     let mayHaveHappened = false;
     let fullSince: number | undefined;
@@ -172,6 +172,9 @@ export class Commands {
  * read the outcome of another. The line break is a safe separator, because no caller's name has
  * one.
  */
-export function requestName({ name, shortName }: Caller, idempotencyKey: string): string {
+export function callerScopedIdempotencyKey(
+  { name, shortName }: Caller,
+  idempotencyKey: string,
+): string {
   return `${shortName ?? name ?? ""}\n${idempotencyKey}`;
 }

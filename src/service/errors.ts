@@ -8,7 +8,7 @@
 
 import { limits, type Result } from "../base/mod.ts";
 import type { Failure, MemberError } from "../node/mod.ts";
-import type { Refusal, Revision } from "../kv/mod.ts";
+import type { CommandRefusalReason, Revision } from "../kv/mod.ts";
 import type { Action } from "../access/mod.ts";
 
 /**
@@ -110,7 +110,7 @@ export const UPGRADE_INCOMPLETE = refusal(
 );
 
 /** The reasons for which the state machine refuses a command. */
-export const REFUSALS: Readonly<Record<Refusal, ServiceError>> = {
+export const REFUSALS: Readonly<Record<CommandRefusalReason, ServiceError>> = {
   tooManyItems: tooLarge(`accesses more than ${limits.transactionItemsMax} items`),
   tooManyBytes: tooLarge(
     `stores more than ${limits.transactionBytesMax} bytes, or compares more than ${limits.comparedBytesMax}`,

@@ -15,7 +15,7 @@ export type {
   Change,
   Cursor,
   Item,
-  Keys,
+  KeyOrRange,
   KeyValue,
   Lease,
   LeaseId,
@@ -23,9 +23,9 @@ export type {
   PutRequest,
   Revision,
   StepResult,
-  Stored,
+  WithRevision,
 } from "../kv/mod.ts";
-export { numericFieldOf } from "../kv/mod.ts";
+export { itemVersionOrRevision } from "../kv/mod.ts";
 export type { Action } from "../access/mod.ts";
 export { type Access, type Caller, type Credentials, nobody } from "./access.ts";
 export { Administration } from "./admin/administration.ts";
@@ -43,24 +43,24 @@ export {
   type OperatorToken,
   TOKEN_UNKNOWN_ON_STALE_NODE,
 } from "./auth/authentication.ts";
-export { type AuthorityInUse, createAuthority } from "./auth/authority.ts";
+export { createAuthority, type NodeTlsAuthorityState } from "./auth/authority.ts";
 export {
   type Authority,
-  type ClusterTrust,
-  decodeTrust,
-  encodeTrust,
-  storedTrust,
+  type ClusterTrustStore,
+  decodeTrustStore,
+  encodeTrustStore,
+  readTrustStore,
   trustedCertificates,
 } from "./auth/authority_records.ts";
 export { newAuthority, signCertificate, type SigningPorts } from "./auth/authority_signing.ts";
 export { GuardedAccess } from "./auth/guarded_access.ts";
 export {
+  type AuthorisedKeysLoader,
   groupKeysByNode,
   KeyRing,
-  type KeySource,
+  type LocalNodeKeyPair,
   type NodeKey,
-  type NodeKeys,
-  type OwnKey,
+  type ReloadableNodeKeys,
 } from "./admin/key_ring.ts";
 export type { ListAnswer, ListRequest } from "./kv/list.ts";
 export { MEMBER_EVENTS, MEMBER_ROLES } from "../members/mod.ts";
@@ -68,9 +68,9 @@ export type { ActionStepRequest } from "./kv/actions.ts";
 export type { ItemStream, ReadResult } from "./kv/range.ts";
 export type { RangeWatchRequest, StreamEvent, WatchStream } from "./watch/range_watches.ts";
 export type { PolicyQuestion } from "./auth/policies.ts";
-export { type PolicyFiles, PolicyInForce } from "./auth/policy_in_force.ts";
+export { type PolicyFilesLoader, PolicyInForce } from "./auth/policy_in_force.ts";
 export { Service, type ServiceOptions } from "./service.ts";
-export { type NewToken, storeChosenToken } from "./auth/tokens.ts";
+export { type NewToken, storePresetToken } from "./auth/tokens.ts";
 export type { KeyCheck, StepRequest, TransactAnswer, TransactRequest } from "./kv/transaction.ts";
 export type * from "./types.ts";
 export { checkOperationCount } from "./validation.ts";

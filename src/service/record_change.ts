@@ -3,7 +3,7 @@
 import { assert, type Clock, err, limits, ok, type Result, sleep } from "../base/mod.ts";
 import type { Check, Outcome, Revision, Write } from "../kv/mod.ts";
 import type { Failure, Replica } from "../node/mod.ts";
-import { OUTDATED } from "./admin_gate.ts";
+import { OUTDATED_REQUEST_ERROR } from "./admin_gate.ts";
 import { type Answer, refusal, type ServiceError, writeFailure } from "./errors.ts";
 
 type RecordChange = {
@@ -17,15 +17,17 @@ type RecordChange = {
 /** The interval at which the members are asked whether they have applied a change. */
 const POLL_MS = 20;
 
-export type RecordUpdate = Write & {
-  /** Gives the error for the first check that fails. The default is {@link OUTDATED}. */
+export type ConditionalRecordWrite = Write & {
+  /**
+   * Gives the error for the first check that fails. The default is {@link OUTDATED_REQUEST_ERROR}.
+   */
   readonly conflict?: (check: Check) => ServiceError;
 };
 
 /** Compare and swap: applies the mutations if all checks hold, and returns their revision. */
 export async function updateRecords(
   replica: Replica,
-  { checks, mutations, conflict = () => OUTDATED }: RecordUpdate,
+  { checks, mutations, conflict = () => OUTDATED_REQUEST_ERROR }: ConditionalRecordWrite,
   deadlineAt: number,
 ): Answer<Revision> {
   const outcome = await replica.execute({ checks, mutations }, deadlineAt);
@@ -35,14 +37,16 @@ export async function updateRecords(
   return revisionOfOutcome(outcome);
 }
 
-/** The revision at which records were changed, or {@link OUTDATED} if a check failed. */
+/**
+ * The revision at which records were changed, or {@link OUTDATED_REQUEST_ERROR} if a check failed.
+ */
 export function revisionOfOutcome(
   outcome: Result<Outcome, Failure>,
 ): Result<Revision, ServiceError> {
   if (!outcome.ok) return err(writeFailure(outcome.error));
   const { value } = outcome;
   if (value.kind === "writeApplied") return ok(value.revision);
-  if (value.kind === "checkFailed") return err(OUTDATED);
+  if (value.kind === "checkFailed") return err(OUTDATED_REQUEST_ERROR);
   assert(value.kind === "recordsFull", "a change of a record has no name and is no transaction");
   return err(refusal("recordsFull", `There are ${limits.recordsMax} records already.`));
 }

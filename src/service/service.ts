@@ -16,8 +16,8 @@ import {
 } from "../base/mod.ts";
 import type { Replica } from "../node/mod.ts";
 import {
-  ACTIONS_LEVEL,
   type Check,
+  ETCD_API_FORMAT_LEVEL,
   type KeyMutation,
   type KeyValue,
   type PutRequest,
@@ -31,17 +31,17 @@ import {
   openAccess,
   PermissionCheck,
 } from "./access.ts";
-import { AdminGate, type AdminGateOptions, type AdminParts } from "./admin_gate.ts";
+import { type AdminDependencies, AdminGate, type AdminGateOptions } from "./admin_gate.ts";
 import {
   Administration,
   type AdministrationOptions,
-  sharedClusterView,
+  coalescedClusterViewFetcher,
 } from "./admin/administration.ts";
 import { AuthorityService, type AuthorityServiceOptions } from "./auth/authority.ts";
 import { Logins } from "./auth/logins.ts";
 import { Policies, type PoliciesOptions } from "./auth/policies.ts";
 import { Tokens, type TokensOptions } from "./auth/tokens.ts";
-import { Commands, requestName } from "./commands.ts";
+import { callerScopedIdempotencyKey, Commands } from "./commands.ts";
 import { type Answer, readFailure, refusal, REFUSALS, type ServiceError } from "./errors.ts";
 import { KeyWatch } from "./watch/key_watch.ts";
 import { LeaseService } from "./kv/leases.ts";
@@ -54,7 +54,7 @@ import { RangeWatches } from "./watch/range_watches.ts";
 import { ReadinessWatch } from "./watch/readiness_watch.ts";
 import { RangeReader } from "./kv/range_reader.ts";
 import {
-  appendLimits,
+  appendSizeLimitsToTry,
   checkTransaction,
   requiredLevel,
   revealsValues,
@@ -66,11 +66,11 @@ import {
 import type {
   CommandOptions,
   DeleteAnswer,
+  IdempotentRequestStatus,
   PutAnswer,
   ReadAnswer,
   ReadOptions,
   RequestOptions,
-  RequestView,
   RevisionReadOptions,
   WriteConditions,
   WriteOptions,
@@ -97,7 +97,7 @@ export type ServiceOptions =
     /** The access control. Without it, everybody may do everything. */
     readonly access?: Access | undefined;
     /** The parts needed to manage tokens and the policy. `Service.auth` requires them. */
-    readonly auth?: Omit<TokensOptions & PoliciesOptions, keyof AdminParts>;
+    readonly auth?: Omit<TokensOptions & PoliciesOptions, keyof AdminDependencies>;
   };
 
 type AuthServices = {
@@ -147,7 +147,7 @@ export class Service {
       commands,
       valueBytesMax: this.valueBytesMax,
       access: this.#access,
-      clusterView: sharedClusterView(options.replica),
+      clusterView: coalescedClusterViewFetcher(options.replica),
       deadline: (options = {}) => commands.deadline(options),
     };
     const gate = new AdminGate(parts);
@@ -304,12 +304,12 @@ export class Service {
     caller: Caller,
     idempotencyKey: string,
     options: RequestOptions = {},
-  ): Answer<RequestView> {
+  ): Answer<IdempotentRequestStatus> {
     const refused = checkIdempotencyKey(idempotencyKey) ??
       await linearize(this.#replica, this.#commands.deadline(options));
     if (refused !== null) return err(refused);
     const { state } = this.#replica;
-    const found = state.request(requestName(caller, idempotencyKey));
+    const found = state.request(callerScopedIdempotencyKey(caller, idempotencyKey));
     if (found === undefined) {
       return ok({ state: "notSeen", forgottenMs: state.requestsForgottenMs });
     }
@@ -347,7 +347,11 @@ export class Service {
         transactionOf(request, bytesMax),
         commands.until(deadlineAt, options),
       );
-    const [appendBytesMax, otherBytesMax] = appendLimits(request, valueBytesMax, this.level);
+    const [appendBytesMax, otherBytesMax] = appendSizeLimitsToTry(
+      request,
+      valueBytesMax,
+      this.level,
+    );
     let executed = await execute(appendBytesMax);
     if (!executed.ok && executed.error.code === "idempotencyKeyReused" && otherBytesMax) {
       executed = await execute(otherBytesMax);
@@ -443,9 +447,9 @@ export class Service {
   ): Promise<ServiceError | null> {
     const commands = this.#commands;
     return this.leases.checkItems(caller, lease) ??
-      (commands.hasLevel(ACTIONS_LEVEL)
+      (commands.hasLevel(ETCD_API_FORMAT_LEVEL)
         ? null
-        : await commands.checkLevel(ACTIONS_LEVEL, commands.deadline(options)));
+        : await commands.checkLevel(ETCD_API_FORMAT_LEVEL, commands.deadline(options)));
   }
 
   #checkWrite(

@@ -36,7 +36,7 @@ export type CommandOptions = RequestOptions & {
 export type WriteOptions = CommandOptions & { readonly conditions?: WriteConditions };
 
 /** The result of a request that was sent with an idempotency key. */
-export type RequestView =
+export type IdempotentRequestStatus =
   /** The request was executed or refused. If it is sent again, it gets the same answer. */
   | { readonly state: "done"; readonly atMs: number; readonly revision: Revision }
   | { readonly state: "refused"; readonly atMs: number }

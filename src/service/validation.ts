@@ -1,7 +1,7 @@
 /** Validation of keys, values and other input. Each function returns the error, or null. */
 
 import { limits } from "../base/mod.ts";
-import type { Keys, Lifetime } from "../kv/mod.ts";
+import type { KeyOrRange, Lifetime } from "../kv/mod.ts";
 import { refusal, REFUSALS, type ServiceError } from "./errors.ts";
 
 const FIELD_TEXT = /^(?! )[\x20-\x7e]*(?<! )$/;
@@ -26,7 +26,7 @@ export function checkKey(key: Uint8Array): ServiceError | null {
 }
 
 /** Checks a key or a range. A bound may have one extra byte, to lie just after the longest key. */
-export function checkKeys(keys: Keys): ServiceError | null {
+export function checkKeys(keys: KeyOrRange): ServiceError | null {
   if (keys instanceof Uint8Array) return checkKey(keys);
   const long = [keys.start, keys.end].find((bound) =>
     bound && bound.length > limits.keyBytesMax + 1

@@ -8,11 +8,17 @@
 import { assert, invariant, limits } from "../base/mod.ts";
 import type { Index, LogWrite } from "../raft/mod.ts";
 import type { FrameWriter } from "./frame.ts";
-import type { LogShape } from "./log_shape.ts";
-import { hasNoRecords, type LogRecord, recordBytes, recordsOf, writeRecord } from "./records.ts";
+import type { LogMetadata } from "./log_shape.ts";
+import {
+  hasNoRecords,
+  type LogRecord,
+  logWriteToRecords,
+  recordBytes,
+  writeRecord,
+} from "./records.ts";
 
 /** The contents of one frame (a checksummed, synced unit) of the write-ahead log. */
-export type Batch = {
+export type WalFrameBatch = {
   /** The writes whose last record is in this frame. */
   readonly writes: readonly LogWrite[];
   readonly entryCount: number;
@@ -62,7 +68,7 @@ export class WriteQueue {
   }
 
   /** Encodes queued writes as the next frame's payload, checking each record against `shape`. */
-  take(frame: FrameWriter, shape: LogShape): Batch {
+  take(frame: FrameWriter, shape: LogMetadata): WalFrameBatch {
     assert(this.#writes.length > 0, "there is something to write");
     const writer = frame.begin();
     let complete = 0;
@@ -72,7 +78,7 @@ export class WriteQueue {
     let full = false;
     while (!full && complete < this.#writes.length) {
       const write = this.#writes[complete] as LogWrite;
-      const records = this.#rest ?? recordsOf(write);
+      const records = this.#rest ?? logWriteToRecords(write);
       let taken = 0;
       for (const record of records) {
         const isHead = record.kind !== "entry";

@@ -77,7 +77,9 @@ export class BulkWriter {
   async #flush(): Promise<void> {
     await this.#writing;
     this.#isWriting = true;
-    this.#writing = awaitedLater(this.#write(this.#piece.subarray(0, this.#lengthBytes)));
+    this.#writing = suppressUnhandledRejection(
+      this.#write(this.#piece.subarray(0, this.#lengthBytes)),
+    );
     [this.#piece, this.#spare] = [this.#spare, this.#piece];
     this.#lengthBytes = 0;
   }
@@ -85,14 +87,14 @@ export class BulkWriter {
   async #write(piece: Uint8Array): Promise<void> {
     await this.#file.append(piece);
     await this.#syncing;
-    this.#syncing = awaitedLater(this.#file.sync());
+    this.#syncing = suppressUnhandledRejection(this.#file.sync());
     if (!this.#file.appendsDuringSync) await this.#syncing;
     this.#isWriting = false;
   }
 }
 
 /** Returns `work` marked as handled, so that it may reject before the caller awaits it. */
-export function awaitedLater<T>(work: Promise<T>): Promise<T> {
+export function suppressUnhandledRejection<T>(work: Promise<T>): Promise<T> {
   work.catch(() => {});
   return work;
 }

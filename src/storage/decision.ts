@@ -13,7 +13,7 @@ import { assert } from "../base/mod.ts";
 import type { StorageErrorCode } from "./errors.ts";
 
 /** The outcome of a decision table of recovery: the action to take, and the reason for it. */
-export type Verdict<A extends string> = {
+export type RecoveryVerdict<A extends string> = {
   readonly id: string;
   readonly action: A;
   /** The error code. It is set only if the action is to refuse the start. */
@@ -22,20 +22,20 @@ export type Verdict<A extends string> = {
 };
 
 /** A row of a decision table. It matches if each condition in `when` has a listed value. */
-export type DecisionRow<C extends Conditions, A extends string> = Verdict<A> & {
+export type DecisionRow<C extends Conditions, A extends string> = RecoveryVerdict<A> & {
   readonly when: { readonly [K in keyof C]?: readonly C[K][] };
 };
 
 type Conditions = Readonly<Record<string, string | boolean>>;
 
 /** Returns the only row of `table` that matches the conditions. */
-export function decide<C extends Conditions, A extends string>(
+export function findDecisionRow<C extends Conditions, A extends string>(
   table: readonly DecisionRow<C, A>[],
   conditions: NoInfer<C>,
-): Verdict<A> {
+): RecoveryVerdict<A> {
   const rows = table.filter((row) => matches(row, conditions));
   assert(rows.length === 1, `one row for ${JSON.stringify(conditions)}, not ${rows.length}`);
-  return rows[0] as Verdict<A>;
+  return rows[0] as RecoveryVerdict<A>;
 }
 
 function matches<C extends Conditions>(row: DecisionRow<C, string>, conditions: C): boolean {
@@ -53,7 +53,7 @@ export type DirectoryConditions = {
   snapshots: boolean;
 };
 
-export const DIRECTORY_TABLE: readonly DecisionRow<
+export const DIRECTORY_RECOVERY_RULES: readonly DecisionRow<
   DirectoryConditions,
   "open" | "initialise" | "refuse"
 >[] = [
@@ -140,7 +140,10 @@ export type SegmentConditions = {
   place: "oldest" | "follows" | "gap" | "misnamed" | "unchained" | "contradicts";
 };
 
-export const SEGMENT_TABLE: readonly DecisionRow<SegmentConditions, "accept" | "refuse">[] = [
+export const SEGMENT_RECOVERY_RULES: readonly DecisionRow<
+  SegmentConditions,
+  "accept" | "refuse"
+>[] = [
   {
     id: "S1",
     when: { head: ["valid"], owner: ["same"], place: ["oldest", "follows"] },
@@ -228,7 +231,10 @@ export type FrameConditions = {
   followed: boolean;
 };
 
-export const FRAME_TABLE: readonly DecisionRow<FrameConditions, "accept" | "cut" | "refuse">[] = [
+export const FRAME_RECOVERY_RULES: readonly DecisionRow<
+  FrameConditions,
+  "accept" | "cut" | "refuse"
+>[] = [
   { id: "F1", when: { frame: ["valid"] }, action: "accept", reason: "the frame is sound" },
   {
     id: "F2",
@@ -287,26 +293,27 @@ export const FRAME_TABLE: readonly DecisionRow<FrameConditions, "accept" | "cut"
 
 // --- The end of the log -----------------------------------------------------------------------
 
-export type EndConditions = {
+export type LogEndConditions = {
   /** Whether the log ends before the frame that the file `synced` records as durable. */
   short: boolean;
 };
 
-export const END_TABLE: readonly DecisionRow<EndConditions, "accept" | "refuse">[] = [
-  {
-    id: "E1",
-    when: { short: [false] },
-    action: "accept",
-    reason: "no frame is known to be lost",
-  },
-  {
-    id: "E2",
-    when: { short: [true] },
-    action: "refuse",
-    code: "corrupt",
-    reason: "the log has lost its end, which was durable",
-  },
-];
+export const LOG_END_RECOVERY_RULES: readonly DecisionRow<LogEndConditions, "accept" | "refuse">[] =
+  [
+    {
+      id: "E1",
+      when: { short: [false] },
+      action: "accept",
+      reason: "no frame is known to be lost",
+    },
+    {
+      id: "E2",
+      when: { short: [true] },
+      action: "refuse",
+      code: "corrupt",
+      reason: "the log has lost its end, which was durable",
+    },
+  ];
 
 // --- The snapshot to start from ---------------------------------------------------------------
 
@@ -325,7 +332,7 @@ export type SnapshotConditions = {
   fallback: boolean;
 };
 
-export const SNAPSHOT_TABLE: readonly DecisionRow<
+export const SNAPSHOT_RECOVERY_RULES: readonly DecisionRow<
   SnapshotConditions,
   "start" | "fallBack" | "refuse"
 >[] = [

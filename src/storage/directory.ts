@@ -15,37 +15,37 @@ import {
   u32At,
 } from "../base/mod.ts";
 import type { Index, RecoveredLog } from "../raft/mod.ts";
-import { decide, DIRECTORY_TABLE, type DirectoryConditions } from "./decision.ts";
+import { DIRECTORY_RECOVERY_RULES, type DirectoryConditions, findDecisionRow } from "./decision.ts";
 import { type StorageError, storageError, tryDisk, tryDiskAsync } from "./errors.ts";
 import { frameBytes } from "./frame.ts";
-import { clusterIdOf, identityBytes, identityPath, readIdentity } from "./identity.ts";
+import { deriveClusterId, identityBytes, identityPath, readIdentity } from "./identity.ts";
 import {
-  emptyLog,
+  emptyLogCheckpoint,
   initialise,
-  joiningPath,
+  joiningMarkerPath,
   lockDirectory,
   makeFolders,
-  restoringPath,
+  restoringMarkerPath,
   SUBFOLDERS,
 } from "./initialise.ts";
-import { joinedFile } from "./joining.ts";
+import { invitationHashFile } from "./joining.ts";
 import { RepairableFile } from "./repairable_file.ts";
 import { checkNotHalted, writeMarkerFile } from "./marker_files.ts";
-import { type FoundLog, loadContent, segmentSequences } from "./recovery.ts";
-import { makeReserve } from "./reserve.ts";
+import { recoverForStartup, segmentSequences, type WalScanResult } from "./recovery.ts";
+import { createSpaceReserve } from "./reserve.ts";
 import { DirectoryScrub } from "./scrub.ts";
 import {
   compareOwner,
-  recordsSeed,
+  recordsChecksumSeed,
   rewriteSmallFile,
   segmentName,
   TEMP_SUFFIX,
   writeDurably,
 } from "./segment.ts";
-import { SyncedEndWriter } from "./synced_end.ts";
+import { DurableLogEndWriter } from "./synced_end.ts";
 import type { DataDirectory, Identity, OpenOptions } from "./types.ts";
-import { SegmentedWal, type WalOptions, type WalStart } from "./wal.ts";
-import { withDetail } from "./walk.ts";
+import { SegmentedWal, type WalInitialState, type WalOptions } from "./wal.ts";
+import { appendErrorDetail } from "./walk.ts";
 
 /** Locks, checks and recovers the data directory at `path`. Creates it if it does not exist. */
 export async function openDataDirectory(
@@ -66,8 +66,8 @@ export async function openDataDirectory(
   const { wal, identity, scrub } = opened.value;
   const identityFile = new RepairableFile(disk, identityPath(path), identityBytes(hash, identity));
   scrub.keep(identityFile);
-  scrub.keep(joinedFile(options));
-  const synced = new SyncedEndWriter(options, identity);
+  scrub.keep(invitationHashFile(options));
+  const synced = new DurableLogEndWriter(options, identity);
   const recorded = await synced.open(wal.syncedEnd);
   if (!recorded.ok) {
     await wal.close();
@@ -113,7 +113,7 @@ type LockedOptions = OpenOptions & Pick<WalOptions, "onDisplaced">;
 async function openLocked(options: LockedOptions): Promise<Result<Opened, StorageError>> {
   const { disk, path } = options;
   const isUnfinished = tryDisk(() =>
-    disk.exists(restoringPath(path)) && !disk.exists(identityPath(path))
+    disk.exists(restoringMarkerPath(path)) && !disk.exists(identityPath(path))
   );
   if (!isUnfinished.ok) return isUnfinished;
   if (isUnfinished.value) {
@@ -125,7 +125,7 @@ async function openLocked(options: LockedOptions): Promise<Result<Opened, Storag
   if (!judged.ok) return judged;
   if (judged.value === undefined) {
     // An interrupted join is an error, because initialising would found a separate cluster.
-    if (disk.exists(joiningPath(path))) {
+    if (disk.exists(joiningMarkerPath(path))) {
       return err(storageError("joining", path, "this node has not joined its cluster yet"));
     }
     const { bootstrap } = options;
@@ -134,7 +134,9 @@ async function openLocked(options: LockedOptions): Promise<Result<Opened, Storag
       const reason = "it has been in use, but its identity and its log are gone";
       options.log.warn("data directory starts empty", { path, reason });
     }
-    const initialised = await tryDiskAsync(() => initialise(options, emptyLog(bootstrap)));
+    const initialised = await tryDiskAsync(() =>
+      initialise(options, emptyLogCheckpoint(bootstrap))
+    );
     if (!initialised.ok) return initialised;
   }
   const mayRun = checkNotHalted(options);
@@ -156,9 +158,9 @@ function judgeDirectory(options: OpenOptions): Result<Identity | undefined, Stor
   }));
   if (!found.ok) return found;
   const identity = identityCondition(read, options);
-  const row = decide(DIRECTORY_TABLE, { identity, ...found.value });
+  const row = findDecisionRow(DIRECTORY_RECOVERY_RULES, { identity, ...found.value });
   if (row.action === "refuse") {
-    const reason = withDetail(row.reason, describeIdentity(read, options));
+    const reason = appendErrorDetail(row.reason, describeIdentity(read, options));
     return err(storageError(row.code ?? "corrupt", identityPath(path), reason));
   }
   return row.action === "initialise" || !read.ok ? ok(undefined) : read;
@@ -171,7 +173,7 @@ function identityCondition(
   if (!read.ok) return read.error.code === "version" ? "newer" : "damaged";
   if (read.value === undefined) return "absent";
   const { directory, epoch } = read.value;
-  const cluster = clusterIdOf({ ...options, epoch });
+  const cluster = deriveClusterId({ ...options, epoch });
   const owner = compareOwner(read.value, { cluster, node: options.node, directory });
   return owner === "otherCluster" || owner === "otherNode" ? owner : "valid";
 }
@@ -184,7 +186,9 @@ function describeIdentity(
   if (read.value === undefined) return undefined;
   const { cluster, epoch, node } = read.value;
   return `it is node ${node} of cluster ${hex(cluster)}, ` +
-    `this process is node ${options.node} of cluster ${hex(clusterIdOf({ ...options, epoch }))}`;
+    `this process is node ${options.node} of cluster ${
+      hex(deriveClusterId({ ...options, epoch }))
+    }`;
 }
 
 function logCondition({ disk, path }: OpenOptions): DirectoryConditions["log"] {
@@ -210,7 +214,7 @@ async function recover(
   before: Identity,
 ): Promise<Result<Opened, StorageError>> {
   const { disk, hash, clock, path, settings, events, onDisplaced } = options;
-  const found = await loadContent(options, before);
+  const found = await recoverForStartup(options, before);
   if (!found.ok) return found;
   const { log, state, snapshots } = found.value;
   const identity = { ...before, boot: before.boot + 1 };
@@ -235,7 +239,7 @@ async function recover(
       newSegment: log.cut !== undefined || state.fellBack,
     },
   );
-  const seed = recordsSeed(hash, identity.directory);
+  const seed = recordsChecksumSeed(hash, identity.directory);
   let recovered: RecoveredLog | null = state.recovered;
   return ok({
     identity,
@@ -259,12 +263,12 @@ async function recover(
 /** Cleans up after recovery, sets space aside for a full disk, and opens the last segment. */
 function prepareWriting(
   options: OpenOptions,
-  log: FoundLog,
+  log: WalScanResult,
   identity: Identity,
-): Promise<Result<Pick<WalStart, "file" | "hasReserve">, StorageError>> {
+): Promise<Result<Pick<WalInitialState, "file" | "hasReserve">, StorageError>> {
   return tryDiskAsync(async () => {
     await settle(options, log, identity);
-    const hasReserve = await makeReserve(options.disk, `${options.path}/wal`);
+    const hasReserve = await createSpaceReserve(options.disk, `${options.path}/wal`);
     return { hasReserve, file: options.disk.open(log.lastFrame.path, "write") };
   });
 }
@@ -273,7 +277,7 @@ function prepareWriting(
  * Prepares a recovered directory for writing: syncs what may be in the page cache only, cuts off a
  * torn tail and removes temporary files.
  */
-async function settle(options: OpenOptions, log: FoundLog, identity: Identity): Promise<void> {
+async function settle(options: OpenOptions, log: WalScanResult, identity: Identity): Promise<void> {
   const { disk, path, hash } = options;
   const file = disk.open(log.lastFrame.path, "write");
   try {
@@ -293,7 +297,7 @@ async function settle(options: OpenOptions, log: FoundLog, identity: Identity): 
     for (const name of names) disk.remove(`${folderPath}/${name}`);
     await disk.syncDirectory(folderPath);
   }
-  for (const file of [joiningPath(path), restoringPath(path)]) disk.remove(file);
+  for (const file of [joiningMarkerPath(path), restoringMarkerPath(path)]) disk.remove(file);
   await rewriteSmallFile(disk, identityPath(path), identityBytes(hash, identity));
 }
 

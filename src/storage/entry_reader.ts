@@ -9,7 +9,7 @@ import type { Entry, Index, ReadPurpose, Term } from "../raft/mod.ts";
 import { type StorageError, storageError, tryDisk } from "./errors.ts";
 import { parseFrame } from "./frame.ts";
 import { readRecords } from "./records.ts";
-import { HEAD_SEED, segmentName } from "./segment.ts";
+import { HEAD_CHECKSUM_SEED, segmentName } from "./segment.ts";
 
 export type Segment = {
   readonly firstSequence: number;
@@ -113,7 +113,10 @@ export class EntryReader {
     if (!bytes.ok) return { ...span, entries, fault: bytes.error };
     for (let at = 0; at < buffer.length;) {
       const isHead = span.offset + at === 0;
-      const parsed = parseFrame(bytes.value, at, { hash, seed: isHead ? HEAD_SEED : seed });
+      const parsed = parseFrame(bytes.value, at, {
+        hash,
+        seed: isHead ? HEAD_CHECKSUM_SEED : seed,
+      });
       const isValid = parsed.state === "valid" &&
         (isHead || readRecords(parsed.frame.payload, (record) => {
           if (record.kind === "entry") entries.push(record.entry);

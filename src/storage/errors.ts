@@ -82,11 +82,11 @@ export function storageError(
 
 /** The error as one line for a log or a terminal. */
 export function describeStorageError(error: StorageError): string {
-  return `${describeFault(error)}. ${error.remedy}`;
+  return `${describeWithoutRemedy(error)}. ${error.remedy}`;
 }
 
 /** Describes the error without its remedy, for a fault that the node handles by itself. */
-export function describeFault({ path, offset, reason }: StorageError): string {
+export function describeWithoutRemedy({ path, offset, reason }: StorageError): string {
   return `${offset === undefined ? path : `${path} at byte ${offset}`}: ${reason}`;
 }
 

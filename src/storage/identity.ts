@@ -21,7 +21,7 @@ import type { Identity } from "./types.ts";
 const SEED = 0;
 const IDENTITY_BYTES_MAX = 4096;
 /** The first format level whose identity file has an epoch, which marks a restored cluster. */
-export const EPOCH_LEVEL = 2;
+export const EPOCH_FORMAT_LEVEL = 2;
 /** An epoch tells a restored cluster from its predecessor. A cluster that began empty has zeros. */
 export const NO_EPOCH: Uint8Array = new Uint8Array(ID_BYTES);
 
@@ -33,7 +33,7 @@ export function identityPath(directory: string): string {
  * The id of a cluster. It is `cluster`, which comes from its name. For a restored cluster it is a
  * hash of that and the epoch, so that it differs from its predecessor's id.
  */
-export function clusterIdOf(
+export function deriveClusterId(
   { hash, cluster, epoch = NO_EPOCH }: { hash: Hash; cluster: Uint8Array; epoch?: Uint8Array },
 ): Uint8Array {
   if (epoch.every((byte) => byte === 0)) return cluster;
@@ -45,7 +45,7 @@ export function identityBytes(hash: Hash, identity: Identity): Uint8Array {
   const frame = new FrameWriter(hash, identity.formatVersion);
   const payload = frame.begin();
   writeOwner(payload, identity);
-  if (identity.formatVersion >= EPOCH_LEVEL) payload.raw(identity.epoch);
+  if (identity.formatVersion >= EPOCH_FORMAT_LEVEL) payload.raw(identity.epoch);
   const place = { kind: "identity", previous: 0, offset: 0, seed: SEED } as const;
   return frame.seal({ ...place, sequence: identity.boot }).bytes;
 }
@@ -62,7 +62,7 @@ export function readIdentity(
 }
 
 /** The name of the node that owns a data directory. Undefined if its identity cannot be read. */
-export function ownerName(
+export function readOwnerNodeName(
   { disk, hash }: { disk: Disk; hash: Hash },
   directory: string,
 ): string | undefined {
@@ -85,7 +85,7 @@ function parseIdentity(
   const { header, payload, endOffset } = parsed.frame;
   const read = decode(payload, (reader) => {
     const owner = readOwner(reader);
-    const epoch = header.version < EPOCH_LEVEL ? NO_EPOCH : reader.raw(ID_BYTES).slice();
+    const epoch = header.version < EPOCH_FORMAT_LEVEL ? NO_EPOCH : reader.raw(ID_BYTES).slice();
     return { ...owner, epoch };
   });
   if (header.kind !== "identity" || endOffset !== bytes.length || !read.ok) return damaged;

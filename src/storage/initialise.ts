@@ -7,11 +7,17 @@ import { type Disk, DiskError, type DiskLock, err, LEVELS, type Result } from ".
 import { LOG_START, type Membership } from "../raft/mod.ts";
 import { type StorageError, storageError, tryDisk } from "./errors.ts";
 import { FrameWriter } from "./frame.ts";
-import { clusterIdOf, EPOCH_LEVEL, identityBytes, identityPath, NO_EPOCH } from "./identity.ts";
+import {
+  deriveClusterId,
+  EPOCH_FORMAT_LEVEL,
+  identityBytes,
+  identityPath,
+  NO_EPOCH,
+} from "./identity.ts";
 import type { Checkpoint } from "./log_shape.ts";
 import { MARKER_FILES } from "./marker_files.ts";
 import { createSegment, ID_BYTES, writeDurably } from "./segment.ts";
-import { sideFileBytes } from "./side_files.ts";
+import { prependChecksum } from "./side_files.ts";
 import type { OpenOptions } from "./types.ts";
 
 const FIRST_SEQUENCE = 1;
@@ -32,12 +38,12 @@ export function lockDirectory(
 }
 
 /** The file that holds the id of the data directory while the node asks to join a cluster. */
-export function joiningPath(directory: string): string {
+export function joiningMarkerPath(directory: string): string {
   return `${directory}/joining`;
 }
 
 /** The marker file that keeps a node from starting while a restore is unfinished. */
-export function restoringPath(directory: string): string {
+export function restoringMarkerPath(directory: string): string {
   return `${directory}/restoring`;
 }
 
@@ -67,11 +73,11 @@ export async function initialise(options: InitialiseOptions, start: Checkpoint):
     disk.remove(`${path}/${name}`);
   }
   if (joined !== undefined) {
-    await writeDurably(disk, `${path}/members`, sideFileBytes(hash, joined.registry));
+    await writeDurably(disk, `${path}/members`, prependChecksum(hash, joined.registry));
   }
   const directory = joined?.id ?? random.bytes(ID_BYTES);
-  const owner = { cluster: clusterIdOf(options), node, directory };
-  const levelMin = epoch === NO_EPOCH ? LEVELS.min : EPOCH_LEVEL;
+  const owner = { cluster: deriveClusterId(options), node, directory };
+  const levelMin = epoch === NO_EPOCH ? LEVELS.min : EPOCH_FORMAT_LEVEL;
   const level = Math.max(options.level ?? levelMin, levelMin);
   const frame = new FrameWriter(hash, level);
   const segment = await createSegment(disk, frame, {
@@ -89,7 +95,7 @@ export async function initialise(options: InitialiseOptions, start: Checkpoint):
 }
 
 /** The state in which the log of a new cluster begins: position 0 with the given members. */
-export function emptyLog(membership: Membership): Checkpoint {
+export function emptyLogCheckpoint(membership: Membership): Checkpoint {
   const hard = { term: 0, vote: null, commit: 0 };
   return { hard, snapshotRef: { position: LOG_START, membership }, last: LOG_START };
 }

@@ -21,17 +21,22 @@ import { describeStorageError, tryDisk } from "./errors.ts";
 import type { Frame } from "./frame.ts";
 import { identityPath, readIdentity } from "./identity.ts";
 import { type LogRecord, readRecords } from "./records.ts";
-import { judgeLogEnd, readSegment, segmentSequences } from "./recovery.ts";
+import { checkForLostLogTail, readSegment, segmentSequences } from "./recovery.ts";
 import {
-  type Owner,
-  recordsSeed,
+  type DataFileOwner,
+  recordsChecksumSeed,
   type SegmentHead,
   segmentName,
   segmentSequence,
 } from "./segment.ts";
 import { SnapshotDecoder, type SnapshotPart, snapshotPosition } from "./snapshot_file.ts";
-import { readSyncedEnd, type SyncedEnd } from "./synced_end.ts";
-import { type ChainEnd, findValidFrameAfter, walkSegment, withDetail } from "./walk.ts";
+import { type DurableLogEnd, readDurableLogEnd } from "./synced_end.ts";
+import {
+  appendErrorDetail,
+  findValidFrameAfter,
+  type LastValidFrame,
+  walkSegment,
+} from "./walk.ts";
 
 export type InspectOptions = {
   readonly disk: Disk;
@@ -50,13 +55,13 @@ export function inspectSegment(options: InspectOptions): void {
 
 type Place = {
   readonly named: number | undefined;
-  readonly owner: Owner | undefined;
-  readonly after: ChainEnd | undefined;
+  readonly owner: DataFileOwner | undefined;
+  readonly after: LastValidFrame | undefined;
   readonly newerSegments: boolean;
-  readonly synced?: SyncedEnd | undefined;
+  readonly synced?: DurableLogEnd | undefined;
 };
 
-function inspectOne(options: InspectOptions, place: Place): ChainEnd | undefined {
+function inspectOne(options: InspectOptions, place: Place): LastValidFrame | undefined {
   const { disk, hash, path, print } = options;
   const bytes = readSegment(disk, path);
   if (!bytes.ok) return void print(describeStorageError(bytes.error));
@@ -67,14 +72,14 @@ function inspectOne(options: InspectOptions, place: Place): ChainEnd | undefined
   let seed: number | undefined;
   let walk = walkSegment({ ...place, bytes: bytes.value, hash, named }, {
     head(head, frame) {
-      seed = recordsSeed(hash, head.directory);
+      seed = recordsChecksumSeed(hash, head.directory);
       printHead(print, head, frame);
       return ok();
     },
     records: (frame, offset) => printRecords(options, frame, offset),
   });
   if (walk.row.action !== "refuse" && walk.end !== undefined && !place.newerSegments) {
-    const judged = judgeLogEnd(walk.end, place.synced);
+    const judged = checkForLostLogTail(walk.end, place.synced);
     if (judged.row.action === "refuse") walk = { ...walk, ...judged };
   }
   if (walk.row.action === "accept") {
@@ -82,7 +87,7 @@ function inspectOne(options: InspectOptions, place: Place): ChainEnd | undefined
     return walk.end;
   }
   const verdict = walk.row.action === "cut" ? "recovery cuts here" : "recovery refuses";
-  const reason = withDetail(walk.row.reason, walk.detail);
+  const reason = appendErrorDetail(walk.row.reason, walk.detail);
   print(`  at ${walk.offset}: stop, ${verdict} (${walk.row.id}): ${reason}`);
   if (seed === undefined || walk.end === undefined) return undefined;
   const damaged = { offset: walk.offset, end: walk.end, seed };
@@ -244,14 +249,14 @@ export function inspectDirectory(options: InspectOptions): void {
   }
 }
 
-function inspectSegments(options: InspectOptions, owner: Owner | undefined): void {
+function inspectSegments(options: InspectOptions, owner: DataFileOwner | undefined): void {
   const walPath = `${options.path}/wal`;
   // The log's recorded end is read first, so that it is never ahead of a running node's log.
-  const synced = owner && readSyncedEnd(options, owner);
+  const synced = owner && readDurableLogEnd(options, owner);
   const sequences = tryDisk(() => segmentSequences(options.disk, walPath));
   if (!sequences.ok) return options.print(describeStorageError(sequences.error));
   if (sequences.value.length === 0) options.print(`  no log segment in ${walPath}`);
-  let after: ChainEnd | undefined;
+  let after: LastValidFrame | undefined;
   for (const [at, named] of sequences.value.entries()) {
     const newerSegments = at < sequences.value.length - 1;
     const path = `${walPath}/${segmentName(named)}`;

@@ -6,19 +6,19 @@
 
 import { bytesEqual, err, hex, ok, type Result } from "../base/mod.ts";
 import { type StorageError, storageError, tryDisk, tryDiskAsync } from "./errors.ts";
-import { clusterIdOf, identityPath, readIdentity } from "./identity.ts";
+import { deriveClusterId, identityPath, readIdentity } from "./identity.ts";
 import {
-  emptyLog,
+  emptyLogCheckpoint,
   initialise,
   type InitialiseOptions,
-  joiningPath,
+  joiningMarkerPath,
   lockDirectory,
   makeFolders,
   SUBFOLDERS,
   syncAncestors,
 } from "./initialise.ts";
 import { RepairableFile } from "./repairable_file.ts";
-import { checkUnused } from "./restore.ts";
+import { checkDirectoryHasNoData } from "./restore.ts";
 import { ID_BYTES, writeDurably } from "./segment.ts";
 
 /** The name of the file with the hash of the invitation that the node has joined with. */
@@ -51,7 +51,7 @@ export async function openJoiningDirectory(
   }
   const { id, state } = found.value;
   // The log starts without voters, so that this node cannot elect itself before it has caught up.
-  const start = emptyLog({ voters: [], learners: [] });
+  const start = emptyLogCheckpoint({ voters: [], learners: [] });
   return ok({
     id,
     isComplete: state === "complete",
@@ -60,7 +60,7 @@ export async function openJoiningDirectory(
         await writeDurably(disk, `${path}/${JOINED}`, invitationHash);
         await initialise({ ...options, joined: { id, registry } }, start);
       }),
-    abandon: () => void (state === "new" && tryDisk(() => disk.remove(joiningPath(path)))),
+    abandon: () => void (state === "new" && tryDisk(() => disk.remove(joiningMarkerPath(path)))),
     release: () => lock.value.release(),
   });
 }
@@ -71,14 +71,14 @@ export function hasJoinedWith({ disk, path }: Place, invitationHash: Uint8Array)
 }
 
 /** Returns the file with the hash of the node's invitation, so that the scrubber can check it. */
-export function joinedFile({ disk, path }: Place): RepairableFile {
+export function invitationHashFile({ disk, path }: Place): RepairableFile {
   const found = tryDisk(() => disk.read(`${path}/${JOINED}`, JOINED_BYTES));
   return new RepairableFile(disk, `${path}/${JOINED}`, found.ok ? found.value : undefined);
 }
 
 /** Whether a node has asked to join with this directory, and may have been admitted. */
 export function mayHaveJoined({ disk, path }: Place): boolean {
-  return [joiningPath(path), `${path}/${JOINED}`].some((file) => disk.exists(file));
+  return [joiningMarkerPath(path), `${path}/${JOINED}`].some((file) => disk.exists(file));
 }
 
 /** Whether the directory has an identity file. Also true if the disk cannot tell. */
@@ -97,7 +97,7 @@ export async function discardData(place: Place): Promise<Result<void, StorageErr
   const lock = lockDirectory(place);
   if (!lock.ok) return lock;
   return await tryDiskAsync(async () => {
-    for (const file of [identityPath(path), joiningPath(path), `${path}/${JOINED}`]) {
+    for (const file of [identityPath(path), joiningMarkerPath(path), `${path}/${JOINED}`]) {
       disk.remove(file);
     }
     makeFolders(disk, path);
@@ -124,7 +124,7 @@ async function findId(
     if (node === options.node && hasJoinedWith(options, invitationHash)) {
       return ok({ id: directory, state: "complete" });
     }
-    const isForeign = !bytesEqual(cluster, clusterIdOf(options));
+    const isForeign = !bytesEqual(cluster, deriveClusterId(options));
     if (isForeign || node !== options.node) {
       const owner = isForeign ? `${node} of another cluster (${hex(cluster)})` : node;
       return err(storageError("used", path, `it has the data of ${owner}`));
@@ -134,12 +134,12 @@ async function findId(
       "removed or is to be replaced; nothing in it was changed.";
     return err({ ...storageError("used", path, `it has the data of ${node} already`), remedy });
   }
-  const file = joiningPath(path);
+  const file = joiningMarkerPath(path);
   const earlier = tryDisk(() => disk.read(file, ID_BYTES));
   if (earlier.ok && earlier.value.length === ID_BYTES) {
     return ok({ id: earlier.value, state: "interrupted" });
   }
-  const unused = checkUnused(options);
+  const unused = checkDirectoryHasNoData(options);
   if (!unused.ok) return unused;
   return await tryDiskAsync(async () => {
     const id = random.bytes(ID_BYTES);

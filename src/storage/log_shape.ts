@@ -18,7 +18,7 @@ export type Checkpoint = {
 /** Consecutive entries of one term: from the index `from` up to the next run. */
 type TermRun = { readonly from: Index; readonly term: Term };
 
-export class LogShape {
+export class LogMetadata {
   #hard: HardState;
   #snapshotRef: SnapshotRef;
   /** The index after which the known entries begin. Earlier ones were in deleted segments. */
@@ -34,9 +34,9 @@ export class LogShape {
     this.#startTerm = checkpoint.last.term;
   }
 
-  copy(): LogShape {
+  copy(): LogMetadata {
     const start = { index: this.#startIndex, term: this.#startTerm ?? 0 };
-    const copy = new LogShape({ hard: this.#hard, snapshotRef: this.#snapshotRef, last: start });
+    const copy = new LogMetadata({ hard: this.#hard, snapshotRef: this.#snapshotRef, last: start });
     copy.#startTerm = this.#startTerm;
     copy.#lastIndex = this.#lastIndex;
     copy.#runs = [...this.#runs];

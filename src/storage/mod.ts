@@ -23,15 +23,15 @@
  */
 
 export { BackupReader, type BackupSource } from "./backup.ts";
-export { awaitedLater, BulkWriter } from "./bulk_writer.ts";
+export { BulkWriter, suppressUnhandledRejection } from "./bulk_writer.ts";
 export { openDataDirectory } from "./directory.ts";
 export {
-  describeFault,
   describeStorageError,
+  describeWithoutRemedy,
   type StorageError,
   type StorageErrorCode,
 } from "./errors.ts";
-export { clusterIdOf, ownerName } from "./identity.ts";
+export { deriveClusterId, readOwnerNodeName } from "./identity.ts";
 export {
   inspectDirectory,
   type InspectOptions,
@@ -50,14 +50,19 @@ export { syncAncestors } from "./initialise.ts";
 export { writeDurably } from "./segment.ts";
 export { readSideFile, SideFile } from "./side_files.ts";
 export {
+  checkDirectoryHasNoData,
   checkRestorable,
-  checkUnused,
   markRestoring,
-  removeUnfinished,
+  removeUnfinishedRestore,
   restoreDataDirectory,
   type RestoredRole,
 } from "./restore.ts";
 export { readMarkerFile, removeMarkerFile, writeMarkerFile } from "./marker_files.ts";
-export { digestAtEnd, snapshotFrames, SnapshotStream, TRAILER_BYTES } from "./snapshot_file.ts";
+export {
+  readTrailerDigest,
+  snapshotFrames,
+  SnapshotStream,
+  TRAILER_BYTES,
+} from "./snapshot_file.ts";
 export { isDataDamage, openStoppedDirectory, type StoppedDirectory } from "./stopped.ts";
 export * from "./types.ts";

@@ -31,7 +31,7 @@ const ENTRY_HEAD_BYTES = 1 + 8 + 8 + 1 + 4;
 const OTHER_RECORD_BYTES = 4096;
 
 /** Splits a write into records, in the order that `LogWrite` documents. */
-export function recordsOf(write: LogWrite): LogRecord[] {
+export function logWriteToRecords(write: LogWrite): LogRecord[] {
   const records: LogRecord[] = [];
   if (write.hard) records.push({ kind: "hard", hard: write.hard });
   if (write.truncateFrom !== undefined) {

@@ -15,23 +15,28 @@ import {
 } from "../base/mod.ts";
 import type { Entry, Position, RecoveredLog, SnapshotRef } from "../raft/mod.ts";
 import {
-  decide,
-  END_TABLE,
-  SNAPSHOT_TABLE,
+  findDecisionRow,
+  LOG_END_RECOVERY_RULES,
+  type RecoveryVerdict,
+  SNAPSHOT_RECOVERY_RULES,
   type SnapshotConditions,
-  type Verdict,
 } from "./decision.ts";
 import { addSeekPoint, type SeekPoint, type Segment } from "./entry_reader.ts";
 import { type StorageError, storageError, tryDisk } from "./errors.ts";
 import { FRAME_BYTES_MAX } from "./frame.ts";
-import { LogShape } from "./log_shape.ts";
+import { LogMetadata } from "./log_shape.ts";
 import { Replay } from "./replay.ts";
-import { type Owner, segmentName, segmentSequence } from "./segment.ts";
+import { type DataFileOwner, segmentName, segmentSequence } from "./segment.ts";
 import { snapshotName } from "./snapshot_file.ts";
 import { SnapshotFiles } from "./snapshots.ts";
-import { readSyncedEnd, type SyncedEnd } from "./synced_end.ts";
-import type { LoadStep, RecoveryLoader, SnapshotStore } from "./types.ts";
-import { type ChainEnd, type SegmentWalk, walkSegment, withDetail } from "./walk.ts";
+import { type DurableLogEnd, readDurableLogEnd } from "./synced_end.ts";
+import type { RecoveryLoader, SnapshotStore, StartupLoadProgress } from "./types.ts";
+import {
+  appendErrorDetail,
+  type LastValidFrame,
+  type SegmentWalkResult,
+  walkSegment,
+} from "./walk.ts";
 
 /** Where a data directory is, and what is needed to read it. */
 export type DirectoryContext = {
@@ -41,35 +46,35 @@ export type DirectoryContext = {
   readonly path: string;
 };
 
-export type FoundContent = {
-  readonly log: FoundLog;
-  readonly state: FoundState;
+export type RecoveredLogAndSnapshots = {
+  readonly log: WalScanResult;
+  readonly state: RecoveredStartState;
   readonly snapshots: SnapshotFiles;
 };
 
 /** Reads log and snapshots of the directory, and refuses files that do not belong to `owner`. */
-export function recoverContent(
+export function recoverLogAndSnapshots(
   place: DirectoryContext,
-  owner: Owner,
-): Result<FoundContent, StorageError> {
+  owner: DataFileOwner,
+): Result<RecoveredLogAndSnapshots, StorageError> {
   const log = recoverLog(sourceOf(place, owner));
   if (!log.ok) return log;
-  const snapshots = snapshotsOf(place, owner);
+  const snapshots = createSnapshotStore(place, owner);
   snapshots.startFrom(log.value.replay.shape.snapshotRef);
   const state = recoverState(log.value, snapshots, { path: `${place.path}/snapshots` });
   return state.ok ? ok({ log: log.value, state: state.value, snapshots }) : state;
 }
 
 /**
- * Like {@link recoverContent}, but for a starting node. Its loader loads the referenced snapshot,
- * which also verifies it, and the payloads of committed entries are not kept in memory.
+ * Like {@link recoverLogAndSnapshots}, but for a starting node. Its loader loads the referenced
+ * snapshot, which also verifies it, and the payloads of committed entries are not kept in memory.
  */
-export async function loadContent(
+export async function recoverForStartup(
   place: DirectoryContext & { readonly loader?: RecoveryLoader },
-  owner: Owner,
-): Promise<Result<FoundContent, StorageError>> {
+  owner: DataFileOwner,
+): Promise<Result<RecoveredLogAndSnapshots, StorageError>> {
   const { path, loader } = place;
-  const snapshots = snapshotsOf(place, owner);
+  const snapshots = createSnapshotStore(place, owner);
   const reading = readLog(sourceOf(place, owner), loader?.needs);
   let step = reading.next();
   for (; !step.done; step = reading.next()) await loader?.segmentRead(step.value);
@@ -83,13 +88,13 @@ export async function loadContent(
   return state.ok ? ok({ log: log.value, state: state.value, snapshots }) : state;
 }
 
-function sourceOf(place: DirectoryContext, owner: Owner): LogSource {
-  return { ...place, walPath: `${place.path}/wal`, owner, synced: readSyncedEnd(place, owner) };
+function sourceOf(place: DirectoryContext, owner: DataFileOwner): WalScanOptions {
+  return { ...place, walPath: `${place.path}/wal`, owner, synced: readDurableLogEnd(place, owner) };
 }
 
-export function snapshotsOf(
+export function createSnapshotStore(
   { path, disk, hash, clock }: DirectoryContext,
-  owner: Owner,
+  owner: DataFileOwner,
 ): SnapshotFiles {
   return new SnapshotFiles({
     disk,
@@ -105,17 +110,17 @@ export function snapshotsOf(
 const SEGMENT_READ_BYTES_MAX = 1024 ** 3 + FRAME_BYTES_MAX;
 
 /** A repair that recovery decided on, for logging. `row` is the id of its rule in `decision.ts`. */
-export type Decision = {
+export type RecoveryRepair = {
   readonly row: string;
   readonly path: string;
   readonly offset?: number;
   readonly reason: string;
 };
 
-export type FoundLog = {
+export type WalScanResult = {
   readonly segments: Segment[];
   readonly replay: Replay;
-  readonly end: ChainEnd;
+  readonly end: LastValidFrame;
   /** Size of the last segment's file, including the preallocated room after its last frame. */
   readonly fileBytes: number;
   /** The last frame of the log, which may be in the page cache but not yet on the device. */
@@ -125,16 +130,16 @@ export type FoundLog = {
     readonly bytes: Uint8Array;
   };
   readonly cut: { readonly path: string; readonly offset: number } | undefined;
-  readonly decisions: readonly Decision[];
+  readonly decisions: readonly RecoveryRepair[];
 };
 
-export type LogSource = {
+export type WalScanOptions = {
   readonly disk: Disk;
   readonly hash: Hash;
   readonly walPath: string;
-  readonly owner: Owner;
+  readonly owner: DataFileOwner;
   /** How far the log is known to have been durable. A shorter log is refused. */
-  readonly synced?: SyncedEnd;
+  readonly synced?: DurableLogEnd;
 };
 
 /** The sequence number of the first frame of each segment, in ascending order. */
@@ -143,23 +148,23 @@ export function segmentSequences(disk: Disk, walPath: string): number[] {
 }
 
 /** Reads and replays all segments of the write-ahead log. Fails if there is none. */
-export function recoverLog(source: LogSource): Result<FoundLog, StorageError> {
+export function recoverLog(source: WalScanOptions): Result<WalScanResult, StorageError> {
   const reading = readLog(source);
   for (let step = reading.next();; step = reading.next()) if (step.done) return step.value;
 }
 
 /** Reads all segments, yielding after each. `isNeeded` picks committed entries to keep loaded. */
 function* readLog(
-  source: LogSource,
+  source: WalScanOptions,
   isNeeded?: (entry: Entry) => boolean,
-): Generator<LoadStep, Result<FoundLog, StorageError>> {
+): Generator<StartupLoadProgress, Result<WalScanResult, StorageError>> {
   const { disk, walPath } = source;
   const listed = tryDisk(() => segmentSequences(disk, walPath));
   if (!listed.ok) return listed;
   const sequences = listed.value;
   const segments: Segment[] = [];
   let replay: Replay | undefined;
-  let end: ChainEnd | undefined;
+  let end: LastValidFrame | undefined;
   /** One buffer is reused for all segments, because allocating takes longer than reading. */
   let spare: Uint8Array = EMPTY;
   for (const [position, named] of sequences.entries()) {
@@ -190,7 +195,7 @@ function* readLog(
     yield { bytes: walk.offset, share: (position + 1) / sequences.length };
     end = walk.end;
     if (!newerSegments) {
-      const last = { ...walk, ...judgeLogEnd(end as ChainEnd, source.synced) };
+      const last = { ...walk, ...checkForLostLogTail(end as LastValidFrame, source.synced) };
       if (last.row.action === "refuse") return err(refusalOf(path, last));
       return ok(found(path, bytes.value, { walk, segments, replay: read }));
     }
@@ -198,13 +203,13 @@ function* readLog(
   return err(storageError("missing", walPath, "there is no log segment"));
 }
 
-export function judgeLogEnd(
-  end: ChainEnd,
-  synced?: SyncedEnd,
-): Pick<SegmentWalk, "row" | "detail"> {
+export function checkForLostLogTail(
+  end: LastValidFrame,
+  synced?: DurableLogEnd,
+): Pick<SegmentWalkResult, "row" | "detail"> {
   const sequence = synced?.sequence ?? 0;
   return {
-    row: decide(END_TABLE, { short: end.sequence < sequence }),
+    row: findDecisionRow(LOG_END_RECOVERY_RULES, { short: end.sequence < sequence }),
     detail: `it ends with frame ${end.sequence}, but was synced up to frame ${sequence}`,
   };
 }
@@ -212,14 +217,14 @@ export function judgeLogEnd(
 function found(
   path: string,
   bytes: Uint8Array,
-  parts: { walk: SegmentWalk } & Pick<FoundLog, "segments" | "replay">,
-): FoundLog {
+  parts: { walk: SegmentWalkResult } & Pick<WalScanResult, "segments" | "replay">,
+): WalScanResult {
   const { walk, ...log } = parts;
   const cut = walk.row.action === "cut" ? { path, offset: walk.offset } : undefined;
   const decisions = cut === undefined ? [] : [decisionOf(path, walk.row, walk)];
   const last = bytes.slice(walk.lastFrameOffset, walk.offset);
   const lastFrame = { path, offset: walk.lastFrameOffset, bytes: last };
-  const end = walk.end as ChainEnd;
+  const end = walk.end as LastValidFrame;
   return { ...log, end, fileBytes: bytes.length, lastFrame, cut, decisions };
 }
 
@@ -247,30 +252,30 @@ export function readSegment(
   });
 }
 
-function refusalOf(path: string, walk: SegmentWalk): StorageError {
+function refusalOf(path: string, walk: SegmentWalkResult): StorageError {
   const { code, reason } = walk.row;
-  return storageError(code ?? "corrupt", path, withDetail(reason, walk.detail), walk.offset);
+  return storageError(code ?? "corrupt", path, appendErrorDetail(reason, walk.detail), walk.offset);
 }
 
 function decisionOf(
   path: string,
-  row: Verdict<string>,
+  row: RecoveryVerdict<string>,
   more: { offset?: number; detail?: string | undefined },
-): Decision {
+): RecoveryRepair {
   const where = more.offset === undefined ? {} : { offset: more.offset };
-  return { row: row.id, path, ...where, reason: withDetail(row.reason, more.detail) };
+  return { row: row.id, path, ...where, reason: appendErrorDetail(row.reason, more.detail) };
 }
 
 // --- Snapshots --------------------------------------------------------------------------------
 
-export type FoundState = {
+export type RecoveredStartState = {
   readonly recovered: RecoveredLog;
   /** The state of the log with which the writer continues. */
-  readonly shape: LogShape;
+  readonly shape: LogMetadata;
   /** The snapshot to load. Undefined if the log starts at index 0. */
   readonly snapshot: SnapshotRef | undefined;
   readonly fellBack: boolean;
-  readonly decisions: readonly Decision[];
+  readonly decisions: readonly RecoveryRepair[];
 };
 
 /**
@@ -278,16 +283,16 @@ export type FoundState = {
  * With `isValid`, the caller has verified the referenced snapshot already.
  */
 export function recoverState(
-  { replay }: Pick<FoundLog, "replay">,
+  { replay }: Pick<WalScanResult, "replay">,
   snapshots: SnapshotFiles,
   { path: snapshotsPath, isValid = false }: { path: string; isValid?: boolean },
-): Result<FoundState, StorageError> {
+): Result<RecoveredStartState, StorageError> {
   const { snapshotRef } = replay.shape;
   const file: ReferencedFile = isValid ? { state: "valid" } : checkFile(snapshotRef, snapshots);
   const logReaches = replay.reaches(snapshotRef.position.index);
   const unusable = file.state === "missing" || file.state === "damaged";
   const older = logReaches && unusable ? findFallback(replay, snapshotRef, snapshots) : undefined;
-  const row = decide(SNAPSHOT_TABLE, {
+  const row = findDecisionRow(SNAPSHOT_RECOVERY_RULES, {
     referenced: file.state,
     logReaches,
     fallback: older !== undefined,
@@ -297,7 +302,7 @@ export function recoverState(
     const { error } = file;
     // An error of access, version or I/O does not prove damage, so it is returned unchanged.
     if (logReaches && error && ["denied", "version", "io"].includes(error.code)) return err(error);
-    const reason = withDetail(row.reason, error?.reason);
+    const reason = appendErrorDetail(row.reason, error?.reason);
     return err(storageError(row.code ?? "corrupt", path, reason, error?.offset));
   }
   if (row.action === "start" || older === undefined) {
@@ -357,11 +362,11 @@ function findFallback(
 function startAt(
   replay: Replay,
   snapshot: SnapshotRef,
-): { recovered: RecoveredLog; shape: LogShape } {
+): { recovered: RecoveredLog; shape: LogMetadata } {
   const { hard } = replay.shape;
   const { index } = snapshot.position;
   const { entries, terms, lengths } = replay.after(index);
-  const shape = new LogShape({ hard, snapshotRef: snapshot, last: snapshot.position });
+  const shape = new LogMetadata({ hard, snapshotRef: snapshot, last: snapshot.position });
   terms.forEach((term, at) => shape.append({ index: index + 1 + at, term }));
   for (const entry of entries) if (entry.index > shape.lastIndex) shape.append(entry);
   if (terms.length === 0) return { recovered: { hard, snapshot, entries }, shape };

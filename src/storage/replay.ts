@@ -8,11 +8,11 @@
 
 import type { Result } from "../base/mod.ts";
 import type { Entry, EvictedEntries, Index, Position, Term } from "../raft/mod.ts";
-import { type Checkpoint, LogShape } from "./log_shape.ts";
+import { type Checkpoint, LogMetadata } from "./log_shape.ts";
 import { type LogRecord, readRecords } from "./records.ts";
 
 export class Replay {
-  readonly shape: LogShape;
+  readonly shape: LogMetadata;
   /** The state at the start of the oldest segment. */
   readonly oldest: Checkpoint;
   #startIndex: Index;
@@ -34,7 +34,7 @@ export class Replay {
   constructor(checkpoint: Checkpoint, isNeeded?: (entry: Entry) => boolean) {
     this.#isNeeded = isNeeded;
     this.oldest = checkpoint;
-    this.shape = new LogShape(checkpoint);
+    this.shape = new LogMetadata(checkpoint);
     this.#startIndex = this.shape.startIndex;
   }
 

@@ -7,15 +7,15 @@
 import { type Disk, DiskError, limits } from "../base/mod.ts";
 import type { FrameWriter } from "./frame.ts";
 import {
-  HEAD_SEED,
+  type CreateSegmentOptions,
+  HEAD_CHECKSUM_SEED,
   type NewSegment,
   segmentName,
-  type SegmentPlan,
   writeAndClose,
   writeSegmentHead,
 } from "./segment.ts";
 
-export function reservePath(walPath: string): string {
+export function spaceReservePath(walPath: string): string {
   return `${walPath}/reserve`;
 }
 
@@ -24,8 +24,8 @@ export function reservePath(walPath: string): string {
  * is filled with zeros again, because an earlier use may have been interrupted. Returns false if
  * there is no space. Throws DiskError for other reasons.
  */
-export async function makeReserve(disk: Disk, walPath: string): Promise<boolean> {
-  const path = reservePath(walPath);
+export async function createSpaceReserve(disk: Disk, walPath: string): Promise<boolean> {
+  const path = spaceReservePath(walPath);
   try {
     const isNew = !disk.exists(path);
     const file = disk.open(path, isNew ? "create" : "write");
@@ -43,16 +43,22 @@ export async function makeReserve(disk: Disk, walPath: string): Promise<boolean>
  * On a full disk, turns the file that holds reserved space into the next segment. Its first frame
  * is durable before the file is renamed (invariant W7).
  */
-export async function useReserve(
+export async function createSegmentFromReserve(
   disk: Disk,
   frame: FrameWriter,
-  { walPath, sequence, previous, head }: SegmentPlan,
+  { walPath, sequence, previous, head }: CreateSegmentOptions,
 ): Promise<NewSegment> {
   writeSegmentHead(frame.begin(), head);
-  const sealed = frame.seal({ kind: "segment", sequence, previous, offset: 0, seed: HEAD_SEED });
-  await writeAndClose(disk.open(reservePath(walPath), "write"), sealed.bytes);
+  const sealed = frame.seal({
+    kind: "segment",
+    sequence,
+    previous,
+    offset: 0,
+    seed: HEAD_CHECKSUM_SEED,
+  });
+  await writeAndClose(disk.open(spaceReservePath(walPath), "write"), sealed.bytes);
   const path = `${walPath}/${segmentName(sequence)}`;
-  disk.rename(reservePath(walPath), path);
+  disk.rename(spaceReservePath(walPath), path);
   await disk.syncDirectory(walPath);
   const file = disk.open(path, "write");
   return { file, sizeBytes: sealed.bytes.length, fileBytes: file.size(), check: sealed.check };

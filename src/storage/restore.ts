@@ -7,14 +7,14 @@
 import { bytesEqual, err, ok, type Result } from "../base/mod.ts";
 import { encodeMembership, type Membership, type SnapshotRef } from "../raft/mod.ts";
 import { type StorageError, storageError, tryDisk, tryDiskAsync } from "./errors.ts";
-import { clusterIdOf, identityPath, readIdentity } from "./identity.ts";
+import { deriveClusterId, identityPath, readIdentity } from "./identity.ts";
 import {
-  emptyLog,
+  emptyLogCheckpoint,
   initialise,
   type InitialiseOptions,
   lockDirectory,
   makeFolders,
-  restoringPath,
+  restoringMarkerPath,
 } from "./initialise.ts";
 import { segmentSequences } from "./recovery.ts";
 import { segmentName, TEMP_SUFFIX } from "./segment.ts";
@@ -67,7 +67,7 @@ export async function restoreDataDirectory<E>(
       const restored = await restore(options, state);
       isRestored = restored.ok;
       // If the marker file cannot be removed, the first start removes it.
-      if (isRestored) tryDisk(() => options.disk.remove(restoringPath(options.path)));
+      if (isRestored) tryDisk(() => options.disk.remove(restoringMarkerPath(options.path)));
       return restored;
     } finally {
       if (!isRestored) removeRestored(options, state, isRepeated);
@@ -83,13 +83,15 @@ export async function restoreDataDirectory<E>(
  */
 export async function markRestoring({ disk, path }: Place): Promise<void> {
   disk.makeDirectory(path);
-  if (!disk.exists(restoringPath(path))) disk.open(restoringPath(path), "create").close();
+  if (!disk.exists(restoringMarkerPath(path))) {
+    disk.open(restoringMarkerPath(path), "create").close();
+  }
   await disk.syncDirectory(path);
 }
 
 /** Whether a restore was interrupted here, and no node has run since. */
 function isUnfinished({ disk, hash, path }: Place & Pick<InitialiseOptions, "hash">): boolean {
-  const isMarked = tryDisk(() => disk.exists(restoringPath(path)));
+  const isMarked = tryDisk(() => disk.exists(restoringMarkerPath(path)));
   if (!isMarked.ok || !isMarked.value) return false;
   const identity = readIdentity(disk, hash, identityPath(path));
   return identity.ok && (identity.value?.boot ?? 0) === 0;
@@ -98,10 +100,10 @@ function isUnfinished({ disk, hash, path }: Place & Pick<InitialiseOptions, "has
 export function checkRestorable(
   place: Place & Pick<InitialiseOptions, "hash">,
 ): Result<void, StorageError> {
-  return isUnfinished(place) ? ok() : checkUnused(place);
+  return isUnfinished(place) ? ok() : checkDirectoryHasNoData(place);
 }
 
-export function checkUnused(place: Place): Result<void, StorageError> {
+export function checkDirectoryHasNoData(place: Place): Result<void, StorageError> {
   const used = tryDisk(() => hasData(place));
   if (!used.ok) return used;
   return used.value ? err(storageError("used", place.path, "there is data already")) : ok();
@@ -111,11 +113,11 @@ export function checkUnused(place: Place): Result<void, StorageError> {
  * Removes the files of a restore that was killed. The caller must know that no node has run here,
  * because a missing identity file alone does not prove that.
  */
-export function removeUnfinished({ disk, path }: Place): Result<void, StorageError> {
+export function removeUnfinishedRestore({ disk, path }: Place): Result<void, StorageError> {
   return tryDisk(() => {
     if (disk.exists(identityPath(path))) return;
     removeData({ disk, path });
-    disk.remove(restoringPath(path));
+    disk.remove(restoringMarkerPath(path));
   });
 }
 
@@ -147,7 +149,7 @@ async function restore<E>(
   if (!made.ok) return made;
   const snapshots = new SnapshotFiles({
     ...options,
-    cluster: clusterIdOf(options),
+    cluster: deriveClusterId(options),
     path: `${path}/snapshots`,
     incomingPath: `${path}/incoming`,
     isOffline: true,
@@ -161,7 +163,7 @@ async function restore<E>(
     return await tryDiskAsync(async () => {
       disk.remove(`${path}/snapshots/${snapshotName(ref.position)}`);
       await disk.syncDirectory(`${path}/snapshots`);
-      await initialise({ ...options, joined }, emptyLog({ voters: [], learners: [] }));
+      await initialise({ ...options, joined }, emptyLogCheckpoint({ voters: [], learners: [] }));
     });
   }
   const snapshotRef = { ...ref, membership: role.value.membership };
@@ -231,5 +233,5 @@ function removeRestored(
     if (!exists.ok || exists.value) onLeft?.(file);
   }
   // A failure to remove the `restoring` marker is ignored, because it blocks no later restore.
-  if (!isRepeated) tryDisk(() => disk.remove(restoringPath(path)));
+  if (!isRepeated) tryDisk(() => disk.remove(restoringMarkerPath(path)));
 }

@@ -8,7 +8,7 @@ import { bytesEqual, type DiskFile, EMPTY, err, LEVELS, ok, type Result } from "
 import {
   type Entry,
   type Index,
-  isOfOtherHistory,
+  isSnapshotOfForkedLog,
   LOG_START,
   type Position,
   type RecoveredLog,
@@ -28,22 +28,22 @@ import { identityPath, NO_EPOCH, readIdentity } from "./identity.ts";
 import { type LogRecord, readRecords } from "./records.ts";
 import {
   checkSnapshot,
+  createSnapshotStore,
   type DirectoryContext,
   recoverLog,
   segmentSequences,
-  snapshotsOf,
 } from "./recovery.ts";
 import {
   compareOwner,
+  type DataFileOwner,
   ID_BYTES,
-  type Owner,
   readSegmentHead,
-  recordsSeed,
+  recordsChecksumSeed,
   type SegmentHead,
   segmentName,
 } from "./segment.ts";
 import { decodeHead, type SnapshotHead, snapshotName, snapshotPosition } from "./snapshot_file.ts";
-import { readSyncedEnd } from "./synced_end.ts";
+import { readDurableLogEnd } from "./synced_end.ts";
 import type { Identity, SnapshotStore } from "./types.ts";
 
 export type SalvagedDirectory = {
@@ -86,12 +86,12 @@ export function salvageDirectory(place: DirectoryContext): Result<SalvagedDirect
   const whole = recoverLog({ disk, hash, walPath: `${path}/wal`, owner: identity });
   const snapshotRef = whole.ok ? whole.value.replay.shape.snapshotRef : heads.at(-1)?.snapshotRef;
   const foreign = snapshotHeads.filter(({ ref }) =>
-    snapshotRef && isOfOtherHistory(ref, snapshotRef)
+    snapshotRef && isSnapshotOfForkedLog(ref, snapshotRef)
   );
   const positions = listed.value.positions.filter(({ index }) =>
     !foreign.some(({ ref }) => ref.position.index === index)
   );
-  const snapshots = snapshotsOf(place, identity);
+  const snapshots = createSnapshotStore(place, identity);
   const logAfter = (start: SnapshotRef) => readLog(place, { segments, owner: identity, start });
   const origin = heads.find(({ snapshotRef }) => snapshotRef.position.index === 0)?.snapshotRef ??
     NO_START;
@@ -151,7 +151,7 @@ function lostHeadOf(
   return { cluster, ref: { position, membership }, level: block.header.version };
 }
 
-function identityOf(owner?: Owner, snapshot?: SnapshotHead): Identity | undefined {
+function identityOf(owner?: DataFileOwner, snapshot?: SnapshotHead): Identity | undefined {
   const cluster = (owner ?? snapshot)?.cluster;
   const { node = "", directory = new Uint8Array(ID_BYTES) } = owner ?? {};
   return cluster &&
@@ -169,12 +169,18 @@ function* validBlocks(place: DirectoryContext, path: string): Generator<Uint8Arr
 
 function readLog(
   place: DirectoryContext,
-  { segments, owner, start }: { segments: readonly string[]; owner: Owner; start: SnapshotRef },
+  { segments, owner, start }: {
+    segments: readonly string[];
+    owner: DataFileOwner;
+    start: SnapshotRef;
+  },
 ): ValidLog {
   const log = new ValidLog(start);
   let before: Frame["header"] | undefined;
   for (const path of segments) {
-    for (const frame of validFrames(place, path, recordsSeed(place.hash, owner.directory))) {
+    for (
+      const frame of validFrames(place, path, recordsChecksumSeed(place.hash, owner.directory))
+    ) {
       const head = segmentHeadOf(frame ?? undefined);
       if (frame === null || (head !== undefined && compareOwner(head, owner) !== "same")) {
         log.gap();
@@ -188,7 +194,7 @@ function readLog(
       else if (!readRecords(frame.payload, (record) => ok(log.apply(record))).ok) log.gap();
     }
   }
-  const synced = readSyncedEnd(place, owner);
+  const synced = readDurableLogEnd(place, owner);
   if ((before?.sequence ?? 0) < synced.sequence) {
     log.gap();
     log.end = Math.max(log.end, synced.lastIndex);

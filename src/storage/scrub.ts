@@ -10,7 +10,7 @@ import { type StorageError, storageError, tryDisk, tryDiskAsync } from "./errors
 import type { RepairableFile } from "./repairable_file.ts";
 import { segmentSequences } from "./recovery.ts";
 import { FileVerifier } from "./file_verifier.ts";
-import { reservePath } from "./reserve.ts";
+import { spaceReservePath } from "./reserve.ts";
 import { segmentName } from "./segment.ts";
 import { snapshotName } from "./snapshot_file.ts";
 import type { SnapshotFiles } from "./snapshots.ts";
@@ -84,7 +84,7 @@ export class DirectoryScrub implements Scrub {
   async *#reserve(pause: ScrubPause): AsyncGenerator<FileDamage> {
     const { wal, path } = this.#options;
     if (!wal.hasReserve) return;
-    const fault = await this.#read(reservePath(`${path}/wal`), pause, async (reader, file) => {
+    const fault = await this.#read(spaceReservePath(`${path}/wal`), pause, async (reader, file) => {
       const isShort = file.size() < limits.walReserveBytes;
       return isShort
         ? storageError("corrupt", file.path, "it is too short")

@@ -29,20 +29,20 @@ import type { Checkpoint } from "./log_shape.ts";
 import { readHardState, writeHardState } from "./records.ts";
 
 /** The cluster, data directory and node that a file belongs to. */
-export type Owner = {
+export type DataFileOwner = {
   readonly cluster: Uint8Array;
   readonly directory: Uint8Array;
   readonly node: NodeId;
 };
 
-export type SegmentHead = Owner & Checkpoint;
+export type SegmentHead = DataFileOwner & Checkpoint;
 
 export const ID_BYTES = 16;
 /**
  * The checksum seed of a segment's first frame. It is fixed, because that frame must be readable
  * before its data directory is known.
  */
-export const HEAD_SEED = 0;
+export const HEAD_CHECKSUM_SEED = 0;
 export const TEMP_SUFFIX = ".tmp";
 const SEGMENT_NAME = /^(\d{16})\.wal$/;
 
@@ -60,24 +60,24 @@ export function segmentSequence(name: string): number | undefined {
  * The checksum seed of the log's frames, which clients do not know. So a value that contains the
  * bytes of a frame is never taken for a frame when recovery searches the file.
  */
-export function recordsSeed(hash: Hash, directory: Uint8Array): number {
+export function recordsChecksumSeed(hash: Hash, directory: Uint8Array): number {
   return hash.crc32(directory);
 }
 
-export function writeOwner(writer: ByteWriter, owner: Owner): void {
+export function writeOwner(writer: ByteWriter, owner: DataFileOwner): void {
   writer.raw(owner.cluster).raw(owner.directory).text(owner.node);
 }
 
 /** Reads an owner. Its ids are copied, so they stay valid when the input is reused. */
-export function readOwner(reader: ByteReader): Owner {
+export function readOwner(reader: ByteReader): DataFileOwner {
   const cluster = reader.raw(ID_BYTES).slice();
   const directory = reader.raw(ID_BYTES).slice();
   return { cluster, directory, node: reader.text() };
 }
 
-export type Ownership = "same" | "otherCluster" | "otherNode" | "otherDirectory";
+export type OwnerComparison = "same" | "otherCluster" | "otherNode" | "otherDirectory";
 
-export function compareOwner(found: Owner, expected: Owner): Ownership {
+export function compareOwner(found: DataFileOwner, expected: DataFileOwner): OwnerComparison {
   if (!bytesEqual(found.cluster, expected.cluster)) return "otherCluster";
   if (found.node !== expected.node) return "otherNode";
   return bytesEqual(found.directory, expected.directory) ? "same" : "otherDirectory";
@@ -104,7 +104,7 @@ export function readSegmentHead(payload: Uint8Array): Result<SegmentHead, string
 }
 
 /** Where the next segment is created, and what its first frame contains. */
-export type SegmentPlan = {
+export type CreateSegmentOptions = {
   readonly walPath: string;
   readonly sequence: number;
   readonly previous: number;
@@ -127,11 +127,17 @@ export type NewSegment = {
 export async function createSegment(
   disk: Disk,
   frame: FrameWriter,
-  { walPath, sequence, previous, head }: SegmentPlan,
+  { walPath, sequence, previous, head }: CreateSegmentOptions,
 ): Promise<NewSegment> {
   const path = `${walPath}/${segmentName(sequence)}`;
   writeSegmentHead(frame.begin(), head);
-  const sealed = frame.seal({ kind: "segment", sequence, previous, offset: 0, seed: HEAD_SEED });
+  const sealed = frame.seal({
+    kind: "segment",
+    sequence,
+    previous,
+    offset: 0,
+    seed: HEAD_CHECKSUM_SEED,
+  });
   await writeDurably(disk, path, sealed.bytes);
   const file = disk.open(path, "write");
   const sizeBytes = sealed.bytes.length;

@@ -41,17 +41,17 @@ export class SideFile extends RepairableFile {
 
   constructor(place: Place, name: SideFileName) {
     const found = readSideFile(place, name);
-    const bytes = found.ok && found.value ? sideFileBytes(place.hash, found.value) : undefined;
+    const bytes = found.ok && found.value ? prependChecksum(place.hash, found.value) : undefined;
     super(place.disk, `${place.path}/${name}`, bytes);
     this.found = found;
     this.#hash = place.hash;
   }
 
   store(content: Uint8Array): Promise<Result<void, StorageError>> {
-    return this.write(sideFileBytes(this.#hash, content));
+    return this.write(prependChecksum(this.#hash, content));
   }
 }
 
-export function sideFileBytes(hash: Hash, content: Uint8Array): Uint8Array {
+export function prependChecksum(hash: Hash, content: Uint8Array): Uint8Array {
   return new ByteWriter().u32(hash.crc32(content)).raw(content).finish();
 }

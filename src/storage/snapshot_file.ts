@@ -291,7 +291,7 @@ export const TRAILER_BYTES: number = frameBytes(2 * 8 + 2 + 16);
  * Reads the hash of the state from the last `TRAILER_BYTES` of a snapshot file. Undefined if these
  * bytes are not a valid trailer.
  */
-export function digestAtEnd(end: Uint8Array, hash: Hash): string | undefined {
+export function readTrailerDigest(end: Uint8Array, hash: Hash): string | undefined {
   const parsed = parseFrame(end, 0, { hash, seed: SEED });
   if (parsed.state !== "valid" || parsed.frame.header.kind !== "trailer") return undefined;
   const trailer = decodeTrailer(parsed.frame.payload);

@@ -4,7 +4,7 @@
  */
 
 import { assert, type DiskFile, err, ok, type Result } from "../base/mod.ts";
-import { type Index, isOfOtherHistory, type Position, type SnapshotRef } from "../raft/mod.ts";
+import { type Index, isSnapshotOfForkedLog, type Position, type SnapshotRef } from "../raft/mod.ts";
 import { type StorageError, storageError, tryDisk, tryDiskAsync } from "./errors.ts";
 import type { SnapshotContext } from "./snapshot_context.ts";
 import { snapshotName, snapshotPosition } from "./snapshot_file.ts";
@@ -76,7 +76,7 @@ export class SnapshotFiles implements SnapshotStore {
     const closed = (): void => this.#closed(name);
     const reader = SnapshotFileReader.open(file.value, { hash, cluster, position, closed });
     if (!reader.ok) closed();
-    else if (this.#latest && isOfOtherHistory(reader.value.ref, this.#latest)) {
+    else if (this.#latest && isSnapshotOfForkedLog(reader.value.ref, this.#latest)) {
       reader.value.close();
       const reason = "the snapshot belongs to another history than the log";
       return err(storageError("foreign", file.value.path, reason, 0));

@@ -5,7 +5,7 @@ import type { RecoveredLog } from "../raft/mod.ts";
 import { type StorageError, storageError, tryDisk } from "./errors.ts";
 import { identityPath, readIdentity } from "./identity.ts";
 import { readMarkerFile } from "./marker_files.ts";
-import { type DirectoryContext, recoverContent } from "./recovery.ts";
+import { type DirectoryContext, recoverLogAndSnapshots } from "./recovery.ts";
 import { salvageDirectory, type SalvageReport } from "./salvage.ts";
 import type { Identity, SnapshotStore } from "./types.ts";
 
@@ -72,7 +72,7 @@ function readStopped(
       ? err(storageError("missing", identityPath(path), "the file is missing"))
       : err(storageError("mismatch", path, "this is no data directory of a node"));
   }
-  const found = recoverContent(place, identity.value);
+  const found = recoverLogAndSnapshots(place, identity.value);
   if (!found.ok) return found;
   const { state, snapshots } = found.value;
   return ok({ identity: identity.value, recovered: state.recovered, snapshots });

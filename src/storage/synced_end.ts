@@ -10,20 +10,20 @@
 import { bytesEqual, ByteWriter, decode, ok, type Result } from "../base/mod.ts";
 import type { Index } from "../raft/mod.ts";
 import { type StorageError, tryDiskAsync } from "./errors.ts";
-import { ID_BYTES, type Owner, rewriteSmallFile } from "./segment.ts";
-import { readSideFile, sideFileBytes } from "./side_files.ts";
+import { type DataFileOwner, ID_BYTES, rewriteSmallFile } from "./segment.ts";
+import { prependChecksum, readSideFile } from "./side_files.ts";
 import type { OpenOptions } from "./types.ts";
 
 type Place = Pick<OpenOptions, "disk" | "hash" | "path">;
 
 /** How far the log is durable: the sequence number of a frame, and the last log index after it. */
-export type SyncedEnd = { readonly sequence: number; readonly lastIndex: Index };
+export type DurableLogEnd = { readonly sequence: number; readonly lastIndex: Index };
 
-const UNKNOWN: SyncedEnd = { sequence: 0, lastIndex: 0 };
+const UNKNOWN: DurableLogEnd = { sequence: 0, lastIndex: 0 };
 const RECORD_EVERY_MS = 60_000;
 
 /** Reads how far the log was durable. Returns zeros if that file is missing, damaged or foreign. */
-export function readSyncedEnd(place: Place, owner: Owner): SyncedEnd {
+export function readDurableLogEnd(place: Place, owner: DataFileOwner): DurableLogEnd {
   const file = readSideFile(place, "synced");
   if (!file.ok || file.value === undefined) return UNKNOWN;
   const read = decode(file.value, (reader) => {
@@ -38,21 +38,21 @@ export function readSyncedEnd(place: Place, owner: Owner): SyncedEnd {
  * Records in the file `synced` how far the log is durable. Failures after the start are ignored,
  * because an outdated or missing file is harmless.
  */
-export class SyncedEndWriter {
+export class DurableLogEndWriter {
   readonly #options: Place & Pick<OpenOptions, "clock">;
-  readonly #owner: Owner;
-  #seen: { readonly end: SyncedEnd; readonly at: number } | undefined;
+  readonly #owner: DataFileOwner;
+  #seen: { readonly end: DurableLogEnd; readonly at: number } | undefined;
   #written = 0;
   #writing: Promise<unknown> | undefined;
   #isClosed = false;
 
-  constructor(options: Place & Pick<OpenOptions, "clock">, owner: Owner) {
+  constructor(options: Place & Pick<OpenOptions, "clock">, owner: DataFileOwner) {
     this.#options = options;
     this.#owner = owner;
   }
 
   /** Creates the file while there is space for it. On a full disk it can only be overwritten. */
-  async open(end: SyncedEnd): Promise<Result<void, StorageError>> {
+  async open(end: DurableLogEnd): Promise<Result<void, StorageError>> {
     this.#seen = { end, at: this.#options.clock.now() };
     const written = await this.#write(end);
     return written.ok || written.error.code === "full" ? ok() : written;
@@ -63,7 +63,7 @@ export class SyncedEndWriter {
    * directory may contain an older log than this file, and would otherwise be refused as
    * incomplete.
    */
-  follow(end: SyncedEnd): void {
+  follow(end: DurableLogEnd): void {
     const [seen, at] = [this.#seen, this.#options.clock.now()];
     if (seen === undefined || at - seen.at < RECORD_EVERY_MS) return;
     if (this.#isClosed || this.#writing !== undefined) return;
@@ -73,17 +73,17 @@ export class SyncedEndWriter {
   }
 
   /** Records the final end of the log, if it is given, and stops writing. */
-  async close(end: SyncedEnd | undefined): Promise<void> {
+  async close(end: DurableLogEnd | undefined): Promise<void> {
     if (this.#isClosed) return;
     this.#isClosed = true;
     await this.#writing;
     if (end !== undefined && end.sequence !== this.#written) await this.#write(end);
   }
 
-  async #write({ sequence, lastIndex }: SyncedEnd): Promise<Result<void, StorageError>> {
+  async #write({ sequence, lastIndex }: DurableLogEnd): Promise<Result<void, StorageError>> {
     const { disk, hash, path } = this.#options;
     const content = new ByteWriter().raw(this.#owner.directory).u64(sequence).u64(lastIndex);
-    const bytes = sideFileBytes(hash, content.finish());
+    const bytes = prependChecksum(hash, content.finish());
     const written = await tryDiskAsync(() => rewriteSmallFile(disk, `${path}/synced`, bytes));
     if (written.ok) this.#written = sequence;
     return written;

@@ -63,11 +63,11 @@ export type OpenOptions = {
 };
 
 /** The progress of a start: the bytes just read, and the share that is done, from 0 to 1. */
-export type LoadStep = { readonly bytes: number; readonly share: number };
+export type StartupLoadProgress = { readonly bytes: number; readonly share: number };
 
 /** Callbacks during recovery. They run while the directory is locked and still unchanged. */
 export type RecoveryLoader = {
-  segmentRead(step: LoadStep): Promise<void>;
+  segmentRead(step: StartupLoadProgress): Promise<void>;
   /** Whether a committed entry must be loaded into memory. Other committed ones stay on disk. */
   readonly needs: (entry: Entry) => boolean;
   /**

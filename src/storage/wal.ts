@@ -16,22 +16,22 @@ import {
   type Result,
 } from "../base/mod.ts";
 import type { Entry, Index, LogWrite, ReadPurpose, Term } from "../raft/mod.ts";
-import { type Batch, WriteQueue } from "./batch.ts";
+import { type WalFrameBatch, WriteQueue } from "./batch.ts";
 import { addSeekPoint, EntryReader, type Segment } from "./entry_reader.ts";
 import { fromDiskError, type StorageError } from "./errors.ts";
 import { type FramePieces, FrameWriter, splitFrame } from "./frame.ts";
-import type { LogShape } from "./log_shape.ts";
-import { makeReserve, reservePath, useReserve } from "./reserve.ts";
+import type { LogMetadata } from "./log_shape.ts";
+import { createSegmentFromReserve, createSpaceReserve, spaceReservePath } from "./reserve.ts";
 import {
   createSegment,
+  type CreateSegmentOptions,
   type NewSegment,
-  recordsSeed,
+  recordsChecksumSeed,
   segmentName,
-  type SegmentPlan,
 } from "./segment.ts";
-import type { SyncedEnd } from "./synced_end.ts";
+import type { DurableLogEnd } from "./synced_end.ts";
 import type { Identity, StorageSettings, Wal, WalEvents, WalStatus } from "./types.ts";
-import type { ChainEnd } from "./walk.ts";
+import type { LastValidFrame } from "./walk.ts";
 
 export type WalOptions = {
   readonly disk: Disk;
@@ -46,14 +46,14 @@ export type WalOptions = {
 };
 
 /** The state of the log after recovery, from which the writer continues. */
-export type WalStart = {
+export type WalInitialState = {
   readonly segments: Segment[];
   /** The last segment, open for writing. */
   readonly file: DiskFile;
-  readonly end: ChainEnd;
+  readonly end: LastValidFrame;
   /** Size of the last segment's file. */
   readonly roomEnd: number;
-  readonly shape: LogShape;
+  readonly shape: LogMetadata;
   readonly hasReserve: boolean;
   /**
    * Whether writing must begin in a new segment, because recovery has cut off a torn tail or fallen
@@ -82,10 +82,10 @@ export class SegmentedWal implements Wal {
   #isRollWanted = false;
   #isReserveWanted = false;
   /** The state of the log after all encoded records. */
-  #shape: LogShape;
+  #shape: LogMetadata;
   /** The state of the log after all durable records. */
-  #shapeStored: LogShape;
-  #end: ChainEnd;
+  #shapeStored: LogMetadata;
+  #end: LastValidFrame;
   #state: WalStatus["state"] = "open";
   /** Whether the file that reserves disk space for votes exists. Client writes require it. */
   #hasReserve: boolean;
@@ -109,10 +109,10 @@ export class SegmentedWal implements Wal {
   #waitingSince: number | undefined;
   #syncedAt: number;
 
-  constructor(options: WalOptions, start: WalStart) {
+  constructor(options: WalOptions, start: WalInitialState) {
     assert(start.segments.length > 0, "a log has a segment");
     this.#options = options;
-    this.#seed = recordsSeed(options.hash, options.identity.directory);
+    this.#seed = recordsChecksumSeed(options.hash, options.identity.directory);
     this.#frame = new FrameWriter(options.hash, options.identity.formatVersion);
     this.#reader = new EntryReader({ ...options, seed: this.#seed, segments: start.segments });
     this.#segments = start.segments;
@@ -192,7 +192,7 @@ export class SegmentedWal implements Wal {
     };
   }
 
-  get syncedEnd(): SyncedEnd {
+  get syncedEnd(): DurableLogEnd {
     return { sequence: this.#end.sequence, lastIndex: this.#shapeStored.lastIndex };
   }
 
@@ -457,11 +457,11 @@ export class SegmentedWal implements Wal {
       const roomBytes = this.#roomEnd - this.#current.sizeBytes;
       if (!this.#hasReserve || roomBytes >= limits.walReserveBytes / 4) return;
       this.#hasReserve = false;
-      return await this.#roll(useReserve);
+      return await this.#roll(createSegmentFromReserve);
     }
     if (this.#rollDue) await this.#roll();
     if (this.#hasReserve || !this.#queue.hasCommands) return;
-    this.#hasReserve = await makeReserve(disk, path);
+    this.#hasReserve = await createSpaceReserve(disk, path);
     if (!this.#hasReserve) throw new DiskError("full", path, "write", "no space left");
   }
 
@@ -471,7 +471,7 @@ export class SegmentedWal implements Wal {
     // A margin is added to the needed space, so that the next writes do not fill the disk again.
     const bytes = Math.max(bytesWanted, this.#bytesRefused) + limits.walReserveBytes;
     if (disk.freeBytes(path) < bytes) return;
-    this.#hasReserve ||= await makeReserve(disk, path);
+    this.#hasReserve ||= await createSpaceReserve(disk, path);
     if (!this.#hasReserve || !this.#isWorking) return;
     this.#state = "open";
     this.#bytesRefused = 0;
@@ -481,8 +481,8 @@ export class SegmentedWal implements Wal {
   async #renewReserve(): Promise<void> {
     const { disk, path } = this.#options;
     this.#hasReserve = this.#isReserveWanted = false;
-    disk.remove(reservePath(path));
-    this.#hasReserve = await makeReserve(disk, path);
+    disk.remove(spaceReservePath(path));
+    this.#hasReserve = await createSpaceReserve(disk, path);
   }
 
   /**
@@ -501,7 +501,7 @@ export class SegmentedWal implements Wal {
     }
   }
 
-  get #nextSegment(): SegmentPlan {
+  get #nextSegment(): CreateSegmentOptions {
     const { path: walPath, identity } = this.#options;
     const { sequence, check: previous } = this.#end;
     const head = { ...identity, ...this.#shape.checkpoint };
@@ -567,4 +567,4 @@ export class SegmentedWal implements Wal {
   }
 }
 
-type Sealed = FramePieces & { readonly batch: Batch; readonly sequence: number };
+type Sealed = FramePieces & { readonly batch: WalFrameBatch; readonly sequence: number };

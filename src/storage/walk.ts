@@ -6,12 +6,12 @@
 
 import type { Hash, Result } from "../base/mod.ts";
 import {
-  decide,
-  FRAME_TABLE,
+  findDecisionRow,
+  FRAME_RECOVERY_RULES,
   type FrameConditions,
-  SEGMENT_TABLE,
+  type RecoveryVerdict,
+  SEGMENT_RECOVERY_RULES,
   type SegmentConditions,
-  type Verdict,
 } from "./decision.ts";
 import {
   allZero,
@@ -27,15 +27,15 @@ import {
 } from "./frame.ts";
 import {
   compareOwner,
-  HEAD_SEED,
-  type Owner,
+  type DataFileOwner,
+  HEAD_CHECKSUM_SEED,
   readSegmentHead,
-  recordsSeed,
+  recordsChecksumSeed,
   type SegmentHead,
 } from "./segment.ts";
 
 /** The sequence number and checksum of the last valid frame, which the next one must continue. */
-export type ChainEnd = { readonly sequence: number; readonly check: number };
+export type LastValidFrame = { readonly sequence: number; readonly check: number };
 
 export type SegmentInput = {
   readonly bytes: Uint8Array;
@@ -43,9 +43,9 @@ export type SegmentInput = {
   /** The sequence number in the name of the segment's file. */
   readonly named: number;
   /** The expected owner. Undefined accepts any, as `keva inspect` does. */
-  readonly owner: Owner | undefined;
+  readonly owner: DataFileOwner | undefined;
   /** The last frame of the previous segment. Undefined for the oldest segment. */
-  readonly after: ChainEnd | undefined;
+  readonly after: LastValidFrame | undefined;
   /** Whether the directory contains newer segments. */
   readonly newerSegments: boolean;
 };
@@ -56,46 +56,55 @@ export type SegmentVisitor = {
 };
 
 /** Where and why reading stopped. `row.action` is `accept` only if the whole segment is valid. */
-export type SegmentWalk = {
-  readonly row: Verdict<"accept" | "cut" | "refuse">;
+export type SegmentWalkResult = {
+  readonly row: RecoveryVerdict<"accept" | "cut" | "refuse">;
   /** The offset at which the valid frames end. */
   readonly offset: number;
   /** Details that complete `row.reason`, if there are any. */
   readonly detail: string | undefined;
   /** The last valid frame. Undefined if even the segment's first frame is not valid. */
-  readonly end: ChainEnd | undefined;
+  readonly end: LastValidFrame | undefined;
   readonly lastFrameOffset: number;
 };
 
-export function walkSegment(input: SegmentInput, visitor: SegmentVisitor): SegmentWalk {
+export function walkSegment(input: SegmentInput, visitor: SegmentVisitor): SegmentWalkResult {
   const { bytes, hash } = input;
-  const parsed = parseFrame(bytes, 0, { hash, seed: HEAD_SEED });
+  const parsed = parseFrame(bytes, 0, { hash, seed: HEAD_CHECKSUM_SEED });
   if (parsed.state !== "valid") {
     const state = parsed.state === "newer" ? "newer" : "damaged";
-    return headless(decide(SEGMENT_TABLE, { head: state, ...NO_HEAD }), undefined);
+    return headless(
+      findDecisionRow(SEGMENT_RECOVERY_RULES, { head: state, ...NO_HEAD }),
+      undefined,
+    );
   }
   const { frame } = parsed;
   const head = readSegmentHead(frame.payload);
   if (frame.header.kind !== "segment" || !head.ok) {
     const detail = head.ok ? `it is a frame of kind ${frame.header.kind}` : head.error;
-    return headless(decide(SEGMENT_TABLE, { head: "damaged", ...NO_HEAD }), detail);
+    return headless(
+      findDecisionRow(SEGMENT_RECOVERY_RULES, { head: "damaged", ...NO_HEAD }),
+      detail,
+    );
   }
   const place = placeOf(frame, input);
   const owner = input.owner === undefined ? "same" : compareOwner(head.value, input.owner);
-  const row = decide(SEGMENT_TABLE, { head: "valid", owner, place });
+  const row = findDecisionRow(SEGMENT_RECOVERY_RULES, { head: "valid", owner, place });
   if (row.action === "refuse") return headless(row, describePlace(frame, input, place));
   const taken = visitor.head(head.value, frame);
   if (!taken.ok) {
     const conditions: SegmentConditions = { head: "valid", owner, place: "contradicts" };
-    return headless(decide(SEGMENT_TABLE, conditions), taken.error);
+    return headless(findDecisionRow(SEGMENT_RECOVERY_RULES, conditions), taken.error);
   }
-  return walkFrames(input, visitor, { frame, seed: recordsSeed(hash, head.value.directory) });
+  return walkFrames(input, visitor, {
+    frame,
+    seed: recordsChecksumSeed(hash, head.value.directory),
+  });
 }
 
 /** Placeholders for the conditions that are unknown if the head of a segment cannot be read. */
 const NO_HEAD = { owner: "same", place: "oldest" } as const;
 
-function headless(row: SegmentWalk["row"], detail: string | undefined): SegmentWalk {
+function headless(row: SegmentWalkResult["row"], detail: string | undefined): SegmentWalkResult {
   return { row, offset: 0, detail, end: undefined, lastFrameOffset: 0 };
 }
 
@@ -117,7 +126,7 @@ function walkFrames(
   input: SegmentInput,
   visitor: SegmentVisitor,
   start: { frame: Frame; seed: number },
-): SegmentWalk {
+): SegmentWalkResult {
   const { bytes, hash } = input;
   const { seed } = start;
   let { frame } = start;
@@ -142,27 +151,27 @@ function walkFrames(
 }
 
 const UNHARMED = { missingSector: false, followed: false } as const;
-const VALID = decide(FRAME_TABLE, { frame: "valid", ...UNHARMED });
-const BLANK = decide(FRAME_TABLE, { frame: "blank", ...UNHARMED });
-const UNREADABLE = decide(FRAME_TABLE, { frame: "unreadable", ...UNHARMED });
+const VALID = findDecisionRow(FRAME_RECOVERY_RULES, { frame: "valid", ...UNHARMED });
+const BLANK = findDecisionRow(FRAME_RECOVERY_RULES, { frame: "blank", ...UNHARMED });
+const UNREADABLE = findDecisionRow(FRAME_RECOVERY_RULES, { frame: "unreadable", ...UNHARMED });
 
 function judgeFrame(
   input: SegmentInput,
   parsed: ParsedFrame,
-  place: { offset: number; end: ChainEnd; seed: number },
-): Verdict<"accept" | "cut" | "refuse"> {
+  place: { offset: number; end: LastValidFrame; seed: number },
+): RecoveryVerdict<"accept" | "cut" | "refuse"> {
   const { offset, end } = place;
   const frame = frameCondition(parsed, end);
   if (frame === "valid") return VALID;
   const harmed = frame === "damaged" || frame === "cut";
-  return decide(FRAME_TABLE, {
+  return findDecisionRow(FRAME_RECOVERY_RULES, {
     frame,
     missingSector: harmed && sectorMissing(input.bytes, offset, parsed),
     followed: harmed && (input.newerSegments || findValidFrameAfter(input, place) !== undefined),
   });
 }
 
-function frameCondition(parsed: ParsedFrame, end: ChainEnd): FrameConditions["frame"] {
+function frameCondition(parsed: ParsedFrame, end: LastValidFrame): FrameConditions["frame"] {
   switch (parsed.state) {
     case "cut":
       return "cut";
@@ -190,7 +199,7 @@ function sectorMissing(bytes: Uint8Array, offset: number, parsed: ParsedFrame): 
 /** Searches for a valid later frame behind the damaged one at `offset`, and returns its offset. */
 export function findValidFrameAfter(
   input: { bytes: Uint8Array; hash: Hash },
-  place: { offset: number; end: ChainEnd; seed: number },
+  place: { offset: number; end: LastValidFrame; seed: number },
 ): number | undefined {
   const { bytes, hash } = input;
   const options = { hash, seed: place.seed };
@@ -203,7 +212,7 @@ export function findValidFrameAfter(
   return undefined;
 }
 
-function describeDamage(parsed: ParsedFrame, end: ChainEnd): string | undefined {
+function describeDamage(parsed: ParsedFrame, end: LastValidFrame): string | undefined {
   const expected = `frame ${end.sequence + 1}`;
   switch (parsed.state) {
     case "cut":
@@ -220,6 +229,6 @@ function describeDamage(parsed: ParsedFrame, end: ChainEnd): string | undefined 
 }
 
 /** Appends `detail`, if there is one, to the reason for an error. */
-export function withDetail(reason: string, detail: string | undefined): string {
+export function appendErrorDetail(reason: string, detail: string | undefined): string {
   return detail === undefined ? reason : `${reason} (${detail})`;
 }

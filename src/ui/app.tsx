@@ -4,12 +4,12 @@ import type { ComponentChildren, VNode } from "preact";
 import { useEffect, useMemo, useState } from "preact/hooks";
 import type { KevaClient } from "../client/mod.ts";
 import { Banner } from "./banner.tsx";
-import type { Reader } from "./common/reader.ts";
+import type { KeyReadContext } from "./common/reader.ts";
 import { linkTo, type Route, useRoute } from "./common/route.ts";
 import { useNodeHealth } from "./contact.ts";
 import { Keys } from "./keys/keys.tsx";
 import { Leases } from "./leases/leases.tsx";
-import { LinkNeeded, Login } from "./login.tsx";
+import { Login, LoginLinkPrompt } from "./login.tsx";
 import { Overview } from "./overview/overview.tsx";
 import { clientOf, type Session, storeSession } from "./session.ts";
 
@@ -55,7 +55,7 @@ export function App({ first, isCodeRefused }: Props): VNode {
       <>
         <Bar />
         <main>
-          {prompt.needsLink ? <LinkNeeded problem={prompt.problem} /> : (
+          {prompt.needsLink ? <LoginLinkPrompt problem={prompt.problem} /> : (
             <Login
               problem={prompt.problem}
               onToken={(token) => change({ token })}
@@ -87,7 +87,7 @@ function Views({ client, session, button }: ViewsProps): VNode {
   useEffect(() => {
     if (problem === null) setWantsStale(false);
   }, [problem === null]);
-  const reader: Reader = {
+  const reader: KeyReadContext = {
     client,
     consistency: isStale ? "stale" : "linearizable",
     isPaused: problem !== null && !(isStale && problem.isAnswering),

@@ -7,8 +7,8 @@ import { useMemo } from "preact/hooks";
 import { healthProblemOf, leaderAmong, servesClients } from "../base/mod.ts";
 import type { ClusterStatus, KevaClient, KevaError } from "../client/mod.ts";
 import { asSentence } from "./common/format.ts";
-import { asKevaError, POLL_MS, type Polled, usePoll } from "./common/poll.ts";
-import { type Sample, Samples } from "./overview/samples.ts";
+import { asKevaError, POLL_MS, type PollResult, usePoll } from "./common/poll.ts";
+import { RequestRateHistory, type RequestRateSample } from "./overview/samples.ts";
 
 /** How often the cluster status is polled while the current view does not show it. */
 const UNSHOWN_POLL_MS = 3_000;
@@ -28,15 +28,15 @@ export type NodeProblem = {
 
 export type NodeHealth = {
   /** The polled cluster status. Its value is null if the visitor lacks the permission. */
-  readonly status: Polled<ClusterStatus | null>;
-  readonly samples: readonly Sample[];
+  readonly status: PollResult<ClusterStatus | null>;
+  readonly samples: readonly RequestRateSample[];
   readonly problem: NodeProblem | null;
 };
 
-type Seen = { readonly samples: Samples; forbiddenAtMs?: number; servedAtMs?: number };
+type Seen = { readonly samples: RequestRateHistory; forbiddenAtMs?: number; servedAtMs?: number };
 
 export function useNodeHealth(client: KevaClient, isStatusShown: boolean): NodeHealth {
-  const seen = useMemo<Seen>(() => ({ samples: new Samples() }), []);
+  const seen = useMemo<Seen>(() => ({ samples: new RequestRateHistory() }), []);
   const status = usePoll<ClusterStatus | null>({
     subject: "status",
     pauseMs: () => isStatusShown ? POLL_MS : UNSHOWN_POLL_MS,

@@ -12,7 +12,7 @@ type Props = {
   readonly onCancel: (() => void) | undefined;
 };
 
-export function LinkNeeded({ problem }: Pick<Props, "problem">): VNode {
+export function LoginLinkPrompt({ problem }: Pick<Props, "problem">): VNode {
   return (
     <div class="card login">
       <h1>Log in</h1>

@@ -7,7 +7,7 @@ import { casbinRowsOf, hasTextPrefix, MODEL } from "../../src/access/casbin.ts";
 import {
   type Action,
   ACTIONS,
-  type CallerNames,
+  type CallerNameAndRoles,
   loadRuleEvaluator,
   parseRule,
   Permissions,
@@ -34,7 +34,10 @@ function permissionsOf(...lines: string[]): Permissions {
 }
 
 /** Casbin used as in its documentation, with all rules and its own role manager. */
-async function reference(rules: readonly Rule[], { name, roles }: CallerNames): Promise<Enforcer> {
+async function reference(
+  rules: readonly Rule[],
+  { name, roles }: CallerNameAndRoles,
+): Promise<Enforcer> {
   const enforcer = await newEnforcer(newModelFromString(MODEL));
   await enforcer.addFunction("begins", hasTextPrefix);
   for (const row of casbinRowsOf(rules)) await enforcer.addPolicy(...row);
@@ -112,7 +115,8 @@ Deno.test("Permissions keeps names and roles apart", () => {
     "p, ann, *, write",
     "g, bob, role:ops",
   );
-  const may = (who: CallerNames, action: Action) => permissions.of(who).allows(action, bytes("k"));
+  const may = (who: CallerNameAndRoles, action: Action) =>
+    permissions.of(who).allows(action, bytes("k"));
   assert.ok(may({ name: "x", roles: ["ops"] }, "admin"));
   assert.ok(may({ name: "bob", roles: [] }, "admin"), "by the rule that gives him the role");
   assert.ok(!may({ name: "ops", roles: [] }, "admin"), "who is called as a role is called");

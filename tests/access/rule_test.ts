@@ -3,8 +3,8 @@
 import assert from "node:assert/strict";
 import { limits } from "../../src/base/mod.ts";
 import {
-  callerName,
-  isPlainName,
+  callerNameFromCommonName,
+  isTokenOrRoleName,
   parsePolicy,
   parseRule,
   readPolicyFiles,
@@ -100,7 +100,7 @@ Deno.test("each common name has a spelling of its own, which a rule keeps", () =
   const names = fc.array(fc.constantFrom(...parts), { maxLength: 5 }).map((all) => all.join(""));
   fc.assert(
     fc.property(names, (commonName) => {
-      const name = callerName(commonName);
+      const name = callerNameFromCommonName(commonName);
       if (!name.ok) return assert.match(commonName, /^$|^role *:|[\t\n\ud800]/u);
       assert.equal(decodeURIComponent(name.value), commonName);
       for (const line of [`p, ${name.value}, *, read`, `g, ${name.value}, role:ops`]) {
@@ -112,11 +112,11 @@ Deno.test("each common name has a spelling of its own, which a rule keeps", () =
   );
 });
 
-Deno.test("isPlainName() accepts names that never need an escape", () => {
+Deno.test("isTokenOrRoleName() accepts names that never need an escape", () => {
   const names = ["a", "A1", "ci", "ann@example.com", "x".repeat(64), "9-_."];
   const others = ["", "-a", ".a", "a b", "a:b", "a,b", "ä", "a\n", "x".repeat(65), "__proto__"];
-  for (const name of names) assert.ok(isPlainName(name), name);
-  for (const name of others) assert.ok(!isPlainName(name), JSON.stringify(name));
+  for (const name of names) assert.ok(isTokenOrRoleName(name), name);
+  for (const name of others) assert.ok(!isTokenOrRoleName(name), JSON.stringify(name));
 });
 
 Deno.test("parsePolicy() reads one rule per line, and reports file and line of each error", () => {

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { type HttpServer, routes, serveHttp } from "../../src/api/mod.ts";
-import { counter, exposition, gauge, nodeFamilies } from "../../src/api/metrics/mod.ts";
+import { counter, gauge, nodeFamilies, renderExposition } from "../../src/api/metrics/mod.ts";
 import { Service } from "../../src/service/mod.ts";
 import type { NodeStatus } from "../../src/wire/mod.ts";
 import { parseExposition, type Scrape } from "../support/exposition.ts";
@@ -16,7 +16,7 @@ import { Client, Harness, request } from "./support.ts";
 const SCRAPE = request("GET /metrics");
 
 // Loads a library beforehand, because that takes real time and the tests use a virtual clock.
-await exposition([]);
+await renderExposition([]);
 
 function bodyOf(answer: string): string {
   return answer.slice(answer.indexOf("\r\n\r\n") + 4);
@@ -152,8 +152,8 @@ Deno.test("keva_outage_planned tells maintenance from faults", () => {
   assert.deepEqual(statuses.map((it) => valueWith("keva_outage_planned", it)), [0, 0, 1, 1]);
 });
 
-Deno.test("exposition() escapes the values of labels", async () => {
-  const { text } = await exposition([
+Deno.test("renderExposition() escapes the values of labels", async () => {
+  const { text } = await renderExposition([
     gauge("a", "One\nline.", [{ labels: { b: 'a"b\\c\nd' }, value: 1 }]),
     counter("c_total", "None.", undefined),
   ]);

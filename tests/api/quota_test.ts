@@ -1,7 +1,7 @@
 /** How each protocol reports that the quota is reached. */
 
 import assert from "node:assert/strict";
-import { MutationType, ValueEncoding, WRITE } from "../../src/api/deno_kv/messages.ts";
+import { MutationType, ValueEncoding, WRITE_INPUT } from "../../src/api/deno_kv/messages.ts";
 import { encodeMessage } from "../../src/api/protobuf/codec.ts";
 import { concat, latin1Text } from "../../src/base/mod.ts";
 import { setQuotasCommand } from "../../src/kv/mod.ts";
@@ -41,7 +41,7 @@ etcdTest(
     // Deno would repeat the request after a 5xx.
     const value = { data: new Uint8Array(8), encoding: ValueEncoding.u64 };
     const mutations = [{ key: item("b"), type: MutationType.set, value }];
-    const write = latin1Text(concat(encodeMessage(WRITE, { mutations })));
+    const write = latin1Text(concat(encodeMessage(WRITE_INPUT, { mutations })));
     assert.match(
       await ask("POST /deno/db/atomic_write", write, { "x-denokv-version": "3" }),
       /^400 The cluster is full/,

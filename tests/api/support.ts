@@ -11,7 +11,7 @@ import {
   createAuthority,
   GuardedAccess,
   makeOperatorToken,
-  type PolicyFiles,
+  type PolicyFilesLoader,
   PolicyInForce,
   Service,
 } from "../../src/service/mod.ts";
@@ -26,7 +26,7 @@ export type Options = {
   readonly valueBytesMax?: number;
   /** Requests without credentials are refused. */
   readonly authenticated?: boolean;
-  readonly policy?: PolicyFiles;
+  readonly policy?: PolicyFilesLoader;
   /** The cluster has level 3 and a certificate authority. */
   readonly authority?: boolean;
   /** Split the transmitted bytes into random pieces. */

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { DirectoryStore } from "../../src/backup/directory_store.ts";
-import { BackupKeeper } from "../../src/backup/mod.ts";
+import { ScheduledBackupManager } from "../../src/backup/mod.ts";
 import { backupName } from "../../src/backup/name.ts";
 import { concat, hex } from "../../src/base/mod.ts";
 import { storedRegistry } from "../../src/members/mod.ts";
@@ -41,7 +41,7 @@ function place() {
   disk.makeDirectory("b");
   const log = new MemoryLog();
   const keep = { allMs: DAY_MS, daysMs: 30 * DAY_MS, monthsMs: 0 };
-  const keeper = new BackupKeeper({
+  const keeper = new ScheduledBackupManager({
     plan: { store: new DirectoryStore({ disk, clock: systemClock() }, "b"), everyMs: DAY_MS, keep },
     hash: nativeHash(),
     log,

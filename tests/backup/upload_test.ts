@@ -1,7 +1,7 @@
 /** After an upload has failed, the store has nothing of it, or the error names what it has. */
 
 import assert from "node:assert/strict";
-import { CLEANUP_MS } from "../../src/backup/mod.ts";
+import { BACKUP_CLEANUP_TIMEOUT_MS } from "../../src/backup/mod.ts";
 import { failure, ObjectStore } from "../support/object_store.ts";
 import { VirtualClock } from "../support/virtual_clock.ts";
 import { bucket, content, MIB, timed } from "./places.ts";
@@ -139,5 +139,5 @@ Deno.test("after an interruption, a store that hangs gets only seconds for the a
     /interrupted; the unfinished upload of s3:\/\/shop\/f .* not answer in time/,
   );
   assert.equal(has, "0 files, 1 uploads");
-  assert.ok(abortMs <= CLEANUP_MS, `${abortMs}`);
+  assert.ok(abortMs <= BACKUP_CLEANUP_TIMEOUT_MS, `${abortMs}`);
 });

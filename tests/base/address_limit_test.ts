@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
-import { AddressLimit, AssertionError } from "../../src/base/mod.ts";
+import { AssertionError, ConnectionLimiter } from "../../src/base/mod.ts";
 
 Deno.test("AddressLimit counts in total and per address", () => {
-  const limit = new AddressLimit({ max: 3, perAddressMax: 2 });
+  const limit = new ConnectionLimiter({ max: 3, perAddressMax: 2 });
   assert.equal(limit.enter("a"), null);
   assert.equal(limit.enter("a"), null);
   assert.equal(limit.enter("a"), "address");

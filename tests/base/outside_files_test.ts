@@ -1,7 +1,7 @@
 /** Files outside of the data directory that hang. */
 
 import assert from "node:assert/strict";
-import { FileCopies, HangError, OutsideFiles, utf8 } from "../../src/base/mod.ts";
+import { FileCopies, FileTimeoutError, TimeLimitedFiles, utf8 } from "../../src/base/mod.ts";
 import { SimDisk } from "../support/sim_disk.ts";
 import { VirtualClock } from "../support/virtual_clock.ts";
 
@@ -21,14 +21,14 @@ function setUp() {
 
 Deno.test("OutsideFiles has only one call that hangs, and works again when it has ended", async () => {
   const { disk, clock, ports } = setUp();
-  const files = new OutsideFiles(ports, 1_000);
+  const files = new TimeLimitedFiles(ports, 1_000);
   const end = disk.hang("share");
-  const first = assert.rejects(files.read("share/a", 9), HangError);
+  const first = assert.rejects(files.read("share/a", 9), FileTimeoutError);
   await clock.advance(1_000);
   await first;
-  for (let i = 0; i < 100; i++) await assert.rejects(files.list("share"), HangError);
+  for (let i = 0; i < 100; i++) await assert.rejects(files.list("share"), FileTimeoutError);
   assert.equal(disk.hangingCalls, 1);
-  assert.deepEqual(await new OutsideFiles(ports).read("local", 9), utf8("here"));
+  assert.deepEqual(await new TimeLimitedFiles(ports).read("local", 9), utf8("here"));
   end();
   await clock.settle();
   assert.deepEqual(await files.read("share/a", 9), utf8("one"));
@@ -39,10 +39,10 @@ Deno.test("OutsideFiles closes a file that was opened too late, or closed during
   let closed = 0;
   const open = disk.open.bind(disk);
   disk.open = (path, mode) => ({ ...open(path, mode), close: () => void closed++ });
-  const files = new OutsideFiles(ports, 1_000);
+  const files = new TimeLimitedFiles(ports, 1_000);
   const early = await files.open("share/a", "read");
   const end = disk.hang("share");
-  const late = assert.rejects(files.open("share/a", "read"), HangError);
+  const late = assert.rejects(files.open("share/a", "read"), FileTimeoutError);
   await clock.advance(1_000);
   await late;
   await early.close();
@@ -54,7 +54,7 @@ Deno.test("OutsideFiles closes a file that was opened too late, or closed during
 
 Deno.test("OutsideFiles gives a sync more time, until it is told to hurry", async () => {
   const { disk, clock, ports } = setUp();
-  const files = new OutsideFiles(ports, 1_000);
+  const files = new TimeLimitedFiles(ports, 1_000);
   disk.holdSyncs();
   let failure: unknown;
   files.syncDirectory("share").catch((error) => failure = error);
@@ -62,7 +62,7 @@ Deno.test("OutsideFiles gives a sync more time, until it is told to hurry", asyn
   assert.equal(failure, undefined);
   files.hurry(10);
   await clock.advance(10);
-  assert.ok(failure! instanceof HangError);
+  assert.ok(failure! instanceof FileTimeoutError);
 });
 
 Deno.test("FileCopies reports a hang to all callers, and asks once for another refresh", async () => {

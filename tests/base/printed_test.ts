@@ -1,11 +1,11 @@
 import assert from "node:assert/strict";
 import {
+  escapedValuePreview,
+  escapeForTerminal,
   parseQuotedKey,
   printedKey,
-  printedValue,
   shellPath,
   shellWord,
-  terminalText,
   utf8,
 } from "../../src/base/mod.ts";
 import { fc } from "../support/property.ts";
@@ -117,22 +117,22 @@ Deno.test("parseQuotedKey() leaves other text alone, and refuses what is not cle
   }
 });
 
-Deno.test("printedValue() shows the beginning, without half a character", () => {
-  assert.equal(printedValue(utf8('{"a": "ü\n"}')), '{"a": "ü\\n"}');
-  assert.equal(printedValue(utf8("abcdef"), 3), "abc… (6 bytes)");
-  assert.equal(printedValue(utf8("ab🙂cd"), 5), "ab… (8 bytes)");
-  assert.equal(printedValue(Uint8Array.of(0x61, 0xff, 0x5c, 10)), "a\\xff\\\\\\n");
-  assert.notEqual(printedValue(utf8("\\n")), printedValue(utf8("\n")));
-  assert.notEqual(printedValue(utf8("\\xff")), printedValue(Uint8Array.of(0xff)));
+Deno.test("escapedValuePreview() shows the beginning, without half a character", () => {
+  assert.equal(escapedValuePreview(utf8('{"a": "ü\n"}')), '{"a": "ü\\n"}');
+  assert.equal(escapedValuePreview(utf8("abcdef"), 3), "abc… (6 bytes)");
+  assert.equal(escapedValuePreview(utf8("ab🙂cd"), 5), "ab… (8 bytes)");
+  assert.equal(escapedValuePreview(Uint8Array.of(0x61, 0xff, 0x5c, 10)), "a\\xff\\\\\\n");
+  assert.notEqual(escapedValuePreview(utf8("\\n")), escapedValuePreview(utf8("\n")));
+  assert.notEqual(escapedValuePreview(utf8("\\xff")), escapedValuePreview(Uint8Array.of(0xff)));
 });
 
-Deno.test("terminalText() keeps what can be read, and disarms the rest", () => {
+Deno.test("escapeForTerminal() keeps what can be read, and disarms the rest", () => {
   const text = 'C:\\temp\tü 👨‍👩‍👧\r\n{"a": 1}\n';
-  assert.equal(terminalText(utf8(text)), text);
+  assert.equal(escapeForTerminal(utf8(text)), text);
   const hostile = "\x1b]0;title\x07 a\rb \x9b31m \u202eabc \x7f";
   assert.equal(
-    terminalText(utf8(hostile)),
+    escapeForTerminal(utf8(hostile)),
     "\\x1b]0;title\\x07 a\\rb \\xc2\\x9b31m \\xe2\\x80\\xaeabc \\x7f",
   );
-  assert.equal(terminalText(Uint8Array.of(0x89, 0x50, 0x4e, 0x47, 10)), "\\x89PNG\\n");
+  assert.equal(escapeForTerminal(Uint8Array.of(0x89, 0x50, 0x4e, 0x47, 10)), "\\x89PNG\\n");
 });

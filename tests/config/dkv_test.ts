@@ -1,7 +1,7 @@
 /** Environment variables of dkv. */
 
 import assert from "node:assert/strict";
-import { configFromDkv, loadConfig, nodeConfig } from "../../src/config/mod.ts";
+import { configFromLegacyEnv, loadConfig, nodeConfig } from "../../src/config/mod.ts";
 
 /** The variables of the second node in dkv's README. */
 const USUAL = {
@@ -14,7 +14,7 @@ const USUAL = {
 };
 
 Deno.test("dkvStart() converts the variables of dkv to a configuration", () => {
-  const start = configFromDkv(USUAL);
+  const start = configFromLegacyEnv(USUAL);
   assert.ok(start.ok && start.value !== null);
   const { file, identity } = start.value;
   const loaded = loadConfig({ file, env: USUAL, set: [] });
@@ -30,7 +30,7 @@ Deno.test("dkvStart() converts the variables of dkv to a configuration", () => {
 });
 
 Deno.test("dkvStart() returns null without the variables of dkv", () => {
-  assert.deepEqual(configFromDkv({ KEVA_LOG_LEVEL: "info" }), { ok: true, value: null });
+  assert.deepEqual(configFromLegacyEnv({ KEVA_LOG_LEVEL: "info" }), { ok: true, value: null });
 });
 
 Deno.test("dkvStart() names the variable with an invalid value", () => {
@@ -43,13 +43,13 @@ Deno.test("dkvStart() names the variable with an invalid value", () => {
     [{ DKV_LOG_LEVEL: "loud" }, "DKV_LOG_LEVEL"],
   ];
   for (const [changes, where] of cases) {
-    const start = configFromDkv({ ...USUAL, ...changes });
+    const start = configFromLegacyEnv({ ...USUAL, ...changes });
     assert.equal(start.ok ? "" : start.error.where, where);
   }
 });
 
 Deno.test("dkvStart() leaves the check of identities and addresses to loadConfig()", () => {
-  const start = configFromDkv({ ...USUAL, DKV_CLUSTER: "b@[::1]:8080,b@127.0.0.1:9090" });
+  const start = configFromLegacyEnv({ ...USUAL, DKV_CLUSTER: "b@[::1]:8080,b@127.0.0.1:9090" });
   assert.ok(start.ok && start.value !== null);
   const loaded = loadConfig({ file: start.value.file, env: {}, set: [] });
   assert.match(loaded.ok ? "" : loaded.error[0]?.message ?? "", /identity "b" is already used/);

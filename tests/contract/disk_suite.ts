@@ -6,7 +6,7 @@ import {
   type Disk,
   DiskError,
   type DiskErrorCode,
-  OutsideFiles,
+  TimeLimitedFiles,
 } from "../../src/base/mod.ts";
 import { Stopwatch } from "../support/processor.ts";
 import { systemClock } from "../../src/platform/mod.ts";
@@ -103,7 +103,7 @@ export function diskSuite(name: string, make: () => DiskUnderTest): void {
   });
 
   test("OutsideFiles writes, lists, renames and removes the disk's files", async (disk, root) => {
-    const files = new OutsideFiles({ disk, clock: systemClock() });
+    const files = new TimeLimitedFiles({ disk, clock: systemClock() });
     const file = await files.open(`${root}/b`, "create");
     await file.append(bytes(1, 2));
     await file.append(bytes(9, 3).subarray(1));
@@ -124,7 +124,7 @@ export function diskSuite(name: string, make: () => DiskUnderTest): void {
   });
 
   test("OutsideFiles reads whole files up to a bound, and parts", async (disk, root) => {
-    const files = new OutsideFiles({ disk, clock: systemClock() });
+    const files = new TimeLimitedFiles({ disk, clock: systemClock() });
     const large = new Uint8Array(100_001).map((_, at) => at % 251);
     const written = disk.open(`${root}/a`, "create");
     written.writeAt(0, large);
@@ -141,7 +141,7 @@ export function diskSuite(name: string, make: () => DiskUnderTest): void {
   });
 
   test("OutsideFiles writes and reads 16 MB within seconds", async (disk, root) => {
-    const files = new OutsideFiles({ disk, clock: systemClock() });
+    const files = new TimeLimitedFiles({ disk, clock: systemClock() });
     const large = new Uint8Array(16_000_000);
     const file = await files.open(`${root}/a`, "create");
     const stopwatch = new Stopwatch(() => [Deno.pid]);

@@ -18,9 +18,9 @@ import {
 } from "../../src/base/mod.ts";
 import { privateKeyPem } from "../../src/keys/mod.ts";
 import { ed25519, secureNetwork } from "../../src/platform/mod.ts";
-import { certificateOf, importSigningKey } from "../../src/platform/tls/certificate.ts";
+import { createNodeKeyCertificate, importSigningKey } from "../../src/platform/tls/certificate.ts";
 import { signWith } from "../../src/platform/ed25519.ts";
-import { proofMessage } from "../../src/platform/tls/tls_endpoint.ts";
+import { handshakeMessageToSign } from "../../src/platform/tls/tls_endpoint.ts";
 import { Authority } from "../support/certificates.ts";
 import { Stopwatch } from "../support/processor.ts";
 import { until } from "../support/wait.ts";
@@ -159,7 +159,7 @@ async function answer(door: Door, prove: (nonce: Uint8Array) => Uint8Array): Pro
   const tcp = await Deno.connect({ hostname: door.address.host, port: door.address.port });
   const tls = await Deno.startTls(tcp, {
     hostname: door.address.host,
-    caCerts: [await certificateOf(a.key, await importSigningKey(c.pem))],
+    caCerts: [await createNodeKeyCertificate(a.key, await importSigningKey(c.pem))],
     unsafelyDisableHostnameVerification: true,
   });
   const nonce = new Uint8Array(32);
@@ -171,7 +171,7 @@ async function answer(door: Door, prove: (nonce: Uint8Array) => Uint8Array): Pro
 
 /** The proof for `key` on a connection to `to`, signed with the private key `signer`. */
 function proof(nonce: Uint8Array, key: Holder["key"], signer: Holder, to = a.key): Uint8Array {
-  return concat([key, signWith(signer.pem, proofMessage(nonce, to, key))]);
+  return concat([key, signWith(signer.pem, handshakeMessageToSign(nonce, to, key))]);
 }
 
 doorTest("lets in who signs its number", async (door) => {

@@ -18,8 +18,8 @@ import {
 } from "../../src/base/mod.ts";
 import { tlsNetwork } from "../../src/platform/mod.ts";
 import { SocketConnection } from "../../src/platform/net/socket_connection.ts";
-import { guardSocket } from "../../src/platform/workarounds/sockets.ts";
-import { mapErrors, TcpConnection } from "../../src/platform/net/network.ts";
+import { makeSocketSafeToDestroy } from "../../src/platform/workarounds/sockets.ts";
+import { TcpConnection, withNetworkErrors } from "../../src/platform/net/network.ts";
 import {
   asVersion1,
   Authority,
@@ -39,7 +39,7 @@ const certified: TlsCredentials = { ...server, clientAuthorities: ours.certifica
 
 /** Connects as a client that trusts `authority` and has the certificate `pair`. */
 async function dial(address: Address, pair?: Pair, authority = ours): Promise<Connection> {
-  return await mapErrors(address, async () => {
+  return await withNetworkErrors(address, async () => {
     const tls = await Deno.connectTls({
       hostname: address.host,
       port: address.port,
@@ -70,7 +70,7 @@ function dialByNode(
     key: pair?.privateKey,
   });
   return new Promise((resolve, reject) => {
-    guardSocket(socket);
+    makeSocketSafeToDestroy(socket);
     socket.on("error", reject);
     socket.on("secureConnect", () => resolve(new SocketConnection(socket, { host, port })));
   });

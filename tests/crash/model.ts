@@ -4,7 +4,7 @@
  */
 
 import type { Entry, HardState, LogWrite, Position, RecoveredLog } from "../../src/raft/mod.ts";
-import { recordsOf } from "../../src/storage/records.ts";
+import { logWriteToRecords } from "../../src/storage/records.ts";
 
 type State = { hard: HardState; snapshotRef: Position; entries: readonly Entry[] };
 
@@ -42,7 +42,7 @@ export class Model {
   }
 
   append(write: LogWrite): void {
-    for (const record of recordsOf(write)) {
+    for (const record of logWriteToRecords(write)) {
       const { hard, snapshotRef, entries } = this.#state;
       switch (record.kind) {
         case "hard":

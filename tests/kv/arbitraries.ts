@@ -5,9 +5,9 @@ import { utf8 } from "../../src/base/mod.ts";
 import type {
   Check,
   Command,
-  FirstOutcome,
   Lifetime,
   Mutation,
+  OriginalOutcome,
   Outcome,
   RecordKind,
   Step,
@@ -155,7 +155,7 @@ const stepResult: fc.Arbitrary<StepResult> = fc.oneof(
   plain({ kind: fc.constant("appended" as const), bytes: fc.nat() }),
 );
 
-const firstOutcome: fc.Arbitrary<FirstOutcome> = fc.oneof(
+const firstOutcome: fc.Arbitrary<OriginalOutcome> = fc.oneof(
   plain({
     kind: fc.constant("transactionApplied" as const),
     revision,

@@ -8,7 +8,7 @@ import {
   KvState,
   type Outcome,
   raiseLevelCommand,
-  stampCommand,
+  setCommandTimestamp,
 } from "../../src/kv/mod.ts";
 import { nativeHash } from "../../src/platform/mod.ts";
 
@@ -56,7 +56,7 @@ export function level3Run(): { readonly state: KvState; readonly outcomes: Outco
   state.apply(1, encodeCommand(raiseLevelCommand([], 3)));
   const outcomes = LEVEL_3_COMMANDS.map((command) => {
     const bytes = encodeCommand(command);
-    stampCommand(bytes, 1_000 + state.applied);
+    setCommandTimestamp(bytes, 1_000 + state.applied);
     return state.apply(state.applied + 1, bytes);
   });
   return { state, outcomes };

@@ -4,9 +4,9 @@ import { bytesEqual, compareBytes, fromUtf8, hex, utf8 } from "../../src/base/mo
 import type {
   Check,
   Command,
-  FirstOutcome,
   Item,
   Mutation,
+  OriginalOutcome,
   Outcome,
   StateRecord,
   Step,
@@ -19,7 +19,7 @@ export class Model {
   items = new Map<string, { key: Uint8Array; item: Item }>();
   readonly records = new Map<string, StateRecord>();
 
-  readonly requests = new Map<string, { command: string; outcome: FirstOutcome }>();
+  readonly requests = new Map<string, { command: string; outcome: OriginalOutcome }>();
 
   timeMs = 0;
 
@@ -38,7 +38,7 @@ export class Model {
     return outcome;
   }
 
-  #execute(index: number, command: Command): FirstOutcome {
+  #execute(index: number, command: Command): OriginalOutcome {
     if ("action" in command) return { kind: "refused", reason: "levelTooLow" };
     if (!("mutations" in command)) return this.#transact(index, command);
     const check = command.checks.findIndex((check) => !this.#holds(check));
@@ -51,7 +51,7 @@ export class Model {
   }
 
   /** Does step after step, and restores the old state when one fails. */
-  #transact(revision: number, { checks, steps, elseSteps }: Transaction): FirstOutcome {
+  #transact(revision: number, { checks, steps, elseSteps }: Transaction): OriginalOutcome {
     const check = checks.findIndex((check) => !this.#holds(check));
     const isElse = check >= 0;
     const before = new Map(this.items);

@@ -9,8 +9,8 @@ import type {
   ActionCheck,
   ActionStep,
   Command,
+  KeyOrRange,
   KeyRange,
-  Keys,
   NumberRange,
   Step,
 } from "../../src/kv/mod.ts";
@@ -66,7 +66,7 @@ export class RandomActions {
     };
   }
 
-  keys(): Keys {
+  keys(): KeyOrRange {
     return this.#flip() ? this.key() : this.range();
   }
 

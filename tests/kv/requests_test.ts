@@ -7,8 +7,8 @@ import {
   encodeCommand,
   KvState,
   type Outcome,
+  setCommandTimestamp,
   SnapshotLoader,
-  stampCommand,
 } from "../../src/kv/mod.ts";
 import { nativeHash } from "../../src/platform/mod.ts";
 
@@ -21,7 +21,7 @@ class World {
 
   apply(command: Command): Outcome {
     const bytes = encodeCommand(command);
-    stampCommand(bytes, this.timeMs);
+    setCommandTimestamp(bytes, this.timeMs);
     return this.state.apply(this.state.applied + 1, bytes);
   }
 

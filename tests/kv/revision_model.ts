@@ -12,16 +12,16 @@ import type {
   ActionStep,
   Change,
   Command,
+  CommandRefusalReason,
   Item,
+  KeyOrRange,
   KeyRange,
-  Keys,
   KeyValue,
   KvState,
   Lease,
   Mutation,
   Outcome,
   RangeQuery,
-  Refusal,
   Step,
 } from "../../src/kv/mod.ts";
 
@@ -49,7 +49,7 @@ export type Answer =
   | { readonly leases: readonly Lease[] };
 
 /** Null: a write or transaction of the lower levels was applied. */
-export type Expected = Answer | Refusal | null;
+export type Expected = Answer | CommandRefusalReason | null;
 
 type Rows = ReadonlyMap<string, Row>;
 type Version = { readonly revision: number; readonly rows: Rows; readonly events: Event[] };
@@ -82,7 +82,7 @@ export class RevisionModel {
       return answer;
     } catch (refusal) {
       if (typeof refusal !== "string") throw refusal;
-      return refusal as Refusal;
+      return refusal as CommandRefusalReason;
     }
   }
 
@@ -92,7 +92,7 @@ export class RevisionModel {
   }
 
   /** In the order of their keys. */
-  rowsAt(revision: number, keys: Keys): Row[] {
+  rowsAt(revision: number, keys: KeyOrRange): Row[] {
     return select(this.#versionAt(revision).rows, keys);
   }
 
@@ -103,7 +103,7 @@ export class RevisionModel {
   }
 
   /** By revision, then by key. */
-  events(keys: Keys, after: number, upTo = Infinity): Event[] {
+  events(keys: KeyOrRange, after: number, upTo = Infinity): Event[] {
     return this.#versions.slice(this.#placeOf(after) + 1, this.#placeOf(upTo) + 1)
       .flatMap(({ events }) => events).filter(({ key }) => isIn(key, keys));
   }
@@ -272,12 +272,12 @@ type Scope = {
   readonly added: bigint[];
 };
 
-function isIn(key: string, keys: Keys): boolean {
+function isIn(key: string, keys: KeyOrRange): boolean {
   if (keys instanceof Uint8Array) return key === latin1Text(keys);
   return key >= latin1Text(keys.start) && (keys.end === null || key < latin1Text(keys.end));
 }
 
-function select(rows: Rows, keys: Keys): Row[] {
+function select(rows: Rows, keys: KeyOrRange): Row[] {
   return [...rows.values()].filter(({ key }) => isIn(key, keys))
     .sort((a, b) => order(a.key, b.key));
 }

@@ -8,7 +8,7 @@ import {
   KvState,
   type Mutation,
   type RecordKind,
-  stampCommand,
+  setCommandTimestamp,
 } from "../../src/kv/mod.ts";
 import { nativeHash } from "../../src/platform/mod.ts";
 import { fc } from "../support/property.ts";
@@ -19,7 +19,7 @@ const hash = nativeHash();
 
 function stamped(command: Command, timeMs = 0): Uint8Array {
   const bytes = encodeCommand(command);
-  stampCommand(bytes, timeMs);
+  setCommandTimestamp(bytes, timeMs);
   return bytes;
 }
 

@@ -8,8 +8,8 @@ import {
   KvState,
   type Outcome,
   raiseLevelCommand,
+  setCommandTimestamp,
   SnapshotLoader,
-  stampCommand,
 } from "../../src/kv/mod.ts";
 import { nativeHash } from "../../src/platform/mod.ts";
 import { fc } from "../support/property.ts";
@@ -39,7 +39,7 @@ export class Twins {
   /** By default a few milliseconds have passed, or the leader's clock is behind. */
   apply(command: Command, timeMs = this.model.timeMs + this.random.between(0, 4) - 1): Outcome {
     const bytes = encodeCommand(command);
-    stampCommand(bytes, Math.max(0, timeMs));
+    setCommandTimestamp(bytes, Math.max(0, timeMs));
     const outcome = this.state.apply(this.log.push(bytes), bytes);
     assert.deepEqual(expectedOf(outcome), this.model.apply(command, timeMs));
     assertSame(this.state, this.model, this.actions.all);

@@ -4,16 +4,16 @@
  */
 
 import assert from "node:assert/strict";
-import type { Keys } from "../../src/kv/mod.ts";
+import type { KeyOrRange } from "../../src/kv/mod.ts";
 import { byKey, type Event, type RevisionModel } from "./revision_model.ts";
 
 export class WatchModel {
-  readonly keys: Keys;
+  readonly keys: KeyOrRange;
   /** The client has all events up to this revision, or does not want them. */
   position: number;
   readonly #model: RevisionModel;
 
-  constructor(model: RevisionModel, keys: Keys, position: number) {
+  constructor(model: RevisionModel, keys: KeyOrRange, position: number) {
     [this.#model, this.keys, this.position] = [model, keys, position];
   }
 

@@ -4,9 +4,9 @@ import assert from "node:assert/strict";
 import { limits } from "../../src/base/mod.ts";
 import { encodeCommand, KvState, type Write } from "../../src/kv/mod.ts";
 import {
-  bootstrapCommand,
-  changeCommand,
+  changeRegistryCommand,
   checkRemoval,
+  firstRegistryCommand,
   type MemberRegistry,
   nextMembershipStep,
   type StoredRegistry,
@@ -87,7 +87,7 @@ Deno.test("records: removed members are bounded, and a restored cluster replaces
   const apply = (write: Write) => state.apply(state.applied + 1, encodeCommand(write)).kind;
   const registry = () => storedRegistry(state, "old") as StoredRegistry;
   apply(
-    bootstrapCommand(state, {
+    firstRegistryCommand(state, {
       cluster: "old",
       origin: "1",
       entries: [entry("a")],
@@ -96,15 +96,15 @@ Deno.test("records: removed members are bounded, and a restored cluster replaces
   );
   const first = registry();
   for (let count = 0; count < 2 * limits.removedMembersMax; count++) {
-    apply(changeCommand(registry(), { entries: [entry(`gone${count}`, "removed")] }));
+    apply(changeRegistryCommand(registry(), { entries: [entry(`gone${count}`, "removed")] }));
   }
-  assert.equal(apply(changeCommand(first, {})), "checkFailed");
-  apply(changeCommand(registry(), {}));
+  assert.equal(apply(changeRegistryCommand(first, {})), "checkFailed");
+  apply(changeRegistryCommand(registry(), {}));
   assert.equal(registry().removed.length, limits.removedMembersMax);
   assert.equal(registry().removed[0]?.id, `gone${limits.removedMembersMax}`);
 
   const entries = Array.from({ length: limits.nodesMax }, (_, at) => entry(`new${at}`));
-  const founding = bootstrapCommand(state, {
+  const founding = firstRegistryCommand(state, {
     cluster: "new",
     origin: "2",
     entries,

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { ByteReader, limits } from "../../src/base/mod.ts";
 import { diagnose } from "../../src/diagnosis/mod.ts";
-import { readReceipt, type Receipt } from "../../src/members/mod.ts";
+import { type PastMembershipProof, readMembershipProof } from "../../src/members/mod.ts";
 import { nobody, Service } from "../../src/service/mod.ts";
 import { SimCluster, type SimClusterOptions } from "../support/sim_cluster.ts";
 import type { SimDisk } from "../support/sim_disk.ts";
@@ -279,9 +279,9 @@ Deno.test("forks: a receipt counts only with a node that has made and forgotten 
   const [own, foreign] = ["n1", "n2"].map((id) => {
     const { applier, registry } = cluster.node(id).parts;
     const record = applier.kv.record("setting", `receipt/${registry.self.directory}`);
-    return readReceipt(new ByteReader(record?.body as Uint8Array));
-  }) as [Receipt, Receipt];
-  const counts = (receipt: Receipt) =>
+    return readMembershipProof(new ByteReader(record?.body as Uint8Array));
+  }) as [PastMembershipProof, PastMembershipProof];
+  const counts = (receipt: PastMembershipProof) =>
     cluster.node("n1").parts.members.receipts.isForgotten(receipt);
   assert.ok(!counts(own), "as from a node that was removed");
   assert.ok(!counts({ ...own, number: own.number + 1 }));

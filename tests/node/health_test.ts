@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { limits } from "../../src/base/mod.ts";
-import { StatusAssessment } from "../../src/cli/commands/status.ts";
+import { ClusterHealthSummary } from "../../src/cli/commands/status.ts";
 import { failures } from "../../src/node/writes/submission.ts";
 import { nobody, Service } from "../../src/service/mod.ts";
 import { ELECTION_TIMEOUT_MS, SimCluster } from "../support/sim_cluster.ts";
@@ -22,10 +22,10 @@ function service(cluster: SimCluster, id: string): Service {
   return new Service({ replica: cluster.node(id), clock: cluster.host(id).clock });
 }
 
-async function assess(cluster: SimCluster, at: string): Promise<StatusAssessment> {
+async function assess(cluster: SimCluster, at: string): Promise<ClusterHealthSummary> {
   const status = await cluster.wait(service(cluster, at).admin.clusterStatus(nobody));
   assert.ok(status.ok);
-  return new StatusAssessment(status.value);
+  return new ClusterHealthSummary(status.value);
 }
 
 /** What `keva status` complains about. */

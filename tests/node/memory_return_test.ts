@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { MemoryReturn } from "../../src/node/memory_return.ts";
+import { MemoryReleaseScheduler } from "../../src/node/memory_return.ts";
 import { VirtualClock } from "../support/virtual_clock.ts";
 
 const MIB = 2 ** 20;
@@ -12,7 +12,7 @@ function usageOf(residentMib: number, heapMib: number) {
 Deno.test("MemoryReturn acts once after many deletes, and again after the next snapshot", () => {
   const clock = new VirtualClock();
   let [returns, applied] = [0, 0];
-  const memory = new MemoryReturn({
+  const memory = new MemoryReleaseScheduler({
     clock,
     process: { usage: () => usageOf(0, 0), returnMemory: () => returns++ },
   });
@@ -39,7 +39,7 @@ Deno.test("MemoryReturn has garbage collected early, but only when little memory
     memoryLimitBytes: () => 512 * MIB,
     collectGarbage: () => collections++,
   };
-  const memory = new MemoryReturn({ clock, process });
+  const memory = new MemoryReleaseScheduler({ clock, process });
   const collectionsAfter = (residentMib: number, heaps: number[]): number => {
     for (const heapMib of heaps) {
       usage = usageOf(residentMib, heapMib);

@@ -6,8 +6,8 @@ import { encodeMessage } from "../../src/peers/codec.ts";
 import { type Frame, FrameReader, writeFrame } from "../../src/peers/frame.ts";
 import {
   checkGreeting,
-  decodeAnswer,
   decodeHello,
+  decodeWelcomeOrRefusal,
   encodeHello,
   encodeRefusal,
   encodeWelcome,
@@ -40,7 +40,7 @@ function refusalIn(bytes: readonly number[]): string {
   reader.filled(bytes.length);
   const frame = reader.next();
   if (!frame.ok || frame.value === null) return "no answer";
-  const answer = decodeAnswer(frame.value);
+  const answer = decodeWelcomeOrRefusal(frame.value);
   return answer.ok ? "welcome" : answer.error;
 }
 
@@ -57,7 +57,7 @@ async function node(world: World): Promise<Talker> {
   return await world.start("n1", ["n2", "n3"]);
 }
 
-Deno.test("decodeHello() and decodeAnswer() give back who a node is", () => {
+Deno.test("decodeHello() and decodeWelcomeOrRefusal() give back who a node is", () => {
   const self = identity("n1", { boot: 2 ** 40 });
   const expected = {
     levels: LEVELS,
@@ -71,13 +71,13 @@ Deno.test("decodeHello() and decodeAnswer() give back who a node is", () => {
     ok: true,
     value: expected,
   });
-  const welcome = decodeAnswer(frameOf(encodeWelcome(hash, self, "n2")));
+  const welcome = decodeWelcomeOrRefusal(frameOf(encodeWelcome(hash, self, "n2")));
   assert.deepEqual(welcome, { ok: true, value: expected });
-  const refusal = decodeAnswer(frameOf(encodeRefusal(hash, "no\n\x1b[31m")));
+  const refusal = decodeWelcomeOrRefusal(frameOf(encodeRefusal(hash, "no\n\x1b[31m")));
   assert.deepEqual(refusal, { ok: false, error: "refused: no\\u{a}\\u{1b}[31m" });
 });
 
-Deno.test("decodeHello() and decodeAnswer() answer any bytes with a value or an error", () => {
+Deno.test("decodeHello() and decodeWelcomeOrRefusal() answer any bytes with a value or an error", () => {
   const bodies = fc.tuple(
     fc.constantFrom(hello("n1", "n2"), encodeRefusal(hash, "no")),
     fc.array(fc.tuple(fc.nat(), fc.nat(255)), { maxLength: 4 }),
@@ -88,7 +88,7 @@ Deno.test("decodeHello() and decodeAnswer() answer any bytes with a value or an 
       const body = bytes.slice(9, 9 + length);
       for (const [at, byte] of changes) if (body.length > 0) body[at % body.length] = byte;
       decodeHello({ kind, body });
-      decodeAnswer({ kind, body });
+      decodeWelcomeOrRefusal({ kind, body });
     }),
     { numRuns: 2_000 },
   );

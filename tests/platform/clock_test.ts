@@ -1,10 +1,13 @@
 import assert from "node:assert/strict";
 import { systemClock } from "../../src/platform/clock.ts";
-import { sleepMeter } from "../../src/platform/mod.ts";
+import { createSuspendTimeMeter } from "../../src/platform/mod.ts";
 
-Deno.test("sleepMeter() counts only the time that the monotonic clock leaves out", () => {
+Deno.test("createSuspendTimeMeter() counts only the time that the monotonic clock leaves out", () => {
   let [awakeMs, asleepMs] = [123_456, 10_900];
-  const slept = sleepMeter(() => Math.floor((awakeMs + asleepMs) / 1000) * 1000, () => awakeMs);
+  const slept = createSuspendTimeMeter(
+    () => Math.floor((awakeMs + asleepMs) / 1000) * 1000,
+    () => awakeMs,
+  );
   for (let i = 0; i < 5_000; i++, awakeMs += 333) assert.equal(slept(), 0);
   asleepMs += 3_600_000;
   awakeMs += 1_000; // it looks once a second

@@ -3,11 +3,11 @@
 import assert from "node:assert/strict";
 import { ByteWriter, decode, hex } from "../../src/base/mod.ts";
 import {
-  canBothServe,
+  canBothReachQuorum,
   findFork,
   findRestoredCopy,
-  type History,
-  isContradiction,
+  forkViolatesRaftSafety,
+  type LogHistorySummary,
   readHistory,
   readSnapshotRef,
   TERM_STARTS_MAX,
@@ -37,11 +37,11 @@ const CASES: [what: string, Side, Side, isContradiction: boolean][] = [
 ];
 
 for (const [what, one, other, expected] of CASES) {
-  Deno.test(`isContradiction() is ${expected} on both sides if ${what}`, () => {
+  Deno.test(`forkViolatesRaftSafety() is ${expected} on both sides if ${what}`, () => {
     for (const [[ours, ...we], [theirs, ...they]] of [[one, other], [other, one]] as const) {
       const reached = ([commit, term]: readonly [number, number]) => ({ commit, term });
       const fork = findFork(starts(ours), starts(theirs));
-      assert.equal(isContradiction(fork, reached(we), reached(they)), expected);
+      assert.equal(forkViolatesRaftSafety(fork, reached(we), reached(they)), expected);
     }
   });
 }
@@ -57,7 +57,7 @@ Deno.test("forkOf() does not take the term starts that a full list has lost for 
 
 Deno.test("restoredOf() names the side that lacks a change of members, if only one does", () => {
   const fork = findFork(starts("1@1a 9@2a"), starts("1@1a 9@2b"));
-  const restored = (one: History, other: History) => {
+  const restored = (one: LogHistorySummary, other: LogHistorySummary) => {
     assert.equal(findRestoredCopy(fork, one, other), findRestoredCopy(fork, other, one));
     return findRestoredCopy(fork, one, other)?.voters.map(({ id }) => id).join("");
   };
@@ -67,15 +67,15 @@ Deno.test("restoredOf() names the side that lacks a change of members, if only o
   assert.equal(restored(history("ade", 20), history("abc", 12)), undefined);
 });
 
-function history(voters: string, membersChangedAt = 0): History {
+function history(voters: string, membersChangedAt = 0): LogHistorySummary {
   const members = [...voters].map((id) => ({ id, directory: `of ${id}` }));
   const termStarts = starts("1@1a 9@2b");
   const log = { term: 2, commit: 9, termStarts };
   return { from: members[0]!, origin: "o", ...log, voters: members, membersChangedAt };
 }
 
-Deno.test("canBothServe() tells whether two majorities can be disjoint", () => {
-  const can = (one: string, other: string) => canBothServe(history(one), history(other));
+Deno.test("canBothReachQuorum() tells whether two majorities can be disjoint", () => {
+  const can = (one: string, other: string) => canBothReachQuorum(history(one), history(other));
   assert.deepEqual([can("abc", "abc"), can("a", "ab"), can("abc", "abcd")], [false, false, false]);
   assert.deepEqual([can("a", "abc"), can("abc", "abcde"), can("abc", "abd")], [true, true, true]);
 });

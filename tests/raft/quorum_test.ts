@@ -1,24 +1,24 @@
 import assert from "node:assert/strict";
-import { majority, reachedByMajority } from "../../src/raft/quorum.ts";
+import { highestValueWithQuorum, majority } from "../../src/raft/quorum.ts";
 import { fc } from "../support/property.ts";
 
 const values = fc.array(fc.nat(9), { minLength: 1, maxLength: 9 });
 
-Deno.test("reachedByMajority() is the highest value that more than half have reached", () => {
+Deno.test("highestValueWithQuorum() is the highest value that more than half have reached", () => {
   fc.assert(fc.property(values, (reached) => {
     const isHeld = (value: number): boolean =>
       reached.filter((one) => one >= value).length * 2 > reached.length;
     const naive = Math.max(...reached.filter(isHeld));
-    assert.equal(reachedByMajority(reached), naive);
+    assert.equal(highestValueWithQuorum(reached), naive);
     assert.equal(isHeld(naive + 1), false);
   }));
 });
 
-Deno.test("reachedByMajority() leaves its argument alone and needs a voter", () => {
+Deno.test("highestValueWithQuorum() leaves its argument alone and needs a voter", () => {
   const reached = [1, 3, 2];
-  reachedByMajority(reached);
+  highestValueWithQuorum(reached);
   assert.deepEqual(reached, [1, 3, 2]);
-  assert.throws(() => reachedByMajority([]));
+  assert.throws(() => highestValueWithQuorum([]));
 });
 
 Deno.test("two majorities have a voter in common, and half is no majority", () => {

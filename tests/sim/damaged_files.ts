@@ -5,7 +5,11 @@
 
 import assert from "node:assert/strict";
 import { nativeHash } from "../../src/platform/mod.ts";
-import { describeFault, openStoppedDirectory, readSideFile } from "../../src/storage/mod.ts";
+import {
+  describeWithoutRemedy,
+  openStoppedDirectory,
+  readSideFile,
+} from "../../src/storage/mod.ts";
 import { checkSnapshot } from "../../src/storage/recovery.ts";
 import { snapshotPosition } from "../../src/storage/snapshot_file.ts";
 import { SeededRandom } from "../support/seeded_random.ts";
@@ -118,7 +122,7 @@ export class DamagedFiles {
     const disk: SimDisk = cluster.disk(id).afterCrash("keep");
     const place = { disk, hash, clock: cluster.clock, path: "data" };
     const opened = openStoppedDirectory(place);
-    if (!opened.ok) return describeFault(opened.error);
+    if (!opened.ok) return describeWithoutRemedy(opened.error);
     const { recovered: { entries, snapshot }, snapshots } = opened.value;
     // A log whose end is cut off looks sound.
     const last = entries.at(-1)?.index ?? snapshot.position.index;
@@ -130,7 +134,7 @@ export class DamagedFiles {
       const position of disk.list("data/snapshots").flatMap((name) => snapshotPosition(name) ?? [])
     ) {
       const checked = checkSnapshot(position, snapshots);
-      if (!checked.ok) return describeFault(checked.error);
+      if (!checked.ok) return describeWithoutRemedy(checked.error);
     }
     const lost = SIDE_FILES.filter((name) => this.#hit.get(id)?.includes(`data/${name}`)).find(
       (name) => {

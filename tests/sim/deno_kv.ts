@@ -9,7 +9,15 @@
 
 import assert from "node:assert/strict";
 import { deserialize, serialize } from "node:v8";
-import { latin1Text, limits, ok, sleep, U64_TYPE, utf8, V8_TYPE } from "../../src/base/mod.ts";
+import {
+  latin1Text,
+  limits,
+  ok,
+  sleep,
+  U64_CONTENT_TYPE,
+  utf8,
+  V8_CONTENT_TYPE,
+} from "../../src/base/mod.ts";
 import { type KeyValue, nobody, type Service, type StepRequest } from "../../src/service/mod.ts";
 import type { KeyWatch } from "../../src/service/watch/key_watch.ts";
 import type { SeededRandom } from "../support/seeded_random.ts";
@@ -33,13 +41,13 @@ const RANGES = [COUNTER, BIGINT, STAMPED].map((prefix) => ({
 }));
 const ONE = Uint8Array.of(1, 0, 0, 0, 0, 0, 0, 0);
 const STEPS: readonly StepRequest[] = [
-  { kind: "combine", how: "sum", key: COUNTER, value: ONE, contentType: U64_TYPE },
+  { kind: "combine", how: "sum", key: COUNTER, value: ONE, contentType: U64_CONTENT_TYPE },
   {
     kind: "combine",
     how: "sum",
     key: BIGINT,
     value: Uint8Array.from(serialize(1n)),
-    contentType: V8_TYPE,
+    contentType: V8_CONTENT_TYPE,
   },
   { kind: "putStamped", key: STAMPED, value: ONE, contentType: "" },
 ];

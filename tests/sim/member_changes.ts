@@ -12,9 +12,9 @@
 import assert from "node:assert/strict";
 import { hex, locationText, type Result, sleep } from "../../src/base/mod.ts";
 import {
-  COUNTED_INVITATION_LEVEL,
   entryOf,
   matchesRegistry,
+  MULTI_INVITE_FORMAT_LEVEL,
   type StoredRegistry,
   storedRegistry,
 } from "../../src/members/mod.ts";
@@ -168,7 +168,7 @@ export class MemberChanges {
       return void await Promise.all(names.map((name) => this.#remove(name)));
     }
     const free = NAMES.filter((name) => !members.includes(name));
-    if (this.#level < COUNTED_INVITATION_LEVEL || dice % 2 === 0) {
+    if (this.#level < MULTI_INVITE_FORMAT_LEVEL || dice % 2 === 0) {
       return await this.#add(free[0] as string);
     }
     await this.#addSeveral(free, Math.min(2, MEMBERS_MAX - members.length));

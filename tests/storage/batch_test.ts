@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { concat, limits } from "../../src/base/mod.ts";
 import { WriteQueue } from "../../src/storage/batch.ts";
 import { FrameWriter } from "../../src/storage/frame.ts";
-import { LogShape } from "../../src/storage/log_shape.ts";
+import { LogMetadata } from "../../src/storage/log_shape.ts";
 import { readRecords } from "../../src/storage/records.ts";
 import { entry, hardState, hash, snapshotAt, write } from "./support.ts";
 
@@ -19,7 +19,7 @@ Deno.test("WriteQueue.take() keeps all records before the entries of a write in 
     entries: [entry(6, 2, "behind the snapshot")],
   }));
   const last = { index: 0, term: 0 };
-  const shape = new LogShape({ hard: hardState(1), snapshotRef: snapshotAt(0, 0), last });
+  const shape = new LogMetadata({ hard: hardState(1), snapshotRef: snapshotAt(0, 0), last });
   const frames: string[][] = [];
   while (queue.length > 0) {
     const frame = new FrameWriter(hash);

@@ -12,9 +12,9 @@ import {
 } from "../../src/storage/frame.ts";
 import {
   type LogRecord,
+  logWriteToRecords,
   readRecords,
   recordBytes,
-  recordsOf,
   writeRecord,
 } from "../../src/storage/records.ts";
 import {
@@ -137,20 +137,20 @@ Deno.test("readRecords() returns the error of its visitor", () => {
   assert.deepEqual(read, err("not this one"));
 });
 
-Deno.test("recordsOf() returns the parts of a write in the order in which they take effect", () => {
+Deno.test("logWriteToRecords() returns the parts of a write in the order in which they take effect", () => {
   const whole: LogWrite = write(1, {
     hard: { term: 1, vote: null, commit: 0 },
     truncateFrom: 5,
     snapshot: { position: { index: 3, term: 1 }, membership: BOOTSTRAP },
     entries: [{ index: 5, term: 1, kind: "noop", payload: new Uint8Array(0) }],
   });
-  assert.deepEqual(recordsOf(whole).map(({ kind }) => kind), [
+  assert.deepEqual(logWriteToRecords(whole).map(({ kind }) => kind), [
     "hard",
     "truncate",
     "snapshotRef",
     "entry",
   ]);
-  assert.deepEqual(recordsOf(write(1, {})), []);
+  assert.deepEqual(logWriteToRecords(write(1, {})), []);
 });
 
 Deno.test("readSegmentHead() reads what writeSegmentHead() writes", () => {

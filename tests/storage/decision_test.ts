@@ -2,13 +2,13 @@
 
 import assert from "node:assert/strict";
 import {
-  decide,
   type DecisionRow,
-  DIRECTORY_TABLE,
-  END_TABLE,
-  FRAME_TABLE,
-  SEGMENT_TABLE,
-  SNAPSHOT_TABLE,
+  DIRECTORY_RECOVERY_RULES,
+  findDecisionRow,
+  FRAME_RECOVERY_RULES,
+  LOG_END_RECOVERY_RULES,
+  SEGMENT_RECOVERY_RULES,
+  SNAPSHOT_RECOVERY_RULES,
 } from "../../src/storage/decision.ts";
 
 type Values = Record<string, readonly (string | boolean)[]>;
@@ -16,27 +16,27 @@ type AnyRow = DecisionRow<Record<string, string | boolean>, string>;
 
 const BOTH = [false, true];
 const TABLES: [name: string, table: readonly AnyRow[], values: Values][] = [
-  ["DIRECTORY_TABLE", DIRECTORY_TABLE as unknown as AnyRow[], {
+  ["DIRECTORY_TABLE", DIRECTORY_RECOVERY_RULES as unknown as AnyRow[], {
     identity: ["absent", "valid", "damaged", "newer", "otherCluster", "otherNode"],
     log: ["none", "fresh", "used"],
     snapshots: BOTH,
   }],
-  ["SEGMENT_TABLE", SEGMENT_TABLE as unknown as AnyRow[], {
+  ["SEGMENT_TABLE", SEGMENT_RECOVERY_RULES as unknown as AnyRow[], {
     head: ["valid", "damaged", "newer"],
     owner: ["same", "otherCluster", "otherNode", "otherDirectory"],
     place: ["oldest", "follows", "gap", "misnamed", "unchained", "contradicts"],
   }],
-  ["FRAME_TABLE", FRAME_TABLE as unknown as AnyRow[], {
+  ["FRAME_TABLE", FRAME_RECOVERY_RULES as unknown as AnyRow[], {
     frame: ["valid", "unreadable", "unchained", "newer", "damaged", "cut", "blank"],
     missingSector: BOTH,
     followed: BOTH,
   }],
-  ["SNAPSHOT_TABLE", SNAPSHOT_TABLE as unknown as AnyRow[], {
+  ["SNAPSHOT_TABLE", SNAPSHOT_RECOVERY_RULES as unknown as AnyRow[], {
     referenced: ["none", "valid", "missing", "damaged"],
     logReaches: BOTH,
     fallback: BOTH,
   }],
-  ["END_TABLE", END_TABLE as unknown as AnyRow[], { short: BOTH }],
+  ["END_TABLE", LOG_END_RECOVERY_RULES as unknown as AnyRow[], { short: BOTH }],
 ];
 
 /** Every combination of the values. */
@@ -52,7 +52,7 @@ for (const [name, table, values] of TABLES) {
   Deno.test(`${name}: exactly one row matches each combination, and each row matches one`, () => {
     const used = new Set<string>();
     for (const conditions of combinations(values)) {
-      used.add(decide(table, conditions).id); // asserts that exactly one matches
+      used.add(findDecisionRow(table, conditions).id); // asserts that exactly one matches
     }
     assert.deepEqual([...used].sort(), table.map(({ id }) => id).sort());
   });
@@ -68,19 +68,19 @@ for (const [name, table, values] of TABLES) {
   });
 }
 
-Deno.test("decide() fails when no row or two rows match", () => {
+Deno.test("findDecisionRow() fails when no row or two rows match", () => {
   const table: AnyRow[] = [
     { id: "a", when: { x: [true] }, action: "go", reason: "" },
     { id: "b", when: {}, action: "go", reason: "" },
   ];
-  assert.throws(() => decide(table, { x: true }), /one row for .*not 2/);
-  assert.throws(() => decide(table.slice(0, 1), { x: false }), /not 0/);
-  assert.equal(decide(table, { x: false }).id, "b");
+  assert.throws(() => findDecisionRow(table, { x: true }), /one row for .*not 2/);
+  assert.throws(() => findDecisionRow(table.slice(0, 1), { x: false }), /not 0/);
+  assert.equal(findDecisionRow(table, { x: false }).id, "b");
 });
 
 Deno.test("FRAME_TABLE never cuts off a complete frame, or one before a valid frame", () => {
   for (const conditions of combinations(TABLES[2]![2])) {
-    const { action } = decide(TABLES[2]![1], conditions);
+    const { action } = findDecisionRow(TABLES[2]![1], conditions);
     if (action !== "cut") continue;
     assert.equal(conditions.followed, false);
     assert.ok(conditions.frame === "cut" || conditions.missingSector);

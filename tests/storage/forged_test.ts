@@ -5,9 +5,9 @@ import { type ByteWriter, LEVELS } from "../../src/base/mod.ts";
 import { type FrameKind, FrameWriter, HEADER_BYTES, parseFrame } from "../../src/storage/frame.ts";
 import { type LogRecord, writeRecord } from "../../src/storage/records.ts";
 import {
-  HEAD_SEED,
+  HEAD_CHECKSUM_SEED,
   readSegmentHead,
-  recordsSeed,
+  recordsChecksumSeed,
   type SegmentHead,
   segmentName,
   writeSegmentHead,
@@ -41,12 +41,12 @@ async function prepared(): Promise<{
   await appendAll(directory, [write(1, start)]);
   await directory.release();
   const bytes = disk.read(SEGMENT, 1e9);
-  const first = parseFrame(bytes, 0, { hash, seed: HEAD_SEED });
+  const first = parseFrame(bytes, 0, { hash, seed: HEAD_CHECKSUM_SEED });
   assert.ok(first.state === "valid");
   const parsed = readSegmentHead(first.frame.payload);
   assert.ok(parsed.ok);
   const head = parsed.value;
-  const seed = recordsSeed(hash, head.directory);
+  const seed = recordsChecksumSeed(hash, head.directory);
   const second = parseFrame(bytes, first.frame.endOffset, { hash, seed });
   assert.ok(second.state === "valid");
   let { sequence, check } = second.frame.header;
@@ -66,7 +66,7 @@ async function prepared(): Promise<{
       const last = { index: 5, term: 1 };
       writeSegmentHead(frame.begin(), { ...head, hard: hardState(2, "n1"), last, ...change });
       const place = { kind: "segment", sequence: ++sequence, previous: check } as const;
-      const sealed = frame.seal({ ...place, offset: 0, seed: HEAD_SEED });
+      const sealed = frame.seal({ ...place, offset: 0, seed: HEAD_CHECKSUM_SEED });
       const path = `data/wal/${segmentName(sequence)}`;
       disk.open(path, "create").close();
       overwrite(disk, path, 0, sealed.bytes);
@@ -144,14 +144,14 @@ for (const [what, change, reason] of CONTRADICTIONS) {
 Deno.test("openDataDirectory() reports newer frames, segments and identities as newer", async () => {
   const frame = await prepared();
   const offset = frame.add((writer) => writer.u8(200));
-  const seed = recordsSeed(hash, frame.head.directory);
+  const seed = recordsChecksumSeed(hash, frame.head.directory);
   makeNewer(frame.disk, SEGMENT, { offset, seed });
   const inLog = await refusalOn(frame.disk);
   assert.deepEqual([inLog.code, inLog.path, inLog.offset], ["version", SEGMENT, offset]);
   assert.match(inLog.remedy, /newer/);
   const head = await prepared();
   const path = head.addSegment({});
-  makeNewer(head.disk, path, { offset: 0, seed: HEAD_SEED });
+  makeNewer(head.disk, path, { offset: 0, seed: HEAD_CHECKSUM_SEED });
   const inHead = await refusalOn(head.disk);
   assert.deepEqual([inHead.code, inHead.path], ["version", path]);
   const identity = await prepared();

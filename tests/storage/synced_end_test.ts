@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { inspectDirectory } from "../../src/storage/inspect.ts";
 import { openStoppedDirectory } from "../../src/storage/mod.ts";
-import { readSyncedEnd } from "../../src/storage/synced_end.ts";
+import { readDurableLogEnd } from "../../src/storage/synced_end.ts";
 import { SimCluster } from "../support/sim_cluster.ts";
 import { SimDisk } from "../support/sim_disk.ts";
 import {
@@ -53,7 +53,7 @@ Deno.test("a running node records the end of its log, but not at once", async ()
   const { lastIndex } = cluster.node("n1").status();
   const recorded = () => {
     const place = optionsFor(cluster.disk("n1").afterCrash("keep"));
-    return readSyncedEnd(place, value(openStoppedDirectory(place)).identity).lastIndex;
+    return readDurableLogEnd(place, value(openStoppedDirectory(place)).identity).lastIndex;
   };
   await cluster.clock.advance(59_000);
   assert.ok(recorded() < lastIndex);

@@ -1,6 +1,6 @@
 /** Metrics in which every number is different, so that tests notice swapped values. */
 
-import { type Distribution, Histogram } from "../../src/base/mod.ts";
+import { Histogram, type HistogramSnapshot } from "../../src/base/mod.ts";
 import type { NodeMetrics } from "../../src/node/mod.ts";
 import type { NodeStatus } from "../../src/wire/mod.ts";
 
@@ -70,15 +70,15 @@ export function fakeMetrics(status: NodeStatus): NodeMetrics {
   };
 }
 
-function latencies(...valuesMs: number[]): Distribution {
+function latencies(...valuesMs: number[]): HistogramSnapshot {
   return observed(Histogram.ofLatency(), valuesMs);
 }
 
-function batches(...sizes: number[]): Distribution {
+function batches(...sizes: number[]): HistogramSnapshot {
   return observed(Histogram.ofBatches(), sizes);
 }
 
-function observed(histogram: Histogram, values: readonly number[]): Distribution {
+function observed(histogram: Histogram, values: readonly number[]): HistogramSnapshot {
   for (const value of values) histogram.observe(value);
   return histogram.snapshot();
 }

@@ -4,7 +4,7 @@ import { connect, type Socket } from "node:net";
 import { Duplex } from "node:stream";
 import * as tls from "node:tls";
 import { type Address, concat } from "../../src/base/mod.ts";
-import { guardSocket } from "../../src/platform/workarounds/sockets.ts";
+import { makeSocketSafeToDestroy } from "../../src/platform/workarounds/sockets.ts";
 
 /** Of longer answers only the beginning is kept. */
 const KEPT_BYTES_MAX = 64 * 1024;
@@ -22,7 +22,7 @@ export class RawSocket {
 
   constructor(tcp: Socket) {
     this.tcp = tcp;
-    guardSocket(tcp);
+    makeSocketSafeToDestroy(tcp);
     tcp.setNoDelay(true);
     tcp.on("data", (bytes) => this.#encrypted ? this.#encrypted.push(bytes) : this.#keep(bytes));
     tcp.on("connect", () => this.#changed?.());

@@ -7,14 +7,14 @@ import {
   assert,
   type Hash,
   LEVELS,
-  type Location,
   type Log,
   type Network,
+  type NodeLocation,
   peerAddressOf,
   type Result,
   utf8,
 } from "../../src/base/mod.ts";
-import { type BackupPlan, openStore } from "../../src/backup/mod.ts";
+import { openStore, type ScheduledBackupSettings } from "../../src/backup/mod.ts";
 import type { Outcome } from "../../src/kv/mod.ts";
 import { parseInvitation } from "../../src/members/mod.ts";
 import type { Seed } from "../../src/node/options.ts";
@@ -50,7 +50,7 @@ export type SimClusterOptions = {
   readonly bootstrap?: "all" | "majority";
   readonly conditions?: Partial<Conditions>;
   /** Scheduled backups, each node to the directory `backup` on its own disk. */
-  readonly backup?: Omit<BackupPlan, "store">;
+  readonly backup?: Omit<ScheduledBackupSettings, "store">;
   /** The disk with that directory for all nodes, which other clusters may use too. */
   readonly backupDisk?: SimDisk;
   /** The time of another cluster. */
@@ -76,7 +76,7 @@ export class SimCluster {
   /** The founders and the nodes that have joined, until they are scrapped. */
   ids: readonly string[];
   /** Of nodes that are not at their usual ports. The files of other nodes do not have them. */
-  readonly locations = new Map<string, Location>();
+  readonly locations = new Map<string, NodeLocation>();
   /** Of nodes with keys. */
   readonly keys = new Map<string, Uint8Array>();
   /** The keys in the files of a node, if they are not the first keys of the founders. */
@@ -282,7 +282,7 @@ export class SimCluster {
     for (const map of [this.keys, this.keysInFiles, this.levelMax, this.halted]) map.delete(id);
   }
 
-  locationOf(id: string): Location {
+  locationOf(id: string): NodeLocation {
     return this.locations.get(id) ?? usualLocation(id);
   }
 
@@ -472,7 +472,7 @@ export class SimCluster {
   }
 }
 
-function usualLocation(id: string): Location {
+function usualLocation(id: string): NodeLocation {
   return { host: id, peerPort: 1, userPort: 2 };
 }
 

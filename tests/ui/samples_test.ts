@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import type { ClusterStatus } from "../../src/client/mod.ts";
-import { Samples, SAMPLES_MS } from "../../src/ui/overview/samples.ts";
+import { RequestRateHistory, SAMPLE_RETENTION_MS } from "../../src/ui/overview/samples.ts";
 
 /** Two nodes, each of which has had five writes a second. */
 function statusAt(uptimeMs: number): ClusterStatus {
@@ -14,8 +14,8 @@ function statusAt(uptimeMs: number): ClusterStatus {
   return { cluster: "c", answeredBy: "a", members: ["a", "b"].map((id) => ({ id, ...member })) };
 }
 
-function sampled(timesMs: readonly number[]): Samples {
-  const samples = new Samples();
+function sampled(timesMs: readonly number[]): RequestRateHistory {
+  const samples = new RequestRateHistory();
   for (const atMs of timesMs) samples.add(statusAt(atMs), atMs);
   return samples;
 }
@@ -26,7 +26,10 @@ Deno.test("the plots add up all nodes, and have a gap where nothing was measured
 });
 
 Deno.test("samples are dropped when they are old, or the clock is set back", () => {
-  const times = (samples: Samples) => samples.all.map(({ atMs }) => atMs);
-  assert.deepEqual(times(sampled([0, 2_000, SAMPLES_MS + 1_000])), [2_000, SAMPLES_MS + 1_000]);
+  const times = (samples: RequestRateHistory) => samples.all.map(({ atMs }) => atMs);
+  assert.deepEqual(times(sampled([0, 2_000, SAMPLE_RETENTION_MS + 1_000])), [
+    2_000,
+    SAMPLE_RETENTION_MS + 1_000,
+  ]);
   assert.deepEqual(times(sampled([0, 4_000, 2_000])), [0, 2_000]);
 });

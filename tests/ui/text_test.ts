@@ -3,13 +3,13 @@
 import assert from "node:assert/strict";
 import fc from "fast-check";
 import { concat, printedKey, utf8 } from "../../src/base/mod.ts";
-import { keyText, parseTypedKey } from "../../src/ui/common/key_text.ts";
+import { keyText, parseKeyInput } from "../../src/ui/common/key_text.ts";
 import {
   editableText,
   fromHexText,
   hexText,
   indentedJson,
-  wholeCharacters,
+  sliceAtUtf8Boundaries,
 } from "../../src/ui/keys/value_text.ts";
 
 const DATABASE = utf8("deno/shop/");
@@ -48,7 +48,7 @@ Deno.test("no key is shown with an invisible character, and each survives a link
   fc.assert(fc.property(fc.uint8Array({ minLength: 1 }), fc.boolean(), (bytes, isDeno) => {
     const key = isDeno ? concat([DATABASE, bytes]) : bytes;
     assert.doesNotMatch(keyText(key), /\p{C}/u);
-    assert.deepEqual(parseTypedKey(printedKey(key)), key);
+    assert.deepEqual(parseKeyInput(printedKey(key)), key);
   }));
 });
 
@@ -64,7 +64,7 @@ Deno.test("JSON is indented without a change of its numbers", () => {
 
 Deno.test("the parts of a long text have whole characters, and all of them", () => {
   const text = utf8("aä€😀".repeat(5));
-  const parts = Array.from({ length: 8 }, (_, i) => wholeCharacters(text, 7 * i, 7 * i + 7));
+  const parts = Array.from({ length: 8 }, (_, i) => sliceAtUtf8Boundaries(text, 7 * i, 7 * i + 7));
   const decoder = new TextDecoder("utf-8", { fatal: true });
   assert.equal(parts.map((part) => decoder.decode(part)).join(""), "aä€😀".repeat(5));
 });

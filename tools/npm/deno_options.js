@@ -31,7 +31,7 @@ export const FLAGS = ["--quiet", "--no-config", "--no-lock", "--no-check", "--no
 /**
  * Permissions cannot be limited to certain files, addresses and variables, because these depend on the
  * configuration, and only with all of them does Deno show the limits of the control group. Only a few
- * commands start child processes (`startsPrograms` in src/cli/run.ts). For all others, `main.ts` begins by
+ * commands start child processes (see src/cli/run.ts). For all others, `main.ts` begins by
  * revoking that permission, and those for native code and remote modules.
  */
 export const PERMISSIONS = ["--allow-all"];

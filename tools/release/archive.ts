@@ -1,7 +1,7 @@
 /** The archive for a platform: one folder with the binary, the manual and an example configuration. */
 
 import manifest from "../../package.json" with { type: "json" };
-import { SCRIPTS } from "../../src/cli/completion/scripts.ts";
+import { COMPLETION_SCRIPTS } from "../../src/cli/completion/scripts.ts";
 import { LICENSES } from "../bundle.ts";
 import { run } from "./programs.ts";
 import {
@@ -24,9 +24,9 @@ export async function writeArchive(platform: Platform, output: string): Promise<
     { path: LICENSES, content: platform.licenses },
     { path: "keva.toml.example", content: exampleConfiguration() },
     { path: "man/keva.1", content: await datedManualPage() },
-    { path: "completions/keva.bash", content: SCRIPTS.bash },
-    { path: "completions/_keva", content: SCRIPTS.zsh },
-    { path: "completions/keva.fish", content: SCRIPTS.fish },
+    { path: "completions/keva.bash", content: COMPLETION_SCRIPTS.bash },
+    { path: "completions/_keva", content: COMPLETION_SCRIPTS.zsh },
+    { path: "completions/keva.fish", content: COMPLETION_SCRIPTS.fish },
     ...projectFiles("README.md", "CHANGELOG.md", "SECURITY.md", "LICENSE", "docs", "deploy"),
   ].map((file) => ({ ...file, path: `${name}/${file.path}` }));
   await withStaged(files, ({ directory: cwd, paths, env }) => {

@@ -5,7 +5,7 @@ import { createHash } from "node:crypto";
 import { basename } from "node:path";
 import { gzipSync } from "node:zlib";
 import manifest from "../../package.json" with { type: "json" };
-import { SCRIPTS } from "../../src/cli/completion/scripts.ts";
+import { COMPLETION_SCRIPTS } from "../../src/cli/completion/scripts.ts";
 import { LICENSES } from "../bundle.ts";
 import { ROOT } from "../paths.ts";
 import { run } from "./programs.ts";
@@ -71,9 +71,9 @@ async function installedFiles(platform: Platform, binary: Uint8Array): Promise<F
     { path: "usr/lib/systemd/system/keva.service", content: unit },
     { path: EXAMPLE, content: exampleConfiguration() },
     { path: "usr/share/man/man1/keva.1.gz", content: gzipSync(await datedManualPage()) },
-    { path: "usr/share/bash-completion/completions/keva", content: SCRIPTS.bash },
-    { path: "usr/share/zsh/vendor-completions/_keva", content: SCRIPTS.zsh },
-    { path: "usr/share/fish/vendor_completions.d/keva.fish", content: SCRIPTS.fish },
+    { path: "usr/share/bash-completion/completions/keva", content: COMPLETION_SCRIPTS.bash },
+    { path: "usr/share/zsh/vendor-completions/_keva", content: COMPLETION_SCRIPTS.zsh },
+    { path: "usr/share/fish/vendor_completions.d/keva.fish", content: COMPLETION_SCRIPTS.fish },
     { path: `${DOCUMENTS}/BUILD.txt`, content: originOf(platform) },
     { path: `${DOCUMENTS}/copyright`, content: Deno.readFileSync(`${ROOT}/LICENSE`) },
     { path: `${DOCUMENTS}/${LICENSES}`, content: platform.licenses },

@@ -4,7 +4,7 @@ import type { Command, Help } from "@commander-js/extra-typings";
 import manifest from "../../package.json" with { type: "json" };
 import type { Context } from "../../src/cli/mod.ts";
 import { clientCommand } from "../../src/cli/io/options.ts";
-import { buildProgram } from "../../src/cli/run.ts";
+import { buildCommandLineParser } from "../../src/cli/run.ts";
 
 /** Described once, because most commands have them. */
 const CONNECTION_OPTIONS = clientCommand("").options;
@@ -13,7 +13,7 @@ const CONNECTION_OPTIONS = clientCommand("").options;
 export async function manualPage(date: string): Promise<string> {
   // Only the actions of commands need more than this.
   const context = { version: manifest.version, stdout: {}, stderr: {} } as Context;
-  const program = await buildProgram(context);
+  const program = await buildCommandLineParser(context);
   const help = program.createHelp();
   const groups = Map.groupBy(program.commands as Command[], (command) => command.helpGroup());
   const lines = [

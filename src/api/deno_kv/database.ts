@@ -9,9 +9,9 @@ import {
   err,
   ok,
   type Result,
-  U64_TYPE,
+  U64_CONTENT_TYPE,
   utf8,
-  V8_TYPE,
+  V8_CONTENT_TYPE,
   VERSIONSTAMP_KEY_BYTES,
   versionstampOf,
 } from "../../base/mod.ts";
@@ -23,17 +23,17 @@ import {
   LIMITS,
   type MUTATION,
   MutationType,
-  type READ,
+  type READ_INPUT,
   ValueEncoding,
-  type WATCH,
-  type WRITE,
+  type WATCH_INPUT,
+  type WRITE_INPUT,
 } from "./messages.ts";
 
 type Mutation = Decoded<typeof MUTATION>;
 
 const CONTENT_TYPES: Readonly<Record<number, string>> = {
-  [ValueEncoding.v8]: V8_TYPE,
-  [ValueEncoding.u64]: U64_TYPE,
+  [ValueEncoding.v8]: V8_CONTENT_TYPE,
+  [ValueEncoding.u64]: U64_CONTENT_TYPE,
   [ValueEncoding.bytes]: "application/octet-stream",
 };
 const COMBINATIONS: Readonly<Record<number, "sum" | "min" | "max">> = {
@@ -61,7 +61,7 @@ export class Database {
     };
   }
 
-  rangesOf({ ranges }: Decoded<typeof READ>): Result<ListRequest[], HttpError> {
+  rangesOf({ ranges }: Decoded<typeof READ_INPUT>): Result<ListRequest[], HttpError> {
     const entries = ranges.reduce((sum, { limit }) => sum + limit, 0);
     if (entries > LIMITS.entries || ranges.some(({ limit }) => limit < 1)) {
       return err(invalid(`A read asks for 1 to ${LIMITS.entries} entries.`));
@@ -84,12 +84,12 @@ export class Database {
     )));
   }
 
-  keysOf({ keys }: Decoded<typeof WATCH>): Result<Uint8Array[], HttpError> {
+  keysOf({ keys }: Decoded<typeof WATCH_INPUT>): Result<Uint8Array[], HttpError> {
     const refused = checkKeyLengths(keys, LIMITS.keyBytes + 1);
     return refused === null ? ok(keys.map(({ key }) => this.#key(key))) : err(refused);
   }
 
-  transactionOf(write: Decoded<typeof WRITE>): Result<TransactRequest, HttpError> {
+  transactionOf(write: Decoded<typeof WRITE_INPUT>): Result<TransactRequest, HttpError> {
     const refused = checkWrite(write);
     if (refused !== null) return err(refused);
     return ok({
@@ -120,8 +120,10 @@ export class Database {
 
 /** The Deno KV encoding of an item. Values stored through other protocols are plain bytes. */
 function encodingOf({ contentType, value }: Item): number {
-  if (contentType === V8_TYPE) return ValueEncoding.v8;
-  return contentType === U64_TYPE && value.length === 8 ? ValueEncoding.u64 : ValueEncoding.bytes;
+  if (contentType === V8_CONTENT_TYPE) return ValueEncoding.v8;
+  return contentType === U64_CONTENT_TYPE && value.length === 8
+    ? ValueEncoding.u64
+    : ValueEncoding.bytes;
 }
 
 /** Converts a versionstamp to a revision. One that Keva cannot have issued matches no item. */
@@ -133,7 +135,9 @@ function revisionOf(versionstamp: Uint8Array): number {
   return isOurs ? revision : UNKNOWN_REVISION;
 }
 
-function checkWrite({ checks, mutations, enqueues }: Decoded<typeof WRITE>): HttpError | null {
+function checkWrite(
+  { checks, mutations, enqueues }: Decoded<typeof WRITE_INPUT>,
+): HttpError | null {
   if (enqueues.length > 0) {
     return invalid("Queues are not available, because KV Connect cannot deliver their messages.");
   }

@@ -11,9 +11,9 @@ import { parseJsonBody } from "../http/json_body.ts";
 import type { Request } from "../http/request.ts";
 import { jsonResponse, type Response, TEXT_HEADERS } from "../http/response.ts";
 import type { Endpoint } from "../http/route.ts";
-import { quote, type Target } from "../http/target.ts";
+import { quoteForErrorMessage, type Target } from "../http/target.ts";
 import { Database } from "./database.ts";
-import { OPERATIONS, UNKNOWN_OUTCOME } from "./operations.ts";
+import { OPERATIONS, UNKNOWN_OUTCOME_RESPONSE } from "./operations.ts";
 
 /** Deno KV clients refuse to connect without a token, so this placeholder means "no token". */
 const NO_TOKEN = "none";
@@ -53,7 +53,7 @@ async function handle(
   const run = OPERATIONS.get(operation ?? "");
   if (name === undefined || run === undefined) {
     const detail = `${
-      quote(path)
+      quoteForErrorMessage(path)
     } is no name of a database; use 1 to 64 letters, digits, ".", "_" and "-".`;
     return problem(refusal("badTarget", detail));
   }
@@ -104,7 +104,7 @@ function databaseId(name: string): string {
 
 /** Formats an error. Clients retry silently after a 5xx, so errors that would recur get a 400. */
 function problem(error: HttpError): Response {
-  if (error.effect === "unknown") return UNKNOWN_OUTCOME;
+  if (error.effect === "unknown") return UNKNOWN_OUTCOME_RESPONSE;
   const { status, title } = describeError(error);
   const advice = error.code === "unauthenticated"
     ? ` Set DENO_KV_ACCESS_TOKEN to a token of this cluster, or to "${NO_TOKEN}" if it needs none.`

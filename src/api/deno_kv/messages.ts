@@ -30,7 +30,7 @@ const RANGE = {
   limit: [3, "int"],
   reverse: [4, "bool"],
 } as const;
-export const READ = { ranges: [1, RANGE, LIMITS.ranges] } as const;
+export const READ_INPUT = { ranges: [1, RANGE, LIMITS.ranges] } as const;
 export const READ_OUTPUT = {
   ranges: [1, { entries: [1, ENTRY, LIMITS.entries] }, LIMITS.ranges],
   isStronglyConsistent: [4, "bool"],
@@ -46,7 +46,7 @@ export const MUTATION = {
   sumMax: [6, "bytes"],
   sumClamp: [7, "bool"],
 } as const;
-export const WRITE = {
+export const WRITE_INPUT = {
   checks: [1, { key: [1, "bytes"], versionstamp: [2, "bytes"] }, LIMITS.checks],
   mutations: [2, MUTATION, LIMITS.mutations],
   enqueues: [3, {}, LIMITS.mutations],
@@ -57,7 +57,7 @@ export const WRITE_OUTPUT = {
   failedChecks: [4, "int", LIMITS.checks],
 } as const;
 
-export const WATCH = { keys: [1, { key: [1, "bytes"] }, LIMITS.watchedKeys] } as const;
+export const WATCH_INPUT = { keys: [1, { key: [1, "bytes"] }, LIMITS.watchedKeys] } as const;
 export const WATCH_OUTPUT = {
   status: [1, "int"],
   keys: [2, { changed: [1, "bool"], entry: [2, ENTRY] }, LIMITS.watchedKeys],

@@ -18,7 +18,15 @@ import { NO_PROXY_BUFFERING, type Response, type ResponseStream } from "../http/
 import { decodeMessage, encodeMessage } from "../protobuf/codec.ts";
 import type { Decoded, Schema } from "../protobuf/schema.ts";
 import type { Database } from "./database.ts";
-import { READ, READ_OUTPUT, Status, WATCH, WATCH_OUTPUT, WRITE, WRITE_OUTPUT } from "./messages.ts";
+import {
+  READ_INPUT,
+  READ_OUTPUT,
+  Status,
+  WATCH_INPUT,
+  WATCH_OUTPUT,
+  WRITE_INPUT,
+  WRITE_OUTPUT,
+} from "./messages.ts";
 
 type Call = { readonly service: Service; readonly caller: Caller; readonly database: Database };
 type Answer = Promise<Result<Response, HttpError>>;
@@ -31,7 +39,7 @@ const KEEPALIVE = new Uint8Array(4);
  * The response to a write that may or may not have happened. Clients would repeat the write after a
  * 5xx status, but an empty message makes them throw an error instead.
  */
-export const UNKNOWN_OUTCOME: Response = {
+export const UNKNOWN_OUTCOME_RESPONSE: Response = {
   status: 200,
   countedStatus: 504,
   headers: HEADERS,
@@ -45,7 +53,7 @@ export const OPERATIONS: ReadonlyMap<string, (body: Uint8Array, call: Call) => A
 ]);
 
 async function read(body: Uint8Array, { service, caller, database }: Call): Answer {
-  const wanted = parse(READ, body, (read) => database.rangesOf(read));
+  const wanted = parse(READ_INPUT, body, (read) => database.rangesOf(read));
   const found = wanted.ok ? await service.readRanges(caller, wanted.value) : wanted;
   if (!found.ok) return found;
   const ranges = found.value.map((items) => ({
@@ -56,7 +64,7 @@ async function read(body: Uint8Array, { service, caller, database }: Call): Answ
 }
 
 async function write(body: Uint8Array, { service, caller, database }: Call): Answer {
-  const wanted = parse(WRITE, body, (write) => database.transactionOf(write));
+  const wanted = parse(WRITE_INPUT, body, (write) => database.transactionOf(write));
   const done = wanted.ok ? await service.transact(caller, wanted.value) : wanted;
   if (!done.ok) return done;
   const { failedCheck, revision } = done.value;
@@ -68,7 +76,7 @@ async function write(body: Uint8Array, { service, caller, database }: Call): Ans
 
 /** Streams changes of keys. An error ends the stream; the client sees it when it reconnects. */
 async function watch(body: Uint8Array, { service, caller, database }: Call): Answer {
-  const wanted = parse(WATCH, body, (watch) => database.keysOf(watch));
+  const wanted = parse(WATCH_INPUT, body, (watch) => database.keysOf(watch));
   const begun = wanted.ok ? await service.watchKeys(caller, wanted.value) : wanted;
   if (!begun.ok) return begun;
   const next = async (): Promise<Uint8Array | null> => {

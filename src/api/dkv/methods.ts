@@ -3,7 +3,7 @@
 import { err, ok } from "../../base/mod.ts";
 import { refusal } from "../http/errors.ts";
 import type { Endpoint } from "../http/route.ts";
-import { unary } from "../grpc/method.ts";
+import { unaryEndpoint } from "../grpc/method.ts";
 
 const PAIR = { key: [1, "bytes"], value: [2, "bytes"] } as const;
 const NODE = { id: [1, "string"], addr: [2, "string"] } as const;
@@ -13,7 +13,7 @@ const CLUSTER = {
   followers: [2, { key: [1, "string"], value: [2, NODE] }, Infinity],
 } as const;
 
-const put = unary({
+const put = unaryEndpoint({
   path: "/dkv.v0.KVStore/Put",
   permission: "write",
   input: PAIR,
@@ -23,7 +23,7 @@ const put = unary({
   return put.ok ? ok({ message: "success" }) : put;
 });
 
-const get = unary({
+const get = unaryEndpoint({
   path: "/dkv.v0.KVStore/Get",
   permission: "read",
   input: { key: PAIR.key },
@@ -36,7 +36,7 @@ const get = unary({
   return ok({ key, value: item.value });
 });
 
-const status = unary({
+const status = unaryEndpoint({
   path: "/dkv.v0.ClusterService/Status",
   permission: "inspect",
   input: {},

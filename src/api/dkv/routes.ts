@@ -10,7 +10,7 @@ import { grpcStatus } from "../grpc/status.ts";
 import { defineRoute, jsonRoute, mapOk, type Parsed } from "../http/define_route.ts";
 import { describeError, type HttpError, refusal } from "../http/errors.ts";
 import { JsonWriter } from "../http/json_bytes.ts";
-import { JSON_HEADERS, jsonText, type Response } from "../http/response.ts";
+import { JSON_HEADERS, type Response, toAsciiJsonString } from "../http/response.ts";
 import {
   json,
   READ_ERRORS,
@@ -133,7 +133,7 @@ function nodesOf(
 /** An error in the form of dkv's gRPC gateway. */
 function dkvProblem(error: HttpError): Response {
   const { status } = describeError(error);
-  const body = jsonText({ ...grpcStatus(error), details: [] });
+  const body = toAsciiJsonString({ ...grpcStatus(error), details: [] });
   return { status, headers: JSON_HEADERS, body: `${body}\n` };
 }
 

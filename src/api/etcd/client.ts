@@ -131,7 +131,7 @@ export class EtcdClient {
 
   /** Fails if a response is from another cluster than the first one, so that keys are not mixed. */
   #checkCluster<T>(response: T, { authority }: EtcdEndpoint): Result<T, EtcdFailure> {
-    const { cluster_id: id } = (response as Decoded<typeof messages.WITH_HEADER>).header;
+    const { cluster_id: id } = (response as Decoded<typeof messages.HEADER_ONLY_RESPONSE>).header;
     if (id === (this.#clusterId ??= id)) return ok(response);
     const reason = `${authority} belongs to another cluster than the endpoint before it`;
     return err({ kind: "other", reason });

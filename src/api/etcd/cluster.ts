@@ -8,7 +8,7 @@ import { isFromGoClient } from "../http/go_client.ts";
 import type { Request } from "../http/request.ts";
 import { errors } from "./errors.ts";
 import type * as messages from "./messages.ts";
-import { headerOf, memberIdOf } from "./responses.ts";
+import { buildResponseHeader, numericMemberId } from "./responses.ts";
 
 type Nothing = Record<never, never>;
 
@@ -41,19 +41,19 @@ export const memberList: UnaryHandler<Nothing, typeof messages.MEMBERS_RESPONSE>
   if (!overview.ok) {
     const host = request.header("host");
     if (overview.error.detail !== NO_CREDENTIALS.detail || !host) return overview;
-    const { cluster_id, member_id } = headerOf(service);
+    const { cluster_id, member_id } = buildResponseHeader(service);
     const only = { ID: member_id, name: "keva", clientURLs: [`${scheme}://${host}`] };
     return ok({ header: { cluster_id, member_id }, members: [only] });
   }
   const { origin } = service.position;
   const members = overview.value.members.map(({ id, role, peerAddress, clientAddress }) => ({
-    ID: memberIdOf(origin, id),
+    ID: numericMemberId(origin, id),
     name: id,
     peerURLs: [`keva://${peerAddress}`],
     clientURLs: [`${scheme}://${clientAddress}`],
     isLearner: role !== "voter",
   }));
-  return ok({ header: headerOf(service), members });
+  return ok({ header: buildResponseHeader(service), members });
 };
 
 export const status: UnaryHandler<Nothing, typeof messages.STATUS_RESPONSE> = (
@@ -65,10 +65,10 @@ export const status: UnaryHandler<Nothing, typeof messages.STATUS_RESPONSE> = (
   const { members, leader, commit, applied, sizeBytes } = overview.value;
   const { id, origin, term } = service.position;
   return ok({
-    header: headerOf(service),
+    header: buildResponseHeader(service),
     version: VERSION.etcdserver,
     dbSize: sizeBytes,
-    leader: leader === null ? 0n : memberIdOf(origin, leader),
+    leader: leader === null ? 0n : numericMemberId(origin, leader),
     raftIndex: commit,
     raftTerm: term,
     raftAppliedIndex: applied,
@@ -81,19 +81,22 @@ export const status: UnaryHandler<Nothing, typeof messages.STATUS_RESPONSE> = (
 const ACTIVATE = 1;
 
 /** Answers etcd's Alarm call with no alarms: Keva resumes writes by itself when it has room. */
-export const alarm: UnaryHandler<typeof messages.ALARM_REQUEST, typeof messages.WITH_HEADER> = (
+export const alarm: UnaryHandler<
+  typeof messages.ALARM_REQUEST,
+  typeof messages.HEADER_ONLY_RESPONSE
+> = (
   { action },
   { service },
 ) =>
   action === ACTIVATE
     ? err(refusal("notImplemented", 'There are no alarms; use "keva status".'))
-    : ok({ header: headerOf(service) });
+    : ok({ header: buildResponseHeader(service) });
 
 /** Defragmenting does nothing, because Keva reclaims disk space by taking snapshots. */
-export const defragment: UnaryHandler<Nothing, typeof messages.WITH_HEADER> = (
+export const defragment: UnaryHandler<Nothing, typeof messages.HEADER_ONLY_RESPONSE> = (
   _request,
   { service },
-) => ok({ header: headerOf(service) });
+) => ok({ header: buildResponseHeader(service) });
 
 /** Logs a client in. The password must be a Keva token, and is returned as the session token. */
 export const authenticate: UnaryHandler<
@@ -102,7 +105,7 @@ export const authenticate: UnaryHandler<
 > = ({ password }, { service, request }) => {
   const caller = service.identify({ authorization: `Bearer ${password}` });
   if (caller.ok && caller.value.name !== null) {
-    return ok({ header: headerOf(service), token: password });
+    return ok({ header: buildResponseHeader(service), token: password });
   }
   if (!caller.ok && caller.error.code !== "unauthenticated") return caller;
   if (!service.needsCredentials) return err(errors.authenticationOff);

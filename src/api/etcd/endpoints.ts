@@ -2,9 +2,9 @@
 
 import { err } from "../../base/mod.ts";
 import {
-  duplex,
+  duplexEndpoint,
   type StreamHandler,
-  unary,
+  unaryEndpoint,
   type UnaryHandler,
   unimplemented,
 } from "../grpc/method.ts";
@@ -44,7 +44,7 @@ function add<In extends Schema, Out extends Schema>(
   { paths: [name, ...paths], ...method }: Method<In, Out>,
   run: NoInfer<UnaryHandler<In, Out>>,
 ): void {
-  methods.push(unary({ ...COMMON, ...method, path: `/etcdserverpb.${name}` }, run));
+  methods.push(unaryEndpoint({ ...COMMON, ...method, path: `/etcdserverpb.${name}` }, run));
   for (const path of paths.flatMap(withPrefixes)) {
     gateway.push(jsonUnary({ ...COMMON, ...method, path }, run));
   }
@@ -54,7 +54,7 @@ function addStream<In extends Schema, Out extends Schema>(
   { paths: [name, ...paths], ...method }: Method<In, Out>,
   open: NoInfer<StreamHandler<In, Out>>,
 ): void {
-  methods.push(duplex({ ...COMMON, ...method, path: `/etcdserverpb.${name}` }, open));
+  methods.push(duplexEndpoint({ ...COMMON, ...method, path: `/etcdserverpb.${name}` }, open));
   for (const path of paths.flatMap(withPrefixes)) {
     gateway.push(jsonStream({ ...COMMON, ...method, path }, open));
   }
@@ -86,13 +86,13 @@ add({
 }, writeWithFailover(kv.deleteRange));
 add(
   { ...WRITE, paths: ["KV/Txn", "kv/txn"], input: m.TXN_REQUEST, output: m.TXN_RESPONSE },
-  writeWithFailover(kv.txn, kv.isStale),
+  writeWithFailover(kv.txn, kv.hasOnlySerializableReads),
 );
 add({
   ...WRITE,
   paths: ["KV/Compact", "kv/compaction"],
   input: m.COMPACTION_REQUEST,
-  output: m.WITH_HEADER,
+  output: m.HEADER_ONLY_RESPONSE,
 }, writeWithFailover(kv.compact));
 addStream({
   permission: "watch",
@@ -110,7 +110,7 @@ add({
   ...WRITE,
   paths: ["Lease/LeaseRevoke", "lease/revoke", "kv/lease/revoke"],
   input: m.LEASE_ID,
-  output: m.WITH_HEADER,
+  output: m.HEADER_ONLY_RESPONSE,
 }, writeWithFailover(lease.revoke));
 addStream({
   ...WRITE,
@@ -146,13 +146,13 @@ add({
   ...KNOWN,
   paths: ["Maintenance/Alarm", "maintenance/alarm"],
   input: m.ALARM_REQUEST,
-  output: m.WITH_HEADER,
+  output: m.HEADER_ONLY_RESPONSE,
 }, cluster.alarm);
 add({
   ...KNOWN,
   paths: ["Maintenance/Defragment", "maintenance/defragment"],
   input: {},
-  output: m.WITH_HEADER,
+  output: m.HEADER_ONLY_RESPONSE,
 }, cluster.defragment);
 add({
   ...PUBLIC,

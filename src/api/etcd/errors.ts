@@ -4,7 +4,7 @@
  *
  * | client      | repeats                | after                                                 |
  * | ----------- | ---------------------- | ----------------------------------------------------- |
- * | Go          | any call               | codes 1 and 4, an invalid token, `GO_RETRY_MESSAGE`   |
+ * | Go          | any call               | codes 1 and 4, an invalid token, see `go_client.ts`   |
  * |             | reads, grants, revokes | code 14                                               |
  * |             | a watch                | codes 13 and 14, unless the text is "no leader"       |
  * | npm's etcd3 | any call               | codes 1, 2, 4, 8, 10, 13 and 14, and an invalid token |
@@ -16,9 +16,9 @@ import { invalidMessage } from "../grpc/frames.ts";
 import type { CallError, TranslateError } from "../grpc/method.ts";
 import { GrpcCode, grpcStatus } from "../grpc/status.ts";
 import { describeError, type ErrorCode, refusal } from "../http/errors.ts";
-import { GO_RETRY_MESSAGE, isFromGoClient } from "../http/go_client.ts";
+import { ETCD_GO_CLIENT_RETRY_MESSAGE, isFromGoClient } from "../http/go_client.ts";
 import type { Request } from "../http/request.ts";
-import { TOO_MANY_PREFIX } from "../protobuf/schema.ts";
+import { TOO_MANY_ERROR_PREFIX } from "../protobuf/schema.ts";
 
 type Status = readonly [grpcCode: number, text: string];
 export type EtcdError = Required<Pick<CallError, "message" | "grpcCode">> & CallError;
@@ -86,7 +86,7 @@ export const errors = {
 } as const;
 
 /** The start of the decoder's error message for a list with too many elements. */
-const TOO_LONG_LIST = invalidMessage(TOO_MANY_PREFIX).detail.slice(0, -1);
+const TOO_LONG_LIST = invalidMessage(TOO_MANY_ERROR_PREFIX).detail.slice(0, -1);
 
 export function etcdError(error: CallError): EtcdError {
   if (error.grpcCode !== undefined) return error as EtcdError;
@@ -105,7 +105,7 @@ export function etcdError(error: CallError): EtcdError {
 }
 
 /** Whether the client asks to fail at once with "no leader" if the node has no leader. */
-export function needsLeader(request: Request): boolean {
+export function clientRequiresLeader(request: Request): boolean {
   return (request.header("hasleader") ?? request.header("grpc-metadata-hasleader")) === "true";
 }
 
@@ -120,7 +120,7 @@ export function errorTranslator(request: Request): TranslateError {
   const path = latin1Text(request.target);
   // Lease renewals never get the error "no leader", although the Go client asks for it with the
   // header `hasleader`, because the client would then give up some leases.
-  const wantsNoLeader = needsLeader(request) && !path.endsWith("/LeaseKeepAlive");
+  const wantsNoLeader = clientRequiresLeader(request) && !path.endsWith("/LeaseKeepAlive");
   const repeatsWrite = isGo
     ? path.endsWith("/LeaseGrant")
     : request.header("user-agent")?.includes("grpc-node") === true;
@@ -135,7 +135,7 @@ export function errorTranslator(request: Request): TranslateError {
       ? !wantsNoLeader
       : describeError(error).status === 503 || error.detail === TOKEN_UNKNOWN_ON_STALE_NODE.detail;
     return isGo && isOfThisNode
-      ? { ...error, grpcCode: GrpcCode.unavailable, message: GO_RETRY_MESSAGE }
+      ? { ...error, grpcCode: GrpcCode.unavailable, message: ETCD_GO_CLIENT_RETRY_MESSAGE }
       : error;
   };
 }

@@ -4,10 +4,10 @@
  */
 
 import { err } from "../../base/mod.ts";
-import type { Call, Reply, UnaryHandler } from "../grpc/method.ts";
+import type { GrpcCallContext, Reply, UnaryHandler } from "../grpc/method.ts";
 import { isFromGoClient } from "../http/go_client.ts";
 import type { Decoded } from "../protobuf/schema.ts";
-import { needsLeader } from "./errors.ts";
+import { clientRequiresLeader } from "./errors.ts";
 
 type IsStale<In> = (request: Decoded<In>) => boolean;
 
@@ -21,8 +21,8 @@ export function writeWithFailover<In, Out>(
 ): UnaryHandler<In, Out> {
   return (input, call) =>
     // A client that sets `hasleader` wants the error "no leader" instead of a failover.
-    isFromGoClient(call.request) && !isStale?.(input) && !needsLeader(call.request)
-      ? withLeader(call, () => run(input, call))
+    isFromGoClient(call.request) && !isStale?.(input) && !clientRequiresLeader(call.request)
+      ? runIfLeaderReachable(call, () => run(input, call))
       : run(input, call);
 }
 
@@ -35,13 +35,13 @@ export function readWithFailover<In, Out>(
     if (!isFromGoClient(call.request) || isStale?.(input)) return run(input, call);
     const { timeoutMs = 0 } = call.options;
     const options = timeoutMs > 2 * READ_MS_MIN ? { timeoutMs: timeoutMs / 2 } : call.options;
-    return withLeader(call, () => run(input, { ...call, options }));
+    return runIfLeaderReachable(call, () => run(input, { ...call, options }));
   };
 }
 
 /** Refuses a call if the node is out of service, or does not reach a leader soon. */
-export function withLeader<T>(
-  { service }: Pick<Call, "service">,
+export function runIfLeaderReachable<T>(
+  { service }: Pick<GrpcCallContext, "service">,
   run: () => Reply<T> | Promise<Reply<T>>,
 ): Reply<T> | Promise<Reply<T>> {
   if (service.reachesLeader && !service.isOut) return run();

@@ -4,10 +4,10 @@ import { concat, EMPTY, err, lengthOf, limits, ok, utf8 } from "../../base/mod.t
 import type { Service } from "../../service/mod.ts";
 import { invalidMessage } from "../grpc/frames.ts";
 import {
-  abortedListReply,
-  type Call,
   type CallError,
+  type GrpcCallContext,
   type MessageStream,
+  networkErrorToTimeout,
   type Reply,
   type StreamHandler,
   type UnaryHandler,
@@ -17,12 +17,12 @@ import { parseJsonBody } from "../http/json_body.ts";
 import {
   allOrNothingStream,
   JSON_HEADERS,
-  jsonText,
   NO_PROXY_BUFFERING,
   type Response,
+  toAsciiJsonString,
 } from "../http/response.ts";
 import type { Endpoint } from "../http/route.ts";
-import { jsonPieces, keepDigits, messageFromJson } from "../protobuf/json.ts";
+import { encodeJsonChunks, exactNumberReviver, messageFromJson } from "../protobuf/json.ts";
 import type { Decoded, Encodable, Schema } from "../protobuf/schema.ts";
 import { etcdError } from "./errors.ts";
 
@@ -68,7 +68,9 @@ export function jsonUnary<In extends Schema, Out extends Schema>(
     const input = await messageIn(route.input, call.request.body, call.service);
     const reply = input.ok ? await run(input.value, call) : input;
     if (!reply.ok) return gatewayProblem(reply.error);
-    const response = await bodyOf(jsonPieces(route.output, [reply.value])).catch(abortedListReply);
+    const response = await bodyOf(encodeJsonChunks(route.output, [reply.value])).catch(
+      networkErrorToTimeout,
+    );
     return response.ok ? response.value : gatewayProblem(response.error);
   });
 }
@@ -100,14 +102,16 @@ export function jsonStream<In extends Schema, Out extends Schema>(
     // keeps the connection reusable, and lets an error have an HTTP status.
     const answers = await messages.next();
     if (!answers.ok) return gatewayProblem(answers.error);
-    const body = concat(await Array.fromAsync(jsonPieces(route.output, answers.value ?? [], LINE)));
+    const body = concat(
+      await Array.fromAsync(encodeJsonChunks(route.output, answers.value ?? [], LINE)),
+    );
     return { status: 200, headers: JSON_HEADERS, body };
   });
 }
 
 function gatewayProblem(original: CallError): Response {
   const { grpcCode: code, message } = etcdError(original);
-  const body = jsonText({ error: message, code, message });
+  const body = toAsciiJsonString({ error: message, code, message });
   return { status: STATUSES[code] ?? 500, headers: JSON_HEADERS, body };
 }
 
@@ -122,10 +126,10 @@ async function* linesOf<Out extends Schema>(
     if (!reply.ok) {
       const { grpcCode: code, message } = etcdError(reply.error);
       const error = { grpc_code: code, http_code: STATUSES[code] ?? 500, code, message };
-      return yield utf8(`${jsonText({ error })}\n`);
+      return yield utf8(`${toAsciiJsonString({ error })}\n`);
     }
     if (reply.value === null) return;
-    for (const message of reply.value) yield* chunksOf(jsonPieces(schema, [message], LINE));
+    for (const message of reply.value) yield* chunksOf(encodeJsonChunks(schema, [message], LINE));
   }
 }
 
@@ -152,7 +156,7 @@ async function firstPieces(pieces: AsyncGenerator<Uint8Array, void>): Promise<Ui
 
 function endpointOf(
   { path, permission, authorization, wrapsValues }: Route<unknown, unknown>,
-  respond: (call: Call) => Promise<Response>,
+  respond: (call: GrpcCallContext) => Promise<Response>,
 ): Endpoint {
   const handle: Endpoint["handle"] = (arrived, service, caller) => {
     const headers = new Map(READ_HEADERS.map((name) => [name, arrived.header(name)]));
@@ -183,7 +187,7 @@ async function messageIn<S extends Schema>(
   body: Uint8Array,
   service: Service,
 ): Promise<Reply<Decoded<S>>> {
-  const json = isBlank(body) ? ok({}) : await parseJsonBody(body, service, keepDigits);
+  const json = isBlank(body) ? ok({}) : await parseJsonBody(body, service, exactNumberReviver);
   if (!json.ok) return err(refusal("bodyInvalid", `The body is not valid. ${json.error}`));
   const message = messageFromJson(schema, json.value);
   return message.ok ? message : err(invalidMessage(message.error));

@@ -12,8 +12,8 @@ import type {
   ReadResult,
   Service,
 } from "../../service/mod.ts";
-import type { Call, Reply, UnaryHandler } from "../grpc/method.ts";
-import type { Decoded, Encodable, LongList } from "../protobuf/schema.ts";
+import type { GrpcCallContext, Reply, UnaryHandler } from "../grpc/method.ts";
+import type { Decoded, Encodable, StreamedList } from "../protobuf/schema.ts";
 import { errors } from "./errors.ts";
 import type * as messages from "./messages.ts";
 import {
@@ -24,12 +24,12 @@ import {
   txnOperation,
 } from "./operations.ts";
 import {
+  buildResponseHeader,
   type Header,
-  headerOf,
-  historyOverrun,
   type KeyValueMessage,
   keyValueOf,
-  lazyList,
+  mapInBatches,
+  revisionDroppedError,
 } from "./responses.ts";
 
 type Items = Extract<ReadResult, { kind: "items" }>;
@@ -59,10 +59,12 @@ export const deleteRange: UnaryHandler<
 export const txn: UnaryHandler<typeof messages.TXN_REQUEST, typeof messages.TXN_RESPONSE> = (
   request,
   call,
-) => run(txnOperation(request), { call, isStale: isStale(request) }, txnResponse);
+) => run(txnOperation(request), { call, isStale: hasOnlySerializableReads(request) }, txnResponse);
 
 /** Whether a transaction has only serializable reads, which this node can answer alone. */
-export function isStale({ success, failure }: Decoded<typeof messages.TXN_REQUEST>): boolean {
+export function hasOnlySerializableReads(
+  { success, failure }: Decoded<typeof messages.TXN_REQUEST>,
+): boolean {
   const operations = success.concat(failure);
   return operations.length > 0 &&
     operations.every(({ request_range }) => request_range?.serializable);
@@ -70,18 +72,18 @@ export function isStale({ success, failure }: Decoded<typeof messages.TXN_REQUES
 
 export const compact: UnaryHandler<
   typeof messages.COMPACTION_REQUEST,
-  typeof messages.WITH_HEADER
+  typeof messages.HEADER_ONLY_RESPONSE
 > = async (
   { revision },
   { service, caller, options },
 ) => {
   const done = await service.actions.compact(caller, toNonNegative(revision), options);
-  return done.ok ? ok({ header: headerOf(service, done.value.revision) }) : done;
+  return done.ok ? ok({ header: buildResponseHeader(service, done.value.revision) }) : done;
 };
 
 async function run<T>(
   operation: Reply<ActionStepRequest>,
-  { call, isStale = false }: { readonly call: Call; readonly isStale?: boolean },
+  { call, isStale = false }: { readonly call: GrpcCallContext; readonly isStale?: boolean },
   respond: (answered: Answered) => T,
 ): Promise<Reply<T>> {
   if (!operation.ok) return operation;
@@ -90,7 +92,7 @@ async function run<T>(
   const done = await service.actions.run(caller, operation.value, { ...options, consistency });
   if (!done.ok) return done.error.code === "valueTooLarge" ? err(errors.tooLarge) : done;
   const { revision, result } = done.value;
-  const header = headerOf(service, revision);
+  const header = buildResponseHeader(service, revision);
   return ok(respond({ operation: operation.value, result, header, service }));
 }
 
@@ -167,11 +169,11 @@ function taken(operation: ActionStepRequest, succeeded: boolean): readonly Actio
 function keyValuesOf(
   items: readonly KeyValue[] | ItemStream,
   service: Service,
-): KeyValueMessage[] | LongList<KeyValueMessage> {
-  if (typeof items !== "function") return lazyList(items, keyValue, service);
+): KeyValueMessage[] | StreamedList<KeyValueMessage> {
+  if (typeof items !== "function") return mapInBatches(items, keyValue, service);
   return async function* () {
     for await (const page of items()) {
-      if (page === null) throw historyOverrun();
+      if (page === null) throw revisionDroppedError();
       yield page.map(keyValue);
     }
   };

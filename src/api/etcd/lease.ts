@@ -5,9 +5,9 @@ import type { RequestOptions } from "../../service/mod.ts";
 import type { StreamHandler, UnaryHandler } from "../grpc/method.ts";
 import { isFromGoClient } from "../http/go_client.ts";
 import { errors } from "./errors.ts";
-import { withLeader } from "./failover.ts";
+import { runIfLeaderReachable } from "./failover.ts";
 import type * as messages from "./messages.ts";
-import { headerOf, lazyList } from "./responses.ts";
+import { buildResponseHeader, mapInBatches } from "./responses.ts";
 
 /** The shortest time to live of a lease, as in etcd. Shorter requests are raised to it. */
 const SECONDS_MIN = 2;
@@ -25,16 +25,19 @@ export const grant: UnaryHandler<typeof messages.GRANT_REQUEST, typeof messages.
     const granted = await service.leases.grant(caller, { id, ttlMs }, options);
     if (!granted.ok) return granted;
     const { revision, lease } = granted.value;
-    return ok({ header: headerOf(service, revision), ID: lease.id, TTL: ttlMs / 1000 });
+    return ok({ header: buildResponseHeader(service, revision), ID: lease.id, TTL: ttlMs / 1000 });
   };
 
-export const revoke: UnaryHandler<typeof messages.LEASE_ID, typeof messages.WITH_HEADER> = async (
-  { ID },
-  { service, caller, options },
-) => {
-  const revoked = await service.leases.revoke(caller, ID, options);
-  return revoked.ok ? ok({ header: headerOf(service, revoked.value.revision) }) : revoked;
-};
+export const revoke: UnaryHandler<typeof messages.LEASE_ID, typeof messages.HEADER_ONLY_RESPONSE> =
+  async (
+    { ID },
+    { service, caller, options },
+  ) => {
+    const revoked = await service.leases.revoke(caller, ID, options);
+    return revoked.ok
+      ? ok({ header: buildResponseHeader(service, revoked.value.revision) })
+      : revoked;
+  };
 
 /** Renews all leases of a batch in one command. The response for an ended lease has no `TTL`. */
 export const keepAlive: StreamHandler<typeof messages.LEASE_ID, typeof messages.LEASE_RESPONSE> = (
@@ -49,10 +52,10 @@ export const keepAlive: StreamHandler<typeof messages.LEASE_ID, typeof messages.
       if (!requests.ok || requests.value === null) return requests;
       const ids = requests.value.map(({ ID }) => ID);
       const renew = () => service.leases.renew(caller, ids, options);
-      const renewed = await (isGo ? withLeader({ service }, renew) : renew());
+      const renewed = await (isGo ? runIfLeaderReachable({ service }, renew) : renew());
       if (!renewed.ok) return renewed;
       options = inTimeFor(renewed.value.leases, options);
-      const header = headerOf(service, renewed.value.revision);
+      const header = buildResponseHeader(service, renewed.value.revision);
       const ttls = new Map(renewed.value.leases.map(({ id, ttlMs }) => [id, seconds(ttlMs)]));
       return ok(ids.map((ID) => ({ header, ID, TTL: ttls.get(ID) })));
     },
@@ -75,7 +78,7 @@ export const timeToLive: UnaryHandler<
   const found = await service.leases.describe(caller, { id: ID, withKeys }, options);
   if (!found.ok) return found;
   const { revision, lease } = found.value;
-  const header = headerOf(service, revision);
+  const header = buildResponseHeader(service, revision);
   if (lease === null) return ok({ header, ID, TTL: MISSING });
   const TTL = Math.floor(lease.remainingMs / 1000);
   return ok({ header, ID, TTL, grantedTTL: seconds(lease.ttlMs), keys: lease.keys });
@@ -87,8 +90,8 @@ export const list: UnaryHandler<Record<never, never>, typeof messages.LEASES_RES
 ) => {
   const listed = await service.leases.list(caller, options);
   if (!listed.ok) return listed;
-  const leases = lazyList(listed.value.leases, ({ id }) => ({ ID: id }), service);
-  return ok({ header: headerOf(service, listed.value.revision), leases });
+  const leases = mapInBatches(listed.value.leases, ({ id }) => ({ ID: id }), service);
+  return ok({ header: buildResponseHeader(service, listed.value.revision), leases });
 };
 
 /** Converts a TTL to seconds, at least 1, because clients take 0 to mean an ended lease. */

@@ -13,7 +13,7 @@ export const HEADER = {
   raft_term: [4, "int"],
 } as const;
 
-export const WITH_HEADER = { header: [1, HEADER] } as const;
+export const HEADER_ONLY_RESPONSE = { header: [1, HEADER] } as const;
 
 // --- KV ------------------------------------------------------------------------------------------
 
@@ -44,7 +44,7 @@ export const RANGE_REQUEST = {
 } as const;
 
 export const RANGE_RESPONSE = {
-  ...WITH_HEADER,
+  ...HEADER_ONLY_RESPONSE,
   kvs: [2, KEY_VALUE, ANY],
   more: [3, "bool"],
   count: [4, "int"],
@@ -59,12 +59,12 @@ export const PUT_REQUEST = {
   ignore_lease: [6, "bool"],
 } as const;
 
-export const PUT_RESPONSE = { ...WITH_HEADER, prev_kv: [2, KEY_VALUE] } as const;
+export const PUT_RESPONSE = { ...HEADER_ONLY_RESPONSE, prev_kv: [2, KEY_VALUE] } as const;
 
 export const DELETE_REQUEST = { ...KEYS, prev_kv: [3, "bool"] } as const;
 
 export const DELETE_RESPONSE = {
-  ...WITH_HEADER,
+  ...HEADER_ONLY_RESPONSE,
   deleted: [2, "int"],
   prev_kvs: [3, KEY_VALUE, ANY],
 } as const;
@@ -102,7 +102,7 @@ export const TXN_REQUEST = {
 } as const;
 
 export const TXN_RESPONSE = {
-  ...WITH_HEADER,
+  ...HEADER_ONLY_RESPONSE,
   succeeded: [2, "bool"],
   responses: [3, RESPONSE_OP, ANY],
 } as const;
@@ -142,7 +142,7 @@ export const EVENT = {
 } as const;
 
 export const WATCH_RESPONSE = {
-  ...WITH_HEADER,
+  ...HEADER_ONLY_RESPONSE,
   watch_id: [2, "bigint"],
   created: [3, "bool"],
   canceled: [4, "bool"],
@@ -157,7 +157,11 @@ export const WATCH_RESPONSE = {
 export const LEASE_ID = { ID: [1, "bigint"] } as const;
 export const GRANT_REQUEST = { TTL: [1, "int"], ID: [2, "bigint"] } as const;
 /** The response both to granting and to renewing a lease. */
-export const LEASE_RESPONSE = { ...WITH_HEADER, ID: [2, "bigint"], TTL: [3, "int"] } as const;
+export const LEASE_RESPONSE = {
+  ...HEADER_ONLY_RESPONSE,
+  ID: [2, "bigint"],
+  TTL: [3, "int"],
+} as const;
 export const TIME_TO_LIVE_REQUEST = { ...LEASE_ID, keys: [2, "bool"] } as const;
 
 export const TIME_TO_LIVE_RESPONSE = {
@@ -166,7 +170,7 @@ export const TIME_TO_LIVE_RESPONSE = {
   keys: [5, "bytes", ANY],
 } as const;
 
-export const LEASES_RESPONSE = { ...WITH_HEADER, leases: [2, LEASE_ID, ANY] } as const;
+export const LEASES_RESPONSE = { ...HEADER_ONLY_RESPONSE, leases: [2, LEASE_ID, ANY] } as const;
 
 // --- Cluster, Maintenance and Auth ---------------------------------------------------------------
 
@@ -178,10 +182,10 @@ const MEMBER = {
   isLearner: [5, "bool"],
 } as const;
 
-export const MEMBERS_RESPONSE = { ...WITH_HEADER, members: [2, MEMBER, ANY] } as const;
+export const MEMBERS_RESPONSE = { ...HEADER_ONLY_RESPONSE, members: [2, MEMBER, ANY] } as const;
 
 export const STATUS_RESPONSE = {
-  ...WITH_HEADER,
+  ...HEADER_ONLY_RESPONSE,
   version: [2, "string"],
   dbSize: [3, "int"],
   leader: [4, "bigint"],
@@ -195,4 +199,4 @@ export const STATUS_RESPONSE = {
 
 export const ALARM_REQUEST = { action: [1, ["GET", "ACTIVATE", "DEACTIVATE"]] } as const;
 export const AUTHENTICATE_REQUEST = { name: [1, "string"], password: [2, "string"] } as const;
-export const AUTHENTICATE_RESPONSE = { ...WITH_HEADER, token: [2, "string"] } as const;
+export const AUTHENTICATE_RESPONSE = { ...HEADER_ONLY_RESPONSE, token: [2, "string"] } as const;

@@ -3,7 +3,7 @@
  */
 
 import { EMPTY, err, latin1Text, limits, ok } from "../../base/mod.ts";
-import type { ActionCheck, ActionStepRequest, Keys } from "../../service/mod.ts";
+import type { ActionCheck, ActionStepRequest, KeyOrRange } from "../../service/mod.ts";
 import type { Reply } from "../grpc/method.ts";
 import { refusal } from "../http/errors.ts";
 import type { Decoded } from "../protobuf/schema.ts";
@@ -27,7 +27,7 @@ const TARGETS = ["version", "created", "revision", "value", "lease"] as const;
 const NO_KEY = err(refusal("keyEmpty", "A key has at least one byte."));
 
 /** Converts etcd's key and range end. An end of one zero byte means all keys from `key` on. */
-export function keysOf(key: Uint8Array, end: Uint8Array): Keys {
+export function keysOf(key: Uint8Array, end: Uint8Array): KeyOrRange {
   if (end.length === 0) return key;
   return { start: key, end: end.length === 1 && end[0] === 0 ? null : end };
 }
@@ -173,7 +173,7 @@ function isDeleted(key: string, deletes: Writes["deletes"]): boolean {
   return deletes.some((range) => key >= range[0] && (range[1] === null || key < range[1]));
 }
 
-function textsOf(keys: Keys): [start: string, end: string | null] {
+function textsOf(keys: KeyOrRange): [start: string, end: string | null] {
   if (keys instanceof Uint8Array) return [latin1Text(keys), `${latin1Text(keys)}\0`];
   return [latin1Text(keys.start), keys.end && latin1Text(keys.end)];
 }

@@ -1,8 +1,13 @@
 /** Builds the parts that several etcd responses share: headers, key-values and long lists. */
 
 import { limits, NetworkError, utf8 } from "../../base/mod.ts";
-import { type Item, numericFieldOf, type Revision, type Service } from "../../service/mod.ts";
-import type { Encodable, LongList } from "../protobuf/schema.ts";
+import {
+  type Item,
+  itemVersionOrRevision,
+  type Revision,
+  type Service,
+} from "../../service/mod.ts";
+import type { Encodable, StreamedList } from "../protobuf/schema.ts";
 import type { HEADER, KEY_VALUE } from "./messages.ts";
 
 export type Header = Encodable<typeof HEADER>;
@@ -15,14 +20,14 @@ const FNV_PRIME = 0x100000001b3n;
 const ids = new WeakMap<Service, { origin: string | null; cluster: bigint; member: bigint }>();
 
 /** Builds a response header. `revision` defaults to the last one applied or acknowledged here. */
-export function headerOf(service: Service, revision?: Revision): Header {
+export function buildResponseHeader(service: Service, revision?: Revision): Header {
   const position = service.position;
   const { id, origin, term } = position;
   let known = ids.get(service);
   if (known?.origin !== origin) {
     ids.set(
       service,
-      known = { origin, cluster: memberIdOf(origin, ""), member: memberIdOf(origin, id) },
+      known = { origin, cluster: numericMemberId(origin, ""), member: numericMemberId(origin, id) },
     );
   }
   return {
@@ -36,7 +41,7 @@ export function headerOf(service: Service, revision?: Revision): Header {
 /**
  * The numeric id of a member, equal on all nodes: an FNV-1a hash, cut to 53 bits for JavaScript.
  */
-export function memberIdOf(origin: string | null, member: string): bigint {
+export function numericMemberId(origin: string | null, member: string): bigint {
   let hash = FNV_OFFSET;
   for (const byte of utf8(`${origin} ${member}`)) {
     hash = BigInt.asUintN(64, (hash ^ BigInt(byte)) * FNV_PRIME);
@@ -47,20 +52,20 @@ export function memberIdOf(origin: string | null, member: string): bigint {
 export function keyValueOf(key: Uint8Array, item: Item): KeyValueMessage {
   return {
     key,
-    create_revision: numericFieldOf(item, "created"),
+    create_revision: itemVersionOrRevision(item, "created"),
     mod_revision: item.revision,
-    version: numericFieldOf(item, "version"),
+    version: itemVersionOrRevision(item, "version"),
     value: item.value,
     lease: item.lease,
   };
 }
 
 /** Maps `values`; a long list is mapped in batches, so other requests are served in between. */
-export function lazyList<T, U>(
+export function mapInBatches<T, U>(
   values: readonly T[],
   convert: (value: T) => U,
   service: Service,
-): U[] | LongList<U> {
+): U[] | StreamedList<U> {
   const { rangeItemsPerTurnMax: countMax } = limits;
   if (values.length <= limits.keptItemsMax) return values.map(convert);
   return async function* () {
@@ -75,7 +80,7 @@ export function lazyList<T, U>(
  * The error that aborts a streamed range response when the revision being read is compacted away
  * meanwhile. Just ending the response would make it look complete.
  */
-export function historyOverrun(): NetworkError {
+export function revisionDroppedError(): NetworkError {
   return new NetworkError(
     "reset",
     "more was written meanwhile than storage.history_bytes can keep",

@@ -13,12 +13,12 @@ import type {
 } from "../../service/mod.ts";
 import type { MessageStream, Reply, StreamHandler } from "../grpc/method.ts";
 import { isFromGoClient } from "../http/go_client.ts";
-import { preEncoded } from "../protobuf/codec.ts";
+import { withCachedEncoding } from "../protobuf/codec.ts";
 import type { Decoded, Encodable } from "../protobuf/schema.ts";
-import { etcdError, needsLeader } from "./errors.ts";
+import { clientRequiresLeader, etcdError } from "./errors.ts";
 import { EVENT, type WATCH_CREATE, type WATCH_REQUEST, type WATCH_RESPONSE } from "./messages.ts";
 import { keysOf, toNonNegative } from "./operations.ts";
-import { headerOf, keyValueOf, lazyList } from "./responses.ts";
+import { buildResponseHeader, keyValueOf, mapInBatches } from "./responses.ts";
 
 type Request = Decoded<typeof WATCH_REQUEST>;
 type Event = Encodable<typeof EVENT>;
@@ -49,7 +49,7 @@ export const watch: StreamHandler<typeof WATCH_REQUEST, typeof WATCH_RESPONSE> =
 ) => {
   const hasLastMessages = isFromGoClient(request);
   const opened = await service.rangeWatches.open<Watch>(caller, {
-    needsLeader: needsLeader(request),
+    needsLeader: clientRequiresLeader(request),
   });
   return opened.ok
     ? ok(new WatchSession(service, opened.value, { input, hasLastMessages }))
@@ -123,7 +123,7 @@ class WatchSession implements MessageStream<Response> {
     const watch = this.#watches.get(watch_id);
     if (!this.#watches.delete(watch_id)) return null;
     if (watch) this.#stream.remove(watch);
-    return { header: headerOf(this.#service), watch_id, canceled: true };
+    return { header: buildResponseHeader(this.#service), watch_id, canceled: true };
   }
 
   #create(request: Decoded<typeof WATCH_CREATE>): Response {
@@ -155,11 +155,15 @@ class WatchSession implements MessageStream<Response> {
     }
     if (request.watch_id === 0n) this.#nextId++;
     this.#watches.set(watch.id, watch);
-    return { header: headerOf(this.#service, added.value), watch_id: watch.id, created: true };
+    return {
+      header: buildResponseHeader(this.#service, added.value),
+      watch_id: watch.id,
+      created: true,
+    };
   }
 
   #refused(reason: string): Response {
-    const header = headerOf(this.#service);
+    const header = buildResponseHeader(this.#service);
     return { header, watch_id: NO_ID, created: true, canceled: true, cancel_reason: reason };
   }
 
@@ -170,17 +174,17 @@ class WatchSession implements MessageStream<Response> {
       // As in etcd, the id stays in use until the client cancels the watch and gets a response.
       if (this.#watches.size > limits.watchesPerStreamMax) this.#watches.delete(watch_id);
       else this.#watches.set(watch_id, null);
-      const header = headerOf(service, 0);
+      const header = buildResponseHeader(service, 0);
       responses.push({ header, watch_id, canceled: true, compact_revision: event.revision });
       return;
     }
-    const header = headerOf(service, event.revision);
+    const header = buildResponseHeader(service, event.revision);
     if (event.kind === "progress") return void responses.push({ header, watch_id });
     const { watch, changes } = event;
     const parts = watch.allowsFragments ? fragmentsOf(changes, watch) : [changes];
     for (const part of parts) {
       const events = sharedEvents(part, watch) ??
-        lazyList(part, (change) => eventOf(change, watch), service);
+        mapInBatches(part, (change) => eventOf(change, watch), service);
       responses.push({ header, watch_id, events, fragment: part !== parts.at(-1) });
     }
   }
@@ -206,7 +210,7 @@ function sharedEvents(changes: readonly Change[], watch: Watch): Event[] | undef
   if (known === undefined) return void shared.set(changes, []);
   if (changes.length > limits.keptItemsMax) return undefined;
   return known[Number(watch.wantsPrevious)] ??= changes.map((change) =>
-    preEncoded(EVENT, eventOf(change, watch))
+    withCachedEncoding(EVENT, eventOf(change, watch))
   );
 }
 

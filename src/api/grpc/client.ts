@@ -13,10 +13,10 @@ import {
   type Result,
   type Timer,
 } from "../../base/mod.ts";
-import { unescapeText } from "../http/target.ts";
+import { percentDecodeText } from "../http/target.ts";
 import { type Frame, FrameReader } from "../http2/frame_reader.ts";
 import {
-  bigU32At,
+  bigEndianU32At,
   Code,
   ConnectionError,
   Flag,
@@ -216,8 +216,8 @@ export class GrpcClient {
       case FrameType.resetStream:
         return this.#end(stream, err({ code: GrpcCode.unavailable, message: "it ended the call" }));
       case FrameType.windowUpdate:
-        if (stream === 0) this.#window += bigU32At(payload, 0);
-        else if (call !== undefined) call.usedBytes -= bigU32At(payload, 0);
+        if (stream === 0) this.#window += bigEndianU32At(payload, 0);
+        else if (call !== undefined) call.usedBytes -= bigEndianU32At(payload, 0);
         return;
       case FrameType.settings:
       case FrameType.ping:
@@ -232,7 +232,10 @@ export class GrpcClient {
 
   #receiveSettings(payload: Uint8Array): void {
     for (let at = 0; at < payload.length; at += 6) {
-      const [setting, value] = [bigU32At(payload, at) >>> 16, bigU32At(payload, at + 2)];
+      const [setting, value] = [
+        bigEndianU32At(payload, at) >>> 16,
+        bigEndianU32At(payload, at + 2),
+      ];
       if (setting === Setting.initialWindowSize) this.#streamWindow = value;
       if (setting === Setting.maxConcurrentStreams) this.#streamsMax = value;
     }
@@ -244,7 +247,7 @@ export class GrpcClient {
     call.response.set(part, call.receivedBytes);
     call.receivedBytes += part.length;
     if (part.length === bytes.length) return;
-    const length = bigU32At(call.response, 1);
+    const length = bigEndianU32At(call.response, 1);
     if (call.response.length === MESSAGE_HEAD_BYTES + length) {
       return this.#cancel(stream, unknown("its response has more than one message"));
     }
@@ -273,9 +276,11 @@ export class GrpcClient {
     const { response, receivedBytes } = call;
     if (code !== "0") {
       const escaped = fields.get("grpc-message") ?? "it does not speak gRPC";
-      const message = unescapeText(escaped) ?? escaped;
+      const message = percentDecodeText(escaped) ?? escaped;
       this.#end(stream, err({ code: Number(code ?? GrpcCode.unknown), message }));
-    } else if (receivedBytes !== MESSAGE_HEAD_BYTES + bigU32At(response, 1) || response[0] !== 0) {
+    } else if (
+      receivedBytes !== MESSAGE_HEAD_BYTES + bigEndianU32At(response, 1) || response[0] !== 0
+    ) {
       this.#end(stream, err(unknown("its response is incomplete or compressed")));
     } else this.#end(stream, ok(response.subarray(MESSAGE_HEAD_BYTES)));
   }

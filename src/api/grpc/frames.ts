@@ -3,7 +3,7 @@
 import { concat, EMPTY, err, limits, ok, pooledBytes, type Result } from "../../base/mod.ts";
 import { type HttpError, refusal } from "../http/errors.ts";
 import type { RequestStream } from "../http/request.ts";
-import { bigU32At } from "../http2/frames.ts";
+import { bigEndianU32At } from "../http2/frames.ts";
 import { decodeMessage, MessageEncoder } from "../protobuf/codec.ts";
 import type { Decoded, Encodable, Schema } from "../protobuf/schema.ts";
 
@@ -16,7 +16,7 @@ const STREAMED_BYTES_MAX = 4 * limits.keyBytesMax;
 const MESSAGES_PER_TURN_MAX = limits.leasesPerCommandMax;
 
 /** A message that is encoded piece by piece as it is sent. `length` is the total in bytes. */
-export type LongMessage = {
+export type ChunkedMessage = {
   readonly length: number;
   readonly pieces: AsyncGenerator<Uint8Array, void>;
 };
@@ -30,7 +30,7 @@ export function decodeFrame<S extends Schema>(
   frame: Uint8Array,
 ): Result<Decoded<S>, HttpError> {
   const length = frame.length - MESSAGE_HEAD_BYTES;
-  if (length < 0 || bigU32At(frame, 1) !== length) {
+  if (length < 0 || bigEndianU32At(frame, 1) !== length) {
     return err(refusal("bodyInvalid", "The request must be exactly one message."));
   }
   if (frame[0] !== 0) {
@@ -52,7 +52,7 @@ export function frameDecoder<S extends Schema>(
     if (count >= MESSAGES_PER_TURN_MAX) await pause().then(() => count = 0);
     const messages: Decoded<S>[] = [];
     while (count < MESSAGES_PER_TURN_MAX) {
-      const length = rest.length < MESSAGE_HEAD_BYTES ? 0 : bigU32At(rest, 1);
+      const length = rest.length < MESSAGE_HEAD_BYTES ? 0 : bigEndianU32At(rest, 1);
       if (length > STREAMED_BYTES_MAX) {
         const detail = `The message has ${length} bytes; ${STREAMED_BYTES_MAX} are allowed.`;
         return err(refusal("valueTooLarge", detail));
@@ -93,11 +93,12 @@ export function frameMessages<S extends Schema>(
 }
 
 /**
- * Prepares a long message for streaming. Rejects if one of its `LongList` fields cannot be read.
+ * Prepares a long message for streaming. Rejects if one of its `StreamedList` fields cannot be
+ * read.
  */
-export async function longMessage<S extends Schema>(
+export async function prepareChunkedMessage<S extends Schema>(
   encoder: MessageEncoder<S>,
-): Promise<Result<LongMessage, HttpError>> {
+): Promise<Result<ChunkedMessage, HttpError>> {
   await encoder.measure();
   const { length } = encoder;
   if (length > MESSAGE_BYTES_MAX) {

@@ -3,8 +3,8 @@
 import { err, ok } from "../../base/mod.ts";
 import { refusal } from "../http/errors.ts";
 import type { Endpoint } from "../http/route.ts";
-import { quote } from "../http/target.ts";
-import { streaming, unary } from "./method.ts";
+import { quoteForErrorMessage } from "../http/target.ts";
+import { serverStreamingEndpoint, unaryEndpoint } from "./method.ts";
 
 const SERVING = 1;
 const NOT_SERVING = 2;
@@ -19,23 +19,33 @@ const METHOD = {
 export function healthMethods(others: readonly Endpoint[]): Endpoint[] {
   const names = new Set(["", ...others.map(({ path }) => path.split("/")[1])]);
   return [
-    unary({ ...METHOD, path: "/grpc.health.v1.Health/Check" }, async ({ name }, { service }) => {
-      if (!names.has(name)) return err(refusal("routeUnknown", `${quote(name)} is no service.`));
-      return ok({ status: (await service.ready()).ok ? SERVING : NOT_SERVING });
-    }),
-    streaming({ ...METHOD, path: "/grpc.health.v1.Health/Watch" }, ({ name }, { service }) => {
-      const begun = service.watchReadiness();
-      if (!begun.ok) return { next: () => Promise.resolve(begun) };
-      const watch = begun.value;
-      return {
-        async next() {
-          const isReady = await watch.next();
-          if (isReady === null) return ok(null);
-          const status = isReady ? SERVING : NOT_SERVING;
-          return ok([{ status: names.has(name) ? status : SERVICE_UNKNOWN }]);
-        },
-        end: () => watch.end(),
-      };
-    }),
+    unaryEndpoint(
+      { ...METHOD, path: "/grpc.health.v1.Health/Check" },
+      async ({ name }, { service }) => {
+        if (!names.has(name)) {
+          return err(
+            refusal("routeUnknown", `${quoteForErrorMessage(name)} is no service.`),
+          );
+        }
+        return ok({ status: (await service.ready()).ok ? SERVING : NOT_SERVING });
+      },
+    ),
+    serverStreamingEndpoint(
+      { ...METHOD, path: "/grpc.health.v1.Health/Watch" },
+      ({ name }, { service }) => {
+        const begun = service.watchReadiness();
+        if (!begun.ok) return { next: () => Promise.resolve(begun) };
+        const watch = begun.value;
+        return {
+          async next() {
+            const isReady = await watch.next();
+            if (isReady === null) return ok(null);
+            const status = isReady ? SERVING : NOT_SERVING;
+            return ok([{ status: names.has(name) ? status : SERVICE_UNKNOWN }]);
+          },
+          end: () => watch.end(),
+        };
+      },
+    ),
   ];
 }

@@ -7,10 +7,10 @@ import type { Request } from "../http/request.ts";
 import { allOrNothingStream, problemResponse, type Response } from "../http/response.ts";
 import type { Endpoint } from "../http/route.ts";
 import type { Decoded, Encodable, Schema } from "../protobuf/schema.ts";
-import { decodeFrame, frameDecoder, frameMessages, longMessage } from "./frames.ts";
+import { decodeFrame, frameDecoder, frameMessages, prepareChunkedMessage } from "./frames.ts";
 import { GrpcCode, grpcStatus } from "./status.ts";
 
-export type Call = {
+export type GrpcCallContext = {
   readonly service: Service;
   readonly caller: Caller;
   /** The request options, which contain the client's deadline from `grpc-timeout`. */
@@ -46,12 +46,12 @@ type Batch<Out> = Reply<readonly Encodable<Out>[] | null>;
 
 export type UnaryHandler<In, Out> = (
   input: Decoded<In>,
-  call: Call,
+  call: GrpcCallContext,
 ) => Reply<Encodable<Out>> | Promise<Reply<Encodable<Out>>>;
 
 export type StreamHandler<In, Out> = (
   input: MessageStream<Decoded<In>>,
-  call: Call,
+  call: GrpcCallContext,
 ) => Reply<MessageStream<Encodable<Out>>> | Promise<Reply<MessageStream<Encodable<Out>>>>;
 
 const CONTENT_TYPE = /^application\/grpc(\+proto)?(;|$)/i;
@@ -72,7 +72,7 @@ const HELD_BYTES_MAX = limits.commandBytesMax;
 const CUT_OFF = new NetworkError("reset", "the message is not complete");
 const STOPPED = refusal("stopping", "The stream is not complete; call another node.");
 
-export function unary<const In extends Schema, const Out extends Schema>(
+export function unaryEndpoint<const In extends Schema, const Out extends Schema>(
   method: Method<In, Out>,
   run: UnaryHandler<In, Out>,
 ): Endpoint {
@@ -85,7 +85,9 @@ export function unary<const In extends Schema, const Out extends Schema>(
     if (body instanceof Uint8Array) {
       return { status: 200, headers: HEADERS, body, trailers: () => SUCCESS };
     }
-    const long = await longMessage(body[0] as typeof body[number]).catch(abortedListReply);
+    const long = await prepareChunkedMessage(body[0] as typeof body[number]).catch(
+      networkErrorToTimeout,
+    );
     if (!long.ok) return failure(method, request, long.error);
     const { length, pieces } = long.value;
     // A response holds one batch in memory if its lists are streamed, and otherwise all values.
@@ -99,9 +101,9 @@ export function unary<const In extends Schema, const Out extends Schema>(
 }
 
 /** A server streaming method: one request and many responses. */
-export function streaming<const In extends Schema, const Out extends Schema>(
+export function serverStreamingEndpoint<const In extends Schema, const Out extends Schema>(
   method: Method<In, Out>,
-  open: (input: Decoded<In>, call: Call) => MessageStream<Encodable<Out>>,
+  open: (input: Decoded<In>, call: GrpcCallContext) => MessageStream<Encodable<Out>>,
 ): Endpoint {
   return endpointOf(method, async (call) => {
     const { request } = call;
@@ -115,7 +117,7 @@ export function streaming<const In extends Schema, const Out extends Schema>(
 }
 
 /** A bidirectional streaming method: requests and responses may come at any time. */
-export function duplex<const In extends Schema, const Out extends Schema>(
+export function duplexEndpoint<const In extends Schema, const Out extends Schema>(
   method: Method<In, Out>,
   open: StreamHandler<In, Out>,
 ): Endpoint {
@@ -135,7 +137,7 @@ export function duplex<const In extends Schema, const Out extends Schema>(
 /** A method that refuses every call, without waiting for the end of its request. */
 export function unimplemented(path: string, message: string): Endpoint {
   const method = { path, permission: "public", input: {}, output: {} } as const;
-  return duplex(method, () => err({ ...refusal("notImplemented", message), message }));
+  return duplexEndpoint(method, () => err({ ...refusal("notImplemented", message), message }));
 }
 
 function streamOf<Out extends Schema>(
@@ -163,7 +165,7 @@ function streamOf<Out extends Schema>(
     if (bytes instanceof Uint8Array) return bytes;
     long = (async function* () {
       for (const encoder of bytes) {
-        const message = await longMessage(encoder);
+        const message = await prepareChunkedMessage(encoder);
         if (!message.ok) throw new NetworkError("reset", message.error.detail);
         yield* message.value.pieces;
       }
@@ -181,7 +183,7 @@ function streamOf<Out extends Schema>(
 
 function endpointOf(
   method: Method<unknown, unknown>,
-  respond: (call: Call) => Promise<Response>,
+  respond: (call: GrpcCallContext) => Promise<Response>,
 ): Endpoint {
   const handle: Endpoint["handle"] = (request, service, caller) => {
     if (!request.isHttp2 || !CONTENT_TYPE.test(request.header("content-type") ?? "")) {
@@ -200,7 +202,7 @@ function endpointOf(
 /**
  * Turns the NetworkError of a streamed list that broke off into an error reply; rethrows others.
  */
-export function abortedListReply(error: unknown): Reply<never> {
+export function networkErrorToTimeout(error: unknown): Reply<never> {
   if (error instanceof NetworkError) return err(refusal("timeout", error.reason));
   throw error;
 }

@@ -21,35 +21,35 @@ const TARGET = byteSet((byte) => byte > 0x20 && byte < 0x7f && byte !== 0x23);
 const HOST = byteSet((byte) => /[0-9A-Za-z.\-_~%:[\]]/.test(String.fromCharCode(byte)));
 
 /** Returns the offset after the HTTP token that starts at `at`. */
-export function tokenEnd(bytes: Uint8Array, at: number, end: number): number {
+export function findHttpTokenEnd(bytes: Uint8Array, at: number, end: number): number {
   while (at < end && TOKEN[bytes[at] as number] === 1) at++;
   return at;
 }
 
-export function isTarget(bytes: Uint8Array, at: number, end: number): boolean {
+export function hasOnlyRequestTargetChars(bytes: Uint8Array, at: number, end: number): boolean {
   while (at < end && TARGET[bytes[at] as number] === 1) at++;
   return at === end;
 }
 
-export function isHost(bytes: Uint8Array, at: number, end: number): boolean {
+export function hasOnlyHostChars(bytes: Uint8Array, at: number, end: number): boolean {
   while (at < end && HOST[bytes[at] as number] === 1) at++;
   return at === end;
 }
 
 /**
  * Finds the next CR LF. Returns the offset of the CR, `MORE` if the line is not complete yet, or
- * `BAD_LINE` if it contains a control character, such as a CR without LF.
+ * `CONTROL_CHAR_IN_LINE` if it contains a control character, such as a CR without LF.
  */
 export function lineEnd(bytes: Uint8Array, at: number, end: number): number {
   while (at < end && LINE[bytes[at] as number] === 1) at++;
   if (at === end) return MORE;
-  if (bytes[at] !== CR) return BAD_LINE;
+  if (bytes[at] !== CR) return CONTROL_CHAR_IN_LINE;
   if (at + 1 === end) return MORE;
-  return bytes[at + 1] === LF ? at : BAD_LINE;
+  return bytes[at + 1] === LF ? at : CONTROL_CHAR_IN_LINE;
 }
 
 const MORE = -1;
-export const BAD_LINE = -2;
+export const CONTROL_CHAR_IN_LINE = -2;
 
 /** Whether a range of bytes equals the lower-case text `lower`, ignoring case. */
 export function equalsIgnoreCase(

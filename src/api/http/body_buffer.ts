@@ -5,8 +5,8 @@
 
 import { assert, copyIfSmallView, EMPTY } from "../../base/mod.ts";
 import { type HttpError, refusal } from "./errors.ts";
-import type { BodyMemory } from "./body_memory.ts";
-import { CHUNKED } from "./request.ts";
+import type { BodyMemoryBudget } from "./body_memory.ts";
+import { UNKNOWN_BODY_LENGTH } from "./request.ts";
 
 /** A body up to this length gets all of its memory at once. */
 const FIRST_BYTES_MAX = 64 * 1024;
@@ -16,7 +16,7 @@ const COPIED_BYTES_MAX = 1024 * 1024;
 const ROOM_BYTES = 8 * 1024;
 
 export class BodyBuffer {
-  readonly #memory: BodyMemory;
+  readonly #memory: BodyMemoryBudget;
   #bytesMax = 0;
   #bytes: Uint8Array = EMPTY;
   /**
@@ -30,14 +30,14 @@ export class BodyBuffer {
   /** The bytes reserved for the current body, and for earlier bodies that are not yet answered. */
   #reserved = 0;
 
-  constructor(memory: BodyMemory) {
+  constructor(memory: BodyMemoryBudget) {
     this.#memory = memory;
   }
 
   start(bodyLength: number, bytesMax: number): void {
     assert(this.#length === 0, "one body at a time");
     this.#bytesMax = bytesMax;
-    this.#exact = bodyLength !== CHUNKED;
+    this.#exact = bodyLength !== UNKNOWN_BODY_LENGTH;
     this.#lengthMax = this.#exact ? bodyLength : this.#bytesMax;
   }
 

@@ -6,7 +6,7 @@
 
 import { assert } from "../../base/mod.ts";
 
-export class BodyMemory {
+export class BodyMemoryBudget {
   readonly #bytesMax: number;
   #heldBytes = 0;
 

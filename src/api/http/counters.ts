@@ -1,6 +1,6 @@
 /** Counters of the HTTP server, for metrics. */
 
-import { type Distribution, Histogram } from "../../base/mod.ts";
+import { Histogram, type HistogramSnapshot } from "../../base/mod.ts";
 import type { RequestCounts } from "../../wire/mod.ts";
 
 /** HTTP statuses range from 100 to 599, and each has a slot in an array of counts. */
@@ -60,7 +60,7 @@ export class RouteCounter {
       .filter(({ count }) => count > 0);
   }
 
-  get durationMs(): Distribution {
+  get durationMs(): HistogramSnapshot {
     return this.#durationMs.snapshot();
   }
 }

@@ -10,7 +10,7 @@ import type { output, ZodType } from "zod";
 import { err, ok, type Result } from "../../base/mod.ts";
 import type { Caller, RequestOptions, Service } from "../../service/mod.ts";
 import { type HttpError, refusal } from "./errors.ts";
-import { parseJsonBody, pauseIfLong } from "./json_body.ts";
+import { parseJsonBody, yieldIfBodyIsLarge } from "./json_body.ts";
 import type { Request } from "./request.ts";
 import { jsonResponse, problemResponse, type Response } from "./response.ts";
 import { json, type ParameterDoc, type Route, success } from "./route.ts";
@@ -47,7 +47,7 @@ export type JsonBody<T> = {
   readonly parse: (json: Result<unknown, string>) => Parsed<T>;
 };
 
-export type Call<Key = Uint8Array, Query = unknown, Body = unknown> = {
+export type RouteCallContext<Key = Uint8Array, Query = unknown, Body = unknown> = {
   /** The raw request. Its headers are gone after an `await`, so also if the route has a body. */
   readonly request: Request;
   readonly service: Service;
@@ -68,7 +68,9 @@ type Declaration<Key, Query, Body, Answer> =
     readonly query?: QueryParameters<Query>;
     readonly headers?: HeaderParameters;
     readonly body?: JsonBody<Body>;
-    readonly run: (call: Call<Key, Query, Body>) => Parsed<Answer> | Promise<Parsed<Answer>>;
+    readonly run: (
+      call: RouteCallContext<Key, Query, Body>,
+    ) => Parsed<Answer> | Promise<Parsed<Answer>>;
   };
 
 /** Makes a schema's type read-only at every depth, so that the answer types of `wire/` match it. */
@@ -108,7 +110,7 @@ export function defineRoute<Query, Body, Key = Uint8Array>(
 
 async function parseAndRun<Key, Query, Body>(
   declared: Declaration<Key, Query, Body, Response>,
-  { request, service, caller }: Pick<Call, "request" | "service" | "caller">,
+  { request, service, caller }: Pick<RouteCallContext, "request" | "service" | "caller">,
   target: Target,
 ): Promise<Parsed<Response>> {
   const refused = declared.check?.(request) ?? null;
@@ -151,12 +153,12 @@ async function parseBody<T>(
   const body = parse(
     bytes.length > bytesMax ? err("It is too long.") : await parseJsonBody(bytes, service),
   );
-  await pauseIfLong(bytes, service);
+  await yieldIfBodyIsLarge(bytes, service);
   return body;
 }
 
 /** Declares a JSON body that `schema` validates. Its error is "It must be JSON " + `form`. */
-export function smallBody<T>(
+export function schemaValidatedBody<T>(
   { schema, example, form, bytesMax = 4096 }: Omit<JsonBody<T>, "parse"> & {
     readonly schema: ZodType<T>;
     readonly form: string;

@@ -6,7 +6,7 @@ import type { Request } from "./request.ts";
  * The error text that, with the code UNAVAILABLE, makes the Go client repeat any call on its next
  * endpoint. It must never be sent for a call that may have had an effect.
  */
-export const GO_RETRY_MESSAGE = "there is no connection available";
+export const ETCD_GO_CLIENT_RETRY_MESSAGE = "there is no connection available";
 
 /** Recognises the Go client by the version header that it sends with every gRPC call. */
 export function isFromGoClient(request: Request): boolean {

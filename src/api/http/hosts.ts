@@ -13,7 +13,7 @@ const IPV6 = /^\[[0-9a-fA-F:.]+\]$/;
 /** An IPv6 address ends in a bracket, so its last group is never taken for a port. */
 const PORT = /:\d*$/;
 
-export class Hosts {
+export class HostAllowlist {
   readonly #names: ReadonlySet<string>;
   /** The last accepted `Host` value, cached because clients usually send the same one again. */
   #last: Uint8Array = new Uint8Array(0);

@@ -28,21 +28,21 @@ export async function parseJsonBody(
   reviver?: (name: string, value: unknown) => unknown,
 ): Promise<Result<unknown, string>> {
   if (hasMoreValuesThan(body, limits.jsonValuesMax)) return TOO_MANY;
-  await pauseIfLong(body, service);
+  await yieldIfBodyIsLarge(body, service);
   const text = fromUtf8(body);
   if (!text.ok) return NO_JSON;
-  await pauseIfLong(body, service);
+  await yieldIfBodyIsLarge(body, service);
   try {
     return ok(JSON.parse(text.value, reviver));
   } catch {
     return NO_JSON;
   } finally {
-    await pauseIfLong(body, service);
+    await yieldIfBodyIsLarge(body, service);
   }
 }
 
 /** Yields to the event loop if `body` is long, so that other requests are served between steps. */
-export async function pauseIfLong(
+export async function yieldIfBodyIsLarge(
   body: Uint8Array,
   service: Pick<Service, "pause">,
 ): Promise<void> {

@@ -30,7 +30,7 @@ function jsonBytes(name: string, bytes: Uint8Array): Record<string, string> {
 type Fields = Readonly<Record<string, unknown>>;
 
 /** A JSON object with `fields`, followed by a named array that may be very long. */
-export async function jsonWithArray(
+export async function encodeJsonWithLongArray(
   service: Pick<Service, "pause">,
   fields: Fields,
   [name, objects]: readonly [string, Iterable<Fields>],
@@ -136,7 +136,7 @@ export class JsonWriter {
   }
 
   #flush(): void {
-    const bytes = asciiJson(this.#text);
+    const bytes = toAsciiJsonBytes(this.#text);
     this.#text = "";
     this.#written.push(bytes);
     this.#turnBytes += bytes.length;
@@ -152,7 +152,7 @@ export class JsonWriter {
 }
 
 /** Encodes `json`, and escapes everything that is not ASCII. */
-export function asciiJson(json: string): Uint8Array {
+export function toAsciiJsonBytes(json: string): Uint8Array {
   if (!NOT_ASCII.test(json)) return utf8(json);
   const bytes = new Uint8Array(ESCAPE_BYTES * json.length);
   let end = 0;

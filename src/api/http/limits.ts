@@ -1,7 +1,7 @@
 /** The limits of the HTTP server. Their defaults are in `base/limits.ts`. */
 
 import { limits } from "../../base/mod.ts";
-import type { Hosts } from "./hosts.ts";
+import type { HostAllowlist } from "./hosts.ts";
 
 const DEFAULTS = {
   targetBytesMax: limits.targetBytesMax,
@@ -31,11 +31,11 @@ export type HeadLimits = {
   readonly headerBytesMax: number;
   readonly headerFieldsMax: number;
   /** The accepted values of the `Host` header. If this is absent, all are accepted. */
-  readonly hosts?: Hosts;
+  readonly hosts?: HostAllowlist;
 };
 
 /** The paths that the transport treats specially, derived from the flags of each `Endpoint`. */
-export type SpecialPaths = {
+export type PathsByEndpointFlag = {
   readonly duplex: ReadonlySet<string>;
   readonly wrappingValues: ReadonlySet<string>;
   /** The paths of the gRPC methods that may write. */
@@ -44,7 +44,7 @@ export type SpecialPaths = {
 
 export type RequestLimits = HeadLimits & {
   readonly bodyBytesMax: number;
-  readonly paths?: SpecialPaths | undefined;
+  readonly paths?: PathsByEndpointFlag | undefined;
 };
 
 /** The body bytes allowed for keys and other fields, on top of the largest value in base64. */

@@ -37,4 +37,4 @@ export function joinValues(name: string, earlier: string | null, value: string):
 }
 
 /** Stands for the length of a body if that is not known in advance. */
-export const CHUNKED = -1;
+export const UNKNOWN_BODY_LENGTH = -1;

@@ -50,11 +50,11 @@ export const TEXT_HEADERS = { "Content-Type": "text/plain; charset=utf-8" };
 export const REPLAYED_HEADER = "Idempotency-Replayed";
 /** The header that makes nginx pass a response on at once instead of buffering it. */
 export const NO_PROXY_BUFFERING = { "X-Accel-Buffering": "no" } as const;
-export const EVENT_HEADERS = { "Content-Type": "text/event-stream", ...NO_PROXY_BUFFERING };
+export const EVENT_STREAM_HEADERS = { "Content-Type": "text/event-stream", ...NO_PROXY_BUFFERING };
 const PROBLEM_TYPE = "application/problem+json";
 
 export function jsonResponse(value: unknown): Response {
-  return { status: 200, headers: JSON_HEADERS, body: jsonText(value) };
+  return { status: 200, headers: JSON_HEADERS, body: toAsciiJsonString(value) };
 }
 
 export function textResponse(status: number, text: string): Response {
@@ -86,7 +86,7 @@ export function problemResponse(
     revision: error.revision,
     permission: error.permission,
   };
-  return { status, headers: { ...headers, ...extra }, body: `${jsonText(problem)}\n` };
+  return { status, headers: { ...headers, ...extra }, body: `${toAsciiJsonString(problem)}\n` };
 }
 
 /** Streams a body that is useless if truncated: after an early `end`, `next` rejects. */
@@ -115,12 +115,12 @@ export function discardResponse({ stream, longBody }: Response): void {
   (stream ?? longBody?.pieces)?.end();
 }
 
-export function withClose(response: Response): Response {
+export function withConnectionClose(response: Response): Response {
   return { ...response, close: true };
 }
 
 /** Converts a value to JSON in which all characters outside of ASCII are escaped. */
-export function jsonText(value: unknown): string {
+export function toAsciiJsonString(value: unknown): string {
   return JSON.stringify(value).replace(
     /[^\x20-\x7e]/g,
     (char) => `\\u${char.charCodeAt(0).toString(16).padStart(4, "0")}`,

@@ -50,7 +50,7 @@ export type Route = {
     readonly example: unknown;
   };
   /** Successful responses by status. */
-  readonly responses: Responses;
+  readonly responses: ResponseDocs;
   /** The errors that this route can report, besides those that all routes have. */
   readonly errors: readonly ErrorCode[];
   /** Formats the errors of this route. The default is a problem document (RFC 9457). */
@@ -86,7 +86,7 @@ export type ParameterDoc = {
 /** The documentation of query parameters or headers, by their names. */
 export type ParameterDocs = Readonly<Record<string, ParameterDoc>>;
 
-export type Responses = Readonly<
+export type ResponseDocs = Readonly<
   Record<number, { readonly description: string; readonly content: Content }>
 >;
 
@@ -102,7 +102,7 @@ export function json(schema: () => ZodType): Content {
   return { "application/json": schema };
 }
 
-export function success(description: string, content: Content): Responses {
+export function success(description: string, content: Content): ResponseDocs {
   return { 200: { description, content } };
 }
 
@@ -126,4 +126,8 @@ export const IDEMPOTENCY_ERRORS: readonly ErrorCode[] = [
   "idempotencyKeyReused",
 ];
 /** The errors of administrative changes, such as creating a token or adding a policy rule. */
-export const RECORD_ERRORS: readonly ErrorCode[] = [...WRITE_ERRORS, "recordsFull", "outdated"];
+export const ADMIN_CHANGE_ERRORS: readonly ErrorCode[] = [
+  ...WRITE_ERRORS,
+  "recordsFull",
+  "outdated",
+];

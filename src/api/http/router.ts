@@ -11,15 +11,15 @@ import { type Caller, nobody, type Service } from "../../service/mod.ts";
 import type { AnswerCounter, HttpCounters } from "./counters.ts";
 import { type HttpError, refusal } from "./errors.ts";
 import type { Request } from "./request.ts";
-import { problemResponse, type Response, withClose } from "./response.ts";
+import { problemResponse, type Response, withConnectionClose } from "./response.ts";
 import type { Endpoint } from "./route.ts";
 import {
-  isKeyTarget,
-  KEY_PATH,
   KEY_PLACEHOLDER,
-  quote,
+  KEY_ROUTE_PATH,
+  quoteForErrorMessage,
   splitTarget,
   targetParser,
+  targetsKeyRoute,
 } from "./target.ts";
 
 /**
@@ -50,7 +50,7 @@ type Methods = ReadonlyMap<string, Entry>;
 export class Router {
   readonly #options: RouterOptions;
   readonly #paths = new Map<string, Map<string, Entry>>();
-  /** Routes whose path ends in a key, except {@link KEY_PATH}, which is looked up first. */
+  /** Routes whose path ends in a key, except {@link KEY_ROUTE_PATH}, which is looked up first. */
   readonly #prefixes: (readonly [prefix: string, Methods])[];
   #counter: AnswerCounter;
 
@@ -71,7 +71,7 @@ export class Router {
       this.#paths.set(path, methods);
     }
     this.#prefixes = [...this.#paths]
-      .filter(([path]) => path.endsWith(KEY_PLACEHOLDER) && path !== KEY_PATH)
+      .filter(([path]) => path.endsWith(KEY_PLACEHOLDER) && path !== KEY_ROUTE_PATH)
       .map(([path, methods]) => [path.slice(0, -KEY_PLACEHOLDER.length), methods]);
   }
 
@@ -138,8 +138,8 @@ export class Router {
   }
 
   #match(request: Request): Entry | Response {
-    if (isKeyTarget(request.target)) {
-      const methods = this.#paths.get(KEY_PATH) as Methods;
+    if (targetsKeyRoute(request.target)) {
+      const methods = this.#paths.get(KEY_ROUTE_PATH) as Methods;
       return methods.get(request.method) ?? withoutRoute(request.method, methods);
     }
     const { path } = splitTarget(request.target);
@@ -198,7 +198,7 @@ function checkForeignPage(request: Request): HttpError | null {
     !FORM_TYPES.test(request.header("content-type") ?? "");
   if (isOwn || hasAsked) return null;
   const detail = `A page of ${
-    quote(origin)
+    quoteForErrorMessage(origin)
   } must post a type that no form has, such as application/json.`;
   return refusal("contentTypeInvalid", detail);
 }
@@ -208,14 +208,16 @@ function problemOf(route: Endpoint, request: Request, error: HttpError): Respons
 }
 
 function withoutRoute(method: string, methods: Methods | undefined, path = ""): Response {
-  if (REFUSED_METHODS.includes(method)) return withClose(notAllowed(method, ALL_METHODS));
+  if (REFUSED_METHODS.includes(method)) return withConnectionClose(notAllowed(method, ALL_METHODS));
   if (path === "*") return options(ALL_METHODS); // The parser accepts this target for OPTIONS only.
   // Users of Deno KV easily leave the database name out of the URL, so the error has a hint.
   const hint = method === "POST" && (path === "/" || path === "/deno")
     ? " For Deno.openKv, the path is /deno/NAME."
     : "";
   if (methods === undefined) {
-    return problemResponse(refusal("routeUnknown", `Nothing is at ${quote(path)}.${hint}`));
+    return problemResponse(
+      refusal("routeUnknown", `Nothing is at ${quoteForErrorMessage(path)}.${hint}`),
+    );
   }
   const allow = [...methods.keys(), "OPTIONS"].join(", ");
   return method === "OPTIONS" ? options(allow) : notAllowed(method, allow, hint);

@@ -2,7 +2,8 @@
  * Parses the target of a request into a key and query parameters. The `URL` class cannot be used:
  * it resolves "..", and so different keys would become the same.
  *
- * The key is everything after KEY_PREFIX up to the first "?", with each %XX replaced by its byte.
+ * The key is everything after KEY_ROUTE_PREFIX up to the first "?", with each %XX replaced by its
+ * byte.
  *
  * | target rest     | key                  |     | target rest | answer                         |
  * | --------------- | -------------------- | --- | ----------- | ------------------------------ |
@@ -32,10 +33,10 @@ import {
 import { type HttpError, refusal } from "./errors.ts";
 import { hexDigit, startsWith } from "./ascii.ts";
 
-export const KEY_PREFIX = "/v1/storage/key/";
+export const KEY_ROUTE_PREFIX = "/v1/storage/key/";
 /** The placeholder at the end of a route's path that stands for the key. */
 export const KEY_PLACEHOLDER = "{key}";
-export const KEY_PATH = `${KEY_PREFIX}${KEY_PLACEHOLDER}`;
+export const KEY_ROUTE_PATH = `${KEY_ROUTE_PREFIX}${KEY_PLACEHOLDER}`;
 
 const PERCENT = 0x25;
 const QUESTION = 0x3f;
@@ -58,7 +59,7 @@ const UNKNOWN_SHOWN_MAX = 3;
  * in `known`, because a client would believe that they had an effect.
  */
 export function targetParser(path: string, known: readonly string[]): Parse {
-  if (path === KEY_PATH) return (target) => parseKeyTarget(target, known);
+  if (path === KEY_ROUTE_PATH) return (target) => parseKeyRouteTarget(target, known);
   if (path.endsWith(KEY_PLACEHOLDER)) return (target) => parsePathRest(target, path, known);
   return (target) => {
     const parameters = parseQuery(splitTarget(target).query, known);
@@ -66,16 +67,16 @@ export function targetParser(path: string, known: readonly string[]): Parse {
   };
 }
 
-export function isKeyTarget(target: Uint8Array): boolean {
-  return startsWith(target, 0, target.length, KEY_PREFIX);
+export function targetsKeyRoute(target: Uint8Array): boolean {
+  return startsWith(target, 0, target.length, KEY_ROUTE_PREFIX);
 }
 
-/** Parses a target that starts with `KEY_PREFIX` into a copy of the key, and the query. */
-export function parseKeyTarget(
+/** Parses a target that starts with `KEY_ROUTE_PREFIX` into a copy of the key, and the query. */
+export function parseKeyRouteTarget(
   target: Uint8Array,
   known: readonly string[],
 ): Result<Target, HttpError> {
-  const start = KEY_PREFIX.length;
+  const start = KEY_ROUTE_PREFIX.length;
   let end = start;
   let escapes = 0;
   for (; end < target.length && target[end] !== QUESTION; end++) {
@@ -146,13 +147,13 @@ export function parseQuery(
   for (const part of query.split("&")) {
     if (part === "") continue;
     const equals = part.indexOf("=");
-    const name = unescapeText(equals < 0 ? part : part.slice(0, equals));
-    const value = unescapeText(equals < 0 ? "" : part.slice(equals + 1));
+    const name = percentDecodeText(equals < 0 ? part : part.slice(0, equals));
+    const value = percentDecodeText(equals < 0 ? "" : part.slice(equals + 1));
     if (name === null || value === null) {
       return err(refusal("badTarget", "The query is not percent-encoded UTF-8."));
     }
     if (parameters.has(name)) {
-      return err(refusal("parameterInvalid", `${quote(name)} is given twice.`));
+      return err(refusal("parameterInvalid", `${quoteForErrorMessage(name)} is given twice.`));
     }
     parameters.set(name, value);
     // Stop early: there are already enough unknown parameters for the error message.
@@ -167,7 +168,7 @@ function checkNames(
 ): Result<Parameters, HttpError> {
   const unknown = [...parameters.keys()].filter((name) => !known.includes(name));
   if (unknown.length === 0) return ok(parameters);
-  const names = unknown.slice(0, UNKNOWN_SHOWN_MAX).map(quote).join(", ");
+  const names = unknown.slice(0, UNKNOWN_SHOWN_MAX).map(quoteForErrorMessage).join(", ");
   const allowed = known.length === 0 ? "none" : known.join(", ");
   return err(refusal("parameterUnknown", `Unknown: ${names}. Known here: ${allowed}.`));
 }
@@ -175,7 +176,7 @@ function checkNames(
 /**
  * Makes text of a client safe for an error message: short, on one line, without control characters.
  */
-export function quote(text: string): string {
+export function quoteForErrorMessage(text: string): string {
   const short = text.length > 40 ? `${text.slice(0, 40)}…` : text;
   return `"${printableText(short)}"`;
 }
@@ -205,7 +206,7 @@ function unescape(
 }
 
 /** Percent-decodes UTF-8. Returns null if `text` is not valid. */
-export function unescapeText(text: string): string | null {
+export function percentDecodeText(text: string): string | null {
   try {
     return decodeURIComponent(text);
   } catch {

@@ -9,7 +9,7 @@
 
 import { type HttpError, refusal } from "../http/errors.ts";
 import { hexDigit } from "../http/ascii.ts";
-import { CHUNKED } from "../http/request.ts";
+import { UNKNOWN_BODY_LENGTH } from "../http/request.ts";
 
 const TAB = 0x09;
 const SPACE = 0x20;
@@ -55,10 +55,10 @@ export class BodyDecoder {
 
   start(bodyLength: number): void {
     this.error = null;
-    this.#left = bodyLength === CHUNKED ? 0 : bodyLength;
+    this.#left = bodyLength === UNKNOWN_BODY_LENGTH ? 0 : bodyLength;
     this.#digits = 0;
     this.#droppedBytes = 0;
-    if (bodyLength === CHUNKED) this.#state = "size";
+    if (bodyLength === UNKNOWN_BODY_LENGTH) this.#state = "size";
     else this.#state = bodyLength === 0 ? "done" : "fixed";
   }
 

@@ -13,7 +13,7 @@
  */
 
 import { AssertionError, type Connection, EMPTY, limits, NetworkError } from "../../base/mod.ts";
-import { Http2Connection, type Http2Start } from "../http2/connection.ts";
+import { Http2Connection, type Http2Handover } from "../http2/connection.ts";
 import { type HttpError, refusal } from "../http/errors.ts";
 import type { ServerContext } from "../http/context.ts";
 import type { AnswerCounter } from "../http/counters.ts";
@@ -24,7 +24,7 @@ import {
   problemResponse,
   type Response,
   type ResponseStream,
-  withClose,
+  withConnectionClose,
 } from "../http/response.ts";
 import { type Framing, ResponseWriter } from "./response_writer.ts";
 
@@ -167,7 +167,7 @@ export class ServerConnection {
     }
   }
 
-  #serveHttp2(start: Http2Start): Promise<void> {
+  #serveHttp2(start: Http2Handover): Promise<void> {
     this.#http2 = new Http2Connection(this.#connection, this.#context, start);
     return this.#http2.run();
   }
@@ -198,7 +198,7 @@ export class ServerConnection {
   async #decide(refused: Response | null): Promise<void> {
     const reader = this.#reader;
     if (refused !== null) {
-      this.#push(withClose(refused));
+      this.#push(withConnectionClose(refused));
       return await this.#flush();
     }
     if (reader.awaitsContinue) {

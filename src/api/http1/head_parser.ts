@@ -13,17 +13,17 @@
 import { latin1Text } from "../../base/mod.ts";
 import { type HttpError, refusal } from "../http/errors.ts";
 import {
-  BAD_LINE,
+  CONTROL_CHAR_IN_LINE,
   equalsIgnoreCase,
-  isHost,
-  isTarget,
+  findHttpTokenEnd,
+  hasOnlyHostChars,
+  hasOnlyRequestTargetChars,
   lineEnd,
   parseDecimal,
   startsWith,
-  tokenEnd,
 } from "../http/ascii.ts";
 import type { HeadLimits } from "../http/limits.ts";
-import { CHUNKED, joinValues } from "../http/request.ts";
+import { joinValues, UNKNOWN_BODY_LENGTH } from "../http/request.ts";
 
 const METHOD_BYTES_MAX = 16;
 const HOST_SHOWN_BYTES_MAX = 253;
@@ -39,7 +39,9 @@ const ROOT = Uint8Array.of(SLASH);
 export class HeadParser {
   method = "";
   minorVersion = 1;
-  /** The length of the body in bytes, or {@link CHUNKED} if it is not known in advance. */
+  /**
+   * The length of the body in bytes, or {@link UNKNOWN_BODY_LENGTH} if it is not known in advance.
+   */
   bodyLength = 0;
   keepAlive = true;
   expectsContinue = false;
@@ -93,7 +95,7 @@ export class HeadParser {
     while (this.error === null) {
       const limit = start + this.#lineLimit();
       const cr = lineEnd(bytes, start + this.#scanned, Math.min(end, limit));
-      if (cr === BAD_LINE) {
+      if (cr === CONTROL_CHAR_IN_LINE) {
         return this.#fail("malformedRequest", "A control byte stands in the head.");
       }
       if (cr < 0) return end >= limit ? this.#tooLong() : this.#wait(bytes, start, end);
@@ -152,7 +154,7 @@ export class HeadParser {
       if (line > start) this.#malformed("More than one empty line stands before the request.");
       return;
     }
-    const methodEnd = tokenEnd(bytes, line, end);
+    const methodEnd = findHttpTokenEnd(bytes, line, end);
     const target = methodEnd + 1;
     let targetEnd = target;
     while (targetEnd < end && bytes[targetEnd] !== SPACE) targetEnd++;
@@ -161,7 +163,7 @@ export class HeadParser {
     if (!wellFormed) return this.#malformed("The request line is not METHOD TARGET VERSION.");
     if (!this.#version(bytes, targetEnd + 1, end)) return;
     if (targetEnd - target > this.#limits.targetBytesMax) return void this.#tooLong();
-    if (!isTarget(bytes, target, targetEnd)) {
+    if (!hasOnlyRequestTargetChars(bytes, target, targetEnd)) {
       this.#fail("badTarget", "A target is visible ASCII without #; encode other bytes as %XX.");
       return;
     }
@@ -204,11 +206,11 @@ export class HeadParser {
     const host = target + scheme.length;
     let path = host;
     while (path < end && bytes[path] !== SLASH) path++;
-    return path > host && isHost(bytes, host, path) ? path : -1;
+    return path > host && hasOnlyHostChars(bytes, host, path) ? path : -1;
   }
 
   #field(bytes: Uint8Array, start: number, line: number, end: number): void {
-    const nameEnd = tokenEnd(bytes, line, end);
+    const nameEnd = findHttpTokenEnd(bytes, line, end);
     if (nameEnd === line || bytes[nameEnd] !== COLON) {
       return this.#malformed("A header line is not a name, a colon and a value.");
     }
@@ -261,7 +263,9 @@ export class HeadParser {
   #host(bytes: Uint8Array, from: number, to: number): void {
     this.#hostCount++;
     if (this.#hostCount > 1) return this.#malformed("There is more than one Host.");
-    if (!isHost(bytes, from, to)) return this.#malformed("Host is not a host and a port.");
+    if (!hasOnlyHostChars(bytes, from, to)) {
+      return this.#malformed("Host is not a host and a port.");
+    }
     if (this.#limits.hosts?.accepts(bytes, from, to) === false) {
       const named = latin1Text(bytes, from, Math.min(to, from + HOST_SHOWN_BYTES_MAX));
       this.#fail("hostUnknown", `The request asks for "${named}".`);
@@ -307,7 +311,7 @@ export class HeadParser {
       this.#malformed("HTTP/1.1 asks for a Host.");
     }
     if (this.error !== null) return "error";
-    if (chunked) this.bodyLength = CHUNKED;
+    if (chunked) this.bodyLength = UNKNOWN_BODY_LENGTH;
     if (this.minorVersion === 0) this.expectsContinue = false;
     this.keepAlive = !this.#closeAsked && (this.minorVersion === 1 || this.#keepAliveAsked);
     this.length = this.#line;

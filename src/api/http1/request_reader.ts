@@ -19,10 +19,10 @@ import { startsWith } from "../http/ascii.ts";
 import { type HttpError, refusal } from "../http/errors.ts";
 import { BodyBuffer } from "../http/body_buffer.ts";
 import { BodyDecoder } from "./body_decoder.ts";
-import type { BodyMemory } from "../http/body_memory.ts";
+import type { BodyMemoryBudget } from "../http/body_memory.ts";
 import { HeadParser } from "./head_parser.ts";
 import { bodyBytesMaxAt, type RequestLimits } from "../http/limits.ts";
-import { CHUNKED, type Request } from "../http/request.ts";
+import { type Request, UNKNOWN_BODY_LENGTH } from "../http/request.ts";
 
 /**
  * The initial size of each connection's buffer. It fits most requests, and grows for longer heads.
@@ -58,7 +58,7 @@ export class RequestReader implements Request {
 
   constructor(
     limits: RequestLimits,
-    memory: BodyMemory,
+    memory: BodyMemoryBudget,
     { certified, fingerprint, alpn }: Pick<Connection, "certified" | "fingerprint" | "alpn"> = {},
   ) {
     this.certified = certified;
@@ -158,7 +158,7 @@ export class RequestReader implements Request {
   acceptBody(): void {
     assert(this.#state === "decide", "a head that announces a body");
     const { bodyLength } = this.#head;
-    this.#inPlace = bodyLength !== CHUNKED && bodyLength <= this.#end - this.#at;
+    this.#inPlace = bodyLength !== UNKNOWN_BODY_LENGTH && bodyLength <= this.#end - this.#at;
     this.#state = "body";
     if (this.#inPlace) return;
     this.#decoder.start(bodyLength);

@@ -72,7 +72,7 @@ const BUFFER_BYTES = 1024;
 const BUFFER_BYTES_KEPT = 64 * 1024;
 
 /** Whether a response with this status can be written. */
-export function isKnownStatus(status: number): boolean {
+export function hasReasonPhrase(status: number): boolean {
   return PREFIXES.has(status);
 }
 

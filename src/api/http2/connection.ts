@@ -16,7 +16,7 @@ import { isFromGoClient } from "../http/go_client.ts";
 import type { Response } from "../http/response.ts";
 import { type Frame, FrameReader } from "./frame_reader.ts";
 import {
-  bigU32At,
+  bigEndianU32At,
   Code,
   ConnectionError,
   Flag,
@@ -31,9 +31,9 @@ import { HpackDecoder } from "./hpack.ts";
 import type { Field } from "./hpack_tables.ts";
 import { Http2Request } from "./request.ts";
 import { Sender } from "./sender.ts";
-import { GO_RETRY_RESPONSE, Stream, type StreamOwner } from "./stream.ts";
+import { ETCD_GO_CLIENT_RETRY_RESPONSE, Stream, type StreamConnectionContext } from "./stream.ts";
 import { ConcurrencyLimit } from "./concurrency_limit.ts";
-import { Uploads } from "./uploads.ts";
+import { UploadScheduler } from "./uploads.ts";
 
 /** The connection's flow-control window. It can be large, as body memory is limited separately. */
 const RECEIVE_WINDOW = 16 * 1024 * 1024;
@@ -45,18 +45,18 @@ const FRAME_WORK_BYTES = 256;
 /** The payload of keep-alive pings, to tell their answers from that of the shutdown ping. */
 const PROBE = new Uint8Array(8).fill(1);
 
-export type Http2Start = {
+export type Http2Handover = {
   /** The first bytes of the connection, which the HTTP/1.1 parser has read already. */
   readonly first: Uint8Array;
   /** The response to all requests, if the connection is refused. */
   readonly refused: Response | null;
 };
 
-export class Http2Connection implements StreamOwner {
+export class Http2Connection implements StreamConnectionContext {
   readonly context: ServerContext;
   readonly sender: Sender;
   readonly handlers: ConcurrencyLimit<Stream>;
-  readonly uploads: Uploads;
+  readonly uploads: UploadScheduler;
   initialWindow = WINDOW_DEFAULT;
   readonly #connection: Connection;
   readonly #refused: Response | null;
@@ -82,7 +82,7 @@ export class Http2Connection implements StreamOwner {
   #closeAt = Infinity;
   #pausing: Promise<void> | undefined;
 
-  constructor(connection: Connection, context: ServerContext, { first, refused }: Http2Start) {
+  constructor(connection: Connection, context: ServerContext, { first, refused }: Http2Handover) {
     const { clock, limits } = context;
     this.#connection = connection;
     this.context = context;
@@ -94,7 +94,7 @@ export class Http2Connection implements StreamOwner {
       limits.pipelinedRequestsMax,
       (stream) => void stream.handle(),
     );
-    this.uploads = new Uploads(context);
+    this.uploads = new UploadScheduler(context);
     this.#countedSince = this.#incompleteSince = this.#idleSince = clock.now();
     if (refused === null) return;
     this.#drainAt = clock.now() + limits.lingerTimeoutMs / 2;
@@ -270,7 +270,7 @@ export class Http2Connection implements StreamOwner {
     const request = new Http2Request(fields.value, requests, this.#connection);
     if (this.#phase === "finishing" || !this.#hasPlace()) {
       this.#countControlFrame();
-      if (isFromGoClient(request)) return this.sender.head(id, GO_RETRY_RESPONSE, true);
+      if (isFromGoClient(request)) return this.sender.head(id, ETCD_GO_CLIENT_RETRY_RESPONSE, true);
       return void this.sender.frames.reset(id, Code.refusedStream);
     }
     const stream = new Stream(id, request, this);
@@ -323,7 +323,10 @@ export class Http2Connection implements StreamOwner {
   #takeSettings(payload: Uint8Array): void {
     const before = this.initialWindow;
     for (let at = 0; at < payload.length; at += 6) {
-      const [setting, value] = [bigU32At(payload, at) >>> 16, bigU32At(payload, at + 2)];
+      const [setting, value] = [
+        bigEndianU32At(payload, at) >>> 16,
+        bigEndianU32At(payload, at + 2),
+      ];
       if (!isValidSetting(setting, value)) {
         throw new ConnectionError(Code.protocol, `setting ${setting} cannot be ${value}`);
       }
@@ -338,7 +341,7 @@ export class Http2Connection implements StreamOwner {
   }
 
   #takeWindowUpdate(frame: Frame): void {
-    const more = bigU32At(frame.payload, 0) & WINDOW_MAX;
+    const more = bigEndianU32At(frame.payload, 0) & WINDOW_MAX;
     if (more === 0) throw new ConnectionError(Code.protocol, "a window grows by 0");
     if (frame.stream === 0) {
       this.sender.window = checkedWindow(this.sender.window + more);

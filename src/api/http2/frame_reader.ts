@@ -8,7 +8,7 @@
 
 import { concat, lengthOf, limits } from "../../base/mod.ts";
 import {
-  bigU32At,
+  bigEndianU32At,
   Code,
   ConnectionError,
   Flag,
@@ -87,9 +87,9 @@ export class FrameReader {
     const [buffer, at] = [this.#buffer, this.#at];
     let start = at + FRAME_HEAD_BYTES;
     if (start > this.#end) return null;
-    const length = bigU32At(buffer, at) >>> 8;
+    const length = bigEndianU32At(buffer, at) >>> 8;
     const [type, flags] = [buffer[at + 3] as number, buffer[at + 4] as number];
-    const stream = bigU32At(buffer, at + 5) & STREAM_ID_MAX;
+    const stream = bigEndianU32At(buffer, at + 5) & STREAM_ID_MAX;
     if (length > FRAME_PAYLOAD_BYTES_MAX || !fitsLength({ type, flags }, length)) {
       throw new ConnectionError(Code.frameSize, `a frame of type ${type} has ${length} bytes`);
     }

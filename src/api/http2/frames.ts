@@ -148,6 +148,6 @@ export class FrameWriter {
   }
 }
 
-export function bigU32At(bytes: Uint8Array, at: number): number {
+export function bigEndianU32At(bytes: Uint8Array, at: number): number {
   return (bytes[at]! << 24 | bytes[at + 1]! << 16 | bytes[at + 2]! << 8 | bytes[at + 3]!) >>> 0;
 }

@@ -7,12 +7,12 @@
 
 import { ByteReader, DecodeError, err, latin1Text, ok, type Result } from "../../base/mod.ts";
 import type { FrameWriter } from "./frames.ts";
-import { CODE_BITS, type Field, STATIC_FIELDS } from "./hpack_tables.ts";
+import { type Field, HUFFMAN_CODE_LENGTHS, STATIC_FIELDS } from "./hpack_tables.ts";
 
 const INDEXED = 0x80;
 const WITH_INDEXING = 0x40;
 /** The first byte of a dynamic table size update. On its own, it sets the table size to 0. */
-export const SIZE_UPDATE = 0x20;
+export const TABLE_SIZE_UPDATE = 0x20;
 const HUFFMAN = 0x80;
 const TABLE_BYTES_MAX = 4_096;
 const FIELD_EXTRA_BYTES = 32;
@@ -66,7 +66,7 @@ export class HpackDecoder {
       fields.push(field);
       this.#table.push(field);
       this.#tableBytes += sizeOf(field);
-    } else if (first >= SIZE_UPDATE) {
+    } else if (first >= TABLE_SIZE_UPDATE) {
       this.#tableBytesMax = readInteger(reader, first, 0x1f);
       if (this.#tableBytesMax > TABLE_BYTES_MAX) throw new DecodeError("the table is too large");
       if (fields.length > 0) throw new DecodeError("a table size after a field");
@@ -113,10 +113,12 @@ function readText(reader: ByteReader): string {
 
 const END_MARK = 256;
 /** The Huffman symbols, sorted by their codes. */
-const SYMBOLS = [...CODE_BITS.keys()].sort((a, b) => CODE_BITS[a]! - CODE_BITS[b]!);
+const SYMBOLS = [...HUFFMAN_CODE_LENGTHS.keys()].sort((a, b) =>
+  HUFFMAN_CODE_LENGTHS[a]! - HUFFMAN_CODE_LENGTHS[b]!
+);
 /** The number of Huffman codes of each bit length. */
 const CODE_COUNTS = new Uint8Array(31);
-for (const bits of CODE_BITS) CODE_COUNTS[bits]!++;
+for (const bits of HUFFMAN_CODE_LENGTHS) CODE_COUNTS[bits]!++;
 const SHORT_TEXT = new Uint8Array(1024);
 
 function decodeHuffman(bytes: Uint8Array): string {

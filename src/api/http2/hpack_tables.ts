@@ -72,7 +72,7 @@ export const STATIC_FIELDS: readonly Field[] = [
  * The code is canonical, so the codes follow from their lengths.
  */
 // deno-fmt-ignore
-export const CODE_BITS: readonly number[] = [
+export const HUFFMAN_CODE_LENGTHS: readonly number[] = [
   13, 23, 28, 28, 28, 28, 28, 28, 28, 24, 30, 28, 28, 30, 28, 28,
   28, 28, 28, 28, 28, 28, 30, 28, 28, 28, 28, 28, 28, 28, 28, 28,
    6, 10, 10, 12, 13,  6,  8, 11, 10, 10,  8, 11,  8,  6,  6,  6,

@@ -4,9 +4,9 @@
  */
 
 import { BodyBuffer } from "../http/body_buffer.ts";
-import type { BodyMemory } from "../http/body_memory.ts";
+import type { BodyMemoryBudget } from "../http/body_memory.ts";
 import type { HttpError } from "../http/errors.ts";
-import { CHUNKED, type RequestStream } from "../http/request.ts";
+import { type RequestStream, UNKNOWN_BODY_LENGTH } from "../http/request.ts";
 import { WINDOW_DEFAULT } from "./frames.ts";
 
 export class DuplexInput implements RequestStream {
@@ -17,9 +17,9 @@ export class DuplexInput implements RequestStream {
   #hasEnded = false;
   #wake: (() => void) | null = null;
 
-  constructor(memory: BodyMemory, onTaken: () => void) {
+  constructor(memory: BodyMemoryBudget, onTaken: () => void) {
     this.#buffer = new BodyBuffer(memory);
-    this.#buffer.start(CHUNKED, WINDOW_DEFAULT);
+    this.#buffer.start(UNKNOWN_BODY_LENGTH, WINDOW_DEFAULT);
     this.#onTaken = onTaken;
   }
 

@@ -4,11 +4,11 @@
  */
 
 import { type Connection, EMPTY, latin1Bytes } from "../../base/mod.ts";
-import { isHost, isTarget } from "../http/ascii.ts";
+import { hasOnlyHostChars, hasOnlyRequestTargetChars } from "../http/ascii.ts";
 import { type HttpError, refusal } from "../http/errors.ts";
 import { joinValues, type Request, type RequestStream } from "../http/request.ts";
 import { bodyBytesMaxAt, type RequestLimits } from "../http/limits.ts";
-import { quote } from "../http/target.ts";
+import { quoteForErrorMessage } from "../http/target.ts";
 import type { Field } from "./hpack_tables.ts";
 
 const PSEUDO_HEADERS = [":method", ":scheme", ":path", ":authority"];
@@ -84,7 +84,7 @@ export class Http2Request implements Request {
     const target = latin1Bytes(path);
     const isPath = path.startsWith("/") || (path === "*" && method === "OPTIONS");
     if (!isPath) return malformed(":path must begin with a slash.");
-    if (!isTarget(target, 0, target.length)) {
+    if (!hasOnlyRequestTargetChars(target, 0, target.length)) {
       return refusal(
         "badTarget",
         "A target is a path in visible ASCII without #; encode other bytes as %XX.",
@@ -104,9 +104,11 @@ export class Http2Request implements Request {
       this.header("content-type")?.startsWith("application/grpc") === true;
     if (!name || isGrpc) return null;
     const host = latin1Bytes(name);
-    if (!isHost(host, 0, host.length)) return malformed(":authority is not a host and a port.");
+    if (!hasOnlyHostChars(host, 0, host.length)) {
+      return malformed(":authority is not a host and a port.");
+    }
     if (hosts?.accepts(host, 0, host.length) !== false) return null;
-    return refusal("hostUnknown", `The request asks for ${quote(name)}.`);
+    return refusal("hostUnknown", `The request asks for ${quoteForErrorMessage(name)}.`);
   }
 
   #readLength(): HttpError | null {
@@ -153,7 +155,7 @@ function checkFields(
       pseudoSeen |= 1 << pseudo;
     }
     if ((pseudo < 0 && !isAllowed(name, value)) || WRONG_IN_VALUE.test(value)) {
-      return malformed(`The header ${quote(name)} is not valid in HTTP/2.`);
+      return malformed(`The header ${quoteForErrorMessage(name)} is not valid in HTTP/2.`);
     }
   }
   return null;

@@ -9,10 +9,10 @@ import { type Connection, EMPTY, NetworkError } from "../../base/mod.ts";
 import type { ServerContext } from "../http/context.ts";
 import { isCacheable, type Response } from "../http/response.ts";
 import { Flag, FRAME_PAYLOAD_BYTES_MAX, FrameType, FrameWriter, WINDOW_DEFAULT } from "./frames.ts";
-import { SIZE_UPDATE, writeField } from "./hpack.ts";
+import { TABLE_SIZE_UPDATE, writeField } from "./hpack.ts";
 
 /** A stream with bytes to send. */
-export interface DataSource {
+export interface SendingStream {
   readonly id: number;
   /** The stream's flow-control window. It can become negative if the client shrinks all windows. */
   sendWindow: number;
@@ -41,7 +41,7 @@ export class Sender {
   readonly #connection: Connection;
   readonly #context: ServerContext;
   readonly #onBroken: () => void;
-  readonly #waiting = new Set<DataSource>();
+  readonly #waiting = new Set<SendingStream>();
   #batch = new FrameWriter();
   #spare = new FrameWriter();
   #flushing: Promise<void> | null = null;
@@ -88,12 +88,12 @@ export class Sender {
   }
 
   /** Sends the unsent bytes of a stream. Call it again when the stream's window has grown. */
-  data(source: DataSource): void {
+  data(source: SendingStream): void {
     if (source.unsent.length > 0) this.#waiting.add(source);
     this.resume();
   }
 
-  cancel(source: DataSource): void {
+  cancel(source: SendingStream): void {
     this.#waiting.delete(source);
   }
 
@@ -108,7 +108,7 @@ export class Sender {
     }
   }
 
-  #sendFrame(source: DataSource): void {
+  #sendFrame(source: SendingStream): void {
     const { id: stream, unsent, sendWindow } = source;
     const count = Math.min(unsent.length, sendWindow, this.window, FRAME_PAYLOAD_BYTES_MAX);
     const isAll = count === unsent.length;
@@ -129,7 +129,7 @@ export class Sender {
   #beginBlock(stream: number, isLast: boolean): FrameWriter {
     const flags = Flag.endHeaders | (isLast ? Flag.endStream : 0);
     const frames = this.frames.begin({ type: FrameType.headers, flags, stream });
-    if (this.owesTableSize) frames.u8(SIZE_UPDATE);
+    if (this.owesTableSize) frames.u8(TABLE_SIZE_UPDATE);
     this.owesTableSize = false;
     this.responseFrames++;
     return frames;

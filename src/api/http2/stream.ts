@@ -15,26 +15,26 @@ import { AssertionError, EMPTY, latin1Bytes, NetworkError } from "../../base/mod
 import { BodyBuffer } from "../http/body_buffer.ts";
 import type { ServerContext } from "../http/context.ts";
 import { type HttpError, refusal } from "../http/errors.ts";
-import { GO_RETRY_MESSAGE, isFromGoClient } from "../http/go_client.ts";
-import { CHUNKED } from "../http/request.ts";
+import { ETCD_GO_CLIENT_RETRY_MESSAGE, isFromGoClient } from "../http/go_client.ts";
+import { UNKNOWN_BODY_LENGTH } from "../http/request.ts";
 import { discardResponse, type Response, type ResponseStream } from "../http/response.ts";
-import { isKeyTarget } from "../http/target.ts";
+import { targetsKeyRoute } from "../http/target.ts";
 import type { Frame } from "./frame_reader.ts";
 import { Code, Flag, FrameType, WINDOW_DEFAULT } from "./frames.ts";
 import type { Field } from "./hpack_tables.ts";
 import { DuplexInput } from "./input.ts";
 import { checkTrailers, type Http2Request, malformed } from "./request.ts";
-import type { DataSource, Sender } from "./sender.ts";
+import type { Sender, SendingStream } from "./sender.ts";
 import type { ConcurrencyLimit } from "./concurrency_limit.ts";
-import type { Uploads } from "./uploads.ts";
+import type { UploadScheduler } from "./uploads.ts";
 
 /** What the streams of a connection share. */
-export interface StreamOwner {
+export interface StreamConnectionContext {
   readonly context: ServerContext;
   readonly sender: Sender;
   /** Limits how many streams of the connection run their handlers at a time. */
   readonly handlers: ConcurrencyLimit<Stream>;
-  readonly uploads: Uploads;
+  readonly uploads: UploadScheduler;
   readonly initialWindow: number;
   /** Yields to the event loop, so that other connections are served. */
   pause(): Promise<void>;
@@ -51,12 +51,12 @@ const ENDLESS_TRAILERS = malformed("A second header block must end the request."
  * The response that makes etcd's Go client retry a refused call on another node. It would not retry
  * a write after an HTTP 503, or after a second REFUSED_STREAM.
  */
-export const GO_RETRY_RESPONSE: Response = {
+export const ETCD_GO_CLIENT_RETRY_RESPONSE: Response = {
   status: 200,
   headers: {
     "content-type": "application/grpc",
     "grpc-status": "14",
-    "grpc-message": GO_RETRY_MESSAGE,
+    "grpc-message": ETCD_GO_CLIENT_RETRY_MESSAGE,
     "keva-effect": "none",
   },
   body: null,
@@ -71,14 +71,14 @@ const RESPONSE_LOST = {
   "keva-effect": "unknown",
 };
 
-export class Stream implements DataSource {
+export class Stream implements SendingStream {
   readonly id: number;
   sendWindow: number;
   unsent: Uint8Array = EMPTY;
   endsWithData = false;
   /** The bytes that this stream counts towards the server's limit on unsent responses. */
   countedBytes = 0;
-  readonly #owner: StreamOwner;
+  readonly #owner: StreamConnectionContext;
   readonly #request: Http2Request;
   #phase: "body" | "serving" | "responding" | "lingering" | "closed" = "body";
   #isRequestComplete = false;
@@ -97,7 +97,7 @@ export class Stream implements DataSource {
   #waitingSince = Infinity;
   #waitingBytes = 0;
 
-  constructor(id: number, request: Http2Request, owner: StreamOwner) {
+  constructor(id: number, request: Http2Request, owner: StreamConnectionContext) {
     this.id = id;
     this.#request = request;
     this.#owner = owner;
@@ -162,7 +162,10 @@ export class Stream implements DataSource {
       const { bodyBytesMax } = this.#request;
       this.#body = new BodyBuffer(memory);
       // The buffer is not sized by Content-Length, because many streams could claim long bodies.
-      this.#body.start(isLast ? Math.min(payload.length, bodyBytesMax) : CHUNKED, bodyBytesMax);
+      this.#body.start(
+        isLast ? Math.min(payload.length, bodyBytesMax) : UNKNOWN_BODY_LENGTH,
+        bodyBytesMax,
+      );
     }
     const error = this.#body.append(payload, 0, payload.length);
     if (error !== null) this.#refuse(error);
@@ -268,7 +271,7 @@ export class Stream implements DataSource {
   /** Refuses a stream whose handler has not started, in a way that lets the client retry. */
   turnAway(): void {
     if (!isFromGoClient(this.#request)) return this.reset(Code.refusedStream);
-    this.#owner.sender.head(this.id, GO_RETRY_RESPONSE, true);
+    this.#owner.sender.head(this.id, ETCD_GO_CLIENT_RETRY_RESPONSE, true);
     this.close();
   }
 
@@ -327,7 +330,9 @@ export class Stream implements DataSource {
   }
 
   #respond(response: Response): void {
-    if (response.status === 503 && isFromGoClient(this.#request)) response = GO_RETRY_RESPONSE;
+    if (response.status === 503 && isFromGoClient(this.#request)) {
+      response = ETCD_GO_CLIENT_RETRY_RESPONSE;
+    }
     const { body, longBody, stream, trailers } = response;
     if (this.#phase === "closed") return discardResponse(response);
     this.#phase = "responding";
@@ -350,7 +355,7 @@ export class Stream implements DataSource {
     this.#waitingSince = this.#owner.context.clock.now();
     this.#waitingBytes = this.unsent.length;
     // A stored value is sent from the store's own memory, so it does not count as unsent bytes.
-    if (isKeyTarget(this.#request.target)) return;
+    if (targetsKeyRoute(this.#request.target)) return;
     this.#countUnsent(this.#response?.longBody?.heldBytes ?? bytes.length);
   }
 

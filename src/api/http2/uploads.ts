@@ -7,7 +7,7 @@
  * so a stream without a window also blocks the bodies behind it.
  *
  * Invariant: no stream waits for bodies that have stalled. After a stall all streams get their
- * windows, and as with HTTP/1.1, a body that does not fit into `BodyMemory` is refused.
+ * windows, and as with HTTP/1.1, a body that does not fit into `BodyMemoryBudget` is refused.
  */
 
 import { limits } from "../../base/mod.ts";
@@ -20,7 +20,7 @@ type Upload = {
   allowLongBody(): void;
 };
 
-export class Uploads {
+export class UploadScheduler {
   readonly #active = new Set<Upload>();
   readonly #waiting = new Set<Upload>();
   readonly #budget: Http2Budget;

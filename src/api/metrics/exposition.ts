@@ -10,7 +10,7 @@ import type { Family } from "./family.ts";
 
 export type Exposition = { readonly contentType: string; readonly text: string };
 
-export async function exposition(families: readonly Family[]): Promise<Exposition> {
+export async function renderExposition(families: readonly Family[]): Promise<Exposition> {
   // Imported when it is needed, because it would slow down the start of every command.
   const { Registry } = await import("./registry.ts");
   const registry = new Registry();

@@ -1,6 +1,6 @@
 /** A metric family of Prometheus: a name, a description, and the current values. */
 
-import { type Distribution, totalCount } from "../../base/mod.ts";
+import { type HistogramSnapshot, totalCount } from "../../base/mod.ts";
 
 export type Labels = Readonly<Record<string, string>>;
 
@@ -23,7 +23,7 @@ export type Values = number | undefined | readonly Sample[];
 
 export type LabelledDistribution = {
   readonly labels: Labels;
-  readonly distribution: Distribution;
+  readonly distribution: HistogramSnapshot;
 };
 
 const NO_LABELS: Labels = {};
@@ -40,14 +40,14 @@ export function gauge(name: string, help: string, values: Values): Family {
 export function histogram(
   name: string,
   help: string,
-  values: Distribution | readonly LabelledDistribution[],
+  values: HistogramSnapshot | readonly LabelledDistribution[],
 ): Family {
   const all = "counts" in values ? [{ labels: NO_LABELS, distribution: values }] : values;
   return { name, help, type: "histogram", samples: all.flatMap(bucketSamples) };
 }
 
 /** Converts a distribution from milliseconds to seconds, the unit that Prometheus uses. */
-export function seconds({ bounds, counts, sum }: Distribution): Distribution {
+export function seconds({ bounds, counts, sum }: HistogramSnapshot): HistogramSnapshot {
   return { bounds: bounds.map((ms) => ms / 1000), counts, sum: sum / 1000 };
 }
 

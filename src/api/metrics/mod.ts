@@ -10,6 +10,6 @@
  * May import: base, service.
  */
 
-export { type Exposition, exposition } from "./exposition.ts";
+export { type Exposition, renderExposition } from "./exposition.ts";
 export { counter, type Family, gauge, histogram, type Sample, seconds } from "./family.ts";
 export { nodeFamilies } from "./node_families.ts";

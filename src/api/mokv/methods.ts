@@ -3,14 +3,14 @@
 import { EMPTY, err, fromUtf8, limits, ok, utf8 } from "../../base/mod.ts";
 import { refusal } from "../http/errors.ts";
 import type { Endpoint } from "../http/route.ts";
-import { streaming, unary } from "../grpc/method.ts";
+import { serverStreamingEndpoint, unaryEndpoint } from "../grpc/method.ts";
 
 const KEY = { key: [1, "string"] } as const;
 const PAIR = { ...KEY, value: [2, "bytes"] } as const;
 const DONE = { ok: [1, "bool"] } as const;
 const SERVER = { id: [1, "string"], clientAddress: [2, "string"], isLeader: [3, "bool"] } as const;
 
-const get = unary(
+const get = unaryEndpoint(
   { path: "/api.KV/Get", permission: "read", input: KEY, output: PAIR },
   async ({ key }, { service, caller, options }) => {
     const read = await service.read(caller, utf8(key), { ...options, consistency: "linearizable" });
@@ -21,7 +21,7 @@ const get = unary(
   },
 );
 
-const set = unary(
+const set = unaryEndpoint(
   { path: "/api.KV/Set", permission: "write", input: PAIR, output: DONE },
   async ({ key, value }, { service, caller, options }) => {
     const put = await service.put(caller, { key: utf8(key), value, contentType: "" }, options);
@@ -29,7 +29,7 @@ const set = unary(
   },
 );
 
-const remove = unary(
+const remove = unaryEndpoint(
   { path: "/api.KV/Delete", permission: "write", input: KEY, output: DONE },
   async ({ key }, { service, caller, options }) => {
     const deleted = await service.delete(caller, utf8(key), options);
@@ -38,7 +38,7 @@ const remove = unary(
 );
 
 /** Streams all items. The next page is read when the client has received the previous one. */
-const list = streaming(
+const list = serverStreamingEndpoint(
   { path: "/api.KV/List", permission: "read", input: {}, output: PAIR },
   (_input, { service, caller, options }) => {
     let after: Uint8Array | null | undefined;
@@ -62,7 +62,7 @@ const list = streaming(
   },
 );
 
-const getServers = unary(
+const getServers = unaryEndpoint(
   {
     path: "/api.KV/GetServers",
     permission: "own",

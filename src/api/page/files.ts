@@ -6,7 +6,7 @@ import { refusal } from "../http/errors.ts";
 import type { Request } from "../http/request.ts";
 import { problemResponse, type Response, textResponse } from "../http/response.ts";
 import type { Endpoint } from "../http/route.ts";
-import { KEY_PLACEHOLDER, quote } from "../http/target.ts";
+import { KEY_PLACEHOLDER, quoteForErrorMessage } from "../http/target.ts";
 import type { EmbeddedFile } from "./embedded.ts";
 
 export const PAGE_PATH = "/ui/";
@@ -62,7 +62,9 @@ export class PageFiles {
     const path = name === "" ? "index.html" : name;
     const file = Object.hasOwn(files, path) ? files[path] : undefined;
     if (file === undefined) {
-      return problemResponse(refusal("routeUnknown", `Nothing is at ${quote(PAGE_PATH + name)}.`));
+      return problemResponse(
+        refusal("routeUnknown", `Nothing is at ${quoteForErrorMessage(PAGE_PATH + name)}.`),
+      );
     }
     // The ETag is weak, because it covers both the compressed and the plain content.
     const common = { ...HEADERS, "ETag": `W/"${file.tag}"` };

@@ -17,18 +17,18 @@ import {
   utf8,
 } from "../../base/mod.ts";
 import {
+  compileFieldTable,
   type Decoded,
-  defaultsOf,
+  defaultFieldValues,
   type Encodable,
   type FieldInfo,
   type FieldTable,
   type FieldValues,
-  isPresent,
-  type LongList,
   RECURSIONS_MAX,
   type Schema,
-  tableOf,
-  tooMany,
+  shouldEncodeField,
+  type StreamedList,
+  tooManyErrorText,
 } from "./schema.ts";
 
 const VARINT = 0;
@@ -49,7 +49,7 @@ export function decodeMessage<S extends Schema>(
 ): Result<Decoded<S>, string> {
   try {
     const reader = new MessageReader(bytes, 0, bytes.length);
-    return ok(new MessageDecoder().fields(reader, tableOf(schema)) as Decoded<S>);
+    return ok(new MessageDecoder().fields(reader, compileFieldTable(schema)) as Decoded<S>);
   } catch (error) {
     if (error instanceof DecodeError) return err(error.message);
     throw error;
@@ -60,7 +60,11 @@ class MessageDecoder {
   #recursions = 0;
 
   /** Decodes fields into `values`. An inner message that occurs twice is merged into one. */
-  fields(reader: MessageReader, table: FieldTable, values = defaultsOf(table)): FieldValues {
+  fields(
+    reader: MessageReader,
+    table: FieldTable,
+    values = defaultFieldValues(table),
+  ): FieldValues {
     while (reader.next()) {
       const field = table.byNumber[reader.number];
       if (field === undefined) continue;
@@ -84,7 +88,7 @@ class MessageDecoder {
           list.push(this.#value(packed, field));
         }
       } else list.push(this.#value(reader, field));
-      if (list.length > countMax) throw new DecodeError(tooMany(countMax, name));
+      if (list.length > countMax) throw new DecodeError(tooManyErrorText(countMax, name));
     }
     return values;
   }
@@ -99,7 +103,7 @@ class MessageDecoder {
         return reader.value !== 0;
       case "message":
         if (field.isRecursive && ++this.#recursions > RECURSIONS_MAX) {
-          throw new DecodeError(tooMany(RECURSIONS_MAX, "nested messages"));
+          throw new DecodeError(tooManyErrorText(RECURSIONS_MAX, "nested messages"));
         }
         return this.fields(reader.inner(), field.table(), earlier as FieldValues | undefined);
     }
@@ -196,10 +200,10 @@ export class MessageReader {
 
 // --- Encoding ------------------------------------------------------------------------------------
 
-/** Encodes a message without `LongList` fields into pieces. Long byte fields are not copied. */
+/** Encodes a message without `StreamedList` fields into pieces. Long byte fields are not copied. */
 export function encodeMessage<S extends Schema>(schema: S, message: Encodable<S>): Uint8Array[] {
   const parts = new Parts();
-  parts.addFields(tableOf(schema), message as FieldValues);
+  parts.addFields(compileFieldTable(schema), message as FieldValues);
   const writer = new ByteWriter(undefined, UNCOPIED_BYTES_MIN);
   for (const part of parts.all as readonly (number | Uint8Array)[]) {
     if (typeof part === "number") {
@@ -212,7 +216,10 @@ export function encodeMessage<S extends Schema>(schema: S, message: Encodable<S>
 const ENCODED = Symbol("encoded");
 
 /** Attaches the encoded bytes to a message, so that many outer messages can reuse them. */
-export function preEncoded<S extends Schema>(schema: S, message: Encodable<S>): Encodable<S> {
+export function withCachedEncoding<S extends Schema>(
+  schema: S,
+  message: Encodable<S>,
+): Encodable<S> {
   const encoder = new MessageEncoder(schema, message);
   const bytes = pooledBytes(encoder.length);
   encoder.writeTo(bytes, 0);
@@ -220,17 +227,17 @@ export function preEncoded<S extends Schema>(schema: S, message: Encodable<S>): 
 }
 
 /** A part of an encoded message: a varint, raw bytes, or a list that is streamed later. */
-type Part = number | Uint8Array | { readonly field: FieldInfo; readonly list: LongList };
+type Part = number | Uint8Array | { readonly field: FieldInfo; readonly list: StreamedList };
 
 export class MessageEncoder<S extends Schema> {
-  /** The encoded length. With `LongList` fields, it is only correct after `measure`. */
+  /** The encoded length. With `StreamedList` fields, it is only correct after `measure`. */
   length: number;
   readonly #table: FieldTable;
   readonly #message: FieldValues;
   #parts = new Parts();
 
   constructor(schema: S, message: Encodable<S>) {
-    this.#table = tableOf(schema);
+    this.#table = compileFieldTable(schema);
     this.#message = message as FieldValues;
     this.length = this.#parts.addFields(this.#table, this.#message);
   }
@@ -239,7 +246,7 @@ export class MessageEncoder<S extends Schema> {
     return this.#parts.listBytes !== undefined;
   }
 
-  /** Writes the message, which must have no `LongList`, and returns the offset after it. */
+  /** Writes the message, which must have no `StreamedList`, and returns the offset after it. */
   writeTo(bytes: Uint8Array, start: number): number {
     let at = start;
     for (const part of this.#parts.all) {
@@ -252,11 +259,13 @@ export class MessageEncoder<S extends Schema> {
     return at;
   }
 
-  /** Reads each `LongList` once to find the total length, which gRPC sends first. May reject. */
+  /**
+   * Reads each `StreamedList` once to find the total length, which gRPC sends first. May reject.
+   */
   async measure(): Promise<void> {
     if (!this.hasLongLists) return;
     const measured = new Parts();
-    const listBytes = measured.listBytes = new Map<LongList, number>();
+    const listBytes = measured.listBytes = new Map<StreamedList, number>();
     for (const part of this.#parts.all) {
       if (typeof part === "number" || part instanceof Uint8Array) continue;
       let length = 0;
@@ -292,18 +301,19 @@ export class MessageEncoder<S extends Schema> {
 class Parts {
   readonly all: Part[] = [];
   /** The measured length of each long list. Undefined if the message has no long lists. */
-  listBytes: Map<LongList, number> | undefined;
+  listBytes: Map<StreamedList, number> | undefined;
 
   addFields({ fields }: FieldTable, values: FieldValues): number {
     let length = 0;
     for (const field of fields) {
       const value = values[field.name];
       if (value === undefined) continue;
-      if (field.countMax === 0) length += isPresent(field, value) ? this.#add(field, value) : 0;
-      else if (Array.isArray(value)) length += this.addEach(field, value);
+      if (field.countMax === 0) {
+        length += shouldEncodeField(field, value) ? this.#add(field, value) : 0;
+      } else if (Array.isArray(value)) length += this.addEach(field, value);
       else {
-        this.all.push({ field, list: value as LongList });
-        length += (this.listBytes ??= new Map()).get(value as LongList) ?? 0;
+        this.all.push({ field, list: value as StreamedList });
+        length += (this.listBytes ??= new Map()).get(value as StreamedList) ?? 0;
       }
     }
     return length;

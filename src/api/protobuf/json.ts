@@ -5,18 +5,18 @@
 
 import { DecodeError, err, ok, type Result, utf8 } from "../../base/mod.ts";
 import {
+  compileFieldTable,
   type Decoded,
-  defaultsOf,
+  defaultFieldValues,
   type Encodable,
   type FieldInfo,
   type FieldTable,
   type FieldValues,
-  isPresent,
-  type LongList,
   RECURSIONS_MAX,
   type Schema,
-  tableOf,
-  tooMany,
+  shouldEncodeField,
+  type StreamedList,
+  tooManyErrorText,
 } from "./schema.ts";
 
 const NUMBER = /^(-?(?:0|[1-9]\d{0,39}))(?:\.(\d{1,40}))?(?:[eE]([+-]?\d{1,2}))?$/;
@@ -27,7 +27,11 @@ const PIECE_LENGTH = 64 * 1024;
 /**
  * A reviver for `JSON.parse` that keeps a number as its source text unless it is a safe integer.
  */
-export function keepDigits(_name: string, value: unknown, context?: { source?: string }): unknown {
+export function exactNumberReviver(
+  _name: string,
+  value: unknown,
+  context?: { source?: string },
+): unknown {
   return typeof value === "number" && !Number.isSafeInteger(value) ? context?.source : value;
 }
 
@@ -40,7 +44,7 @@ export function messageFromJson<S extends Schema>(
   json: unknown,
 ): Result<Decoded<S>, string> {
   try {
-    return ok(fieldsFrom(tableOf(schema), json, { recursions: 0 }) as Decoded<S>);
+    return ok(fieldsFrom(compileFieldTable(schema), json, { recursions: 0 }) as Decoded<S>);
   } catch (error) {
     if (error instanceof DecodeError) return err(error.message);
     throw error;
@@ -53,7 +57,7 @@ function fieldsFrom(table: FieldTable, json: unknown, counter: Counter): FieldVa
   if (typeof json !== "object" || json === null || Array.isArray(json)) {
     throw new DecodeError("a message is not an object");
   }
-  const values = defaultsOf(table);
+  const values = defaultFieldValues(table);
   let oneof: string | undefined;
   for (const field of table.fields) {
     const { name, countMax } = field;
@@ -67,7 +71,7 @@ function fieldsFrom(table: FieldTable, json: unknown, counter: Counter): FieldVa
     }
     if (countMax === 0) values[name] = valueFrom(field, given, counter);
     else if (!Array.isArray(given)) throw new DecodeError(`the field ${name} is not a list`);
-    else if (given.length > countMax) throw new DecodeError(tooMany(countMax, name));
+    else if (given.length > countMax) throw new DecodeError(tooManyErrorText(countMax, name));
     else values[name] = given.map((one) => valueFrom(field, one, counter));
   }
   return values;
@@ -77,7 +81,7 @@ function valueFrom(field: FieldInfo, given: unknown, counter: Counter): unknown 
   const { name, type, names } = field;
   if (type === "message") {
     if (field.isRecursive && ++counter.recursions > RECURSIONS_MAX) {
-      throw new DecodeError(tooMany(RECURSIONS_MAX, "nested messages"));
+      throw new DecodeError(tooManyErrorText(RECURSIONS_MAX, "nested messages"));
     }
     return fieldsFrom(field.table(), given, counter);
   }
@@ -119,7 +123,7 @@ function camelCase(name: string): string {
 // --- Encoding ------------------------------------------------------------------------------------
 
 /** Yields the JSON of the messages in pieces, with `before` and `after` around each message. */
-export async function* jsonPieces<S extends Schema>(
+export async function* encodeJsonChunks<S extends Schema>(
   schema: S,
   messages: readonly Encodable<S>[],
   { before = "", after = "" } = {},
@@ -127,7 +131,7 @@ export async function* jsonPieces<S extends Schema>(
   let text = "";
   for (const message of messages) {
     const parts = new Texts(before);
-    parts.addFields(tableOf(schema), message as FieldValues);
+    parts.addFields(compileFieldTable(schema), message as FieldValues);
     for (const part of parts.end(after)) {
       for await (const more of typeof part === "string" ? [part] : part) {
         text += more;
@@ -157,12 +161,15 @@ class Texts {
     let separator = "{";
     for (const field of fields) {
       const value = values[field.name];
-      if (typeof value !== "function" && !isPresent(field, value)) continue;
+      if (typeof value !== "function" && !shouldEncodeField(field, value)) continue;
       this.#text += `${separator}"${field.name}":`;
       separator = ",";
       if (field.countMax === 0) this.#add(field, value);
       else {
-        this.#parts.push(this.#text, Texts.#list(field, value as readonly unknown[] | LongList));
+        this.#parts.push(
+          this.#text,
+          Texts.#list(field, value as readonly unknown[] | StreamedList),
+        );
         this.#text = "";
       }
     }
@@ -178,7 +185,7 @@ class Texts {
 
   static async *#list(
     field: FieldInfo,
-    list: readonly unknown[] | LongList,
+    list: readonly unknown[] | StreamedList,
   ): AsyncGenerator<string> {
     let texts = new Texts("[");
     let separator = "";

@@ -44,13 +44,13 @@ export type Encodable<S> = S extends keyof Scalars ? Scalars[S]
   : S extends Recursion ? unknown
   : {
     [Name in keyof S]?: S[Name] extends readonly [number, infer T, number]
-      ? readonly Encodable<T>[] | LongList<Encodable<T>>
+      ? readonly Encodable<T>[] | StreamedList<Encodable<T>>
       : S[Name] extends readonly [number, infer T, "oneof"?] ? Encodable<T> | undefined
       : never;
   };
 
 /** A repeated field whose values are produced in batches. Every call must yield the same values. */
-export type LongList<T = unknown> = () => AsyncIterable<readonly T[]>;
+export type StreamedList<T = unknown> = () => AsyncIterable<readonly T[]>;
 
 export type FieldValues = Record<string, unknown>;
 
@@ -73,7 +73,9 @@ export type FieldInfo = {
 export type FieldTable = {
   readonly fields: readonly FieldInfo[];
   readonly byNumber: readonly (FieldInfo | undefined)[];
-  /** The default of each field. `defaultsOf` adds new lists and inner messages to a copy. */
+  /**
+   * The default of each field. `defaultFieldValues` adds new lists and inner messages to a copy.
+   */
   readonly defaults: FieldValues;
   /** The fields that are lists or inner messages. */
   readonly containers: readonly FieldInfo[];
@@ -87,7 +89,7 @@ export const RECURSIONS_MAX = 128;
 const DEFAULTS: Scalars = { int: 0, bigint: 0n, bool: false, bytes: new Uint8Array(), string: "" };
 const tables = new WeakMap<Schema, FieldTable>();
 
-export function tableOf(schema: Schema): FieldTable {
+export function compileFieldTable(schema: Schema): FieldTable {
   const known = tables.get(schema);
   if (known !== undefined) return known;
   const fields = Object.entries(schema).map(([name, field]) => fieldInfoOf(name, field));
@@ -115,29 +117,29 @@ function fieldInfoOf(name: string, [number, type, countMax]: Field): FieldInfo {
     type: typeof type === "string" ? type : names ? "int" : "message",
     isVarint: names !== undefined || type === "int" || type === "bool" || type === "bigint",
     names,
-    table: () => table ??= tableOf(typeof type === "function" ? type() : type as Schema),
+    table: () => table ??= compileFieldTable(typeof type === "function" ? type() : type as Schema),
     isRecursive: typeof type === "function",
     countMax: typeof countMax === "number" ? countMax : 0,
     isOneof: countMax === "oneof",
   };
 }
 
-export function defaultsOf({ defaults, containers }: FieldTable): FieldValues {
+export function defaultFieldValues({ defaults, containers }: FieldTable): FieldValues {
   const values = { ...defaults };
   for (const { name, table, countMax } of containers) {
-    values[name] = countMax > 0 ? [] : defaultsOf(table());
+    values[name] = countMax > 0 ? [] : defaultFieldValues(table());
   }
   return values;
 }
 
 /** Whether a single field is encoded. proto3 omits 0 and empty values, except in a `oneof`. */
-export function isPresent({ isOneof }: FieldInfo, value: unknown): boolean {
+export function shouldEncodeField({ isOneof }: FieldInfo, value: unknown): boolean {
   return isOneof ? value !== undefined : !!value && (value as Uint8Array).length !== 0;
 }
 
 /** What a decoder reports when a message has more of something than is allowed. */
-export function tooMany(countMax: number, what: string): string {
-  return `${TOO_MANY_PREFIX} ${countMax} ${what}`;
+export function tooManyErrorText(countMax: number, what: string): string {
+  return `${TOO_MANY_ERROR_PREFIX} ${countMax} ${what}`;
 }
 
-export const TOO_MANY_PREFIX = "it has more than";
+export const TOO_MANY_ERROR_PREFIX = "it has more than";

@@ -14,13 +14,13 @@ import {
   type Log,
   type Random,
 } from "../../base/mod.ts";
-import type { Routing } from "../http/context.ts";
+import type { RequestRouter } from "../http/context.ts";
 import { HttpCounters } from "../http/counters.ts";
 import { type HttpError, refusal } from "../http/errors.ts";
 import { httpLimits } from "../http/limits.ts";
 import type { Request } from "../http/request.ts";
 import { jsonResponse, problemResponse, type Response } from "../http/response.ts";
-import { quote, splitTarget } from "../http/target.ts";
+import { quoteForErrorMessage, splitTarget } from "../http/target.ts";
 import { PAGE_PATH, PageFiles, redirectToPage } from "../page/files.ts";
 import { type ClientNetwork, serveConnections } from "../server/server.ts";
 import { Sessions } from "./sessions.ts";
@@ -71,7 +71,7 @@ export async function servePageProxy(options: PageProxyOptions): Promise<PagePro
   };
 }
 
-class ProxyRouter implements Routing {
+class ProxyRouter implements RequestRouter {
   readonly counter = { answered: () => {} };
   readonly #files = new PageFiles();
   readonly #sessions: Sessions;
@@ -102,7 +102,9 @@ class ProxyRouter implements Routing {
       }
     }
     if (!path.startsWith("/v1/")) {
-      return problemResponse(refusal("routeUnknown", `keva ui has nothing at ${quote(path)}.`));
+      return problemResponse(
+        refusal("routeUnknown", `keva ui has nothing at ${quoteForErrorMessage(path)}.`),
+      );
     }
     return this.#checkSession(request) ?? this.#upstream.forward(request, latin1Text(target));
   }

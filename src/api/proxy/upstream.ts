@@ -15,7 +15,7 @@ import {
 import { refusal } from "../http/errors.ts";
 import type { Request } from "../http/request.ts";
 import { problemResponse, type Response, type ResponseStream } from "../http/response.ts";
-import { isKnownStatus } from "../http1/response_writer.ts";
+import { hasReasonPhrase } from "../http1/response_writer.ts";
 import type { InProcessFetch as Fetch } from "../server/in_process.ts";
 
 export type UpstreamOptions = {
@@ -126,7 +126,7 @@ export class Upstream {
     }).catch(() => null);
     stopProbes();
     // A status that no node ever sends comes from a proxy that could not reach the node.
-    if (answer === null || !isKnownStatus(answer.status)) {
+    if (answer === null || !hasReasonPhrase(answer.status)) {
       end();
       return null;
     }

@@ -2,14 +2,14 @@
 
 import * as z from "zod";
 import { limits } from "../../base/mod.ts";
-import { jsonRoute, smallBody } from "../http/define_route.ts";
-import { READ_ERRORS, RECORD_ERRORS, type Route } from "../http/route.ts";
-import { anyText, asOfHeader, flag, required } from "./parameters.ts";
+import { jsonRoute, schemaValidatedBody } from "../http/define_route.ts";
+import { ADMIN_CHANGE_ERRORS, READ_ERRORS, type Route } from "../http/route.ts";
+import { asOfHeader, flag, optionalTextParameter, required } from "./parameters.ts";
 
 const TTL_MS_MIN = 1000;
 const TTL_MS_DEFAULT = 365 * 86_400_000;
 
-const certificateBody = smallBody({
+const certificateBody = schemaValidatedBody({
   schema: z.lazy(() =>
     z.strictObject({
       name: z.string(),
@@ -41,7 +41,7 @@ const rotation = () =>
   });
 
 const AUTHORITY_ERRORS = ["authorityMissing", "authorityPending"] as const;
-const CHANGE_ERRORS = [...RECORD_ERRORS, ...AUTHORITY_ERRORS];
+const CHANGE_ERRORS = [...ADMIN_CHANGE_ERRORS, ...AUTHORITY_ERRORS];
 
 export const authorityRoutes: readonly Route[] = [
   jsonRoute({
@@ -126,7 +126,7 @@ export const authorityRoutes: readonly Route[] = [
     headers: asOfHeader,
     query: {
       name: required(
-        anyText("An id, or a name for all that have it.", "web"),
+        optionalTextParameter("An id, or a name for all that have it.", "web"),
         "the name or the id of the certificate",
       ),
     },

@@ -4,7 +4,7 @@ import * as z from "zod";
 import { MEMBER_ROLES } from "../../service/mod.ts";
 import type { NodeStatus } from "../../wire/mod.ts";
 import { jsonRoute } from "../http/define_route.ts";
-import { RECORD_ERRORS, type Route } from "../http/route.ts";
+import { ADMIN_CHANGE_ERRORS, type Route } from "../http/route.ts";
 
 const text = z.string();
 const count = z.int().min(0);
@@ -138,7 +138,7 @@ export const clusterRoutes: readonly Route[] = [
       description: "The level.",
       schema: () => z.strictObject({ level: count, pending: z.array(text) }),
     },
-    errors: [...RECORD_ERRORS, "upgradeIncomplete"],
+    errors: [...ADMIN_CHANGE_ERRORS, "upgradeIncomplete"],
     run: ({ service, caller }) => service.admin.finishUpgrade(caller),
   }),
   jsonRoute({
@@ -154,7 +154,7 @@ export const clusterRoutes: readonly Route[] = [
       description: "By how much it was changed.",
       schema: () => z.strictObject({ byMs: z.number() }),
     },
-    errors: [...RECORD_ERRORS, "upgradeIncomplete", "clockRefused"],
+    errors: [...ADMIN_CHANGE_ERRORS, "upgradeIncomplete", "clockRefused"],
     run: ({ service, caller }) => service.admin.syncClock(caller),
   }),
   jsonRoute({

@@ -3,12 +3,12 @@
 import * as z from "zod";
 import { jsonRoute } from "../http/define_route.ts";
 import type { Route } from "../http/route.ts";
-import { anyText, asOfHeader, required, timeout } from "./parameters.ts";
+import { asOfHeader, optionalTextParameter, required, timeout } from "./parameters.ts";
 
 const path = "/v1/cluster/drain";
 
 const node = required(
-  anyText("The name of the node that the request is sent to.", "n1"),
+  optionalTextParameter("The name of the node that the request is sent to.", "n1"),
   "the name of this node",
 );
 

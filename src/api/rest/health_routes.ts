@@ -1,7 +1,7 @@
 /** The routes for monitoring: metrics, and the health checks of load balancers. */
 
 import { utf8 } from "../../base/mod.ts";
-import { exposition, nodeFamilies } from "../metrics/mod.ts";
+import { nodeFamilies, renderExposition } from "../metrics/mod.ts";
 import { httpFamilies } from "../metrics/http_families.ts";
 import { problemResponse, textResponse } from "../http/response.ts";
 import { READ_ERRORS, type Route, success, TEXT_CONTENT } from "../http/route.ts";
@@ -18,7 +18,7 @@ export const healthRoutes: readonly Route[] = [
       const node = service.admin.metrics(caller);
       if (!node.ok) return problemResponse(node.error);
       const families = [...nodeFamilies(node.value), ...httpFamilies(counters)];
-      const { contentType, text } = await exposition(families);
+      const { contentType, text } = await renderExposition(families);
       return { status: 200, headers: { "Content-Type": contentType }, body: utf8(text) };
     },
     responses: success("The metrics.", { "text/plain": null }),

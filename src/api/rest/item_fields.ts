@@ -1,6 +1,6 @@
 /** The metadata of an item, such as its revision, in the responses of lists and watches. */
 
-import { leaseText } from "../../base/mod.ts";
+import { formatLeaseId } from "../../base/mod.ts";
 import type { Item } from "../../service/mod.ts";
 import { flag } from "./parameters.ts";
 
@@ -10,7 +10,7 @@ export const versions = flag(
 
 export function itemFields(item: Item): Record<string, unknown> {
   const { revision, contentType, expiresMs, lease } = item;
-  return { revision, contentType, expiresMs, lease: lease && leaseText(lease) };
+  return { revision, contentType, expiresMs, lease: lease && formatLeaseId(lease) };
 }
 
 export function versionFields(item: Item): { createdRevision: number; version: number } {

@@ -4,7 +4,7 @@
  */
 
 import * as z from "zod";
-import { err, leaseText, ok, type Result } from "../../base/mod.ts";
+import { err, formatLeaseId, ok, type Result } from "../../base/mod.ts";
 import type {
   Caller,
   Consistency,
@@ -25,17 +25,17 @@ import {
   expiresHeader,
   LEASE_ERRORS,
   leaseParameter,
-  lifetimeOf,
+  parseItemLifetime,
   ttl,
 } from "./lifetime.ts";
 import {
   base64url,
   choice,
   consistency,
+  parseTimeoutParameter,
   revision,
   REVISION_ERRORS,
   timeout,
-  timeoutOf,
 } from "./parameters.ts";
 import type { Request } from "../http/request.ts";
 import { problemResponse, REPLAYED_HEADER, type Response } from "../http/response.ts";
@@ -49,7 +49,7 @@ import {
   textParameter,
   WRITE_ERRORS,
 } from "../http/route.ts";
-import { KEY_PATH, type Parameters, type Target } from "../http/target.ts";
+import { KEY_ROUTE_PATH, type Parameters, type Target } from "../http/target.ts";
 
 const key = textParameter(
   "The rest of the path, percent-decoded to bytes; a slash need not be encoded.",
@@ -68,7 +68,7 @@ const missing = choice("The status where there is no item.", ["204", "404"]);
 const readParameters = { consistency, missing, revision, versions, timeout, key64 };
 
 const put = {
-  path: KEY_PATH,
+  path: KEY_ROUTE_PATH,
   summary: "Store an item under a key",
   description: "Stores the body under the key, with the content type of the request. The answer " +
     "comes when a majority of the nodes has it on disk.",
@@ -88,7 +88,7 @@ const put = {
 export const keyRoutes: readonly Route[] = [
   {
     method: "GET",
-    path: KEY_PATH,
+    path: KEY_ROUTE_PATH,
     id: "read",
     summary: "The item under a key",
     description: "The stored bytes with their content type; the ETag is the revision. Other " +
@@ -109,7 +109,7 @@ export const keyRoutes: readonly Route[] = [
   { method: "POST", id: "putByPost", ...put },
   {
     method: "DELETE",
-    path: KEY_PATH,
+    path: KEY_ROUTE_PATH,
     id: "delete",
     summary: "Remove the item under a key",
     description: "Removes the item; that there was none is no error.",
@@ -163,7 +163,7 @@ async function putKey(
 ): Promise<Response> {
   const options = writeOptions(request, parameters, service);
   if (!options.ok) return problemResponse(options.error);
-  const lifetime = lifetimeOf(request, parameters);
+  const lifetime = parseItemLifetime(request, parameters);
   if (!lifetime.ok) return problemResponse(lifetime.error);
   const contentType = request.header("content-type") ?? "";
   const { body: value, bodyRoomBytes: valueRoomBytes } = request;
@@ -221,7 +221,7 @@ function itemResponse(
     "Keva-Revision": String(revision),
     "Keva-Consistency": consistency,
     ...item.expiresMs !== undefined && { [EXPIRES_HEADER]: String(item.expiresMs) },
-    ...item.lease !== undefined && { "Keva-Lease": leaseText(item.lease) },
+    ...item.lease !== undefined && { "Keva-Lease": formatLeaseId(item.lease) },
     ...versions && versionHeaders(item),
   };
   if (ifNoneMatch !== null && matchesRevision(ifNoneMatch, revision, true)) {
@@ -257,7 +257,7 @@ function writeOptions(
 ): Result<WriteOptions, HttpError> {
   const refused = checkContentHeaders(request);
   if (refused !== null) return err(refused);
-  const timeout = timeoutOf(parameters, service);
+  const timeout = parseTimeoutParameter(parameters, service);
   if (!timeout.ok) return timeout;
   const conditions = writeConditions(request);
   if (!conditions.ok) return conditions;

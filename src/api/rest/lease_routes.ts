@@ -1,12 +1,12 @@
 /** Leases: grant, list, describe, renew, revoke. A put attaches its item to one with `?lease=`. */
 
 import * as z from "zod";
-import { err, latin1Text, leaseText, ok } from "../../base/mod.ts";
+import { err, formatLeaseId, latin1Text, ok } from "../../base/mod.ts";
 import { type Lease, REFUSALS } from "../../service/mod.ts";
 import type { Lease as LeaseJson } from "../../wire/mod.ts";
 import { defineRoute, jsonRoute, mapOk } from "../http/define_route.ts";
 import { idempotencyHeader } from "../http/idempotency.ts";
-import { jsonWithArray } from "../http/json_bytes.ts";
+import { encodeJsonWithLongArray } from "../http/json_bytes.ts";
 import { JSON_HEADERS, jsonResponse, REPLAYED_HEADER } from "../http/response.ts";
 import {
   IDEMPOTENCY_ERRORS,
@@ -16,7 +16,7 @@ import {
   success,
   WRITE_ERRORS,
 } from "../http/route.ts";
-import { leaseIdOf, leaseParameter, ttl } from "./lifetime.ts";
+import { leaseParameter, parseLeaseParameter, ttl } from "./lifetime.ts";
 import { flag, optional, required, timeout } from "./parameters.ts";
 
 const ALL = "/v1/leases";
@@ -27,7 +27,7 @@ const lease = { id: z.string(), ttlMs: count, expiresMs: count };
 const done = { done: z.literal("true"), revision: count };
 const key = {
   ...leaseParameter("The id of the lease"),
-  parse: (key: Uint8Array) => leaseIdOf(latin1Text(key), "The id"),
+  parse: (key: Uint8Array) => parseLeaseParameter(latin1Text(key), "The id"),
 };
 const ERRORS_OF_ONE = ["badTarget", "leaseMissing", "upgradeIncomplete"] as const;
 
@@ -45,7 +45,10 @@ export const leaseRoutes: readonly Route[] = [
         { ...ttl, description: "Its time to live in seconds." },
         "the time to live in seconds, as in ?ttl=30",
       ),
-      id: optional(leaseParameter("Its id, if the cluster is not to choose one"), leaseIdOf),
+      id: optional(
+        leaseParameter("Its id, if the cluster is not to choose one"),
+        parseLeaseParameter,
+      ),
       timeout,
     },
     headers: idempotencyHeader,
@@ -81,7 +84,7 @@ export const leaseRoutes: readonly Route[] = [
       if (!listed.ok) return listed;
       const { revision, leases } = listed.value;
       const all = leases.values().map(fieldsOf);
-      const body = await jsonWithArray(service, { revision }, ["leases", all]);
+      const body = await encodeJsonWithLongArray(service, { revision }, ["leases", all]);
       return ok({ status: 200, headers: JSON_HEADERS, body });
     },
   }),
@@ -116,7 +119,7 @@ export const leaseRoutes: readonly Route[] = [
       const fields = { revision, ...fieldsOf(lease), remainingMs: Math.floor(lease.remainingMs) };
       if (!withKeys) return ok(jsonResponse(fields));
       const items = lease.keys.map((key) => ({ key }));
-      const body = await jsonWithArray(service, fields, ["items", items]);
+      const body = await encodeJsonWithLongArray(service, fields, ["items", items]);
       return ok({ status: 200, headers: JSON_HEADERS, body });
     },
   }),
@@ -162,5 +165,5 @@ export const leaseRoutes: readonly Route[] = [
 ];
 
 function fieldsOf({ id, ttlMs, expiresMs }: Lease): LeaseJson {
-  return { id: leaseText(id), ttlMs, expiresMs };
+  return { id: formatLeaseId(id), ttlMs, expiresMs };
 }

@@ -3,13 +3,13 @@
  * or at the time in the header `Keva-Expires` (milliseconds since 1970, by the cluster's clock).
  */
 
-import { limits, ok, parseLeaseText, type Result } from "../../base/mod.ts";
+import { limits, ok, parseLeaseIdHex, type Result } from "../../base/mod.ts";
 import type { LeaseId, Lifetime } from "../../service/mod.ts";
 import type { HttpError } from "../http/errors.ts";
-import { invalidParameter, notAllowed, optional } from "./parameters.ts";
+import { disallowedValueError, invalidParameter, optional } from "./parameters.ts";
 import type { Request } from "../http/request.ts";
 import type { ParameterDoc, ParameterDocs } from "../http/route.ts";
-import { type Parameters, quote } from "../http/target.ts";
+import { type Parameters, quoteForErrorMessage } from "../http/target.ts";
 
 export const EXPIRES_HEADER = "Keva-Expires";
 
@@ -42,7 +42,7 @@ const SECONDS = /^[0-9]{1,9}(?:\.[0-9]{1,3})?$/;
 /** Milliseconds since 1970, with at most 15 digits so that the number is exact. */
 const TIME = /^[1-9][0-9]{0,14}$/;
 
-export function lifetimeOf(
+export function parseItemLifetime(
   request: Request,
   parameters: Parameters,
 ): Result<{ readonly lifetime?: Lifetime }, HttpError> {
@@ -53,7 +53,7 @@ export function lifetimeOf(
     if (ttl !== undefined || expires !== null) {
       return invalidParameter("lease excludes ttl and Keva-Expires.");
     }
-    const id = leaseIdOf(lease, "lease");
+    const id = parseLeaseParameter(lease, "lease");
     return id.ok ? ok({ lifetime: { lease: id.value } }) : id;
   }
   if (ttl !== undefined) {
@@ -63,16 +63,18 @@ export function lifetimeOf(
   }
   if (expires === null) return ok({});
   if (TIME.test(expires)) return ok({ lifetime: { atMs: Number(expires) } });
-  return invalidParameter(`Keva-Expires is ${quote(expires)}; it must be milliseconds since 1970.`);
+  return invalidParameter(
+    `Keva-Expires is ${quoteForErrorMessage(expires)}; it must be milliseconds since 1970.`,
+  );
 }
 
 function ttlMsOf(seconds: string): Result<number, HttpError> {
   const ttlMs = SECONDS.test(seconds) ? Math.round(Number(seconds) * 1000) : 0;
   if (ttlMs > 0 && ttlMs <= limits.ttlMsMax) return ok(ttlMs);
-  return notAllowed("ttl", seconds, `seconds from 0.001 to ${limits.ttlMsMax / 1000}`);
+  return disallowedValueError("ttl", seconds, `seconds from 0.001 to ${limits.ttlMsMax / 1000}`);
 }
 
-export function leaseIdOf(text: string, name: string): Result<LeaseId, HttpError> {
-  const id = parseLeaseText(text);
-  return id === null ? notAllowed(name, text, "1 to 16 hexadecimal digits") : ok(id);
+export function parseLeaseParameter(text: string, name: string): Result<LeaseId, HttpError> {
+  const id = parseLeaseIdHex(text);
+  return id === null ? disallowedValueError(name, text, "1 to 16 hexadecimal digits") : ok(id);
 }

@@ -20,9 +20,9 @@ import {
   base64url,
   bytes,
   consistency,
+  disallowedValueError,
   flag,
   invalidParameter,
-  notAllowed,
   optional,
   prefixParameters,
   revision,
@@ -68,7 +68,7 @@ const limit = optional(
   (text, name) =>
     LIMIT.test(text) && Number(text) <= limits.listItemsMax
       ? ok(Number(text))
-      : notAllowed(name, text, `1 to ${limits.listItemsMax}`),
+      : disallowedValueError(name, text, `1 to ${limits.listItemsMax}`),
 );
 
 export const listRoute: Route = defineRoute({

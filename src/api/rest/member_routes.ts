@@ -5,9 +5,14 @@ import { ok, type Secret, utf8 } from "../../base/mod.ts";
 import { type Caller, MEMBER_EVENTS, MEMBER_ROLES, type Service } from "../../service/mod.ts";
 import { jsonRoute, mapOk, type Parsed, type QueryParameter } from "../http/define_route.ts";
 import type { Request } from "../http/request.ts";
-import { EVENT_HEADERS, jsonText, problemResponse, type Response } from "../http/response.ts";
-import { RECORD_ERRORS, type Route, success, textParameter } from "../http/route.ts";
-import { anyText, asOfHeader, required, timeout } from "./parameters.ts";
+import {
+  EVENT_STREAM_HEADERS,
+  problemResponse,
+  type Response,
+  toAsciiJsonString,
+} from "../http/response.ts";
+import { ADMIN_CHANGE_ERRORS, type Route, success, textParameter } from "../http/route.ts";
+import { asOfHeader, optionalTextParameter, required, timeout } from "./parameters.ts";
 
 const text = z.string();
 
@@ -29,7 +34,10 @@ const list = () =>
 const invited = { name: text, invitation: text, expiresMs: z.number() };
 const removed = { name: text, isComplete: z.boolean(), voters: z.array(text) };
 
-const name = required(anyText("The name of the member.", "host4"), "the name of the member");
+const name = required(
+  optionalTextParameter("The name of the member.", "host4"),
+  "the name of the member",
+);
 
 // `count` and `to` are passed on unchecked: the service validates them and says what is allowed.
 const count: QueryParameter<number> = {
@@ -46,7 +54,7 @@ const to: QueryParameter<string> = {
   parse: (parameters) => ok(parameters.get("to") ?? ""),
 };
 
-const errors = [...RECORD_ERRORS, "upgradeIncomplete", "memberRefused"] as const;
+const errors = [...ADMIN_CHANGE_ERRORS, "upgradeIncomplete", "memberRefused"] as const;
 
 export const memberRoutes: readonly Route[] = [
   jsonRoute({
@@ -196,10 +204,15 @@ function watch({ method }: Request, service: Service, caller: Caller): Response 
       if (update === null) return null;
       // An empty SSE comment shows the client and proxies that the connection is alive.
       return utf8(
-        update === "unchanged" ? ":\n\n" : `event: members\ndata: ${jsonText(update)}\n\n`,
+        update === "unchanged" ? ":\n\n" : `event: members\ndata: ${toAsciiJsonString(update)}\n\n`,
       );
     },
     end: () => opened.value.end(),
   };
-  return { status: 200, headers: EVENT_HEADERS, body: null, ...method !== "HEAD" && { stream } };
+  return {
+    status: 200,
+    headers: EVENT_STREAM_HEADERS,
+    body: null,
+    ...method !== "HEAD" && { stream },
+  };
 }

@@ -5,7 +5,7 @@ import type { Consistency, RequestOptions, Service } from "../../service/mod.ts"
 import type { HeaderParameters, Parsed, QueryParameter } from "../http/define_route.ts";
 import { type HttpError, refusal } from "../http/errors.ts";
 import { type ParameterDoc, textParameter } from "../http/route.ts";
-import { type Parameters, quote } from "../http/target.ts";
+import { type Parameters, quoteForErrorMessage } from "../http/target.ts";
 
 const SECONDS = /^[0-9]{1,6}(?:\.[0-9]{1,3})?$/;
 /** A revision above 0, with at most 15 digits so that the number is exact. */
@@ -43,7 +43,10 @@ export function required<T>(
   };
 }
 
-export function anyText(description: string, example: string): QueryParameter<string | undefined> {
+export function optionalTextParameter(
+  description: string,
+  example: string,
+): QueryParameter<string | undefined> {
   return optional(textParameter(description, example), (text) => ok(text));
 }
 
@@ -59,7 +62,9 @@ export function choice<const T extends string>(
     parse(parameters, name) {
       const text = parameters.get(name) ?? values[0];
       const value = values.find((one) => one === text);
-      return value === undefined ? notAllowed(name, text, values.join(" or ")) : ok(value);
+      return value === undefined
+        ? disallowedValueError(name, text, values.join(" or "))
+        : ok(value);
     },
   };
 }
@@ -74,7 +79,7 @@ export function flag(description: string): QueryParameter<boolean> {
       const text = parameters.get(name) ?? "false";
       return text === "true" || text === "false"
         ? ok(text === "true")
-        : notAllowed(name, text, "true or false");
+        : disallowedValueError(name, text, "true or false");
     },
   };
 }
@@ -128,7 +133,7 @@ export const revision = optional(
     example: 1,
   },
   (text, name) =>
-    REVISION.test(text) ? ok(Number(text)) : notAllowed(name, text, "a revision above 0"),
+    REVISION.test(text) ? ok(Number(text)) : disallowedValueError(name, text, "a revision above 0"),
 );
 
 export const REVISION_ERRORS = ["revisionCompacted", "revisionFuture"] as const;
@@ -137,16 +142,23 @@ export const timeout: QueryParameter<RequestOptions> = {
   description: "How long the node may take, in seconds.",
   schema: { type: "number", minimum: 0.001, maximum: limits.requestTimeoutMsMax / 1000 },
   example: 2.5,
-  parse: (parameters, _name, service) => timeoutOf(parameters, service),
+  parse: (parameters, _name, service) => parseTimeoutParameter(parameters, service),
 };
 
 /** Parses `?timeout=`, which is in seconds and may have a fraction. */
-export function timeoutOf(parameters: Parameters, service: Service): Parsed<RequestOptions> {
+export function parseTimeoutParameter(
+  parameters: Parameters,
+  service: Service,
+): Parsed<RequestOptions> {
   const text = parameters.get("timeout");
   if (text === undefined) return ok({});
   const timeoutMs = SECONDS.test(text) ? Math.round(Number(text) * 1000) : 0;
   if (timeoutMs > 0 && timeoutMs <= service.requestTimeoutMsMax) return ok({ timeoutMs });
-  return notAllowed("timeout", text, `seconds from 0.001 to ${service.requestTimeoutMsMax / 1000}`);
+  return disallowedValueError(
+    "timeout",
+    text,
+    `seconds from 0.001 to ${service.requestTimeoutMsMax / 1000}`,
+  );
 }
 
 /**
@@ -165,8 +177,12 @@ export const asOfHeader: HeaderParameters = {
   },
 };
 
-export function notAllowed(name: string, value: string, allowed: string): Result<never, HttpError> {
-  return invalidParameter(`${name} is ${quote(value)}; allowed: ${allowed}.`);
+export function disallowedValueError(
+  name: string,
+  value: string,
+  allowed: string,
+): Result<never, HttpError> {
+  return invalidParameter(`${name} is ${quoteForErrorMessage(value)}; allowed: ${allowed}.`);
 }
 
 export function invalidParameter(detail: string): Result<never, HttpError> {

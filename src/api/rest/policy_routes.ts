@@ -3,9 +3,9 @@
 import * as z from "zod";
 import { utf8 } from "../../base/mod.ts";
 import type { PolicyQuestion } from "../../service/mod.ts";
-import { jsonRoute, smallBody } from "../http/define_route.ts";
-import { READ_ERRORS, RECORD_ERRORS, type Route, textParameter } from "../http/route.ts";
-import { anyText, asOfHeader, required } from "./parameters.ts";
+import { jsonRoute, schemaValidatedBody } from "../http/define_route.ts";
+import { ADMIN_CHANGE_ERRORS, READ_ERRORS, type Route, textParameter } from "../http/route.ts";
+import { asOfHeader, optionalTextParameter, required } from "./parameters.ts";
 
 /** The size limit of request bodies. It fits the longest rule, with every character escaped. */
 const BODY_BYTES_MAX = 16 * 1024;
@@ -60,7 +60,7 @@ export const policyRoutes: readonly Route[] = [
         read: (request) => ({ keepAdmin: request.header("keva-keep-admin") === "true" }),
       },
     },
-    body: smallBody({
+    body: schemaValidatedBody({
       schema: z.lazy(() => z.strictObject({ rule: z.string() })),
       example: { rule: "p, ci, app/, write" },
       form: 'as {"rule": "p, ci, app/, write"}',
@@ -68,7 +68,7 @@ export const policyRoutes: readonly Route[] = [
     }),
     answer: { description: "The rule is there.", schema: changeAnswer },
     errors: [
-      ...RECORD_ERRORS,
+      ...ADMIN_CHANGE_ERRORS,
       "bodyInvalid",
       "policyInvalid",
       "upgradeIncomplete",
@@ -89,12 +89,12 @@ export const policyRoutes: readonly Route[] = [
     headers: asOfHeader,
     query: {
       rule: required(
-        anyText("The rule as GET /v1/policy shows it.", "p, ci, app/, write"),
+        optionalTextParameter("The rule as GET /v1/policy shows it.", "p, ci, app/, write"),
         "the rule as GET /v1/policy shows it",
       ),
     },
     answer: { description: "The rule is gone.", schema: changeAnswer },
-    errors: [...RECORD_ERRORS, "policyMissing", "policyInvalid"],
+    errors: [...ADMIN_CHANGE_ERRORS, "policyMissing", "policyInvalid"],
     run: ({ service, caller, query, options }) =>
       service.auth.policies.remove(caller, query.rule, options),
   }),
@@ -105,7 +105,7 @@ export const policyRoutes: readonly Route[] = [
     summary: "Whether somebody may do something, and by which rule",
     description: "Whether somebody may do something, and which rule decides.",
     permission: "admin",
-    body: smallBody({
+    body: schemaValidatedBody({
       schema: questionSchema,
       example: { name: "ci", action: "write", key: "app/1" },
       form:

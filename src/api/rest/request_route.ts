@@ -4,7 +4,7 @@ import * as z from "zod";
 import { latin1Text, ok } from "../../base/mod.ts";
 import { jsonRoute } from "../http/define_route.ts";
 import { READ_ERRORS, type Route, textParameter } from "../http/route.ts";
-import { quote } from "../http/target.ts";
+import { quoteForErrorMessage } from "../http/target.ts";
 import { invalidParameter, optional } from "./parameters.ts";
 
 const count = z.int().min(0);
@@ -26,12 +26,12 @@ const sentMs = optional(
     example: 1_700_000_000_000,
   },
   (text) =>
-    MILLISECONDS.test(text)
-      ? ok(Number(text))
-      : invalidParameter(`sentMs is ${quote(text)}; it must be milliseconds since 1970.`),
+    MILLISECONDS.test(text) ? ok(Number(text)) : invalidParameter(
+      `sentMs is ${quoteForErrorMessage(text)}; it must be milliseconds since 1970.`,
+    ),
 );
 
-export const requestRoute: Route = jsonRoute({
+export const writeOutcomeRoute: Route = jsonRoute({
   method: "GET",
   path: "/v1/requests/{key}",
   id: "request",

@@ -2,13 +2,13 @@
 
 import * as z from "zod";
 import type { NewToken } from "../../service/mod.ts";
-import { jsonRoute, mapOk, smallBody } from "../http/define_route.ts";
-import { READ_ERRORS, RECORD_ERRORS, type Route, WRITE_ERRORS } from "../http/route.ts";
-import { anyText, asOfHeader, required } from "./parameters.ts";
+import { jsonRoute, mapOk, schemaValidatedBody } from "../http/define_route.ts";
+import { ADMIN_CHANGE_ERRORS, READ_ERRORS, type Route, WRITE_ERRORS } from "../http/route.ts";
+import { asOfHeader, optionalTextParameter, required } from "./parameters.ts";
 
 const named = () => ({ name: z.string(), roles: z.array(z.string()).default([]) });
 
-const tokenBody = smallBody({
+const tokenBody = schemaValidatedBody({
   schema: z.lazy(() =>
     z.strictObject({
       ...named(),
@@ -19,12 +19,12 @@ const tokenBody = smallBody({
   example: { name: "ci", roles: ["deploy"] },
   form: 'as {"name": "ci", "roles": ["deploy"]}; the roles may be left out',
 });
-const invitationBody = smallBody({
+const invitationBody = schemaValidatedBody({
   schema: z.lazy(() => z.strictObject({ ...named(), ttlMs: z.number().optional() })),
   example: { name: "ann", roles: ["ops"], ttlMs: 600_000 },
   form: 'as {"name": "ann", "roles": ["ops"], "ttlMs": 600000}; only the name is needed',
 });
-const loginBody = smallBody({
+const loginBody = schemaValidatedBody({
   schema: z.lazy(() =>
     z.strictObject({
       name: z.string(),
@@ -60,7 +60,7 @@ const newTokenAnswer = {
 };
 
 const CREATION_ERRORS = [
-  ...RECORD_ERRORS,
+  ...ADMIN_CHANGE_ERRORS,
   ...["bodyInvalid", "tokenInvalid", "tokenExists", "valueTooLarge"] as const,
 ];
 
@@ -106,7 +106,7 @@ export const tokenRoutes: readonly Route[] = [
     headers: asOfHeader,
     query: {
       name: required(
-        anyText("The name or the id of the token.", "ci"),
+        optionalTextParameter("The name or the id of the token.", "ci"),
         "the name or the id of the token",
       ),
     },
@@ -114,7 +114,7 @@ export const tokenRoutes: readonly Route[] = [
       description: "It counts no more.",
       schema: () => z.strictObject({ name: z.string(), ...change() }),
     },
-    errors: [...RECORD_ERRORS, "tokenMissing"],
+    errors: [...ADMIN_CHANGE_ERRORS, "tokenMissing"],
     run: ({ service, caller, query, options }) =>
       service.auth.tokens.revoke(caller, query.name, options),
   }),

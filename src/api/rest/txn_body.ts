@@ -10,7 +10,7 @@ import {
   fromBase64,
   limits,
   ok,
-  parseLeaseText,
+  parseLeaseIdHex,
   type Result,
   utf8,
 } from "../../base/mod.ts";
@@ -83,7 +83,7 @@ class InvalidField extends Error {}
 
 type Fields = Readonly<Record<string, unknown>>;
 
-export function transactRequest(json: unknown): Result<TransactRequest, HttpError> {
+export function parseTransactRequest(json: unknown): Result<TransactRequest, HttpError> {
   const tooMany = checkOperationCount(countOf(json));
   if (tooMany !== null) return err(tooMany);
   const parsed = transactionSchema.safeParse(json);
@@ -165,7 +165,7 @@ function lifetimeOf({ ttl, lease }: Extract<JsonStep, { op: "put" }>): { lifetim
     return ttl === undefined ? {} : { lifetime: { afterMs: Math.round(ttl * 1000) } };
   }
   if (ttl !== undefined) throw new InvalidField("ttl and lease exclude each other.");
-  const id = parseLeaseText(lease);
+  const id = parseLeaseIdHex(lease);
   if (id === null) throw new InvalidField("lease must be 1 to 16 hexadecimal digits.");
   return { lifetime: { lease: id } };
 }

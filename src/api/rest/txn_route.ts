@@ -9,7 +9,7 @@ import type { Service, StepResult, TransactAnswer } from "../../service/mod.ts";
 import { defineRoute } from "../http/define_route.ts";
 import { refusal } from "../http/errors.ts";
 import { idempotencyHeader } from "../http/idempotency.ts";
-import { jsonWithArray } from "../http/json_bytes.ts";
+import { encodeJsonWithLongArray } from "../http/json_bytes.ts";
 import { JSON_HEADERS, REPLAYED_HEADER, type Response } from "../http/response.ts";
 import {
   IDEMPOTENCY_ERRORS,
@@ -22,7 +22,7 @@ import {
 import { checkContentHeaders } from "./key_routes.ts";
 import { LEASE_ERRORS } from "./lifetime.ts";
 import { timeout } from "./parameters.ts";
-import { transactionSchema, transactRequest } from "./txn_body.ts";
+import { parseTransactRequest, transactionSchema } from "./txn_body.ts";
 
 const count = z.int().min(0);
 
@@ -72,7 +72,7 @@ export const transactRoute: Route = defineRoute({
       else: [{ op: "get", key: "lock" }, { op: "delete-range", prefix: "tmp/" }],
     },
     parse: (json) =>
-      json.ok ? transactRequest(json.value) : err(refusal("bodyInvalid", json.error)),
+      json.ok ? parseTransactRequest(json.value) : err(refusal("bodyInvalid", json.error)),
   },
   responses: success("One of the branches was done.", json(answer)),
   errors: [
@@ -93,7 +93,7 @@ async function transactionResponse(
 ): Promise<Response> {
   const branch = failedCheck === null ? { branch: "then" } : { branch: "else", failedCheck };
   const fields = { done: "true", revision, ...branch };
-  const body = await jsonWithArray(service, fields, ["results", results.map(fieldsOf)]);
+  const body = await encodeJsonWithLongArray(service, fields, ["results", results.map(fieldsOf)]);
   const headers = {
     ...JSON_HEADERS,
     "Keva-Revision": String(revision),

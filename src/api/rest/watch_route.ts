@@ -24,9 +24,9 @@ import { defineRoute, type Parsed } from "../http/define_route.ts";
 import { describeError } from "../http/errors.ts";
 import { JsonWriter } from "../http/json_bytes.ts";
 import type { Request } from "../http/request.ts";
-import { EVENT_HEADERS, type ResponseStream } from "../http/response.ts";
+import { EVENT_STREAM_HEADERS, type ResponseStream } from "../http/response.ts";
 import { READ_ERRORS, type Route, success, textParameter } from "../http/route.ts";
-import { quote } from "../http/target.ts";
+import { quoteForErrorMessage } from "../http/target.ts";
 import { itemFields } from "./item_fields.ts";
 import {
   consistency,
@@ -79,8 +79,8 @@ export const watchRoute: Route = defineRoute({
     const refused = await stream.begin();
     if (refused !== null && !(isRetryable(refused) && waits)) return err(refused);
     const headers = initial || after.value !== undefined || refused !== null
-      ? EVENT_HEADERS
-      : { ...EVENT_HEADERS, "Keva-Revision": String(stream.revision) };
+      ? EVENT_STREAM_HEADERS
+      : { ...EVENT_STREAM_HEADERS, "Keva-Revision": String(stream.revision) };
     return ok({ status: 200, headers, body: null, stream });
   },
 });
@@ -238,7 +238,9 @@ function idText({ revision, position }: Cursor): string {
 function startOf(from: string | undefined): Parsed<Cursor | undefined> {
   if (from === undefined) return ok(undefined);
   if (!REVISION.test(from)) {
-    return invalidParameter(`from is ${quote(from)}; it must be a revision above 0.`);
+    return invalidParameter(
+      `from is ${quoteForErrorMessage(from)}; it must be a revision above 0.`,
+    );
   }
   return ok({ revision: Number(from) - 1, position: Infinity });
 }

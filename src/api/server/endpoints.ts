@@ -6,7 +6,7 @@ import { etcdGateway, etcdMethods } from "../etcd/endpoints.ts";
 import { healthMethods } from "../grpc/health.ts";
 import { mokvMethods } from "../mokv/methods.ts";
 import { pageEndpoints } from "../page/files.ts";
-import type { SpecialPaths } from "../http/limits.ts";
+import type { PathsByEndpointFlag } from "../http/limits.ts";
 import type { Endpoint } from "../http/route.ts";
 import { routes } from "./routes.ts";
 
@@ -21,7 +21,7 @@ export const endpoints: readonly Endpoint[] = [
   ...healthMethods(methods),
 ];
 
-export const specialPaths: SpecialPaths = {
+export const pathsByEndpointFlag: PathsByEndpointFlag = {
   duplex: pathsWith("isDuplex"),
   wrappingValues: pathsWith("wrapsValues"),
   writingMethods: new Set(

@@ -8,7 +8,7 @@
 
 import { type Log, utf8 } from "../../base/mod.ts";
 import type { Service } from "../../service/mod.ts";
-import type { RequestDelay } from "../http/context.ts";
+import type { WaitForPolicyReload } from "../http/context.ts";
 import { HttpCounters } from "../http/counters.ts";
 import type { Response as Answer, ResponseStream } from "../http/response.ts";
 import { Router } from "../http/router.ts";
@@ -22,13 +22,13 @@ export type InProcessFetch = (
 type InProcessOptions = {
   readonly service: Service;
   readonly log: Log;
-  readonly hold?: RequestDelay;
+  readonly hold?: WaitForPolicyReload;
 };
 
 export class InProcessHttp {
   readonly #router: Router;
   readonly #streams = new Set<ResponseStream>();
-  readonly #hold: RequestDelay | undefined;
+  readonly #hold: WaitForPolicyReload | undefined;
   #closed = false;
 
   constructor({ service, log, hold }: InProcessOptions) {

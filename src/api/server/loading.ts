@@ -4,14 +4,14 @@
  */
 
 import { limits } from "../../base/mod.ts";
-import type { Routing } from "../http/context.ts";
+import type { RequestRouter } from "../http/context.ts";
 import { HttpCounters } from "../http/counters.ts";
 import { type HttpError, refusal } from "../http/errors.ts";
 import { httpLimits } from "../http/limits.ts";
 import type { Request } from "../http/request.ts";
 import { problemResponse, type Response, textResponse } from "../http/response.ts";
 import { KEY_PLACEHOLDER, splitTarget } from "../http/target.ts";
-import { endpoints, specialPaths } from "./endpoints.ts";
+import { endpoints, pathsByEndpointFlag } from "./endpoints.ts";
 import { type HttpOptions, type HttpServer, serveConnections } from "./server.ts";
 
 /** The error while loading. Its code `joining` makes clients of all versions try another node. */
@@ -22,11 +22,16 @@ export async function serveWhileLoading(
   options: Omit<HttpOptions, "service">,
 ): Promise<Pick<HttpServer, "drain">> {
   const counters = new HttpCounters();
-  const router: Routing = { counter: counters.other, checkHead: answer, handle: answer, problem };
+  const router: RequestRouter = {
+    counter: counters.other,
+    checkHead: answer,
+    handle: answer,
+    problem,
+  };
   const server = await serveConnections({
     ...options,
     limits: httpLimits(limits.valueBytesCeiling, options.limits ?? {}),
-    paths: specialPaths,
+    paths: pathsByEndpointFlag,
     router,
     counters,
   });

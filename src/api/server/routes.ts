@@ -17,7 +17,7 @@ import { Accept } from "../http/accept.ts";
 import type { Request } from "../http/request.ts";
 import { redirectToPage } from "../page/files.ts";
 import { policyRoutes } from "../rest/policy_routes.ts";
-import { requestRoute } from "../rest/request_route.ts";
+import { writeOutcomeRoute } from "../rest/request_route.ts";
 import { jsonResponse, type Response, textResponse } from "../http/response.ts";
 import { json, type Route, success, TEXT_CONTENT } from "../http/route.ts";
 import { tokenRoutes } from "../rest/token_routes.ts";
@@ -28,7 +28,7 @@ export const routes: readonly Route[] = [
   ...keyRoutes,
   listRoute,
   transactRoute,
-  requestRoute,
+  writeOutcomeRoute,
   watchRoute,
   ...leaseRoutes,
   backupRoute,

@@ -2,24 +2,24 @@
 
 import {
   type Address,
-  AddressLimit,
   type Clock,
   type Connection,
+  ConnectionLimiter,
   type Listener,
   type Log,
   sleep,
 } from "../../base/mod.ts";
 import type { Service } from "../../service/mod.ts";
-import { endpoints, specialPaths } from "./endpoints.ts";
+import { endpoints, pathsByEndpointFlag } from "./endpoints.ts";
 import { Http2Budget } from "../http/http2_budget.ts";
 import { type HttpError, refusal } from "../http/errors.ts";
-import { BodyMemory } from "../http/body_memory.ts";
+import { BodyMemoryBudget } from "../http/body_memory.ts";
 import { ServerConnection } from "../http1/connection.ts";
-import type { RequestDelay, Routing, ServerContext } from "../http/context.ts";
+import type { RequestRouter, ServerContext, WaitForPolicyReload } from "../http/context.ts";
 import { HttpCounters, type TlsCounters } from "../http/counters.ts";
-import { Hosts } from "../http/hosts.ts";
-import { type HttpLimits, httpLimits, type SpecialPaths } from "../http/limits.ts";
-import { problemResponse, withClose } from "../http/response.ts";
+import { HostAllowlist } from "../http/hosts.ts";
+import { type HttpLimits, httpLimits, type PathsByEndpointFlag } from "../http/limits.ts";
+import { problemResponse, withConnectionClose } from "../http/response.ts";
 import { DateHeader } from "../http/date_header.ts";
 import { Router } from "../http/router.ts";
 
@@ -43,7 +43,7 @@ export type HttpOptions = {
   readonly hosts: readonly string[];
   /** Whether responses have a Date header. RFC 9110 requires it from servers with a clock. */
   readonly dated?: boolean;
-  readonly hold?: RequestDelay;
+  readonly hold?: WaitForPolicyReload;
 };
 
 export type HttpServer = {
@@ -62,8 +62,8 @@ export type HttpServer = {
 
 type ConnectionOptions = Omit<HttpOptions, "service" | "limits"> & {
   readonly limits: HttpLimits;
-  readonly paths?: SpecialPaths;
-  readonly router: Routing;
+  readonly paths?: PathsByEndpointFlag;
+  readonly router: RequestRouter;
   readonly counters: HttpCounters;
 };
 
@@ -97,7 +97,7 @@ export async function serveHttp(options: HttpOptions): Promise<HttpServer> {
   const limits = httpLimits(service.valueBytesMax, options.limits ?? {});
   const counters = new HttpCounters();
   const router = new Router({ routes: endpoints, service, log, counters });
-  const paths = specialPaths;
+  const paths = pathsByEndpointFlag;
   const server = await serveConnections({ ...options, limits, paths, router, counters });
   const follow = () => server.setOutage(service.isOut);
   follow();
@@ -125,8 +125,8 @@ export async function serveConnections(options: ConnectionOptions): Promise<Conn
     date: dated ? new DateHeader(clock) : undefined,
     log,
     limits,
-    requests: { ...limits, hosts: new Hosts(hosts), paths },
-    memory: new BodyMemory(limits.bodyBytesInFlightMax),
+    requests: { ...limits, hosts: new HostAllowlist(hosts), paths },
+    memory: new BodyMemoryBudget(limits.bodyBytesInFlightMax),
     http2: new Http2Budget(limits.unsentBytesMax),
     router,
     hold,
@@ -196,7 +196,7 @@ async function waitForLateRequests(
 
 class Connections {
   readonly #context: ServerContext;
-  readonly #admission: AddressLimit;
+  readonly #admission: ConnectionLimiter;
   readonly #serving = new Set<ServerConnection>();
   /** Refused connections whose response has not been sent yet. */
   readonly #refused = new Set<ServerConnection>();
@@ -206,7 +206,7 @@ class Connections {
   constructor(context: ServerContext) {
     const { connectionsMax: max, connectionsPerAddressMax: perAddressMax } = context.limits;
     this.#context = context;
-    this.#admission = new AddressLimit({ max, perAddressMax });
+    this.#admission = new ConnectionLimiter({ max, perAddressMax });
   }
 
   get size(): number {
@@ -226,7 +226,7 @@ class Connections {
     counters.refused++;
     if (this.#refused.size >= limits.refusedConnectionsMax) return connection.close();
     const refused = new ServerConnection(connection, this.#context);
-    const ended = refused.dismiss(withClose(problemResponse(refusalOf(reason, limits))));
+    const ended = refused.dismiss(withConnectionClose(problemResponse(refusalOf(reason, limits))));
     this.#track(this.#refused, refused, ended);
   }
 

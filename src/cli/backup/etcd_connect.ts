@@ -8,7 +8,7 @@ import { CommandError, usageError } from "../error.ts";
 import { type TlsFlags, withTlsFiles } from "../connect/credentials.ts";
 import { warn } from "../io/messages.ts";
 
-export type EtcdOptions = TlsFlags & {
+export type EtcdConnectOptions = TlsFlags & {
   readonly endpoints?: string | undefined;
   readonly user?: string | undefined;
   readonly passwordFile?: string | undefined;
@@ -20,7 +20,10 @@ const PORT = 2379;
 const PASSWORD_BYTES_MAX = 4096;
 
 /** Returns a client that connects at its first request. Throws {@link CommandError}. */
-export async function connectEtcd(context: Context, options: EtcdOptions): Promise<EtcdClient> {
+export async function connectEtcd(
+  context: Context,
+  options: EtcdConnectOptions,
+): Promise<EtcdClient> {
   const timeoutMs = options.timeout * 1000;
   const dialTls = tlsDial(context, options);
   const given = options.endpoints ?? context.env["ETCDCTL_ENDPOINTS"] ?? "127.0.0.1";
@@ -52,7 +55,7 @@ function tlsDial(context: Context, options: TlsFlags): Network["dial"] | undefin
 
 async function givenUser(
   context: Context,
-  { user, passwordFile }: EtcdOptions,
+  { user, passwordFile }: EtcdConnectOptions,
 ): Promise<EtcdClientOptions["user"]> {
   if (user?.includes(":")) {
     throw usageError(

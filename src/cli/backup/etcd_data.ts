@@ -4,10 +4,10 @@
  */
 
 import type { EtcdClient, EtcdFailure, EtcdItem } from "../../api/mod.ts";
-import type { ForeignData, ForeignPart } from "../../backup/mod.ts";
+import type { ImportedDatabase, ImportedDataBatch } from "../../backup/mod.ts";
 import {
   type Clock,
-  leaseText,
+  formatLeaseId,
   limits,
   printedKey,
   PROBLEMS_MAX,
@@ -27,7 +27,7 @@ export type EtcdReaderOptions = {
 };
 
 /** etcd has compacted the revision that was being read. */
-export class CompactedError extends CommandError {}
+export class EtcdCompactedError extends CommandError {}
 
 const ALL_KEYS = { key: Uint8Array.of(0), range_end: Uint8Array.of(0) };
 /** etcd holds a whole page in memory, so pages begin small and adapt to the size of the values. */
@@ -84,7 +84,7 @@ export class EtcdReader {
   }
 
   /** Starts to read etcd's data at its current revision. */
-  async open(): Promise<ForeignData> {
+  async open(): Promise<ImportedDatabase> {
     const { etcd, clock } = this.#options;
     const { header, count } = await this.#answer(etcd.range({ ...ALL_KEYS, count_only: true }));
     const head = { revision: header.revision, timeMs: clock.wallTime(), size: count };
@@ -97,8 +97,8 @@ export class EtcdReader {
   }
 
   async *#parts(
-    { revision, timeMs, size }: Pick<ForeignData, "revision" | "timeMs" | "size">,
-  ): AsyncGenerator<ForeignPart, void, void> {
+    { revision, timeMs, size }: Pick<ImportedDatabase, "revision" | "timeMs" | "size">,
+  ): AsyncGenerator<ImportedDataBatch, void, void> {
     yield { leases: await this.#livingLeases(), items: [] };
     let count = 0;
     for await (const page of this.#pages(revision)) {
@@ -184,7 +184,7 @@ export class EtcdReader {
     const count = (this.#leases.get(lease) ?? 0) + 1;
     this.#leases.set(lease, count);
     if (count !== leaseItemsMax + 1) return;
-    const id = leaseText(lease);
+    const id = formatLeaseId(lease);
     this.#faults.add(`${shown(key)}: its lease ${id} has more than ${leaseItemsMax} keys`);
   }
 
@@ -202,7 +202,7 @@ export class EtcdReader {
 function valueOf<T>(answer: Result<T, EtcdFailure>): T {
   if (answer.ok) return answer.value;
   const { kind, reason } = answer.error;
-  throw new (kind === "compacted" ? CompactedError : CommandError)(ADVICE[kind](reason));
+  throw new (kind === "compacted" ? EtcdCompactedError : CommandError)(ADVICE[kind](reason));
 }
 
 function checkLeaseCount(count: number): void {

@@ -11,7 +11,7 @@ import {
   type LoadedBackup,
   openStore,
   pathInStore,
-  readBackupEnd,
+  readBackupTrailer,
   type RestorableBackup,
   saveBackup,
   splitLocation,
@@ -37,7 +37,7 @@ import { CommandError, describeError, orThrow, usageError } from "../error.ts";
 import { ProgressCounter } from "../io/counter.ts";
 import { openInput } from "../io/input.ts";
 import { IncompleteCleanupError, runInterruptibly } from "../io/interruption.ts";
-import { locationOf } from "../config/config_file.ts";
+import { nodeHostAndPorts } from "../config/config_file.ts";
 
 /** How long a command may work without yielding, and so how late it may notice a signal. */
 const TURN_MS = 200;
@@ -71,7 +71,7 @@ export async function openBackupStore(
   config?: BackupConfig,
 ): Promise<BackupStore> {
   const settings = location.kind === "path" ? {} : config?.store ??
-    (await import("../connect/configured_nodes.ts")).configuredBackupStore(context);
+    (await import("../connect/configured_nodes.ts")).configuredS3Settings(context);
   return openStore(location, {
     ports: context.ports,
     settings,
@@ -80,7 +80,7 @@ export async function openBackupStore(
   });
 }
 
-export type BackupArgument = {
+export type BackupReadOptions = {
   /** The backup as the user named it: a path, an S3 URL, or "-" for standard input. */
   readonly argument: string;
   readonly config?: BackupConfig | undefined;
@@ -96,7 +96,7 @@ export function backupDisplayName(argument: string): string {
 
 async function open(
   context: Context,
-  { argument, config, signal }: BackupArgument,
+  { argument, config, signal }: BackupReadOptions,
 ): Promise<Source> {
   if (argument === "-") {
     return { path: backupDisplayName(argument), chunks: piped(context, signal) };
@@ -119,7 +119,7 @@ function piped(context: Context, signal = new AbortController().signal): StoredF
 /** Loads a backup into memory. Throws a {@link CommandError} if it cannot be restored. */
 export async function loadBackupFrom(
   context: Context,
-  stored: BackupArgument,
+  stored: BackupReadOptions,
 ): Promise<LoadedBackup> {
   const source = unpackBackup(await open(context, stored), context.gunzip);
   return valueOf(
@@ -130,11 +130,11 @@ export async function loadBackupFrom(
 /** Opens a backup to restore into `directory`. Throws a {@link CommandError} if it is unusable. */
 async function openRestorable(
   context: Context,
-  stored: BackupArgument & { readonly directory: string },
+  stored: BackupReadOptions & { readonly directory: string },
 ): Promise<RestorableBackup> {
   const { ports, gunzip } = context;
   const { path, chunks } = await open(context, stored);
-  const { digest, mayBePipe } = valueOf(await readBackupEnd(chunks, ports.hash));
+  const { digest, mayBePipe } = valueOf(await readBackupTrailer(chunks, ports.hash));
   if (digest !== undefined) return { path, chunks, digest };
   // A restore needs the data's digest in advance. The backup's trailer did not provide it, so a
   // first pass over the data computes it, or finds where the file is damaged.
@@ -201,7 +201,10 @@ export function restoreConfiguredNode(
       ...request,
       self: config.self.identity,
       clusterName: config.cluster.name,
-      members: config.nodes.map((node) => ({ id: node.identity, location: locationOf(node) })),
+      members: config.nodes.map((node) => ({
+        id: node.identity,
+        location: nodeHostAndPorts(node),
+      })),
       directory,
       signal,
     });
@@ -209,7 +212,7 @@ export function restoreConfiguredNode(
 }
 
 /** Encodes a store that is in memory as a backup, so that it can be saved or restored. */
-export function stateAsBackup(
+export function encodeStateAsBackup(
   { ports: { hash } }: Context,
   { state, head }: Pick<LoadedBackup, "state" | "head">,
 ): RestorableBackup {
@@ -222,7 +225,7 @@ export function stateAsBackup(
  * Returns the store and file name for a new backup. `target` is a file that does not exist yet, or
  * a directory, for which `name` is empty. Throws {@link CommandError}.
  */
-export async function backupDestination(
+export async function openBackupDestination(
   context: Context,
   target: string,
   signal?: AbortSignal,

@@ -9,9 +9,9 @@ import type { BackupStream, KevaClient } from "../../client/mod.ts";
 import type { Context } from "../context.ts";
 import { usageError } from "../error.ts";
 import {
-  backupDestination,
   backupDisplayName,
   loadBackupFrom,
+  openBackupDestination,
   saveBackupTo,
 } from "../backup/stored_backup.ts";
 import { connect } from "../connect/connect.ts";
@@ -154,7 +154,7 @@ async function print(context: Context, keva: KevaClient, signal: AbortSignal): P
 type Target = { readonly target: string; readonly signal: AbortSignal };
 
 async function save(context: Context, keva: KevaClient, { target, signal }: Target): Promise<void> {
-  const { store, name: given } = await backupDestination(context, target, signal);
+  const { store, name: given } = await openBackupDestination(context, target, signal);
   const atMs = context.ports.clock.wallTime();
   const backup = await keva.backup({ signal });
   const { cluster, revision } = backup;

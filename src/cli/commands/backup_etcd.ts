@@ -2,12 +2,12 @@
 
 import { Command } from "@commander-js/extra-typings";
 import type { EtcdClient } from "../../api/mod.ts";
-import { BACKUP_SUFFIX, backupName, encodeForeignBackup, pathInStore } from "../../backup/mod.ts";
+import { BACKUP_SUFFIX, backupName, encodeImportAsBackup, pathInStore } from "../../backup/mod.ts";
 import { hex, limits, printableText, utf8 } from "../../base/mod.ts";
 import type { Context } from "../context.ts";
 import { connectEtcd } from "../backup/etcd_connect.ts";
-import { CompactedError, EtcdReader } from "../backup/etcd_data.ts";
-import { backupDestination, type BackupToSave, saveBackupTo } from "../backup/stored_backup.ts";
+import { EtcdCompactedError, EtcdReader } from "../backup/etcd_data.ts";
+import { type BackupToSave, openBackupDestination, saveBackupTo } from "../backup/stored_backup.ts";
 import { itemCountText, ProgressCounter, sizeText } from "../io/counter.ts";
 import { runInterruptibly } from "../io/interruption.ts";
 import { warn } from "../io/messages.ts";
@@ -59,7 +59,7 @@ export function backupEtcdCommand(context: Context) {
       await runInterruptibly(context, "nothing was written", async (signal) => {
         try {
           await saveRepeatedly(context, etcd, {
-            ...await backupDestination(context, target, signal),
+            ...await openBackupDestination(context, target, signal),
             signal,
           });
         } finally {
@@ -76,7 +76,7 @@ async function saveRepeatedly(context: Context, etcd: EtcdClient, place: Place):
     try {
       return await save(context, etcd, place);
     } catch (error) {
-      if (!(error instanceof CompactedError) || attempt === ATTEMPTS) throw error;
+      if (!(error instanceof EtcdCompactedError) || attempt === ATTEMPTS) throw error;
       warn(context, "etcd has compacted the revision that was being read; starting again");
     }
   }
@@ -91,7 +91,7 @@ async function save(context: Context, etcd: EtcdClient, place: Place): Promise<v
   counter.itemsTotal = data.size;
   const id = hex(hash.sha256(utf8(data.source)));
   const name = place.name || backupName({ cluster: "etcd", id, revision, atMs });
-  const chunks = encodeForeignBackup(hash, data);
+  const chunks = encodeImportAsBackup(hash, data);
   const { size, sizeBytes } = await saveBackupTo(context, { ...place, name, chunks })
     .finally(() => counter.clear());
   const path = printableText(pathInStore(place.store, name));

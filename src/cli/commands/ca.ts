@@ -6,11 +6,11 @@ import type { CertificateList, CertificateView, Rotation } from "../../client/mo
 import type { Context } from "../context.ts";
 import { usageError } from "../error.ts";
 import { connect } from "../connect/connect.ts";
-import { printNotice, reportUnconfirmed } from "../io/messages.ts";
+import { printNotice, reportUnconfirmedNodes } from "../io/messages.ts";
 import { clientCommand, timeoutOption, wholeNumberParser } from "../io/options.ts";
-import { outOption, printSecret } from "../io/secret_output.ts";
+import { printSecret, secretOutputFileOption } from "../io/secret_output.ts";
 import { table } from "../io/table.ts";
-import { withValueKind } from "../io/value_kind.ts";
+import { withCompletionKind } from "../io/value_kind.ts";
 
 const DAY_MS = 86_400_000;
 const DAYS_DEFAULT = 365;
@@ -68,7 +68,7 @@ function showCommand(context: Context) {
   return clientCommand("show")
     .summary("print the certificate of the authority")
     .description("Prints the certificate of the authority as PEM, for clients to trust.")
-    .addOption(outOption("it"))
+    .addOption(secretOutputFileOption("it"))
     .addOption(timeoutOption())
     .addHelpText("after", SHOW_EPILOGUE)
     .action(async (options) => {
@@ -90,7 +90,7 @@ function issueCommand(context: Context) {
         }),
       ).default(DAYS_DEFAULT),
     )
-    .addOption(outOption("them"))
+    .addOption(secretOutputFileOption("them"))
     .addOption(timeoutOption())
     .addHelpText("after", ISSUE_EPILOGUE)
     .action(async (name, options) => {
@@ -100,7 +100,7 @@ function issueCommand(context: Context) {
         const ttlMs = options.days * DAY_MS;
         const issued = await client.issueCertificate(name, publicKey, { ttlMs });
         printNotice(context, `issued ${label(issued)}, valid until ${dayOf(issued)}`);
-        reportUnconfirmed(context, issued.pending, "may not accept the certificate yet");
+        reportUnconfirmedNodes(context, issued.pending, "may not accept the certificate yet");
         return issued.certificate + privateKey;
       });
     });
@@ -123,7 +123,7 @@ function revokeCommand(context: Context) {
     .summary("revoke client certificates")
     .description("Revokes a client certificate, or all that have a name.")
     .addArgument(
-      withValueKind(
+      withCompletionKind(
         "certificate",
         new Argument("<name>", 'the name or id, as "keva ca list" shows them'),
       ),
@@ -134,7 +134,7 @@ function revokeCommand(context: Context) {
       const client = await connect(context, options);
       const { revoked, pending } = await client.revokeCertificate(nameOrId);
       context.stdout.write(revokedText(revoked));
-      reportUnconfirmed(context, pending, "may still accept the certificate");
+      reportUnconfirmedNodes(context, pending, "may still accept the certificate");
     });
 }
 
@@ -153,7 +153,7 @@ function rotateCommand(context: Context) {
         ? await client.finishRotation({ force: options.force === true })
         : await client.rotateAuthority();
       context.stdout.write(revokedText(rotation.revoked) + rotationText(rotation));
-      reportUnconfirmed(context, rotation.pending, "may still use the former authority");
+      reportUnconfirmedNodes(context, rotation.pending, "may still use the former authority");
     });
 }
 

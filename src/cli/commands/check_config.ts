@@ -3,9 +3,9 @@
 import { Command } from "@commander-js/extra-typings";
 import { readPolicyFiles } from "../../access/mod.ts";
 import { checkStore } from "../../backup/mod.ts";
-import type { Expiry } from "../../base/mod.ts";
+import type { CertificateExpiry } from "../../base/mod.ts";
 import {
-  clientHosts,
+  clientFacingHostNames,
   type Config,
   type LoadedConfig,
   originText,
@@ -16,13 +16,13 @@ import type { Context } from "../context.ts";
 import { CommandError, orThrow } from "../error.ts";
 import { openBackupStore } from "../backup/stored_backup.ts";
 import {
-  configInDataDirectory,
   configPath,
-  givenIdentity,
-  type NodeFlags,
+  flagsForDataDirectoryConfig,
+  identityFromFlagOrEnv,
+  type NodeSelectionFlags,
   readConfig,
   selectNodeConfig,
-  withReachableAddress,
+  withReachableListenAddress,
 } from "../config/config_file.ts";
 import { checkNodeKeys } from "../config/node_keys.ts";
 import { readTlsCredentials } from "../config/tls_files.ts";
@@ -30,7 +30,7 @@ import { warn } from "../io/messages.ts";
 import {
   configFileOption,
   nodeIdentityOption,
-  setOption,
+  settingOverrideOption,
   workingDirectoryOption,
 } from "../io/options.ts";
 import { table } from "../io/table.ts";
@@ -53,10 +53,10 @@ export function checkConfigCommand(context: Context) {
     .addOption(configFileOption())
     .addOption(nodeIdentityOption())
     .addOption(workingDirectoryOption())
-    .addOption(setOption())
+    .addOption(settingOverrideOption())
     .addHelpText("after", EPILOGUE)
     .action(async (given) => {
-      const options = { ...given, ...configInDataDirectory(context, given) };
+      const options = { ...given, ...flagsForDataDirectoryConfig(context, given) };
       const loaded = readConfig(context, options);
       const node = hasNode(context, loaded, options)
         ? await checkNode(context, selectNodeConfig(context, loaded, options))
@@ -76,9 +76,9 @@ export function checkConfigCommand(context: Context) {
 function hasNode(
   context: Context,
   { config }: LoadedConfig,
-  flags: NodeFlags,
+  flags: NodeSelectionFlags,
 ): boolean {
-  return givenIdentity(context, flags) !== undefined ||
+  return identityFromFlagOrEnv(context, flags) !== undefined ||
     config.nodes.some(({ identity }) => identity === context.hostname());
 }
 
@@ -93,7 +93,7 @@ async function checkNode(
   const keys = checkNodeKeys(context, chosen, collect);
   const rules = orThrow(readPolicyFiles(context.ports.disk, chosen.access.policy));
   const backups = await backupText(context, chosen);
-  const { config, warnings } = await withReachableAddress(context, chosen);
+  const { config, warnings } = await withReachableListenAddress(context, chosen);
   const faults = tls === undefined ? [] : await certificateWarnings(context, config, tls);
   const facts = [
     `${config.self.identity} would keep its data in ${config.workingDirectory}`,
@@ -121,7 +121,7 @@ async function certificateWarnings(
   { credentials, expiry }: ReturnType<typeof readTlsCredentials>,
 ): Promise<string[]> {
   if (credentials.certificate === undefined || expiry === undefined) return [];
-  const use = { hosts: clientHosts(config), nowMs: clock.wallTime() };
+  const use = { hosts: clientFacingHostNames(config), nowMs: clock.wallTime() };
   const faults = await tlsNetwork.faults?.(credentials.certificate, use) ?? [];
   if (expiry.atMs <= use.nowMs) {
     faults.push(`the certificate expired on ${expiry.text}; replace it`);
@@ -129,7 +129,7 @@ async function certificateWarnings(
   return faults.map((fault) => `clients may refuse ${config.tls?.certificate}: ${fault}`);
 }
 
-function expiryText({ ports: { clock } }: Context, expiry: Expiry | undefined): string {
+function expiryText({ ports: { clock } }: Context, expiry: CertificateExpiry | undefined): string {
   if (expiry === undefined) return "its certificate would come from the cluster's authority";
   const { atMs, text } = expiry;
   return atMs > clock.wallTime()

@@ -2,8 +2,8 @@
 
 import { Argument, Command, Option } from "@commander-js/extra-typings";
 import { limits } from "../../base/mod.ts";
-import { answerCompletion, type LoadCommands } from "../completion/answer.ts";
-import { SCRIPTS } from "../completion/scripts.ts";
+import { answerCompletion, type CommandDefinitionLoader } from "../completion/answer.ts";
+import { COMPLETION_SCRIPTS } from "../completion/scripts.ts";
 import { SHELLS } from "../completion/typed_line.ts";
 import type { Context } from "../context.ts";
 
@@ -18,7 +18,7 @@ Examples:
   source <(keva completion zsh)     in ~/.zshrc, after compinit
   keva completion fish | source     in ~/.config/fish/config.fish`;
 
-export function completionCommand(context: Context, load: LoadCommands) {
+export function completionCommand(context: Context, load: CommandDefinitionLoader) {
   return new Command("completion")
     .summary("let Tab complete commands and keys in bash, zsh or fish")
     .description("Prints the script with which SHELL completes the command lines of keva.")
@@ -26,7 +26,7 @@ export function completionCommand(context: Context, load: LoadCommands) {
     .addOption(new Option("--answer", "answer a question of the script").hideHelp())
     .addHelpText("after", EPILOGUE)
     .action(async (shell, options) => {
-      if (!options.answer) return context.stdout.write(SCRIPTS[shell]);
+      if (!options.answer) return context.stdout.write(COMPLETION_SCRIPTS[shell]);
       const question = await context.stdin.read(limits.completionLineBytesMax);
       if (question === null) return;
       const text = new TextDecoder().decode(question);

@@ -10,8 +10,12 @@ import {
 } from "../../diagnosis/mod.ts";
 import type { Context } from "../context.ts";
 import { CommandError, describeError, EXIT_USAGE, QuietExit } from "../error.ts";
-import { askAllNodes } from "../connect/ask_all_nodes.ts";
-import { type ClusterTarget, type ConnectOptions, findTarget } from "../connect/connect.ts";
+import { fetchStatusFromAllNodes } from "../connect/ask_all_nodes.ts";
+import {
+  type ClusterConnectionSettings,
+  type ConnectOptions,
+  resolveConnectionSettings,
+} from "../connect/connect.ts";
 import { clientCommand, timeoutOption } from "../io/options.ts";
 
 const EPILOGUE = `
@@ -52,7 +56,7 @@ export function doctorCommand(context: Context) {
     .addOption(timeoutOption().default(TIMEOUT_SECONDS))
     .addHelpText("after", EPILOGUE)
     .action(async (options) => {
-      const found = await findTarget(context, options)
+      const found = await resolveConnectionSettings(context, options)
         .then((target) => examine(context, target)).catch((error) => unknown(context, error));
       const report = { ...found, findings: found.findings.map((one) => forUser(one, options)) };
       const verdict = verdictOf(report);
@@ -63,10 +67,10 @@ export function doctorCommand(context: Context) {
     });
 }
 
-async function examine(context: Context, target: ClusterTarget): Promise<Report> {
+async function examine(context: Context, target: ClusterConnectionSettings): Promise<Report> {
   const { clock } = context.ports;
   const deadlineAt = clock.now() + target.timeoutMs;
-  const { cluster, errors } = await askAllNodes(context, target);
+  const { cluster, errors } = await fetchStatusFromAllNodes(context, target);
   if (cluster === undefined) return { findings: [noAnswer(errors)] };
   const first = { cluster: cluster.cluster, ...diagnose(cluster) };
   // The nodes are asked again only if enough time is left, or healthy ones would seem to hang.
@@ -75,7 +79,7 @@ async function examine(context: Context, target: ClusterTarget): Promise<Report>
     first.findings.some(({ kind }) => kind === "lagging");
   if (!mayBeTransient || timeoutMs < 0.6 * target.timeoutMs) return first;
   await sleep(clock, SECOND_LOOK_AFTER_MS);
-  const { cluster: later } = await askAllNodes(context, { ...target, timeoutMs });
+  const { cluster: later } = await fetchStatusFromAllNodes(context, { ...target, timeoutMs });
   return later === undefined ? first : { cluster: later.cluster, ...diagnose(later) };
 }
 

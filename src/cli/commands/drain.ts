@@ -40,7 +40,7 @@ export function drainCommand(context: Context) {
         throw usageError("give either the name of the node, or its --working-directory");
       }
       const { node, ...access } = given === undefined
-        ? (await import("../connect/own_node.ts")).ownNodeConnectOptions(context, options)
+        ? (await import("../connect/own_node.ts")).localNodeConnectOptions(context, options)
         : { node: given };
       const client = await connect(context, { ...access, ...options }, node);
       const name = printableText(node);

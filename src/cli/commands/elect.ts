@@ -1,19 +1,19 @@
 /** `keva elect`: runs a program as the leader of an election, or shows the leader. */
 
 import { Option } from "@commander-js/extra-typings";
-import { printedKey, terminalText } from "../../base/mod.ts";
+import { escapeForTerminal, printedKey } from "../../base/mod.ts";
 import type { Holder } from "../../client/mod.ts";
 import type { Context } from "../context.ts";
 import { CommandError, usageError } from "../error.ts";
 import { runUntilSignal } from "../io/interruption.ts";
-import { jsonLine } from "../io/json_line.ts";
+import { keyValueJsonLine } from "../io/json_line.ts";
 import { parseKey } from "../io/key_argument.ts";
 import { connect } from "../connect/connect.ts";
 import {
   LOCK_HOLDER_HELP,
   lockHolderCommand,
   runWithLock,
-  splitCommand,
+  splitAtDoubleDash,
 } from "../programs/lock_holder.ts";
 
 const EPILOGUE = `${LOCK_HOLDER_HELP}
@@ -44,7 +44,7 @@ export function electCommand(context: Context) {
     .action(async (first, second, options, { args }) => {
       const name = parseKey(first, {});
       if (!options.show && !options.listen) {
-        const { before, command } = splitCommand(context, args);
+        const { before, command } = splitAtDoubleDash(context, args);
         if (before.length > 2) throw usageError("write -- before the command");
         if (options.json) throw usageError("--json needs --show or --listen");
         const value = before[1] ?? context.hostname();
@@ -68,9 +68,9 @@ export function electCommand(context: Context) {
 }
 
 function holderJson(leader: Holder | null): string {
-  return leader === null ? "null\n" : jsonLine(leader);
+  return leader === null ? "null\n" : keyValueJsonLine(leader);
 }
 
 function holderText(leader: Holder | null): string {
-  return leader === null ? "\n" : `${terminalText(leader.value).replaceAll("\n", "\\n")}\n`;
+  return leader === null ? "\n" : `${escapeForTerminal(leader.value).replaceAll("\n", "\\n")}\n`;
 }

@@ -1,20 +1,20 @@
 /** `keva get`: prints a value. */
 
-import { printedKey, terminalText } from "../../base/mod.ts";
+import { escapeForTerminal, printedKey } from "../../base/mod.ts";
 import type { Context } from "../context.ts";
 import { CommandError } from "../error.ts";
 import { connect } from "../connect/connect.ts";
-import { jsonLine } from "../io/json_line.ts";
+import { keyValueJsonLine } from "../io/json_line.ts";
 import { keyBase64Option, keyHexOption, parseKey, parsePrefix } from "../io/key_argument.ts";
 import {
   clientCommand,
   clientReadOptions,
   consistencyOption,
+  itemVersionsOption,
   pastRevisionOption,
   timeoutOption,
-  versionsOption,
 } from "../io/options.ts";
-import { itemTextLine, printItems } from "./list.ts";
+import { formatListedItem, printItems } from "./list.ts";
 
 const EPILOGUE = `
 The value is written to standard output unchanged, without an added line end. If the key does not
@@ -37,7 +37,7 @@ export function getCommand(context: Context) {
     .option("--prefix", "print a line for each item whose key begins with KEY")
     .option("--json", "print value (in base64), content type and revision as JSON")
     .addOption(pastRevisionOption())
-    .addOption(versionsOption())
+    .addOption(itemVersionsOption())
     .addOption(keyBase64Option())
     .addOption(keyHexOption())
     .addOption(timeoutOption())
@@ -47,7 +47,7 @@ export function getCommand(context: Context) {
         const prefix = parsePrefix(text, options);
         const client = await connect(context, options);
         const items = client.list({ prefix, values: true, ...clientReadOptions(options) });
-        return await printItems(context, items, options.json ? jsonLine : itemTextLine);
+        return await printItems(context, items, options.json ? keyValueJsonLine : formatListedItem);
       }
       const key = parseKey(text, options);
       const client = await connect(context, options);
@@ -58,8 +58,8 @@ export function getCommand(context: Context) {
         throw new CommandError(`the key ${printedKey(key)} does not exist${when}`);
       }
       const { stdout } = context;
-      if (options.json) stdout.write(jsonLine({ key, ...item }));
-      else if (stdout.isTerminal) stdout.write(wholeLine(terminalText(item.value)));
+      if (options.json) stdout.write(keyValueJsonLine({ key, ...item }));
+      else if (stdout.isTerminal) stdout.write(wholeLine(escapeForTerminal(item.value)));
       else stdout.write(item.value);
     });
 }

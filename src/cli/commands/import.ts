@@ -7,10 +7,10 @@ import type { Context } from "../context.ts";
 import { CommandError, describeError, usageError } from "../error.ts";
 import { connect } from "../connect/connect.ts";
 import { itemCountText, ProgressCounter } from "../io/counter.ts";
-import { ITEM_ENCODINGS, ItemReader } from "../io/foreign_items.ts";
+import { ImportItemParser, ITEM_ENCODINGS } from "../io/foreign_items.ts";
 import { openInput } from "../io/input.ts";
-import { type ItemLine, LINE_BYTES_MAX } from "../io/item_line.ts";
-import { type JsonValue, readJsonValues } from "../io/json_values.ts";
+import { type ExportedItem, ITEM_LINE_BYTES_MAX } from "../io/item_line.ts";
+import { type JsonValueWithLineNumber, readJsonValues } from "../io/json_values.ts";
 import { readLines } from "../io/lines.ts";
 import { warn } from "../io/messages.ts";
 import { clientCommand, timeoutOption, wholeNumberParser } from "../io/options.ts";
@@ -58,14 +58,14 @@ export function importCommand(context: Context) {
       const missing = "there are no items; name a file, or send them through a pipe";
       const { chunks, sizeBytes } = openInput(context, { file, missing });
       const counter = new ProgressCounter(context, { verb: "stored", bytesTotal: sizeBytes });
-      const lines = readLines(counter.count(chunks), LINE_BYTES_MAX);
+      const lines = readLines(counter.count(chunks), ITEM_LINE_BYTES_MAX);
       const client = await connect(context, options);
-      const reader = new ItemReader(options.encoding, (warning) => {
+      const reader = new ImportItemParser(options.encoding, (warning) => {
         counter.clear();
         warn(context, warning);
       });
       const importer = new Importer({ client, parallel: options.parallel, counter, reader });
-      await importer.run(readJsonValues(lines, LINE_BYTES_MAX));
+      await importer.run(readJsonValues(lines, ITEM_LINE_BYTES_MAX));
       context.stdout.write(`stored ${itemCountText(counter.items)}\n`);
     });
 }
@@ -76,13 +76,13 @@ function parallelFrom(text: string): number {
 }
 
 /** An item with its position in the file: `place` for messages, `number` for ordering. */
-type Placed = { readonly item: ItemLine; readonly place: string; readonly number: number };
+type Placed = { readonly item: ExportedItem; readonly place: string; readonly number: number };
 
 type ImporterOptions = {
   readonly client: KevaClient;
   readonly counter: ProgressCounter;
   readonly parallel: number;
-  readonly reader: ItemReader;
+  readonly reader: ImportItemParser;
 };
 
 class Importer {
@@ -99,7 +99,7 @@ class Importer {
     this.#options = options;
   }
 
-  async run(values: AsyncIterable<JsonValue>): Promise<void> {
+  async run(values: AsyncIterable<JsonValueWithLineNumber>): Promise<void> {
     try {
       for await (const { line, value } of values) {
         const items = this.#options.reader.read(value);
@@ -117,7 +117,7 @@ class Importer {
     if (this.#failure !== null) throw this.#explained(this.#failure.message);
   }
 
-  async #startAll(line: number, items: readonly ItemLine[]): Promise<void> {
+  async #startAll(line: number, items: readonly ExportedItem[]): Promise<void> {
     for (const [at, item] of items.entries()) {
       const place = items.length === 1 ? `line ${line}` : `line ${line}, item ${at + 1}`;
       await this.#start({ item, place, number: this.#started++ });

@@ -15,20 +15,20 @@ import {
   printableText,
   shellPath,
 } from "../../base/mod.ts";
-import { type Config, DEFAULT_DATA_ROOT, defaultDirectory } from "../../config/mod.ts";
+import { type Config, DEFAULT_DATA_ROOT, defaultDataDirectory } from "../../config/mod.ts";
 import {
-  checkUnused,
+  checkDirectoryHasNoData,
   describeStorageError,
   mayHaveJoined,
-  ownerName,
-  removeUnfinished,
+  readOwnerNodeName,
+  removeUnfinishedRestore,
 } from "../../storage/mod.ts";
 import type { Context } from "../context.ts";
 import { CommandError, usageError } from "../error.ts";
 import { restoreConfiguredNode } from "../backup/stored_backup.ts";
 import {
   CONFIG_FILE,
-  givenDataDirectory,
+  dataDirectoryFromFlagOrEnv,
   openStartupLog,
   readConfig,
   selectNodeConfig,
@@ -41,19 +41,19 @@ import {
   afterRevisionOption,
   locationOption,
   nodeCountOption,
-  setOption,
+  settingOverrideOption,
   workingDirectoryOption,
 } from "../io/options.ts";
 import { writeTextFile } from "../io/text_file.ts";
-import { addFirstPolicy, allowsLogin, printInvitations } from "../setup/first_access.ts";
+import { addInitialAdminPolicy, allowsLogin, printInvitations } from "../setup/first_access.ts";
 import { readInitState, writeInitState } from "../setup/init_state.ts";
 import {
   chooseFirstNodeHost,
   DEFAULT_PORTS,
   externalAddresses,
   findFreePorts,
-  listenError,
   type PortPair,
+  probeListenError,
 } from "../setup/new_address.ts";
 import {
   addressesText,
@@ -61,11 +61,11 @@ import {
   checkNodeCanStart,
   defaultNodeName,
   firstNodeInConfig,
-  givenNodeName,
+  generateNodeConfig,
   lockForSetup,
-  newConfig,
   type NewNode,
   type NewNodeFlags,
+  newNodeNameFromFlagOrEnv,
   type NodeStartFlags,
   SECURE_SETTINGS,
   serveCommandText,
@@ -115,15 +115,15 @@ export function initCommand(context: Context) {
     .option("--from <backup>", 'begin with the data of a backup, as for "keva restore"')
     .addOption(afterRevisionOption())
     .option("--no-serve", "end after printing, so that a service manager can start the node")
-    .addOption(setOption())
+    .addOption(settingOverrideOption())
     .addHelpText("after", EPILOGUE)
     .action(async (flags) => {
       if (flags.afterRevision !== undefined && flags.from === undefined) {
         throw usageError("--after-revision is for a restore; give the backup with --from.");
       }
-      const name = givenNodeName(context, flags);
-      const directory = givenDataDirectory(context, flags) ??
-        defaultDirectory(name ?? defaultNodeName(context));
+      const name = newNodeNameFromFlagOrEnv(context, flags);
+      const directory = dataDirectoryFromFlagOrEnv(context, flags) ??
+        defaultDataDirectory(name ?? defaultNodeName(context));
       const lock = lockForSetup(context, directory);
       try {
         const start = await setUp(context, { ...flags, name, directory });
@@ -160,7 +160,7 @@ async function setUp(context: Context, options: InitOptions): Promise<NodeStartF
   checkAddressFlags(config, options, file);
   if (stage !== "complete") {
     const draft = { ...start, configFile: draftFile, set: [...set, "cluster.may_found=true"] };
-    await runNode(context, draft, { isBrief: true, work: addFirstPolicy });
+    await runNode(context, draft, { isBrief: true, work: addInitialAdminPolicy });
     withDataDirectoryErrors(() => disk.rename(draftFile, configFile));
     await disk.syncDirectory(directory);
   }
@@ -188,7 +188,7 @@ function stageOf(
   const saved = readInitState(context, directory);
   const hasConfig = disk.exists(`${directory}/${CONFIG_FILE}`);
   const hasDraft = !hasConfig && disk.exists(`${directory}/${DRAFT_FILE}`);
-  const hasData = ownerName(context.ports, directory) !== undefined;
+  const hasData = readOwnerNodeName(context.ports, directory) !== undefined;
   const refusal = (what: string, remedy: string) =>
     new CommandError(`${directory} ${what}; ${remedy}, or use another --working-directory`);
   if (mayHaveJoined(place)) {
@@ -196,9 +196,9 @@ function stageOf(
   }
   const isForeign = hasConfig
     ? saved === undefined
-    : !hasDraft && (saved !== undefined || !checkUnused(place).ok);
+    : !hasDraft && (saved !== undefined || !checkDirectoryHasNoData(place).ok);
   if (isForeign) throw refusal("has the files of a node already", 'start it with "keva serve"');
-  if (hasConfig && !hasData && checkUnused(place).ok) {
+  if (hasConfig && !hasData && checkDirectoryHasNoData(place).ok) {
     throw new CommandError(
       `${directory} has lost its data, and a new cluster could run beside the old one; see "A node ` +
         'lost its data" in docs/runbooks.md, or, if no other node is left, move the directory ' +
@@ -225,7 +225,7 @@ async function prepare(
     ? await chooseFirstNodeHost(context)
     : { host: given, others: [] };
   const configOf = (ports: typeof DEFAULT_PORTS) =>
-    newConfig(context, {
+    generateNodeConfig(context, {
       header: "# Written by keva init.\n",
       values: SECURE_SETTINGS,
       name,
@@ -237,7 +237,7 @@ async function prepare(
   const ports = options.listen ?? await findFreePorts(context, { listen, first: DEFAULT_PORTS });
   if (options.listen === undefined) {
     await checkNoRunningNode(context, { listen, chosen: ports });
-    if (givenDataDirectory(context, options) === undefined) checkNoStoppedNode(context);
+    if (dataDirectoryFromFlagOrEnv(context, options) === undefined) checkNoStoppedNode(context);
   }
   const { loaded, text } = configOf(ports);
   const config = selectNodeConfig(context, loaded, {
@@ -249,7 +249,7 @@ async function prepare(
   await writeTextFile(context, draftFile, text);
   await writeInitState(context, directory, { from, afterRevision: options.afterRevision });
   await readOrCreateKey(context, config);
-  const removed = removeUnfinished({ disk: context.ports.disk, path: directory });
+  const removed = removeUnfinishedRestore({ disk: context.ports.disk, path: directory });
   if (!removed.ok) throw new CommandError(describeStorageError(removed.error));
   const change = `For another address, edit ${directory}/${CONFIG_FILE} and repeat this command.`;
   return [
@@ -300,7 +300,7 @@ async function checkNoRunningNode(
     const [peerPort, userPort] = [DEFAULT_PORTS.peerPort + step, DEFAULT_PORTS.userPort + step];
     for (const host of hosts) {
       const isUsed = async (port: number) =>
-        (await listenError(network, host, port))?.code === "inUse";
+        (await probeListenError(network, host, port))?.code === "inUse";
       if (!await isUsed(peerPort) || !await isUsed(userPort)) continue;
       const address = hostAndPort(host, userPort);
       throw new CommandError(
@@ -316,7 +316,7 @@ function checkNoStoppedNode(context: Context): void {
   const found = withDataDirectoryErrors(() => {
     const hasDev = disk.exists(DEV_CONFIG_FILE);
     return disk.list(DEFAULT_DATA_ROOT).map((name) => `${DEFAULT_DATA_ROOT}/${name}`).find((path) =>
-      ownerName(context.ports, path) !== undefined &&
+      readOwnerNodeName(context.ports, path) !== undefined &&
       (!hasDev || readInitState(context, path) !== undefined)
     );
   });

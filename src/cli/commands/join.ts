@@ -4,37 +4,37 @@ import { Command } from "@commander-js/extra-typings";
 import { hostAndPort, limits, ok, type Result, type Timer } from "../../base/mod.ts";
 import {
   type Config,
-  isAuthenticated,
+  EMPTY_AUTHORIZED_KEYS_PATH,
   listenHost,
   type LoadedConfig,
-  NO_KEYS_FILE,
+  requiresClientAuthentication,
   usesNodeKeys,
 } from "../../config/mod.ts";
 import { faultToleranceText } from "../../diagnosis/mod.ts";
 import { privateKeyPem } from "../../keys/mod.ts";
-import { ANY_NAME, type Invitation, parseInvitation } from "../../members/mod.ts";
+import { ANY_NODE_NAME, type Invitation, parseInvitation } from "../../members/mod.ts";
 import { joinCluster, type JoinError } from "../../node/mod.ts";
 import { mayHaveJoined } from "../../storage/mod.ts";
 import type { Context, RunningNode } from "../context.ts";
 import { CommandError, usageError } from "../error.ts";
 import {
   CONFIG_FILE,
-  givenConfigFile,
-  locationOf,
+  configFileFromFlagOrEnv,
+  nodeHostAndPorts,
   openStartupLog,
   readConfig,
   selectNodeConfig,
-  withReachableAddress,
+  withReachableListenAddress,
 } from "../config/config_file.ts";
 import { readOrCreateKey } from "../config/node_keys.ts";
 import { readInvitation } from "../io/input.ts";
 import {
   addressOption,
   locationOption,
+  seedFlagsToSetting,
   seedOption,
-  setOption,
+  settingOverrideOption,
   timeoutOption,
-  withSeedsSetting,
   workingDirectoryOption,
 } from "../io/options.ts";
 import { writeTextFile } from "../io/text_file.ts";
@@ -42,9 +42,9 @@ import {
   chooseJoinDirectory,
   chooseJoinLocation,
   hasLocalMember,
-  JOIN_DRAFT_FILE,
   type JoinDirectory,
   type JoinOptions,
+  PENDING_JOIN_CONFIG_FILE,
 } from "../setup/join_location.ts";
 import { DEFAULT_PORTS } from "../setup/new_address.ts";
 import {
@@ -53,11 +53,11 @@ import {
   checkNodeCanStart,
   defaultNodeName,
   firstNodeInConfig,
-  givenNodeName,
-  type NewConfig,
-  newConfig,
+  generateNodeConfig,
   type NewNode,
+  type NewNodeConfigOptions,
   type NewNodeFlags,
+  newNodeNameFromFlagOrEnv,
   type NodeStartFlags,
   serveCommandText,
   withDataDirectoryErrors,
@@ -105,7 +105,7 @@ export function joinCommand(context: Context) {
     .option("--no-serve", "end after joining, so that a service manager can start the node")
     .option("-c, --config-file <path>", "use this configuration, which has a [[node]] for the name")
     .addOption(seedOption())
-    .addOption(setOption())
+    .addOption(settingOverrideOption())
     .addOption(timeoutOption().default(TIMEOUT_SECONDS))
     .addHelpText("after", EPILOGUE)
     .action(async (words, given) => {
@@ -115,7 +115,7 @@ export function joinCommand(context: Context) {
       });
       const name = fixedName(context, invitation, given);
       const options = {
-        ...withSeedsSetting(given),
+        ...seedFlagsToSetting(given),
         invitation,
         name,
         timeoutMs: given.timeout * 1000,
@@ -143,7 +143,7 @@ function fixedName(
   { name }: Invitation,
   flags: NewNodeFlags,
 ): string | undefined {
-  if (name === ANY_NAME) return givenNodeName(context, flags);
+  if (name === ANY_NODE_NAME) return newNodeNameFromFlagOrEnv(context, flags);
   if ((flags.nodeIdentity ?? name) === name) return name;
   throw usageError(`this invitation is for a node named ${name}; leave out --node-identity`);
 }
@@ -159,7 +159,7 @@ type Joined = NodeStartFlags & { readonly addresses: string };
 async function join(context: Context, joining: Joining): Promise<Joined> {
   const { directory: { path }, set } = joining;
   const { disk } = context.ports;
-  const named = givenConfigFile(context, joining);
+  const named = configFileFromFlagOrEnv(context, joining);
   const configFile = named ?? `${path}/${CONFIG_FILE}`;
   openStartupLog(context, { configFile, set });
   const own = named === undefined ? firstNodeInConfig(context, configFile) : undefined;
@@ -176,7 +176,7 @@ async function join(context: Context, joining: Joining): Promise<Joined> {
   } finally {
     withDataDirectoryErrors(() => {
       const isOpen = !disk.exists(configFile) && mayHaveJoined({ disk, path });
-      if (!isOpen) disk.remove(`${path}/${JOIN_DRAFT_FILE}`);
+      if (!isOpen) disk.remove(`${path}/${PENDING_JOIN_CONFIG_FILE}`);
     });
   }
 }
@@ -188,9 +188,9 @@ async function joinAsNew(
   configFile: string,
 ): Promise<Result<Joined, JoinError>> {
   const { invitation, directory, listen, address, set } = joining;
-  const draftFile = `${directory.path}/${JOIN_DRAFT_FILE}`;
+  const draftFile = `${directory.path}/${PENDING_JOIN_CONFIG_FILE}`;
   const configOf = (node: NewNode) =>
-    newConfig(context, { ...joinSettings(invitation), ...node, path: configFile, set });
+    generateNodeConfig(context, { ...joinSettings(invitation), ...node, path: configFile, set });
   // An earlier run may have been admitted with the name and address in its draft, so reuse them.
   const draft = firstNodeInConfig(context, draftFile);
   let { number } = directory;
@@ -230,11 +230,14 @@ async function apply(
 ): Promise<Result<Joined, JoinError>> {
   const { invitation, directory: { path }, set, timeoutMs } = joining;
   const start = { configFile, nodeIdentity: name, workingDirectory: path, set };
-  const { config } = await withReachableAddress(context, selectNodeConfig(context, loaded, start));
+  const { config } = await withReachableListenAddress(
+    context,
+    selectNodeConfig(context, loaded, start),
+  );
   checkJoinConfig(config, invitation);
   checkAddressFlags(config, joining, configFile);
   await checkNodeCanStart(context, config);
-  const location = locationOf(config.self);
+  const location = nodeHostAndPorts(config.self);
   const joined = await joinCluster({
     ports: { ...context.ports, log: context.openLog(config.log) },
     invitation: { ...invitation, name },
@@ -269,7 +272,7 @@ function reportRole(context: Context, node: RunningNode, name: string): Timer {
   return timer;
 }
 
-function joinSettings(invitation: Invitation): Pick<NewConfig, "header" | "values"> {
+function joinSettings(invitation: Invitation): Pick<NewNodeConfigOptions, "header" | "values"> {
   const { clusterName, contacts } = invitation;
   const seeds = contacts.map(({ location }) => hostAndPort(location.host, location.peerPort));
   return {
@@ -279,7 +282,7 @@ function joinSettings(invitation: Invitation): Pick<NewConfig, "header" | "value
       "cluster.seeds": seeds.join(","),
       ...invitation.settings,
       "cluster.may_found": "false",
-      ...hasKeys(invitation) && { "keys.authorized_keys": NO_KEYS_FILE },
+      ...hasKeys(invitation) && { "keys.authorized_keys": EMPTY_AUTHORIZED_KEYS_PATH },
     },
   };
 }
@@ -305,7 +308,7 @@ function checkJoinConfig(config: Config, invitation: Invitation): void {
       `the nodes of ${clusterName} have no keys; remove them from this node's configuration`,
     ],
     [
-      settings["access.clients"] === "authenticated" && !isAuthenticated(config),
+      settings["access.clients"] === "authenticated" && !requiresClientAuthentication(config),
       `clients of ${clusterName} must authenticate; set access.clients = "authenticated"`,
     ],
     [

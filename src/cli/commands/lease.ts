@@ -17,7 +17,7 @@ import {
   timeoutOption,
 } from "../io/options.ts";
 import { table } from "../io/table.ts";
-import { withValueKind } from "../io/value_kind.ts";
+import { withCompletionKind } from "../io/value_kind.ts";
 
 const EPILOGUE = `
 Example, in which the item exists as long as the last command runs, and up to 30 seconds more:
@@ -56,7 +56,9 @@ function grant(context: Context) {
 function commandWithId(name: string) {
   return clientCommand(name)
     .addArgument(
-      withValueKind("lease", new Argument("<id>", "the id of the lease")).argParser(parseLeaseId),
+      withCompletionKind("lease", new Argument("<id>", "the id of the lease")).argParser(
+        parseLeaseId,
+      ),
     )
     .addOption(timeoutOption());
 }

@@ -1,19 +1,19 @@
 /** `keva list`: prints keys in order. */
 
 import { Option } from "@commander-js/extra-typings";
-import { printedKey, printedValue } from "../../base/mod.ts";
+import { escapedValuePreview, printedKey } from "../../base/mod.ts";
 import type { Listed } from "../../client/mod.ts";
 import type { Context } from "../context.ts";
 import { connect } from "../connect/connect.ts";
-import { jsonLine } from "../io/json_line.ts";
+import { keyValueJsonLine } from "../io/json_line.ts";
 import { keyBase64Option, keyHexOption, parsePrefix, prefixArgument } from "../io/key_argument.ts";
 import {
   clientCommand,
   clientReadOptions,
   consistencyOption,
+  itemVersionsOption,
   pastRevisionOption,
   timeoutOption,
-  versionsOption,
   wholeNumberParser,
 } from "../io/options.ts";
 
@@ -46,7 +46,7 @@ export function listCommand(context: Context) {
     .addOption(consistencyOption())
     .option("--json", "print a line of JSON for each item, keys and values in base64")
     .addOption(pastRevisionOption())
-    .addOption(versionsOption())
+    .addOption(itemVersionsOption())
     .addOption(keyBase64Option("PREFIX"))
     .addOption(keyHexOption("PREFIX"))
     .addOption(timeoutOption())
@@ -63,7 +63,7 @@ export function listCommand(context: Context) {
         values,
         ...clientReadOptions(options),
       });
-      await printItems(context, items, options.json ? jsonLine : itemTextLine);
+      await printItems(context, items, options.json ? keyValueJsonLine : formatListedItem);
     });
 }
 
@@ -78,7 +78,7 @@ export async function printItems(
   }
 }
 
-export function itemTextLine({ key, value }: Listed): string {
+export function formatListedItem({ key, value }: Listed): string {
   const name = printedKey(key);
-  return value === undefined ? `${name}\n` : `${name} ${printedValue(value)}\n`;
+  return value === undefined ? `${name}\n` : `${name} ${escapedValuePreview(value)}\n`;
 }

@@ -7,7 +7,7 @@ import {
   LOCK_HOLDER_HELP,
   lockHolderCommand,
   runWithLock,
-  splitCommand,
+  splitAtDoubleDash,
 } from "../programs/lock_holder.ts";
 
 const EPILOGUE = `${LOCK_HOLDER_HELP}
@@ -28,7 +28,7 @@ export function lockCommand(context: Context) {
     .allowExcessArguments()
     .addHelpText("after", EPILOGUE)
     .action(async (name, options, { args }) => {
-      const { before, command } = splitCommand(context, args);
+      const { before, command } = splitAtDoubleDash(context, args);
       if (before.length > 1) throw usageError("write -- before the command");
       await runWithLock(context, { ...options, name: parseKey(name, {}), value: "", command });
     });

@@ -10,10 +10,10 @@ import { hex, printableText, utf8 } from "../../base/mod.ts";
 import { type Fetch, KevaClient, KevaError } from "../../client/mod.ts";
 import type { Context } from "../context.ts";
 import { CommandError } from "../error.ts";
-import { sourceOverridingProfile } from "../connect/configured_nodes.ts";
-import { clientTlsFor, givenClientTls, type TlsFlags } from "../connect/credentials.ts";
+import { findProfileOverride } from "../connect/configured_nodes.ts";
+import { clientTlsFromFlagsOrEnv, createClientTls, type TlsFlags } from "../connect/credentials.ts";
 import { type LoginInvitation, parseLoginInvitation } from "../connect/login_invitation.ts";
-import { isUnknownAuthority, updateProfile } from "../connect/profile_update.ts";
+import { isUntrustedCaError, updateProfile } from "../connect/profile_update.ts";
 import { checkProfileName, type Profile, Profiles } from "../connect/profiles.ts";
 import { readInvitation } from "../io/input.ts";
 import { printNotice, warn } from "../io/messages.ts";
@@ -81,8 +81,8 @@ export function loginCommand(context: Context) {
 function pinnedFetch(context: Context, { authority }: Invitation, options: TlsFlags): Fetch {
   if (authority === "") return context.fetch;
   const { KEVA_CACERT: _, ...env } = context.env;
-  const { own } = givenClientTls({ ...context, env }, options) ?? {};
-  const trust = clientTlsFor(context, { authorities: authority, own });
+  const { own } = clientTlsFromFlagsOrEnv({ ...context, env }, options) ?? {};
+  const trust = createClientTls(context, { authorities: authority, own });
   if (trust.ok) return trust.value.fetch;
   throw new CommandError(`the invitation cannot be used for TLS: ${trust.error}`);
 }
@@ -141,7 +141,7 @@ async function redeem(
   } catch (error) {
     if (!(error instanceof KevaError)) throw error;
     if (error.code === "loginRefused" && error.effect === "none") profiles.removeFile(nonceFile);
-    if (!isUnknownAuthority(error)) throw error;
+    if (!isUntrustedCaError(error)) throw error;
     throw new CommandError(
       `the server at ${invitation.endpoints.join(" or ")} has no certificate of the invitation's ` +
         "authority: another cluster answers there, or the authority was replaced; ask for a new invitation",
@@ -183,7 +183,7 @@ function report(context: Context, { name, cluster, user, authority }: Profile): 
   if (authority === "") {
     warn(context, "the cluster has no TLS, so the token is sent in clear");
   }
-  const source = sourceOverridingProfile(context, name);
+  const source = findProfileOverride(context, name);
   if (source === undefined) return;
   printNotice(context, `${source} wins over it here, unless you give --profile ${name}`);
 }

@@ -10,9 +10,9 @@ import { connect } from "../connect/connect.ts";
 import { runInterruptibly } from "../io/interruption.ts";
 import { terminalSafeJson } from "../io/json_line.ts";
 import { clientCommand, locationOption, nodeCountOption, timeoutOption } from "../io/options.ts";
-import { outOption, printSecret } from "../io/secret_output.ts";
+import { printSecret, secretOutputFileOption } from "../io/secret_output.ts";
 import { table } from "../io/table.ts";
-import { withValueKind } from "../io/value_kind.ts";
+import { withCompletionKind } from "../io/value_kind.ts";
 
 const EPILOGUE = `
 A new node counts for a majority only when it has all data. A change that would stop writes is
@@ -115,7 +115,7 @@ function inviteCommand(context: Context) {
     .addOption(
       nodeCountOption("--count", "instead of a name: how many nodes may join", limits.nodesMax - 1),
     )
-    .addOption(outOption("the command"))
+    .addOption(secretOutputFileOption("the command"))
     .addHelpText("after", INVITE_EPILOGUE)
     .action(async (name, { count, ...options }) => {
       if ((name === undefined) === (count === undefined)) {
@@ -148,7 +148,7 @@ function removeCommand(context: Context) {
     .summary("remove nodes for good")
     .description("Removes members, one after the other.")
     .addArgument(
-      withValueKind(
+      withCompletionKind(
         "member",
         new Argument("<names...>", "the members, or names that were invited"),
       ),
@@ -157,7 +157,7 @@ function removeCommand(context: Context) {
     .action(async (names, options) => {
       const client = await connect(context, options);
       for (const name of names.length === 1 ? names : await removalOrder(client, names)) {
-        context.stdout.write(`${removalText(await client.removeMember(name))}\n`);
+        context.stdout.write(`${memberRemovalText(await client.removeMember(name))}\n`);
       }
     });
 }
@@ -187,14 +187,14 @@ function replaceCommand(context: Context) {
   return changeCommand("replace")
     .summary("replace a failed node by a new one with its name")
     .description("Removes a member that is down, and invites a new node with the same name.")
-    .addArgument(withValueKind("member", new Argument("<name>", "the member")))
-    .addOption(outOption("the command for the new node"))
+    .addArgument(withCompletionKind("member", new Argument("<name>", "the member")))
+    .addOption(secretOutputFileOption("the command for the new node"))
     .addHelpText("after", REPLACE_EPILOGUE)
     .action(async (name, options) => {
       const client = await connect(context, options);
       await printSecret(context, options.out, async () => {
         const replaced = await client.replaceMember(name);
-        context.stderr.write(`The old ${removalText(replaced)}\n`);
+        context.stderr.write(`The old ${memberRemovalText(replaced)}\n`);
         return joinCommandText(context, replaced, `the new ${name}`);
       });
     });
@@ -204,7 +204,7 @@ function moveCommand(context: Context) {
   return changeCommand("move")
     .summary("record the new address of a node")
     .description("Tells the cluster the address at which a member runs now.")
-    .addArgument(withValueKind("member", new Argument("<name>", "the member")))
+    .addArgument(withCompletionKind("member", new Argument("<name>", "the member")))
     .addOption(locationOption("--to", "its new addresses").makeOptionMandatory())
     .addHelpText("after", MOVE_EPILOGUE)
     .action(async (name, options) => {
@@ -228,7 +228,7 @@ function joinCommandText(context: Context, { invitation }: Invitation, where: st
 }
 
 /** The message for a removed member. Throws {@link CommandError} if it is still leaving. */
-export function removalText({ name, isComplete, voters }: Removal): string {
+export function memberRemovalText({ name, isComplete, voters }: Removal): string {
   if (isComplete) return `${printableText(name)} is removed. ${faultToleranceText(voters.length)}`;
   throw new CommandError(
     `${name} is still leaving, and the leader continues with that; "keva status" shows which ` +

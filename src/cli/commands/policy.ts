@@ -7,10 +7,10 @@ import type { Context } from "../context.ts";
 import { CommandError, usageError } from "../error.ts";
 import { connect } from "../connect/connect.ts";
 import { keyBase64Option, keyHexOption, parseKey } from "../io/key_argument.ts";
-import { reportUnconfirmed } from "../io/messages.ts";
+import { reportUnconfirmedNodes } from "../io/messages.ts";
 import { clientCommand, timeoutOption } from "../io/options.ts";
 import { table } from "../io/table.ts";
-import { withValueKind } from "../io/value_kind.ts";
+import { withCompletionKind } from "../io/value_kind.ts";
 
 const EPILOGUE = `
 A rule is one line in the format of Casbin:
@@ -105,7 +105,7 @@ function removeCommand(context: Context) {
     .summary("remove a rule from the cluster")
     .description("Removes a rule that the cluster stores. Rules in files do not change.")
     .addArgument(
-      withValueKind("rule", new Argument("<rule>", 'the rule as "keva policy list" shows it')),
+      withCompletionKind("rule", new Argument("<rule>", 'the rule as "keva policy list" shows it')),
     )
     .addOption(timeoutOption())
     .action(async (rule, options) => {
@@ -119,7 +119,10 @@ function testCommand(context: Context) {
     .summary("check whether an action is allowed, and why")
     .description("Shows whether the policy allows an action, and which rule decides.")
     .addArgument(
-      withValueKind("token", new Argument("<name>", "the name of a token or client certificate")),
+      withCompletionKind(
+        "token",
+        new Argument("<name>", "the name of a token or client certificate"),
+      ),
     )
     .addArgument(new Argument("<action>", "the action").choices(ACTIONS))
     .argument("[key]", "the key; not for inspect and admin")
@@ -151,7 +154,7 @@ function testCommand(context: Context) {
 
 function printChange(context: Context, what: string, { rule, pending }: PolicyChange): void {
   context.stdout.write(`${what} ${printableText(rule)}\n`);
-  reportUnconfirmed(context, pending, "may still use the old rules");
+  reportUnconfirmedNodes(context, pending, "may still use the old rules");
 }
 
 function describe({ inForce, rules }: PolicyView): string {

@@ -6,14 +6,14 @@ import { KevaClient, KevaError } from "../../client/mod.ts";
 import type { Context } from "../context.ts";
 import { CommandError } from "../error.ts";
 import { profileTls } from "../connect/connect.ts";
-import { type ClientTls, givenClientTls } from "../connect/credentials.ts";
-import { certificatesText, derCertificatesIn } from "../connect/login_invitation.ts";
-import { areCertificatesAmong, updateProfile } from "../connect/profile_update.ts";
+import { type ClientTls, clientTlsFromFlagsOrEnv } from "../connect/credentials.ts";
+import { certificatesToPem, derCertificatesIn } from "../connect/login_invitation.ts";
+import { isCertificateSubset, updateProfile } from "../connect/profile_update.ts";
 import { checkProfileName, type Profile, Profiles } from "../connect/profiles.ts";
 import { printNotice } from "../io/messages.ts";
 import { profileOption } from "../io/options.ts";
 import { table } from "../io/table.ts";
-import { withValueKind } from "../io/value_kind.ts";
+import { withCompletionKind } from "../io/value_kind.ts";
 
 const EPILOGUE = `
 Commands use the profile of --profile or $KEVA_PROFILE. Otherwise they use the current one, unless
@@ -83,7 +83,7 @@ function useCommand(context: Context) {
   return new Command("use")
     .summary("choose the current profile")
     .description("Makes a profile the one that commands use by default.")
-    .addArgument(withValueKind("profile", new Argument("<name>", "the profile")))
+    .addArgument(withCompletionKind("profile", new Argument("<name>", "the profile")))
     .action(async (name) => {
       const profiles = new Profiles(context);
       await profiles.locked(() => profiles.use(profiles.get(name).name));
@@ -95,7 +95,7 @@ function removeCommand(context: Context) {
   return new Command("remove")
     .summary("remove a profile from this machine")
     .description('Removes a profile. Its token stays valid until "keva token revoke".')
-    .addArgument(withValueKind("profile", new Argument("<name>", "the profile")))
+    .addArgument(withCompletionKind("profile", new Argument("<name>", "the profile")))
     .action(async (name) => {
       const profiles = new Profiles(context);
       const read = profiles.read(checkProfileName(name));
@@ -157,7 +157,9 @@ function trustCommand(context: Context) {
     .addHelpText("after", TRUST_EPILOGUE)
     .action(async (path, options) => {
       const { name, endpoints: known } = chosen(context, options);
-      const { authorities = "", ...trust } = givenClientTls(context, { cacert: path }) as ClientTls;
+      const { authorities = "", ...trust } = clientTlsFromFlagsOrEnv(context, {
+        cacert: path,
+      }) as ClientTls;
       const endpoints = known.map(withTls);
       const client = new KevaClient({ endpoints, fetch: trust.fetch, discover: false });
       const builtIn = await client.authority().catch((error) => {
@@ -172,8 +174,8 @@ function trustCommand(context: Context) {
           ...profile,
           endpoints: profile.endpoints.map(withTls),
           members: profile.members.map(withTls),
-          authority: certificatesText(derCertificatesIn(authorities)),
-          isExternal: !areCertificatesAmong(authorities, builtIn.certificates),
+          authority: certificatesToPem(derCertificatesIn(authorities)),
+          isExternal: !isCertificateSubset(authorities, builtIn.certificates),
         });
       });
       context.stdout.write(`The profile ${name} trusts ${printableText(path)}.\n`);

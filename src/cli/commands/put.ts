@@ -16,7 +16,7 @@ import {
   parseSeconds,
   timeoutOption,
 } from "../io/options.ts";
-import { withValueKind } from "../io/value_kind.ts";
+import { withCompletionKind } from "../io/value_kind.ts";
 
 const EPILOGUE = `
 Without VALUE and --file, the value is read from standard input.
@@ -40,7 +40,10 @@ export function putCommand(context: Context) {
     .option("--content-type <type>", "the type that is stored and returned with the value")
     .option("--ttl <seconds>", "the item expires after this time", parseSeconds)
     .addOption(
-      withValueKind("lease", new Option("--lease <id>", "the item is deleted when this lease ends"))
+      withCompletionKind(
+        "lease",
+        new Option("--lease <id>", "the item is deleted when this lease ends"),
+      )
         .argParser(parseLeaseId).conflicts("ttl"),
     )
     .addOption(ifRevisionOption())

@@ -17,16 +17,16 @@ import {
 import type { Context } from "../context.ts";
 import { CommandError, usageError } from "../error.ts";
 import {
-  backupDestination,
   type BackupToSave,
+  encodeStateAsBackup,
+  openBackupDestination,
   restoreDirectory,
   saveBackupTo,
-  stateAsBackup,
 } from "../backup/stored_backup.ts";
 import { CONFIG_FILE } from "../config/config_file.ts";
 import { KEY_FILE } from "../config/key_file.ts";
 import { itemCountText, sizeText } from "../io/counter.ts";
-import { givenFile } from "../io/given_path.ts";
+import { checkedPathFromFlagOrEnv } from "../io/given_path.ts";
 import { runInterruptibly } from "../io/interruption.ts";
 import { readTextFile } from "../io/text_file.ts";
 
@@ -63,9 +63,9 @@ export function recoverCommand(context: Context) {
     .option("--salvage", "use the sound parts of damaged directories, although writes may be lost")
     .addHelpText("after", EPILOGUE)
     .action(async (directories, { clusterName, to, salvage }) => {
-      const target = givenFile(context, { flag: "--to", given: to }) as string;
+      const target = checkedPathFromFlagOrEnv(context, { flag: "--to", given: to }) as string;
       const file = target.endsWith(BACKUP_SUFFIX)
-        ? await backupDestination(context, target)
+        ? await openBackupDestination(context, target)
         : undefined;
       const opened = openRecovery({
         ports: context.ports,
@@ -229,7 +229,7 @@ async function toFile(
   recovered: RecoveredState,
   place: Omit<BackupToSave, "chunks">,
 ): Promise<void> {
-  const { chunks } = stateAsBackup(context, recovered);
+  const { chunks } = encodeStateAsBackup(context, recovered);
   const { size, sizeBytes } = await saveBackupTo(context, { ...place, chunks });
   const path = printableText(pathInStore(place.store, place.name));
   context.stdout.write(`Wrote ${path} (${itemCountText(size)}, ${sizeText(sizeBytes)}).\n`);
@@ -291,7 +291,7 @@ async function toDirectory(
   const { directory, cluster, node, signal } = single;
   // The key and configuration are copied first, so that complete data never lacks them.
   const carried = await carryOver(context, single);
-  const restored = await restoreDirectory(context, stateAsBackup(context, recovered), {
+  const restored = await restoreDirectory(context, encodeStateAsBackup(context, recovered), {
     self: node,
     clusterName: cluster,
     members: [{ id: node }],

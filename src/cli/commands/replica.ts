@@ -1,52 +1,56 @@
 /** `keva replica`: one of several identical processes that form a cluster by themselves. */
 
 import { Command, InvalidArgumentError, Option } from "@commander-js/extra-typings";
-import { Autopilot, numberedNames } from "../../autopilot/mod.ts";
+import { Autopilot, statefulSetPodNames } from "../../autopilot/mod.ts";
 import {
   type Address,
   decodeTextFile,
   DiskError,
   isNodeName,
   limits,
-  type Location,
   NODE_NAME_RULE,
+  type NodeLocation,
   parseAddress,
   printableText,
   replaceFileEvenIfFull,
   Secret,
   utf8,
 } from "../../base/mod.ts";
-import { type Config, defaultDirectory, listenHost } from "../../config/mod.ts";
+import { type Config, defaultDataDirectory, listenHost } from "../../config/mod.ts";
 import { privateKeyPem } from "../../keys/mod.ts";
 import type { Node } from "../../node/mod.ts";
-import { storeChosenToken } from "../../service/mod.ts";
+import { storePresetToken } from "../../service/mod.ts";
 import type { Context } from "../context.ts";
 import { CommandError, orThrow, readOrFail, usageError } from "../error.ts";
 import {
   CONFIG_FILE,
-  givenDataDirectory,
+  dataDirectoryFromFlagOrEnv,
   openStartupLog,
   selectNodeConfig,
-  withReachableAddress,
+  withReachableListenAddress,
 } from "../config/config_file.ts";
-import { checkPrivateFile, logWarningsOnce, type WarningHandler } from "../config/key_file.ts";
+import {
+  checkSecretFilePermissions,
+  logWarningsOnce,
+  type WarningHandler,
+} from "../config/key_file.ts";
 import { readOrCreateKey } from "../config/node_keys.ts";
 import {
   addressOption,
   locationOption,
   nodeCountOption,
-  setOption,
+  settingOverrideOption,
   workingDirectoryOption,
 } from "../io/options.ts";
 import { readTextFile, writeTextFile } from "../io/text_file.ts";
-import { addFirstPolicy, ADMIN_NAME } from "../setup/first_access.ts";
+import { addInitialAdminPolicy, ADMIN_NAME } from "../setup/first_access.ts";
 import { DEFAULT_PORTS, hostListedInDns } from "../setup/new_address.ts";
 import {
   checkNodeCanStart,
   defaultNodeName,
-  givenNodeName,
+  generateNodeConfig,
   lockForSetup,
-  newConfig,
+  newNodeNameFromFlagOrEnv,
   type NodeStartFlags,
   SECURE_SETTINGS,
 } from "../setup/new_node.ts";
@@ -102,13 +106,14 @@ export function replicaCommand(context: Context) {
     .addOption(addressOption("the address of this machine that DNS lists"))
     .addOption(locationOption("--listen", "the address and the ports of this node"))
     .addOption(workingDirectoryOption())
-    .addOption(setOption())
+    .addOption(settingOverrideOption())
     .addHelpText("after", EPILOGUE)
     .action(async (flags) => {
       const { dns, set } = flags;
-      const name = givenNodeName(context, flags) ?? defaultNodeName(context).replace(/\..*/, "");
+      const name = newNodeNameFromFlagOrEnv(context, flags) ??
+        defaultNodeName(context).replace(/\..*/, "");
       const initialMembers = flags.initialMembers ?? seriesOf(name, flags.size ?? DEFAULT_SIZE);
-      const directory = givenDataDirectory(context, flags) ?? defaultDirectory(name);
+      const directory = dataDirectoryFromFlagOrEnv(context, flags) ?? defaultDataDirectory(name);
       const configFile = `${directory}/${CONFIG_FILE}`;
       const log = openStartupLog(context, { configFile, set });
       const warn = logWarningsOnce(log);
@@ -159,7 +164,7 @@ function initialMembersOption() {
 }
 
 function seriesOf(name: string, size: number): string[] {
-  const names = numberedNames(name, size);
+  const names = statefulSetPodNames(name, size);
   if (names !== null) return names.sort();
   throw usageError(
     `the name ${name} does not end in a number, as keva-0 does; set the host name or ` +
@@ -169,7 +174,7 @@ function seriesOf(name: string, size: number): string[] {
 
 type Replica = {
   readonly start: NodeStartFlags;
-  readonly location: Location;
+  readonly location: NodeLocation;
   readonly dns: Address;
   readonly initialMembers: readonly string[];
   readonly secret: Secret;
@@ -227,10 +232,13 @@ async function configure(
   const values = { ...SECURE_SETTINGS, "cluster.seeds": dns.host };
   const draft = { header: HEADER, values, name, location, path, set: start.set };
   // Clients connect to the DNS name, so it is added to the host names of the certificate.
-  const hosts = new Set([...newConfig(context, draft).loaded.config.http.hosts, dns.host]);
+  const hosts = new Set([...generateNodeConfig(context, draft).loaded.config.http.hosts, dns.host]);
   const set = [...start.set, `http.hosts=${[...hosts]}`, "cluster.may_found=false"];
-  const { loaded, text } = newConfig(context, { ...draft, set });
-  const { config } = await withReachableAddress(context, selectNodeConfig(context, loaded, start));
+  const { loaded, text } = generateNodeConfig(context, { ...draft, set });
+  const { config } = await withReachableListenAddress(
+    context,
+    selectNodeConfig(context, loaded, start),
+  );
   await checkNodeCanStart(context, config);
   const earlier = readTextFile(context, path);
   if (earlier !== undefined && !earlier.startsWith("# Written by keva ")) {
@@ -271,10 +279,10 @@ function found(
     isBrief: true,
     autopilot: { tend: (node) => replica = node },
     work: async (node) => {
-      await addFirstPolicy(node);
+      await addInitialAdminPolicy(node);
       if (token === undefined) return;
       const admin = { name: ADMIN_NAME, roles: [ADMIN_NAME], text: token };
-      const stored = await storeChosenToken({ ...context.ports, replica }, admin);
+      const stored = await storePresetToken({ ...context.ports, replica }, admin);
       if (!stored.ok) {
         throw new CommandError(`the first token was not stored: ${stored.error.detail}`);
       }
@@ -305,7 +313,7 @@ function readSecrets(
       `${what} has ${length} characters, and needs ${SECRET_LENGTH_MIN}; ${SECRET_ADVICE}`,
     );
   }
-  readOrFail(what, () => checkPrivateFile(context, path, warn));
+  readOrFail(what, () => checkSecretFilePermissions(context, path, warn));
   return lines.map((line) => new Secret(line)) as [Secret];
 }
 

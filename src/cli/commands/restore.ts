@@ -4,11 +4,15 @@
 
 import { Command } from "@commander-js/extra-typings";
 import { listText, printableText } from "../../base/mod.ts";
-import { type Config, isOfJoinedNode, usesNodeKeys } from "../../config/mod.ts";
+import { type Config, isJoinedNodeConfig, usesNodeKeys } from "../../config/mod.ts";
 import type { RestoredNode } from "../../node/mod.ts";
 import type { Context } from "../context.ts";
 import { restoreConfiguredNode } from "../backup/stored_backup.ts";
-import { configInDataDirectory, readConfig, selectNodeConfig } from "../config/config_file.ts";
+import {
+  flagsForDataDirectoryConfig,
+  readConfig,
+  selectNodeConfig,
+} from "../config/config_file.ts";
 import { hasKeyFile } from "../config/key_file.ts";
 import { keyPath } from "../config/node_keys.ts";
 import { itemCountText } from "../io/counter.ts";
@@ -16,7 +20,7 @@ import {
   afterRevisionOption,
   configFileOption,
   nodeIdentityOption,
-  setOption,
+  settingOverrideOption,
   workingDirectoryOption,
 } from "../io/options.ts";
 
@@ -50,14 +54,14 @@ export function restoreCommand(context: Context) {
       "let the nodes in keva.toml found the cluster, also one that had joined",
     )
     .addOption(afterRevisionOption())
-    .addOption(setOption())
+    .addOption(settingOverrideOption())
     .addHelpText("after", EPILOGUE)
     .action(async (path, given) => {
-      const options = { ...given, ...configInDataDirectory(context, given) };
+      const options = { ...given, ...flagsForDataDirectoryConfig(context, given) };
       const config = selectNodeConfig(context, readConfig(context, options), options);
       const restored = await restoreConfiguredNode(context, config, {
         argument: path,
-        isOfJoinedNode: isOfJoinedNode(config),
+        isOfJoinedNode: isJoinedNodeConfig(config),
         asConfigured: options.asConfigured === true,
         afterRevision: options.afterRevision,
       });

@@ -4,29 +4,29 @@ import { Command, Option } from "@commander-js/extra-typings";
 import { hostAndPort, type Log, type Timer } from "../../base/mod.ts";
 import type { KevaClient } from "../../client/mod.ts";
 import { type Config, securityWarnings, tlsFiles } from "../../config/mod.ts";
-import type { Context, RunningNode, StartOptions } from "../context.ts";
+import type { Context, NodeStartOptions, RunningNode } from "../context.ts";
 import { CommandError, EXIT_FAILED } from "../error.ts";
 import {
   configPath,
-  type NodeFlags,
+  type NodeSelectionFlags,
   openStartupLog,
-  withReachableAddress,
+  withReachableListenAddress,
 } from "../config/config_file.ts";
 import { loadNodeKeys, watchedKeyFiles } from "../config/node_keys.ts";
-import { Reloader } from "../config/reloader.ts";
+import { FileChangeReloader } from "../config/reloader.ts";
 import { loadNodeTls } from "../config/tls_files.ts";
-import { findOwnNode } from "../connect/own_node.ts";
+import { loadLocalNodeConfig } from "../connect/own_node.ts";
 import { onSignals } from "../io/interruption.ts";
 import {
   configFileOption,
   nodeIdentityOption,
+  seedFlagsToSetting,
   seedOption,
-  setOption,
+  settingOverrideOption,
   wholeNumberParser,
-  withSeedsSetting,
   workingDirectoryOption,
 } from "../io/options.ts";
-import { cuttableNetwork } from "./dev/cuts.ts";
+import { partitionableNetwork } from "./dev/cuts.ts";
 
 const EPILOGUE = `
 The node reloads its authorised keys (see "keva keygen --help"), certificate and policy files when
@@ -56,7 +56,7 @@ export function serveCommand(context: Context) {
     .addOption(nodeIdentityOption())
     .addOption(workingDirectoryOption())
     .addOption(seedOption())
-    .addOption(setOption())
+    .addOption(settingOverrideOption())
     .option(
       "--permanent-exit-code <code>",
       "exit with this instead of 1 if starting again cannot help, as after a removal",
@@ -70,9 +70,9 @@ export function serveCommand(context: Context) {
     .action(async (options) => {
       const network = options.cuts === undefined
         ? undefined
-        : cuttableNetwork(context, options.cuts);
+        : partitionableNetwork(context, options.cuts);
       const ports = { ...context.ports, ...network && { network } };
-      await runNode({ ...context, ports }, withSeedsSetting(options)).finally(() =>
+      await runNode({ ...context, ports }, seedFlagsToSetting(options)).finally(() =>
         network?.cancel()
       );
     });
@@ -86,19 +86,19 @@ export type StartedNode = {
 };
 
 /** Callbacks and options with which `keva init`, `join` and `replica` customise `runNode`. */
-export type NodeHooks = {
+export type NodeLifecycleHooks = {
   /** Observes the running node until the returned timer is cancelled. */
   readonly observe?: (node: RunningNode) => Timer;
   /** Runs once after the start. If it fails, the node is stopped. */
   readonly work?: (node: StartedNode) => Promise<void>;
   /** The node serves no clients, logs only problems, and stops after `work`. */
   readonly isBrief?: boolean;
-  readonly autopilot?: StartOptions["autopilot"];
+  readonly autopilot?: NodeStartOptions["autopilot"];
   /** Runs when a stop is requested, while the node still works. */
   readonly beforeStop?: { readonly run: () => Promise<void>; readonly timeoutMs: number };
 };
 
-type ServeFlags = NodeFlags & {
+type ServeFlags = NodeSelectionFlags & {
   readonly untilStdinEnds?: true | undefined;
   readonly permanentExitCode?: number | undefined;
 };
@@ -107,12 +107,12 @@ type ServeFlags = NodeFlags & {
 export async function runNode(
   context: Context,
   given: ServeFlags,
-  hooks: NodeHooks = {},
+  hooks: NodeLifecycleHooks = {},
 ): Promise<void> {
   openStartupLog(context, given);
-  const { loaded, ...own } = findOwnNode(context, given);
+  const { loaded, ...own } = loadLocalNodeConfig(context, given);
   const flags = { ...given, ...own.flags };
-  const { config, warnings } = await withReachableAddress(context, own.config);
+  const { config, warnings } = await withReachableListenAddress(context, own.config);
   const isQuiet = hooks.isBrief && config.log.level === "info";
   const log = context.openLog({ ...config.log, ...isQuiet && { level: "warn" } })
     .with({ node: config.self.identity });
@@ -123,7 +123,7 @@ export async function runNode(
   for (const warning of [...loaded.warnings, ...warnings, ...securityWarnings(config)]) {
     log.warn(warning);
   }
-  const reloader = new Reloader(context, log, [
+  const reloader = new FileChangeReloader(context, log, [
     watchedKeyFiles(context, config, flags),
     tlsFiles(config.tls),
     config.access.policy,
@@ -139,10 +139,10 @@ export async function runNode(
   }
 }
 
-type Serving = Pick<StartOptions, "config" | "log" | "keys" | "tls"> & {
+type Serving = Pick<NodeStartOptions, "config" | "log" | "keys" | "tls"> & {
   readonly flags: ServeFlags;
-  readonly reloader: Reloader;
-  readonly hooks: NodeHooks;
+  readonly reloader: FileChangeReloader;
+  readonly hooks: NodeLifecycleHooks;
 };
 
 async function serve(context: Context, serving: Serving): Promise<void> {

@@ -50,7 +50,7 @@ export function statusCommand(context: Context) {
     .action(async (options) => {
       const client = await connect(context, options);
       const status = await client.status();
-      const assessment = new StatusAssessment(status);
+      const assessment = new ClusterHealthSummary(status);
       const { problems, leader } = assessment;
       const text = options.json ? `${JSON.stringify(status)}\n` : describe(status, assessment);
       const isSummed = problems.length === 0 && !options.json;
@@ -59,7 +59,7 @@ export function statusCommand(context: Context) {
     });
 }
 
-function describe(status: ClusterStatus, assessment: StatusAssessment): string {
+function describe(status: ClusterStatus, assessment: ClusterHealthSummary): string {
   const heading = "NODE VERSION ROLE TERM COMMIT APPLIED LAG FSYNC DELAY LEADER REACHABLE CLIENTS";
   const rows = status.members.map((member) => {
     const { role, term, commit, applied, fsyncP99Ms, loopDelayP99Ms, leader } = member.status ?? {};
@@ -95,7 +95,7 @@ function summary({ members }: ClusterStatus, leader: string): string {
 }
 
 /** What the command says about a diagnosis: the problems for which it fails, and its notes. */
-export class StatusAssessment {
+export class ClusterHealthSummary {
   readonly #status: ClusterStatus;
   readonly #diagnosis: Diagnosis;
 

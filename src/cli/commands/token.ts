@@ -10,8 +10,13 @@ import {
 } from "../../client/mod.ts";
 import type { Context } from "../context.ts";
 import { CommandError, usageError } from "../error.ts";
-import { clientForTarget, type ClusterTarget, connect, findTarget } from "../connect/connect.ts";
-import { clientTlsFor } from "../connect/credentials.ts";
+import {
+  type ClusterConnectionSettings,
+  connect,
+  createClusterClient,
+  resolveConnectionSettings,
+} from "../connect/connect.ts";
+import { createClientTls } from "../connect/credentials.ts";
 import {
   derCertificatesIn,
   type LoginInvitation,
@@ -19,11 +24,11 @@ import {
 } from "../connect/login_invitation.ts";
 import { isLoopbackUrl, memberUrls } from "../connect/profile_update.ts";
 import { terminalSafeJson } from "../io/json_line.ts";
-import { printNotice, reportUnconfirmed } from "../io/messages.ts";
-import { clientCommand, listOption, parseSeconds, timeoutOption } from "../io/options.ts";
-import { outOption, printSecret } from "../io/secret_output.ts";
+import { printNotice, reportUnconfirmedNodes } from "../io/messages.ts";
+import { clientCommand, parseSeconds, repeatableOption, timeoutOption } from "../io/options.ts";
+import { printSecret, secretOutputFileOption } from "../io/secret_output.ts";
 import { table } from "../io/table.ts";
-import { withValueKind } from "../io/value_kind.ts";
+import { withCompletionKind } from "../io/value_kind.ts";
 
 const CREATE_EPILOGUE = `
 The token is printed only once, because the cluster stores only a hash of it. If clients must
@@ -76,10 +81,12 @@ function createCommand(context: Context) {
     .summary("create a token and print it")
     .description("Creates a token for a client and prints it.")
     .argument("<name>", `the name of the client: ${NAME}`)
-    .addOption(listOption("--role <role>", "a role of the client"))
-    .addOption(listOption("--prefix <prefix>", "let it read, watch and write these keys; * is all"))
+    .addOption(repeatableOption("--role <role>", "a role of the client"))
+    .addOption(
+      repeatableOption("--prefix <prefix>", "let it read, watch and write these keys; * is all"),
+    )
     .option("--read-only", "with --prefix: do not let it write")
-    .addOption(outOption("the token"))
+    .addOption(secretOutputFileOption("the token"))
     .addOption(timeoutOption())
     .addHelpText("after", CREATE_EPILOGUE)
     .action(async (name, options) => {
@@ -104,17 +111,17 @@ function inviteCommand(context: Context) {
     .summary("print an invitation for keva login")
     .description("Prints the command with which a user gets a token and a profile, once.")
     .argument("<name>", `the name of the future token: ${NAME}`)
-    .addOption(listOption("--role <role>", "a role of the user"))
+    .addOption(repeatableOption("--role <role>", "a role of the user"))
     .option("--ttl <seconds>", "how long it is valid", parseSeconds, limits.loginMs / 1000)
-    .addOption(outOption("the command"))
+    .addOption(secretOutputFileOption("the command"))
     .addOption(timeoutOption())
     .addHelpText("after", INVITE_EPILOGUE)
     .action(async (name, options) => {
-      const target = await findTarget(context, options);
+      const target = await resolveConnectionSettings(context, options);
       await printSecret(context, options.out, async () => {
         const cluster = await describeCluster(context, target);
         const ttlMs = Math.round(options.ttl * 1000);
-        const invited = await clientForTarget(context, target)
+        const invited = await createClusterClient(context, target)
           .inviteUser(name, { roles: options.role, ttlMs });
         report(context, invited, CREATED);
         context.stderr.write(
@@ -158,7 +165,7 @@ function revokeCommand(context: Context) {
     .summary("revoke a token or an invitation")
     .description("Revokes a token or an invitation, so that the nodes refuse it from now on.")
     .addArgument(
-      withValueKind(
+      withCompletionKind(
         "token",
         new Argument("<name>", 'the name or id, as "keva token list" shows them'),
       ),
@@ -216,7 +223,7 @@ function report(context: Context, change: TokenChange, words: typeof CREATED): v
   const { rules = [], rulesOfName = [], pending } = change;
   for (const rule of rules) printNotice(context, `${words.rule}: ${rule}`);
   for (const rule of rulesOfName) printNotice(context, `${words.ruleOfName}: ${rule}`);
-  reportUnconfirmed(context, pending, words.pending);
+  reportUnconfirmedNodes(context, pending, words.pending);
 }
 
 /**
@@ -225,9 +232,9 @@ function report(context: Context, change: TokenChange, words: typeof CREATED): v
  */
 async function describeCluster(
   context: Context,
-  target: ClusterTarget,
+  target: ClusterConnectionSettings,
 ): Promise<Authority & Pick<LoginInvitation, "clusterName" | "endpoints">> {
-  const list = await clientForTarget(context, target).endpoints().catch((error) => {
+  const list = await createClusterClient(context, target).endpoints().catch((error) => {
     if (!(error instanceof KevaError && error.code === "routeUnknown")) throw error;
     throw new CommandError('this node is too old for invitations; see "keva upgrade"');
   });
@@ -245,13 +252,13 @@ async function describeCluster(
 /** The cluster's own certificate authority, or null if the endpoints do not use it. */
 async function builtInAuthority(
   context: Context,
-  target: ClusterTarget,
+  target: ClusterConnectionSettings,
 ): Promise<Authority | null> {
   try {
-    const { certificates } = await clientForTarget(context, target).authority();
-    const trust = clientTlsFor(context, { authorities: certificates, own: target.trust?.own });
+    const { certificates } = await createClusterClient(context, target).authority();
+    const trust = createClientTls(context, { authorities: certificates, own: target.trust?.own });
     if (!trust.ok) return null;
-    await clientForTarget(context, { ...target, trust: trust.value }).authority();
+    await createClusterClient(context, { ...target, trust: trust.value }).authority();
     return { authority: certificates };
   } catch (error) {
     if (!(error instanceof KevaError)) throw error;
@@ -260,7 +267,7 @@ async function builtInAuthority(
   }
 }
 
-function givenAuthority({ trust }: ClusterTarget): Authority {
+function givenAuthority({ trust }: ClusterConnectionSettings): Authority {
   const authority = trust?.authorities ?? "";
   const certificates = derCertificatesIn(authority);
   if (certificates.length > 0 && lengthOf(certificates) <= limits.loginAuthorityBytesMax) {

@@ -7,10 +7,10 @@ import { KevaError } from "../../client/mod.ts";
 import type { Context } from "../context.ts";
 import { CommandError } from "../error.ts";
 import {
-  clientForTarget,
-  type ClusterTarget,
-  fetchForTarget,
-  findTarget,
+  type ClusterConnectionSettings,
+  createClusterClient,
+  createClusterFetch,
+  resolveConnectionSettings,
 } from "../connect/connect.ts";
 import { runUntilSignal, untilAnyAborted } from "../io/interruption.ts";
 import { clientCommand, timeoutOption, wholeNumberParser } from "../io/options.ts";
@@ -41,7 +41,7 @@ export function uiCommand(context: Context) {
     .addHelpText("after", EPILOGUE)
     .action((options) =>
       runUntilSignal(context, async (signal) => {
-        const target = await findTarget(context, options);
+        const target = await resolveConnectionSettings(context, options);
         await checkAccess(context, target, signal);
         const proxy = await listen(context, target, options.port ?? 0);
         try {
@@ -56,11 +56,11 @@ export function uiCommand(context: Context) {
 /** Sends a test request, so that a wrong address, CA or token is reported in the terminal. */
 async function checkAccess(
   context: Context,
-  target: ClusterTarget,
+  target: ClusterConnectionSettings,
   signal: AbortSignal,
 ): Promise<void> {
   try {
-    await clientForTarget(context, target).status({ signal });
+    await createClusterClient(context, target).status({ signal });
   } catch (error) {
     // Other errors are fine: the page also serves users with few rights, and unhealthy clusters.
     const isAnswer = error instanceof KevaError && error.status !== undefined;
@@ -68,13 +68,17 @@ async function checkAccess(
   }
 }
 
-async function listen(context: Context, target: ClusterTarget, port: number): Promise<PageProxy> {
+async function listen(
+  context: Context,
+  target: ClusterConnectionSettings,
+  port: number,
+): Promise<PageProxy> {
   const { servePageProxy } = await import("../../api/mod.ts");
   try {
     return await servePageProxy({
       ...context.ports,
       ...target,
-      fetch: fetchForTarget(context, target),
+      fetch: createClusterFetch(context, target),
       log: context.openLog({ level: "warn", format: "text" }),
       port,
     });

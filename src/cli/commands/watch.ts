@@ -1,16 +1,16 @@
 /** `keva watch`: prints changes as they happen, or runs a program for each. */
 
 import { Option } from "@commander-js/extra-typings";
-import { printedKey, printedValue } from "../../base/mod.ts";
+import { escapedValuePreview, printedKey } from "../../base/mod.ts";
 import type { WatchEvent } from "../../client/mod.ts";
 import type { Context } from "../context.ts";
 import { usageError } from "../error.ts";
 import { connect } from "../connect/connect.ts";
 import { runUntilSignal } from "../io/interruption.ts";
-import { jsonLine } from "../io/json_line.ts";
+import { keyValueJsonLine } from "../io/json_line.ts";
 import { keyBase64Option, keyHexOption, parsePrefix, prefixArgument } from "../io/key_argument.ts";
 import { clientCommand, timeoutOption, wholeNumberParser } from "../io/options.ts";
-import { EventProgram, GRACE_SECONDS } from "../programs/event_program.ts";
+import { SIGKILL_GRACE_SECONDS, WatchProgramRunner } from "../programs/event_program.ts";
 
 const EPILOGUE = `
 Each line has the revision, the kind of change, the key and the beginning of the value. If its
@@ -27,7 +27,7 @@ and without a shell. The value is its standard input; with --json, the line of J
   KEVA_WATCH_ID          the id for --after
 
 If COMMAND fails, the watch ends with its exit code. If it is too slow for too long, it gets a
-reset. Ctrl-C and SIGTERM send it SIGTERM, and SIGKILL after ${GRACE_SECONDS} seconds.
+reset. Ctrl-C and SIGTERM send it SIGTERM, and SIGKILL after ${SIGKILL_GRACE_SECONDS} seconds.
 
 Examples:
   keva watch
@@ -64,9 +64,9 @@ export function watchCommand(context: Context) {
     .action(async (text, options, { args }) => {
       const command = commandIn(context, args);
       if (options.keepGoing && !command) throw usageError("--keep-going needs a command after --");
-      const program = command && new EventProgram(context, { ...options, command });
+      const program = command && new WatchProgramRunner(context, { ...options, command });
       const { initial = false, from, after } = options;
-      const write = options.json ? jsonLine : textLine;
+      const write = options.json ? keyValueJsonLine : textLine;
       await runUntilSignal(context, async (signal) => {
         const client = await connect(context, options);
         const events = client.watch({
@@ -107,7 +107,7 @@ function textLine(event: WatchEvent): string {
   const { kind, revision } = event;
   switch (kind) {
     case "put":
-      return `${revision} put ${printedKey(event.key)} ${printedValue(event.value)}\n`;
+      return `${revision} put ${printedKey(event.key)} ${escapedValuePreview(event.value)}\n`;
     case "delete":
       return `${revision} delete ${printedKey(event.key)}\n`;
     case "progress": // no change

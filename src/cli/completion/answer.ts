@@ -13,14 +13,14 @@
 import type { Command } from "@commander-js/extra-typings";
 import type { Context } from "../context.ts";
 import { lookUpCandidates } from "./lookup.ts";
-import { cursorContextOf } from "./cursor_context.ts";
-import { parseTypedLine, type Quote, type Shell } from "./typed_line.ts";
+import { analyzeCursorPosition } from "./cursor_context.ts";
+import { type OpenShellQuote, parsePartialCommandLine, type Shell } from "./typed_line.ts";
 
 /** Loads the definition of the command named `first`, or of all if there is no such command. */
-export type LoadCommands = (first: string) => Promise<Command>;
+export type CommandDefinitionLoader = (first: string) => Promise<Command>;
 
 export type CompletionRequest = {
-  readonly load: LoadCommands;
+  readonly load: CommandDefinitionLoader;
   readonly shell: Shell;
   readonly text: string;
 };
@@ -31,10 +31,12 @@ export async function answerCompletion(
 ): Promise<string> {
   const [left = "", right = "", replaced = "", ...assignments] = text.split("\0");
   const variables = new Map(assignments.map((one) => one.split(/=(.*)/s, 2) as [string, string]));
-  const { words, quote, isEscaping } = parseTypedLine(left, { shell, variables });
-  const after = parseTypedLine(left + right, { shell, variables }).words.slice(words.length);
+  const { words, quote, isEscaping } = parsePartialCommandLine(left, { shell, variables });
+  const after = parsePartialCommandLine(left + right, { shell, variables }).words.slice(
+    words.length,
+  );
   const before = words.slice(1, -1);
-  const place = cursorContextOf(await load(before[0] ?? ""), {
+  const place = analyzeCursorPosition(await load(before[0] ?? ""), {
     before,
     word: words.at(-1) ?? "",
     after,
@@ -57,7 +59,7 @@ export async function answerCompletion(
  * Escapes `text` for bash inside `quote`. Undefined if a character would require closing the quote:
  * Readline adds and drops quotes around what it inserts, which could leave part of a key unquoted.
  */
-function quotedForBash(text: string, quote: Quote): string | undefined {
+function quotedForBash(text: string, quote: OpenShellQuote): string | undefined {
   switch (quote) {
     case "":
       return text.replace(/[^\w/.,:=+%\-\P{ASCII}]/gu, "\\$&");

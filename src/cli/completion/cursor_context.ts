@@ -3,9 +3,9 @@
 import type { Argument, Command, Option } from "@commander-js/extra-typings";
 import { ALIASES } from "../io/aliases.ts";
 import { clientCommand } from "../io/options.ts";
-import { type ValueKind, valueKindOf } from "../io/value_kind.ts";
+import { type CompletionKind, getCompletionKind } from "../io/value_kind.ts";
 
-export type Candidate = {
+export type CompletionCandidate = {
   readonly text: string;
   readonly description?: string;
   /** The text is only the beginning of a word, so the shell adds no space after it. */
@@ -20,11 +20,11 @@ export type WordsAtCursor = {
   readonly after: readonly string[];
 };
 
-export type CursorContext = {
+export type CompletionContext = {
   /** Commands, options or choices that begin with `typed`. */
-  readonly candidates: readonly Candidate[];
+  readonly candidates: readonly CompletionCandidate[];
   /** The kind of value that may also stand at the cursor, such as a key or a path. */
-  readonly kind: ValueKind;
+  readonly kind: CompletionKind;
   /** The beginning of the word at the cursor that is not completed, such as `--lease=`. */
   readonly lead: string;
   /** The part of the word after `lead`, which is being completed. */
@@ -37,10 +37,10 @@ export type CursorContext = {
   readonly options: Readonly<Record<string, string>>;
 };
 
-export function cursorContextOf(
+export function analyzeCursorPosition(
   program: Command,
   { before, word, after }: WordsAtCursor,
-): CursorContext {
+): CompletionContext {
   const line = new Line(program);
   for (const each of before) line.read(each);
   const place = line.cursorContextOf(word);
@@ -75,7 +75,7 @@ class Line {
     else this.#readName(word);
   }
 
-  cursorContextOf(word: string): Omit<CursorContext, "options"> {
+  cursorContextOf(word: string): Omit<CompletionContext, "options"> {
     const isEnded = this.#endedAt !== undefined;
     const isClient = this.#command.options.some(({ long }) => long === "--endpoints");
     const place = { lead: "", typed: word, allowsHyphen: true, isClient, kind: "other" } as const;
@@ -133,13 +133,13 @@ class Line {
     return all[this.#argumentCount] ?? all.find(({ variadic }) => variadic);
   }
 
-  #commandNames(): Candidate[] {
+  #commandNames(): CompletionCandidate[] {
     const help = this.#command.createHelp();
     return help.visibleCommands(this.#command)
       .map((each) => ({ text: each.name(), description: help.subcommandDescription(each) }));
   }
 
-  #optionNames(): Candidate[] {
+  #optionNames(): CompletionCandidate[] {
     return this.#command.createHelp().visibleOptions(this.#command).map((option) => ({
       text: option.long ?? option.flags,
       description: option.description.replace(/(;| \().*/s, ""),
@@ -149,8 +149,8 @@ class Line {
 
 function valuesOf(
   parameter: Argument | Option | undefined,
-): Pick<CursorContext, "candidates" | "kind"> {
+): Pick<CompletionContext, "candidates" | "kind"> {
   if (parameter === undefined) return { candidates: [], kind: "other" };
   const candidates = (parameter.argChoices ?? []).map((text) => ({ text }));
-  return { candidates, kind: valueKindOf(parameter) };
+  return { candidates, kind: getCompletionKind(parameter) };
 }

@@ -6,7 +6,7 @@ import type { Context } from "../context.ts";
 import { connect } from "../connect/connect.ts";
 import { Profiles } from "../connect/profiles.ts";
 import { looksLikeQuotedKey } from "../io/key_argument.ts";
-import type { Candidate, CursorContext } from "./cursor_context.ts";
+import type { CompletionCandidate, CompletionContext } from "./cursor_context.ts";
 
 /** Characters that could control the terminal or hide text. Names with them are not offered. */
 const INVISIBLE = /(?! )[\p{C}\p{Z}]/u;
@@ -18,9 +18,9 @@ const PAGE_ITEMS = 50;
 /** Collects candidates until the first failure or the timeout, and returns those found. */
 export async function lookUpCandidates(
   context: Context,
-  place: CursorContext,
-): Promise<Candidate[]> {
-  const found = new Map<string, Candidate>();
+  place: CompletionContext,
+): Promise<CompletionCandidate[]> {
+  const found = new Map<string, CompletionCandidate>();
   const ending = new AbortController();
   const collect = async (): Promise<void> => {
     for await (const candidate of candidatesAt(quiet(context), { place, signal: ending.signal })) {
@@ -45,15 +45,15 @@ function quiet({ finishing: _, ...context }: Context): Context {
   return { ...context, stderr };
 }
 
-function isOffered(text: string, { typed, allowsHyphen }: CursorContext): boolean {
+function isOffered(text: string, { typed, allowsHyphen }: CompletionContext): boolean {
   return text !== "" && text.startsWith(typed) && !INVISIBLE.test(text) &&
     (allowsHyphen || !text.startsWith("-"));
 }
 
 async function* candidatesAt(
   context: Context,
-  { place, signal }: { readonly place: CursorContext; readonly signal: AbortSignal },
-): AsyncGenerator<Candidate, void, void> {
+  { place, signal }: { readonly place: CompletionContext; readonly signal: AbortSignal },
+): AsyncGenerator<CompletionCandidate, void, void> {
   const { kind, options, typed } = place;
   if (kind === "path" || kind === "other") return;
   if (kind === "profile") return yield* new Profiles(context).names().map(named);
@@ -88,7 +88,7 @@ async function devNames(context: Context, given: string | undefined): Promise<st
   return devNodes(context, { data, configFile, config }).map(({ identity }) => identity);
 }
 
-function named(text: string): Candidate {
+function named(text: string): CompletionCandidate {
   return { text };
 }
 
@@ -101,13 +101,13 @@ function named(text: string): Candidate {
 async function* keySegments(
   client: KevaClient,
   { typed, signal }: { readonly typed: string; readonly signal: AbortSignal },
-): AsyncGenerator<Candidate, void, void> {
+): AsyncGenerator<CompletionCandidate, void, void> {
   const prefix = utf8(typed);
   // Stale reads cost the leader nothing, and work without a majority.
   const request = { prefix, limit: PAGE_ITEMS, consistency: "stale", signal } as const;
   const nameOf = (key: Uint8Array) =>
     key.slice(0, key.indexOf(SLASH, prefix.length) + 1 || undefined);
-  const candidateOf = (name: Uint8Array): Candidate[] => {
+  const candidateOf = (name: Uint8Array): CompletionCandidate[] => {
     const text = fromUtf8(name);
     if (!text.ok || looksLikeQuotedKey(text.value)) return [];
     return [{ text: text.value, isPartial: name.length > prefix.length && name.at(-1) === SLASH }];

@@ -9,23 +9,23 @@ export const SHELLS = ["bash", "zsh", "fish"] as const;
 export type Shell = typeof SHELLS[number];
 
 /** The quote that is open, if any. */
-export type Quote = "" | "'" | '"' | "$'";
+export type OpenShellQuote = "" | "'" | '"' | "$'";
 
-export type TypedLine = {
+export type PartialCommandLine = {
   /** The last word is empty if the line ends with a space. */
   readonly words: readonly string[];
-  readonly quote: Quote;
+  readonly quote: OpenShellQuote;
   /** The line ends with a backslash, which is not part of the last word. */
   readonly isEscaping: boolean;
 };
 
-export type ShellSyntax = {
+export type ShellParseOptions = {
   readonly shell: Shell;
   readonly variables: ReadonlyMap<string, string>;
 };
 
 /** Matches the next token of a line, for each kind of open quote. `$(…)` stays in one word. */
-const PARTS: Readonly<Record<Quote, RegExp>> = {
+const PARTS: Readonly<Record<OpenShellQuote, RegExp>> = {
   "": /\\.?|\$'|\$\w+|\$\{\w+\}|\$?\([^()]*\)|`[^`]*`|\s+|./suy,
   '"': /\\(?:[\\"$`]|$)|\$\w+|\$\{\w+\}|./suy,
   "'": /./suy,
@@ -33,9 +33,12 @@ const PARTS: Readonly<Record<Quote, RegExp>> = {
 };
 const FISH_SINGLE_QUOTED = /\\[\\']|./suy;
 
-export function parseTypedLine(line: string, { shell, variables }: ShellSyntax): TypedLine {
+export function parsePartialCommandLine(
+  line: string,
+  { shell, variables }: ShellParseOptions,
+): PartialCommandLine {
   const words: string[] = [];
-  let [word, quote, isEscaping] = ["", "" as Quote, false];
+  let [word, quote, isEscaping] = ["", "" as OpenShellQuote, false];
   for (let at = 0, start = 0; at < line.length;) {
     const pattern = shell === "fish" && quote === "'" ? FISH_SINGLE_QUOTED : PARTS[quote];
     pattern.lastIndex = at;
@@ -45,7 +48,7 @@ export function parseTypedLine(line: string, { shell, variables }: ShellSyntax):
     if (quote === "" && /^\s/.test(part)) {
       if (!isFirst) words.push(word);
       [word, start] = ["", at];
-    } else if (quote === "" && ["'", '"', "$'"].includes(part)) quote = part as Quote;
+    } else if (quote === "" && ["'", '"', "$'"].includes(part)) quote = part as OpenShellQuote;
     else if (part === quote.at(-1)) quote = "";
     else if (part === "\\" && at === line.length && quote !== "'") isEscaping = true;
     else if (/^\\./s.test(part)) word += quote === "$'" ? unescaped(part) : part.slice(1);

@@ -1,14 +1,20 @@
 /** Reads the configuration for a command. */
 
-import { decodeTextFile, DiskError, type Location, type Log, pathWarning } from "../../base/mod.ts";
+import {
+  decodeTextFile,
+  DiskError,
+  type Log,
+  type NodeLocation,
+  pathWarning,
+} from "../../base/mod.ts";
 import {
   checkReachability,
   type Config,
-  configFromDkv,
+  configFromLegacyEnv,
   type ConfigSources,
-  defaultDirectory,
-  type DkvConfig,
-  explainYaml,
+  defaultDataDirectory,
+  errorMessageIfYaml,
+  type LegacyEnvConfig,
   loadConfig,
   type LoadedConfig,
   type NodeConfig,
@@ -16,9 +22,9 @@ import {
   problemText,
   requestedLogFormat,
 } from "../../config/mod.ts";
-import type { Context, FileContext } from "../context.ts";
+import type { Context, FileReadingContext } from "../context.ts";
 import { CommandError } from "../error.ts";
-import { givenPath } from "../io/given_path.ts";
+import { pathFromFlagOrEnv } from "../io/given_path.ts";
 
 export const CONFIG_FILE = "keva.toml";
 const CONFIG_BYTES_MAX = 1024 * 1024;
@@ -31,7 +37,7 @@ export type ConfigFlags = {
 };
 
 /** Reads and checks the configuration. Throws {@link CommandError} with a line for each problem. */
-export function readConfig(context: FileContext, flags: ConfigFlags): LoadedConfig {
+export function readConfig(context: FileReadingContext, flags: ConfigFlags): LoadedConfig {
   const path = configPath(context, flags);
   const file = dkv(context, flags)?.file ?? { path, text: readText(context, path) };
   return parseConfig(context, file, flags.set ?? []);
@@ -39,7 +45,7 @@ export function readConfig(context: FileContext, flags: ConfigFlags): LoadedConf
 
 /** Checks the text of a configuration, and combines it with variables and flags. */
 export function parseConfig(
-  context: FileContext,
+  context: FileReadingContext,
   file: ConfigSources["file"],
   set: readonly string[],
 ): LoadedConfig {
@@ -61,20 +67,20 @@ export function openStartupLog(context: Context, flags: ConfigFlags): Log {
   return context.openLog({ level: "info", format: requestedLogFormat(sources) });
 }
 
-export function configPath(context: FileContext, flags: ConfigFlags): string {
-  return givenConfigFile(context, flags) ?? CONFIG_FILE;
+export function configPath(context: FileReadingContext, flags: ConfigFlags): string {
+  return configFileFromFlagOrEnv(context, flags) ?? CONFIG_FILE;
 }
 
-export function givenConfigFile(
-  context: FileContext,
+export function configFileFromFlagOrEnv(
+  context: FileReadingContext,
   { configFile }: ConfigFlags,
 ): string | undefined {
   const variable = "KEVA_CONFIG_FILE";
-  return givenPath(context, { flag: "--config-file", given: configFile, variable });
+  return pathFromFlagOrEnv(context, { flag: "--config-file", given: configFile, variable });
 }
 
 /** The flags that choose a configuration, one of its nodes, and the data directory of that node. */
-export type NodeFlags = ConfigFlags & {
+export type NodeSelectionFlags = ConfigFlags & {
   readonly nodeIdentity?: string | undefined;
   readonly workingDirectory?: string | undefined;
 };
@@ -84,15 +90,15 @@ export type NodeFlags = ConfigFlags & {
  * If `keva init` or `keva join` wrote it, it is used unless the usual configuration file lists this
  * node. Otherwise it is used only if no other file exists or is named.
  */
-export function configInDataDirectory(
+export function flagsForDataDirectoryConfig(
   context: Context,
-  flags: NodeFlags,
-): NodeFlags | undefined {
+  flags: NodeSelectionFlags,
+): NodeSelectionFlags | undefined {
   const { disk } = context.ports;
-  const given = givenIdentity(context, flags);
+  const given = identityFromFlagOrEnv(context, flags);
   const identity = given ?? context.hostname();
   try {
-    const directory = givenDataDirectory(context, flags) ?? defaultDirectory(identity);
+    const directory = dataDirectoryFromFlagOrEnv(context, flags) ?? defaultDataDirectory(identity);
     const configFile = `${directory}/${CONFIG_FILE}`;
     if (!disk.exists(configFile) || dkv(context, flags) !== null) return undefined;
     const hasOther = disk.exists(configPath(context, flags));
@@ -100,7 +106,9 @@ export function configInDataDirectory(
     if (listed.some((node) => node.identity === identity)) return undefined;
     const { cluster, nodes } = readConfig(context, { ...flags, configFile }).config;
     const isWritten = cluster.mayFound === false;
-    if (!isWritten && (hasOther || givenConfigFile(context, flags) !== undefined)) return undefined;
+    if (!isWritten && (hasOther || configFileFromFlagOrEnv(context, flags) !== undefined)) {
+      return undefined;
+    }
     const isFirst = (isWritten || nodes.length === 1) &&
       !nodes.some((one) => one.identity === identity);
     const own = isFirst ? nodes[0]?.identity : undefined;
@@ -115,17 +123,17 @@ export function configInDataDirectory(
 export function selectNodeConfig(
   context: Context,
   loaded: LoadedConfig,
-  flags: NodeFlags,
+  flags: NodeSelectionFlags,
 ): Config {
   const config = nodeConfig(loaded, {
-    identity: givenIdentity(context, flags) ?? context.hostname(),
-    workingDirectory: givenDataDirectory(context, flags),
+    identity: identityFromFlagOrEnv(context, flags) ?? context.hostname(),
+    workingDirectory: dataDirectoryFromFlagOrEnv(context, flags),
   });
   if (!config.ok) throw new CommandError(problemText(config.error));
   return config.value;
 }
 
-export function locationOf({ address: host, peerPort, userPort }: NodeConfig): Location {
+export function nodeHostAndPorts({ address: host, peerPort, userPort }: NodeConfig): NodeLocation {
   return { host, peerPort, userPort };
 }
 
@@ -133,7 +141,7 @@ export function locationOf({ address: host, peerPort, userPort }: NodeConfig): L
  * Changes `listen` if the node's name resolves to a loopback address, which other machines cannot
  * reach. The warnings are about the node's address and its directory.
  */
-export async function withReachableAddress(
+export async function withReachableListenAddress(
   context: Context,
   config: Config,
 ): Promise<{ readonly config: Config; readonly warnings: readonly string[] }> {
@@ -158,22 +166,22 @@ export function resolveHost(
 }
 
 /** The node's name from a flag or variable. If undefined, callers use the host name. */
-export function givenIdentity(
+export function identityFromFlagOrEnv(
   context: Context,
-  flags: NodeFlags,
+  flags: NodeSelectionFlags,
 ): string | undefined {
   return flags.nodeIdentity ?? context.env["KEVA_NODE_IDENTITY"] ?? dkv(context, flags)?.identity;
 }
 
-export function givenDataDirectory(
+export function dataDirectoryFromFlagOrEnv(
   context: Context,
-  flags: NodeFlags,
+  flags: NodeSelectionFlags,
 ): string | undefined {
   const isOld = context.env["KEVA_WORKING_DIRECTORY"] === undefined &&
     dkv(context, flags) !== null;
   const variable = isOld ? "DKV_DB_PATH" : "KEVA_WORKING_DIRECTORY";
   const { workingDirectory: given } = flags;
-  const path = givenPath(context, { flag: "--working-directory", given, variable });
+  const path = pathFromFlagOrEnv(context, { flag: "--working-directory", given, variable });
   if (path !== undefined && given === undefined) checkNoQuotedDirectory(context, path, variable);
   return path;
 }
@@ -196,22 +204,24 @@ function checkNoQuotedDirectory(
 }
 
 /** The configuration from the variables of dkv, a store that Keva replaces, if no file is named. */
-function dkv(context: FileContext, flags: ConfigFlags): DkvConfig | null {
-  if (givenConfigFile(context, flags) !== undefined) return null;
-  const start = configFromDkv(context.env);
+function dkv(context: FileReadingContext, flags: ConfigFlags): LegacyEnvConfig | null {
+  if (configFileFromFlagOrEnv(context, flags) !== undefined) return null;
+  const start = configFromLegacyEnv(context.env);
   if (!start.ok) throw new CommandError(problemText(start.error));
   return start.value;
 }
 
-function readText(context: FileContext, path: string): string {
+function readText(context: FileReadingContext, path: string): string {
   const bytes = readFile(context, path);
   const text = decodeTextFile(bytes);
   if (text.ok) return text.value;
   // If the file is YAML, the error says that instead, because fixing the encoding would not help.
-  throw new CommandError(`${path}: ${explainYaml(new TextDecoder().decode(bytes)) ?? text.error}`);
+  throw new CommandError(
+    `${path}: ${errorMessageIfYaml(new TextDecoder().decode(bytes)) ?? text.error}`,
+  );
 }
 
-function readFile(context: FileContext, path: string): Uint8Array {
+function readFile(context: FileReadingContext, path: string): Uint8Array {
   try {
     return context.ports.disk.read(path, CONFIG_BYTES_MAX);
   } catch (error) {

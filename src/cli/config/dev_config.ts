@@ -1,6 +1,6 @@
 /** The configuration of `keva dev`. The first run writes it into the data directory. */
 
-import type { Location } from "../../base/mod.ts";
+import type { NodeLocation } from "../../base/mod.ts";
 import { type ClusterConfig, type NodeConfig, originText } from "../../config/mod.ts";
 import { CONFIG_FILE, readConfig } from "./config_file.ts";
 import type { Context } from "../context.ts";
@@ -94,10 +94,10 @@ export function devNodes(context: Context, cluster: DevCluster): DevNode[] {
 }
 
 /** Chooses a name and ports for a new node that no present or removed node has used. */
-export function nextDevNode(
+export function allocateDevNode(
   context: Context,
   cluster: DevCluster,
-): { readonly name: string; readonly directory: string; readonly location: Location } {
+): { readonly name: string; readonly directory: string; readonly location: NodeLocation } {
   const nodes = everyNode(context, cluster);
   const taken = nodes.flatMap(({ userPort, peerPort }) => [userPort, peerPort]);
   let userPort = Math.min(...nodes.map((node) => node.userPort));
@@ -107,7 +107,7 @@ export function nextDevNode(
   return { name, directory: `${cluster.data}/${name}`, location };
 }
 
-export async function markRemoved(context: Context, node: DevNode): Promise<void> {
+export async function markDevNodeRemoved(context: Context, node: DevNode): Promise<void> {
   const mark = removalMark(node);
   if (context.ports.disk.exists(mark)) return;
   await writeTextFile(context, mark, "keva dev does not start this node, which was removed.\n");

@@ -3,7 +3,7 @@
 import { decodeTextFile, type Disk, DiskError, type Log, shellPath, utf8 } from "../../base/mod.ts";
 import { parsePrivateKey, PRIVATE_KEY_BYTES_MAX, privateKeyPem } from "../../keys/mod.ts";
 import { writeDurably } from "../../storage/mod.ts";
-import type { Context, FileContext } from "../context.ts";
+import type { Context, FileReadingContext } from "../context.ts";
 import { CommandError } from "../error.ts";
 
 export const KEY_FILE = "node.key";
@@ -73,10 +73,14 @@ export function hasKeyFile({ ports: { disk } }: Context, path: string): boolean 
 }
 
 /** Reads a node's private key. Throws {@link CommandError} if a node cannot use it. */
-export function readKeyFile(context: FileContext, path: string, warn?: WarningHandler): KeyPair {
+export function readKeyFile(
+  context: FileReadingContext,
+  path: string,
+  warn?: WarningHandler,
+): KeyPair {
   const { disk, ed25519 } = context.ports;
   try {
-    checkPrivateFile(context, path, warn);
+    checkSecretFilePermissions(context, path, warn);
     const text = decodeTextFile(disk.read(path, PRIVATE_KEY_BYTES_MAX));
     const seed = text.ok ? parsePrivateKey(text.value) : text;
     if (!seed.ok) throw new CommandError(`${path} is not a valid key for a node: ${seed.error}`);
@@ -96,8 +100,8 @@ export function readKeyFile(context: FileContext, path: string, warn?: WarningHa
  * A group may have access if root or the volume has chosen it, as Kubernetes does with `fsGroup`.
  * If everybody can read a file whose mode this user cannot change, there is only a warning.
  */
-export function checkPrivateFile(
-  { ports: { disk } }: FileContext,
+export function checkSecretFilePermissions(
+  { ports: { disk } }: FileReadingContext,
   path: string,
   warn?: WarningHandler,
 ): void {

@@ -15,12 +15,12 @@ import {
 import {
   type ClusterConfig,
   type Config,
-  isKeyInRegistry,
+  isNodeKeyInMemberRegistry,
   usesNodeKeys,
 } from "../../config/mod.ts";
 import { AUTHORISED_KEYS_BYTES_MAX, parseAuthorisedKeys, publicKeyLine } from "../../keys/mod.ts";
-import type { NodeKey, NodeKeys } from "../../service/mod.ts";
-import type { Context, FileContext } from "../context.ts";
+import type { NodeKey, ReloadableNodeKeys } from "../../service/mod.ts";
+import type { Context, FileReadingContext } from "../context.ts";
 import { catchCommandError, orThrow } from "../error.ts";
 import { directoryOf } from "../io/text_file.ts";
 import { type ConfigFlags, configPath, readConfig } from "./config_file.ts";
@@ -42,7 +42,7 @@ export async function loadNodeKeys(
   context: Context,
   config: Config,
   { flags, log }: { readonly flags: ConfigFlags; readonly log: Log },
-): Promise<NodeKeys | undefined> {
+): Promise<ReloadableNodeKeys | undefined> {
   if (!usesNodeKeys(config)) return undefined;
   const warn = logWarningsOnce(log);
   orThrow(authorisedKeys(context, config, warn)); // before a key is created
@@ -58,7 +58,10 @@ export async function loadNodeKeys(
     );
   }
   const { ports } = context;
-  const from = (disk: FileCopies): FileContext => ({ ...context, ports: { ...ports, disk } });
+  const from = (disk: FileCopies): FileReadingContext => ({
+    ...context,
+    ports: { ...ports, disk },
+  });
   const configCopy = new FileCopies(ports, () => [{ path: configPath(context, flags) }]);
   const current = () => catchCommandError(() => readConfig(from(configCopy), flags).config);
   const keyCopies = new FileCopies(ports, () => {
@@ -102,7 +105,7 @@ export function checkNodeKeys(context: Context, config: Config, warn: WarningHan
   const { key } = readKeyFile(context, path, warn);
   const { identity } = config.self;
   const isKnown = authorised.some((one) => one.node === identity && bytesEqual(one.key.bytes, key));
-  return isKnown || isKeyInRegistry(config)
+  return isKnown || isNodeKeyInMemberRegistry(config)
     ? []
     : [`its key in ${path} is not authorised for ${identity}, so the other nodes refuse it`];
 }
@@ -130,7 +133,7 @@ function authorisedFiles({ keys }: ClusterConfig): string[] {
 
 /** The keys in the configuration and in the file that `keys.authorized_keys` names. */
 function authorisedKeys(
-  context: FileContext,
+  context: FileReadingContext,
   config: ClusterConfig,
   warn: WarningHandler,
 ): Result<NodeKey[], string> {
@@ -167,7 +170,7 @@ function authorisedKeys(
   return faults.length === 0 ? ok([...keys.values()]) : err(problemListText(faults));
 }
 
-function readText({ ports: { disk } }: FileContext, path: string): Result<string, string> {
+function readText({ ports: { disk } }: FileReadingContext, path: string): Result<string, string> {
   try {
     const text = decodeTextFile(disk.read(path, AUTHORISED_KEYS_BYTES_MAX));
     return text.ok ? text : err(`${path}: ${text.error}`);

@@ -6,7 +6,7 @@ import { ignoreDiskError } from "../error.ts";
 
 const WATCH_INTERVAL_MS = 500;
 
-export class Reloader {
+export class FileChangeReloader {
   readonly #context: Context;
   readonly #groups: readonly WatchedFiles[];
   readonly #stopSignal: () => void;

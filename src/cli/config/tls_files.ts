@@ -1,16 +1,16 @@
 /** Reads certificates and private keys from files. */
 
 import {
+  type CertificateExpiry,
   decodeTextFile,
-  type Expiry,
   FileCopies,
   type Log,
   type TlsCredentials,
 } from "../../base/mod.ts";
 import { type TlsConfig, tlsFiles } from "../../config/mod.ts";
-import type { Context, FileContext, ReloadableTls } from "../context.ts";
+import type { Context, FileReadingContext, ReloadableTls } from "../context.ts";
 import { catchCommandError, CommandError, readOrFail } from "../error.ts";
-import { checkPrivateFile, logWarningsOnce, type WarningHandler } from "./key_file.ts";
+import { checkSecretFilePermissions, logWarningsOnce, type WarningHandler } from "./key_file.ts";
 
 /** The largest PEM file: enough for all certificate authorities of an operating system. */
 const PEM_BYTES_MAX = 1024 * 1024;
@@ -38,10 +38,10 @@ export async function loadNodeTls(
 
 /** Reads and checks the TLS files, or throws. `expiry` is absent without a certificate file. */
 export function readTlsCredentials(
-  context: FileContext,
+  context: FileReadingContext,
   config: TlsConfig,
   warn?: WarningHandler,
-): { readonly credentials: Partial<TlsCredentials>; readonly expiry?: Expiry } {
+): { readonly credentials: Partial<TlsCredentials>; readonly expiry?: CertificateExpiry } {
   const { tlsNetwork } = context.ports;
   const { certificate, privateKey, clientCa } = config;
   const own = certificate === "" ? undefined : {
@@ -63,14 +63,14 @@ export function readTlsCredentials(
 }
 
 export function readPem(
-  context: FileContext,
+  context: FileReadingContext,
   path: string,
   { isPrivate, warn }: {
     readonly isPrivate?: boolean;
     readonly warn?: WarningHandler | undefined;
   } = {},
 ): string {
-  if (isPrivate) readOrFail(path, () => checkPrivateFile(context, path, warn));
+  if (isPrivate) readOrFail(path, () => checkSecretFilePermissions(context, path, warn));
   const bytes = readOrFail(path, () => context.ports.disk.read(path, PEM_BYTES_MAX));
   const text = decodeTextFile(bytes);
   if (text.ok) return text.value;

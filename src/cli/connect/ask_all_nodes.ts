@@ -4,9 +4,9 @@ import { leaderAmong } from "../../base/mod.ts";
 import { type ClusterStatus, KevaError, parseEndpoints, urlOf } from "../../client/mod.ts";
 import type { Cluster, Member } from "../../diagnosis/mod.ts";
 import type { Context } from "../context.ts";
-import { clientForTarget, type ClusterTarget } from "./connect.ts";
+import { type ClusterConnectionSettings, createClusterClient } from "./connect.ts";
 
-export type ClusterAnswers = {
+export type MergedClusterStatus = {
   /** The merged status, in which each member's own report wins. Undefined if no node answered. */
   readonly cluster: Cluster | undefined;
   /** The errors of the endpoints that did not answer. */
@@ -19,10 +19,10 @@ type Answer = ClusterStatus | KevaError;
 const OTHERS_WAIT_MS = 3_500;
 
 /** Asks the endpoints of `target`, and then the members that they name, within its timeout. */
-export async function askAllNodes(
+export async function fetchStatusFromAllNodes(
   context: Context,
-  target: ClusterTarget,
-): Promise<ClusterAnswers> {
+  target: ClusterConnectionSettings,
+): Promise<MergedClusterStatus> {
   const { clock } = context.ports;
   const ending = new AbortController();
   const timers = [clock.after(target.timeoutMs, () => ending.abort())];
@@ -51,13 +51,13 @@ export async function askAllNodes(
 
 type Asking = {
   readonly context: Context;
-  readonly target: ClusterTarget;
+  readonly target: ClusterConnectionSettings;
   readonly signal: AbortSignal;
 };
 
 async function ask({ context, target, signal }: Asking, url: string): Promise<Answer> {
   try {
-    const status = await clientForTarget(context, { ...target, endpoints: [url] }).status({
+    const status = await createClusterClient(context, { ...target, endpoints: [url] }).status({
       signal,
     });
     return Array.isArray(status.members) ? status : failure("notKeva", `${url} is no Keva node`);

@@ -3,18 +3,18 @@
  * because the configuration code would be a third of the modules that `keva get` loads.
  */
 
-import { hostAndPort, namesClusterAuthority } from "../../base/mod.ts";
+import { containsClusterCaName, hostAndPort } from "../../base/mod.ts";
 import {
-  AUTHORITY_FILE,
   type BackupConfig,
+  CA_CERTIFICATE_FILE,
   type ClusterConfig,
-  defaultDirectory,
+  defaultDataDirectory,
 } from "../../config/mod.ts";
 import {
   CONFIG_FILE,
-  configInDataDirectory,
   configPath,
-  givenDataDirectory,
+  dataDirectoryFromFlagOrEnv,
+  flagsForDataDirectoryConfig,
   readConfig,
 } from "../config/config_file.ts";
 import type { Context } from "../context.ts";
@@ -33,7 +33,7 @@ export function configuredEndpoints(context: Context, first?: string): string[] 
 }
 
 /** Names the variable or local `keva.toml` that overrides the current profile, if any. */
-export function sourceOverridingProfile(context: Context, profile: string): string | undefined {
+export function findProfileOverride(context: Context, profile: string): string | undefined {
   const { env, ports: { disk } } = context;
   const variable = ["KEVA_ENDPOINTS", "KEVA_CONFIG_FILE", "KEVA_TOKEN", "KEVA_TOKEN_FILE"]
     .concat("KEVA_CACERT", env["KEVA_PROFILE"] === profile ? [] : "KEVA_PROFILE")
@@ -42,29 +42,29 @@ export function sourceOverridingProfile(context: Context, profile: string): stri
 }
 
 /** The S3 settings under `[backup]` in the local configuration, if there is one. */
-export function configuredBackupStore(context: Context): BackupConfig["store"] {
+export function configuredS3Settings(context: Context): BackupConfig["store"] {
   return configHere(context)?.backup?.store ?? {};
 }
 
 /** The cluster's CA certificates from the `ca.pem` of a local node, if this user can read it. */
-export function configuredAuthority(context: Context, first?: string): string | undefined {
+export function readLocalCaCertificates(context: Context, first?: string): string | undefined {
   const config = configFor(context, first);
   if (config?.tls?.authority === undefined) return undefined;
   const directories = [
-    givenDataDirectory(context, {}) ?? [],
-    config.nodes.map(({ identity }) => defaultDirectory(identity)),
+    dataDirectoryFromFlagOrEnv(context, {}) ?? [],
+    config.nodes.map(({ identity }) => defaultDataDirectory(identity)),
   ].flat();
-  const beside = configPath(context, {}).replace(/[^/]*$/, AUTHORITY_FILE);
-  return [...directories.map((path) => `${path}/${AUTHORITY_FILE}`), beside].values()
+  const beside = configPath(context, {}).replace(/[^/]*$/, CA_CERTIFICATE_FILE);
+  return [...directories.map((path) => `${path}/${CA_CERTIFICATE_FILE}`), beside].values()
     .map((path) => readTextFile(context, path)).find((text) =>
-      derCertificatesIn(text ?? "").some(namesClusterAuthority)
+      derCertificatesIn(text ?? "").some(containsClusterCaName)
     );
 }
 
 function configFor(context: Context, first: string | undefined): ClusterConfig | null {
   const joined = first === undefined
     ? undefined
-    : configInDataDirectory(context, { nodeIdentity: first });
+    : flagsForDataDirectoryConfig(context, { nodeIdentity: first });
   return joined === undefined ? configHere(context) : readConfig(context, joined).config;
 }
 

@@ -5,7 +5,7 @@
  * have a certificate of its authority and the origin (unique id) of its cluster.
  */
 
-import { Secret, type TlsTrust } from "../../base/mod.ts";
+import { Secret, type TlsClientSettings } from "../../base/mod.ts";
 import {
   type Fetch,
   KevaClient,
@@ -19,17 +19,13 @@ import { CommandError, usageError } from "../error.ts";
 import { warn } from "../io/messages.ts";
 import {
   type ClientTls,
-  clientTlsFor,
-  givenClientTls,
-  givenToken,
+  clientTlsFromFlagsOrEnv,
+  createClientTls,
   type TlsFlags,
   type TokenFlags,
+  tokenFromFlagsOrEnv,
 } from "./credentials.ts";
-import {
-  areCertificatesAmong,
-  updateProfile,
-  updateProfileInBackground,
-} from "./profile_update.ts";
+import { isCertificateSubset, updateProfile, updateProfileInBackground } from "./profile_update.ts";
 import { type Profile, Profiles } from "./profiles.ts";
 
 export type ConnectOptions = TokenFlags & TlsFlags & {
@@ -42,7 +38,7 @@ export type ConnectOptions = TokenFlags & TlsFlags & {
 };
 
 /** Where requests go, and with which credentials. */
-export type ClusterTarget = {
+export type ClusterConnectionSettings = {
   /** As URLs. */
   readonly endpoints: readonly string[];
   /** The user gave the endpoints, by `--endpoints` or KEVA_ENDPOINTS. */
@@ -66,7 +62,7 @@ export async function connect(
   options: ConnectOptions,
   first?: string,
 ): Promise<KevaClient> {
-  return clientForTarget(context, await findTarget(context, options, first));
+  return createClusterClient(context, await resolveConnectionSettings(context, options, first));
 }
 
 /** One client per node, for requests that every node has to answer. */
@@ -74,19 +70,22 @@ export async function connectToEachNode(
   context: Context,
   options: ConnectOptions,
 ): Promise<{ readonly endpoint: string; readonly client: KevaClient }[]> {
-  const target = await findTarget(context, options);
+  const target = await resolveConnectionSettings(context, options);
   const urls = target.isGiven ? target.endpoints : await currentMembers(context, target);
   return urls.map((url) => ({
     endpoint: url.replace(/^http:\/\//, ""),
-    client: clientForTarget(context, { ...target, endpoints: [url] }),
+    client: createClusterClient(context, { ...target, endpoints: [url] }),
   }));
 }
 
 /** Asks the cluster for its members' URLs. If that fails, returns the configured endpoints. */
-async function currentMembers(context: Context, target: ClusterTarget): Promise<readonly string[]> {
+async function currentMembers(
+  context: Context,
+  target: ClusterConnectionSettings,
+): Promise<readonly string[]> {
   const scheme = target.endpoints[0]?.split("://")[0];
   try {
-    const { members } = await clientForTarget(context, target).members();
+    const { members } = await createClusterClient(context, target).members();
     return members.map(({ clientAddress }) => `${scheme}://${clientAddress}`);
   } catch (error) {
     if (error instanceof KevaError) return target.endpoints;
@@ -94,26 +93,29 @@ async function currentMembers(context: Context, target: ClusterTarget): Promise<
   }
 }
 
-export function clientForTarget(context: Context, target: ClusterTarget): KevaClient {
+export function createClusterClient(
+  context: Context,
+  target: ClusterConnectionSettings,
+): KevaClient {
   const { endpoints, timeoutMs, token } = target;
   return new KevaClient({
     endpoints,
     timeoutMs,
-    fetch: fetchForTarget(context, target),
+    fetch: createClusterFetch(context, target),
     discover: false, // takes longer than it saves for a single command
     ...token && { token: token.reveal() },
   });
 }
 
-export function fetchForTarget(
+export function createClusterFetch(
   context: Context,
-  { trust, guard = (send) => send }: ClusterTarget,
+  { trust, guard = (send) => send }: ClusterConnectionSettings,
 ): Fetch {
   return guard(trust?.fetch ?? context.fetch);
 }
 
 /** The environment variables, without those that `--profile` overrides if it is given. */
-export function effectiveVariables(
+export function envWithoutProfileConflicts(
   { env }: Context,
   { profile }: Pick<ConnectOptions, "profile">,
 ): Record<string, string> {
@@ -125,12 +127,12 @@ export function effectiveVariables(
  * Chooses endpoints and credentials. The endpoints come from the first of these that exists: flag,
  * variable, named profile, `keva.toml`, that of `keva dev`, current profile, default.
  */
-export async function findTarget(
+export async function resolveConnectionSettings(
   outer: Context,
   options: ConnectOptions,
   first?: string,
-): Promise<ClusterTarget> {
-  const context = { ...outer, env: effectiveVariables(outer, options) };
+): Promise<ClusterConnectionSettings> {
+  const context = { ...outer, env: envWithoutProfileConflicts(outer, options) };
   const named = options.profile ?? context.env["KEVA_PROFILE"];
   const text = options.endpoints ?? context.env["KEVA_ENDPOINTS"];
   const configured = text === undefined && named === undefined
@@ -144,12 +146,12 @@ export async function findTarget(
   const others = text === undefined
     ? configured
     : givenEndpoints(context, { text, options, expectsTls, profile });
-  const given: ClusterTarget = {
+  const given: ClusterConnectionSettings = {
     endpoints: others ?? profile?.endpoints ??
       [`${isTrusting ? "https" : "http"}://localhost:${PORT_STANDARD}`],
     isGiven: text !== undefined,
-    token: givenToken(context, options),
-    trust: givenClientTls(context, options),
+    token: tokenFromFlagsOrEnv(context, options),
+    trust: clientTlsFromFlagsOrEnv(context, options),
     timeoutMs: options.timeout * 1000,
   };
   const local = configured === null ? undefined : await configuredTrust(context, given, first);
@@ -171,30 +173,33 @@ export async function findTarget(
 /** TLS settings that trust the `ca.pem` of a local node, unless the user has named an authority. */
 async function configuredTrust(
   context: Context,
-  { trust }: ClusterTarget,
+  { trust }: ClusterConnectionSettings,
   first: string | undefined,
 ): Promise<ClientTls | undefined> {
   if (trust?.authorities !== undefined) return undefined;
-  const authorities = (await import("./configured_nodes.ts")).configuredAuthority(context, first);
+  const authorities = (await import("./configured_nodes.ts")).readLocalCaCertificates(
+    context,
+    first,
+  );
   if (authorities === undefined) return undefined;
-  const made = clientTlsFor(context, { authorities, own: trust?.own });
+  const made = createClientTls(context, { authorities, own: trust?.own });
   return made.ok ? made.value : undefined;
 }
 
 /** Whether the TLS settings and the profile share a CA. During a rotation, either may have two. */
 function isOfSameCluster({ authorities = "" }: ClientTls, { authority }: Profile): boolean {
-  return areCertificatesAmong(authorities, authority) ||
-    areCertificatesAmong(authority, authorities);
+  return isCertificateSubset(authorities, authority) ||
+    isCertificateSubset(authority, authorities);
 }
 
 /** TLS settings that trust a profile's authority; undefined without TLS. Throws if damaged. */
 export function profileTls(
   context: Context,
   { name, authority }: Pick<Profile, "name" | "authority">,
-  own?: TlsTrust["own"],
+  own?: TlsClientSettings["own"],
 ): ClientTls | undefined {
   if (authority === "") return undefined;
-  const trust = clientTlsFor(context, { authorities: authority, own });
+  const trust = createClientTls(context, { authorities: authority, own });
   if (trust.ok) return trust.value;
   throw new CommandError(new Profiles(context).damaged(name));
 }
@@ -216,12 +221,12 @@ function findProfile(
 
 async function atProfile(
   context: Context,
-  target: ClusterTarget,
+  target: ClusterConnectionSettings,
   { profile, updatesFirst }: {
     readonly profile: Profile;
     readonly updatesFirst?: boolean | undefined;
   },
-): Promise<ClusterTarget> {
+): Promise<ClusterConnectionSettings> {
   const { trust, timeoutMs } = target;
   const pinned = profileTls(context, profile, trust?.own);
   const options = { fetch: pinned?.fetch ?? context.fetch, timeoutMs };
@@ -233,7 +238,7 @@ async function atProfile(
 /** TLS settings that trust only the profile's CA. Undefined if they do not suit `target`. */
 function pinnedFor(
   context: Context,
-  target: ClusterTarget,
+  target: ClusterConnectionSettings,
   profile: Profile,
 ): ClientTls | undefined {
   const { authority, isExternal } = profile;
@@ -242,9 +247,9 @@ function pinnedFor(
   if (authority === "" || !target.endpoints.every(mayBeOwn)) return undefined;
   const { authorities, own } = target.trust ?? {};
   if (authorities !== undefined) {
-    return areCertificatesAmong(authorities, authority) ? target.trust : undefined;
+    return isCertificateSubset(authorities, authority) ? target.trust : undefined;
   }
-  const pinned = clientTlsFor(context, { authorities: authority, own });
+  const pinned = createClientTls(context, { authorities: authority, own });
   return pinned.ok ? pinned.value : undefined;
 }
 

@@ -6,12 +6,12 @@ import {
   printableText,
   type Result,
   Secret,
-  type TlsTrust,
+  type TlsClientSettings,
 } from "../../base/mod.ts";
 import type { Fetch } from "../../client/mod.ts";
 import type { Context } from "../context.ts";
 import { CommandError, readOrFail, usageError } from "../error.ts";
-import { givenFile } from "../io/given_path.ts";
+import { checkedPathFromFlagOrEnv } from "../io/given_path.ts";
 import { readPem } from "../config/tls_files.ts";
 
 export type TokenFlags = {
@@ -22,7 +22,7 @@ export type TokenFlags = {
 const FILE_BYTES_MAX = 4096;
 
 /** The token from a flag, else from a variable. Undefined if there is none. */
-export function givenToken(context: Context, options: TokenFlags): Secret | undefined {
+export function tokenFromFlagsOrEnv(context: Context, options: TokenFlags): Secret | undefined {
   const { token, tokenFile } = options;
   if (token !== undefined && tokenFile !== undefined) {
     throw usageError("give --token or --token-file, not both");
@@ -30,7 +30,7 @@ export function givenToken(context: Context, options: TokenFlags): Secret | unde
   if (token !== undefined) return checked("--token", token);
   const { KEVA_TOKEN } = context.env;
   if (tokenFile === undefined && KEVA_TOKEN !== undefined) return checked("KEVA_TOKEN", KEVA_TOKEN);
-  const path = givenFile(context, {
+  const path = checkedPathFromFlagOrEnv(context, {
     flag: "--token-file",
     given: tokenFile,
     variable: "KEVA_TOKEN_FILE",
@@ -59,15 +59,21 @@ export type TlsFlags = {
 };
 
 /** TLS settings, and a `fetch` that uses them. */
-export type ClientTls = TlsTrust & { readonly fetch: Fetch };
+export type ClientTls = TlsClientSettings & { readonly fetch: Fetch };
 
 /** The TLS settings from flags, else from variables. Undefined if there are none. */
-export function givenClientTls(context: Context, options: TlsFlags): ClientTls | undefined {
+export function clientTlsFromFlagsOrEnv(
+  context: Context,
+  options: TlsFlags,
+): ClientTls | undefined {
   const files = { ...options, prefix: "KEVA_" };
-  return withTlsFiles(context, files, (trust) => clientTlsFor(context, trust));
+  return withTlsFiles(context, files, (trust) => createClientTls(context, trust));
 }
 
-export function clientTlsFor(context: Context, trust: TlsTrust): Result<ClientTls, string> {
+export function createClientTls(
+  context: Context,
+  trust: TlsClientSettings,
+): Result<ClientTls, string> {
   const made = context.tlsFetch(trust);
   return made.ok ? ok({ ...trust, fetch: made.value }) : made;
 }
@@ -79,10 +85,10 @@ export function clientTlsFor(context: Context, trust: TlsTrust): Result<ClientTl
 export function withTlsFiles<T>(
   context: Context,
   options: TlsFlags & { readonly prefix: string },
-  use: (trust: TlsTrust) => Result<T, string>,
+  use: (trust: TlsClientSettings) => Result<T, string>,
 ): T | undefined {
   const path = (name: keyof TlsFlags) =>
-    givenFile(context, {
+    checkedPathFromFlagOrEnv(context, {
       flag: `--${name}`,
       given: options[name],
       variable: options.prefix + name.toUpperCase(),

@@ -63,7 +63,7 @@ export function derCertificatesIn(pem: string): Uint8Array[] {
     : [];
 }
 
-export function certificatesText(certificates: readonly Uint8Array[]): string {
+export function certificatesToPem(certificates: readonly Uint8Array[]): string {
   return certificates.map((bytes) => pemText({ label: LABEL, bytes, encrypted: false })).join("");
 }
 
@@ -75,7 +75,7 @@ function read(reader: ByteReader): Required<LoginInvitation> {
     secret: reader.text(),
     endpoints: Array.from({ length: reader.u8() }, () => reader.text()),
     isExternal: reader.flag(),
-    authority: certificatesText(Array.from({ length: reader.u8() }, () => reader.bytes())),
+    authority: certificatesToPem(Array.from({ length: reader.u8() }, () => reader.bytes())),
   };
   const { length } = invitation.endpoints;
   if (length === 0 || length > limits.profileEndpointsMax) throw new DecodeError("endpoints");

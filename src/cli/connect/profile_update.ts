@@ -17,7 +17,7 @@ import {
 import type { Context } from "../context.ts";
 import { CommandError } from "../error.ts";
 import { printNotice } from "../io/messages.ts";
-import { certificatesText, derCertificatesIn } from "./login_invitation.ts";
+import { certificatesToPem, derCertificatesIn } from "./login_invitation.ts";
 import { type Profile, Profiles } from "./profiles.ts";
 
 export type ProfileUpdateOptions = {
@@ -40,7 +40,7 @@ export function updateProfileInBackground(
   if (finishing === undefined) return;
   const ending = new AbortController();
   let isUntrusted = false;
-  const onFailure = (error: KevaError) => isUntrusted ||= isUnknownAuthority(error);
+  const onFailure = (error: KevaError) => isUntrusted ||= isUntrustedCaError(error);
   const updating = updateProfile(context, profile, {
     ...options,
     signal: ending.signal,
@@ -59,7 +59,7 @@ export function updateProfileInBackground(
 }
 
 /** Whether the server's certificate is not signed by a trusted authority. */
-export function isUnknownAuthority({ code, cause }: KevaError): boolean {
+export function isUntrustedCaError({ code, cause }: KevaError): boolean {
   return code === "tlsFailed" && /UnknownIssuer|BadSignature/.test(String(cause));
 }
 
@@ -110,7 +110,7 @@ function bareHost({ host }: Endpoint): string {
 }
 
 /** Whether every certificate in `some` is also in `all`. Both are PEM. */
-export function areCertificatesAmong(some: string, all: string): boolean {
+export function isCertificateSubset(some: string, all: string): boolean {
   const known = derCertificatesIn(all);
   return derCertificatesIn(some).every((one) => known.some((other) => bytesEqual(one, other)));
 }
@@ -144,10 +144,10 @@ async function newAuthority(
   const all = derCertificatesIn(String(certificates));
   const [newest] = all;
   if (newest === undefined) return {};
-  const authority = certificatesText(all);
+  const authority = certificatesToPem(all);
   const at = derCertificatesIn(profile.authority).findIndex((one) => bytesEqual(one, newest));
   // The answer is ignored if it is from a node that missed the start or end of a CA rotation.
-  const isBehind = at > 0 || (at === 0 && !areCertificatesAmong(authority, profile.authority));
+  const isBehind = at > 0 || (at === 0 && !isCertificateSubset(authority, profile.authority));
   // The origin (cluster id) is updated too, since a restore at the same addresses changes it.
   return isBehind ? {} : { authority, ...typeof origin === "string" && { origin } };
 }

@@ -8,7 +8,7 @@
  */
 
 import { err, ok, type Result, utf8 } from "../../base/mod.ts";
-import { fromStrictBase64, type ItemLine, looksLikeBase64, parseItem } from "./item_line.ts";
+import { type ExportedItem, fromStrictBase64, looksLikeBase64, parseItem } from "./item_line.ts";
 
 export const ITEM_ENCODINGS = ["text", "base64"] as const;
 /** The encoding of `key` and `value`. */
@@ -21,7 +21,7 @@ const IGNORED = new Set(["revision", "bytes", "consistency", "keyText", "valueTe
 const EVENTS = new Set<unknown>(["put", "delete", "reset", "synced", "progress"]);
 
 type Fields = Readonly<Record<string, unknown>>;
-type Items = Result<ItemLine[], string>;
+type Items = Result<ExportedItem[], string>;
 
 const EXPECTED = 'an item is an object, as in {"key":"a","value":"b"}';
 const UNCLEAR = "key and value look like base64; say by --encoding whether they are text or base64";
@@ -32,7 +32,7 @@ const FROM_MAP = "jq -c 'to_entries[] | {key, value: (.value | tostring)}' FILE 
 const FROM_ETCD = `jq -c '.kvs[] | {key64: .key, value64: (.value // "")}' FILE | keva import`;
 const FROM_CONSUL = "jq -c '.[] | {key, value64: .value}' FILE | keva import";
 
-export class ItemReader {
+export class ImportItemParser {
   readonly #encoding: ItemEncoding | undefined;
   readonly #warn: (warning: string) => void;
   #isFirst = true;
@@ -60,7 +60,7 @@ export class ItemReader {
     return err('it is only one page of a longer list; "keva export" writes all items');
   }
 
-  #item(fields: Fields): Result<ItemLine, string> {
+  #item(fields: Fields): Result<ExportedItem, string> {
     if ("mod_revision" in fields) return etcdItem(fields);
     if ("flags" in fields || "Flags" in fields) return consulItem(fields);
     if (EVENTS.has(fields["kind"])) {
@@ -90,7 +90,7 @@ export class ItemReader {
 }
 
 function allOf(list: readonly unknown[], read: (item: unknown) => Items): Items {
-  const all: ItemLine[] = [];
+  const all: ExportedItem[] = [];
   for (const [at, one] of list.entries()) {
     const items = read(one);
     if (!items.ok) return err(`item ${at + 1}: ${items.error}`);
@@ -141,13 +141,13 @@ function etcdAnswer(kvs: readonly unknown[]): Items {
   });
 }
 
-function etcdItem({ key, value = "", lease = 0 }: Fields): Result<ItemLine, string> {
+function etcdItem({ key, value = "", lease = 0 }: Fields): Result<ExportedItem, string> {
   if (Number(lease) === 0) return parseItem({ key64: key, value64: value });
   return err(`it has a lease in etcd, but would never expire here; to accept that: ${FROM_ETCD}`);
 }
 
 /** An item from `consul kv export` or from Consul's HTTP API. */
-function consulItem(fields: Fields): Result<ItemLine, string> {
+function consulItem(fields: Fields): Result<ExportedItem, string> {
   const [key, value, flags] = ["key", "value", "flags"].map((name) =>
     fields[name] ?? fields[`${name[0]?.toUpperCase()}${name.slice(1)}`]
   );

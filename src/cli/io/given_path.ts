@@ -4,7 +4,7 @@ import { pathProblem, pathWarning } from "../../base/mod.ts";
 import type { Context } from "../context.ts";
 import { ignoreDiskError, usageError } from "../error.ts";
 
-export type PathSource = {
+export type PathFlagOrEnvVariable = {
   /** The name of the flag, such as `--cacert`. */
   readonly flag: string;
   readonly given: string | undefined;
@@ -12,7 +12,10 @@ export type PathSource = {
 };
 
 /** The path from the flag, else from the variable. Throws a CommandError that names its source. */
-export function givenPath(context: Pick<Context, "env">, source: PathSource): string | undefined {
+export function pathFromFlagOrEnv(
+  context: Pick<Context, "env">,
+  source: PathFlagOrEnvVariable,
+): string | undefined {
   const { given, variable } = source;
   const path = given ?? (variable === undefined ? undefined : context.env[variable]);
   const fault = path === undefined ? null : pathProblem(path);
@@ -20,16 +23,21 @@ export function givenPath(context: Pick<Context, "env">, source: PathSource): st
   return path;
 }
 
-/** Like {@link givenPath}, but refuses a path that looks like a mistake, unless it exists. */
-export function givenFile(context: Context, source: PathSource): string | undefined {
-  const path = givenPath(context, source);
+/**
+ * Like {@link pathFromFlagOrEnv}, but refuses a path that looks like a mistake, unless it exists.
+ */
+export function checkedPathFromFlagOrEnv(
+  context: Context,
+  source: PathFlagOrEnvVariable,
+): string | undefined {
+  const path = pathFromFlagOrEnv(context, source);
   if (path === undefined) return undefined;
   const doubt = pathWarning(path);
   if (doubt === null || ignoreDiskError(() => context.ports.disk.exists(path))) return path;
   throw usageError(`${nameOf(source)} ${doubt}`);
 }
 
-function nameOf({ flag, given, variable }: PathSource): string | undefined {
+function nameOf({ flag, given, variable }: PathFlagOrEnvVariable): string | undefined {
   return given === undefined ? variable : flag;
 }
 

@@ -9,7 +9,7 @@ import * as z from "zod";
 import { err, fromUtf8, limits, ok, printableText, type Result, utf8 } from "../../base/mod.ts";
 import { terminalSafeJson } from "./json_line.ts";
 
-export type ItemLine = {
+export type ExportedItem = {
   readonly key: Uint8Array;
   readonly value: Uint8Array;
   readonly contentType: string;
@@ -18,7 +18,7 @@ export type ItemLine = {
 };
 
 /** The longest line: JSON takes up to six bytes per byte of the value, plus the other fields. */
-export const LINE_BYTES_MAX = 6 * limits.valueBytesCeiling + 64 * 1024;
+export const ITEM_LINE_BYTES_MAX = 6 * limits.valueBytesCeiling + 64 * 1024;
 
 /** The least length of key plus value for guessing base64. Short text is often valid by chance. */
 const ENCODED_LENGTH_MIN = 8;
@@ -38,7 +38,7 @@ const schema = z.strictObject({
  * Formats an item as a line. If the first item's key and value look like base64, its key is written
  * as `key64`, or `keva import` could not tell the file from `--json` output and would warn.
  */
-export function formatItem(item: ItemLine, isFirst: boolean): string {
+export function formatItem(item: ExportedItem, isFirst: boolean): string {
   const { key, value, contentType, expiresMs } = item;
   const names = { ...named("key", key), ...named("value", value) };
   const { key: text, ...others } = names;
@@ -47,7 +47,7 @@ export function formatItem(item: ItemLine, isFirst: boolean): string {
   return terminalSafeJson({ ...shown, contentType, expiresMs });
 }
 
-export function parseItem(json: unknown): Result<ItemLine, string> {
+export function parseItem(json: unknown): Result<ExportedItem, string> {
   const fields = schema.safeParse(json);
   if (!fields.success) {
     const [issue] = fields.error.issues;

@@ -6,7 +6,7 @@ import { fromUtf8 } from "../../base/mod.ts";
 const INVISIBLE = /[\p{C}\p{Zl}\p{Zp}]/gu;
 
 /** A JSON line with `key` and `value` in base64, and as `keyText` and `valueText` if text. */
-export function jsonLine(
+export function keyValueJsonLine(
   fields: {
     readonly key?: Uint8Array;
     readonly value?: Uint8Array;

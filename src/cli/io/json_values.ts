@@ -3,7 +3,7 @@
 import { usageError } from "../error.ts";
 import type { Line } from "./lines.ts";
 
-export type JsonValue = {
+export type JsonValueWithLineNumber = {
   /** The number of the line on which the value begins. */
   readonly line: number;
   readonly value: unknown;
@@ -13,7 +13,7 @@ export type JsonValue = {
 export async function* readJsonValues(
   lines: AsyncIterable<Line>,
   lengthMax: number,
-): AsyncGenerator<JsonValue, void, void> {
+): AsyncGenerator<JsonValueWithLineNumber, void, void> {
   let open: Line[] = [];
   let depth = 0;
   let length = 0;
@@ -35,7 +35,7 @@ export async function* readJsonValues(
   if (open.length > 0) yield await complete(open);
 }
 
-async function complete(lines: readonly Line[]): Promise<JsonValue> {
+async function complete(lines: readonly Line[]): Promise<JsonValueWithLineNumber> {
   const text = lines.map((line) => line.text).join("\n");
   const value = parsed(text);
   if (value !== undefined) return { line: lines[0]?.number ?? 1, value };

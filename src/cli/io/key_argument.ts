@@ -7,7 +7,7 @@ import { Argument, Option } from "@commander-js/extra-typings";
 import { limits, parseQuotedKey, utf8 } from "../../base/mod.ts";
 import { usageError } from "../error.ts";
 
-export type KeyOptions = { readonly keyBase64?: true; readonly keyHex?: true };
+export type KeyEncodingFlags = { readonly keyBase64?: true; readonly keyHex?: true };
 
 export function keyBase64Option(name = "KEY") {
   return new Option("--key-base64", `${name} is in base64`).conflicts("keyHex");
@@ -21,14 +21,14 @@ export function prefixArgument() {
   return new Argument("[prefix]", "only keys that begin with this").default("", "all keys");
 }
 
-export function parseKey(text: string, options: KeyOptions): Uint8Array {
+export function parseKey(text: string, options: KeyEncodingFlags): Uint8Array {
   const key = parsePrefix(text, options);
   if (key.length === 0) throw usageError("the key is empty; a key has at least one byte");
   return key;
 }
 
 /** Like {@link parseKey}, but the prefix may be empty. */
-export function parsePrefix(text: string, options: KeyOptions): Uint8Array {
+export function parsePrefix(text: string, options: KeyEncodingFlags): Uint8Array {
   const key = keyBytes(text, options);
   if (key.length > limits.keyBytesMax) {
     throw usageError(`the key has ${key.length} bytes; at most ${limits.keyBytesMax} are allowed`);
@@ -42,7 +42,7 @@ export function looksLikeQuotedKey(text: string): boolean {
   return !quoted.ok || quoted.value !== null;
 }
 
-function keyBytes(text: string, options: KeyOptions): Uint8Array {
+function keyBytes(text: string, options: KeyEncodingFlags): Uint8Array {
   try {
     if (options.keyBase64) return Uint8Array.fromBase64(text);
     if (options.keyHex) return Uint8Array.fromHex(text);

@@ -12,7 +12,7 @@ export function warn(context: Context, text: string): void {
 }
 
 /** Names the nodes that may not know an administrative change yet, and what follows from that. */
-export function reportUnconfirmed(
+export function reportUnconfirmedNodes(
   context: Context,
   nodes: readonly string[],
   effect: string,

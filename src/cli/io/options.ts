@@ -1,8 +1,14 @@
 /** Options that several commands share. */
 
 import { Command, InvalidArgumentError, Option } from "@commander-js/extra-typings";
-import { leaseText, limits, parseHost, parseLeaseText, parseLocation } from "../../base/mod.ts";
-import { withValueKind } from "./value_kind.ts";
+import {
+  formatLeaseId,
+  limits,
+  parseHost,
+  parseLeaseIdHex,
+  parseLocation,
+} from "../../base/mod.ts";
+import { withCompletionKind } from "./value_kind.ts";
 
 export function configFileOption() {
   return new Option(
@@ -26,12 +32,12 @@ export function workingDirectoryOption() {
   );
 }
 
-export function setOption() {
-  return listOption("--set <name=value>", "override a setting, as in log.level=debug");
+export function settingOverrideOption() {
+  return repeatableOption("--set <name=value>", "override a setting, as in log.level=debug");
 }
 
 /** An option that may be repeated, and whose values are collected in a list. */
-export function listOption<const Flag extends string>(flag: Flag, what: string) {
+export function repeatableOption<const Flag extends string>(flag: Flag, what: string) {
   return new Option(flag, `${what}; may be repeated`)
     .argParser<string[]>((value, all) => [...all, value]).default([] as string[], "none");
 }
@@ -45,7 +51,7 @@ export function seedOption() {
 }
 
 /** Turns the `--seed` flags into the equivalent `--set cluster.seeds=…`. */
-export function withSeedsSetting<T extends { set: string[]; seed?: string[] | undefined }>(
+export function seedFlagsToSetting<T extends { set: string[]; seed?: string[] | undefined }>(
   options: T,
 ): T {
   const { set, seed } = options;
@@ -110,7 +116,7 @@ export function clientCommand(name: string) {
 }
 
 export function profileOption() {
-  return withValueKind(
+  return withCompletionKind(
     "profile",
     new Option(
       "--profile <name>",
@@ -147,8 +153,8 @@ export function parseSeconds(text: string): number {
 }
 
 export function parseLeaseId(text: string): string {
-  const id = parseLeaseText(text.trim());
-  if (id !== null) return leaseText(id);
+  const id = parseLeaseIdHex(text.trim());
+  if (id !== null) return formatLeaseId(id);
   throw new InvalidArgumentError("It must be 1 to 16 hexadecimal digits.");
 }
 
@@ -178,7 +184,7 @@ export function afterRevisionOption() {
   ).argParser(wholeNumberParser("It must be a whole number."));
 }
 
-export function versionsOption() {
+export function itemVersionsOption() {
   return new Option("--versions", "print JSON, with createdRevision and version of each item")
     .implies({ json: true });
 }
@@ -202,7 +208,7 @@ export function ifRevisionOption() {
 }
 
 export function idempotencyKeyOption() {
-  return withValueKind(
+  return withCompletionKind(
     "other",
     new Option(
       "--idempotency-key <key>",

@@ -4,13 +4,13 @@ import { Option } from "@commander-js/extra-typings";
 import { DiskError, hex, replaceFile, utf8 } from "../../base/mod.ts";
 import type { Context } from "../context.ts";
 import { CommandError, ignoreDiskError, usageError } from "../error.ts";
-import { givenFile, isStandardOutput } from "./given_path.ts";
+import { checkedPathFromFlagOrEnv, isStandardOutput } from "./given_path.ts";
 import { directoryOf } from "./text_file.ts";
 
 /** Paths of devices. They are refused, because renaming a file to one would replace the device. */
 const DEVICE = /^\/+(dev\/(?!shm\/)|proc\/)/;
 
-export function outOption(what: string) {
+export function secretOutputFileOption(what: string) {
   return new Option(
     "-o, --out <path>",
     `write ${what} into this file, which only you can read; a failure leaves it as it is`,
@@ -26,7 +26,7 @@ export async function printSecret(
   out: string | undefined,
   make: () => Promise<string>,
 ): Promise<void> {
-  const path = givenFile(context, { flag: "--out", given: out });
+  const path = checkedPathFromFlagOrEnv(context, { flag: "--out", given: out });
   if (isStandardOutput(path)) return context.stdout.write(await make());
   if (DEVICE.test(path) || isDirectory(context, path)) {
     throw usageError(`--out needs the name of a file, and ${path} is a directory or a device`);

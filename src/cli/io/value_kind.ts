@@ -2,7 +2,7 @@
 
 import type { Argument, Option } from "@commander-js/extra-typings";
 
-export type ValueKind =
+export type CompletionKind =
   | "path"
   | "key"
   | "member"
@@ -14,9 +14,9 @@ export type ValueKind =
   | "rule"
   | "other";
 
-export type Parameter = Pick<Argument, "name"> | Pick<Option, "name" | "flags">;
+export type ArgumentOrOption = Pick<Argument, "name"> | Pick<Option, "name" | "flags">;
 
-const BY_PLACEHOLDER: Readonly<Record<string, ValueKind>> = {
+const BY_PLACEHOLDER: Readonly<Record<string, CompletionKind>> = {
   path: "path",
   file: "path",
   dir: "path",
@@ -28,15 +28,18 @@ const BY_PLACEHOLDER: Readonly<Record<string, ValueKind>> = {
   node: "member",
 };
 
-const declared = new WeakMap<Parameter, ValueKind>();
+const declared = new WeakMap<ArgumentOrOption, CompletionKind>();
 
 /** Declares what Tab offers for a parameter whose placeholder, such as `<name>`, does not tell. */
-export function withValueKind<T extends Parameter>(kind: ValueKind, parameter: T): T {
+export function withCompletionKind<T extends ArgumentOrOption>(
+  kind: CompletionKind,
+  parameter: T,
+): T {
   declared.set(parameter, kind);
   return parameter;
 }
 
-export function valueKindOf(parameter: Parameter): ValueKind {
+export function getCompletionKind(parameter: ArgumentOrOption): CompletionKind {
   const placeholder = "flags" in parameter
     ? /[<[](\w+)/.exec(parameter.flags)?.[1]
     : parameter.name();

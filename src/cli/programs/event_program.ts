@@ -4,30 +4,30 @@ import { fromUtf8, printedKey, type RunProgram, utf8 } from "../../base/mod.ts";
 import type { WatchEvent } from "../../client/mod.ts";
 import type { Context } from "../context.ts";
 import { CommandError } from "../error.ts";
-import { jsonLine } from "../io/json_line.ts";
+import { keyValueJsonLine } from "../io/json_line.ts";
 import { looksLikeQuotedKey } from "../io/key_argument.ts";
 import { printNotice, warn } from "../io/messages.ts";
 import { cannotRunError } from "./cannot_run.ts";
 
 /** The time from SIGTERM to SIGKILL: less than the 10 s after which Docker kills a container. */
-export const GRACE_SECONDS = 5;
+export const SIGKILL_GRACE_SECONDS = 5;
 
-export type EventProgramOptions = {
+export type WatchProgramRunnerOptions = {
   readonly command: readonly string[];
   /** The program's standard input is the event as JSON instead of the value. */
   readonly json?: true | undefined;
   readonly keepGoing?: true | undefined;
 };
 
-export class EventProgram {
+export class WatchProgramRunner {
   readonly #context: Context;
-  readonly #options: EventProgramOptions;
+  readonly #options: WatchProgramRunnerOptions;
   readonly #run: RunProgram;
   /** The id of the event before the current one. */
   #previous: string | undefined;
 
   /** Throws at once if the program is missing, because the first change may come days later. */
-  constructor(context: Context, options: EventProgramOptions) {
+  constructor(context: Context, options: WatchProgramRunnerOptions) {
     const run = context.findProgram(options.command);
     if (run === undefined) throw cannotRunError(options.command, { isMissing: true, reason: "" });
     this.#context = context;
@@ -52,9 +52,9 @@ export class EventProgram {
     const value = event.kind === "put" ? event.value : new Uint8Array(0);
     const ended = await this.#run({
       variables: variablesOf(event),
-      input: json ? utf8(jsonLine(event)) : value,
+      input: json ? utf8(keyValueJsonLine(event)) : value,
       signal,
-      graceMs: GRACE_SECONDS * 1000,
+      graceMs: SIGKILL_GRACE_SECONDS * 1000,
     });
     if (!ended.ok) {
       const { message, exitCode } = cannotRunError(command, ended.error);

@@ -79,7 +79,7 @@ function secondsOrZero(text: string): number {
 }
 
 /** Separates the arguments before `--` from the command after it. */
-export function splitCommand(
+export function splitAtDoubleDash(
   { args }: Context,
   words: readonly string[],
 ): { readonly before: readonly string[]; readonly command: readonly string[] } {

@@ -3,7 +3,7 @@
 import { hostAndPort, isWildcard, locationText, sleep } from "../../base/mod.ts";
 import { type KevaClient, KevaError, type TokenView } from "../../client/mod.ts";
 import type { Config } from "../../config/mod.ts";
-import { ANY_NAME } from "../../members/mod.ts";
+import { ANY_NODE_NAME } from "../../members/mod.ts";
 import type { Context } from "../context.ts";
 import { loginInvitationText } from "../connect/login_invitation.ts";
 import {
@@ -12,7 +12,7 @@ import {
   readInitState,
   writeInitState,
 } from "./init_state.ts";
-import { locationOf } from "../config/config_file.ts";
+import { nodeHostAndPorts } from "../config/config_file.ts";
 
 /** The name of the role, and of the first token that has it. */
 export const ADMIN_NAME = "admin";
@@ -36,7 +36,7 @@ export function allowsLogin({ access, tls }: Config): boolean {
  * Adds the policy rules for the role admin, unless a restored backup brought both tokens and rules.
  * Tokens alone are not enough, because without any rule they could do everything.
  */
-export async function addFirstPolicy(node: NodeClient): Promise<void> {
+export async function addInitialAdminPolicy(node: NodeClient): Promise<void> {
   const { client } = node;
   // Enables the newest data format, in case a crash kept the new cluster from doing so itself.
   await client.finishUpgrade(callOptions(node));
@@ -53,7 +53,7 @@ async function rulesOf(node: NodeClient): Promise<{ missing: string[]; others: n
   };
 }
 
-export type FirstNode = NodeClient & {
+export type RunningFirstNode = NodeClient & {
   readonly config: Config;
   /** The intended size of the cluster. */
   readonly nodes: number;
@@ -61,7 +61,7 @@ export type FirstNode = NodeClient & {
   readonly waits: boolean;
 };
 
-export async function printInvitations(context: Context, node: FirstNode): Promise<void> {
+export async function printInvitations(context: Context, node: RunningFirstNode): Promise<void> {
   while (true) {
     try {
       return await inviteAndPrint(context, node);
@@ -74,7 +74,7 @@ export async function printInvitations(context: Context, node: FirstNode): Promi
   }
 }
 
-async function inviteAndPrint(context: Context, node: FirstNode): Promise<void> {
+async function inviteAndPrint(context: Context, node: RunningFirstNode): Promise<void> {
   const { client, config: { workingDirectory } } = node;
   const { ports: { clock }, stdout } = context;
   const saved = readInitState(context, workingDirectory) ?? {};
@@ -112,13 +112,13 @@ function machines(count: number): string {
 /** Returns the invitation for `keva join`: the open one, or a new one if no node has joined. */
 async function joinInvitation(
   context: Context,
-  node: FirstNode,
+  node: RunningFirstNode,
   { join, isJoiningOver }: InitState,
 ): Promise<PrintedInvitation & { readonly count: number } | undefined> {
   const { client, config, nodes } = node;
   const { members, invitations } = await client.members(callOptions(node));
-  const open = invitations.find(({ name }) => name === ANY_NAME);
-  const location = locationText(locationOf(config.self));
+  const open = invitations.find(({ name }) => name === ANY_NODE_NAME);
+  const location = locationText(nodeHostAndPorts(config.self));
   if (open !== undefined && open.expiresMs === join?.expiresMs && join.location === location) {
     return { ...join, count: open.count ?? 1 };
   }
@@ -132,7 +132,7 @@ async function joinInvitation(
 }
 
 /** Waits until the member registry has this node's current address, which invitations contain. */
-async function untilListed({ ports: { clock } }: Context, node: FirstNode): Promise<void> {
+async function untilListed({ ports: { clock } }: Context, node: RunningFirstNode): Promise<void> {
   const { address, peerPort } = node.config.self;
   while (!isWildcard(address)) {
     const { members: [own] } = await node.client.members(callOptions(node));
@@ -144,12 +144,12 @@ async function untilListed({ ports: { clock } }: Context, node: FirstNode): Prom
 /** Returns the invitation for `keva login`: the open one, or a new one if there is no admin. */
 async function loginInvitation(
   { ports: { hash, clock } }: Context,
-  node: FirstNode,
+  node: RunningFirstNode,
   { saved: { login, isHandedOver }, tokens }: { saved: InitState; tokens: readonly TokenView[] },
 ): Promise<PrintedInvitation | undefined> {
   const { client, config } = node;
   if (isHandedOver || !allowsLogin(config)) return undefined;
-  const location = locationText(locationOf(config.self));
+  const location = locationText(nodeHostAndPorts(config.self));
   const open = (await client.userInvitations(callOptions(node)))
     .filter(({ roles }) => roles.includes(ADMIN_NAME));
   const isOpen = open.some(({ expiresMs }) => expiresMs === login?.expiresMs);

@@ -7,17 +7,17 @@ import {
   type DiskLock,
   isLoopback,
   limits,
-  type Location,
+  type NodeLocation,
   normalizeHost,
   sleep,
 } from "../../base/mod.ts";
-import { type ClusterConfig, defaultDirectory } from "../../config/mod.ts";
-import { ANY_NAME, type Invitation } from "../../members/mod.ts";
+import { type ClusterConfig, defaultDataDirectory } from "../../config/mod.ts";
+import { ANY_NODE_NAME, type Invitation } from "../../members/mod.ts";
 import { findOwnAddress, type Ports } from "../../node/mod.ts";
 import { hasJoinedWith } from "../../storage/mod.ts";
 import type { Context } from "../context.ts";
 import { CommandError } from "../error.ts";
-import { CONFIG_FILE, givenDataDirectory } from "../config/config_file.ts";
+import { CONFIG_FILE, dataDirectoryFromFlagOrEnv } from "../config/config_file.ts";
 import {
   addressesOfName,
   externalAddresses,
@@ -35,7 +35,7 @@ import {
 } from "./new_node.ts";
 
 /** The file that holds a node's configuration while its request to join is unanswered. */
-export const JOIN_DRAFT_FILE = `${CONFIG_FILE}.join`;
+export const PENDING_JOIN_CONFIG_FILE = `${CONFIG_FILE}.join`;
 
 const POLL_MS = 50;
 
@@ -58,11 +58,11 @@ export async function chooseJoinDirectory(
   context: Context,
   options: JoinOptions,
 ): Promise<JoinDirectory> {
-  const path = givenDataDirectory(context, options) ??
-    (options.name && defaultDirectory(options.name));
+  const path = dataDirectoryFromFlagOrEnv(context, options) ??
+    (options.name && defaultDataDirectory(options.name));
   if (path !== undefined) return { path, number: 1, lock: lockForSetup(context, path) };
   const all = Array.from({ length: limits.nodesMax }, (_, at) => ({
-    path: defaultDirectory(defaultNodeName(context, at + 1)),
+    path: defaultDataDirectory(defaultNodeName(context, at + 1)),
     number: at + 1,
   }));
   const used = all.filter(({ path }) => hostIn(context, path) !== undefined);
@@ -105,7 +105,7 @@ async function tryDirectory(
 }
 
 function hostIn(context: Context, path: string): string | undefined {
-  const node = firstNodeInConfig(context, `${path}/${JOIN_DRAFT_FILE}`) ??
+  const node = firstNodeInConfig(context, `${path}/${PENDING_JOIN_CONFIG_FILE}`) ??
     firstNodeInConfig(context, `${path}/${CONFIG_FILE}`);
   return node?.location.host;
 }
@@ -118,7 +118,7 @@ export async function hasLocalMember(context: Context, { contacts }: Invitation)
   return found.includes(true);
 }
 
-export type LocationSearch = JoinOptions & {
+export type JoinLocationOptions = JoinOptions & {
   readonly name: string;
   /** The settings of the new node. */
   readonly config: ClusterConfig;
@@ -132,8 +132,8 @@ export type LocationSearch = JoinOptions & {
 /** Chooses host and ports: by default the ports of the inviting node, or the next free ones. */
 export async function chooseJoinLocation(
   context: Context,
-  search: LocationSearch,
-): Promise<Location> {
+  search: JoinLocationOptions,
+): Promise<NodeLocation> {
   const { invitation: { contacts }, config, refused, portOffset } = search;
   if (search.listen !== undefined) return search.listen;
   const host = search.address ?? await joinHost(context, search);
@@ -149,7 +149,7 @@ export async function chooseJoinLocation(
   return { host, ...ports };
 }
 
-async function joinHost(context: Context, search: LocationSearch): Promise<string> {
+async function joinHost(context: Context, search: JoinLocationOptions): Promise<string> {
   const { invitation, name, config, log, timeoutMs } = search;
   const location = inviter(invitation);
   if (isLoopback(location.host)) return location.host;
@@ -174,16 +174,16 @@ async function joinHost(context: Context, search: LocationSearch): Promise<strin
  */
 async function isNameAddress(
   context: Context,
-  { invitation, name, config }: LocationSearch,
+  { invitation, name, config }: JoinLocationOptions,
 ): Promise<boolean> {
   const usesNames = !isIpAddress(inviter(invitation).host);
   const found = await addressesOfName(context, name);
-  if (invitation.name === ANY_NAME) {
+  if (invitation.name === ANY_NODE_NAME) {
     return usesNames && externalAddresses(context).some(({ host }) => found.includes(host));
   }
   return config.listen !== undefined || found.some((one) => usesNames || !isLoopback(one));
 }
 
-function inviter({ contacts: [first] }: Invitation): Location {
-  return first?.location as Location; // an invitation without contacts is refused as damaged
+function inviter({ contacts: [first] }: Invitation): NodeLocation {
+  return first?.location as NodeLocation; // an invitation without contacts is refused as damaged
 }

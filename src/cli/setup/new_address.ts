@@ -3,10 +3,10 @@
 import {
   isLoopback,
   listText,
-  type Location,
   type Log,
   type Network,
   NetworkError,
+  type NodeLocation,
   normalizeHost,
   parseHost,
   sleep,
@@ -15,7 +15,7 @@ import type { Context } from "../context.ts";
 import { CommandError, usageError } from "../error.ts";
 import { resolveHost } from "../config/config_file.ts";
 
-export type PortPair = Pick<Location, "peerPort" | "userPort">;
+export type PortPair = Pick<NodeLocation, "peerPort" | "userPort">;
 
 /** The default ports of a new node. They are above 1023, so they need no root. */
 export const DEFAULT_PORTS: PortPair = { peerPort: 3811, userPort: 3801 };
@@ -105,7 +105,7 @@ export function isIpAddress(host: string): boolean {
   return /:|^[\d.]+$/.test(host);
 }
 
-export type PortSearch = {
+export type FreePortSearchOptions = {
   /** The address on which the node will listen. */
   readonly listen: string;
   readonly first: PortPair;
@@ -116,10 +116,11 @@ export type PortSearch = {
 /** The first free pair of ports from `first` on, or else from `DEFAULT_PORTS` on. */
 export async function findFreePorts(
   context: Context,
-  { listen, first, taken = [] }: PortSearch,
+  { listen, first, taken = [] }: FreePortSearchOptions,
 ): Promise<PortPair> {
   const isFree = async (port: number) =>
-    port <= 65_535 && !taken.includes(port) && await listenProblem(context, listen, port) === null;
+    port <= 65_535 && !taken.includes(port) &&
+    await portUnavailableReason(context, listen, port) === null;
   for (const start of [first, DEFAULT_PORTS]) {
     for (let step = 0; step < PORTS_TRIED_MAX; step++) {
       const [peerPort, userPort] = [start.peerPort + step, start.userPort + step];
@@ -130,19 +131,19 @@ export async function findFreePorts(
 }
 
 /** Why this process cannot listen on the port, or null. Throws if the host is the reason. */
-export async function listenProblem(
+export async function portUnavailableReason(
   { ports: { network } }: Context,
   host: string,
   port: number,
 ): Promise<string | null> {
-  const error = await listenError(network, host, port);
+  const error = await probeListenError(network, host, port);
   if (error === null) return null;
   if (error.code === "inUse" || error.code === "denied") return error.reason;
   throw new CommandError(`cannot listen for clients: ${error.reason}; see --address and --listen`);
 }
 
 /** Tries to listen on the port, and returns the error, or null if that works. */
-export async function listenError(
+export async function probeListenError(
   network: Network,
   host: string,
   port: number,

@@ -9,16 +9,16 @@ import {
   isNodeName,
   isSameLocation,
   isWildcard,
-  type Location,
   NODE_NAME_RULE,
+  type NodeLocation,
   normalizeHost,
   shellWord,
 } from "../../base/mod.ts";
 import {
   type Config,
+  EMPTY_AUTHORIZED_KEYS_PATH,
   listenHost,
   type LoadedConfig,
-  NO_KEYS_FILE,
   settings,
 } from "../../config/mod.ts";
 import type { Context } from "../context.ts";
@@ -26,34 +26,37 @@ import { CommandError, orThrow, usageError } from "../error.ts";
 import {
   CONFIG_FILE,
   configPath,
-  locationOf,
+  nodeHostAndPorts,
   parseConfig,
   readConfig,
 } from "../config/config_file.ts";
 import { readTlsCredentials } from "../config/tls_files.ts";
-import { listenProblem } from "./new_address.ts";
+import { portUnavailableReason } from "./new_address.ts";
 
 /** The flags that `keva init` and `keva join` share. */
 export type NewNodeFlags = {
   readonly nodeIdentity?: string | undefined;
   readonly address?: string | undefined;
-  readonly listen?: Location | undefined;
+  readonly listen?: NodeLocation | undefined;
   readonly workingDirectory?: string | undefined;
   readonly set: readonly string[];
 };
 
-export type NewNode = { readonly name: string; readonly location: Location };
+export type NewNode = { readonly name: string; readonly location: NodeLocation };
 
 /** The settings of a new cluster. */
 export const SECURE_SETTINGS = {
   "cluster.may_found": "false",
-  "keys.authorized_keys": NO_KEYS_FILE,
+  "keys.authorized_keys": EMPTY_AUTHORIZED_KEYS_PATH,
   "tls.authority": "cluster",
   "access.clients": "authenticated",
 };
 
 /** The name of the node from the flag or the variable. */
-export function givenNodeName(context: Context, flags: NewNodeFlags): string | undefined {
+export function newNodeNameFromFlagOrEnv(
+  context: Context,
+  flags: NewNodeFlags,
+): string | undefined {
   const name = flags.nodeIdentity ?? context.env["KEVA_NODE_IDENTITY"];
   if (name === undefined || isNodeName(name)) return name;
   throw usageError(`the name of a node must be ${NODE_NAME_RULE}`);
@@ -112,10 +115,10 @@ export function withDataDirectoryErrors<T>(act: () => T): T {
 export function firstNodeInConfig(context: Context, configFile: string): NewNode | undefined {
   if (!withDataDirectoryErrors(() => context.ports.disk.exists(configFile))) return undefined;
   const [node] = readConfig(context, { configFile }).config.nodes;
-  return node && { name: node.identity, location: locationOf(node) };
+  return node && { name: node.identity, location: nodeHostAndPorts(node) };
 }
 
-export type NewConfig = NewNode & {
+export type NewNodeConfigOptions = NewNode & {
   readonly path: string;
   /** The comment at the top of the file. */
   readonly header: string;
@@ -125,9 +128,9 @@ export type NewConfig = NewNode & {
 };
 
 /** A `keva.toml` that lists only this node, and has the settings from `set` and variables. */
-export function newConfig(
+export function generateNodeConfig(
   context: Context,
-  config: NewConfig,
+  config: NewNodeConfigOptions,
 ): { readonly loaded: LoadedConfig; readonly text: string } {
   const { path, set, values } = config;
   // This variable is not saved, or the node could found a second cluster after losing its data.
@@ -143,7 +146,7 @@ export function newConfig(
 }
 
 function configText(
-  { header, name, location }: NewConfig,
+  { header, name, location }: NewNodeConfigOptions,
   values: Readonly<Record<string, unknown>>,
 ): string {
   const tables: Record<string, unknown> = {};
@@ -167,7 +170,7 @@ function configText(
 export function checkAddressFlags({ self }: Config, flags: NewNodeFlags, configFile: string): void {
   const { listen, address } = flags;
   const differs = listen !== undefined
-    ? !isSameLocation(listen, locationOf(self))
+    ? !isSameLocation(listen, nodeHostAndPorts(self))
     : address !== undefined && normalizeHost(address) !== normalizeHost(self.address);
   if (!differs) return;
   throw usageError(
@@ -187,7 +190,7 @@ export async function checkNodeCanStart(context: Context, config: Config): Promi
   }
   if (config.tls !== undefined) readTlsCredentials(context, config.tls);
   orThrow(readPolicyFiles(context.ports.disk, config.access.policy));
-  const reason = await listenProblem(context, listenHost(config, self), self.userPort);
+  const reason = await portUnavailableReason(context, listenHost(config, self), self.userPort);
   if (reason !== null) throw new CommandError(`cannot listen for clients: ${reason}; see --listen`);
 }
 

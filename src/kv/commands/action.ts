@@ -1,37 +1,43 @@
 /** Plans an action (a transaction of etcd's API) on a draft, before the state is changed. */
 
 import { err, ok, type Result } from "../../base/mod.ts";
-import { KEY_VALUE_BYTES } from "./action_codec.ts";
-import { type Draft, sameLifetime } from "./draft.ts";
-import { comparedBytes, isWithinBounds, satisfiesCheck, sortItems, withoutValue } from "./query.ts";
+import { RESULT_ITEM_OVERHEAD_BYTES } from "./action_codec.ts";
+import { preservedLifetime, type TransactionDraft } from "./draft.ts";
+import {
+  matchesRevisionFilters,
+  satisfiesCheck,
+  sortItems,
+  valueBytesToCompare,
+  withoutValue,
+} from "./query.ts";
 import type {
   ActionCheck,
   ActionStep,
   ActionStepResult,
+  CommandRefusalReason,
   Item,
   KeyValue,
   RangeQuery,
-  Refusal,
 } from "../types.ts";
 
 type Put = Extract<ActionStep, { kind: "put" }>;
-type Planned = Result<ActionStepResult, Refusal>;
+type Planned = Result<ActionStepResult, CommandRefusalReason>;
 
 /** Returns the step's result, and collects its mutations in `draft` without applying them. */
-export function planActionStep(step: ActionStep, draft: Draft): Planned {
+export function planActionStep(step: ActionStep, draft: TransactionDraft): Planned {
   // If item and lease are both missing, etcd reports the lease for a lone put, but the item within
   // a transaction. So a lone put checks its lease first.
   if (step.kind === "put" && lacksLease(step, draft)) return err("leaseMissing");
   return planWithinLimits(step, draft);
 }
 
-function planWithinLimits(step: ActionStep, draft: Draft): Planned {
+function planWithinLimits(step: ActionStep, draft: TransactionDraft): Planned {
   const planned = plan(step, draft);
   const exceeded = planned.ok ? draft.exceededLimit : null;
   return exceeded === null ? planned : err(exceeded);
 }
 
-function plan(step: ActionStep, draft: Draft): Planned {
+function plan(step: ActionStep, draft: TransactionDraft): Planned {
   switch (step.kind) {
     case "range":
       return ok(range(step, draft));
@@ -58,7 +64,7 @@ function plan(step: ActionStep, draft: Draft): Planned {
   }
 }
 
-function heldBefore(check: ActionCheck, draft: Draft): boolean {
+function heldBefore(check: ActionCheck, draft: TransactionDraft): boolean {
   const { keys } = check;
   draft.countItem();
   if (keys instanceof Uint8Array) return satisfiesCheck(check, draft.before.get(keys) ?? null);
@@ -66,27 +72,27 @@ function heldBefore(check: ActionCheck, draft: Draft): boolean {
   for (const [, item] of draft.before.items(keys, false)) {
     isEmpty = false;
     draft.countItem();
-    draft.countCompared(comparedBytes(check, item));
+    draft.countCompared(valueBytesToCompare(check, item));
     if (draft.exceededLimit !== null || !satisfiesCheck(check, item)) return false;
   }
   return !isEmpty || satisfiesCheck(check, null);
 }
 
-function range(query: RangeQuery, draft: Draft): ActionStepResult {
+function range(query: RangeQuery, draft: TransactionDraft): ActionStepResult {
   const { keys } = query;
   const all = keys instanceof Uint8Array ? oneOrNone(keys, draft.get(keys)) : draft.range(keys);
   const { length: count } = all;
   const matching = query.returns === "count"
     ? []
-    : all.filter(({ item }) => isWithinBounds(query, item));
-  for (const { item } of matching) draft.countCompared(comparedBytes(query, item));
+    : all.filter(({ item }) => matchesRevisionFilters(query, item));
+  for (const { item } of matching) draft.countCompared(valueBytesToCompare(query, item));
   const sorted = draft.exceededLimit === null ? sortItems(query, matching) : [];
   const taken = sorted.slice(0, query.limit || count);
   const items = returned(query.returns === "keys" ? taken.map(withoutValue) : taken, draft);
   return { kind: "items", items, count, more: taken.length < matching.length };
 }
 
-function put(step: Put, draft: Draft): Planned {
+function put(step: Put, draft: TransactionDraft): Planned {
   const { key, value, lease } = step;
   const present = value === null || lease === null ? draft.get(key) : undefined;
   if (present === null) return err("itemMissing");
@@ -98,7 +104,7 @@ function put(step: Put, draft: Draft): Planned {
     contentType: value === null ? (present as Item).contentType : "",
   } as const;
   const lifetime = lease === null
-    ? sameLifetime(present as Item)
+    ? preservedLifetime(present as Item)
     : lease && { lifetime: { lease } };
   const previous = draft.put(lifetime ? { ...mutation, ...lifetime } : mutation);
   const isReturned = previous !== null && step.returnsPrevious;
@@ -106,7 +112,7 @@ function put(step: Put, draft: Draft): Planned {
   return ok({ kind: "items", items, count: items.length, more: false });
 }
 
-function lacksLease({ lease }: Put, { before }: Draft): boolean {
+function lacksLease({ lease }: Put, { before }: TransactionDraft): boolean {
   return !!lease && before.leases.get(lease) === undefined;
 }
 
@@ -115,9 +121,9 @@ function oneOrNone(key: Uint8Array, item: Item | null): KeyValue[] {
 }
 
 /** Keeps only the fields that results encode, and counts the items towards their size limit. */
-function returned(items: readonly KeyValue[], draft: Draft): KeyValue[] {
+function returned(items: readonly KeyValue[], draft: TransactionDraft): KeyValue[] {
   return items.map(({ key, item: { value, revision, created, version, lease } }) => {
-    draft.countReturned(KEY_VALUE_BYTES + key.length + value.length);
+    draft.countReturned(RESULT_ITEM_OVERHEAD_BYTES + key.length + value.length);
     const counts = { ...version !== undefined && { created, version }, ...lease && { lease } };
     return { key, item: { value, contentType: "", revision, ...counts } };
   });

@@ -27,17 +27,17 @@
 
 import { type ByteReader, type ByteWriter, DecodeError, limits } from "../../base/mod.ts";
 import {
-  COUNTS_BYTES_MAX,
   readBoolean,
-  readCounts,
   readKey,
   readList,
   readRange,
   readValue,
+  readVersionAndLease,
+  VERSION_AND_LEASE_BYTES_MAX,
   writeBoolean,
-  writeCounts,
   writeList,
   writeRange,
+  writeVersionAndLease,
 } from "../items/item_codec.ts";
 import { LEASE_BYTES, readLease, readLeaseId, writeLease } from "../items/leases.ts";
 import type {
@@ -46,7 +46,7 @@ import type {
   ActionResult,
   ActionStep,
   ActionStepResult,
-  Keys,
+  KeyOrRange,
   KeyValue,
   LeaseId,
 } from "../types.ts";
@@ -74,7 +74,7 @@ const TARGETS = ["version", "created", "revision", "value", "lease"] as const;
 /** An upper bound for the encoded size of a step or its result, without keys and values. */
 const STEP_BYTES = 64;
 /** An upper bound for the encoded size of an item in a result, without its key and value. */
-export const KEY_VALUE_BYTES = 16 + COUNTS_BYTES_MAX;
+export const RESULT_ITEM_OVERHEAD_BYTES = 16 + VERSION_AND_LEASE_BYTES_MAX;
 
 /** How many more steps and checks the decoder accepts. This also bounds their nesting. */
 type Budget = { left: number };
@@ -122,7 +122,7 @@ export function resultBytesMax(action: Action): number {
   return bytes + (hasItems ? limits.transactionResultBytesMax : 0);
 }
 
-function keysBytes(keys: Keys): number {
+function keysBytes(keys: KeyOrRange): number {
   return keys instanceof Uint8Array ? keys.length : keys.start.length + (keys.end?.length ?? 0);
 }
 
@@ -233,13 +233,13 @@ function readCheck(reader: ByteReader): ActionCheck {
     : { keys, relation, target, operand: reader.i64() };
 }
 
-function writeKeys(writer: ByteWriter, keys: Keys): void {
+function writeKeys(writer: ByteWriter, keys: KeyOrRange): void {
   if (keys instanceof Uint8Array) writer.u8(0).bytes(keys);
   else writeRange(writer.u8(1), keys);
 }
 
 /** Reads a key or a range. A bound may have one extra byte, to lie just after the longest key. */
-function readKeys(reader: ByteReader): Keys {
+function readKeys(reader: ByteReader): KeyOrRange {
   return readBoolean(reader) ? readRange(reader, limits.keyBytesMax + 1) : readKey(reader);
 }
 
@@ -284,10 +284,13 @@ function readResult(reader: ByteReader, kind: number, budget: Budget): ActionSte
 }
 
 function writeKeyValue(writer: ByteWriter, { key, item }: KeyValue): void {
-  writeCounts(writer.bytes(key).u64(item.revision).bytes(item.value), item);
+  writeVersionAndLease(writer.bytes(key).u64(item.revision).bytes(item.value), item);
 }
 
 function readKeyValue(reader: ByteReader): KeyValue {
   const [key, revision] = [readKey(reader), reader.u64()];
-  return { key, item: readCounts(reader, { value: readValue(reader), contentType: "", revision }) };
+  return {
+    key,
+    item: readVersionAndLease(reader, { value: readValue(reader), contentType: "", revision }),
+  };
 }

@@ -16,8 +16,8 @@ import {
   err,
   ok,
   type Result,
-  U64_TYPE,
-  V8_TYPE,
+  U64_CONTENT_TYPE,
+  V8_CONTENT_TYPE,
 } from "../../base/mod.ts";
 import type { Item, Step, StepFailure } from "../types.ts";
 
@@ -31,29 +31,31 @@ const NUMBER_BYTES_MAX = 1_024;
 /** Every NaN is stored with these bits, because processors differ in the NaN that they compute. */
 const NAN_BITS = 0x7ff8n << 48n;
 
-export function combineValues(
+export function combineDenoKvNumbers(
   stored: Typed | null,
   step: Extract<Step, { kind: "combine" }>,
 ): Result<Typed, StepFailure> {
   const { how, value, contentType } = step;
   const operand = numberIn(step);
-  if (operand === null || (how !== "sum" && contentType !== U64_TYPE)) return err("otherType");
+  if (operand === null || (how !== "sum" && contentType !== U64_CONTENT_TYPE)) {
+    return err("otherType");
+  }
   if (stored === null) return ok({ value, contentType });
   const present = numberIn(stored);
   if (typeof present === "number" && typeof operand === "number") {
-    return ok({ value: doubleValue(present + operand), contentType: V8_TYPE });
+    return ok({ value: doubleValue(present + operand), contentType: V8_CONTENT_TYPE });
   }
   if (typeof present !== "bigint" || typeof operand !== "bigint") return err("otherType");
-  if (stored.contentType === U64_TYPE) {
+  if (stored.contentType === U64_CONTENT_TYPE) {
     if (BigInt.asUintN(64, operand) !== operand) return err("otherType");
     const result = BigInt.asUintN(64, combineIntegers(how, present, operand));
-    return ok({ value: littleEndian(result, 8), contentType: U64_TYPE });
+    return ok({ value: littleEndian(result, 8), contentType: U64_CONTENT_TYPE });
   }
-  if (contentType === U64_TYPE) return err("otherType");
+  if (contentType === U64_CONTENT_TYPE) return err("otherType");
   const sum = bigintValue(present + operand);
   return sum.length > NUMBER_BYTES_MAX
     ? err("otherType")
-    : ok({ value: sum, contentType: V8_TYPE });
+    : ok({ value: sum, contentType: V8_CONTENT_TYPE });
 }
 
 export function combineIntegers(
@@ -67,8 +69,8 @@ export function combineIntegers(
 }
 
 function numberIn({ value, contentType }: Typed): number | bigint | null {
-  if (contentType === U64_TYPE) return value.length === 8 ? magnitudeOf(value) : null;
-  if (contentType !== V8_TYPE || value.length > NUMBER_BYTES_MAX) return null;
+  if (contentType === U64_CONTENT_TYPE) return value.length === 8 ? magnitudeOf(value) : null;
+  if (contentType !== V8_CONTENT_TYPE || value.length > NUMBER_BYTES_MAX) return null;
   const number = decode(value, readNumber);
   return number.ok ? number.value : null;
 }

@@ -94,22 +94,22 @@ import { readRequestName, writeRequestName } from "../requests.ts";
 import type {
   Check,
   Command,
-  FirstOutcome,
+  CommandRefusalReason,
   Item,
   KeyMutation,
   Lifetime,
   Mutation,
+  OriginalOutcome,
   Outcome,
-  Refusal,
   Step,
   StepFailure,
   StepResult,
 } from "../types.ts";
 
-export const WRITE = 1;
+export const WRITE_COMMAND_TAG = 1;
 const TRANSACTION = 3;
 const ACTION = 4;
-const PLAIN_COMMANDS = [WRITE, TRANSACTION, ACTION];
+const PLAIN_COMMANDS = [WRITE_COMMAND_TAG, TRANSACTION, ACTION];
 const NAMED = 16;
 const COMMANDS = [...PLAIN_COMMANDS, NAMED];
 
@@ -134,7 +134,7 @@ const STEP_FAILURES: readonly StepFailure[] = [
   "resultsTooLong",
   "otherType",
 ];
-const REFUSALS: readonly Refusal[] = [
+const REFUSALS: readonly CommandRefusalReason[] = [
   "tooManyItems",
   "tooManyBytes",
   "resultsTooLong",
@@ -170,15 +170,18 @@ const LONG_VALUE_BYTES = 16 * 1024;
 // --- Commands ------------------------------------------------------------------------------------
 
 /** A command with the time at which the leader appended it. */
-export type StampedCommand = Command & {
+export type TimestampedCommand = Command & {
   readonly timeMs: number;
-  readonly named?: NamedRequest;
+  readonly named?: IdempotentRequest;
 };
 
 /** A request's idempotency key in UTF-8 (`name`), and its encoded command without it (`plain`). */
-export type NamedRequest = { readonly name: Uint8Array; readonly plain: Uint8Array };
+export type IdempotentRequest = { readonly name: Uint8Array; readonly plain: Uint8Array };
 
-/** Encodes without checking limits, so the result must pass `checkCommand` before it is logged. */
+/**
+ * Encodes without checking limits, so the result must pass `checkCommandSupported` before it is
+ * logged.
+ */
 export function encodeCommand(command: Command): Uint8Array {
   const writer = new ByteWriter(pooledBytes(64 + commandBytes(command)));
   writeCommand(writer, command);
@@ -228,7 +231,7 @@ function writeCommand(writer: ByteWriter, command: Command): void {
   const { request } = command;
   if (request !== undefined) writeRequestName(writer.u8(NAMED).u64(0), request);
   if ("action" in command) return writeAction(writer.u8(ACTION).u64(0), command.action);
-  writer.u8("mutations" in command ? WRITE : TRANSACTION).u64(0);
+  writer.u8("mutations" in command ? WRITE_COMMAND_TAG : TRANSACTION).u64(0);
   writeList(writer, command.checks, writeCheck);
   if ("mutations" in command) writeList(writer, command.mutations, writeMutation);
   else {
@@ -246,13 +249,13 @@ export function outcomeBytesMax(command: Command): number {
 }
 
 /** Decodes a command. Its keys and values are views of `bytes`, not copies. */
-export function decodeCommand(bytes: Uint8Array): Result<StampedCommand, string> {
+export function decodeCommand(bytes: Uint8Array): Result<TimestampedCommand, string> {
   if (bytes.length > limits.commandBytesMax) return err(`command of ${bytes.length} bytes`);
   return decode(bytes, readCommand);
 }
 
 /** Writes the leader's time into an encoded command. */
-export function stampCommand(command: Uint8Array, timeMs: number): void {
+export function setCommandTimestamp(command: Uint8Array, timeMs: number): void {
   assert(command.length > TIME_OFFSET + 8 && timeMs >= 0, "only an encoded command has a time");
   setU32At(command, TIME_OFFSET, timeMs % 2 ** 32);
   setU32At(command, TIME_OFFSET + 4, Math.floor(timeMs / 2 ** 32));
@@ -324,15 +327,15 @@ export function decodeOutcome(bytes: Uint8Array): Result<Outcome, string> {
 }
 
 /** Decodes the outcome that a command had when it was applied for the first time. */
-export function decodeFirstOutcome(bytes: Uint8Array): Result<FirstOutcome, string> {
-  return decode<FirstOutcome>(bytes, readFirstOutcome);
+export function decodeOriginalOutcome(bytes: Uint8Array): Result<OriginalOutcome, string> {
+  return decode<OriginalOutcome>(bytes, readFirstOutcome);
 }
 
-function readFirstOutcome(reader: ByteReader): FirstOutcome {
+function readFirstOutcome(reader: ByteReader): OriginalOutcome {
   return readOutcomeOf(reader, reader.tag(FIRST_OUTCOMES, "first outcome"));
 }
 
-function readOutcomeOf(reader: ByteReader, kind: number): FirstOutcome {
+function readOutcomeOf(reader: ByteReader, kind: number): OriginalOutcome {
   switch (kind) {
     case 1:
       return {
@@ -367,7 +370,7 @@ function readReason<T>(reader: ByteReader, reasons: readonly T[]): T {
   return reasons[reader.tag(reasons.map((_, at) => at + 1), "reason") - 1] as T;
 }
 
-function readCommand(reader: ByteReader): StampedCommand {
+function readCommand(reader: ByteReader): TimestampedCommand {
   const kind = reader.tag(COMMANDS, "command");
   const timeMs = reader.u64();
   if (kind !== NAMED) return readPlain(reader, kind, timeMs);
@@ -379,11 +382,13 @@ function readCommand(reader: ByteReader): StampedCommand {
 }
 
 /** Reads the rest of a command whose kind and time have been read already. */
-function readPlain(reader: ByteReader, kind: number, timeMs: number): StampedCommand {
+function readPlain(reader: ByteReader, kind: number, timeMs: number): TimestampedCommand {
   if (kind === ACTION) return { timeMs, action: readAction(reader) };
   const checks = readList(reader, readCheck);
   const left = limits.operationsPerLargeCommandMax - checks.length;
-  if (kind === WRITE) return { timeMs, checks, mutations: readList(reader, readMutation, left) };
+  if (kind === WRITE_COMMAND_TAG) {
+    return { timeMs, checks, mutations: readList(reader, readMutation, left) };
+  }
   const steps = readList(reader, readStep, left);
   const elseSteps = readList(reader, readStep, left - steps.length);
   return { timeMs, checks, steps, elseSteps };

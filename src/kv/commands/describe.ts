@@ -2,9 +2,9 @@
  * Commands as text for `keva inspect`: keys, names of records and sizes, but no values.
  */
 
-import { leaseText, printableText, printedKey } from "../../base/mod.ts";
+import { formatLeaseId, printableText, printedKey } from "../../base/mod.ts";
 import { decodeCommand } from "./command.ts";
-import type { Action, Check, Keys, Lifetime, Mutation, Step } from "../types.ts";
+import type { Action, Check, KeyOrRange, Lifetime, Mutation, Step } from "../types.ts";
 
 export function describeCommand(bytes: Uint8Array): string {
   const command = decodeCommand(bytes);
@@ -54,7 +54,7 @@ function describeMutation(mutation: Mutation): string {
 
 function describeLifetime(lifetime: Lifetime | undefined): string {
   if (lifetime === undefined) return "";
-  if ("lease" in lifetime) return ` in lease ${leaseText(lifetime.lease)}`;
+  if ("lease" in lifetime) return ` in lease ${formatLeaseId(lifetime.lease)}`;
   return "afterMs" in lifetime ? ` for ${lifetime.afterMs} ms` : ` until ${lifetime.atMs}`;
 }
 
@@ -76,7 +76,7 @@ function describeStep(step: Step): string {
   }
 }
 
-function describeKeys(keys: Keys): string {
+function describeKeys(keys: KeyOrRange): string {
   if (keys instanceof Uint8Array) return printedKey(keys);
   const { start, end } = keys;
   return `from ${printedKey(start)} ${end === null ? "on" : `to ${printedKey(end)}`}`;
@@ -104,14 +104,14 @@ function describeAction(action: Action): string {
     }
     case "grant":
       return `grant ${
-        action.id ? `lease ${leaseText(action.id)}` : "a lease"
+        action.id ? `lease ${formatLeaseId(action.id)}` : "a lease"
       } for ${action.ttlMs} ms`;
     case "renew":
-      return `renew leases ${action.ids.map(leaseText).join(" ")}`;
+      return `renew leases ${action.ids.map(formatLeaseId).join(" ")}`;
     case "revoke":
-      return `revoke lease ${leaseText(action.id)}`;
+      return `revoke lease ${formatLeaseId(action.id)}`;
     case "expireLeases":
-      return `expire leases ${action.ids.map(leaseText).join(" ")}`;
+      return `expire leases ${action.ids.map(formatLeaseId).join(" ")}`;
     case "compact":
       return `compact to ${action.revision}`;
   }

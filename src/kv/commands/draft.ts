@@ -7,16 +7,16 @@
  */
 
 import { latin1Bytes, latin1Text, limits } from "../../base/mod.ts";
-import { countsAfterRewrite } from "../items/items.ts";
-import { expiryOf } from "../items/expiries.ts";
-import { leaseOf, type Leases } from "../items/leases.ts";
+import { versionAfterRewrite } from "../items/items.ts";
+import { expiryTimeMs } from "../items/expiries.ts";
+import { leaseIdOfLifetime, type Leases } from "../items/leases.ts";
 import type {
+  CommandRefusalReason,
   Item,
   KeyMutation,
   KeyRange,
   KeyValue,
   Lifetime,
-  Refusal,
   Revision,
 } from "../types.ts";
 
@@ -28,9 +28,12 @@ type StateBefore = {
   items(range: KeyRange, reverse: boolean): Iterable<[key: Uint8Array, item: Item]>;
 };
 
-type ExceededLimit = Extract<Refusal, "tooManyItems" | "tooManyBytes" | "resultsTooLong">;
+type ExceededLimit = Extract<
+  CommandRefusalReason,
+  "tooManyItems" | "tooManyBytes" | "resultsTooLong"
+>;
 
-export class Draft {
+export class TransactionDraft {
   readonly mutations: KeyMutation[] = [];
   readonly before: StateBefore;
   readonly revision: Revision;
@@ -120,16 +123,16 @@ export class Draft {
     const { key, value, contentType, lifetime } = put;
     const { revision } = this;
     const previous = this.get(key);
-    const counts = previous && countsAfterRewrite(previous, revision);
+    const counts = previous && versionAfterRewrite(previous, revision);
     const isRewritten = counts !== null && counts.version > 1;
     this.#changed.set(latin1Text(key), {
       value,
       contentType,
       revision,
-      expiresMs: expiryOf(lifetime, this.before.timeMs) || undefined,
+      expiresMs: expiryTimeMs(lifetime, this.before.timeMs) || undefined,
       created: isRewritten ? counts.created : undefined,
       version: isRewritten ? counts.version : undefined,
-      lease: leaseOf(lifetime),
+      lease: leaseIdOfLifetime(lifetime),
     });
     this.#bytesWritten += value.length;
     this.mutations.push(put);
@@ -160,7 +163,7 @@ export class Draft {
 }
 
 /** The lifetime with which a put keeps the expiry time or lease of `item`. */
-export function sameLifetime(item: Item | null): { readonly lifetime?: Lifetime } {
+export function preservedLifetime(item: Item | null): { readonly lifetime?: Lifetime } {
   if (item?.lease !== undefined) return { lifetime: { lease: item.lease } };
   return item?.expiresMs === undefined ? {} : { lifetime: { atMs: item.expiresMs } };
 }

@@ -1,9 +1,9 @@
 /** Evaluates the checks and range queries of etcd's API, for reads and for transactions alike. */
 
 import { compareBytes, EMPTY, successor } from "../../base/mod.ts";
-import type { ActionCheck, Item, KeyRange, Keys, KeyValue, RangeQuery } from "../types.ts";
+import type { ActionCheck, Item, KeyOrRange, KeyRange, KeyValue, RangeQuery } from "../types.ts";
 
-export function rangeOfKeys(keys: Keys): KeyRange {
+export function rangeOfKeys(keys: KeyOrRange): KeyRange {
   return keys instanceof Uint8Array ? { start: keys, end: successor(keys) } : keys;
 }
 
@@ -19,7 +19,7 @@ export function satisfiesCheck(check: ActionCheck, item: Item | null): boolean {
       ? 0
       : target === "lease"
       ? item.lease ?? 0
-      : numericFieldOf(item, target);
+      : itemVersionOrRevision(item, target);
     order = own < operand ? -1 : own > operand ? 1 : 0;
   }
   switch (check.relation) {
@@ -35,20 +35,23 @@ export function satisfiesCheck(check: ActionCheck, item: Item | null): boolean {
 }
 
 /** How many bytes of `item` a request compares or sorts. Requests for a single key count as 0. */
-export function comparedBytes(of: ActionCheck | RangeQuery, { value }: Item): number {
+export function valueBytesToCompare(of: ActionCheck | RangeQuery, { value }: Item): number {
   if (of.keys instanceof Uint8Array) return 0;
   if ("sortBy" in of) return of.sortBy === "value" ? value.length : 0;
   return of.target === "value" ? Math.min(value.length, of.operand.length) : 0;
 }
 
-export function numericFieldOf(item: Item, name: "version" | "created" | "revision"): number {
+export function itemVersionOrRevision(
+  item: Item,
+  name: "version" | "created" | "revision",
+): number {
   if (name === "version") return item.version ?? 1;
   return name === "created" ? item.created ?? item.revision : item.revision;
 }
 
 /** Whether the item passes the query's filters on its last and its creation revision. */
-export function isWithinBounds({ revisions, created }: RangeQuery, item: Item): boolean {
-  const first = numericFieldOf(item, "created");
+export function matchesRevisionFilters({ revisions, created }: RangeQuery, item: Item): boolean {
+  const first = itemVersionOrRevision(item, "created");
   return item.revision >= revisions[0] && item.revision <= revisions[1] &&
     first >= created[0] && first <= created[1];
 }
@@ -60,7 +63,7 @@ export function sortItems({ sortBy, descending }: RangeQuery, items: KeyValue[])
     if (sortBy === "key") return sign * compareBytes(a.key, b.key);
     const order = sortBy === "value"
       ? compareBytes(a.item.value, b.item.value)
-      : numericFieldOf(a.item, sortBy) - numericFieldOf(b.item, sortBy);
+      : itemVersionOrRevision(a.item, sortBy) - itemVersionOrRevision(b.item, sortBy);
     return sign * order || compareBytes(a.key, b.key);
   });
 }

@@ -13,8 +13,8 @@ import {
   utf8,
   versionstampOf,
 } from "../../base/mod.ts";
-import { combineIntegers, combineValues } from "./binary_numbers.ts";
-import { type Draft, sameLifetime } from "./draft.ts";
+import { combineDenoKvNumbers, combineIntegers } from "./binary_numbers.ts";
+import { preservedLifetime, type TransactionDraft } from "./draft.ts";
 import type { Item, Step, StepFailure, StepResult } from "../types.ts";
 
 type FailedStep = { readonly step: number; readonly reason: StepFailure };
@@ -28,7 +28,10 @@ const NUMBER_BYTES_MAX = 20;
 const NUMBER_TYPE = "text/plain";
 
 /** Returns the steps' results, and collects their mutations in `draft` without applying them. */
-export function planSteps(steps: readonly Step[], draft: Draft): Result<StepResult[], FailedStep> {
+export function planSteps(
+  steps: readonly Step[],
+  draft: TransactionDraft,
+): Result<StepResult[], FailedStep> {
   const results: StepResult[] = [];
   for (const [step, one] of steps.entries()) {
     const result = planStep(one, draft);
@@ -39,7 +42,7 @@ export function planSteps(steps: readonly Step[], draft: Draft): Result<StepResu
   return ok(results);
 }
 
-function planStep(step: Step, draft: Draft): Planned {
+function planStep(step: Step, draft: TransactionDraft): Planned {
   switch (step.kind) {
     case "get":
       return ok({ kind: "got", item: read(step.key, draft) });
@@ -52,7 +55,7 @@ function planStep(step: Step, draft: Draft): Planned {
     case "append":
       return append(step, draft);
     case "combine": {
-      const result = combineValues(draft.get(step.key), step);
+      const result = combineDenoKvNumbers(draft.get(step.key), step);
       return result.ok ? planStep({ kind: "put", key: step.key, ...result.value }, draft) : result;
     }
     case "putStamped": {
@@ -65,7 +68,7 @@ function planStep(step: Step, draft: Draft): Planned {
 }
 
 /** Reads an item for a `get` step, without the fields that the outcome cannot encode. */
-function read(key: Uint8Array, draft: Draft): Item | null {
+function read(key: Uint8Array, draft: TransactionDraft): Item | null {
   const item = draft.get(key);
   if (item === null) return null;
   const { value, contentType, revision, expiresMs } = item;
@@ -75,24 +78,30 @@ function read(key: Uint8Array, draft: Draft): Item | null {
 
 function append(
   { key, value, bytesMax }: Extract<Step, { kind: "append" }>,
-  draft: Draft,
+  draft: TransactionDraft,
 ): Planned {
   const item = draft.get(key);
   const whole = item === null ? value : concat([item.value, value]);
   if (whole.length > bytesMax) return err("valueTooLong");
   const contentType = item?.contentType ?? "";
-  draft.put({ kind: "put", key, value: whole, contentType, ...sameLifetime(item) });
+  draft.put({ kind: "put", key, value: whole, contentType, ...preservedLifetime(item) });
   return ok({ kind: "appended", bytes: whole.length });
 }
 
-function calculate({ kind, key, operand }: NumberStep, draft: Draft): Planned {
+function calculate({ kind, key, operand }: NumberStep, draft: TransactionDraft): Planned {
   const item = draft.get(key);
   const present = item === null ? null : numberOf(item.value);
   if (item !== null && present === null) return err("notANumber");
   const value = present === null ? operand : combineIntegers(kind, present, operand);
   if (!isInt64(value)) return err("overflow");
   const contentType = item?.contentType ?? NUMBER_TYPE;
-  draft.put({ kind: "put", key, value: utf8(String(value)), contentType, ...sameLifetime(item) });
+  draft.put({
+    kind: "put",
+    key,
+    value: utf8(String(value)),
+    contentType,
+    ...preservedLifetime(item),
+  });
   return ok({ kind: "number", value });
 }
 

@@ -10,9 +10,9 @@
  */
 
 import { limits } from "../../base/mod.ts";
-import { ContentTypes, StoredItem } from "../items/items.ts";
-import { ItemCopies, type Slab } from "../items/slabs.ts";
-import { PAGE_SLOTS, type Slot, Slots } from "../items/slots.ts";
+import { ContentTypeCodec, StoredItem } from "../items/items.ts";
+import { ItemCopyAllocator, type Slab } from "../items/slabs.ts";
+import { ItemSlotTable, PAGE_SLOTS, type Slot } from "../items/slots.ts";
 import type { KeyRange, Revision } from "../types.ts";
 
 /** The changes per page. Each takes two slots: its new item or deleted key, and the old item. */
@@ -21,10 +21,10 @@ const PAGE_CHANGES = PAGE_SLOTS / 2;
 const CHANGE_BYTES = 256;
 /** Keys up to this length are included in `CHANGE_BYTES`. Longer ones add their extra bytes. */
 const INDEXED_KEY_BYTES = 96;
-const TYPES = new ContentTypes();
+const TYPES = new ContentTypeCodec();
 
 class Page {
-  readonly slots = new Slots();
+  readonly slots = new ItemSlotTable();
   readonly slabs = new Array<Slab | undefined>(PAGE_SLOTS).fill(undefined);
   readonly positions = new Uint32Array(PAGE_CHANGES);
   readonly deletions = new Uint8Array(PAGE_CHANGES);
@@ -187,7 +187,7 @@ export class ChangeLog {
 
 /** Measures the memory of a sequence of items that fill one slab (buffer) after another. */
 class SlabSequence {
-  readonly copies = new ItemCopies();
+  readonly copies = new ItemCopyAllocator();
   #slab: Slab | undefined;
   #used = 0;
 

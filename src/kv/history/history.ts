@@ -41,13 +41,13 @@ export type ChangeBatch = {
 };
 
 /** A query for whole log entries. Its limits may be exceeded to complete an entry. */
-export type EntryQuery = Omit<ChangeQuery, "prefix"> & {
+export type LogEntryChangesQuery = Omit<ChangeQuery, "prefix"> & {
   readonly range: KeyRange;
   /** The last entry to examine. */
   readonly upTo: Revision;
 };
 
-export type EntryBatch = {
+export type LogEntryChangesBatch = {
   /** The changes found, with at most one for each key and log entry. */
   readonly changes: readonly Change[];
   /** The last entry that was examined. */
@@ -188,7 +188,7 @@ export class History {
   }
 
   /** The changes of a key range after `revision`, or null if some are no longer kept. */
-  entriesSince(revision: Revision, query: EntryQuery): EntryBatch | null {
+  entriesSince(revision: Revision, query: LogEntryChangesQuery): LogEntryChangesBatch | null {
     if (revision < this.#pastFloor) return null;
     const { log } = this;
     const changes: Change[] = [];

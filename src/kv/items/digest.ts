@@ -8,7 +8,7 @@
 import { type Hash, utf8 } from "../../base/mod.ts";
 
 /** The part of an item, record or request that the digest covers. */
-export type Digestible = {
+export type ItemDigestInput = {
   /** CRC-32 of the value. */
   readonly check: number;
   readonly contentType: string;
@@ -40,11 +40,11 @@ export class ItemsDigest {
   }
 
   /** Adds an item to the digest. `keyCheck` is the CRC-32 of its key. */
-  add(keyCheck: number, keyBytes: number, item: Digestible): void {
+  add(keyCheck: number, keyBytes: number, item: ItemDigestInput): void {
     this.#change(1, keyCheck, keyBytes, item);
   }
 
-  remove(keyCheck: number, keyBytes: number, item: Digestible): void {
+  remove(keyCheck: number, keyBytes: number, item: ItemDigestInput): void {
     this.#change(-1, keyCheck, keyBytes, item);
   }
 
@@ -64,7 +64,7 @@ export class ItemsDigest {
     return high.toString(16).padStart(8, "0") + low.toString(16).padStart(8, "0");
   }
 
-  #change(sign: 1 | -1, keyCheck: number, keyBytes: number, item: Digestible): void {
+  #change(sign: 1 | -1, keyCheck: number, keyBytes: number, item: ItemDigestInput): void {
     const { check, contentType, length, revision } = item;
     const type = this.#checkOfType(contentType);
     const lengths = Math.imul(keyBytes, 0x9e3779b1) ^ length;
@@ -91,7 +91,7 @@ export class ItemsDigest {
   }
 }
 
-function checkOfCounts({ created = 0, version = 1, lease }: Digestible): number {
+function checkOfCounts({ created = 0, version = 1, lease }: ItemDigestInput): number {
   const check = version === 1 ? 0 : mixLong(mixLong(0, created), version);
   if (lease === undefined) return check;
   return mix(mix(check ^ Number(BigInt.asIntN(32, lease))) ^ Number(lease >> 32n));

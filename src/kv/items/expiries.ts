@@ -17,7 +17,7 @@ import type { Slot } from "./slots.ts";
 import type { Lifetime } from "../types.ts";
 
 /** The expiry time of an item that is stored at `timeMs`; 0 when it does not expire. */
-export function expiryOf(lifetime: Lifetime | undefined, timeMs: number): number {
+export function expiryTimeMs(lifetime: Lifetime | undefined, timeMs: number): number {
   if (lifetime === undefined || "lease" in lifetime) return 0;
   if ("atMs" in lifetime) return lifetime.atMs;
   return Math.min(timeMs + lifetime.afterMs, Number.MAX_SAFE_INTEGER);

@@ -9,7 +9,7 @@ const TEXT_LENGTH_BYTES = 2;
 const REWRITTEN = 1;
 const LEASED = 2;
 
-export const COUNTS_BYTES_MAX = 25;
+export const VERSION_AND_LEASE_BYTES_MAX = 25;
 
 export function readKey(reader: ByteReader): Uint8Array {
   const key = reader.bytes();
@@ -50,7 +50,7 @@ export function readRange(reader: ByteReader, boundBytesMax: number): KeyRange {
 }
 
 /** Writes an item's "counts": creation revision, version and lease (from format level 3 on). */
-export function writeCounts(
+export function writeVersionAndLease(
   writer: ByteWriter,
   { created = 0, version = 1, lease }: Pick<Item, "created" | "version" | "lease">,
 ): void {
@@ -59,8 +59,8 @@ export function writeCounts(
   if (lease !== undefined) writer.i64(lease);
 }
 
-/** Reads what `writeCounts` has written, and adds it to `item`. */
-export function readCounts(reader: ByteReader, item: Item): Item {
+/** Reads what `writeVersionAndLease` has written, and adds it to `item`. */
+export function readVersionAndLease(reader: ByteReader, item: Item): Item {
   const flags = reader.tag([0, REWRITTEN, LEASED, REWRITTEN | LEASED], "flags of an item");
   if (flags & REWRITTEN) {
     const [created, version] = [reader.u64(), reader.u64()];

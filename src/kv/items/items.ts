@@ -8,29 +8,29 @@
  */
 
 import { fromUtf8, type Hash, pooledBytes, utf8 } from "../../base/mod.ts";
-import type { Digestible } from "./digest.ts";
+import type { ItemDigestInput } from "./digest.ts";
 import { KeyIndex } from "./key_index.ts";
 import {
   ascendingSlots,
   countBetween,
   descendingSlots,
   KeyOrder,
-  type SortedRuns,
+  type SortedSlotRuns,
 } from "./key_order.ts";
-import { sortByKey, SORTED_SLOTS_MAX } from "./key_sort.ts";
-import { type ItemCopies, type Slab, Slabs } from "./slabs.ts";
-import { type Slot, Slots } from "./slots.ts";
+import { SLOTS_PER_SORT_MAX, sortByKey } from "./key_sort.ts";
+import { type ItemCopyAllocator, type Slab, SlabAllocator } from "./slabs.ts";
+import { ItemSlotTable, type Slot } from "./slots.ts";
 import type { Item, KeyRange, KeyValue, LeaseId } from "../types.ts";
 
 export class Items {
   readonly #hash: Hash;
-  readonly #slots = new Slots();
-  readonly #slabs = new Slabs(this.#slots);
+  readonly #slots = new ItemSlotTable();
+  readonly #slabs = new SlabAllocator(this.#slots);
   readonly #index = new KeyIndex();
   readonly #order = new KeyOrder();
   /** New items that have yet to be sorted into `#order`. Null unless `deferOrder` is on. */
   #unordered: Set<Slot> | null = null;
-  readonly #types = new ContentTypes();
+  readonly #types = new ContentTypeCodec();
   /** `fetch` stores its result here, only so that V8 does not optimise its reads away. */
   fetched = 0;
 
@@ -78,7 +78,7 @@ export class Items {
     this.#put(slot, key, value, contentType);
     this.#index.add(this.#hash.keyed(key), slot);
     if (this.#unordered === null) this.#order.add(slot, this.comparison(key));
-    else if (this.#unordered.add(slot).size === SORTED_SLOTS_MAX) this.#completeOrder();
+    else if (this.#unordered.add(slot).size === SLOTS_PER_SORT_MAX) this.#completeOrder();
     return slot;
   }
 
@@ -128,7 +128,7 @@ export class Items {
   }
 
   /** Prefetches the scattered bytes of all items of `run`, which halves the time to read them. */
-  fetch(run: SortedRuns[number]): void {
+  fetch(run: SortedSlotRuns[number]): void {
     this.fetched = this.#slabs.fetch(run.slots.subarray(0, run.length));
   }
 
@@ -138,7 +138,7 @@ export class Items {
   }
 
   /** A copy of the item in `slot`, which stays valid and keeps no other items in memory. */
-  copyAt(slot: Slot, copies: ItemCopies): StoredItem {
+  copyAt(slot: Slot, copies: ItemCopyAllocator): StoredItem {
     const stored = this.at(slot);
     if (!stored.slab.isShared) return stored.lent();
     const length = this.#slots.bytes(slot);
@@ -200,7 +200,7 @@ export class Items {
 }
 
 /** An item at one moment: a reference to its bytes, and its other properties. */
-export class StoredItem implements Digestible {
+export class StoredItem implements ItemDigestInput {
   readonly slab: Slab;
   readonly offset: number;
   readonly keyBytes: number;
@@ -215,13 +215,13 @@ export class StoredItem implements Digestible {
   readonly created: number;
   readonly version: number;
   readonly lease: LeaseId | undefined;
-  readonly #types: ContentTypes;
+  readonly #types: ContentTypeCodec;
 
   constructor(
-    slots: Slots,
+    slots: ItemSlotTable,
     slab: Slab,
     slot: Slot,
-    types: ContentTypes,
+    types: ContentTypeCodec,
     offset = slots.offset(slot),
   ) {
     this.slab = slab;
@@ -297,7 +297,7 @@ export class StoredItem implements Digestible {
 }
 
 /** Converts content types to and from UTF-8. It caches the last, as most items have the same. */
-export class ContentTypes {
+export class ContentTypeCodec {
   #text = "";
   #bytes: Uint8Array = new Uint8Array();
 
@@ -333,7 +333,7 @@ export class ContentTypes {
  * The creation revision and version of an item that is rewritten at `revision`. Several writes in
  * one log entry count as one.
  */
-export function countsAfterRewrite(
+export function versionAfterRewrite(
   { revision: last, created = last, version = 1 }: Pick<Item, "revision" | "created" | "version">,
   revision: number,
 ): { readonly created: number; readonly version: number } {

@@ -30,8 +30,8 @@ class Run {
 }
 
 /** Compares a searched key with the key in `slot`: negative when it is lower, 0 when equal. */
-export type Comparison = (slot: Slot) => number;
-export type SortedRuns = readonly Run[];
+export type SlotKeyComparator = (slot: Slot) => number;
+export type SortedSlotRuns = readonly Run[];
 type Place = { readonly run: number; readonly position: number };
 
 export class KeyOrder {
@@ -39,18 +39,18 @@ export class KeyOrder {
   #epoch = 0;
 
   /** The present order. Later changes do not affect it. */
-  freeze(): SortedRuns {
+  freeze(): SortedSlotRuns {
     this.#epoch++;
     return this.#runs.slice();
   }
 
   /** The present order, valid only until the next change. */
-  get runs(): SortedRuns {
+  get runs(): SortedSlotRuns {
     return this.#runs;
   }
 
   /** Inserts `slot`, whose key must be new. `compare` compares that key with another slot's. */
-  add(slot: Slot, compare: Comparison): void {
+  add(slot: Slot, compare: SlotKeyComparator): void {
     if (this.#runs.length === 0) this.#runs.push(new Run(this.#epoch));
     // A key above all others is appended without a search, as happens when a snapshot is loaded.
     const last = this.#runs.at(-1) as Run;
@@ -72,7 +72,7 @@ export class KeyOrder {
   }
 
   /** Removes `slot`. `compare` must search for the key of that slot. */
-  remove(slot: Slot, compare: Comparison): void {
+  remove(slot: Slot, compare: SlotKeyComparator): void {
     const { run: at, position } = placeOf(this.#runs, compare);
     const found = this.#runs[at];
     const isFound = found !== undefined && position < found.length && found.at(position) === slot;
@@ -125,9 +125,9 @@ export class KeyOrder {
  * `prepare` is called with each run before its slots are returned.
  */
 export function* ascendingSlots(
-  runs: SortedRuns,
-  from?: Comparison,
-  prepare?: (run: SortedRuns[number]) => void,
+  runs: SortedSlotRuns,
+  from?: SlotKeyComparator,
+  prepare?: (run: SortedSlotRuns[number]) => void,
 ): Generator<Slot> {
   const start = from === undefined ? { run: 0, position: 0 } : placeOf(runs, from);
   for (let at = start.run; at < runs.length; at++) {
@@ -138,7 +138,7 @@ export function* ascendingSlots(
 }
 
 /** The slots in descending order, starting just below the key that `below` searches for. */
-export function* descendingSlots(runs: SortedRuns, below?: Comparison): Generator<Slot> {
+export function* descendingSlots(runs: SortedSlotRuns, below?: SlotKeyComparator): Generator<Slot> {
   const start = below === undefined
     ? { run: runs.length - 1, position: runs.at(-1)?.length ?? 0 }
     : placeOf(runs, below);
@@ -150,7 +150,11 @@ export function* descendingSlots(runs: SortedRuns, below?: Comparison): Generato
 }
 
 /** Counts the keys from the bound `from` (inclusive) to the bound `below` (exclusive). */
-export function countBetween(runs: SortedRuns, from: Comparison, below?: Comparison): number {
+export function countBetween(
+  runs: SortedSlotRuns,
+  from: SlotKeyComparator,
+  below?: SlotKeyComparator,
+): number {
   const start = placeOf(runs, from);
   const end = below === undefined ? { run: runs.length, position: 0 } : placeOf(runs, below);
   if (end.run < start.run) return 0;
@@ -160,7 +164,7 @@ export function countBetween(runs: SortedRuns, from: Comparison, below?: Compari
 }
 
 /** The place of the first key that is not below the searched one. */
-function placeOf(runs: SortedRuns, compare: Comparison): Place {
+function placeOf(runs: SortedSlotRuns, compare: SlotKeyComparator): Place {
   // Binary search for the last run whose first key is not above the searched one, or else run 0.
   let run = 0;
   for (let end = runs.length; end - run > 1;) {

@@ -13,12 +13,19 @@ import {
   invariant,
   limits,
 } from "../../base/mod.ts";
-import { type Digestible, ItemsDigest } from "./digest.ts";
+import { type ItemDigestInput, ItemsDigest } from "./digest.ts";
 import type { Items } from "./items.ts";
 import { ascendingSlots, KeyOrder } from "./key_order.ts";
 import { NO_SLOT, type Slot } from "./slots.ts";
 import { newTree } from "./tree.ts";
-import type { Lease, LeaseId, Lifetime, Mutation, Refusal, Revision } from "../types.ts";
+import type {
+  CommandRefusalReason,
+  Lease,
+  LeaseId,
+  Lifetime,
+  Mutation,
+  Revision,
+} from "../types.ts";
 
 /** Lease ids that the cluster chooses begin here, far from the small ids that people choose. */
 const FIRST_CHOSEN_ID = 1n << 62n;
@@ -123,11 +130,11 @@ export class Leases {
   }
 
   /** Returns an error if a put names a lease that is missing or would be too full, or else null. */
-  checkPuts(mutations: readonly Mutation[]): Refusal | null {
+  checkPuts(mutations: readonly Mutation[]): CommandRefusalReason | null {
     let added: Map<LeaseId, number> | undefined;
     for (const mutation of mutations) {
       if (mutation.kind !== "put") continue;
-      const id = leaseOf(mutation.lifetime);
+      const id = leaseIdOfLifetime(mutation.lifetime);
       if (id === undefined || this.#has(id, mutation.key)) continue;
       if (!this.#byId.has(id)) return "leaseMissing";
       const count = ((added ??= new Map()).get(id) ?? this.itemCount(id)) + 1;
@@ -156,7 +163,7 @@ export class Leases {
   }
 }
 
-export function leaseOf(lifetime: Lifetime | undefined): LeaseId | undefined {
+export function leaseIdOfLifetime(lifetime: Lifetime | undefined): LeaseId | undefined {
   return lifetime !== undefined && "lease" in lifetime ? lifetime.lease : undefined;
 }
 
@@ -178,7 +185,7 @@ function orderOf({ id, expiresMs }: Lease): string {
   return expiresMs.toString(16).padStart(TIME_DIGITS, "0") + id;
 }
 
-function digestible({ id, ttlMs, expiresMs }: Lease): Digestible {
+function digestible({ id, ttlMs, expiresMs }: Lease): ItemDigestInput {
   const counts = { created: ttlMs, version: 2, lease: id };
   return { check: 0, contentType: "", length: 0, revision: expiresMs, ...counts };
 }

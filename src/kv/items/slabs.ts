@@ -30,7 +30,7 @@ import {
   setU32At,
   u32At,
 } from "../../base/mod.ts";
-import { NO_SLAB, type Slot, type Slots } from "./slots.ts";
+import { type ItemSlotTable, NO_SLAB, type Slot } from "./slots.ts";
 
 const SLAB_BYTES = 64 * 1024;
 /** Items above this size get a slab of their own, so shared slabs waste little at their end. */
@@ -124,7 +124,7 @@ export class Slab {
 }
 
 /** Packs copies of old items into new buffers, so that their original buffers can be freed. */
-export class ItemCopies {
+export class ItemCopyAllocator {
   #open: Slab | undefined;
 
   /**
@@ -143,8 +143,8 @@ export class ItemCopies {
   }
 }
 
-export class Slabs {
-  readonly #slots: Slots;
+export class SlabAllocator {
+  readonly #slots: ItemSlotTable;
   /** The slabs by their number. Number 0 (NO_SLAB) is not used. */
   readonly #slabs: (Slab | undefined)[] = [undefined];
   readonly #unusedNumbers: number[] = [];
@@ -160,7 +160,7 @@ export class Slabs {
   #sizeBytes = 0;
   #itemBytes = 0;
 
-  constructor(slots: Slots) {
+  constructor(slots: ItemSlotTable) {
     this.#slots = slots;
     this.#open = this.#add(new Slab());
   }

@@ -33,7 +33,7 @@ const LIFETIME = 8;
 
 const LEASED = 1 << 16;
 
-export class Slots {
+export class ItemSlotTable {
   /** The table grows by pages, because copying a large table would block the node for a while. */
   readonly #pages: Uint32Array[] = [];
   /** For each page: its items' creation revisions and versions (0 if written once), or null. */

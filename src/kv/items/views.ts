@@ -11,24 +11,24 @@
 
 import { assert, compareBytes, hasPrefix, invariant } from "../../base/mod.ts";
 import type { Items, StoredItem } from "./items.ts";
-import { ascendingSlots, type Comparison, type SortedRuns } from "./key_order.ts";
-import { ItemCopies } from "./slabs.ts";
+import { ascendingSlots, type SlotKeyComparator, type SortedSlotRuns } from "./key_order.ts";
+import { ItemCopyAllocator } from "./slabs.ts";
 import type { Slot } from "./slots.ts";
 import type { Item } from "../types.ts";
 
-export class Views {
+export class PointInTimeViews {
   readonly #items: Items;
   /** The views that are open, oldest first. */
-  readonly #open: View[] = [];
-  readonly #copies = new ItemCopies();
+  readonly #open: PointInTimeView[] = [];
+  readonly #copies = new ItemCopyAllocator();
 
   constructor(items: Items) {
     this.#items = items;
   }
 
   /** A view of the present items. `revision` is the last applied index. The view must be closed. */
-  open(revision: number): View {
-    const view = new View(revision, this.#items, this.#open);
+  open(revision: number): PointInTimeView {
+    const view = new PointInTimeView(revision, this.#items, this.#open);
     this.#open.push(view);
     return view;
   }
@@ -49,19 +49,19 @@ export class Views {
   }
 }
 
-export class View {
+export class PointInTimeView {
   /** The index of the last log entry whose changes the view shows. */
   readonly revision: number;
   /** The old versions of items that changed while this was the newest view. */
   readonly kept = new Map<Slot, StoredItem>();
   keptBytes = 0;
   readonly #items: Items;
-  readonly #runs: SortedRuns;
-  readonly #open: View[];
+  readonly #runs: SortedSlotRuns;
+  readonly #open: PointInTimeView[];
   /** The last item that `entriesOnce` has returned. The view holds a reference to its slab. */
   #passed: StoredItem | undefined;
 
-  constructor(revision: number, items: Items, open: View[]) {
+  constructor(revision: number, items: Items, open: PointInTimeView[]) {
     this.revision = revision;
     this.#items = items;
     this.#runs = items.order.freeze();
@@ -70,10 +70,10 @@ export class View {
 
   /** All items in the order of their keys, from the first key that is not below `from`. */
   *#entries(from?: Uint8Array): Generator<StoredItem> {
-    const compare: Comparison | undefined = from &&
+    const compare: SlotKeyComparator | undefined = from &&
       ((slot) => compareBytes(from, this.#at(slot).key));
     const prepare = from === undefined
-      ? (run: SortedRuns[number]) => this.#items.fetch(run)
+      ? (run: SortedSlotRuns[number]) => this.#items.fetch(run)
       : undefined;
     for (const slot of ascendingSlots(this.#runs, compare, prepare)) yield this.#at(slot);
   }

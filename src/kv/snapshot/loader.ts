@@ -10,24 +10,24 @@ import {
   ok,
   type Result,
 } from "../../base/mod.ts";
-import { decodeFirstOutcome } from "../commands/command.ts";
+import { decodeOriginalOutcome } from "../commands/command.ts";
 import { ReplicatedData } from "../data.ts";
 import {
-  COMPACTED,
-  COUNTED_ITEMS,
-  EXPIRIES,
-  FORGOTTEN,
-  FORMAT,
-  HEADER,
+  COMPACTED_REVISION_BLOCK_TAG,
+  EXPIRIES_BLOCK_TAG,
+  HEADER_BLOCK_TAG,
   headerWithApplied,
-  ITEMS,
-  LEASES,
-  RECORDS,
-  REQUESTS,
+  ITEMS_BLOCK_TAG,
+  LEASES_BLOCK_TAG,
+  RECORDS_BLOCK_TAG,
+  REQUEST_EVICTION_BLOCK_TAG,
+  REQUESTS_BLOCK_TAG,
+  SNAPSHOT_DATA_VERSION,
+  VERSIONED_ITEMS_BLOCK_TAG,
 } from "../snapshot_data.ts";
-import { readCounts } from "../items/item_codec.ts";
+import { readVersionAndLease } from "../items/item_codec.ts";
 import { readLease } from "../items/leases.ts";
-import { levelOf, levelRecord } from "../level.ts";
+import { levelRecord, storedFormatLevel } from "../level.ts";
 import { readRecordBody, readRecordName } from "../records.ts";
 import { readRequestName } from "../requests.ts";
 import { SnapshotSummary } from "./summary.ts";
@@ -62,7 +62,7 @@ class SnapshotDataReader<T extends SnapshotDataTarget> {
   block(bytes: Uint8Array): Result<void, string> {
     return decode(bytes, (reader) => {
       const kind = reader.tag(Object.keys(this.#read).map(Number), "image block");
-      if (kind !== HEADER && this.#itemsLeft === null) {
+      if (kind !== HEADER_BLOCK_TAG && this.#itemsLeft === null) {
         throw new DecodeError("an image block before the header");
       }
       this.#read[kind]?.(reader);
@@ -71,15 +71,15 @@ class SnapshotDataReader<T extends SnapshotDataTarget> {
 
   /** The decoder for each kind of block. */
   readonly #read: Readonly<Record<number, (reader: ByteReader) => void>> = {
-    [HEADER]: (reader) => this.#readHeader(reader),
-    [ITEMS]: (reader) => this.#readItems(reader, false),
-    [COUNTED_ITEMS]: (reader) => this.#readItems(reader, true),
-    [LEASES]: (reader) => this.#readLeases(reader),
-    [COMPACTED]: (reader) => this.#data.compacted = reader.u64(),
-    [RECORDS]: (reader) => this.#readRecords(reader),
-    [REQUESTS]: (reader) => this.#readRequests(reader),
-    [FORGOTTEN]: (reader) => this.#data.requests.restoreForgotten(reader.u64()),
-    [EXPIRIES]: (reader) => this.#readExpiries(reader),
+    [HEADER_BLOCK_TAG]: (reader) => this.#readHeader(reader),
+    [ITEMS_BLOCK_TAG]: (reader) => this.#readItems(reader, false),
+    [VERSIONED_ITEMS_BLOCK_TAG]: (reader) => this.#readItems(reader, true),
+    [LEASES_BLOCK_TAG]: (reader) => this.#readLeases(reader),
+    [COMPACTED_REVISION_BLOCK_TAG]: (reader) => this.#data.compacted = reader.u64(),
+    [RECORDS_BLOCK_TAG]: (reader) => this.#readRecords(reader),
+    [REQUESTS_BLOCK_TAG]: (reader) => this.#readRequests(reader),
+    [REQUEST_EVICTION_BLOCK_TAG]: (reader) => this.#data.requests.restoreForgotten(reader.u64()),
+    [EXPIRIES_BLOCK_TAG]: (reader) => this.#readExpiries(reader),
   };
 
   /** The loaded data, or an error when it is incomplete or does not have `digest`. */
@@ -94,7 +94,7 @@ class SnapshotDataReader<T extends SnapshotDataTarget> {
 
   #readHeader(reader: ByteReader): void {
     if (this.#itemsLeft !== null) throw new DecodeError("a second image header");
-    reader.tag([FORMAT], "image format");
+    reader.tag([SNAPSHOT_DATA_VERSION], "image format");
     const applied = reader.u64();
     this.#data.restoreCounters(applied, reader.u64());
     this.#itemsLeft = this.size = reader.u64();
@@ -112,7 +112,7 @@ class SnapshotDataReader<T extends SnapshotDataTarget> {
         throw new DecodeError(`an item of ${revision} in an image at ${this.#data.applied}`);
       }
       const plain = { contentType, revision, value: reader.bytes() };
-      const item = hasCounts ? readCounts(reader, plain) : plain as Item;
+      const item = hasCounts ? readVersionAndLease(reader, plain) : plain as Item;
       if (item.lease !== undefined && this.#data.leases.get(item.lease) === undefined) {
         if (this.hasGaps) continue;
         throw new DecodeError("an item whose lease is missing");
@@ -163,7 +163,7 @@ class SnapshotDataReader<T extends SnapshotDataTarget> {
       const name = readRequestName(reader);
       reader.u64();
       reader.u32();
-      const readable = decodeFirstOutcome(reader.bytes());
+      const readable = decodeOriginalOutcome(reader.bytes());
       if (!readable.ok || this.#data.requests.get(name) !== undefined) {
         throw new DecodeError("a request that is repeated or has no valid outcome");
       }
@@ -202,7 +202,7 @@ export class SnapshotLoader {
     if (reader.size === null) return undefined;
     // The format level is stored as a record, so a wrong level shows that records (such as tokens
     // and rules) were lost.
-    const areRecordsLost = levelOf(data.records) !== snapshotData.level;
+    const areRecordsLost = storedFormatLevel(data.records) !== snapshotData.level;
     if (areRecordsLost) data.records.set(levelRecord(snapshotData.level, data.applied));
     return { state: new KvState(hash, data), itemsLost: reader.size - data.size, areRecordsLost };
   }
@@ -233,7 +233,7 @@ export class SnapshotDataCopy {
   block(bytes: Uint8Array): Result<Uint8Array, string> {
     const read = this.#reader.block(bytes);
     if (!read.ok) return read;
-    return ok(bytes[0] === HEADER ? headerWithApplied(this.#applied, bytes) : bytes);
+    return ok(bytes[0] === HEADER_BLOCK_TAG ? headerWithApplied(this.#applied, bytes) : bytes);
   }
 
   /** Returns the copy's size and digest. Fails if the original is incomplete or lacks `digest`. */

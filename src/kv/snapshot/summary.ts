@@ -4,13 +4,13 @@
  */
 
 import type { Hash } from "../../base/mod.ts";
-import { digestOf } from "../data.ts";
+import { computeStateDigest } from "../data.ts";
 import { ItemsDigest } from "../items/digest.ts";
 import { expiryDigestInput } from "../items/expiries.ts";
 import { Items } from "../items/items.ts";
 import { Leases } from "../items/leases.ts";
 import { Records } from "../records.ts";
-import { Requests } from "../requests.ts";
+import { IdempotencyStore } from "../requests.ts";
 import type { Item, RecordSource } from "../types.ts";
 
 export class SnapshotSummary {
@@ -20,7 +20,7 @@ export class SnapshotSummary {
   /** The number of items. */
   size = 0;
   readonly records: Records;
-  readonly requests: Requests;
+  readonly requests: IdempotencyStore;
   readonly leases: Leases;
   readonly #hash: Hash;
   readonly #items: ItemsDigest;
@@ -32,7 +32,7 @@ export class SnapshotSummary {
     this.#items = new ItemsDigest(hash);
     this.#expiries = new ItemsDigest(hash);
     this.records = new Records(hash);
-    this.requests = new Requests(hash);
+    this.requests = new IdempotencyStore(hash);
     this.leases = new Leases(hash, new Items(hash));
   }
 
@@ -63,6 +63,6 @@ export class SnapshotSummary {
   digest(): string {
     const count = this.#expiryCount;
     const digest = () => [count, ...this.#expiries.sums];
-    return digestOf(this, this.#items, { size: count, digest });
+    return computeStateDigest(this, this.#items, { size: count, digest });
   }
 }

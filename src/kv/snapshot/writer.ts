@@ -12,7 +12,7 @@ import {
   recordBlocks,
 } from "../snapshot_data.ts";
 import { SnapshotSummary } from "./summary.ts";
-import { ACTIONS_LEVEL, levelRecord } from "../level.ts";
+import { ETCD_API_FORMAT_LEVEL, levelRecord } from "../level.ts";
 import type { Item, Lease, Revision } from "../types.ts";
 
 /** The blocks of a snapshot. They share a buffer, so use each before taking the next. */
@@ -26,7 +26,7 @@ export type SnapshotDataHead = {
 };
 
 export class SnapshotDataWriter {
-  readonly level = ACTIONS_LEVEL;
+  readonly level = ETCD_API_FORMAT_LEVEL;
   readonly #summary: SnapshotSummary;
 
   constructor(hash: Hash) {

@@ -8,14 +8,14 @@
  */
 
 import {
-  BackupKeeper,
-  type BackupPlan,
-  CLEANUP_MS,
+  BACKUP_CLEANUP_TIMEOUT_MS,
+  ScheduledBackupManager,
+  type ScheduledBackupSettings,
   type StoredBackup,
   StoreError,
 } from "../../backup/mod.ts";
 import { err, type Hash, hex, limits, type Result } from "../../base/mod.ts";
-import { undoableJumpsMs } from "../../kv/mod.ts";
+import { recentClockJumpsTotalMs } from "../../kv/mod.ts";
 import { storedRegistry } from "../../members/mod.ts";
 import { memberIds, type NodeId } from "../../raft/mod.ts";
 import { describeStorageError, type SnapshotReader, SnapshotStream } from "../../storage/mod.ts";
@@ -28,7 +28,7 @@ import {
   readLastBackup,
   recordBackupCommand,
   recordedBackup,
-  SETTINGS_LEVEL,
+  SETTINGS_FORMAT_LEVEL,
 } from "./last_backup.ts";
 import { Pacer } from "../snapshots/pace.ts";
 import type { Snapshots } from "../snapshots/snapshots.ts";
@@ -52,17 +52,17 @@ const LAG_MAX = 1_000;
  * How long closing waits for a running backup. It is a little longer than the backup store's own
  * cleanup, so that the log can say which files were left behind.
  */
-const CLOSE_TIMEOUT_MS = CLEANUP_MS + 250;
+const CLOSE_TIMEOUT_MS = BACKUP_CLEANUP_TIMEOUT_MS + 250;
 
 type Task = { readonly id: string; readonly by: NodeId; readonly since: number };
 type Job = NonNullable<BackupStatus["job"]>;
 
 export class Backups {
   readonly #context: Context;
-  readonly #plan: BackupPlan;
+  readonly #plan: ScheduledBackupSettings;
   /** The cluster id, which is derived from the name, so other clusters may have it too. */
   readonly #clusterId: string;
-  readonly #keeper: BackupKeeper;
+  readonly #keeper: ScheduledBackupManager;
   readonly #pace: Pacer;
   #closed = false;
   #closing: Promise<void> | undefined;
@@ -83,13 +83,13 @@ export class Backups {
   #problem: string | undefined;
   #retryAt = 0;
 
-  constructor(context: Context, plan: BackupPlan) {
+  constructor(context: Context, plan: ScheduledBackupSettings) {
     const { clock, log, directory, node: { ports: { hash }, clusterName: cluster } } = context;
     this.#context = context;
     this.#plan = plan;
     this.#clusterId = hex(directory.identity.cluster);
     this.#pace = new Pacer(clock);
-    this.#keeper = new BackupKeeper({
+    this.#keeper = new ScheduledBackupManager({
       plan,
       hash,
       log,
@@ -187,7 +187,7 @@ export class Backups {
   #doubtfulSince(atMs: number): number {
     const { timeSetting } = this.#context.state();
     const jumps = timeSetting.jumps.filter(({ toMs }) => toMs > atMs);
-    return undoableJumpsMs({ ...timeSetting, jumps }, this.#nowMs());
+    return recentClockJumpsTotalMs({ ...timeSetting, jumps }, this.#nowMs());
   }
 
   async #pause(): Promise<void> {
@@ -279,7 +279,7 @@ export class Backups {
   async #record(): Promise<void> {
     const { state, execute } = this.#context;
     const last = this.#learned;
-    if (last === undefined || state().level < SETTINGS_LEVEL) return;
+    if (last === undefined || state().level < SETTINGS_FORMAT_LEVEL) return;
     if (!isNewer(last, this.#recorded)) return;
     // A failure is ignored, because the leader's next periodic check tries again.
     const command = recordBackupCommand(last, this.#clusterId);

@@ -9,7 +9,7 @@ import type { KvState, Write } from "../../kv/mod.ts";
 import type { LastBackup } from "../../wire/mod.ts";
 
 const RECORD = { of: "setting", name: "backup" } as const;
-export const SETTINGS_LEVEL = 2;
+export const SETTINGS_FORMAT_LEVEL = 2;
 
 /** The last backup that the replicated state records, unless another cluster has made it. */
 export function recordedBackup(state: KvState, clusterId: string): LastBackup | undefined {

@@ -5,16 +5,16 @@ import {
   hostAndPort,
   isNodeName,
   limits,
-  type Location,
   NODE_NAME_RULE,
+  type NodeLocation,
   shellWord,
 } from "../../base/mod.ts";
-import { type KvState, QUOTA_LEVEL } from "../../kv/mod.ts";
+import { type KvState, QUOTA_FORMAT_LEVEL } from "../../kv/mod.ts";
 import {
-  ANY_NAME,
+  ANY_NODE_NAME,
   type Application,
-  type Conflict,
   entryOf,
+  type JoinConflictKind,
   type RegistryChange,
   type StoredInvitation,
   type StoredRegistry,
@@ -29,7 +29,7 @@ import type { Member, NodeId } from "../../raft/mod.ts";
 const SIZE_TOLERANCE = 0.95;
 
 /** The registry change that adds a joining node. Its `version` is set once it has caught up. */
-export function admissionChange(
+export function addMemberRegistryChange(
   { id, directory, host }: ReceivedCall,
   invitation: StoredInvitation,
   { location, keys, isSpare }: Pick<Application, "location" | "keys" | "isSpare">,
@@ -83,7 +83,7 @@ export function checkQuota(
   ownQuotaBytes = Infinity,
 ): string | null {
   const neededBytes = Math.min(usedBytes, quotaBytes) * SIZE_TOLERANCE;
-  if (level < QUOTA_LEVEL || ownQuotaBytes >= neededBytes) return null;
+  if (level < QUOTA_FORMAT_LEVEL || ownQuotaBytes >= neededBytes) return null;
   return `${name} has room for ${bytesText(ownQuotaBytes)} of data, but the cluster has ` +
     `${bytesText(usedBytes)}; give it more memory or a higher storage.quota_bytes, and try again`;
 }
@@ -92,11 +92,11 @@ export function checkQuota(
  * Finds a member that has the new node's name or address. A leaving member's successor may reuse
  * both.
  */
-export function conflictOf(
+export function findNameOrAddressConflict(
   registry: StoredRegistry,
   name: NodeId,
-  { host, peerPort }: Location,
-): { readonly what: Conflict; readonly reason: string } | null {
+  { host, peerPort }: NodeLocation,
+): { readonly what: JoinConflictKind; readonly reason: string } | null {
   const owner = registry.entries.find(({ id, desiredRole, location }) =>
     (id !== name || desiredRole !== "leaving") &&
     location.host.toLowerCase() === host.toLowerCase() && location.peerPort === peerPort
@@ -117,6 +117,6 @@ export function nameTakenText(name: NodeId): string {
 
 export function inviteAgainHint(name: NodeId): string {
   return `"keva member invite ${
-    name === ANY_NAME ? "--count N" : shellWord(name)
+    name === ANY_NODE_NAME ? "--count N" : shellWord(name)
   }" makes a new one`;
 }

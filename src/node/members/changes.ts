@@ -19,8 +19,8 @@ import {
   isWildcard,
   limits,
   listText,
-  type Location,
   locationText,
+  type NodeLocation,
   ok,
   peerAddressOf,
   pollUntil,
@@ -29,25 +29,25 @@ import {
   shellWord,
 } from "../../base/mod.ts";
 import {
-  admissionHash,
-  ANY_NAME,
+  admissionRecordName,
+  ANY_NODE_NAME,
   type Application,
-  authorNamed,
-  changeCommand,
+  changeRegistryCommand,
   checkRemoval,
-  type Conflict,
-  COUNTED_INVITATION_LEVEL,
   entryOf,
-  hasChangedSince,
+  findInvitationAuthor,
   hasMember,
-  type Introduction,
+  invitationChangedSince,
   invitationText,
   isRevoked,
+  type JoinConflictKind,
   type MemberRegistry,
+  MULTI_INVITE_FORMAT_LEVEL,
   openInvitations,
-  ORIGIN_LEVEL,
-  readmissionHash,
-  REGISTRY_LEVEL,
+  type PeerDiscoveryMessage,
+  PROVENANCE_FORMAT_LEVEL,
+  readmissionRecordName,
+  REGISTRY_FORMAT_LEVEL,
   type RegistryChange,
   type RegistryEntry,
   SECRET_BYTES,
@@ -61,18 +61,18 @@ import { checkReadiness } from "../cluster_view.ts";
 import { ownLocation } from "../options.ts";
 import { failures } from "../writes/submission.ts";
 import type {
-  MemberAnswer,
   MemberChangeOptions,
   MemberError,
+  MemberOperationResult,
   MemberOperations,
   NewInvitation,
 } from "../types.ts";
 import {
-  admissionChange,
+  addMemberRegistryChange,
   checkInvitation,
   checkNewMember,
   checkQuota,
-  conflictOf,
+  findNameOrAddressConflict,
   inviteAgainHint,
 } from "./admission.ts";
 import type { Discovery } from "./discovery.ts";
@@ -94,7 +94,7 @@ export class MemberChanges implements MemberOperations {
     this.#discovery = discovery;
   }
 
-  invite(name: NodeId, options: MemberChangeOptions): MemberAnswer<NewInvitation> {
+  invite(name: NodeId, options: MemberChangeOptions): MemberOperationResult<NewInvitation> {
     return this.#invite(name, options, (registry) => {
       if (stayingEntry(registry, name) === undefined) return ok(null);
       const replace = `"keva member replace ${shellWord(name)}"`;
@@ -102,20 +102,20 @@ export class MemberChanges implements MemberOperations {
     });
   }
 
-  inviteSeveral(count: number, options: MemberChangeOptions): MemberAnswer<NewInvitation> {
-    return this.#invite(ANY_NAME, { ...options, count }, () => {
-      if (this.#parts.state().level >= COUNTED_INVITATION_LEVEL) return ok(null);
+  inviteSeveral(count: number, options: MemberChangeOptions): MemberOperationResult<NewInvitation> {
+    return this.#invite(ANY_NODE_NAME, { ...options, count }, () => {
+      if (this.#parts.state().level >= MULTI_INVITE_FORMAT_LEVEL) return ok(null);
       const reason =
         'An invitation for a number of nodes can be made only after "keva upgrade finish"';
       return failed("upgradeIncomplete", reason);
     });
   }
 
-  async withdraw({ deadlineAt, asOf }: MemberChangeOptions): MemberAnswer<void> {
+  async withdraw({ deadlineAt, asOf }: MemberChangeOptions): MemberOperationResult<void> {
     const changed = await this.#change(deadlineAt, (registry) => {
-      const invitations = this.#withdrawn(registry, ANY_NAME);
+      const invitations = this.#withdrawn(registry, ANY_NODE_NAME);
       if (invitations.length === 0) return ok(null);
-      if (!hasChangedSince(registry, ANY_NAME, asOf)) return ok({ invitations });
+      if (!invitationChangedSince(registry, ANY_NODE_NAME, asOf)) return ok({ invitations });
       return refused(
         'the invitation was made or used after this request; look at "keva member list" before ' +
           "you repeat it",
@@ -124,11 +124,14 @@ export class MemberChanges implements MemberOperations {
     return changed.ok ? ok() : changed;
   }
 
-  async replace(name: NodeId, options: MemberChangeOptions): MemberAnswer<NewInvitation & Removal> {
+  async replace(
+    name: NodeId,
+    options: MemberChangeOptions,
+  ): MemberOperationResult<NewInvitation & Removal> {
     const invited = await this.#invite(name, options, async (registry) => {
       const entry = stayingEntry(registry, name);
       if (entry === undefined) return await this.#planRemoval(registry, name);
-      if (hasChangedSince(registry, name, options.asOf)) return newerThanRequest(name);
+      if (invitationChangedSince(registry, name, options.asOf)) return newerThanRequest(name);
       if (await this.#isUp(name)) {
         return refused(
           `${name} is up; stop it first, or invite a node with another name and then remove ${name}`,
@@ -146,7 +149,7 @@ export class MemberChanges implements MemberOperations {
     return ok({ ...invited.value, ...await this.#untilRemoved(name, options.deadlineAt) });
   }
 
-  inviteAnew(name: NodeId, options: MemberChangeOptions): MemberAnswer<NewInvitation> {
+  inviteAnew(name: NodeId, options: MemberChangeOptions): MemberOperationResult<NewInvitation> {
     return this.#invite(name, options, async (registry) => {
       if (stayingEntry(registry, name) === undefined) return ok(null);
       if (await this.#isUp(name)) return refused(`another ${name} is a member, and is up`);
@@ -163,17 +166,20 @@ export class MemberChanges implements MemberOperations {
     return (version === "" || isDue) && removed.some((one) => one.id === id);
   }
 
-  async remove(name: NodeId, { deadlineAt, asOf }: MemberChangeOptions): MemberAnswer<Removal> {
+  async remove(
+    name: NodeId,
+    { deadlineAt, asOf }: MemberChangeOptions,
+  ): MemberOperationResult<Removal> {
     const changed = await this.#change(deadlineAt, async (registry) => {
       const invitations = this.#withdrawn(registry, name);
       const hasTarget = invitations.length > 0 || stayingEntry(registry, name) !== undefined;
-      if (hasTarget && hasChangedSince(registry, name, asOf)) return newerThanRequest(name);
+      if (hasTarget && invitationChangedSince(registry, name, asOf)) return newerThanRequest(name);
       return invitations.length > 0 ? ok({ invitations }) : await this.#planRemoval(registry, name);
     });
     return changed.ok ? ok(await this.#untilRemoved(name, deadlineAt)) : changed;
   }
 
-  async move(name: NodeId, to: Location, deadlineAt: number): MemberAnswer<void> {
+  async move(name: NodeId, to: NodeLocation, deadlineAt: number): MemberOperationResult<void> {
     const { node, registry } = this.#parts;
     // The member is called at its new address first, because the cluster may lack a majority
     // without it.
@@ -201,22 +207,25 @@ export class MemberChanges implements MemberOperations {
   }
 
   /** Adds a new node and uses up its invitation, in one command. */
-  async admit(caller: ReceivedCall, application: Application): MemberAnswer<MemberRegistry> {
+  async admit(
+    caller: ReceivedCall,
+    application: Application,
+  ): MemberOperationResult<MemberRegistry> {
     const { node: { ports, self, clusterName }, steadyTimeMs } = this.#parts;
     const { id, directory } = caller;
     const { secret, location, keys, isSpare } = application;
     const hash = hex(ports.hash.sha256(secret));
     return await this.#change(ports.clock.now() + limits.requestTimeoutMs, async (registry) => {
       const invitation = registry.invitations.find((one) =>
-        one.hash === hash && (one.name === id || one.name === ANY_NAME)
+        one.hash === hash && (one.name === id || one.name === ANY_NODE_NAME)
       );
       if (invitation === undefined) {
         return refused(
           `${self} of ${clusterName} does not know this invitation; ${inviteAgainHint(id)}`,
         );
       }
-      const isUnnamed = invitation.name === ANY_NAME;
-      const usedHash = isUnnamed ? admissionHash(ports.hash, hash, directory) : hash;
+      const isUnnamed = invitation.name === ANY_NODE_NAME;
+      const usedHash = isUnnamed ? admissionRecordName(ports.hash, hash, directory) : hash;
       const used = registry.invitations.find((one) => one.hash === usedHash);
       const isRepeated = used?.usedBy?.directory === directory && hasMember(registry, caller);
       if (isRepeated) return ok(null); // the first answer was lost
@@ -224,7 +233,7 @@ export class MemberChanges implements MemberOperations {
         checkNewMember(registry, caller) ??
         checkQuota(this.#parts.state(), id, application.quotaBytes);
       if (refusal !== null) return refused(refusal);
-      const conflict = conflictOf(registry, id, location);
+      const conflict = findNameOrAddressConflict(registry, id, location);
       if (conflict !== null) {
         return refused(conflict.reason, isUnnamed ? conflict.what : undefined);
       }
@@ -236,9 +245,15 @@ export class MemberChanges implements MemberOperations {
             `(${unreached}); check the address and the firewall, and use the invitation again`,
         );
       }
-      if (!isUnnamed) return ok(admissionChange(caller, invitation, { location, keys, isSpare }));
+      if (!isUnnamed) {
+        return ok(addMemberRegistryChange(caller, invitation, { location, keys, isSpare }));
+      }
       const own = { hash: usedHash, name: id, expiresMs: 0, keys: [], usedBy: null };
-      const { entries, invitations } = admissionChange(caller, own, { location, keys, isSpare });
+      const { entries, invitations } = addMemberRegistryChange(caller, own, {
+        location,
+        keys,
+        isSpare,
+      });
       const rest = { ...invitation, count: (invitation.count ?? 1) - 1 };
       // Open invitations for this name are withdrawn, because they would admit a second member of
       // that name.
@@ -249,23 +264,30 @@ export class MemberChanges implements MemberOperations {
   /** Admits a node to a restored cluster if it had joined the old one and has the same backup. */
   readmit(
     caller: ReceivedCall,
-    { location, registry: theirs }: Introduction,
-  ): MemberAnswer<MemberRegistry> {
+    { location, registry: theirs }: PeerDiscoveryMessage,
+  ): MemberOperationResult<MemberRegistry> {
     const { node: { ports: { clock, hash }, self }, steadyTimeMs } = this.#parts;
     const { id, key } = caller;
     return this.#change(clock.now() + limits.requestTimeoutMs, (registry) => {
-      const invitation = registry.invitations.find((one) => one.hash === readmissionHash(hash, id));
+      const invitation = registry.invitations.find((one) =>
+        one.hash === readmissionRecordName(hash, id)
+      );
       const isProven = key === null || invitation?.keys.some((one) => bytesEqual(one, key));
       if (invitation === undefined || !isProven) {
         return refused(`${self} does not expect ${id} with this key; ${inviteAgainHint(id)}`);
       }
       if (hasMember(registry, caller)) return ok(null); // the first answer was lost
       const refusal = checkInvitation(invitation, steadyTimeMs()) ??
-        checkNewMember(registry, caller) ?? conflictOf(registry, id, location)?.reason ?? null;
+        checkNewMember(registry, caller) ??
+        findNameOrAddressConflict(registry, id, location)?.reason ?? null;
       if (refusal !== null) return refused(refusal);
       const isSpare = entryOf(theirs, id)?.desiredRole === "spare";
       return ok(
-        admissionChange(caller, invitation, { location, keys: key === null ? [] : [key], isSpare }),
+        addMemberRegistryChange(caller, invitation, {
+          location,
+          keys: key === null ? [] : [key],
+          isSpare,
+        }),
       );
     });
   }
@@ -275,20 +297,20 @@ export class MemberChanges implements MemberOperations {
     name: NodeId,
     { deadlineAt, asOf, author, count }: MemberChangeOptions & { readonly count?: number },
     plan: (registry: StoredRegistry) => Plan | Promise<Plan>,
-  ): MemberAnswer<NewInvitation> {
+  ): MemberOperationResult<NewInvitation> {
     const { node, epoch, steadyTimeMs, state } = this.#parts;
     const { ports: { random, hash }, clusterName, sharedSettings: settings = {} } = node;
     const secret = random.bytes(SECRET_BYTES);
     const keys = node.keys === undefined ? [] : [node.keys.publicKeyOf(secret)];
-    const by = author === null ? undefined : authorNamed(state(), author);
-    const signed = by && state().level >= ORIGIN_LEVEL && { author: by };
+    const by = author === null ? undefined : findInvitationAuthor(state(), author);
+    const signed = by && state().level >= PROVENANCE_FORMAT_LEVEL && { author: by };
     const stored = { hash: hex(hash.sha256(secret)), name, keys, usedBy: null, ...signed };
     let expiresMs = 0;
     const changed = await this.#change(deadlineAt, async (registry) => {
       const planned = await plan(registry);
       if (!planned.ok) return planned;
-      if (hasChangedSince(registry, name, asOf)) {
-        const whom = name === ANY_NAME ? "a number of nodes" : name;
+      if (invitationChangedSince(registry, name, asOf)) {
+        const whom = name === ANY_NODE_NAME ? "a number of nodes" : name;
         return failed("outdated", `The invitations for ${whom} have changed since the request`);
       }
       if (by && isRevoked(state(), by)) {
@@ -361,8 +383,8 @@ export class MemberChanges implements MemberOperations {
     const refusal = checkRemoval(name, { registry, membership, problems });
     if (refusal !== null) return refused(`Cannot remove ${name}: ${refusal}`);
     // The invitation that admitted the node is withdrawn, or the node could use it to join again.
-    const invitations = this.#withdrawn(registry, ANY_NAME).filter(({ hash }) => {
-      const used = admissionHash(node.ports.hash, hash, entry.directory);
+    const invitations = this.#withdrawn(registry, ANY_NODE_NAME).filter(({ hash }) => {
+      const used = admissionRecordName(node.ports.hash, hash, entry.directory);
       return registry.invitations.some((one) => one.hash === used);
     });
     return ok({ entries: [{ ...entry, desiredRole: "leaving" }], invitations });
@@ -387,7 +409,7 @@ export class MemberChanges implements MemberOperations {
   async #change(
     deadlineAt: number,
     plan: (registry: StoredRegistry) => Plan | Promise<Plan>,
-  ): MemberAnswer<MemberRegistry> {
+  ): MemberOperationResult<MemberRegistry> {
     const { node, registry, raft, execute } = this.#parts;
     while (true) {
       const current = await this.#currentRegistry(deadlineAt);
@@ -396,7 +418,10 @@ export class MemberChanges implements MemberOperations {
       if (!planned.ok) return planned;
       if (planned.value === null) return current;
       if (node.ports.clock.now() >= deadlineAt) return busy("the change was not checked in time");
-      const outcome = await execute(changeCommand(current.value, planned.value), deadlineAt);
+      const outcome = await execute(
+        changeRegistryCommand(current.value, planned.value),
+        deadlineAt,
+      );
       if (!outcome.ok) return outcome;
       if (outcome.value.kind === "checkFailed") continue;
       if (outcome.value.kind !== "writeApplied") {
@@ -411,11 +436,11 @@ export class MemberChanges implements MemberOperations {
     }
   }
 
-  async #currentRegistry(deadlineAt: number): MemberAnswer<StoredRegistry> {
+  async #currentRegistry(deadlineAt: number): MemberOperationResult<StoredRegistry> {
     const { registry, raft, level, linearize } = this.#parts;
     const confirmed = await linearize(deadlineAt);
     if (!confirmed.ok) return confirmed;
-    const isOld = () => level.min < REGISTRY_LEVEL && !raft.isBootstrapping;
+    const isOld = () => level.min < REGISTRY_FORMAT_LEVEL && !raft.isBootstrapping;
     // A new cluster writes its first member registry just after it begins to serve, so this waits.
     await this.#until(deadlineAt, () => registry.applied !== null || isOld());
     if (registry.applied !== null) return ok(registry.applied);
@@ -448,7 +473,7 @@ function unknown({ entries }: MemberRegistry, name: NodeId): Result<never, Membe
   return failed("memberUnknown", `There is no member ${name}; the cluster consists of ${names}`);
 }
 
-function refused(reason: string, conflict?: Conflict): Result<never, MemberError> {
+function refused(reason: string, conflict?: JoinConflictKind): Result<never, MemberError> {
   const error = { code: "memberRefused", effect: "none", reason, leader: null } as const;
   return err({ ...error, ...conflict && { conflict } });
 }

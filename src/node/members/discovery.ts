@@ -8,29 +8,29 @@
 import {
   type Address,
   hostAndPort,
-  type Location,
+  type NodeLocation,
   peerAddressOf,
   printableText,
   type Result,
 } from "../../base/mod.ts";
 import {
-  type CallMessage,
-  decodeCall,
-  encodeCall,
+  decodeMemberRpc,
+  encodeMemberRpc,
   hasMember,
-  type Introduction,
+  isFounderSlotTakenByOther,
   type MemberRegistry,
-  type Receipt,
-  REGISTRY_LEVEL,
-  tookPlaceOfLateFounder,
+  type MemberRpcMessage,
+  type PastMembershipProof,
+  type PeerDiscoveryMessage,
+  REGISTRY_FORMAT_LEVEL,
 } from "../../members/mod.ts";
 import type { CallTarget, ReceivedCall } from "../../peers/mod.ts";
-import { HISTORY_LEVEL, type Member, type NodeId } from "../../raft/mod.ts";
+import { type Member, type NodeId, TERM_ID_FORMAT_LEVEL } from "../../raft/mod.ts";
 import { ownLocation } from "../options.ts";
-import type { ForeignRegistry } from "./foreign_registry.ts";
-import type { OtherCluster } from "./other_cluster.ts";
+import type { ForkedRegistryDetector } from "./foreign_registry.ts";
+import type { DuplicateClusterDetector } from "./other_cluster.ts";
 import type { MemberParts } from "./parts.ts";
-import type { Receipts } from "./receipts.ts";
+import type { PastMembershipProofs } from "./receipts.ts";
 import { Seeds } from "./seeds.ts";
 
 /** The pause between two searches for unreachable members. It doubles up to the maximum. */
@@ -39,9 +39,9 @@ const PAUSE_MS_MAX = 4_000;
 
 /** The parts that notice lost data and second clusters. */
 type Checks = {
-  readonly receipts: Receipts;
-  readonly foreignRegistry: ForeignRegistry;
-  readonly otherCluster: OtherCluster;
+  readonly receipts: PastMembershipProofs;
+  readonly foreignRegistry: ForkedRegistryDetector;
+  readonly otherCluster: DuplicateClusterDetector;
 };
 
 export class Discovery {
@@ -82,7 +82,7 @@ export class Discovery {
     if (now < this.#searchAt && this.#refusalCount <= wasRefusedBy) return;
     this.#pauseMs = Math.min(2 * this.#pauseMs, PAUSE_MS_MAX);
     this.#searchAt = now + this.#pauseMs;
-    if (registry.newest === null && level.min < REGISTRY_LEVEL) return; // older nodes know no calls
+    if (registry.newest === null && level.min < REGISTRY_FORMAT_LEVEL) return; // older nodes know no calls
     const { peers } = registry;
     for (const [id, addresses] of peers) {
       // Without a leader even connected peers are called: they may know a new member that leads.
@@ -96,12 +96,12 @@ export class Discovery {
   async visit(
     peers: readonly NodeId[],
     address: Address,
-  ): Promise<Member & { readonly location: Location } | undefined> {
+  ): Promise<Member & { readonly location: NodeLocation } | undefined> {
     const { registry, links, isStopped } = this.#parts;
     if (isStopped()) return undefined;
     const answer = await this.#call({ peers, address });
     if (isStopped() || !answer.ok || !links.isAuthorised(answer.value)) return undefined;
-    const message = decodeCall(answer.value.body);
+    const message = decodeMemberRpc(answer.value.body);
     if (!message.ok) return undefined;
     if (message.value.kind === "admission") registry.learn(message.value.registry);
     if (message.value.kind === "refusal") this.refusal = printableText(message.value.reason);
@@ -114,15 +114,15 @@ export class Discovery {
 
   async #call(target: CallTarget): Promise<Result<ReceivedCall, string>> {
     const { registry, links, level, isStopped } = this.#parts;
-    const request = (levelMax: number, receipt?: Receipt) => {
-      const withHistory = Math.min(levelMax, level.max) >= HISTORY_LEVEL;
-      return encodeCall({ ...this.#introduce(registry.newest, withHistory), receipt });
+    const request = (levelMax: number, receipt?: PastMembershipProof) => {
+      const withHistory = Math.min(levelMax, level.max) >= TERM_ID_FORMAT_LEVEL;
+      return encodeMemberRpc({ ...this.#introduce(registry.newest, withHistory), receipt });
     };
     const answer = await links.call(target, request);
     return answer.ok || isStopped() ? answer : await this.#checks.receipts.call(target, request);
   }
 
-  answer(caller: ReceivedCall, introduction: Introduction): CallMessage {
+  answer(caller: ReceivedCall, introduction: PeerDiscoveryMessage): MemberRpcMessage {
     const { registry, links } = this.#parts;
     const { location, registry: theirs } = introduction;
     const introduce = (own: MemberRegistry | null) =>
@@ -157,19 +157,22 @@ export class Discovery {
   }
 
   /** Answers a call from a node with another cluster id. Null means that it is refused. */
-  answerOtherCluster(caller: ReceivedCall, { registry: theirs }: Introduction): CallMessage | null {
+  answerOtherCluster(
+    caller: ReceivedCall,
+    { registry: theirs }: PeerDiscoveryMessage,
+  ): MemberRpcMessage | null {
     const notice = this.#checks.otherCluster.noticeFor(caller, theirs);
     return notice === null ? null : this.#introduce(notice);
   }
 
-  #introduce(registry: MemberRegistry | null, withHistory = false): Introduction {
+  #introduce(registry: MemberRegistry | null, withHistory = false): PeerDiscoveryMessage {
     const { node, forks } = this.#parts;
     const history = withHistory ? forks.own : undefined;
     return { kind: "introduction", location: ownLocation(node), registry, history };
   }
 
   /** Whether the other node's log has forked from ours, so that its registry must be ignored. */
-  #contradicts({ id, directory }: Member, { history }: Introduction): boolean {
+  #contradicts({ id, directory }: Member, { history }: PeerDiscoveryMessage): boolean {
     return history !== undefined &&
       this.#parts.forks.received({ ...history, from: { id, directory } });
   }
@@ -181,7 +184,7 @@ export class Discovery {
     const { origin } = newest;
     const removed = applied?.removed.find(({ directory }) => directory === caller.directory);
     const wasListed = theirs?.origin === origin && theirs.revision < newest.revision &&
-      !tookPlaceOfLateFounder(theirs, newest, caller.id);
+      !isFounderSlotTakenByOther(theirs, newest, caller.id);
     if (removed === undefined && !wasListed) return null;
     return { origin, revision: removed?.revision ?? newest.revision, entries: [] };
   }

@@ -8,18 +8,18 @@
 
 import { listText } from "../../base/mod.ts";
 import {
-  HISTORY_LEVEL,
   isBootstrapping,
   majority,
   memberIds,
   type NodeId,
+  TERM_ID_FORMAT_LEVEL,
 } from "../../raft/mod.ts";
 import type { MemberParts } from "./parts.ts";
 
 /** A majority waits this long before it founds a cluster, so that a node with data can object. */
 const WAIT_MS = 2_000;
 
-export class FirstStart {
+export class BootstrapQuorumPolicy {
   readonly #parts: MemberParts;
   readonly #waitUntil: number;
 
@@ -69,7 +69,7 @@ export class FirstStart {
 
   get #acceptsMajority(): boolean {
     const { node, level } = this.#parts;
-    return node.bootstrap === "majority" && level.max >= HISTORY_LEVEL && !this.#isRestored;
+    return node.bootstrap === "majority" && level.max >= TERM_ID_FORMAT_LEVEL && !this.#isRestored;
   }
 
   /**
@@ -84,7 +84,7 @@ export class FirstStart {
   get #olderNodes(): NodeId[] {
     const { raft, links } = this.#parts;
     return memberIds(raft.membership).filter((id) =>
-      (links.levelOf(id) ?? HISTORY_LEVEL) < HISTORY_LEVEL
+      (links.levelOf(id) ?? TERM_ID_FORMAT_LEVEL) < TERM_ID_FORMAT_LEVEL
     );
   }
 }

@@ -5,12 +5,17 @@
  */
 
 import { limits, listText } from "../../base/mod.ts";
-import { hasMember, isProvisional, type MemberRegistry, votersOf } from "../../members/mod.ts";
+import {
+  hasMember,
+  isAwaitingReadmission,
+  type MemberRegistry,
+  votersOf,
+} from "../../members/mod.ts";
 import { majority } from "../../raft/mod.ts";
-import { forkRemedy } from "../forks.ts";
+import { logForkAdviceText } from "../forks.ts";
 import type { MemberParts } from "./parts.ts";
 
-export class ForeignRegistry {
+export class ForkedRegistryDetector {
   readonly #parts: MemberParts;
   #isBusy = false;
 
@@ -39,7 +44,7 @@ export class ForeignRegistry {
     if (unknown.length >= majority(voters.length)) {
       return haltForGood(
         `the cluster has gone on with ${listText(unknown)}, which the data of ${node.self} does ` +
-          `not know, as after a restore from an older copy; ${forkRemedy(node)}`,
+          `not know, as after a restore from an older copy; ${logForkAdviceText(node)}`,
       );
     }
     if (theirs !== registry.newest) return;
@@ -50,6 +55,6 @@ export class ForeignRegistry {
 
   #isAhead(theirs: MemberRegistry): boolean {
     const { applied } = this.#parts.registry;
-    return applied !== null && !isProvisional(theirs) && theirs.revision > applied.revision;
+    return applied !== null && !isAwaitingReadmission(theirs) && theirs.revision > applied.revision;
   }
 }

@@ -8,21 +8,21 @@
  */
 
 import { fromUtf8, hex, limits, type PublicKeyBytes, utf8 } from "../../base/mod.ts";
-import { changeCommand, entryOf, type RegistryEntry } from "../../members/mod.ts";
+import { changeRegistryCommand, entryOf, type RegistryEntry } from "../../members/mod.ts";
 import type { NodeId } from "../../raft/mod.ts";
-import { type KeyVerdicts, withoutKeys } from "./local_registry.ts";
+import { type GrantedAndRevokedKeys, withoutKeys } from "./local_registry.ts";
 import type { MemberParts } from "./parts.ts";
 
 /** The public keys of each founding member, in hexadecimal, as one node's key files list them. */
 type KeyReport = Readonly<Record<NodeId, readonly string[]>>;
 
 /** The message id that marks a status reply as a list of keys. Keva 0.1.0 ignores such replies. */
-export const KEY_REPORT_ID = Number.MAX_SAFE_INTEGER;
+export const KEY_REPORT_MESSAGE_ID = Number.MAX_SAFE_INTEGER;
 
 const CHECK_INTERVAL_MS = 500;
 const KEY = /^[0-9a-f]{64}$/;
 
-export class FounderKeys {
+export class FounderKeySync {
   readonly #parts: MemberParts;
   readonly #reports = new Map<NodeId, KeyReport>();
   #checkAt = 0;
@@ -65,7 +65,7 @@ export class FounderKeys {
     this.#reports.set(self, report);
     const status = utf8(JSON.stringify(report));
     for (const { id } of registry.entries) {
-      links.send(id, { kind: "statusReply", id: KEY_REPORT_ID, status });
+      links.send(id, { kind: "statusReply", id: KEY_REPORT_MESSAGE_ID, status });
     }
   }
 
@@ -78,7 +78,7 @@ export class FounderKeys {
     return this.#parts.registry.entries.filter(({ isFounder }) => isFounder);
   }
 
-  #judge(): KeyVerdicts {
+  #judge(): GrantedAndRevokedKeys {
     const granted = new Map<NodeId, PublicKeyBytes[]>();
     const revoked = new Map<NodeId, PublicKeyBytes[]>();
     for (const { id, keys } of this.#founders) {
@@ -100,7 +100,7 @@ export class FounderKeys {
    * On the leader, deletes revoked keys from the member registry, except those that the leader
    * itself still accepts, as they would be added again.
    */
-  async #store({ revoked }: KeyVerdicts): Promise<void> {
+  async #store({ revoked }: GrantedAndRevokedKeys): Promise<void> {
     const { self, clock, log, registry, raft, execute } = this.#parts;
     const { applied, authorised } = registry;
     if (raft.role !== "leader" || applied === null) return;
@@ -113,7 +113,7 @@ export class FounderKeys {
     });
     if (entries.length === 0) return;
     const deadlineAt = clock.now() + limits.requestTimeoutMs;
-    const stored = await execute(changeCommand(applied, { entries }), deadlineAt);
+    const stored = await execute(changeRegistryCommand(applied, { entries }), deadlineAt);
     if (!stored.ok || stored.value.kind !== "writeApplied") return;
     for (const { id } of entries) log.info("key revoked for all members", { peer: id });
   }

@@ -25,26 +25,26 @@ import {
   encodeRegistry,
   entryOf,
   hasMember,
-  inheritedRegistry,
-  isProvisional,
-  isSuccessionNotice,
+  isAwaitingReadmission,
+  isClusterReplacedNotice,
+  isFounderSlotTakenByOther,
   type MemberRegistry,
-  PREDECESSOR,
-  type Predecessor,
+  PREDECESSOR_CLUSTER_RECORD,
+  type PredecessorCluster,
   type RegistryEntry,
+  registryFromBackup,
   type StoredRegistry,
   storedRegistry,
-  tookPlaceOfLateFounder,
 } from "../../members/mod.ts";
 import type { KeysByNode, PeerAddresses } from "../../peers/mod.ts";
-import { type Member, memberOf, type Membership, type NodeId } from "../../raft/mod.ts";
+import { findMemberById, type Member, type Membership, type NodeId } from "../../raft/mod.ts";
 import { type Identity, SideFile } from "../../storage/mod.ts";
 import type { NodeOptions } from "../options.ts";
 
 const STORE_RETRY_MS = 1_000;
 
 /** The public keys that a majority of the founding members' key files list, or do not list. */
-export type KeyVerdicts = { readonly granted: KeysByNode; readonly revoked: KeysByNode };
+export type GrantedAndRevokedKeys = { readonly granted: KeysByNode; readonly revoked: KeysByNode };
 
 export class LocalRegistry {
   readonly self: Member;
@@ -60,8 +60,8 @@ export class LocalRegistry {
   /** The notice that this node was removed, which has the form of a registry without entries. */
   #removal: MemberRegistry | null = null;
   #applied: StoredRegistry | null = null;
-  #predecessor: Predecessor | null = null;
-  #verdicts: KeyVerdicts = { granted: new Map(), revoked: new Map() };
+  #predecessor: PredecessorCluster | null = null;
+  #verdicts: GrantedAndRevokedKeys = { granted: new Map(), revoked: new Map() };
   #recordsVersion = -1;
   #storedRevision = 0;
   #rejectedRevision = -1;
@@ -79,7 +79,7 @@ export class LocalRegistry {
     this.file = new SideFile({ ...node.ports, path: node.directory }, "members");
     this.#load();
     this.follow(state);
-    this.inherited = this.#newest === null ? inheritedRegistry(state, this.cluster) : null;
+    this.inherited = this.#newest === null ? registryFromBackup(state, this.cluster) : null;
   }
 
   /** The newest known member registry. After this node's removal, the last one that listed it. */
@@ -93,13 +93,13 @@ export class LocalRegistry {
   }
 
   /** The cluster from whose backup this one was restored, or null. */
-  get predecessor(): Predecessor | null {
+  get predecessor(): PredecessorCluster | null {
     return this.#predecessor;
   }
 
   /** Whether this node's cluster was replaced by one that was restored from its data. */
   get isSucceeded(): boolean {
-    return this.#removal !== null && isSuccessionNotice(this.#removal);
+    return this.#removal !== null && isClusterReplacedNotice(this.#removal);
   }
 
   get keysInFiles(): KeysByNode {
@@ -145,7 +145,7 @@ export class LocalRegistry {
     const isSame = applied.revision === this.#applied?.revision;
     this.#applied = applied; // A revoked token ends its invitations without a new revision.
     if (isSame) return;
-    this.#predecessor = PREDECESSOR.get(state) ?? null;
+    this.#predecessor = PREDECESSOR_CLUSTER_RECORD.get(state) ?? null;
     if (this.#take(applied)) return;
     // A peer with a forked log may have sent another registry with this revision. Ours wins.
     if (applied.revision === this.#newest?.revision && hasMember(applied, this.self)) {
@@ -165,7 +165,7 @@ export class LocalRegistry {
   learn(registry: MemberRegistry): boolean {
     // A restored node that awaits readmission sends a provisional registry made from its backup. It
     // is ignored, because a founding member that adopted it would never found the cluster.
-    return !isProvisional(registry) && registry.revision !== this.#rejectedRevision &&
+    return !isAwaitingReadmission(registry) && registry.revision !== this.#rejectedRevision &&
       this.#take(registry);
   }
 
@@ -173,11 +173,13 @@ export class LocalRegistry {
     const known = this.#newest;
     if (this.#removal !== null) return false;
     const isNewer = known === null ||
-      (isProvisional(known)
-        ? hasMember(registry, this.self) && !isProvisional(registry)
+      (isAwaitingReadmission(known)
+        ? hasMember(registry, this.self) && !isAwaitingReadmission(registry)
         : registry.origin === known.origin && registry.revision > known.revision);
     if (!isNewer) return false;
-    if (!hasMember(registry, this.self) && tookPlaceOfLateFounder(known, registry, this.self.id)) {
+    if (
+      !hasMember(registry, this.self) && isFounderSlotTakenByOther(known, registry, this.self.id)
+    ) {
       return false;
     }
     if (hasMember(registry, this.self)) this.#newest = registry;
@@ -207,7 +209,7 @@ export class LocalRegistry {
     this.onChange();
   }
 
-  setVerdicts(verdicts: KeyVerdicts): void {
+  setVerdicts(verdicts: GrantedAndRevokedKeys): void {
     this.#verdicts = verdicts;
     this.onChange();
   }
@@ -272,7 +274,9 @@ export class LocalRegistry {
 
   /** Why a connecting node is refused, for the logs of both nodes. Null if it is accepted. */
   checkMember({ id, directory }: Member, membership: Membership): string | null {
-    const member = this.#newest === null ? memberOf(membership, id) : entryOf(this.#newest, id);
+    const member = this.#newest === null
+      ? findMemberById(membership, id)
+      : entryOf(this.#newest, id);
     if (member === undefined) return `${id} is no member of this cluster`;
     if (member.directory === "" || member.directory === directory) return null;
     return `${id} is bound to data directory ${member.directory}, not ${directory}: its data was ` +

@@ -8,32 +8,38 @@
 
 import { ChangeNotifier, type PublicKeyBytes } from "../../base/mod.ts";
 import {
-  type CallMessage,
-  decodeCall,
-  encodeCall,
+  decodeMemberRpc,
+  deriveUniqueClusterId,
+  encodeMemberRpc,
   entryOf,
   hasMember,
-  isProvisional,
+  isAwaitingReadmission,
   listedMember,
   memberEvents,
+  type MemberRpcMessage,
   openInvitations,
-  originOfFounders,
 } from "../../members/mod.ts";
 import type { ReceivedCall } from "../../peers/mod.ts";
-import { isVoter, memberOf, type Membership, type Message, type NodeId } from "../../raft/mod.ts";
+import {
+  findMemberById,
+  isVoter,
+  type Membership,
+  type Message,
+  type NodeId,
+} from "../../raft/mod.ts";
 import { writeMarkerFile } from "../../storage/mod.ts";
 import type { ListedMember, MemberEvent, MemberList } from "../../wire/mod.ts";
-import { twoClustersRemedy } from "./second_cluster.ts";
+import { twoClustersAdviceText } from "./second_cluster.ts";
 import { MemberChanges } from "./changes.ts";
 import { Discovery } from "./discovery.ts";
-import { FirstStart } from "./first_start.ts";
-import { ForeignRegistry } from "./foreign_registry.ts";
-import { FounderKeys } from "./founder_keys.ts";
-import { OtherCluster } from "./other_cluster.ts";
-import { OwnEntry } from "./own_entry.ts";
-import { OwnQuota } from "./own_quota.ts";
+import { BootstrapQuorumPolicy } from "./first_start.ts";
+import { ForkedRegistryDetector } from "./foreign_registry.ts";
+import { FounderKeySync } from "./founder_keys.ts";
+import { DuplicateClusterDetector } from "./other_cluster.ts";
+import { RegistryEntryUpdater } from "./own_entry.ts";
+import { NodeQuotaUpdater } from "./own_quota.ts";
 import type { MemberParts } from "./parts.ts";
-import { Receipts } from "./receipts.ts";
+import { PastMembershipProofs } from "./receipts.ts";
 import { Reconciler } from "./reconciler.ts";
 
 /** The time that other nodes have to start before their absence is logged. */
@@ -49,19 +55,19 @@ const ANSWERS: ReadonlySet<Message["kind"]> = new Set(
 
 export class Members {
   readonly operations: MemberChanges;
-  readonly founderKeys: FounderKeys;
-  readonly ownQuota: OwnQuota;
-  readonly receipts: Receipts;
+  readonly founderKeys: FounderKeySync;
+  readonly ownQuota: NodeQuotaUpdater;
+  readonly receipts: PastMembershipProofs;
   /** Notifies its listeners when `list` may have changed. */
   readonly changes = new ChangeNotifier();
   /** How many events of each kind this process has seen. */
   readonly eventCounts = new Map<MemberEvent["kind"], number>();
   readonly #parts: MemberParts;
   readonly #discovery: Discovery;
-  readonly #firstStart: FirstStart;
-  readonly #foreignRegistry: ForeignRegistry;
+  readonly #firstStart: BootstrapQuorumPolicy;
+  readonly #foreignRegistry: ForkedRegistryDetector;
   readonly #reconciler: Reconciler;
-  readonly #ownEntry: OwnEntry;
+  readonly #ownEntry: RegistryEntryUpdater;
   #membership: Membership;
   #leader: NodeId | null = null;
   #listed: readonly ListedMember[];
@@ -81,18 +87,18 @@ export class Members {
   constructor(parts: MemberParts) {
     const { node, raft, registry } = parts;
     this.#parts = parts;
-    this.receipts = new Receipts(parts);
-    this.#foreignRegistry = new ForeignRegistry(parts);
+    this.receipts = new PastMembershipProofs(parts);
+    this.#foreignRegistry = new ForkedRegistryDetector(parts);
     this.#discovery = new Discovery(parts, {
       receipts: this.receipts,
       foreignRegistry: this.#foreignRegistry,
-      otherCluster: new OtherCluster(parts, () => this.#giveWay()),
+      otherCluster: new DuplicateClusterDetector(parts, () => this.#giveWay()),
     });
-    this.#firstStart = new FirstStart(parts);
+    this.#firstStart = new BootstrapQuorumPolicy(parts);
     this.#reconciler = new Reconciler(parts);
-    this.founderKeys = new FounderKeys(parts);
-    this.#ownEntry = new OwnEntry(parts);
-    this.ownQuota = new OwnQuota(parts);
+    this.founderKeys = new FounderKeySync(parts);
+    this.#ownEntry = new RegistryEntryUpdater(parts);
+    this.ownQuota = new NodeQuotaUpdater(parts);
     this.operations = new MemberChanges(parts, this.#discovery);
     this.#membership = raft.membership;
     this.#listed = registry.entries.map((entry) => listedMember(entry, raft.membership));
@@ -120,8 +126,9 @@ export class Members {
   /** The unique id of the cluster. Null while it is being founded. */
   get origin(): string | null {
     const { node, registry, raft } = this.#parts;
-    if (isProvisional(registry.newest)) return null;
-    return registry.newest?.origin ?? originOfFounders(node.ports.hash, raft.committedMembership);
+    if (isAwaitingReadmission(registry.newest)) return null;
+    return registry.newest?.origin ??
+      deriveUniqueClusterId(node.ports.hash, raft.committedMembership);
   }
 
   get ids(): NodeId[] {
@@ -143,7 +150,7 @@ export class Members {
     const { raft, links, registry, forks, self } = this.#parts;
     if (this.#isInSecondCluster) return secondClusterText(self);
     if (forks.problem !== null) return forks.problem;
-    if (isProvisional(registry.newest)) {
+    if (isAwaitingReadmission(registry.newest)) {
       return `${self} was restored, and waits for the restored founders to admit it again` +
         (this.#discovery.refusal === null ? "" : ` (${this.#discovery.refusal})`) +
         `; all need the same backup and --after-revision, and if keys have changed since the backup, ` +
@@ -218,11 +225,11 @@ export class Members {
   }
 
   async answerCall(caller: ReceivedCall): Promise<Uint8Array> {
-    return encodeCall(await this.#answer(caller));
+    return encodeMemberRpc(await this.#answer(caller));
   }
 
-  async #answer(caller: ReceivedCall): Promise<CallMessage> {
-    const decoded = decodeCall(caller.body);
+  async #answer(caller: ReceivedCall): Promise<MemberRpcMessage> {
+    const decoded = decodeMemberRpc(caller.body);
     const request = decoded.ok ? decoded.value : undefined;
     const invalid = { kind: "refusal", isFinal: true, reason: "the request is not valid" } as const;
     if (request?.kind !== "introduction" && request?.kind !== "application") return invalid;
@@ -231,7 +238,7 @@ export class Members {
           this.#discovery.answerOtherCluster(caller, request) ||
         invalid;
     }
-    if (request.kind === "introduction" && !isProvisional(request.registry)) {
+    if (request.kind === "introduction" && !isAwaitingReadmission(request.registry)) {
       return this.#discovery.answer(caller, request);
     }
     const admitted = request.kind === "introduction"
@@ -285,7 +292,7 @@ export class Members {
     const { node, registry, raft: { membership } } = this.#parts;
     const successors = registry.entries.filter(({ id, directory, isFounder }) =>
       !isFounder && id !== node.self &&
-      (memberOf(membership, id)?.directory ?? directory) !== directory
+      (findMemberById(membership, id)?.directory ?? directory) !== directory
     );
     this.#reusedNames = new Set(successors.map(({ id }) => id));
     const wasJoining = this.#isJoining;
@@ -314,7 +321,7 @@ export class Members {
     this.#logAt = clock.now() + REPEAT_MS;
     // Waiting for other nodes is normal in a first start or a restore, so it is only a warning.
     const isWaiting = reason === this.#firstStart.problem ||
-      (isProvisional(this.#parts.registry.newest) && this.#discovery.refusal === null);
+      (isAwaitingReadmission(this.#parts.registry.newest) && this.#discovery.refusal === null);
     log[isWaiting && !this.#isInSecondCluster ? "warn" : "error"]("this node takes no part", {
       reason,
     });
@@ -346,5 +353,5 @@ export class Members {
 
 function secondClusterText(self: NodeId): string {
   return `${self} is a member of a running cluster, but not with this data directory; ` +
-    twoClustersRemedy(self);
+    twoClustersAdviceText(self);
 }

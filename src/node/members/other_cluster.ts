@@ -5,12 +5,12 @@
 
 import { hex } from "../../base/mod.ts";
 import {
+  clusterReplacedNotice,
   entryOf,
   hasMember,
   type MemberRegistry,
   type RegistryEntry,
   REVISIONS_SKIPPED,
-  successionNotice,
   votersOf,
 } from "../../members/mod.ts";
 import { majority, type Member, memberIds, type NodeId } from "../../raft/mod.ts";
@@ -20,7 +20,7 @@ import type { MemberParts } from "./parts.ts";
 /** A node of another cluster counts as running for this long after a call. It calls every 4 s. */
 const CALLS_MS = 12_000;
 
-export class OtherCluster {
+export class DuplicateClusterDetector {
   readonly #parts: MemberParts;
   readonly #onGiveWay: () => void;
   /**
@@ -93,7 +93,7 @@ export class OtherCluster {
       this.#hasGivenWay = true;
     }
     if (this.#hasGivenWay || theirs.origin !== predecessor?.origin) return null;
-    return successionNotice(predecessor);
+    return clusterReplacedNotice(predecessor);
   }
 
   /** Whether `theirs` is the registry of another restore of this cluster, and lists this node. */

@@ -10,7 +10,7 @@ import {
   sleep,
 } from "../../base/mod.ts";
 import type { Write } from "../../kv/mod.ts";
-import { changeCommand, entryOf, type RegistryEntry } from "../../members/mod.ts";
+import { changeRegistryCommand, entryOf, type RegistryEntry } from "../../members/mod.ts";
 import { ownLocation } from "../options.ts";
 import type { MemberParts } from "./parts.ts";
 import { recordUpdater } from "./record_updater.ts";
@@ -20,7 +20,7 @@ const POLL_MS = 50;
 /** How long a replaced key stays valid, so that all links can move to the new one. */
 const OLD_KEY_MS = 15_000;
 
-export class OwnEntry {
+export class RegistryEntryUpdater {
   readonly tick: () => void;
   readonly #parts: MemberParts;
   /** The public keys that this node's registry entry should list, with the newest one last. */
@@ -55,7 +55,7 @@ export class OwnEntry {
     if (clock.now() >= this.#oldKeyUntil) this.#keys = this.#keys.slice(-1);
     if (applied === null || applied.revision !== newest?.revision) return null;
     const entry = this.#corrected();
-    return entry && changeCommand(applied, { entries: [entry] });
+    return entry && changeRegistryCommand(applied, { entries: [entry] });
   }
 
   /** This node's entry as it should be, or null if the registry already has that. */

@@ -1,7 +1,7 @@
 /** How much data this node can hold, and its entry in the cluster's quota (`kv/quota.ts`). */
 
 import { limits, type Process } from "../../base/mod.ts";
-import { QUOTA_LEVEL, setQuotasCommand, type Write } from "../../kv/mod.ts";
+import { QUOTA_FORMAT_LEVEL, setQuotasCommand, type Write } from "../../kv/mod.ts";
 import { hasMember } from "../../members/mod.ts";
 import type { MemorySettings } from "../options.ts";
 import type { MemberParts } from "./parts.ts";
@@ -62,7 +62,7 @@ function memoryOf(settings: MemorySettings, process: Process): number | undefine
   return settings.memoryBytes ?? process.memoryLimitBytes?.();
 }
 
-export class OwnQuota {
+export class NodeQuotaUpdater {
   readonly #parts: MemberParts;
   readonly #update: () => void;
   #bytes: number | undefined;
@@ -98,7 +98,7 @@ export class OwnQuota {
   #correction(): Write | null {
     const { registry: { applied, newest, self }, state } = this.#parts;
     if (applied === null || applied.revision !== newest?.revision) return null;
-    if (state().level < QUOTA_LEVEL || !hasMember(applied, self)) return null;
+    if (state().level < QUOTA_FORMAT_LEVEL || !hasMember(applied, self)) return null;
     const stored = state().quotas;
     const quotas = new Map(
       [...stored].filter(([one]) => applied.entries.some(({ directory }) => directory === one)),

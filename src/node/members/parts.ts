@@ -3,13 +3,13 @@
 import type { NodeId } from "../../raft/mod.ts";
 import type { NodeStatus } from "../../wire/mod.ts";
 import type { NodeContext } from "../context.ts";
-import type { Forks } from "../forks.ts";
+import type { LogForkDetector } from "../forks.ts";
 import type { LocalRegistry } from "./local_registry.ts";
 
 export type MemberParts = NodeContext & {
   readonly epoch: Uint8Array;
   readonly registry: LocalRegistry;
-  readonly forks: Forks;
+  readonly forks: LogForkDetector;
   readonly steadyTimeMs: () => number;
   /** The status of any member, also of this one. Undefined without an answer in time. */
   readonly ask: (member: NodeId) => Promise<NodeStatus | undefined>;

@@ -4,33 +4,33 @@
  */
 
 import { bytesEqual, ByteWriter, decode, limits } from "../../base/mod.ts";
-import { readShortList } from "../../members/mod.ts";
-import type { PeerStart, PeerStartStore } from "../../peers/mod.ts";
+import { readU8PrefixedList } from "../../members/mod.ts";
+import type { PeerBootRecord, PeerBootRecordStore } from "../../peers/mod.ts";
 import type { NodeId } from "../../raft/mod.ts";
 import { SideFile } from "../../storage/mod.ts";
 import type { NodeOptions } from "../options.ts";
 
 const ID_BYTES = 16;
 
-export class PeerStarts implements PeerStartStore {
+export class PeerBootRecordFile implements PeerBootRecordStore {
   readonly file: SideFile;
   /** The last start of each peer, in order of change, so that the oldest is dropped first. */
-  readonly #starts: Map<NodeId, PeerStart>;
+  readonly #starts: Map<NodeId, PeerBootRecord>;
   #storing: Promise<unknown> = Promise.resolve();
   #isQueued = false;
   #isClosed = false;
 
   constructor({ ports, directory }: NodeOptions) {
     this.file = new SideFile({ ...ports, path: directory }, "peers");
-    this.#starts = new Map(decodeStarts(this.file.found));
+    this.#starts = new Map(decodePeerBootRecords(this.file.found));
   }
 
-  get(peer: NodeId): PeerStart | undefined {
+  get(peer: NodeId): PeerBootRecord | undefined {
     return this.#starts.get(peer);
   }
 
   /** Records that a peer has started. A failed write of the file is harmless, and is ignored. */
-  set(peer: NodeId, start: PeerStart): void {
+  set(peer: NodeId, start: PeerBootRecord): void {
     const last = this.#starts.get(peer);
     const isKnown = last?.boot === start.boot && last.process === start.process &&
       bytesEqual(last.directory, start.directory);
@@ -53,7 +53,7 @@ export class PeerStarts implements PeerStartStore {
   }
 }
 
-function encodeStarts(starts: ReadonlyMap<NodeId, PeerStart>): Uint8Array {
+function encodeStarts(starts: ReadonlyMap<NodeId, PeerBootRecord>): Uint8Array {
   const writer = new ByteWriter().u8(starts.size);
   for (const [peer, { directory, boot, process = 0 }] of starts) {
     writer.text(peer).raw(directory).u64(boot).u32(process);
@@ -62,13 +62,16 @@ function encodeStarts(starts: ReadonlyMap<NodeId, PeerStart>): Uint8Array {
 }
 
 /** Decodes the file `peers`. Returns an empty list if the file is missing or damaged. */
-export function decodeStarts(file: SideFile["found"]): [NodeId, PeerStart][] {
+export function decodePeerBootRecords(file: SideFile["found"]): [NodeId, PeerBootRecord][] {
   if (!file.ok || file.value === undefined) return [];
-  const read = decode(file.value, (reader) =>
-    readShortList(reader, (): [NodeId, PeerStart] => {
-      const [peer, directory, boot] = [reader.text(), reader.raw(ID_BYTES), reader.u64()];
-      const process = reader.u32();
-      return [peer, { directory, boot, ...process !== 0 && { process } }];
-    }));
+  const read = decode(
+    file.value,
+    (reader) =>
+      readU8PrefixedList(reader, (): [NodeId, PeerBootRecord] => {
+        const [peer, directory, boot] = [reader.text(), reader.raw(ID_BYTES), reader.u64()];
+        const process = reader.u32();
+        return [peer, { directory, boot, ...process !== 0 && { process } }];
+      }),
+  );
   return read.ok ? read.value : [];
 }

@@ -23,13 +23,13 @@ import { RecordTable, type Write } from "../../kv/mod.ts";
 import {
   entryOf,
   type MemberRegistry,
-  readReceipt,
-  type Receipt,
-  registryIsAt,
-  writeReceipt,
+  type PastMembershipProof,
+  readMembershipProof,
+  registryRevisionCheck,
+  writeMembershipProof,
 } from "../../members/mod.ts";
 import { call, type CallTarget, KeyedTransport, type ReceivedCall } from "../../peers/mod.ts";
-import { HISTORY_LEVEL, isVoter } from "../../raft/mod.ts";
+import { isVoter, TERM_ID_FORMAT_LEVEL } from "../../raft/mod.ts";
 import type { MemberParts } from "./parts.ts";
 import { recordUpdater } from "./record_updater.ts";
 
@@ -38,7 +38,7 @@ const CHECK_INTERVAL_MS = 100;
 
 type StoredReceipt = {
   readonly directory: string;
-  readonly receipt: Receipt;
+  readonly receipt: PastMembershipProof;
   readonly callerSecret: Uint8Array;
   /** A hash of the members and this node's private key, to notice when the record is outdated. */
   readonly stamp: Uint8Array;
@@ -50,16 +50,16 @@ const RECEIPTS = new RecordTable<StoredReceipt>({
   nameOf: ({ directory }) => directory,
   read: (reader, directory) => ({
     directory,
-    receipt: readReceipt(reader),
+    receipt: readMembershipProof(reader),
     callerSecret: reader.raw(HASH_BYTES),
     stamp: reader.raw(HASH_BYTES),
   }),
   write: (writer, { receipt, callerSecret, stamp }) =>
-    writeReceipt(writer, receipt).raw(callerSecret).raw(stamp),
+    writeMembershipProof(writer, receipt).raw(callerSecret).raw(stamp),
   ignoresMalformed: true,
 });
 
-export class Receipts {
+export class PastMembershipProofs {
   readonly tick: () => void;
   readonly #parts: MemberParts;
 
@@ -78,21 +78,21 @@ export class Receipts {
   }
 
   /** Whether a caller's `receipt` proves that this node lost data: it made it, but lacks it now. */
-  isForgotten(receipt: Receipt | undefined): boolean {
+  isForgotten(receipt: PastMembershipProof | undefined): boolean {
     const { directory } = this.#parts.registry.self;
     return receipt !== undefined && this.#isGenuine(receipt, directory) &&
       receipt.number > (this.#stored(directory)?.receipt.number ?? 0);
   }
 
   /** Whether `receipt` proves that this node has lost the data directory that `theirs` lists. */
-  isOfLostDirectory(receipt: Receipt | undefined, theirs: MemberRegistry): boolean {
+  isOfLostDirectory(receipt: PastMembershipProof | undefined, theirs: MemberRegistry): boolean {
     const { self } = this.#parts.registry;
     const directory = entryOf(theirs, self.id)?.directory ?? self.directory;
     return receipt !== undefined && directory !== self.directory &&
       this.#isGenuine(receipt, directory);
   }
 
-  #isGenuine({ number, proof }: Receipt, directory: string): boolean {
+  #isGenuine({ number, proof }: PastMembershipProof, directory: string): boolean {
     const { keys, ports: { hash } } = this.#parts.node;
     return keys !== undefined && hash.equal(proof, this.#derive(`receipt ${number}`, directory));
   }
@@ -111,7 +111,7 @@ export class Receipts {
    */
   async call(
     { peers, address, self: identity }: CallTarget,
-    request: (levelMax: number, receipt: Receipt) => Uint8Array,
+    request: (levelMax: number, receipt: PastMembershipProof) => Uint8Array,
   ): Promise<Result<ReceivedCall, string>> {
     const { node: { ports, self, keys }, registry, links } = this.#parts;
     for (const peer of peers) {
@@ -138,7 +138,9 @@ export class Receipts {
    */
   #nextReceipt(): Write | null {
     const { node, registry: { applied, self }, raft, state } = this.#parts;
-    if (node.keys === undefined || applied === null || state().level < HISTORY_LEVEL) return null;
+    if (node.keys === undefined || applied === null || state().level < TERM_ID_FORMAT_LEVEL) {
+      return null;
+    }
     const stored = this.#stored(self.directory);
     const isNeeded = isVoter(raft.membership, self.id, self.directory) &&
       applied.entries.some(({ isFounder }) => !isFounder);
@@ -151,7 +153,10 @@ export class Receipts {
     const own = { directory: self.directory, receipt, callerSecret: this.#callerSecret, stamp };
     const former = RECEIPTS.names(state()).filter((one) => !directories.includes(one));
     return {
-      checks: [RECEIPTS.unchanged(state(), self.directory), registryIsAt(applied.revision)],
+      checks: [
+        RECEIPTS.unchanged(state(), self.directory),
+        registryRevisionCheck(applied.revision),
+      ],
       mutations: [...former.map((one) => RECEIPTS.delete(one)), RECEIPTS.set(own)],
     };
   }

@@ -7,30 +7,30 @@
 import { limits } from "../../base/mod.ts";
 import { type Command, raiseLevelCommand } from "../../kv/mod.ts";
 import {
-  bootstrapCommand,
-  changeCommand,
-  inheritedRegistry,
+  changeRegistryCommand,
+  deriveUniqueClusterId,
+  firstRegistryCommand,
   matchesRegistry,
   type MembershipStep,
+  membersToReadmit,
   nextMembershipStep,
-  ORIGIN_LEVEL,
-  originOfFounders,
-  PREDECESSOR,
-  readmissionHash,
-  REGISTRY_LEVEL,
+  PREDECESSOR_CLUSTER_RECORD,
+  PROVENANCE_FORMAT_LEVEL,
+  readmissionRecordName,
+  REGISTRY_FORMAT_LEVEL,
   type RegistryEntry,
+  registryFromBackup,
   replacesOldCluster,
-  returningMembers,
   type StoredRegistry,
 } from "../../members/mod.ts";
 import {
+  findMemberById,
   type Index,
   isBootstrapping,
   isVoter,
   majority,
   type Member,
   memberIds,
-  memberOf,
   type NodeId,
 } from "../../raft/mod.ts";
 import type { NodeStatus } from "../../wire/mod.ts";
@@ -73,7 +73,7 @@ export class Reconciler {
   #work(): Promise<void> | null {
     const { registry: { applied: registry }, raft, state } = this.#parts;
     if (registry === null) {
-      return state().level < REGISTRY_LEVEL ? null : this.#writeFirstRegistry();
+      return state().level < REGISTRY_FORMAT_LEVEL ? null : this.#writeFirstRegistry();
     }
     const binding = this.#bindLate(registry);
     if (binding !== null) return binding;
@@ -150,7 +150,9 @@ export class Reconciler {
       const member = voters.find(({ id }) => id === entry.id);
       if (member === undefined) continue;
       if (member.directory !== "") {
-        return this.#execute(changeCommand(registry, { entries: [{ ...entry, ...member }] }));
+        return this.#execute(
+          changeRegistryCommand(registry, { entries: [{ ...entry, ...member }] }),
+        );
       }
       const bound = this.#bound(member);
       if (bound.directory === "") continue;
@@ -169,7 +171,7 @@ export class Reconciler {
     const { node, registry: { cluster, entries: configured }, raft, level, state } = this.#parts;
     const { hash } = node.ports;
     const entries = configured.flatMap((entry) => {
-      const member = memberOf(raft.membership, entry.id);
+      const member = findMemberById(raft.membership, entry.id);
       // The leader adds its own key if its key files list none, because joining nodes need it.
       const own = entry.id === node.self && node.keys ? [node.keys.own] : [];
       const keys = entry.keys.length === 0 ? own : entry.keys.slice(-FOUNDER_KEYS_MAX);
@@ -177,20 +179,26 @@ export class Reconciler {
       return member === undefined ? [] : [{ ...entry, ...member, keys, version }];
     });
     const founders = entries.map(({ id }) => id);
-    const old = inheritedRegistry(state(), cluster);
+    const old = registryFromBackup(state(), cluster);
     const expiresMs = Math.floor(this.#parts.steadyTimeMs()) + limits.returnMs;
-    const invitations = returningMembers(founders, old).map(({ id, keys }) => {
+    const invitations = membersToReadmit(founders, old).map(({ id, keys }) => {
       const inFiles = configured.find((one) => one.id === id)?.keys.slice(-FOUNDER_KEYS_MAX) ?? [];
       const all = [...keys, ...inFiles];
-      return { hash: readmissionHash(hash, id), name: id, expiresMs, keys: all, usedBy: null };
+      return {
+        hash: readmissionRecordName(hash, id),
+        name: id,
+        expiresMs,
+        keys: all,
+        usedBy: null,
+      };
     });
-    const origin = originOfFounders(hash, raft.membership) as string;
-    const command = bootstrapCommand(state(), { cluster, origin, entries, invitations });
-    if (old === null || level.min < ORIGIN_LEVEL) return this.#execute(command);
+    const origin = deriveUniqueClusterId(hash, raft.membership) as string;
+    const command = firstRegistryCommand(state(), { cluster, origin, entries, invitations });
+    if (old === null || level.min < PROVENANCE_FORMAT_LEVEL) return this.#execute(command);
     const keys = old.entries.flatMap((entry) => entry.keys);
     const predecessor = replacesOldCluster(founders, old)
-      ? PREDECESSOR.set({ ...old, keys })
-      : PREDECESSOR.delete(); // The backup may name a predecessor of its own.
+      ? PREDECESSOR_CLUSTER_RECORD.set({ ...old, keys })
+      : PREDECESSOR_CLUSTER_RECORD.delete(); // The backup may name a predecessor of its own.
     return this.#execute({ ...command, mutations: [...command.mutations, predecessor] });
   }
 
@@ -242,7 +250,7 @@ export class Reconciler {
       }
       case "remove":
         await this.#execute(
-          changeCommand(registry, { entries: [{ ...step.entry, desiredRole: "removed" }] }),
+          changeRegistryCommand(registry, { entries: [{ ...step.entry, desiredRole: "removed" }] }),
         );
     }
   }
@@ -281,7 +289,7 @@ export class Reconciler {
     log.warn("a spare replaces a silent voter", { spare: spare.id, voter: voter.id });
     const promoted = { ...spare, desiredRole: "voter" } as const;
     const entries = [promoted, { ...voter, desiredRole: "leaving" } as const];
-    await this.#execute(changeCommand(registry, { entries }));
+    await this.#execute(changeRegistryCommand(registry, { entries }));
   }
 
   async #execute(command: Command): Promise<void> {

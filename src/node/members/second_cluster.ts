@@ -11,9 +11,9 @@ import {
   shellWord,
 } from "../../base/mod.ts";
 import {
-  encodeCall,
+  encodeMemberRpc,
   entryOf,
-  REGISTRY_LEVEL,
+  REGISTRY_FORMAT_LEVEL,
   type RegistryEntry,
   type StoredRegistry,
   votersOf,
@@ -40,7 +40,7 @@ export function checkBootstrap({ self, members, keys, mayFound }: NodeOptions): 
  * Why a restored node must not found its cluster, or null if it may. It must not if it runs at its
  * old address while a majority of the old cluster still works, perhaps with newer data.
  */
-export async function checkSuccession(
+export async function checkOldClusterStopped(
   node: NodeOptions,
   { old, identity, founders }: {
     readonly old: StoredRegistry;
@@ -60,11 +60,11 @@ export async function checkSuccession(
   if (running.length < majority(voters.length)) return null;
   const doubt = found.includes("silent") ? `, or these do not know the key of ${node.self}` : "";
   return `the cluster from which ${node.self} was restored still runs on ${listText(running)}` +
-    `${doubt}; ${twoClustersRemedy(node.self)}`;
+    `${doubt}; ${twoClustersAdviceText(node.self)}`;
 }
 
 /** The advice for a node that has founded, or would found, a second cluster beside its old one. */
-export function twoClustersRemedy(self: NodeId): string {
+export function twoClustersAdviceText(self: NodeId): string {
   const replace = `"keva member replace ${shellWord(self)}"`;
   return `to repair ${self}, move its data aside, run ${replace} there, and join ` +
     'again; to give that cluster up, stop its nodes, delete the file "halted" in this one, and restart it';
@@ -82,9 +82,9 @@ async function callOldMember(
     : new KeyedTransport({ ...keys, self, authorised: new Map([[id, theirKeys]]) });
   try {
     const dialed = await transport.dial([id], peerAddressOf(location), limits.dialTimeoutMs);
-    const levels = { min: REGISTRY_LEVEL, max: LEVELS.max };
+    const levels = { min: REGISTRY_FORMAT_LEVEL, max: LEVELS.max };
     const asOld = { ...identity, id: self, cluster: Uint8Array.fromHex(old.cluster), levels };
-    const request = encodeCall({ kind: "introduction", location: own, registry: null });
+    const request = encodeMemberRpc({ kind: "introduction", location: own, registry: null });
     const answer = await call({ ports, self: asOld }, dialed, request);
     if (answer.ok) return answer.value.cluster === old.cluster ? "running" : "gone";
     // "silent" means that the member runs, but hung up because it does not know this node's key.

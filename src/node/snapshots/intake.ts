@@ -6,10 +6,14 @@
 import { ok } from "../../base/mod.ts";
 import type { NodeId } from "../../raft/mod.ts";
 import type { SnapshotChunk } from "../../peers/mod.ts";
-import { describeFault, type SnapshotReceiver, type StorageError } from "../../storage/mod.ts";
+import {
+  describeWithoutRemedy,
+  type SnapshotReceiver,
+  type StorageError,
+} from "../../storage/mod.ts";
 import type { Applier } from "../applier.ts";
 import type { NodeContext } from "../context.ts";
-import type { FullDisk } from "../full_disk.ts";
+import type { FullDiskHandler } from "../full_disk.ts";
 
 type Transfer = {
   readonly from: NodeId;
@@ -21,20 +25,20 @@ type Transfer = {
   finishing?: Promise<void>;
 };
 
-export type IntakeContext = NodeContext & {
+export type SnapshotIntakeContext = NodeContext & {
   readonly applier: Applier;
-  readonly fullDisk: FullDisk;
+  readonly fullDisk: FullDiskHandler;
   readonly onLevelRaised: () => void;
 };
 
 const NOT_STORED = "its disk is full";
 
 export class SnapshotIntake {
-  readonly #context: IntakeContext;
+  readonly #context: SnapshotIntakeContext;
   #transfer: Transfer | null = null;
   #received = 0;
 
-  constructor(context: IntakeContext) {
+  constructor(context: SnapshotIntakeContext) {
     this.#context = context;
   }
 
@@ -138,7 +142,7 @@ export class SnapshotIntake {
   }
 
   #failed(from: NodeId, chunk: SnapshotChunk, error: StorageError): void {
-    this.#refuse(from, chunk, describeFault(error));
+    this.#refuse(from, chunk, describeWithoutRemedy(error));
     if (error.code === "full") this.#context.fullDisk.becameFull(error, chunk.sizeBytes);
   }
 

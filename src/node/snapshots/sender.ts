@@ -4,13 +4,17 @@
  */
 
 import { type Clock, limits, type Log, type Timer } from "../../base/mod.ts";
-import type { Install, NodeId } from "../../raft/mod.ts";
+import type { InstallSnapshotMessage, NodeId } from "../../raft/mod.ts";
 import type { SnapshotAck, SnapshotChunk } from "../../peers/mod.ts";
-import { describeFault, type SnapshotReader, type SnapshotStore } from "../../storage/mod.ts";
+import {
+  describeWithoutRemedy,
+  type SnapshotReader,
+  type SnapshotStore,
+} from "../../storage/mod.ts";
 
 type Transfer = {
   readonly attempt: number;
-  readonly install: Install;
+  readonly install: InstallSnapshotMessage;
   readonly reader: SnapshotReader;
   /** Bytes that the follower has. */
   acknowledged: number;
@@ -57,7 +61,7 @@ export class SnapshotSender {
   }
 
   /** Starts sending the snapshot of `install`, and cancels an earlier transfer to that node. */
-  start(install: Install): void {
+  start(install: InstallSnapshotMessage): void {
     const { clock, log, store, onFailure, onSuspect } = this.#options;
     const { to, snapshot: { position } } = install;
     this.cancel(to);
@@ -65,7 +69,7 @@ export class SnapshotSender {
     if (store.isDamaged(position)) return onFailure(to);
     const reader = store.open(position);
     if (!reader.ok) {
-      log.warn("snapshot cannot be sent", { to, reason: describeFault(reader.error) });
+      log.warn("snapshot cannot be sent", { to, reason: describeWithoutRemedy(reader.error) });
       onSuspect();
       return onFailure(to);
     }

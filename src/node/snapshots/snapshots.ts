@@ -4,11 +4,11 @@
  */
 
 import { assert, DiskError, err, hex, type Result, sleep } from "../../base/mod.ts";
-import { type Index, type Install, isVoter, type NodeId } from "../../raft/mod.ts";
+import { type Index, type InstallSnapshotMessage, isVoter, type NodeId } from "../../raft/mod.ts";
 import {
   type DataDirectory,
-  describeFault,
   describeStorageError,
+  describeWithoutRemedy,
   snapshotFrames,
   type SnapshotReader,
   type StorageError,
@@ -16,12 +16,12 @@ import {
 import type { Scrubber } from "../scrubber.ts";
 import type { Backup, SnapshotMetrics } from "../types.ts";
 import { pauseWhenBusy } from "./pace.ts";
-import { type IntakeContext, SnapshotIntake } from "./intake.ts";
+import { SnapshotIntake, type SnapshotIntakeContext } from "./intake.ts";
 import { isSnapshotDue } from "./schedule.ts";
 import { SnapshotSender } from "./sender.ts";
 import { Snapshotter } from "./snapshotter.ts";
 
-type Context = IntakeContext & { readonly scrubber: Scrubber };
+type Context = SnapshotIntakeContext & { readonly scrubber: Scrubber };
 
 /**
  * After many deletions, log and snapshot are much larger than the state. An early snapshot frees
@@ -112,7 +112,7 @@ export class Snapshots {
     const { log, raft } = this.#context;
     if (index <= Math.max(this.#unreadable, raft.status.snapshot.index)) return;
     this.#unreadable = index;
-    const reason = describeFault(error);
+    const reason = describeWithoutRemedy(error);
     log.warn("log cannot be read; a snapshot replaces it", { index, reason });
   }
 
@@ -191,7 +191,7 @@ export class Snapshots {
       const latest = snapshots.latest();
       if (latest && latest.position.index >= applied && !snapshots.isDamaged(latest.position)) {
         const opened = snapshots.open(latest.position);
-        return opened.ok ? opened : err(describeFault(opened.error));
+        return opened.ok ? opened : err(describeWithoutRemedy(opened.error));
       }
       if (!this.#mayTake()) await sleep(clock, UP_TO_DATE_POLL_MS);
       else if (!await this.#take()) {
@@ -245,7 +245,7 @@ export class Snapshots {
   }
 
   /** Sends a snapshot only if there is a link, because a transfer is slow to time out. */
-  send(install: Install): void {
+  send(install: InstallSnapshotMessage): void {
     const { links, raft, input } = this.#context;
     if (links.isUp(install.to)) this.sender.start(install);
     else input(() => raft.lost(install.to));

@@ -7,7 +7,7 @@ import { type Clock, err, Histogram, lengthOf, type Log, ok, type Result } from 
 import type { SnapshotData } from "../../kv/mod.ts";
 import type { SnapshotRef } from "../../raft/mod.ts";
 import {
-  describeFault,
+  describeWithoutRemedy,
   type SnapshotStore,
   type SnapshotWriter,
   type StorageError,
@@ -71,7 +71,7 @@ export class Snapshotter {
     if (!written.ok) {
       this.#failedAt = this.#clock.now();
       this.#failed++;
-      this.#log.warn("snapshot failed", { index, reason: describeFault(written.error) });
+      this.#log.warn("snapshot failed", { index, reason: describeWithoutRemedy(written.error) });
       return false;
     }
     const ms = this.#clock.now() - startedAt;

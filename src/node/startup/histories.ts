@@ -6,17 +6,17 @@ import {
   encodeMembership,
   findFork,
   type Fork,
+  forkViolatesRaftSafety,
   type Index,
-  isContradiction,
   type Position,
   type RecoveredLog,
   type Term,
   type TermStart,
-  termStartOf,
+  termStartFromEntry,
 } from "../../raft/mod.ts";
 
 /** A summary of a log, because several whole logs may not fit into memory. */
-export type LogOutline = {
+export type RaftLogSummary = {
   readonly term: Term;
   readonly commit: Index;
   readonly termStarts: readonly TermStart[];
@@ -34,10 +34,10 @@ export type LogOutline = {
   readonly registryRevision: number;
 };
 
-export function outlineOf(
+export function summarizeRaftLog(
   { hard, snapshot, entries }: RecoveredLog,
   { hash, registryRevision }: { readonly hash: Hash; readonly registryRevision: number },
-): LogOutline {
+): RaftLogSummary {
   const base = snapshot.position.index;
   const all = [snapshot.position, ...entries];
   const commit = Math.min(Math.max(hard.commit, base), base + entries.length);
@@ -45,7 +45,7 @@ export function outlineOf(
     const decoded = kind === "membership" && index <= commit && decodeMembership(payload);
     return decoded && decoded.ok ? [{ index, membership: decoded.value }] : [];
   });
-  const starts = entries.flatMap((entry) => termStartOf(entry) ?? []);
+  const starts = entries.flatMap((entry) => termStartFromEntry(entry) ?? []);
   return {
     term: Math.max(hard.term, all.at(-1)?.term ?? 0),
     commit,
@@ -64,13 +64,17 @@ export function outlineOf(
 }
 
 /** The index at which two logs have forked, or undefined if one Raft cluster can have both. */
-export function contradictionOf(one: LogOutline, other: LogOutline): Index | undefined {
+export function findLogForkIndex(one: RaftLogSummary, other: RaftLogSummary): Index | undefined {
   return [findFork(one.termStarts, other.termStarts), forkOfEntries(one, other)]
-    .find((fork) => isContradiction(fork, one, other))?.index;
+    .find((fork) => forkViolatesRaftSafety(fork, one, other))?.index;
 }
 
 /** Whether only `one` has changed its members since the two logs have parted at `index`. */
-export function onlyFirstChangedMembers(one: LogOutline, other: LogOutline, index: Index): boolean {
+export function onlyFirstLogChangedMembers(
+  one: RaftLogSummary,
+  other: RaftLogSummary,
+  index: Index,
+): boolean {
   if (membersAt(one, Infinity) === membersAt(other, Infinity)) return false;
   const [has, otherHas] = [one, other].map(({ memberships, base }) =>
     memberships.some((change) => change.index > base && change.index >= index)
@@ -81,14 +85,14 @@ export function onlyFirstChangedMembers(one: LogOutline, other: LogOutline, inde
 }
 
 /** Finds where two logs differ by comparing their entries, for old formats without term ids. */
-function forkOfEntries(one: LogOutline, other: LogOutline): Fork {
+function forkOfEntries(one: RaftLogSummary, other: RaftLogSummary): Fork {
   const index = Math.min(firstDifference(one, other), firstDifference(other, one));
-  const from = ({ termEnds }: LogOutline) =>
+  const from = ({ termEnds }: RaftLogSummary) =>
     termEnds.filter((end) => end.index >= index).map((end) => ({ ...end, id: "" }));
   return { index, ours: from(one), theirs: from(other) };
 }
 
-function firstDifference(one: LogOutline, other: LogOutline): Index {
+function firstDifference(one: RaftLogSummary, other: RaftLogSummary): Index {
   const at = one.terms.findIndex((term, at) => {
     const index = one.base + at;
     // Terms never decrease along a log, so the other snapshot's term bounds all entries before it.
@@ -102,6 +106,6 @@ function firstDifference(one: LogOutline, other: LogOutline): Index {
   return Math.min(at < 0 ? Infinity : one.base + at, change?.index ?? Infinity);
 }
 
-function membersAt({ memberships }: LogOutline, index: Index): string | undefined {
+function membersAt({ memberships }: RaftLogSummary, index: Index): string | undefined {
   return memberships.findLast((change) => change.index <= index)?.members;
 }

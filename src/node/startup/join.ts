@@ -11,8 +11,8 @@ import {
   hostAndPort,
   LEVELS,
   limits,
-  type Location,
   NetworkError,
+  type NodeLocation,
   ok,
   peerAddressOf,
   printableText,
@@ -21,16 +21,16 @@ import {
   type SecureEndpoint,
   sleep,
 } from "../../base/mod.ts";
-import { QUOTA_LEVEL } from "../../kv/mod.ts";
+import { QUOTA_FORMAT_LEVEL } from "../../kv/mod.ts";
 import {
-  type Conflict,
-  decodeCall,
-  encodeCall,
+  decodeMemberRpc,
+  encodeMemberRpc,
   encodeRegistry,
   hasMember,
   type Invitation,
+  type JoinConflictKind,
   type MemberRegistry,
-  REGISTRY_LEVEL,
+  REGISTRY_FORMAT_LEVEL,
 } from "../../members/mod.ts";
 import {
   call,
@@ -41,7 +41,7 @@ import {
   type SelfIdentity,
 } from "../../peers/mod.ts";
 import {
-  clusterIdOf,
+  deriveClusterId,
   describeStorageError,
   type JoiningDirectory,
   openJoiningDirectory,
@@ -58,7 +58,7 @@ export type JoinOptions = {
   /** For an invitation that names no node, the caller has filled in the name of this node. */
   readonly invitation: Invitation;
   readonly directory: string;
-  readonly location: Location;
+  readonly location: NodeLocation;
   /** Where to listen, if that differs from `location`. */
   readonly listen?: Address;
   /** Further places to ask, besides the members that the invitation names. */
@@ -75,7 +75,7 @@ export type JoinOptions = {
 };
 
 /** Why a join failed. With `conflict`, the node may be admitted under another name or address. */
-export type JoinError = StartError & { readonly conflict?: Conflict };
+export type JoinError = StartError & { readonly conflict?: JoinConflictKind };
 
 /**
  * A failed attempt to join. `isFinal` means that another would fail too, and `isSent` that the
@@ -90,7 +90,7 @@ type Contact = {
 
 type Search = Pick<JoinOptions, "ports" | "invitation" | "seeds" | "timeoutMs"> & {
   /** The `peerPort` is used for seeds (DNS names of members) that have no port. */
-  readonly location: Pick<Location, "peerPort">;
+  readonly location: Pick<NodeLocation, "peerPort">;
 };
 
 const RETRY_MS = 250;
@@ -99,12 +99,18 @@ const RETRY_MS = 250;
 export async function joinCluster(options: JoinOptions): Promise<Result<void, JoinError>> {
   const { ports, directory: path, invitation: { clusterName, epoch, name: node } } = options;
   const cluster = clusterId(ports.hash, clusterName);
-  const place = { ...ports, path, cluster, epoch, node, level: REGISTRY_LEVEL };
+  const place = { ...ports, path, cluster, epoch, node, level: REGISTRY_FORMAT_LEVEL };
   const opened = await openJoiningDirectory(place, ports.hash.sha256(options.invitation.secret));
   if (!opened.ok) return err({ reason: describeStorageError(opened.error) });
   const directory = opened.value;
-  const levels = { min: REGISTRY_LEVEL, max: LEVELS.max };
-  const self = { id: node, cluster: clusterIdOf(place), directory: directory.id, boot: 0, levels };
+  const levels = { min: REGISTRY_FORMAT_LEVEL, max: LEVELS.max };
+  const self = {
+    id: node,
+    cluster: deriveClusterId(place),
+    directory: directory.id,
+    boot: 0,
+    levels,
+  };
   try {
     return directory.isComplete ? ok() : await join(options, self, directory);
   } finally {
@@ -237,7 +243,7 @@ async function ask(
   const application = { kind: "application", secret, location, keys, version, isSpare } as const;
   const quotaBytes = ownQuotaBytes(options.storage ?? {}, ports.process);
   const request = (levelMax: number) =>
-    encodeCall(levelMax < QUOTA_LEVEL ? application : { ...application, quotaBytes });
+    encodeMemberRpc(levelMax < QUOTA_FORMAT_LEVEL ? application : { ...application, quotaBytes });
   const answer = await call({ ports, self }, dialed.value, request);
   if (!answer.ok) {
     const { reason, isRefused } = answer.error;
@@ -247,7 +253,7 @@ async function ask(
     }
     return err({ reason: `${where} ${reason}`, isFinal: isRefused, isSent: !isRefused });
   }
-  const decoded = decodeCall(answer.value.body);
+  const decoded = decodeMemberRpc(answer.value.body);
   const message = decoded.ok ? decoded.value : undefined;
   if (message?.kind === "refusal") {
     return err({ reason: printableText(message.reason), isFinal: message.isFinal, isSent: true });

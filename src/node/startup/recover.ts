@@ -12,26 +12,26 @@
 import { bytesEqual, err, hex, limits, ok, type Result } from "../../base/mod.ts";
 import { type KvState, SnapshotLoader } from "../../kv/mod.ts";
 import { decodeRegistry, hasChangedMembers, storedRegistry } from "../../members/mod.ts";
-import type { PeerStart } from "../../peers/mod.ts";
+import type { PeerBootRecord } from "../../peers/mod.ts";
 import { majority, type NodeId, type Position } from "../../raft/mod.ts";
 import {
   type BackupReader,
-  clusterIdOf,
-  describeFault,
+  deriveClusterId,
+  describeWithoutRemedy,
   isDataDamage,
   openStoppedDirectory,
   readSideFile,
   type StoppedDirectory,
   type StorageError,
 } from "../../storage/mod.ts";
-import { type LoadOptions, loadSnapshot } from "../applier.ts";
-import { decodeStarts } from "../members/peer_starts.ts";
+import { loadSnapshot, type SnapshotLoadOptions } from "../applier.ts";
+import { decodePeerBootRecords } from "../members/peer_starts.ts";
 import { clusterId, type Ports } from "../options.ts";
 import {
-  contradictionOf,
-  type LogOutline,
-  onlyFirstChangedMembers,
-  outlineOf,
+  findLogForkIndex,
+  onlyFirstLogChangedMembers,
+  type RaftLogSummary,
+  summarizeRaftLog,
 } from "./histories.ts";
 import { latestMembership, type StartError } from "./start.ts";
 
@@ -56,7 +56,7 @@ export type RecoveredState = {
   readonly areRecordsLost?: boolean;
 };
 
-export type FoundNode = {
+export type SurvivingDataDirectory = {
   readonly path: string;
   readonly id: NodeId;
   /** The last entry of the node's log. */
@@ -81,8 +81,8 @@ export type FoundNode = {
 
 /** A directory whose log contradicts that of `other`, usually the one chosen for recovery. */
 export type ForkedDirectory = {
-  readonly node: FoundNode;
-  readonly other: FoundNode;
+  readonly node: SurvivingDataDirectory;
+  readonly other: SurvivingDataDirectory;
   /** The first index at which the two logs differ. */
   readonly index: number;
   readonly commit: number;
@@ -90,7 +90,7 @@ export type ForkedDirectory = {
 
 export type Recovery = {
   /** The directories that were read: first the one whose data is used, then by log length. */
-  readonly found: readonly [FoundNode, ...FoundNode[]];
+  readonly found: readonly [SurvivingDataDirectory, ...SurvivingDataDirectory[]];
   readonly rivals: readonly ForkedDirectory[];
   /** One sentence for each damaged directory of which nothing can be used. */
   readonly unusable: readonly string[];
@@ -116,7 +116,7 @@ export type Recovery = {
 };
 
 type Opened = {
-  readonly node: FoundNode;
+  readonly node: SurvivingDataDirectory;
   readonly cluster: Uint8Array;
   /** Tells a restored cluster from its predecessor. Undefined if the identity file is lost. */
   readonly epoch: Uint8Array | undefined;
@@ -125,7 +125,7 @@ type Opened = {
   /** The id of the data directory, and those of the voters in its log, in hexadecimal. */
   readonly id: string;
   readonly voters: readonly string[];
-  readonly log: LogOutline;
+  readonly log: RaftLogSummary;
   readonly release: () => void;
 };
 
@@ -142,7 +142,9 @@ export function openRecovery(
     close();
     return err({ reason });
   };
-  const seen = paths.flatMap((path) => decodeStarts(readSideFile({ ...ports, path }, "peers")))
+  const seen = paths.flatMap((path) =>
+    decodePeerBootRecords(readSideFile({ ...ports, path }, "peers"))
+  )
     .map(([, start]) => start);
   // Only the logs of the best candidates stay in memory, because each log may be large.
   let [best, bestTrusted]: (Candidate | undefined)[] = [];
@@ -152,7 +154,7 @@ export function openRecovery(
       if (!maySalvage || !isDataDamage(one.error)) {
         return refuse(unreadable(path, one.error, paths));
       }
-      unusable.push(describeFault(one.error));
+      unusable.push(describeWithoutRemedy(one.error));
       continue;
     }
     const next = describe(one.value, { place: { ...ports, path }, seen });
@@ -177,7 +179,7 @@ export function openRecovery(
   const logOf = ({ node }: Candidate) => (opened.find((one) => one.node === node) as Opened).log;
   const isBehind = (one: Candidate, other: Candidate) =>
     logOf(other).commit > one.node.last.index &&
-    contradictionOf(logOf(one), logOf(other)) === undefined;
+    findLogForkIndex(logOf(one), logOf(other)) === undefined;
   const { node: used, directory } = bestTrusted && hasMajority(bestTrusted) &&
       (best.node.isDiverged || !isBehind(bestTrusted, best))
     ? bestTrusted
@@ -214,7 +216,7 @@ export function openRecovery(
       const epoch = opened.find(({ epoch }) => epoch !== undefined)?.epoch;
       const { hash } = ports;
       return epoch === undefined ||
-        bytesEqual(clusterIdOf({ hash, cluster: clusterId(hash, name), epoch }), cluster);
+        bytesEqual(deriveClusterId({ hash, cluster: clusterId(hash, name), epoch }), cluster);
     },
     load: (pause) => load(directory, { hash: ports.hash, pause }),
     close,
@@ -222,14 +224,14 @@ export function openRecovery(
 }
 
 function isOutdated(one: Opened, other: Opened): boolean {
-  const index = contradictionOf(one.log, other.log);
-  return index !== undefined && onlyFirstChangedMembers(other.log, one.log, index);
+  const index = findLogForkIndex(one.log, other.log);
+  return index !== undefined && onlyFirstLogChangedMembers(other.log, one.log, index);
 }
 
-function rivalsIn(opened: readonly Opened[], used: FoundNode): ForkedDirectory[] {
+function rivalsIn(opened: readonly Opened[], used: SurvivingDataDirectory): ForkedDirectory[] {
   const all = opened.flatMap(({ node, log }) =>
     opened.flatMap((other) => {
-      const index = node === used ? undefined : contradictionOf(log, other.log);
+      const index = node === used ? undefined : findLogForkIndex(log, other.log);
       return index === undefined ? [] : [{ node, other: other.node, index, commit: log.commit }];
     })
   );
@@ -238,7 +240,7 @@ function rivalsIn(opened: readonly Opened[], used: FoundNode): ForkedDirectory[]
   return direct.length > 0 ? direct : all;
 }
 
-type Candidate = { readonly node: FoundNode; readonly directory: StoppedDirectory };
+type Candidate = { readonly node: SurvivingDataDirectory; readonly directory: StoppedDirectory };
 
 /** Whether `one` is better to recover from: an intact snapshot counts first, then a newer log. */
 function isBetter(one: Candidate, other: Candidate | undefined): boolean {
@@ -261,7 +263,7 @@ function missingIn(opened: readonly Opened[], directory: StoppedDirectory): Node
 /** Summarises a data directory. It is an old copy if `seen` has a later start of it. */
 function describe(
   directory: StoppedDirectory,
-  { place, seen }: { place: Parameters<typeof readSideFile>[0]; seen: readonly PeerStart[] },
+  { place, seen }: { place: Parameters<typeof readSideFile>[0]; seen: readonly PeerBootRecord[] },
 ): Opened {
   const { identity, halted, isDiverged, salvage, release } = directory;
   const file = readSideFile(place, "members");
@@ -271,7 +273,7 @@ function describe(
   const hasLoss = salvage !== undefined &&
     (salvage.isEndLost || salvage.knownThrough > last.index || salvage.partial !== undefined);
   const damage = salvage && {
-    fault: describeFault(salvage.fault),
+    fault: describeWithoutRemedy(salvage.fault),
     knownThrough: salvage.knownThrough,
     isEndLost: salvage.isEndLost,
   };
@@ -288,7 +290,7 @@ function describe(
     origin: registry?.ok ? registry.value.origin : undefined,
     id: hex(identity.directory),
     voters: latestMembership(directory).voters.map(({ directory }) => directory).filter(Boolean),
-    log: outlineOf(directory.recovered, {
+    log: summarizeRaftLog(directory.recovered, {
       hash: place.hash,
       registryRevision: registry?.ok ? registry.value.revision : 0,
     }),
@@ -318,7 +320,7 @@ function isAhead(one: Position, other: Position): boolean {
 
 async function load(
   directory: StoppedDirectory,
-  options: LoadOptions,
+  options: SnapshotLoadOptions,
 ): Promise<Result<RecoveredState, StartError>> {
   const start = await loadStart(directory, options);
   if (!start.ok) return err({ reason: start.error });
@@ -337,7 +339,7 @@ async function load(
 /** Loads the snapshot from which the log starts, or what is valid of it. */
 async function loadStart(
   { snapshots, recovered: { snapshot }, salvage }: StoppedDirectory,
-  options: LoadOptions,
+  options: SnapshotLoadOptions,
 ): Promise<Result<Omit<RecoveredState, "head">, string>> {
   if (salvage?.partial === undefined) {
     const state = await loadSnapshot(snapshots, snapshot, options);
@@ -345,7 +347,9 @@ async function loadStart(
   }
   const saved = await SnapshotLoader.salvage(salvage.partial, options);
   return saved !== undefined ? ok(saved) : err(
-    `${describeFault(salvage.fault)}; the snapshot has lost its first block, so restore a backup`,
+    `${
+      describeWithoutRemedy(salvage.fault)
+    }; the snapshot has lost its first block, so restore a backup`,
   );
 }
 
@@ -354,8 +358,8 @@ function unreadable(path: string, error: StorageError, paths: readonly string[])
   if (code === "busy") return `${path}: ${reason}; stop it first`;
   if (code === "version") return `${path} was written by a newer version of Keva; use that version`;
   if (code === "denied") return `cannot read ${file}: ${reason}`;
-  if (!isDataDamage(error)) return describeFault(error);
+  if (!isDataDamage(error)) return describeWithoutRemedy(error);
   const others = paths.length > 1 ? `, or use the other directories without ${path}` : "";
-  const fault = describeFault(error);
+  const fault = describeWithoutRemedy(error);
   return `${fault}; add --salvage to save what is sound and see what is lost${others}`;
 }

@@ -6,8 +6,8 @@
  */
 
 import {
-  BackupCopy,
   type BackupFault,
+  BackupToSnapshotConverter,
   readBackup,
   type RestorableBackup,
 } from "../../backup/mod.ts";
@@ -15,7 +15,7 @@ import { ByteWriter, err, type Hash, hex, ok, type Result } from "../../base/mod
 import {
   encodeRegistry,
   type MemberRegistry,
-  provisionalRegistry,
+  registryUntilReadmitted,
   type RestoreConfig,
   type RestoredMembers,
   restoredMembers,
@@ -75,7 +75,7 @@ export async function restoreNode(
     const epoch = epochOf(hash, reader, { digest: backup.digest, last });
     const place = { ...ports, path: directory, cluster, epoch, node: self };
     const ref = { position: { index: revision, term }, membership: bootstrapMembership(members) };
-    const snapshotData = new BackupCopy(reader, { backup, revision, hash, pause });
+    const snapshotData = new BackupToSnapshotConverter(reader, { backup, revision, hash, pause });
     const oldRegistry = () =>
       snapshotData.records ? storedRegistry(snapshotData.records, hex(reader.head.cluster)) : null;
     const restored = await restoreDataDirectory(place, {
@@ -109,7 +109,7 @@ function roleOf(
   }
   const id = random.bytes(ID_BYTES);
   const registry = encodeRegistry(
-    provisionalRegistry(old, { id: self, directory: hex(id) }, options),
+    registryUntilReadmitted(old, { id: self, directory: hex(id) }, options),
   );
   return ok({ kind: "joiner", joined: { id, registry } });
 }

@@ -13,8 +13,8 @@ import {
 } from "../../base/mod.ts";
 import {
   entryOf,
-  inheritedRegistry,
-  REGISTRY_LEVEL,
+  REGISTRY_FORMAT_LEVEL,
+  registryFromBackup,
   type StoredRegistry,
 } from "../../members/mod.ts";
 import { KeyedTransport, Links, PlainTransport, type Transport } from "../../peers/mod.ts";
@@ -31,17 +31,17 @@ import {
   openDataDirectory,
   writeMarkerFile,
 } from "../../storage/mod.ts";
-import { checkLevelSupported, ClusterLevel } from "../cluster_level.ts";
+import { checkFormatLevelSupported, ClusterFormatLevel } from "../cluster_level.ts";
 import { LocalRegistry } from "../members/local_registry.ts";
 import { Node } from "../node.ts";
-import type { OpenedParts } from "../parts.ts";
-import { clusterId, type HaltPermanence, type NodeOptions, ownLocation } from "../options.ts";
-import { PeerStarts } from "../members/peer_starts.ts";
-import { checkBootstrap, checkSuccession } from "../members/second_cluster.ts";
+import type { OpenedNodeResources } from "../parts.ts";
+import { clusterId, type NodeHaltOptions, type NodeOptions, ownLocation } from "../options.ts";
+import { PeerBootRecordFile } from "../members/peer_starts.ts";
+import { checkBootstrap, checkOldClusterStopped } from "../members/second_cluster.ts";
 import { StateLoader } from "./state_loader.ts";
 
 /** Why a node did not start, and what to do. */
-export type StartError = { readonly reason: string } & HaltPermanence;
+export type StartError = { readonly reason: string } & NodeHaltOptions;
 
 /** Starts a node. After a failure, everything that was opened is closed again. */
 export async function startNode(options: NodeOptions): Promise<Result<Node, StartError>> {
@@ -78,7 +78,7 @@ export async function startNode(options: NodeOptions): Promise<Result<Node, Star
   const { kv, level, registry } = found.value;
   directory.raiseLevel(level.min); // the previous run may have crashed before doing so
   const recovered = latestMembership(directory);
-  const starts = new PeerStarts(options);
+  const starts = new PeerBootRecordFile(options);
   const links = new Links({
     ports,
     transport: transportOf(options),
@@ -134,22 +134,22 @@ async function initialState(
   directory: DataDirectory,
   loader: StateLoader,
   options: NodeOptions,
-): Promise<Result<Pick<OpenedParts, "kv" | "level" | "registry">, StartError>> {
+): Promise<Result<Pick<OpenedNodeResources, "kv" | "level" | "registry">, StartError>> {
   const { levelMax = LEVELS.max } = options;
   const { snapshot, entries } = directory.recovered;
   const kv = await loader.take(directory.snapshots, snapshot);
   if (!kv.ok) return err({ reason: kv.error });
-  const level = new ClusterLevel(levelMax, kv.value, entries);
+  const level = new ClusterFormatLevel(levelMax, kv.value, entries);
   const registry = new LocalRegistry(options, directory.identity, kv.value);
-  if (registry.newest !== null) level.raise(REGISTRY_LEVEL); // the log of a new member does not show it yet
+  if (registry.newest !== null) level.raise(REGISTRY_FORMAT_LEVEL); // the log of a new member does not show it yet
   if (registry.removal !== null) return err({ reason: registry.removal, isPermanent: true });
-  const old = inheritedRegistry(kv.value, registry.cluster);
-  const mismatch = checkLevelSupported(level) ??
+  const old = registryFromBackup(kv.value, registry.cluster);
+  const mismatch = checkFormatLevelSupported(level) ??
     (registry.newest === null ? membershipMismatch(directory, options, old) : null);
   if (mismatch !== null) return err({ reason: mismatch });
   const founders = latestMembership(directory);
   const reason = old !== null && registry.newest === null && isBootstrapping(founders)
-    ? await checkSuccession(options, { old, identity: directory.identity, founders })
+    ? await checkOldClusterStopped(options, { old, identity: directory.identity, founders })
     : null;
   if (reason === null) return ok({ kv: kv.value, level, registry });
   // A marker file makes later starts fail too. They could otherwise succeed while the old cluster

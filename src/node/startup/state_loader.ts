@@ -3,9 +3,9 @@
 import { ok, type Result } from "../../base/mod.ts";
 import type { KvState } from "../../kv/mod.ts";
 import type { Entry, SnapshotRef } from "../../raft/mod.ts";
-import type { LoadStep, RecoveryLoader, SnapshotStore } from "../../storage/mod.ts";
+import type { RecoveryLoader, SnapshotStore, StartupLoadProgress } from "../../storage/mod.ts";
 import { loadSnapshot } from "../applier.ts";
-import { levelOfEntry } from "../cluster_level.ts";
+import { formatLevelOfEntry } from "../cluster_level.ts";
 import type { NodeOptions } from "../options.ts";
 
 /** Loading yields to the event loop this often, so that health probes and signals are handled. */
@@ -21,7 +21,7 @@ export class StateLoader implements RecoveryLoader {
     this.#pausedAt = options.ports.clock.now();
   }
 
-  segmentRead(step: LoadStep): Promise<void> {
+  segmentRead(step: StartupLoadProgress): Promise<void> {
     return this.#advance("log", step);
   }
 
@@ -29,7 +29,7 @@ export class StateLoader implements RecoveryLoader {
    * Whether an entry must be kept in memory at the start: it sets the format level or begins a
    * term, which must be known before the log is applied (invariants N9 and R14).
    */
-  readonly needs = (entry: Entry): boolean => levelOfEntry(entry) > 0;
+  readonly needs = (entry: Entry): boolean => formatLevelOfEntry(entry) > 0;
 
   async load(snapshots: SnapshotStore, ref: SnapshotRef): Promise<boolean> {
     const loaded = await this.#read(snapshots, ref);
@@ -45,11 +45,11 @@ export class StateLoader implements RecoveryLoader {
   }
 
   #read(snapshots: SnapshotStore, ref: SnapshotRef): Promise<Result<KvState, string>> {
-    const pause = (step: LoadStep) => this.#advance("snapshot", step);
+    const pause = (step: StartupLoadProgress) => this.#advance("snapshot", step);
     return loadSnapshot(snapshots, ref, { hash: this.#options.ports.hash, pause });
   }
 
-  async #advance(part: "log" | "snapshot", step: LoadStep): Promise<void> {
+  async #advance(part: "log" | "snapshot", step: StartupLoadProgress): Promise<void> {
     const { ports: { clock }, onLoad } = this.#options;
     onLoad?.(part, step);
     if (clock.now() - this.#pausedAt < TURN_MS) return;

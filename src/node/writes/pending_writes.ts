@@ -10,16 +10,19 @@
  */
 
 import { BoundedQueue, err, Histogram, limits } from "../../base/mod.ts";
-import type { Forward } from "../../peers/mod.ts";
+import type { ForwardedCommands } from "../../peers/mod.ts";
 import type { NodeId } from "../../raft/mod.ts";
 import { decodeReply } from "./reply.ts";
-import { failures, type Submission } from "./submission.ts";
+import { failures, type SubmittedCommand } from "./submission.ts";
 import type { Failure } from "../types.ts";
 
 /** Sends one frame to the leader. Returns false if it was certainly not sent. */
-export type SendForward = (to: NodeId, forward: Omit<Forward, "kind">) => boolean;
+export type ForwardToLeaderCallback = (
+  to: NodeId,
+  forward: Omit<ForwardedCommands, "kind">,
+) => boolean;
 
-type ForwardedFrame = { readonly to: NodeId; readonly submissions: readonly Submission[] };
+type ForwardedFrame = { readonly to: NodeId; readonly submissions: readonly SubmittedCommand[] };
 
 /**
  * A frame with this many bytes of commands takes no more, so that the largest command still fits.
@@ -34,7 +37,7 @@ const BOOTS = 2 ** 17;
 export class PendingWrites {
   /** Number of commands in each frame that was forwarded. */
   readonly frameCommands = Histogram.ofBatches();
-  #waiting = new BoundedQueue<Submission>(
+  #waiting = new BoundedQueue<SubmittedCommand>(
     { itemsMax: limits.forwardsMax, weightMax: limits.forwardBytesMax },
     (submission) => submission.command.length,
   );
@@ -59,24 +62,24 @@ export class PendingWrites {
   }
 
   /** Queues a write. Returns false if too many are waiting. */
-  push(submission: Submission): boolean {
+  push(submission: SubmittedCommand): boolean {
     const full = this.count >= limits.forwardsMax ||
       this.#forwardedBytes + this.#waiting.weight >= limits.forwardBytesMax;
     return !full && this.#waiting.push(submission);
   }
 
   /** Queues a write again after a node has refused it because that node is not the leader. */
-  putBack(submission: Submission, leader: NodeId | null): void {
+  putBack(submission: SubmittedCommand, leader: NodeId | null): void {
     if (!this.#waiting.push(submission)) submission.settle(err(failures.noLeader(leader)));
   }
 
   /** Removes and returns all waiting writes. */
-  drain(): Submission[] {
+  drain(): SubmittedCommand[] {
     return this.#waiting.drain();
   }
 
   /** Sends all waiting writes to `leader`. */
-  forward(leader: NodeId, nowMs: number, send: SendForward): void {
+  forward(leader: NodeId, nowMs: number, send: ForwardToLeaderCallback): void {
     while (this.#waiting.length > 0) {
       const submissions = this.#takeFrame();
       const id = ++this.#lastId;
@@ -142,12 +145,12 @@ export class PendingWrites {
     }
   }
 
-  #takeFrame(): Submission[] {
-    const submissions: Submission[] = [];
+  #takeFrame(): SubmittedCommand[] {
+    const submissions: SubmittedCommand[] = [];
     let bytes = 0;
     let outcomeBytes = 0;
     while (this.#waiting.length > 0 && Math.max(bytes, outcomeBytes) < FORWARD_BYTES_MAX) {
-      const submission = this.#waiting.shift() as Submission;
+      const submission = this.#waiting.shift() as SubmittedCommand;
       bytes += submission.command.length;
       outcomeBytes += submission.outcomeBytesMax ?? 0;
       submissions.push(submission);
@@ -162,10 +165,10 @@ export class PendingWrites {
   }
 }
 
-function bytesOf(submissions: readonly Submission[]): number {
+function bytesOf(submissions: readonly SubmittedCommand[]): number {
   return submissions.reduce((sum, { command }) => sum + command.length, 0);
 }
 
-function settleAll(submissions: readonly Submission[], failure: Failure): void {
+function settleAll(submissions: readonly SubmittedCommand[], failure: Failure): void {
   for (const submission of submissions) submission.settle(err(failure));
 }

@@ -9,10 +9,10 @@
 import { err, limits, ok } from "../../base/mod.ts";
 import type { Outcome } from "../../kv/mod.ts";
 import type { Entry, Index, NodeId, Position, Term } from "../../raft/mod.ts";
-import { failures, type Submission } from "./submission.ts";
+import { failures, type SubmittedCommand } from "./submission.ts";
 import type { Failure } from "../types.ts";
 
-type Proposal = { readonly term: Term; readonly submission: Submission };
+type Proposal = { readonly term: Term; readonly submission: SubmittedCommand };
 
 export class Proposals {
   #proposals = new Map<Index, Proposal>();
@@ -35,7 +35,7 @@ export class Proposals {
   }
 
   /** Records `submissions`, which were appended to the log from position `first` on. */
-  add(first: Position, submissions: readonly Submission[]): void {
+  add(first: Position, submissions: readonly SubmittedCommand[]): void {
     this.#total += submissions.length;
     let index = first.index;
     for (const submission of submissions) {

@@ -21,7 +21,7 @@ import {
 import { decodeOutcome, type Outcome, writeOutcome } from "../../kv/mod.ts";
 import type { Failure, FailureCode } from "../types.ts";
 
-export type Reply = Result<Outcome, Failure> | "notLeader";
+export type ForwardedWriteReply = Result<Outcome, Failure> | "notLeader";
 
 const CODES: readonly FailureCode[] = [
   "noLeader",
@@ -36,26 +36,26 @@ const CODES: readonly FailureCode[] = [
  * Encodes the replies as views of one buffer, because a buffer for each would cost more than its
  * content.
  */
-export function encodeReplies(replies: readonly Reply[]): Uint8Array[] {
+export function encodeReplies(replies: readonly ForwardedWriteReply[]): Uint8Array[] {
   const writer = new ByteWriter(pooledBytes(32 * replies.length));
   const ends = replies.map((reply) => writeReply(writer, reply).length);
   const bytes = writer.finish();
   return ends.map((end, at) => bytes.subarray(at === 0 ? 0 : ends[at - 1], end));
 }
 
-function writeReply(writer: ByteWriter, reply: Reply): ByteWriter {
+function writeReply(writer: ByteWriter, reply: ForwardedWriteReply): ByteWriter {
   if (reply === "notLeader") return writer.u8(2);
   if (reply.ok) return writeOutcome(writer.u8(0), reply.value);
   const { code, effect, reason, leader } = reply.error;
   return writer.u8(1).text(code).text(effect).text(reason).text(leader ?? "");
 }
 
-export function decodeReply(bytes: Uint8Array): Result<Reply, string> {
+export function decodeReply(bytes: Uint8Array): Result<ForwardedWriteReply, string> {
   if (bytes[0] === 0) {
     const outcome = decodeOutcome(bytes.subarray(1));
     return outcome.ok ? ok(ok(outcome.value)) : outcome;
   }
-  return decode<Reply>(bytes, (reader) => {
+  return decode<ForwardedWriteReply>(bytes, (reader) => {
     if (reader.tag([1, 2], "reply") === 2) return "notLeader";
     return err(readFailure(reader));
   });

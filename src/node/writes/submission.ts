@@ -1,10 +1,10 @@
 /** A command that waits for its outcome, and the failures that are possible. */
 
 import type { Index, NodeId } from "../../raft/mod.ts";
-import type { Reply } from "./reply.ts";
+import type { ForwardedWriteReply } from "./reply.ts";
 import type { Failure, FailureCode } from "../types.ts";
 
-export type Submission = {
+export type SubmittedCommand = {
   /** The encoded command. The leader writes its time into it before appending it. */
   readonly command: Uint8Array;
   /** The largest possible size of the command's outcome. Absent if the outcome is small. */
@@ -12,7 +12,7 @@ export type Submission = {
   /** When the write times out, in milliseconds of the node's monotonic clock. */
   readonly deadlineAt: number;
   /** Called once with the outcome, or with "notLeader" if nothing was done with the command. */
-  readonly settle: (reply: Reply) => void;
+  readonly settle: (reply: ForwardedWriteReply) => void;
 };
 
 /** The failures of reads and writes. */

@@ -1,23 +1,28 @@
 /**
  * The writes of a node. A client's write waits until a leader is known. Then this node appends it
  * to its own log, or forwards it to the leader. Writes that other nodes forward are appended in the
- * same way. `Submission.settle` returns the answer to the client or to the other node.
+ * same way. `SubmittedCommand.settle` returns the answer to the client or to the other node.
  */
 
 import { err, type Histogram, limits, type Result } from "../../base/mod.ts";
-import { checkCommand, encodeCommand, type Outcome, stampCommand } from "../../kv/mod.ts";
-import type { Forward, ForwardReply } from "../../peers/mod.ts";
+import {
+  checkCommandSupported,
+  encodeCommand,
+  type Outcome,
+  setCommandTimestamp,
+} from "../../kv/mod.ts";
+import type { ForwardedCommands, ForwardReply } from "../../peers/mod.ts";
 import type { Entry, Index, NodeId } from "../../raft/mod.ts";
 import type { ClusterTime } from "../cluster_time.ts";
 import type { NodeContext } from "../context.ts";
-import type { FullDisk } from "../full_disk.ts";
+import type { FullDiskHandler } from "../full_disk.ts";
 import { PendingWrites } from "./pending_writes.ts";
 import { Proposals } from "./proposals.ts";
-import { encodeReplies, type Reply } from "./reply.ts";
-import { failures, type Submission } from "./submission.ts";
+import { encodeReplies, type ForwardedWriteReply } from "./reply.ts";
+import { failures, type SubmittedCommand } from "./submission.ts";
 import type { Failure } from "../types.ts";
 
-type Context = NodeContext & { readonly time: ClusterTime; readonly fullDisk: FullDisk };
+type Context = NodeContext & { readonly time: ClusterTime; readonly fullDisk: FullDiskHandler };
 
 export class Writes {
   readonly #context: Context;
@@ -45,14 +50,14 @@ export class Writes {
 
   /** Accepts a client's command. The next `dispatch` appends or forwards it. Never rejects. */
   submit(
-    { command, outcomeBytesMax = 0, deadlineAt }: Omit<Submission, "settle">,
+    { command, outcomeBytesMax = 0, deadlineAt }: Omit<SubmittedCommand, "settle">,
   ): Promise<Result<Outcome, Failure>> {
     // A command beyond the limits is refused here, because it would stop every node that applies
     // it.
-    const problem = checkCommand(command, this.#context.level.max);
+    const problem = checkCommandSupported(command, this.#context.level.max);
     if (problem !== null) return Promise.resolve(err(failures.invalid(problem, this.#leader)));
     return new Promise((answer) => {
-      const submission: Submission = {
+      const submission: SubmittedCommand = {
         command,
         outcomeBytesMax,
         deadlineAt,
@@ -93,15 +98,15 @@ export class Writes {
   }
 
   /** Appends the commands that another node has forwarded, and replies when all are settled. */
-  onForward(from: NodeId, { id, commands, deadlineMs }: Forward): void {
+  onForward(from: NodeId, { id, commands, deadlineMs }: ForwardedCommands): void {
     const { clock, links, level, outage } = this.#context;
     const directory = links.directoryOf(from);
     const deadlineAt = clock.now() + deadlineMs;
-    const replies: Reply[] = new Array(commands.length);
+    const replies: ForwardedWriteReply[] = new Array(commands.length);
     let open = commands.length;
-    const submissions: Submission[] = [];
+    const submissions: SubmittedCommand[] = [];
     commands.forEach((command, position) => {
-      const settle = (reply: Reply) => {
+      const settle = (reply: ForwardedWriteReply) => {
         replies[position] = reply;
         // No reply is sent if a new node has taken the sender's name meanwhile, because it uses the
         // same frame ids (invariant N10).
@@ -109,7 +114,7 @@ export class Writes {
         links.send(from, { kind: "forwardReply", id, replies: encodeReplies(replies) });
       };
       // All nodes must be able to apply an entry, so an unreadable command must not reach the log.
-      const problem = checkCommand(command, level.max);
+      const problem = checkCommandSupported(command, level.max);
       if (problem === null) submissions.push({ command, deadlineAt, settle });
       else settle(err(failures.unreadable(problem)));
     });
@@ -164,14 +169,14 @@ export class Writes {
     return false;
   }
 
-  #propose(submissions: readonly Submission[]): void {
+  #propose(submissions: readonly SubmittedCommand[]): void {
     const refusal = this.#append(submissions);
     if (refusal === null) return;
     for (const submission of submissions) submission.settle(refusal);
   }
 
   /** Appends commands to this node's log. Otherwise says why none of them was appended. */
-  #append(submissions: readonly Submission[]): Reply | null {
+  #append(submissions: readonly SubmittedCommand[]): ForwardedWriteReply | null {
     const { time, raft, fullDisk, isDiverged } = this.#context;
     // A leader with a wrong state refuses too, because the outcomes of the commands would be wrong.
     if (raft.role !== "leader" || isDiverged()) return "notLeader";
@@ -183,10 +188,10 @@ export class Writes {
     const { firstCommand } = time;
     if (firstCommand !== null) {
       const encoded = encodeCommand(firstCommand);
-      stampCommand(encoded, timeMs);
+      setCommandTimestamp(encoded, timeMs);
       raft.propose([encoded]);
     }
-    for (const { command } of submissions) stampCommand(command, timeMs);
+    for (const { command } of submissions) setCommandTimestamp(command, timeMs);
     const first = raft.propose(submissions.map(({ command }) => command));
     if (!first.ok) return "notLeader";
     this.#proposals.add(first.value, submissions);

@@ -1,7 +1,7 @@
 /** The BackgroundDisk port, implemented with worker threads that run the file calls. */
 
 import { type BackgroundDisk, type BackgroundFile, DiskError } from "../../base/mod.ts";
-import { diskError, guardAsync } from "./disk_errors.ts";
+import { diskError, withDiskErrors } from "./disk_errors.ts";
 import { type FileThread, FileThreads } from "./file_threads.ts";
 import { isStandardInput } from "./standard_input.ts";
 
@@ -45,7 +45,7 @@ export function backgroundDisk(pipes: Map<string, Uint8Array>): BackgroundDisk {
 
 /** Opens a file on a thread that is reserved for it until it is closed. */
 async function open(path: string, mode: "read" | "create"): Promise<BackgroundFile> {
-  const thread = await guardAsync(path, "open", () => threads.take());
+  const thread = await withDiskErrors(path, "open", () => threads.take());
   try {
     await thread.call("open", mode === "read" ? pathOrInput(path) : path, mode);
   } catch (error) {
@@ -54,7 +54,7 @@ async function open(path: string, mode: "read" | "create"): Promise<BackgroundFi
   }
   let isOpen = true;
   const use = <T>(operation: string, call: () => Promise<T>): Promise<T> =>
-    guardAsync(
+    withDiskErrors(
       path,
       operation,
       () => isOpen ? call() : Promise.reject(new Error("the file is closed")),
@@ -78,7 +78,7 @@ function run<T>(
   operation: string,
   calls: (thread: FileThread) => Promise<T>,
 ): Promise<T> {
-  return guardAsync(path, operation, async () => {
+  return withDiskErrors(path, operation, async () => {
     const thread = await threads.take();
     return await calls(thread).finally(() => threads.giveBack(thread));
   });

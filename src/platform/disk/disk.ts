@@ -15,9 +15,9 @@ import {
 } from "../../base/mod.ts";
 import { tryOrUndefined } from "../calls.ts";
 import { backgroundDisk } from "./background_disk.ts";
-import { diskError, guardAsync, isReadOnly } from "./disk_errors.ts";
-import { OpenPath } from "./open_path.ts";
-import { ownerCalls } from "./owner.ts";
+import { diskError, isReadOnly, withDiskErrors } from "./disk_errors.ts";
+import { MovedFileDetector } from "./open_path.ts";
+import { createFileOwnershipHelpers } from "./owner.ts";
 import { SpaceReclaimer } from "./space_reclaimer.ts";
 import { isStandardInput, StandardInput } from "./standard_input.ts";
 
@@ -27,7 +27,7 @@ const PART_BYTES = 64 * 1024;
 /** From this size on, a removed file's space is freed gradually, as each MB takes about 0.2 ms. */
 const LARGE_FILE_BYTES = 16 * 1024 * 1024;
 
-const { createFor, permissions } = ownerCalls({ lchownSync }, { dirname });
+const { createFor, permissions } = createFileOwnershipHelpers({ lchownSync }, { dirname });
 
 export function nativeDisk(): Disk {
   /**
@@ -78,7 +78,7 @@ class NativeFile implements DiskFile {
   readonly #file: Deno.FsFile;
   /** The file position, or -1 if unknown. Tracking it avoids seeks, which pipes do not support. */
   #position = 0;
-  #openPath: OpenPath | undefined;
+  #openPath: MovedFileDetector | undefined;
 
   constructor(path: string, file: Deno.FsFile) {
     this.path = path;
@@ -104,7 +104,7 @@ class NativeFile implements DiskFile {
     let filled = 0;
     while (filled < buffer.length) {
       const rest = buffer.subarray(filled);
-      const count = await guardAsync(this.path, "read", () => this.#file.read(rest));
+      const count = await withDiskErrors(this.path, "read", () => this.#file.read(rest));
       if (count === null || count === 0) break;
       filled += count;
     }
@@ -130,7 +130,7 @@ class NativeFile implements DiskFile {
     guard(this.path, "write", () => this.#moveTo(offset));
     for (let written = 0; written < bytes.length;) {
       const rest = bytes.subarray(written);
-      const count = await guardAsync(this.path, "write", () => this.#file.write(rest));
+      const count = await withDiskErrors(this.path, "write", () => this.#file.write(rest));
       if (count === 0) throw new DiskError("full", this.path, "write", "nothing was written");
       written += count;
     }
@@ -146,11 +146,11 @@ class NativeFile implements DiskFile {
   }
 
   sync(): Promise<void> {
-    return guardAsync(this.path, "sync", () => this.#file.syncData());
+    return withDiskErrors(this.path, "sync", () => this.#file.syncData());
   }
 
   isAtPath(): boolean {
-    return (this.#openPath ??= new OpenPath(this.path, this.#file)).leadsToFile();
+    return (this.#openPath ??= new MovedFileDetector(this.path, this.#file)).leadsToFile();
   }
 
   close(): void {
@@ -228,7 +228,9 @@ function openLarge(path: string): Deno.FsFile | null {
 
 async function syncDirectory(path: string): Promise<void> {
   const directory = openFile(path, "read");
-  await guardAsync(path, "sync directory", () => directory.sync()).finally(() => directory.close());
+  await withDiskErrors(path, "sync directory", () => directory.sync()).finally(() =>
+    directory.close()
+  );
 }
 
 function lock(path: string): Result<DiskLock, DiskError> {
@@ -239,7 +241,7 @@ function lock(path: string): Result<DiskLock, DiskError> {
     return err(new DiskError("busy", path, "lock", "another process holds the lock"));
   }
   let released = false;
-  const opened = new OpenPath(path, file);
+  const opened = new MovedFileDetector(path, file);
   return ok({
     isAtPath: () => opened.leadsToFile(),
     release(): void {

@@ -26,7 +26,11 @@ export function diskError(path: string, operation: string, error: unknown): Disk
 }
 
 /** Runs an asynchronous file call, and turns its failure into a {@link DiskError}. */
-export function guardAsync<T>(path: string, operation: string, run: () => Promise<T>): Promise<T> {
+export function withDiskErrors<T>(
+  path: string,
+  operation: string,
+  run: () => Promise<T>,
+): Promise<T> {
   return Promise.try(run).catch((error) => Promise.reject(diskError(path, operation, error)));
 }
 

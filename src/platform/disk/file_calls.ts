@@ -1,7 +1,7 @@
 /** The file operations that run on a file thread. Each thread has at most one open file. */
 
 import type { FilePermissions } from "../../base/mod.ts";
-import type { OwnerCalls } from "./owner.ts";
+import type { FileOwnershipHelpers } from "./owner.ts";
 
 /**
  * The calls that a worker thread offers. A null path means standard input. Bytes travel as an
@@ -25,7 +25,7 @@ export type FileCalls = {
 };
 
 /** Creates the calls in a worker thread. It is sent there as text, so it must be self-contained. */
-export function fileCalls({ createFor, permissions }: OwnerCalls): FileCalls {
+export function fileCalls({ createFor, permissions }: FileOwnershipHelpers): FileCalls {
   const PART_BYTES = 16 * 1024;
   /** The open file, or null for standard input. */
   let file: Deno.FsFile | null = null;

@@ -14,7 +14,7 @@ const TIME_STEP_MS = 2_000;
 /** The file is checked at least this often, because some file systems keep no directory times. */
 const TRUSTED_MS = 1_000;
 
-export class OpenPath {
+export class MovedFileDetector {
   readonly #path: string;
   readonly #file: Deno.FsFile;
   /** The directory as it was when the file was last found in it. */

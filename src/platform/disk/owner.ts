@@ -4,7 +4,7 @@ import type * as nodeFs from "node:fs";
 import type * as nodePath from "node:path";
 import type { FilePermissions } from "../../base/mod.ts";
 
-export type OwnerCalls = {
+export type FileOwnershipHelpers = {
   /**
    * Runs `create`. Under root, the new file and any new parent directories are then given to the
    * owner of the nearest existing directory, so that a service running as that user can read them.
@@ -14,10 +14,10 @@ export type OwnerCalls = {
 };
 
 /** Creates the calls. Worker threads get this function as text, so it must be self-contained. */
-export function ownerCalls(
+export function createFileOwnershipHelpers(
   fs: Pick<typeof nodeFs, "lchownSync">,
   { dirname }: Pick<typeof nodePath, "dirname">,
-): OwnerCalls {
+): FileOwnershipHelpers {
   const SET_GROUP_ID = 0o2000;
   const GROUP_AND_OTHERS = 0o077;
 

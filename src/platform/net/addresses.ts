@@ -21,7 +21,7 @@ const tried = new Map<string, number>();
 /**
  * Resolves with the first connection that `dialOne` makes. If all fail, rejects with all reasons.
  */
-export async function dialEach<T>(
+export async function dialFirstReachableAddress<T>(
   address: Address,
   timeoutMs: number,
   dialOne: DialOne<T>,

@@ -9,9 +9,9 @@ import {
   type Network,
   NetworkError,
 } from "../../base/mod.ts";
-import { dialEach, resolveHost, resolveSrv } from "./addresses.ts";
+import { dialFirstReachableAddress, resolveHost, resolveSrv } from "./addresses.ts";
 import { SocketConnection } from "./socket_connection.ts";
-import { guardSocket, keepAccepting, remoteOf } from "../workarounds/sockets.ts";
+import { keepAccepting, makeSocketSafeToDestroy, remoteOf } from "../workarounds/sockets.ts";
 
 /** Error code and description for each error of the runtime. */
 const FAILURES: Readonly<Record<string, [code: NetworkError["code"], says: string]>> = {
@@ -41,10 +41,10 @@ const NODE_NAMES: Readonly<Record<string, string>> = {
 export const network: Network = {
   listen,
   dial: (address, timeoutMs) =>
-    dialEach(
+    dialFirstReachableAddress(
       address,
       timeoutMs,
-      (one, ms) => mapErrors(one, async () => new TcpConnection(await dialTcp(one, ms))),
+      (one, ms) => withNetworkErrors(one, async () => new TcpConnection(await dialTcp(one, ms))),
     ),
   resolve: resolveHost,
   resolveService: resolveSrv,
@@ -63,14 +63,14 @@ async function listen(
   // Imported on demand, because a static import would load `node:net` in every process.
   const { createServer } = await import("node:net");
   const server = createServer({ allowHalfOpen: true }, (socket) => {
-    guardSocket(socket);
+    makeSocketSafeToDestroy(socket);
     accept(new SocketConnection(socket, remoteOf(socket)));
   });
   return await listenOn(server, address);
 }
 
 export async function listenOn(server: Server, address: Address): Promise<Listener> {
-  await mapErrors(address, () =>
+  await withNetworkErrors(address, () =>
     new Promise<void>((resolve, reject) => {
       server.once("error", reject);
       server.listen({ host: address.host, port: address.port }, () => resolve());
@@ -118,7 +118,8 @@ export class TcpConnection implements Connection {
     return { host: this.#tcp.localAddr.hostname, port: this.#tcp.localAddr.port };
   }
 
-  // `read` and `write` are hot, so they skip `mapErrors`, which costs a closure and a promise.
+  // `read` and `write` are hot, so they skip `withNetworkErrors`, which costs a closure and a
+  // promise.
 
   async read(buffer: Uint8Array): Promise<number | null> {
     try {
@@ -137,7 +138,7 @@ export class TcpConnection implements Connection {
   }
 
   closeWrite(): Promise<void> {
-    return mapErrors(this.remote, () => this.#tcp.closeWrite());
+    return withNetworkErrors(this.remote, () => this.#tcp.closeWrite());
   }
 
   close(): void {
@@ -159,7 +160,7 @@ export function setNoDelay(tcp: Deno.TcpConn): void {
   }
 }
 
-export async function mapErrors<T>(where: Address, run: () => T | Promise<T>): Promise<T> {
+export async function withNetworkErrors<T>(where: Address, run: () => T | Promise<T>): Promise<T> {
   try {
     return await run();
   } catch (error) {

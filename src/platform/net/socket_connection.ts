@@ -1,13 +1,14 @@
 /**
  * Adapts a socket of `node:net` or `node:tls`, which pushes data in events, to the Connection
- * interface. The socket must have been passed to `guardSocket`, which makes closing it safe.
+ * interface. The socket must have been passed to `makeSocketSafeToDestroy`, which makes closing it
+ * safe.
  */
 
 import type { Socket } from "node:net";
 import type { TLSSocket } from "node:tls";
 import { type Address, type Connection, limits, NetworkError } from "../../base/mod.ts";
-import { freeReadBuffer, socketClosed } from "../workarounds/memory.ts";
-import { connectionOpened, writeFairly } from "../workarounds/event_loop.ts";
+import { countClosedSocketForGc, freeReadBuffer } from "../workarounds/memory.ts";
+import { countOpenConnection, deferWriteIfManyConnections } from "../workarounds/event_loop.ts";
 import { resumeReading, stopReading } from "../workarounds/sockets.ts";
 
 const BROKEN = "the other side broke the connection";
@@ -57,10 +58,10 @@ export class SocketConnection implements Connection {
     socket.on("data", (bytes: Uint8Array) => this.#arrived(bytes));
     socket.on("end", () => this.#end());
     socket.on("error", () => this.#fail(BROKEN));
-    const closed = connectionOpened();
+    const closed = countOpenConnection();
     socket.on("close", () => {
       closed();
-      if (!encrypted) socketClosed("plain"); // TLS sockets are counted in tls_server.ts
+      if (!encrypted) countClosedSocketForGc("plain"); // TLS sockets are counted in tls_server.ts
       this.#fail("closed on this side");
       for (const settle of this.#pendingWrites) settle();
     });
@@ -95,7 +96,7 @@ export class SocketConnection implements Connection {
         else resolve();
       };
       this.#pendingWrites.add(settle);
-      writeFairly(() => {
+      deferWriteIfManyConnections(() => {
         // A destroyed socket would report success. Its "close" event settles this write.
         if (this.#socket.destroyed) return;
         // `bytes` is empty only if its buffer was detached meanwhile. Writing it would crash.

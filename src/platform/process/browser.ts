@@ -4,7 +4,7 @@
  */
 
 import { tryOrUndefined } from "../calls.ts";
-import { variablesOfUser } from "./launcher.ts";
+import { envBeforeLauncher } from "./launcher.ts";
 import { revokeSpawnPermissions } from "./process.ts";
 
 /** Returns a function that deletes the redirect file, or null if no browser could be started. */
@@ -15,7 +15,7 @@ const OWN_VARIABLES = /^(KEVA|DKV|ETCDCTL)_/;
 
 /** Returns a function that opens the browser, and then revokes Deno's permission to spawn. */
 export function browserOpener(): OpenBrowser {
-  const variables = Object.entries(variablesOfUser());
+  const variables = Object.entries(envBeforeLauncher());
   const env = Object.fromEntries(variables.filter(([name]) => !OWN_VARIABLES.test(name)));
   return async (url) => {
     const remove = open(url, env);

@@ -1,6 +1,6 @@
 /** The limits on memory of this process's control group on Linux, and of the groups above it. */
 
-import { isGranted, tryOrUndefined } from "../calls.ts";
+import { hasDenoPermission, tryOrUndefined } from "../calls.ts";
 
 const ROOT = "/sys/fs/cgroup";
 
@@ -23,7 +23,7 @@ const FILE_BYTES_MAX = 8192;
 let keptFiles: readonly Deno.FsFile[] | undefined;
 
 /** Opens the cgroup files early: Deno needs all permissions to open them, but not to read them. */
-export function keepControlGroupOpen(): void {
+export function preopenCgroupFiles(): void {
   keptFiles = openFiles();
 }
 
@@ -36,7 +36,7 @@ export function controlGroupLimits(): number[] {
 }
 
 function openFiles(): Deno.FsFile[] {
-  if (!isGranted({ name: "read" })) return [];
+  if (!hasDenoPermission({ name: "read" })) return [];
   const groups = tryOrUndefined(() => Deno.readTextFileSync("/proc/self/cgroup")) ?? "";
   return VERSIONS.flatMap(({ line, root, names }) => {
     const parts = line.exec(groups)?.[1]?.replace(/\/$/, "").split("/") ?? [];

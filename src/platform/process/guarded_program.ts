@@ -14,9 +14,9 @@ import {
   type SignalName,
   utf8,
 } from "../../base/mod.ts";
-import { thisProgram, variablesOfUser } from "./launcher.ts";
+import { commandToSpawnSelf, envBeforeLauncher } from "./launcher.ts";
 import { eachLine } from "./process.ts";
-import { ProcessFamily } from "./process_family.ts";
+import { ProcessTree } from "./process_family.ts";
 
 const GUARD_ARGUMENT = "_guard";
 const POLL_MS = 20;
@@ -38,8 +38,8 @@ type Order = {
 };
 
 /** Returns a function that prepares programs. They get the environment as it is at this call. */
-export function guardedPrograms(): PrepareProgram {
-  const env = variablesOfUser();
+export function createDeadlineProgramRunner(): PrepareProgram {
+  const env = envBeforeLauncher();
   return async ({ command, graceMs }) => {
     if (Deno.build.os === "windows") return err("Windows has no process groups");
     const guard = await startGuard();
@@ -50,7 +50,7 @@ export function guardedPrograms(): PrepareProgram {
 async function startGuard(): Promise<Result<Deno.ChildProcess, string>> {
   try {
     const streams = { stdin: "piped", stdout: "piped", stderr: "null" } as const;
-    const guard = thisProgram([GUARD_ARGUMENT], { ...streams, detached: true }).spawn();
+    const guard = commandToSpawnSelf([GUARD_ARGUMENT], { ...streams, detached: true }).spawn();
     for await (const _ready of guard.stdout) return ok(guard);
     return err(`the process that guards it ended with ${(await guard.status).code}`);
   } catch (error) {
@@ -99,7 +99,7 @@ class Program implements GuardedProgram {
 
   async signal(name: SignalName | "SIGKILL"): Promise<readonly number[]> {
     if (this.#pid === undefined) return [];
-    return (await new ProcessFamily(this.#pid).signal(name)).refusedBy;
+    return (await new ProcessTree(this.#pid).signal(name)).refusedBy;
   }
 
   stop(): Promise<void> {
@@ -110,7 +110,7 @@ class Program implements GuardedProgram {
     if (this.#pid !== undefined) {
       this.#deadline = new Countdown(Math.min(this.#deadline.leftMs, this.#options.graceMs));
       this.#tellGuard(true);
-      await new ProcessFamily(this.#pid).terminate(() => this.#deadline.leftMs);
+      await new ProcessTree(this.#pid).terminate(() => this.#deadline.leftMs);
     }
     // Kill the guard process: if its input just ended, it would signal a possibly reused pid.
     await Promise.try(() => this.#guard.kill("SIGKILL")).catch(() => {});
@@ -132,7 +132,7 @@ class Program implements GuardedProgram {
 }
 
 /** If this process was started as a guard, stops the guarded program at its deadline, and exits. */
-export async function guardIfAsked(): Promise<void> {
+export async function runGuardProcessIfRequested(): Promise<void> {
   if (Deno.args.length !== 1 || Deno.args[0] !== GUARD_ARGUMENT) return;
   // The guard ignores these signals, which a service manager sends to all processes of a service.
   for (const name of ["SIGTERM", "SIGINT", "SIGHUP"] as const) {
@@ -149,7 +149,7 @@ export async function guardIfAsked(): Promise<void> {
   while (!isAlone && !isDue()) await new Promise((resolve) => setTimeout(resolve, POLL_MS));
   if (last !== undefined) {
     const deadline = new Countdown(Math.min(last.deadline.leftMs, last.graceMs));
-    const family = new ProcessFamily(last.pid);
+    const family = new ProcessTree(last.pid);
     const leftMs = () => deadline.leftMs;
     await (last.isStopping ? family.endWithin(leftMs) : family.terminate(leftMs));
   }

@@ -5,16 +5,16 @@ import {
   type FindProgram,
   ok,
   type ProgramFailure,
-  type ProgramRun,
+  type ProgramRunOptions,
   type Result,
 } from "../../base/mod.ts";
 import { programFailureOf } from "./guarded_program.ts";
-import { variablesOfUser } from "./launcher.ts";
-import { ProcessFamily } from "./process_family.ts";
+import { envBeforeLauncher } from "./launcher.ts";
+import { ProcessTree } from "./process_family.ts";
 
 /** Returns a function that finds programs. They get the environment as it is at this call. */
-export function inputPrograms(): FindProgram {
-  const env = variablesOfUser();
+export function createProgramFinder(): FindProgram {
+  const env = envBeforeLauncher();
   return (command) => {
     if (isMissing(command[0] ?? "", env["PATH"])) return undefined;
     return (run) => runProgram(command, { ...run, variables: { ...env, ...run.variables } });
@@ -37,7 +37,7 @@ function isMissing(name: string, path: string | undefined): boolean {
 
 async function runProgram(
   [name = "", ...args]: readonly string[],
-  { variables: env, input, signal, graceMs }: ProgramRun,
+  { variables: env, input, signal, graceMs }: ProgramRunOptions,
 ): Promise<Result<number, ProgramFailure>> {
   const hasGroups = Deno.build.os !== "windows";
   let child: Deno.ChildProcess;
@@ -54,7 +54,7 @@ async function runProgram(
   const stop = (): void => {
     const killAtMs = performance.now() + graceMs;
     stopped = hasGroups
-      ? new ProcessFamily(child.pid).terminate(() => killAtMs - performance.now())
+      ? new ProcessTree(child.pid).terminate(() => killAtMs - performance.now())
       : Promise.try(() => child.kill()).catch(() => {});
   };
   signal.addEventListener("abort", stop);

@@ -26,7 +26,7 @@ const REPEATED_WITHIN_MS = 1_000;
  * process 1 does not handle, and no handler runs while a command blocks on a pipe or file, whereas
  * signals end a child as usual. Returns in any other process, or if no child can be started.
  */
-export async function launchIfFirstProcess(): Promise<void> {
+export async function relaunchAsChildIfPid1(): Promise<void> {
   if (Deno.pid !== 1) return;
   let child: Deno.ChildProcess;
   const listeners = (["SIGTERM", "SIGINT", "SIGHUP"] as const).map((name) => {
@@ -35,7 +35,7 @@ export async function launchIfFirstProcess(): Promise<void> {
     return () => Deno.removeSignalListener(name, passOn);
   });
   try {
-    child = thisProgram(Deno.args, { env: { [VARIABLE]: String(Deno.pid) } }).spawn();
+    child = commandToSpawnSelf(Deno.args, { env: { [VARIABLE]: String(Deno.pid) } }).spawn();
   } catch {
     return listeners.forEach((remove) => remove());
   }
@@ -43,14 +43,17 @@ export async function launchIfFirstProcess(): Promise<void> {
 }
 
 /** Builds the command that starts this program again with other arguments. */
-export function thisProgram(args: readonly string[], options: Deno.CommandOptions): Deno.Command {
+export function commandToSpawnSelf(
+  args: readonly string[],
+  options: Deno.CommandOptions,
+): Deno.Command {
   const flags = (Deno.env.get(FLAGS_VARIABLE) ?? "--allow-all").split(" ");
   const prefix = Deno.build.standalone ? [] : ["run", ...flags, Deno.mainModule];
   return new Deno.Command(Deno.execPath(), { ...options, args: [...prefix, ...args] });
 }
 
 /** The environment as it was before a launcher changed it for this program. */
-export function variablesOfUser(): Record<string, string> {
+export function envBeforeLauncher(): Record<string, string> {
   const variables = Deno.env.toObject();
   delete variables[VARIABLE];
   for (const [record, former] of Object.entries(variables)) {

@@ -12,7 +12,7 @@ export type LineStream = {
   writeSync(bytes: Uint8Array): number;
 };
 
-export type LogLinesOptions = {
+export type NonBlockingLogWriterOptions = {
   readonly stream: LineStream;
   /** Formats the line that reports dropped lines. */
   readonly describeDropped: (count: number) => string;
@@ -27,8 +27,8 @@ const STUCK_MS = 100;
 
 const encoder = new TextEncoder();
 
-export class LogLines {
-  readonly #options: LogLinesOptions;
+export class NonBlockingLogWriter {
+  readonly #options: NonBlockingLogWriterOptions;
   /** Complete lines that wait to be written. */
   #waiting: string[] = [];
   /** The total length of the waiting lines. */
@@ -41,7 +41,7 @@ export class LogLines {
   #writingSince: number | null = null;
   #refused = false;
 
-  constructor(options: LogLinesOptions) {
+  constructor(options: NonBlockingLogWriterOptions) {
     this.#options = options;
   }
 

@@ -1,6 +1,6 @@
 /** Setup that needs all of Deno's permissions. A node runs it before it revokes some of them. */
 
-import { keepControlGroupOpen } from "./control_group.ts";
+import { preopenCgroupFiles } from "./control_group.ts";
 
 /** The C library of each system, and its number for `RLIMIT_NOFILE`. */
 const SYSTEMS: Partial<Record<string, { readonly library: string; readonly resource: number }>> = {
@@ -11,7 +11,7 @@ const LIMIT_CALL = { parameters: ["i32", "buffer"], result: "i32" } as const;
 const OPEN_FILES_MAX = 1n << 20n;
 
 export function runPrivilegedSetup(): void {
-  keepControlGroupOpen();
+  preopenCgroupFiles();
   // `deno run` raises the limit on open files by itself, but a compiled binary does not.
   if (Deno.build.standalone) raiseFileLimit();
 }

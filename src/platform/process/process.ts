@@ -4,9 +4,9 @@ import { hostname, setPriority } from "node:os";
 import nodeProcess from "node:process";
 import { type Log, type Output, OutputError, type SignalName } from "../../base/mod.ts";
 import { tryOrUndefined } from "../calls.ts";
-import { Launcher, thisProgram } from "./launcher.ts";
+import { commandToSpawnSelf, Launcher } from "./launcher.ts";
 import { createLog, type LogLevel, type LogSettings, textAsLogLines } from "./log.ts";
-import { LogLines, sleepSync } from "./log_lines.ts";
+import { NonBlockingLogWriter, sleepSync } from "./log_lines.ts";
 import { notifyReady } from "./systemd.ts";
 import { type LineRequest, readLine } from "./terminal.ts";
 
@@ -156,7 +156,7 @@ class StandardOutput implements Output {
   readonly isTerminal: boolean;
   readonly colour: boolean;
   /** The queue of log lines, once `becomeLog` has turned this stream into a log. */
-  lines: LogLines | null = null;
+  lines: NonBlockingLogWriter | null = null;
   readonly #name: string;
   readonly #stream: typeof Deno.stdout;
   #closed = false;
@@ -201,7 +201,10 @@ class StandardOutput implements Output {
       createLog({ ...common, level: "warn", write }).warn("log lines dropped", { count });
       return described;
     };
-    const lines = this.lines ??= new LogLines({ stream: this.#stream, describeDropped });
+    const lines = this.lines ??= new NonBlockingLogWriter({
+      stream: this.#stream,
+      describeDropped,
+    });
     this.#asLines = (text) => textAsLogLines(text, level, common);
     return createLog({ ...common, write: (line) => lines.add(line) });
   }
@@ -279,7 +282,7 @@ function onCrash(report: (error: unknown) => void): void {
  * process ends, for whatever reason.
  */
 function spawn(options: SpawnOptions): Child {
-  const process = thisProgram(options.args, {
+  const process = commandToSpawnSelf(options.args, {
     stdin: "piped",
     stdout: "piped",
     stderr: "piped",

@@ -16,7 +16,7 @@ type Member = { readonly pid: number; readonly isInGroup: boolean; readonly hasE
 /** Whether any process got a signal, and the running ones that refused it. */
 type Delivery = { readonly isReceived: boolean; readonly refusedBy: readonly number[] };
 
-export class ProcessFamily {
+export class ProcessTree {
   readonly #leader: number;
 
   constructor(leader: number) {

@@ -2,9 +2,9 @@
 
 import process, { cpuUsage } from "node:process";
 import type { Process } from "../../base/mod.ts";
-import { isGranted, tryOrUndefined } from "../calls.ts";
+import { hasDenoPermission, tryOrUndefined } from "../calls.ts";
 import { controlGroupLimits } from "./control_group.ts";
-import { beginCollection, returnMemory } from "../workarounds/memory.ts";
+import { returnMemory, triggerGarbageCollection } from "../workarounds/memory.ts";
 
 export const systemProcess: Process = {
   usage() {
@@ -20,12 +20,12 @@ export const systemProcess: Process = {
   },
   memoryLimitBytes,
   returnMemory: () => returnMemory(systemProcess),
-  collectGarbage: beginCollection,
+  collectGarbage: triggerGarbageCollection,
   spareFiles: (enough) => tryFiles(enough).count,
 };
 
 function memoryLimitBytes(): number | undefined {
-  const isKnown = isGranted({ name: "sys", kind: "systemMemoryInfo" });
+  const isKnown = hasDenoPermission({ name: "sys", kind: "systemMemoryInfo" });
   const machine = isKnown ? Deno.systemMemoryInfo().total : 0;
   // `constrainedMemory` gives the hard limit of this process's cgroup, even if its files cannot be
   // read. Deno 2.7 needs no permission for that call, but later versions do.
@@ -57,7 +57,7 @@ function tryFiles(enough: number): { readonly count: number; readonly error?: un
 }
 
 function countOpenFiles(): number | undefined {
-  if (!isGranted({ name: "read", path: "/proc/self/fd" })) return undefined;
+  if (!hasDenoPermission({ name: "read", path: "/proc/self/fd" })) return undefined;
   return tryOrUndefined(() => {
     // Since Linux 6.2 the directory's size is the number of open files, which saves listing them.
     const { size } = Deno.statSync("/proc/self/fd");

@@ -39,7 +39,10 @@ const NOT_AFTER = new Date("9999-12-31T23:59:59Z");
  * only the key. The key's owner signs with its own private key; a peer that needs the certificate
  * only as a trust anchor can pass any `signer`.
  */
-export async function certificateOf(key: PublicKeyBytes, signer: CryptoKey): Promise<string> {
+export async function createNodeKeyCertificate(
+  key: PublicKeyBytes,
+  signer: CryptoKey,
+): Promise<string> {
   const name = `CN=${key.toHex()}`;
   const certificate = await X509CertificateGenerator.create({
     serialNumber: "01",
@@ -135,7 +138,7 @@ function hasWideName(der: Uint8Array): boolean {
 }
 
 /** A parsed certificate, with what is needed to verify a client's certificate chain. */
-export type ChainLink = {
+export type ChainCertificate = {
   readonly parsed: X509Certificate;
   readonly commonNames: readonly string[];
   /** The SHA-256 of the certificate, in hexadecimal. */
@@ -151,7 +154,7 @@ export type ChainLink = {
   /** True for X.509 v3 with client authentication allowed and no unknown critical extension. */
   readonly isForClients: boolean;
   /** Verifies the signature. Returns "unknown" if the issuer's key is too long for Web Crypto. */
-  isSignedBy(issuer: ChainLink): Promise<boolean | "unknown">;
+  isSignedBy(issuer: ChainCertificate): Promise<boolean | "unknown">;
 };
 
 const BASIC_CONSTRAINTS = "2.5.29.19";
@@ -162,11 +165,13 @@ const KNOWN_EXTENSION = /^2\.5\.29\.(15|17|19|30|31|37)$/;
 const RSA_BITS = { min: 2_048, max: 4_096 };
 
 /** Caches parsed certificates, because parsing and verifying take longer than a handshake. */
-const recentLinks = new Map<string, ChainLink>();
+const recentLinks = new Map<string, ChainCertificate>();
 const RECENT_LINKS_MAX = 64;
 
 /** Parses a certificate in PEM or DER, with a cache. Returns undefined if it is damaged. */
-export function chainLinkOf(certificate: string | Uint8Array): ChainLink | undefined {
+export function parseChainCertificate(
+  certificate: string | Uint8Array,
+): ChainCertificate | undefined {
   const digest = createHash("sha256").update(certificate).digest("hex");
   const link = recentLinks.get(digest) ?? parseLink(certificate);
   if (link === undefined) return undefined;
@@ -191,14 +196,14 @@ class LazyCertificate extends X509Certificate {
   }
 }
 
-function parseLink(certificate: string | Uint8Array): ChainLink | undefined {
+function parseLink(certificate: string | Uint8Array): ChainCertificate | undefined {
   try {
     const parsed = new LazyCertificate(certificate.slice());
     const { subject, issuer, notBefore, notAfter, rawExtensions: extensions } = parsed;
     const der = new Uint8Array(parsed.rawData);
     const constraints = parsed.parseExtension(BASIC_CONSTRAINTS, BasicConstraintsExtension);
     const purposes = parsed.parseExtension(PURPOSES, ExtendedKeyUsageExtension)?.usages;
-    const verdicts = new WeakMap<ChainLink, boolean | "unknown">();
+    const verdicts = new WeakMap<ChainCertificate, boolean | "unknown">();
     return {
       parsed,
       commonNames: commonNames(der),
@@ -241,15 +246,15 @@ async function isSignedBy(
 }
 
 /** An entry of subjectAltName. `type` is "dns" or "ip". */
-export type HostName = { readonly type: string; readonly value: string };
+export type SubjectAltName = { readonly type: string; readonly value: string };
 
-export type CertificateFacts = {
+export type ServerCertificateInfo = {
   readonly subject: string;
   readonly issuer: string;
   readonly notBefore: Date;
   readonly notAfter: Date;
   /** The host names and IP addresses in subjectAltName. */
-  readonly names: readonly HostName[];
+  readonly names: readonly SubjectAltName[];
   readonly isAuthority: boolean;
   readonly isForServers: boolean;
   readonly maySign: boolean;
@@ -260,7 +265,7 @@ export type CertificateFacts = {
 const WEAK_SIGNATURE = /"SHA-1"|"1\.2\.840\.113549\.1\.1\.4"/;
 
 /** Parses what the checks of a server certificate need. Throws if the certificate is damaged. */
-export function certificateFactsOf(pem: string): CertificateFacts {
+export function parseServerCertificateInfo(pem: string): ServerCertificateInfo {
   const certificate = new X509Certificate(pem);
   const { subject, issuer, notBefore, notAfter } = certificate;
   const names = certificate.getExtension(SubjectAlternativeNameExtension)?.names.items ?? [];

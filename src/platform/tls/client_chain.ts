@@ -7,7 +7,7 @@
  */
 
 import { limits } from "../../base/mod.ts";
-import { type ChainLink, chainLinkOf } from "./certificate.ts";
+import { type ChainCertificate, parseChainCertificate } from "./certificate.ts";
 import { certificateBlocks } from "./tls_credentials.ts";
 
 export type VerifiedChain = {
@@ -21,13 +21,13 @@ export type VerifiedChain = {
 };
 
 /** Authorities that may sign the certificates of clients. */
-export class Authorities {
-  readonly #links = new Map<string, ChainLink | undefined>();
+export class TrustedClientCas {
+  readonly #links = new Map<string, ChainCertificate | undefined>();
 
   /** Parses the CA certificates in `pem`, and reuses those that `before` has already parsed. */
-  constructor(pem = "", before?: Authorities) {
+  constructor(pem = "", before?: TrustedClientCas) {
     for (const block of certificateBlocks(pem)) {
-      this.#links.set(block, (before && before.#links.get(block)) ?? chainLinkOf(block));
+      this.#links.set(block, (before && before.#links.get(block)) ?? parseChainCertificate(block));
     }
   }
 
@@ -39,17 +39,20 @@ export class Authorities {
    * Finds a chain from the client's certificate `own`, through the intermediates in `others`, to
    * one of these authorities. Returns null if there is none.
    */
-  async verify(own: ChainLink, others: readonly ChainLink[]): Promise<VerifiedChain | null> {
+  async verify(
+    own: ChainCertificate,
+    others: readonly ChainCertificate[],
+  ): Promise<VerifiedChain | null> {
     for (const [authority, link] of this.#links) {
       if (link?.fingerprint === own.fingerprint) return { authority, isComplete: true };
     }
     if (own.isAuthority || !isUsable(own)) return null;
     const intermediates = others.filter((one) => one.isAuthority && isUsable(one));
     let checksLeft = limits.clientChainSignaturesMax;
-    const signs = (issuer: ChainLink, signed: ChainLink) =>
+    const signs = (issuer: ChainCertificate, signed: ChainCertificate) =>
       issuer.subject === signed.issuer && checksLeft-- > 0 ? signed.isSignedBy(issuer) : false;
-    const extend = async (path: readonly ChainLink[]): Promise<VerifiedChain | null> => {
-      const last = path.at(-1) as ChainLink;
+    const extend = async (path: readonly ChainCertificate[]): Promise<VerifiedChain | null> => {
+      const last = path.at(-1) as ChainCertificate;
       for (const [authority, link] of this.#links) {
         const signed = link !== undefined && await signs(link, last);
         if (signed !== false) return { authority, isComplete: isChecked(signed, link) };
@@ -67,11 +70,11 @@ export class Authorities {
   }
 }
 
-function isUsable({ notBefore, notAfter, isForClients }: ChainLink): boolean {
+function isUsable({ notBefore, notAfter, isForClients }: ChainCertificate): boolean {
   const now = new Date();
   return isForClients && notBefore <= now && now <= notAfter;
 }
 
-function isChecked(signed: boolean | "unknown", issuer: ChainLink | undefined): boolean {
+function isChecked(signed: boolean | "unknown", issuer: ChainCertificate | undefined): boolean {
   return signed === true && issuer?.constrainsNames === false;
 }

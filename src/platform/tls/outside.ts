@@ -6,7 +6,7 @@ import { certificatesIn, certificatesOnly } from "./tls_credentials.ts";
 
 type WebFetch = (url: string, init: RequestInit) => Promise<Response>;
 
-export type StoreAccess = {
+export type S3FetchAndEnvironment = {
   /** `fetch` with the public certificate authorities, which Keva otherwise does not trust. */
   readonly web: WebFetch;
   /** Returns a `fetch` that trusts only these authorities (PEM), or why they are invalid. */
@@ -15,7 +15,7 @@ export type StoreAccess = {
   readonly home: string | undefined;
 };
 
-export function storeAccess(): StoreAccess {
+export function s3FetchAndEnvironment(): S3FetchAndEnvironment {
   const env = Deno.env.toObject();
   const variables = cleanVariables(Object.fromEntries(
     Object.entries(env).filter(([name]) => name.startsWith("AWS_")),

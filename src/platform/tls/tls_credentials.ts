@@ -6,8 +6,8 @@
 
 import { createPrivateKey, X509Certificate } from "node:crypto";
 import {
+  type CertificateExpiry,
   err,
-  type Expiry,
   ok,
   parsePem,
   type PemBlock,
@@ -27,7 +27,10 @@ const PASSPHRASE = "the private key is protected by a passphrase, which a server
   '"openssl pkey -in OLD -out NEW" removes it';
 
 /** Validates a certificate with its private key. Returns the expiry, or why they are unusable. */
-export function checkPair(certificate: string, privateKey: string): Result<Expiry, string> {
+export function checkCertificateAndKey(
+  certificate: string,
+  privateKey: string,
+): Result<CertificateExpiry, string> {
   const chain = certificatesIn(certificate);
   const keys = parsePem(privateKey);
   if (!keys.ok) return keys;

@@ -7,10 +7,10 @@ import {
   NetworkError,
   ok,
   type Result,
-  type TlsTrust,
+  type TlsClientSettings,
 } from "../../base/mod.ts";
 import { withTimeout } from "../calls.ts";
-import { mapErrors, TcpConnection } from "../net/network.ts";
+import { TcpConnection, withNetworkErrors } from "../net/network.ts";
 import { type DenoTlsOptions, denoTlsOptions } from "./tls_fetch.ts";
 
 const TLS_FAILURES: readonly (readonly [RegExp, string])[] = [
@@ -24,11 +24,13 @@ const TLS_FAILURES: readonly (readonly [RegExp, string])[] = [
 
 /** Returns a function that dials with TLS, or which certificate or key is invalid. */
 export function tlsDialer(
-  trust: TlsTrust & { readonly authorities: string },
+  trust: TlsClientSettings & { readonly authorities: string },
 ): Result<Network["dial"], string> {
   const tls = denoTlsOptions(trust);
   if (!tls.ok) return tls;
-  return ok((address, timeoutMs) => mapErrors(address, () => dial(address, timeoutMs, tls.value)));
+  return ok((address, timeoutMs) =>
+    withNetworkErrors(address, () => dial(address, timeoutMs, tls.value))
+  );
 }
 
 /** Connects. The TLS handshake happens in the first read or write, outside of `timeoutMs`. */

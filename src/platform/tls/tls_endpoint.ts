@@ -27,11 +27,16 @@ import {
   type SecureListenOptions,
   utf8,
 } from "../../base/mod.ts";
-import { dialEach } from "../net/addresses.ts";
-import { certificateOf, certifiesKey, importSigningKey, throwawaySigner } from "./certificate.ts";
+import { dialFirstReachableAddress } from "../net/addresses.ts";
+import {
+  certifiesKey,
+  createNodeKeyCertificate,
+  importSigningKey,
+  throwawaySigner,
+} from "./certificate.ts";
 import { ed25519, signWith, verifyWith } from "../ed25519.ts";
 import { UnfinishedHandshakes } from "./unfinished_handshakes.ts";
-import { dialTcp, mapErrors, setNoDelay, TcpConnection } from "../net/network.ts";
+import { dialTcp, setNoDelay, TcpConnection, withNetworkErrors } from "../net/network.ts";
 import { SocketConnection } from "../net/socket_connection.ts";
 import { peerCertificateOf, probeTls } from "../workarounds/start_tls.ts";
 import { listenTls, type TlsContext, type TlsServer } from "./tls_server.ts";
@@ -43,7 +48,7 @@ const SIGNATURE_BYTES = 64;
 const PURPOSE = utf8("keva: proof of the node that dials, version 1\n");
 
 /** The message that the dialing node signs. */
-export function proofMessage(
+export function handshakeMessageToSign(
   nonce: Uint8Array,
   listening: PublicKeyBytes,
   dialing: PublicKeyBytes,
@@ -92,8 +97,12 @@ export class TlsEndpoint implements SecureEndpoint {
   }
 
   async dial(address: Address, timeoutMs: number, key: PublicKeyBytes): Promise<Connection> {
-    const anchor = await certificateOf(key, await this.#anchorSigner);
-    return await dialEach(address, timeoutMs, (one, ms) => this.#dialOne(one, ms, { key, anchor }));
+    const anchor = await createNodeKeyCertificate(key, await this.#anchorSigner);
+    return await dialFirstReachableAddress(
+      address,
+      timeoutMs,
+      (one, ms) => this.#dialOne(one, ms, { key, anchor }),
+    );
   }
 
   #dialOne(
@@ -101,7 +110,7 @@ export class TlsEndpoint implements SecureEndpoint {
     timeoutMs: number,
     { key, anchor }: { readonly key: PublicKeyBytes; readonly anchor: string },
   ): Promise<Connection> {
-    return mapErrors(address, async () => {
+    return withNetworkErrors(address, async () => {
       const where = hostAndPort(address.host, address.port);
       if (this.#stalled.has(where)) await probeTls(address, timeoutMs);
       this.#stalled.delete(where);
@@ -121,7 +130,7 @@ export class TlsEndpoint implements SecureEndpoint {
         if (!certifiesKey(peerCertificateOf(tls), key)) throw new Deno.errors.InvalidData();
         const nonce = await readExactly(connection, NONCE_BYTES);
         const { privateKeyPem, key: own } = this.#own;
-        const message = proofMessage(nonce, key, own);
+        const message = handshakeMessageToSign(nonce, key, own);
         await connection.write(concat([own, signWith(privateKeyPem, message)]));
       });
       return connection;
@@ -142,7 +151,9 @@ type OwnKey = {
 
 function ownKeyOf(privateKeyPem: string): OwnKey {
   const key = ed25519.publicKey(privateKeyPem);
-  const certificatePem = importSigningKey(privateKeyPem).then((one) => certificateOf(key, one));
+  const certificatePem = importSigningKey(privateKeyPem).then((one) =>
+    createNodeKeyCertificate(key, one)
+  );
   return { privateKeyPem, key, certificatePem };
 }
 
@@ -192,7 +203,7 @@ class KeyVerifier {
     const [key, signature] = [proof.slice(0, KEY_BYTES), proof.subarray(KEY_BYTES)];
     if (!this.trusted.some((one) => bytesEqual(one, key))) return null;
     const isMeant = (own: PublicKeyBytes) =>
-      verifyWith(key, proofMessage(nonce, own, key), signature);
+      verifyWith(key, handshakeMessageToSign(nonce, own, key), signature);
     return this.#own.some(isMeant) ? key : null;
   }
 }

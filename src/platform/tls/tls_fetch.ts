@@ -1,10 +1,10 @@
 /** `fetch` with TLS, for given authorities and with an optional client certificate. */
 
-import { err, ok, type Result, type TlsTrust } from "../../base/mod.ts";
+import { err, ok, type Result, type TlsClientSettings } from "../../base/mod.ts";
 import {
   certificatesOnly,
   checkAuthorities,
-  checkPair,
+  checkCertificateAndKey,
   privateKeyOnly,
 } from "./tls_credentials.ts";
 
@@ -16,17 +16,19 @@ export type DenoTlsOptions = {
 };
 
 /** Returns a `fetch` with these TLS settings, or which certificate or key is invalid. */
-export function tlsFetch(trust: TlsTrust): Result<typeof fetch, string> {
+export function tlsFetch(trust: TlsClientSettings): Result<typeof fetch, string> {
   const tls = denoTlsOptions(trust);
   if (!tls.ok) return tls;
   const client = Deno.createHttpClient(tls.value);
   return ok((input, init) => fetch(input, { ...init, client }));
 }
 
-export function denoTlsOptions({ authorities, own }: TlsTrust): Result<DenoTlsOptions, string> {
+export function denoTlsOptions(
+  { authorities, own }: TlsClientSettings,
+): Result<DenoTlsOptions, string> {
   const fault = authorities === undefined ? null : checkAuthorities(authorities);
   if (fault !== null) return err(`the authority: ${fault}`);
-  const pair = own && checkPair(own.certificate, own.privateKey);
+  const pair = own && checkCertificateAndKey(own.certificate, own.privateKey);
   if (pair?.ok === false) return err(`the certificate of this client: ${pair.error}`);
   return ok({
     caCerts: authorities === undefined ? [] : [certificatesOnly(authorities)],

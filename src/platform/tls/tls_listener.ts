@@ -13,8 +13,8 @@ import {
   type TlsListener,
   type TlsListenOptions,
 } from "../../base/mod.ts";
-import { type ChainLink, chainLinkOf } from "./certificate.ts";
-import { Authorities, type VerifiedChain } from "./client_chain.ts";
+import { type ChainCertificate, parseChainCertificate } from "./certificate.ts";
+import { TrustedClientCas, type VerifiedChain } from "./client_chain.ts";
 import { UnfinishedHandshakes } from "./unfinished_handshakes.ts";
 import { SocketConnection } from "../net/socket_connection.ts";
 import { certificatesOnly, privateKeyOnly } from "./tls_credentials.ts";
@@ -50,7 +50,7 @@ export async function listenForClients(
       if (isAsked && clientsCertified) return refuse(UNTRUSTED);
       return admit(new SocketConnection(socket, remote));
     }
-    const own = socket.authorized ? chainLinkOf(shown) : undefined;
+    const own = socket.authorized ? parseChainCertificate(shown) : undefined;
     if (own === undefined) return refuse(UNTRUSTED);
     const isListed = trust.fingerprints.has(own.fingerprint);
     const connection = new SocketConnection(socket, remote, {
@@ -58,7 +58,11 @@ export async function listenForClients(
       fingerprint: isListed ? own.fingerprint : undefined,
     });
     const isResumed = socket.isSessionReused();
-    const verified = await verify(trust, own, others.flatMap((one) => chainLinkOf(one) ?? []));
+    const verified = await verify(
+      trust,
+      own,
+      others.flatMap((one) => parseChainCertificate(one) ?? []),
+    );
     if (verified === null || !isFullyChecked(own, verified, isResumed)) return refuse(UNTRUSTED);
     // `trust` may have been replaced during the `await`, so the chain is checked against it.
     if (!isTrusted(trust, connection, verified)) return refuse(UNLISTED);
@@ -96,24 +100,24 @@ export async function listenForClients(
 
 /** The CAs for clients: the cluster's own (`issued`), limited to `fingerprints`, and others. */
 type Trust = {
-  readonly issued: Authorities;
+  readonly issued: TrustedClientCas;
   readonly fingerprints: ReadonlySet<string>;
-  readonly others: Authorities;
+  readonly others: TrustedClientCas;
 };
 
 function trustOf({ issued, clientAuthorities }: TlsCredentials, before?: Trust): Trust {
   return {
-    issued: new Authorities(issued?.authorities, before?.issued),
+    issued: new TrustedClientCas(issued?.authorities, before?.issued),
     fingerprints: new Set(issued?.fingerprints),
-    others: new Authorities(clientAuthorities, before?.others),
+    others: new TrustedClientCas(clientAuthorities, before?.others),
   };
 }
 
 /** Verifies a client's chain. The cluster's own CAs come first, so that their revocations apply. */
 async function verify(
   { issued, others }: Trust,
-  own: ChainLink,
-  intermediates: readonly ChainLink[],
+  own: ChainCertificate,
+  intermediates: readonly ChainCertificate[],
 ): Promise<VerifiedChain | null> {
   return await issued.verify(own, intermediates) ?? await others.verify(own, intermediates);
 }
@@ -135,7 +139,11 @@ const passed = new Set<string>();
  * Whether the whole chain was verified, by us or by Deno. Deno checks nothing when a session is
  * resumed, so its verdict from the full handshake is remembered.
  */
-function isFullyChecked(own: ChainLink, verified: VerifiedChain, isResumed: boolean): boolean {
+function isFullyChecked(
+  own: ChainCertificate,
+  verified: VerifiedChain,
+  isResumed: boolean,
+): boolean {
   if (verified.isComplete) return true;
   const chain = own.fingerprint + verified.authority;
   if (!passed.delete(chain) && isResumed) return false;
@@ -165,6 +173,6 @@ function certificatesOf(socket: TLSSocket): Uint8Array[] {
 }
 
 /** The certificate's common name, or an empty string unless it has exactly one. */
-function nameIn({ commonNames: [name, ...others] }: ChainLink): string {
+function nameIn({ commonNames: [name, ...others] }: ChainCertificate): string {
   return name === undefined || others.length > 0 ? "" : name;
 }

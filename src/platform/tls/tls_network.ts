@@ -5,13 +5,13 @@
  */
 
 import { err, type SecureNetwork, type TlsNetwork } from "../../base/mod.ts";
-import { checkAuthorities, checkPair } from "./tls_credentials.ts";
+import { checkAuthorities, checkCertificateAndKey } from "./tls_credentials.ts";
 
 export const tlsNetwork: TlsNetwork = {
   check: ({ certificate, privateKey, clientAuthorities }) => {
     const fault = clientAuthorities === undefined ? null : checkAuthorities(clientAuthorities);
     return fault === null
-      ? checkPair(certificate, privateKey)
+      ? checkCertificateAndKey(certificate, privateKey)
       : err(`the authority of clients: ${fault}`);
   },
   checkAuthorities,

@@ -8,9 +8,9 @@ import type { TlsOptions, TLSSocket } from "node:tls";
 import type { Address } from "../../base/mod.ts";
 import type { UnfinishedHandshakes } from "./unfinished_handshakes.ts";
 import { isBrowserHello, peekAtHello } from "./client_hello.ts";
-import { socketClosed } from "../workarounds/memory.ts";
+import { countClosedSocketForGc } from "../workarounds/memory.ts";
 import { listenOn } from "../net/network.ts";
-import { guardSocket, remoteOf } from "../workarounds/sockets.ts";
+import { makeSocketSafeToDestroy, remoteOf } from "../workarounds/sockets.ts";
 
 export type TlsContext = {
   readonly cert: string;
@@ -51,7 +51,7 @@ export async function listenTls(
   const [net, tls] = [await import("node:net"), await import("node:tls")];
   const serverWith = (more: TlsOptions) =>
     tls.createServer({ ...context, ...settings, ...more, ...VERSION, ...NO_TIMER }, (socket) => {
-      guardSocket(socket);
+      makeSocketSafeToDestroy(socket);
       encrypted(socket, remoteOf(socket));
     }).on("tlsClientError", () => {}); // the "close" event follows
   const usual = serverWith({});
@@ -60,9 +60,9 @@ export async function listenTls(
     // After a peek at the ClientHello, closing waits a turn. Otherwise Deno may close the socket of
     // a failed handshake before it has sent the alert that tells the client why.
     let hasPeeked = false;
-    guardSocket(socket, () => hasPeeked);
+    makeSocketSafeToDestroy(socket, () => hasPeeked);
     // Closed sockets trigger garbage collection. Counting here includes failed handshakes.
-    socket.on("close", () => socketClosed("tls"));
+    socket.on("close", () => countClosedSocketForGc("tls"));
     if (!handshakes.add(socket)) return;
     if (forBrowsers === undefined) return void usual.emit("connection", socket);
     peekAtHello(socket, (hello) => {

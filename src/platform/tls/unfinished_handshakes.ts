@@ -4,10 +4,10 @@
  */
 
 import type { Socket } from "node:net";
-import { type Address, AddressLimit, type AddressLimitOptions } from "../../base/mod.ts";
+import { type Address, ConnectionLimiter, type ConnectionLimiterOptions } from "../../base/mod.ts";
 import { remoteOf, underlyingTcpSocket } from "../workarounds/sockets.ts";
 
-export type UnfinishedHandshakesOptions = AddressLimitOptions & {
+export type UnfinishedHandshakesOptions = ConnectionLimiterOptions & {
   readonly timeoutMs: number;
   /** The reason given to `refused` for a connection that does not finish in time. */
   readonly unproven: string;
@@ -23,11 +23,11 @@ export class UnfinishedHandshakes {
   readonly #options: UnfinishedHandshakesOptions;
   /** Keyed by TCP socket, because several connections can have the same remote address. */
   readonly #handshakes = new Map<Socket, Handshake>();
-  readonly #limit: AddressLimit;
+  readonly #limit: ConnectionLimiter;
 
   constructor(options: UnfinishedHandshakesOptions) {
     this.#options = options;
-    this.#limit = new AddressLimit(options);
+    this.#limit = new ConnectionLimiter(options);
   }
 
   /** Adds a connection. If there are too many, closes it and returns false. */

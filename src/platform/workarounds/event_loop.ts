@@ -42,7 +42,7 @@ let openConnections = 0;
 let deferred: (() => void)[] = [];
 
 /** Counts an open connection. Returns the function to call when it closes. */
-export function connectionOpened(): () => void {
+export function countOpenConnection(): () => void {
   openConnections++;
   return () => openConnections--;
 }
@@ -52,7 +52,7 @@ export function connectionOpened(): () => void {
  * sends its next request before Deno reads from it again, and so is served again and again while
  * others starve. With the delay, Deno finds that connection empty and polls all sockets.
  */
-export function writeFairly(write: () => void): void {
+export function deferWriteIfManyConnections(write: () => void): void {
   if (openConnections < MANY_CONNECTIONS) return write();
   deferred.push(write);
   // Two `setImmediate`s are needed, because the first still runs in the current turn.

@@ -19,11 +19,11 @@ let closedShare = 0;
  * Counts a closed socket, and starts a full garbage collection after many. Only that frees a
  * socket's native memory, which V8 does not see, so it would let 100 MB pile up.
  */
-export function socketClosed(kind: keyof typeof SOCKETS_MAX): void {
+export function countClosedSocketForGc(kind: keyof typeof SOCKETS_MAX): void {
   closedShare += 1 / SOCKETS_MAX[kind];
   if (closedShare < 1) return;
   closedShare = 0;
-  beginCollection();
+  triggerGarbageCollection();
 }
 
 /**
@@ -31,7 +31,7 @@ export function socketClosed(kind: keyof typeof SOCKETS_MAX): void {
  * (https://github.com/denoland/deno/pull/32617), so this starts a worker that does nothing.
  */
 export function returnMemory(process: Pick<Process, "spareFiles">): void {
-  beginCollection();
+  triggerGarbageCollection();
   if (Deno.build.os !== "linux") return;
   Deno.unrefTimer(setTimeout(() => {
     // The runtime ends the whole process if it cannot open the files of a worker.
@@ -45,7 +45,7 @@ export function returnMemory(process: Pick<Process, "spareFiles">): void {
  * Allocates so much that V8 begins a full collection. The system never provides this memory,
  * because nothing is written to it.
  */
-export function beginCollection(): void {
+export function triggerGarbageCollection(): void {
   const { rss, heapUsed } = Deno.memoryUsage();
   const bytes = ENOUGH.bytes + Math.ceil(ENOUGH.residentShare * rss) + ENOUGH.heaps * heapUsed;
   try {

@@ -1,7 +1,7 @@
 /**
  * Accepts, closes and pauses sockets of `node:net` and `node:tls` safely. Every accepted socket is
- * given to {@link guardSocket}. After that, anybody may destroy it, or the TLS socket on it, at any
- * time.
+ * given to {@link makeSocketSafeToDestroy}. After that, anybody may destroy it, or the TLS socket
+ * on it, at any time.
  *
  * Invariant: a TLS socket is destroyed before its TCP socket. A TLS socket notices only a turn
  * later that its TCP socket is gone, and a write to it in that time makes the runtime panic.
@@ -41,7 +41,7 @@ export function keepAccepting(server: Server): () => void {
 }
 
 /** Makes `socket` safe to destroy at any time. If `waits()` is true, destroying waits a turn. */
-export function guardSocket(socket: Socket, waits?: () => boolean): void {
+export function makeSocketSafeToDestroy(socket: Socket, waits?: () => boolean): void {
   const { destroy } = socket;
   const destroyNow: Socket["destroy"] = (error) => {
     socket.emit(DESTROYING);

@@ -2,7 +2,7 @@
 
 import { type Address, NetworkError } from "../../base/mod.ts";
 import { withTimeout } from "../calls.ts";
-import { guardSocket } from "./sockets.ts";
+import { makeSocketSafeToDestroy } from "./sockets.ts";
 
 /**
  * Rejects unless a handshake is finished in time. The runtime cannot close a connection of
@@ -13,7 +13,7 @@ import { guardSocket } from "./sockets.ts";
 export async function probeTls({ host, port }: Address, timeoutMs: number): Promise<void> {
   const { connect } = await import("node:tls");
   const socket = connect({ host, port, rejectUnauthorized: false });
-  guardSocket(socket);
+  makeSocketSafeToDestroy(socket);
   // Only a timeout rejects. Other failures are left for the real connection to report.
   const ended = new Promise((resolve) => socket.on("secureConnect", resolve).on("close", resolve));
   await withTimeout(ended, timeoutMs, `no answer within ${timeoutMs} ms`).finally(() =>

@@ -1,7 +1,7 @@
 /** Operations on a node and its cluster: status, metrics, backup, upgrade, drain and keys. */
 
 import { err, ok, printableText, type Result } from "../../base/mod.ts";
-import { TIME_LEVEL } from "../../kv/mod.ts";
+import { TIME_CORRECTION_FORMAT_LEVEL } from "../../kv/mod.ts";
 import type { Backup, ClusterStatus, NodeMetrics, Replica } from "../../node/mod.ts";
 import type {
   ClusterView,
@@ -11,13 +11,18 @@ import type {
   NodeStatus,
 } from "../../wire/mod.ts";
 import type { Caller } from "../access.ts";
-import { type AdminAction, type AdminOptions, type AdminParts, OUTDATED } from "../admin_gate.ts";
+import {
+  type AdminAction,
+  type AdminDependencies,
+  type AdminOptions,
+  OUTDATED_REQUEST_ERROR,
+} from "../admin_gate.ts";
 import { type Answer, readFailure, refusal, type ServiceError, writeFailure } from "../errors.ts";
 import type { KeyRing } from "./key_ring.ts";
 import { linearize } from "../linearize.ts";
 import { revisionOfOutcome, waitUntilApplied } from "../record_change.ts";
 
-export type AdministrationOptions = AdminParts & {
+export type AdministrationOptions = AdminDependencies & {
   /** The keys of the nodes. It is absent if nodes do not authenticate each other. */
   readonly keyRing?: KeyRing | undefined;
   readonly clusterView: () => Promise<ClusterView>;
@@ -80,7 +85,7 @@ export class Administration {
       }
       const raised = revisionOfOutcome(await replica.raiseLevel(level, deadlineAt));
       // OUTDATED means that another request has raised the format level meanwhile.
-      if (!raised.ok && raised.error !== OUTDATED) return raised;
+      if (!raised.ok && raised.error !== OUTDATED_REQUEST_ERROR) return raised;
       const revision = raised.ok ? raised.value : replica.state.applied;
       const { pending } = await waitUntilApplied(this.#options, revision);
       return ok({ level, pending });
@@ -92,7 +97,7 @@ export class Administration {
     const { replica, gate, access, commands, deadline } = this.#options;
     return gate.run(caller, { action: "clock sync" }, async () => {
       const deadlineAt = deadline();
-      const refused = await commands.checkLevel(TIME_LEVEL, deadlineAt) ??
+      const refused = await commands.checkLevel(TIME_CORRECTION_FORMAT_LEVEL, deadlineAt) ??
         access.check(caller, "admin");
       if (refused !== null) return err(refused);
       const corrected = await replica.correctTime(deadlineAt);
@@ -167,7 +172,7 @@ function names(members: readonly (readonly [id: string, level: number | null])[]
 }
 
 /** Returns a function that asks all members for their status. Concurrent calls share one answer. */
-export function sharedClusterView(replica: Replica): () => Promise<ClusterView> {
+export function coalescedClusterViewFetcher(replica: Replica): () => Promise<ClusterView> {
   let running: Promise<ClusterView> | null = null;
   return () => running ??= replica.clusterStatus().then(withLag).finally(() => running = null);
 }

@@ -24,19 +24,19 @@ import { refusal, type ServiceError } from "../errors.ts";
 export type NodeKey = { readonly node: string; readonly key: PublicKey };
 
 /** Reads all authorised keys. */
-export type KeySource = () => Result<readonly NodeKey[], string>;
+export type AuthorisedKeysLoader = () => Result<readonly NodeKey[], string>;
 
-export type OwnKey = { readonly privateKeyPem: string; readonly own: PublicKey };
+export type LocalNodeKeyPair = { readonly privateKeyPem: string; readonly own: PublicKey };
 
 /** This node's own key, with functions that read it and the authorised keys again. */
-export type NodeKeys = OwnKey & {
-  readonly ownSource: () => Result<OwnKey, string>;
-  readonly source: KeySource;
+export type ReloadableNodeKeys = LocalNodeKeyPair & {
+  readonly ownSource: () => Result<LocalNodeKeyPair, string>;
+  readonly source: AuthorisedKeysLoader;
   /** Reads the key files into memory before a reload, so that the reload does not block on disk. */
   readonly refresh?: RefreshFiles;
 };
 
-export type KeyRingOptions = Omit<NodeKeys, "privateKeyPem"> & {
+export type KeyRingOptions = Omit<ReloadableNodeKeys, "privateKeyPem"> & {
   /** Whether the member registry has this node's key before it joins, so no file need list it. */
   readonly isKeyInRegistry?: boolean;
   readonly endpoint: Pick<SecureEndpoint, "use">;
@@ -96,7 +96,7 @@ export class KeyRing {
     return err(refusal("keysInvalid", `${reason}.`));
   }
 
-  #changeOwn(read: Result<OwnKey, string>): Result<void, ServiceError> {
+  #changeOwn(read: Result<LocalNodeKeyPair, string>): Result<void, ServiceError> {
     if (!read.ok) return this.#reloadFailed(read.error);
     const { own } = read.value;
     if (bytesEqual(own.bytes, this.#own.bytes)) return ok();
@@ -117,7 +117,7 @@ export class KeyRing {
   /**
    * Switches to a new key of this node. The old one stays valid while it is listed as authorised.
    */
-  async #change({ privateKeyPem, own }: OwnKey): Promise<void> {
+  async #change({ privateKeyPem, own }: LocalNodeKeyPair): Promise<void> {
     const { replica, endpoint, log } = this.#options;
     this.#own = own;
     await replica.announceKey(own.bytes);

@@ -12,7 +12,7 @@ import {
   servesClients,
 } from "../../base/mod.ts";
 import { memberEvents } from "../../members/mod.ts";
-import type { MemberAnswer, MemberChangeOptions, NewInvitation } from "../../node/mod.ts";
+import type { MemberChangeOptions, MemberOperationResult, NewInvitation } from "../../node/mod.ts";
 import type {
   ClusterView,
   EndpointList,
@@ -22,11 +22,13 @@ import type {
   Removal,
 } from "../../wire/mod.ts";
 import type { Caller } from "../access.ts";
-import type { AdminAction, AdminOptions, AdminParts } from "../admin_gate.ts";
-import { authorOf } from "../auth/authors.ts";
+import type { AdminAction, AdminDependencies, AdminOptions } from "../admin_gate.ts";
+import { findInviterCredential } from "../auth/authors.ts";
 import { type Answer, readFailure, refusal, type ServiceError, writeFailure } from "../errors.ts";
 
-type MemberServiceOptions = AdminParts & { readonly clusterView: () => Promise<ClusterView> };
+type MemberServiceOptions = AdminDependencies & {
+  readonly clusterView: () => Promise<ClusterView>;
+};
 
 type MemberRequest = AdminOptions & { readonly name: string };
 
@@ -187,7 +189,7 @@ export class MemberService {
   async #changeMember<T>(
     caller: Caller,
     request: MemberRequest & { readonly action: string },
-    run: (options: MemberChangeOptions) => MemberAnswer<T>,
+    run: (options: MemberChangeOptions) => MemberOperationResult<T>,
   ): Answer<T> {
     if (!isNodeName(request.name)) return INVALID_NAME;
     return await this.#change(caller, { ...request, subject: request.name }, run);
@@ -196,10 +198,10 @@ export class MemberService {
   #change<T>(
     caller: Caller,
     request: AdminAction & AdminOptions,
-    run: (options: MemberChangeOptions) => MemberAnswer<T>,
+    run: (options: MemberChangeOptions) => MemberOperationResult<T>,
   ): Answer<T> {
     return this.#options.gate.change(caller, request, async (context) => {
-      const author = authorOf(this.#options.replica, caller);
+      const author = findInviterCredential(this.#options.replica, caller);
       if (!author.ok) return author;
       const answer = await run({ ...context, author: author.value?.name ?? null });
       return answer.ok ? answer : err(writeFailure(answer.error));

@@ -18,17 +18,17 @@ import {
   utf8,
 } from "../../base/mod.ts";
 import type { Replica } from "../../node/mod.ts";
-import { callerName } from "../../access/mod.ts";
+import { callerNameFromCommonName } from "../../access/mod.ts";
 import { type Caller, type Credentials, nobody, OPERATOR_ROLE } from "../access.ts";
 import { readFailure, refusal, type ServiceError } from "../errors.ts";
 import {
-  anyTokenId,
-  isTokenText,
   newTokenText,
+  parseOrDeriveTokenId,
   saltedHash,
   tokenIdOf,
   TOKENS,
   type TokenVerifier,
+  verifyTokenText,
 } from "./token_text.ts";
 
 export type AuthenticationOptions = {
@@ -106,7 +106,7 @@ export class Authentication {
     const known = cache.get(fingerprint ?? commonName);
     if (known !== undefined) return known;
     if (commonName === "") return err(noName("its subject needs exactly one common name"));
-    const name = callerName(commonName);
+    const name = callerNameFromCommonName(commonName);
     if (!name.ok) return err(noName(`its common name is refused, because ${name.error}`));
     const bytes = utf8(name.value);
     // A name too long to store with an idempotency key is replaced there by its hash. The leading
@@ -130,8 +130,8 @@ export class Authentication {
     if (known !== undefined) return known;
     const text = SCHEME.exec(authorization)?.[1];
     if (text === undefined) return err(NO_TOKEN);
-    const holder = this.#holders.get(anyTokenId(text, this.#options.hash));
-    if (holder === undefined || !isTokenText(text, holder.check, this.#options.hash)) {
+    const holder = this.#holders.get(parseOrDeriveTokenId(text, this.#options.hash));
+    if (holder === undefined || !verifyTokenText(text, holder.check, this.#options.hash)) {
       const { outage, reachesLeader } = this.#options.replica;
       if (outage?.code === "joining") return err(readFailure(outage));
       if (tokenIdOf(text) === null) return err(NO_TOKEN);

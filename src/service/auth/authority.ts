@@ -4,7 +4,7 @@
  * Invariant: its private key is in no answer and in no log line.
  */
 
-import { callerName } from "../../access/mod.ts";
+import { callerNameFromCommonName } from "../../access/mod.ts";
 import {
   assert,
   err,
@@ -16,7 +16,12 @@ import {
   parsePem,
   type Result,
 } from "../../base/mod.ts";
-import { ACTIONS_LEVEL, type Revision, type Stored, type Write } from "../../kv/mod.ts";
+import {
+  ETCD_API_FORMAT_LEVEL,
+  type Revision,
+  type WithRevision,
+  type Write,
+} from "../../kv/mod.ts";
 import type { Replica } from "../../node/mod.ts";
 import type {
   AuthorityIds,
@@ -30,9 +35,9 @@ import type {
 import type { Caller } from "../access.ts";
 import {
   type AdminChangeContext,
+  type AdminDependencies,
   type AdminOptions,
-  type AdminParts,
-  OUTDATED,
+  OUTDATED_REQUEST_ERROR,
 } from "../admin_gate.ts";
 import {
   AUTHORITY,
@@ -49,23 +54,23 @@ import { linearize } from "../linearize.ts";
 import { updateRecords, waitUntilApplied } from "../record_change.ts";
 
 /** The TLS state of a node that uses the cluster's certificate authority (`tls.authority`). */
-export interface AuthorityInUse {
+export interface NodeTlsAuthorityState {
   /** The authorities that clients should trust, as PEM. Null until the node has its certificate. */
   readonly certificates: string | null;
   /** Whether clients can verify the node. */
   readonly isReady: boolean;
 }
 
-export type AuthorityParts = SigningPorts & {
+export type AuthorityDependencies = SigningPorts & {
   readonly hash: Hash;
   readonly log: Log;
   /** Absent if this node does not use the authority, although the cluster may have one. */
-  readonly inUse?: AuthorityInUse | undefined;
+  readonly inUse?: NodeTlsAuthorityState | undefined;
 };
 
-export type AuthorityServiceOptions = AdminParts & {
+export type AuthorityServiceOptions = AdminDependencies & {
   /** The signer and other parts needed to change the authority. Without them, it is read-only. */
-  readonly authority?: AuthorityParts | undefined;
+  readonly authority?: AuthorityDependencies | undefined;
 };
 
 export type IssueRequest = {
@@ -76,7 +81,10 @@ export type IssueRequest = {
 };
 
 /** The context of a change: the present authority, and the name of the caller. */
-type Change = AdminChangeContext & { readonly authority: Stored<Authority>; readonly by: string };
+type Change = AdminChangeContext & {
+  readonly authority: WithRevision<Authority>;
+  readonly by: string;
+};
 
 /** The maximum length of a common name in X.509. */
 const NAME_LENGTH_MAX = 64;
@@ -93,13 +101,13 @@ export async function createAuthority(
   const failed = await linearize(replica, deadlineAt);
   if (failed !== null) return err(failed);
   if (storedAuthority(replica) !== undefined) return ok();
-  if (replica.state.level < ACTIONS_LEVEL) {
+  if (replica.state.level < ETCD_API_FORMAT_LEVEL) {
     return err(refusal("upgradeIncomplete", "Older versions cannot store an authority."));
   }
   const authority = await newAuthority(parts);
   const command = { checks: [AUTHORITY.isAt(0)], mutations: [AUTHORITY.set(authority)] };
   const created = await updateRecords(replica, command, deadlineAt);
-  if (!created.ok) return created.error === OUTDATED ? ok() : created;
+  if (!created.ok) return created.error === OUTDATED_REQUEST_ERROR ? ok() : created;
   log.info("authority created", { authority: authority.id });
   return ok();
 }
@@ -182,7 +190,7 @@ export class AuthorityService {
       const { authority: present, asOf, by } = change;
       if (present.former !== undefined) return ok(await this.#rotation(present));
       // A delayed copy of an earlier request must not begin a second rotation.
-      if (present.revision > asOf) return err(OUTDATED);
+      if (present.revision > asOf) return err(OUTDATED_REQUEST_ERROR);
       const next = await newAuthority(this.#parts, present);
       const changed = await this.#write([AUTHORITY.set(next)], change);
       if (!changed.ok) return changed;
@@ -218,7 +226,7 @@ export class AuthorityService {
     });
   }
 
-  async #issue(request: IssueRequest, change: Change): Answer<Stored<ClientCertificate>> {
+  async #issue(request: IssueRequest, change: Change): Answer<WithRevision<ClientCertificate>> {
     const { replica } = this.#options;
     const { name, publicKey } = request;
     const invalid = (why: string) => err(refusal("certificateInvalid", `It is refused: ${why}.`));
@@ -231,7 +239,7 @@ export class AuthorityService {
     );
     if (earlier !== undefined) return ok(earlier);
     // A delayed request must not reissue a certificate that was revoked after it was sent.
-    if (replica.state.recordDeletedAt > change.asOf) return err(OUTDATED);
+    if (replica.state.recordDeletedAt > change.asOf) return err(OUTDATED_REQUEST_ERROR);
     const isFull = all.length >= limits.clientCertificatesMax;
     const expired = isFull ? all.filter((one) => this.#hasExpired(one)) : [];
     if (isFull && expired.length === 0) {
@@ -262,7 +270,10 @@ export class AuthorityService {
   }
 
   /** Builds the answer about a rotation. `revoked` is absent if the request has changed nothing. */
-  async #rotation(authority: Stored<Authority>, revoked?: CertificateView[]): Promise<Rotation> {
+  async #rotation(
+    authority: WithRevision<Authority>,
+    revoked?: CertificateView[],
+  ): Promise<Rotation> {
     return {
       ...idsOf(authority),
       certificates: trustedCertificates(authority),
@@ -290,7 +301,7 @@ export class AuthorityService {
     return updateRecords(this.#options.replica, command, deadlineAt);
   }
 
-  #stored(): Result<Stored<Authority>, ServiceError> {
+  #stored(): Result<WithRevision<Authority>, ServiceError> {
     const { replica, authority } = this.#options;
     const stored = storedAuthority(replica);
     if (stored !== undefined) return ok(stored);
@@ -298,8 +309,8 @@ export class AuthorityService {
   }
 
   #pending(): ServiceError {
-    const need = this.#options.replica.state.level < ACTIONS_LEVEL
-      ? `, which needs level ${ACTIONS_LEVEL}: after an upgrade, run "keva upgrade finish"`
+    const need = this.#options.replica.state.level < ETCD_API_FORMAT_LEVEL
+      ? `, which needs level ${ETCD_API_FORMAT_LEVEL}: after an upgrade, run "keva upgrade finish"`
       : "";
     return refusal("authorityPending", `This node waits for the cluster's authority${need}.`);
   }
@@ -320,7 +331,7 @@ export class AuthorityService {
     }
   }
 
-  get #parts(): AuthorityParts {
+  get #parts(): AuthorityDependencies {
     const { authority } = this.#options;
     assert(authority !== undefined, "the service was started with what a request administers");
     return authority;
@@ -329,7 +340,7 @@ export class AuthorityService {
 
 function checkName(name: string): string | null {
   if ([...name].length > NAME_LENGTH_MAX) return `it has more than ${NAME_LENGTH_MAX} characters`;
-  const spelled = callerName(name);
+  const spelled = callerNameFromCommonName(name);
   return spelled.ok ? null : spelled.error;
 }
 

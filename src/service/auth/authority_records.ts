@@ -6,8 +6,8 @@
  */
 
 import { type ByteReader, ByteWriter, decode, type Result, Secret } from "../../base/mod.ts";
-import { RecordTable, SettingRecord, type Stored } from "../../kv/mod.ts";
-import { CERTIFICATE_PREFIX } from "../../members/mod.ts";
+import { RecordTable, SettingRecord, type WithRevision } from "../../kv/mod.ts";
+import { CERTIFICATE_RECORD_PREFIX } from "../../members/mod.ts";
 import type { Replica } from "../../node/mod.ts";
 import type { CertificateView } from "../../wire/mod.ts";
 
@@ -34,7 +34,7 @@ export type ClientCertificate = CertificateView & {
 };
 
 /** What a node needs for TLS: the authority, and the valid client certificates' fingerprints. */
-export type ClusterTrust = {
+export type ClusterTrustStore = {
   readonly authority: Authority;
   readonly fingerprints: readonly string[];
 };
@@ -47,7 +47,7 @@ export const AUTHORITY = new SettingRecord<Authority>({
 
 export const CERTIFICATES = new RecordTable<ClientCertificate>({
   kind: "setting",
-  prefix: CERTIFICATE_PREFIX,
+  prefix: CERTIFICATE_RECORD_PREFIX,
   nameOf: ({ id }) => id,
   read: readCertificate,
   write: (writer, one) =>
@@ -55,17 +55,17 @@ export const CERTIFICATES = new RecordTable<ClientCertificate>({
       .text(one.certificate).text(one.keyHash).text(one.fingerprint),
 });
 
-export function storedAuthority({ state }: Replica): Stored<Authority> | undefined {
+export function storedAuthority({ state }: Replica): WithRevision<Authority> | undefined {
   const authority = AUTHORITY.get(state);
   return authority && { ...authority, revision: AUTHORITY.revision(state) };
 }
 
 /** All client certificates, oldest first. */
-export function storedCertificates({ state }: Replica): Stored<ClientCertificate>[] {
+export function storedCertificates({ state }: Replica): WithRevision<ClientCertificate>[] {
   return CERTIFICATES.all(state).sort((a, b) => a.revision - b.revision);
 }
 
-export function storedTrust(replica: Replica): ClusterTrust | undefined {
+export function readTrustStore(replica: Replica): ClusterTrustStore | undefined {
   const authority = storedAuthority(replica);
   const fingerprints = storedCertificates(replica).map(({ fingerprint }) => fingerprint);
   return authority && { authority, fingerprints };
@@ -76,15 +76,17 @@ export function trustedCertificates({ certificate, former }: Authority): string 
   return certificate + (former?.certificate ?? "");
 }
 
-export function encodeTrust(
-  { revision, authority, fingerprints }: Stored<ClusterTrust>,
+export function encodeTrustStore(
+  { revision, authority, fingerprints }: WithRevision<ClusterTrustStore>,
 ): Uint8Array {
   const writer = writeAuthority(new ByteWriter().u64(revision), authority).u16(fingerprints.length);
   for (const fingerprint of fingerprints) writer.text(fingerprint);
   return writer.finish();
 }
 
-export function decodeTrust(bytes: Uint8Array): Result<Stored<ClusterTrust>, unknown> {
+export function decodeTrustStore(
+  bytes: Uint8Array,
+): Result<WithRevision<ClusterTrustStore>, unknown> {
   return decode(bytes, (reader) => ({
     revision: reader.u64(),
     authority: readAuthority(reader),

@@ -2,7 +2,7 @@
 
 import {
   assert,
-  AUTHORITY_NAME,
+  CA_COMMON_NAME_PREFIX,
   type CertificateRequest,
   type CertificateSigner,
   type Clock,
@@ -90,7 +90,7 @@ function issuerOf(
 }
 
 function nameOf(id: string): string {
-  return `${AUTHORITY_NAME} ${id}`;
+  return `${CA_COMMON_NAME_PREFIX} ${id}`;
 }
 
 /** A random serial number. Its first bits are 01, so it is positive and has no leading zero. */

@@ -1,7 +1,11 @@
 /** Finds the author of an invitation: the token or certificate whose revocation also ends it. */
 
 import { err, ok, type Result } from "../../base/mod.ts";
-import { type Author, authorNamed, CERTIFICATE_PREFIX } from "../../members/mod.ts";
+import {
+  CERTIFICATE_RECORD_PREFIX,
+  findInvitationAuthor,
+  type InvitationAuthor,
+} from "../../members/mod.ts";
 import type { Replica } from "../../node/mod.ts";
 import type { Caller } from "../access.ts";
 import { storedCertificates } from "./authority_records.ts";
@@ -14,12 +18,14 @@ const REVOKED = err(refusal("unauthenticated", "The certificate of this caller w
  * with the operator token or a certificate of another authority. The replica must have caught up
  * before the call.
  */
-export function authorOf(
+export function findInviterCredential(
   replica: Replica,
   { name, token, fingerprint }: Caller,
-): Result<Author | null, ServiceError> {
-  if (token !== undefined) return ok(authorNamed(replica.state, name ?? "") ?? null);
+): Result<InvitationAuthor | null, ServiceError> {
+  if (token !== undefined) return ok(findInvitationAuthor(replica.state, name ?? "") ?? null);
   if (fingerprint === undefined) return ok(null);
   const found = storedCertificates(replica).find((one) => one.fingerprint === fingerprint);
-  return found ? ok({ name: CERTIFICATE_PREFIX + found.id, revision: found.revision }) : REVOKED;
+  return found
+    ? ok({ name: CERTIFICATE_RECORD_PREFIX + found.id, revision: found.revision })
+    : REVOKED;
 }

@@ -11,12 +11,12 @@
 
 import { type ByteReader, type ByteWriter, DecodeError } from "../../base/mod.ts";
 import { RecordTable } from "../../kv/mod.ts";
-import { type Author, isRevoked } from "../../members/mod.ts";
+import { type InvitationAuthor, isRevoked } from "../../members/mod.ts";
 import type { Replica } from "../../node/mod.ts";
 import { decodeTokenVerifier, encodeTokenVerifier, type TokenVerifier } from "./token_text.ts";
 
 /** The first format level that can store invitations for users. */
-export const LOGIN_LEVEL = 3;
+export const LOGIN_FORMAT_LEVEL = 3;
 
 export type Login = {
   readonly name: string;
@@ -28,7 +28,7 @@ export type Login = {
   readonly origin: string;
   readonly expiresMs: number;
   /** The inviter's token or certificate. Revoking it ends the invitation. */
-  readonly author: Author | null;
+  readonly author: InvitationAuthor | null;
 };
 
 /** All stored invitations, including those that have expired or whose inviter was revoked. */
@@ -56,12 +56,14 @@ export function readLogin(reader: ByteReader, name: string): Login {
   };
 }
 
-export function openLogins(replica: Replica): Login[] {
-  return LOGINS.all(replica.state).filter((login) => checkStillOpen(login, replica) === null);
+export function usableLoginInvitations(replica: Replica): Login[] {
+  return LOGINS.all(replica.state).filter((login) =>
+    checkInvitationUsable(login, replica) === null
+  );
 }
 
 /** Why the invitation cannot be used, as the end of a sentence; or null. */
-export function checkStillOpen(
+export function checkInvitationUsable(
   { origin, expiresMs, author }: Login,
   replica: Replica,
 ): string | null {
@@ -69,10 +71,10 @@ export function checkStillOpen(
   if (author !== null && isRevoked(replica.state, author)) {
     return "was made with a certificate or token that was revoked";
   }
-  return steadyTimeMs(replica) < expiresMs ? null : "has expired";
+  return uncorrectedClusterTimeMs(replica) < expiresMs ? null : "has expired";
 }
 
 /** The replicated clock without its corrections, which must not prolong or revive an invitation. */
-export function steadyTimeMs({ clusterTimeMs, state }: Replica): number {
+export function uncorrectedClusterTimeMs({ clusterTimeMs, state }: Replica): number {
   return clusterTimeMs - state.timeSetting.correctionMs;
 }

@@ -9,31 +9,31 @@
  */
 
 import { err, limits, ok, pollUntil, type Secret } from "../../base/mod.ts";
-import type { KvState, Stored } from "../../kv/mod.ts";
-import { authorCheck } from "../../members/mod.ts";
+import type { KvState, WithRevision } from "../../kv/mod.ts";
+import { authorNotRevokedCheck } from "../../members/mod.ts";
 import type { OpenInvitation, UserInvitation } from "../../wire/mod.ts";
 import type { Caller } from "../access.ts";
-import { type AdminOptions, OUTDATED } from "../admin_gate.ts";
-import { authorOf } from "./authors.ts";
+import { type AdminOptions, OUTDATED_REQUEST_ERROR } from "../admin_gate.ts";
+import { findInviterCredential } from "./authors.ts";
 import { type Answer, refusal, type ServiceError } from "../errors.ts";
 import { linearize } from "../linearize.ts";
 import {
-  checkStillOpen,
+  checkInvitationUsable,
   type Login,
-  LOGIN_LEVEL,
+  LOGIN_FORMAT_LEVEL,
   LOGINS,
-  openLogins,
-  steadyTimeMs,
+  uncorrectedClusterTimeMs,
+  usableLoginInvitations,
 } from "./login_records.ts";
 import { updateRecords, waitUntilApplied } from "../record_change.ts";
 import { rulesOfName } from "./token_rules.ts";
 import {
-  isTokenText,
   loginTokenText,
   newLoginSecret,
   newTokenId,
   saltedHash,
   TOKENS,
+  verifyTokenText,
 } from "./token_text.ts";
 import {
   checkNameAndRoles,
@@ -80,7 +80,8 @@ export class Logins {
     const { gate, replica } = this.#options;
     return gate.read(
       caller,
-      () => ok(openLogins(replica).map((login) => invitationView(replica.state, login))),
+      () =>
+        ok(usableLoginInvitations(replica).map((login) => invitationView(replica.state, login))),
     );
   }
 
@@ -99,18 +100,18 @@ export class Logins {
       const invalid = checkNameAndRoles(name, roles) ?? whatIsWrongWithTtl(ttlMs);
       if (invalid !== null) return err(refusal("tokenInvalid", invalid));
       // The inviter's credential is looked up first, because it could be revoked during a wait.
-      const author = authorOf(replica, caller);
+      const author = findInviterCredential(replica, caller);
       if (!author.ok) return author;
-      const tooOld = await commands.checkLevel(LOGIN_LEVEL, deadlineAt);
+      const tooOld = await commands.checkLevel(LOGIN_FORMAT_LEVEL, deadlineAt);
       if (tooOld !== null) return err(tooOld);
       const origin = await this.#origin(deadlineAt);
       if (origin === null) return err(NOT_READY);
       const { state } = replica;
       if (TOKENS.get(state, name) !== undefined) return err(nameTakenError(name));
       const changedAt = Math.max(state.recordDeletedAt, LOGINS.revision(state, name));
-      if (changedAt > asOf) return err(OUTDATED);
+      if (changedAt > asOf) return err(OUTDATED_REQUEST_ERROR);
       const others = LOGINS.all(state).filter((login) => login.name !== name);
-      const ended = others.filter((login) => checkStillOpen(login, replica) !== null);
+      const ended = others.filter((login) => checkInvitationUsable(login, replica) !== null);
       if (others.length - ended.length >= limits.loginsMax) {
         return err(
           refusal("recordsFull", `There are ${limits.loginsMax} open invitations already.`),
@@ -123,7 +124,7 @@ export class Logins {
         name,
         check: { id, createdAtMs: clock.wallTime(), roles, ...saltedHash(secret, this.#options) },
         origin,
-        expiresMs: Math.floor(steadyTimeMs(replica)) + ttlMs,
+        expiresMs: Math.floor(uncorrectedClusterTimeMs(replica)) + ttlMs,
         author: author.value,
       };
       const checks = [
@@ -165,19 +166,19 @@ export class Logins {
       }
       const login = this.#loginOf(request);
       if (login === undefined) return err(UNKNOWN);
-      const end = checkStillOpen(login, replica);
+      const end = checkInvitationUsable(login, replica);
       if (end !== null) return err(refusal("loginRefused", `This invitation ${end}.`));
       const token = await this.#exchange(login, request, deadlineAt);
-      if (token.ok || token.error !== OUTDATED) return token;
+      if (token.ok || token.error !== OUTDATED_REQUEST_ERROR) return token;
     }
   }
 
   /**
-   * Replaces the invitation with its token. Fails with {@link OUTDATED} if the invitation or the
-   * inviter's credential has changed meanwhile.
+   * Replaces the invitation with its token. Fails with {@link OUTDATED_REQUEST_ERROR} if the
+   * invitation or the inviter's credential has changed meanwhile.
    */
   async #exchange(
-    login: Stored<Login>,
+    login: WithRevision<Login>,
     request: LoginRequest,
     deadlineAt: number,
   ): Answer<NewToken> {
@@ -186,7 +187,7 @@ export class Logins {
     const token = loginTokenText(id, request, hash);
     const check = { id, createdAtMs: clock.wallTime(), roles, ...saltedHash(token, this.#options) };
     const checks = [LOGINS.isAt(name, login.revision)];
-    if (author !== null) checks.push(authorCheck(author));
+    if (author !== null) checks.push(authorNotRevokedCheck(author));
     const mutations = [LOGINS.delete(name), TOKENS.set({ name, check })];
     const changed = await updateRecords(replica, { checks, mutations }, deadlineAt);
     if (!changed.ok) return changed;
@@ -199,10 +200,10 @@ export class Logins {
     });
   }
 
-  #loginOf({ name, secret }: LoginRequest): Stored<Login> | undefined {
+  #loginOf({ name, secret }: LoginRequest): WithRevision<Login> | undefined {
     const { replica, hash } = this.#options;
     const login = LOGINS.get(replica.state, name);
-    return login !== undefined && isTokenText(secret, login.check, hash) ? login : undefined;
+    return login !== undefined && verifyTokenText(secret, login.check, hash) ? login : undefined;
   }
 
   /** The token that an earlier attempt of this login request has created, if any. */
@@ -212,7 +213,7 @@ export class Logins {
     if (stored === undefined) return undefined;
     const { name, check, revision } = stored;
     const token = loginTokenText(check.id, request, hash);
-    if (!isTokenText(token.reveal(), check, hash)) return undefined;
+    if (!verifyTokenText(token.reveal(), check, hash)) return undefined;
     return { ...tokenView(name, check), revision, token };
   }
 

@@ -6,32 +6,36 @@
 
 import {
   type Action,
-  type CallerNames,
+  type CallerNameAndRoles,
   casbinRowsOf,
-  hasPlainNames,
+  hasOnlyTokenOrRoleNames,
   parseCallerName,
   parseRule,
   roleSubject,
   type Rule,
   ruleText,
-  type SourcedRule,
+  type RuleWithLocation,
 } from "../../access/mod.ts";
 import { err, type Hash, limits, type Log, ok, type Result, utf8 } from "../../base/mod.ts";
 import type { PolicyChange, PolicyVerdict, PolicyView } from "../../wire/mod.ts";
 import { type Caller, OPERATOR_ROLE } from "../access.ts";
-import { type AdminOptions, type AdminParts, OUTDATED } from "../admin_gate.ts";
+import {
+  type AdminDependencies,
+  type AdminOptions,
+  OUTDATED_REQUEST_ERROR,
+} from "../admin_gate.ts";
 import { type Answer, refusal, type ServiceError } from "../errors.ts";
 import {
-  firstRuleGuard,
   POLICY_NEEDS_AUTHENTICATION,
+  policyExistenceGuard,
   type PolicyInForce,
   ruleRecord,
   RULES,
 } from "./policy_in_force.ts";
-import { type RecordUpdate, updateRecords, waitUntilApplied } from "../record_change.ts";
+import { type ConditionalRecordWrite, updateRecords, waitUntilApplied } from "../record_change.ts";
 import { TOKENS } from "./token_text.ts";
 
-export type PoliciesOptions = AdminParts & {
+export type PoliciesOptions = AdminDependencies & {
   readonly hash: Hash;
   readonly log: Log;
   readonly policy: PolicyInForce;
@@ -84,12 +88,12 @@ export class Policies {
       if (!rule.ok) return rule;
       if (!required) return err(refusal("policyInvalid", POLICY_NEEDS_AUTHENTICATION));
       if (utf8(ruleText(rule.value)).length > limits.policyRuleBytesMax) return err(TOO_LONG);
-      if (!hasPlainNames(rule.value)) {
+      if (!hasOnlyTokenOrRoleNames(rule.value)) {
         const refused = await commands.checkLevel(ANY_NAMES_LEVEL, deadlineAt);
         if (refused !== null) return err(refused);
       }
       // A delayed request must not bring back a rule that was removed after it was sent.
-      if (replica.state.recordDeletedAt > asOf) return err(OUTDATED);
+      if (replica.state.recordDeletedAt > asOf) return err(OUTDATED_REQUEST_ERROR);
       if (RULES.names(replica.state).length >= limits.policyRulesMax) {
         return err(refusal("recordsFull", `There are ${limits.policyRulesMax} rules already.`));
       }
@@ -98,12 +102,12 @@ export class Policies {
       }
       const record = ruleRecord(this.#options.hash, rule.value);
       const isNew = RULES.isAt(record.name, 0);
-      const same = firstRuleGuard(replica);
+      const same = policyExistenceGuard(replica);
       return await this.#change(caller, rule.value, {
         event: "policy rule added",
         checks: [isNew, ...same.checks],
         mutations: [RULES.set(record), ...same.mutations],
-        conflict: (failed) => failed === isNew ? EXISTS : OUTDATED,
+        conflict: (failed) => failed === isNew ? EXISTS : OUTDATED_REQUEST_ERROR,
       }, deadlineAt);
     });
   }
@@ -144,7 +148,10 @@ export class Policies {
     const parsed = parseCallerName(given);
     const name = parsed.ok ? parsed.value : null; // no rule applies to an invalid name
     const token = name === null ? undefined : TOKENS.get(replica.state, name);
-    const who: CallerNames = { name, roles: [...new Set([...token?.check.roles ?? [], ...roles])] };
+    const who: CallerNameAndRoles = {
+      name,
+      roles: [...new Set([...token?.check.roles ?? [], ...roles])],
+    };
     const { value } = permissions;
     if (value === null) return ok({ allowed: true, roles: who.roles, by: null, inForce: false });
     const { allowed, by } = value.explain(who, action, key);
@@ -155,7 +162,7 @@ export class Policies {
   async #change(
     caller: Caller,
     rule: Rule,
-    { event, ...update }: RecordUpdate & { readonly event: string },
+    { event, ...update }: ConditionalRecordWrite & { readonly event: string },
     deadlineAt: number,
   ): Answer<PolicyChange> {
     const { replica, log } = this.#options;
@@ -192,7 +199,7 @@ function ruleOf(text: string): Result<Rule, ServiceError> {
   return rule.ok ? rule : err(refusal("policyInvalid", `The rule is not valid: ${rule.error}.`));
 }
 
-function view({ rule, source }: SourcedRule): { rule: string; source: string } {
+function view({ rule, source }: RuleWithLocation): { rule: string; source: string } {
   return { rule: ruleText(rule), source };
 }
 

@@ -13,7 +13,7 @@ import {
   type Rule,
   type RuleEvaluator,
   ruleText,
-  type SourcedRule,
+  type RuleWithLocation,
 } from "../../access/mod.ts";
 import {
   ChangeNotifier,
@@ -33,13 +33,13 @@ import type { Replica } from "../../node/mod.ts";
 import { refusal, type ServiceError } from "../errors.ts";
 
 /** Reads the rules from the files. */
-export type PolicyFiles = () => Result<readonly SourcedRule[], string>;
+export type PolicyFilesLoader = () => Result<readonly RuleWithLocation[], string>;
 
 export type PolicyInForceOptions = {
   readonly replica: Replica;
   readonly log: Log;
   /** Reads the policy files. It is absent if the configuration names none. */
-  readonly files?: PolicyFiles | undefined;
+  readonly files?: PolicyFilesLoader | undefined;
   /** Reads the policy files into memory before a reload, so that it does not block on disk. */
   readonly refresh?: RefreshFiles;
 };
@@ -73,7 +73,7 @@ export class PolicyInForce {
   reloadError: string | null = null;
   readonly #options: PolicyInForceOptions;
   readonly #loaded = Promise.withResolvers<void>();
-  #fileRules: readonly SourcedRule[] = [];
+  #fileRules: readonly RuleWithLocation[] = [];
   #storedRules: readonly RuleRecord[] = [];
   #evaluator: RuleEvaluator | null = null;
   #isLoading = false;
@@ -112,7 +112,7 @@ export class PolicyInForce {
   }
 
   /** All rules, beginning with those of the files. */
-  get rules(): readonly SourcedRule[] {
+  get rules(): readonly RuleWithLocation[] {
     this.#follow();
     const stored = this.#storedRules.map(({ rule }) => ({ rule, source: CLUSTER }));
     return [...this.#fileRules, ...stored];
@@ -201,14 +201,14 @@ export function ruleRecord(hash: Hash, rule: Rule): RuleRecord {
  * its last one, before the command is applied. No check can say that there is no rule, so every
  * first rule rewrites the record `FIRST_RULE`.
  */
-export function firstRuleGuard({ state }: Replica): Write {
+export function policyExistenceGuard({ state }: Replica): Write {
   const [name] = RULES.names(state);
   if (name !== undefined) return { checks: [RULES.unchanged(state, name)], mutations: [] };
   if (state.level < FIRST_RULE_LEVEL) return { checks: [], mutations: [] };
   return FIRST_RULE.update(state, null);
 }
 
-function textsOf(rules: readonly SourcedRule[]): string[] {
+function textsOf(rules: readonly RuleWithLocation[]): string[] {
   return rules.map(({ rule }) => ruleText(rule));
 }
 

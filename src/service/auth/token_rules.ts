@@ -12,8 +12,8 @@ import type { Replica } from "../../node/mod.ts";
 import type { TokenChange } from "../../wire/mod.ts";
 import { refusal, type ServiceError } from "../errors.ts";
 import {
-  firstRuleGuard,
   POLICY_NEEDS_AUTHENTICATION,
+  policyExistenceGuard,
   type PolicyInForce,
   ruleRecord,
   RULES,
@@ -39,9 +39,9 @@ export type TokenGrant = {
   readonly others: readonly string[];
 };
 
-export type RulesChange = Write & { readonly rules: readonly string[] };
+export type PolicyRulesWrite = Write & { readonly rules: readonly string[] };
 
-export const NO_RULES: RulesChange = { checks: [], mutations: [], rules: [] };
+export const EMPTY_POLICY_RULES_WRITE: PolicyRulesWrite = { checks: [], mutations: [], rules: [] };
 
 /** The role that existing callers get when the first rule is added, so they keep their access. */
 const FULL_ACCESS = "full-access";
@@ -57,10 +57,10 @@ export function roleOfToken(name: string, id: string): string {
  * The rules for a new token with prefixes. If they are the cluster's first rules, all existing
  * callers get rules for full access too, so that they are not locked out.
  */
-export function addedRules(
+export function planAddTokenRules(
   options: TokenRulesOptions,
   { role, prefixes, isReadOnly, others }: TokenGrant,
-): Result<RulesChange, ServiceError> {
+): Result<PolicyRulesWrite, ServiceError> {
   const { replica, hash, policy, required, acceptsCertificates } = options;
   if (policy === undefined || !required) {
     return err(refusal("policyInvalid", POLICY_NEEDS_AUTHENTICATION));
@@ -79,7 +79,7 @@ export function addedRules(
   if (RULES.names(replica.state).length + lines.length > limits.policyRulesMax) {
     return err(refusal("recordsFull", `There can be at most ${limits.policyRulesMax} rules.`));
   }
-  const same = firstRuleGuard(replica);
+  const same = policyExistenceGuard(replica);
   const mutations = [...same.mutations];
   for (const line of lines) {
     const rule = parseRule(line);
@@ -93,12 +93,12 @@ export function addedRules(
  * Removes the rules of a token's role, unless they are the only rules, because a cluster without
  * rules allows everything.
  */
-export function removedRules({ state }: Replica, role: string): RulesChange {
+export function planRemoveTokenRules({ state }: Replica, role: string): PolicyRulesWrite {
   const isOwn = (rule: Rule) => rule.kind === "permission" && rule.subject === roleSubject(role);
   const all = RULES.all(state);
   const own = all.filter(({ rule }) => isOwn(rule)).slice(0, OTHERS_MAX);
   const other = all.find(({ rule }) => !isOwn(rule));
-  if (own.length === 0 || other === undefined) return NO_RULES;
+  if (own.length === 0 || other === undefined) return EMPTY_POLICY_RULES_WRITE;
   return {
     checks: [RULES.unchanged(state, other.name)],
     mutations: own.map(({ name }) => RULES.delete(name)),

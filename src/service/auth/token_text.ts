@@ -25,7 +25,7 @@ import {
   Secret,
   utf8,
 } from "../../base/mod.ts";
-import { isPlainName } from "../../access/mod.ts";
+import { isTokenOrRoleName } from "../../access/mod.ts";
 import { RecordTable } from "../../kv/mod.ts";
 
 const VERSION = 1;
@@ -84,7 +84,7 @@ export function tokenIdOf(text: string): string | null {
 }
 
 /** The id within a token's text, or one derived from its hash if an operator chose the text. */
-export function anyTokenId(text: string, hash: Hash): string {
+export function parseOrDeriveTokenId(text: string, hash: Hash): string {
   return tokenIdOf(text) ?? hex(hash.sha256(utf8(text)).slice(0, ID_BYTES));
 }
 
@@ -97,7 +97,7 @@ export function saltedHash(
 }
 
 /** Verifies a token's text. It compares in constant time, so that timing reveals nothing. */
-export function isTokenText(text: string, check: TokenVerifier, hash: Hash): boolean {
+export function verifyTokenText(text: string, check: TokenVerifier, hash: Hash): boolean {
   return hash.equal(digest(text, check.salt, hash), check.hash);
 }
 
@@ -120,7 +120,7 @@ function readTokenVerifier(reader: ByteReader): TokenVerifier {
   const createdAtMs = reader.u64();
   const roles: string[] = [];
   for (let left = reader.u8(); left > 0; left--) roles.push(reader.text());
-  if (roles.length > limits.rolesPerTokenMax || !roles.every(isPlainName)) {
+  if (roles.length > limits.rolesPerTokenMax || !roles.every(isTokenOrRoleName)) {
     throw new DecodeError("roles of a token");
   }
   const salt = reader.bytes();

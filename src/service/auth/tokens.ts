@@ -7,33 +7,42 @@
  */
 
 import { err, limits, type Log, ok, type Random, type Secret } from "../../base/mod.ts";
-import { callerName, isPlainName } from "../../access/mod.ts";
+import { callerNameFromCommonName, isTokenOrRoleName } from "../../access/mod.ts";
 import type { Check, Revision } from "../../kv/mod.ts";
 import type { TokenChange, TokenView } from "../../wire/mod.ts";
 import type { Caller } from "../access.ts";
-import { type AdminOptions, type AdminParts, OUTDATED } from "../admin_gate.ts";
+import {
+  type AdminDependencies,
+  type AdminOptions,
+  OUTDATED_REQUEST_ERROR,
+} from "../admin_gate.ts";
 import { storedCertificates } from "./authority_records.ts";
 import { type Answer, refusal, type ServiceError } from "../errors.ts";
-import { checkStillOpen, LOGIN_LEVEL, LOGINS, openLogins } from "./login_records.ts";
+import {
+  checkInvitationUsable,
+  LOGIN_FORMAT_LEVEL,
+  LOGINS,
+  usableLoginInvitations,
+} from "./login_records.ts";
 import { updateRecords, waitUntilApplied } from "../record_change.ts";
 import {
-  addedRules,
-  NO_RULES,
-  removedRules,
+  EMPTY_POLICY_RULES_WRITE,
+  planAddTokenRules,
+  planRemoveTokenRules,
   roleOfToken,
   rulesOfName,
   type TokenRulesOptions,
 } from "./token_rules.ts";
 import {
-  anyTokenId,
   newTokenId,
   newTokenText,
+  parseOrDeriveTokenId,
   saltedHash,
   TOKENS,
   type TokenVerifier,
 } from "./token_text.ts";
 
-export type TokensOptions = AdminParts & TokenRulesOptions & {
+export type TokensOptions = AdminDependencies & TokenRulesOptions & {
   /** The source of secrets and salts. It must be unpredictable in production. */
   readonly random: Random;
   readonly log: Log;
@@ -79,19 +88,21 @@ export class Tokens {
         whatIsWrongWithAccess({ name, roles: request.roles, prefixes, readOnly });
       if (invalid !== null) return err(refusal("tokenInvalid", invalid));
       // A delayed request must not bring back a token that was revoked after it was sent.
-      if (state.recordDeletedAt > asOf) return err(OUTDATED);
+      if (state.recordDeletedAt > asOf) return err(OUTDATED_REQUEST_ERROR);
       const login = LOGINS.get(state, name);
-      if (login !== undefined && checkStillOpen(login, replica) === null) {
+      if (login !== undefined && checkInvitationUsable(login, replica) === null) {
         return err(refusal("tokenExists", `There is an open invitation for ${name}.`));
       }
       const id = newTokenId(random);
       const role = roleOfToken(name, id);
-      const added = prefixes.length === 0 ? ok(NO_RULES) : addedRules(this.#options, {
-        role,
-        prefixes,
-        isReadOnly: readOnly,
-        others: this.#names(),
-      });
+      const added = prefixes.length === 0
+        ? ok(EMPTY_POLICY_RULES_WRITE)
+        : planAddTokenRules(this.#options, {
+          role,
+          prefixes,
+          isReadOnly: readOnly,
+          others: this.#names(),
+        });
       if (!added.ok) return added;
       const roles = prefixes.length === 0 ? request.roles : [...request.roles, role];
       const token = newTokenText(id, random);
@@ -99,13 +110,13 @@ export class Tokens {
       const check = { id, createdAtMs, roles, ...saltedHash(token, this.#options) };
       const checks = [
         TOKENS.isAt(name, 0),
-        ...state.level >= LOGIN_LEVEL ? [LOGINS.unchanged(state, name)] : [],
+        ...state.level >= LOGIN_FORMAT_LEVEL ? [LOGINS.unchanged(state, name)] : [],
         ...added.value.checks,
       ];
       const mutations = [TOKENS.set({ name, check }), ...added.value.mutations];
       if (login !== undefined) mutations.push(LOGINS.delete(name));
       const conflict = (failed: Check) =>
-        added.value.checks.includes(failed) ? OUTDATED : nameTakenError(name);
+        added.value.checks.includes(failed) ? OUTDATED_REQUEST_ERROR : nameTakenError(name);
       const changed = await updateRecords(replica, { checks, mutations, conflict }, deadlineAt);
       if (!changed.ok) return changed;
       const { value: revision } = changed;
@@ -139,13 +150,13 @@ export class Tokens {
       }
       const isInvitation = "expiresMs" in found;
       const table = isInvitation ? LOGINS : TOKENS;
-      const { checks, mutations, rules } = removedRules(replica, roleOfToken(name, id));
+      const { checks, mutations, rules } = planRemoveTokenRules(replica, roleOfToken(name, id));
       const changed = await updateRecords(replica, {
         checks: [table.isAt(name, found.revision), ...checks],
         mutations: [table.delete(name), ...mutations],
         // A conflict is worth a retry if an invitation may have become a token, or if the rule that
         // `checks` relies on may be gone. Otherwise the token was revoked meanwhile.
-        conflict: () => isInvitation || checks.length > 0 ? OUTDATED : missing,
+        conflict: () => isInvitation || checks.length > 0 ? OUTDATED_REQUEST_ERROR : missing,
       }, deadlineAt);
       if (!changed.ok) return changed;
       const { value: revision } = changed;
@@ -169,20 +180,22 @@ export class Tokens {
   /** The names of all callers that the cluster knows. */
   #names(): string[] {
     const { replica } = this.#options;
-    const certified = storedCertificates(replica).map(({ name }) => callerName(name))
+    const certified = storedCertificates(replica).map(({ name }) => callerNameFromCommonName(name))
       .flatMap((name) => name.ok ? [name.value] : []);
-    const named = [...TOKENS.all(replica.state), ...openLogins(replica)].map(({ name }) => name);
+    const named = [...TOKENS.all(replica.state), ...usableLoginInvitations(replica)].map((
+      { name },
+    ) => name);
     return [...new Set([...named, ...certified])];
   }
 }
 
 /** Stores a token whose text an operator has chosen, in place of one with its name. */
-export async function storeChosenToken(
+export async function storePresetToken(
   options: Pick<TokensOptions, "replica" | "clock" | "hash" | "random">,
   { name, roles, text }: Pick<TokenRequest, "name" | "roles"> & { readonly text: Secret },
 ): Answer<void> {
   const { replica, clock, hash } = options;
-  const id = anyTokenId(text.reveal(), hash);
+  const id = parseOrDeriveTokenId(text.reveal(), hash);
   const check = { id, createdAtMs: clock.wallTime(), roles, ...saltedHash(text, options) };
   const command = { checks: [], mutations: [TOKENS.set({ name, check })] };
   const deadlineAt = clock.now() + limits.requestTimeoutMsMax;
@@ -201,8 +214,8 @@ export function tokenView(name: string, { id, roles, createdAtMs }: TokenVerifie
 const NAMES = "1 to 64 letters, digits and . _ @ -, the first a letter or a digit";
 
 export function checkNameAndRoles(name: string, roles: readonly string[]): string | null {
-  if (!isPlainName(name)) return `The name of a token is ${NAMES}.`;
-  if (!roles.every(isPlainName)) return `The name of a role is ${NAMES}.`;
+  if (!isTokenOrRoleName(name)) return `The name of a token is ${NAMES}.`;
+  if (!roles.every(isTokenOrRoleName)) return `The name of a role is ${NAMES}.`;
   if (new Set(roles).size < roles.length) return "A role is given twice.";
   return roles.length > limits.rolesPerTokenMax
     ? `A token has at most ${limits.rolesPerTokenMax} roles.`

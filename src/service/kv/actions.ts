@@ -11,12 +11,12 @@ import { type Clock, err, limits, ok, type Result, utf8 } from "../../base/mod.t
 import {
   actionBytes,
   type ActionCheck,
-  ACTIONS_LEVEL,
   type ActionStep,
   type ActionStepResult,
+  ETCD_API_FORMAT_LEVEL,
   forEachStep,
+  type KeyOrRange,
   type KeyRange,
-  type Keys,
   rangeOfKeys,
   type Revision,
 } from "../../kv/mod.ts";
@@ -28,8 +28,8 @@ import type { LeaseService } from "./leases.ts";
 import { linearize } from "../linearize.ts";
 import { intersection } from "./key_ranges.ts";
 import {
-  answerCheck,
-  answerQuery,
+  evaluateActionCheck,
+  executeRangeQuery,
   newReadBudget,
   type ReadBudget,
   type ReadResult,
@@ -128,7 +128,7 @@ export class ActionService {
   #checkAccess(caller: Caller, step: ActionStep, writes: boolean): ServiceError | null {
     const { access, leases } = this.#options;
     if (!access.guarded) return null;
-    const check = (action: "read" | "write", keys: Keys) =>
+    const check = (action: "read" | "write", keys: KeyOrRange) =>
       keys instanceof Uint8Array
         ? access.check(caller, action, keys)
         : access.checkRange(caller, action, keys);
@@ -155,7 +155,7 @@ export class ActionService {
     }
   }
 
-  #visible(caller: Caller, keys: Keys): Result<KeyRange[], ServiceError> {
+  #visible(caller: Caller, keys: KeyOrRange): Result<KeyRange[], ServiceError> {
     const readable = this.#options.access.readable(caller, "read");
     return readable.ok ? ok(intersection(rangeOfKeys(keys), readable.value.ranges())) : readable;
   }
@@ -203,8 +203,8 @@ export class ActionService {
     const { replica, clock, commands } = this.#options;
     const { caller } = permission;
     const deadlineAt = commands.deadline(options);
-    if (options.consistency === "linearizable" || !commands.hasLevel(ACTIONS_LEVEL)) {
-      const failed = await commands.checkLevel(ACTIONS_LEVEL, deadlineAt);
+    if (options.consistency === "linearizable" || !commands.hasLevel(ETCD_API_FORMAT_LEVEL)) {
+      const failed = await commands.checkLevel(ETCD_API_FORMAT_LEVEL, deadlineAt);
       if (failed !== null) return err(failed);
     } else if (replica.outage !== null) return err(readFailure(replica.outage));
     else if (commands.known > replica.state.applied) {
@@ -223,7 +223,10 @@ export class ActionService {
     const { checks, steps, elseSteps } = step as Extract<ActionStep, { kind: "if" }>;
     let succeeded = true;
     for (const check of checks) {
-      const held = await answerCheck(check, { reader: context.present, budget: context.budget });
+      const held = await evaluateActionCheck(check, {
+        reader: context.present,
+        budget: context.budget,
+      });
       if (!held.ok) return held.error === REFUSALS.compacted ? OVERTAKEN : held;
       if (!(succeeded = held.value)) break;
     }
@@ -249,7 +252,7 @@ export class ActionService {
     // A long read needs the history to see its revision during later writes, so that is enlarged.
     state.history.extend();
     const reader = revision === 0 ? present : present.at(revision);
-    const result = await answerQuery(query, { reader, ranges: ranges.value, budget });
+    const result = await executeRangeQuery(query, { reader, ranges: ranges.value, budget });
     return !result.ok && revision === 0 && result.error === REFUSALS.compacted ? OVERTAKEN : result;
   }
 }

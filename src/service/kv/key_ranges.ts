@@ -6,11 +6,11 @@ import type { KeyRange } from "../../kv/mod.ts";
 /** The keys that begin with `prefix` and are between `start` and `end`. */
 export function prefixRange(prefix: Uint8Array, start?: Uint8Array, end?: Uint8Array): KeyRange {
   const all = { start: prefix, end: prefixEnd(prefix) };
-  return commonPart(all, { start: start ?? prefix, end: end ?? null });
+  return intersectTwoRanges(all, { start: start ?? prefix, end: end ?? null });
 }
 
 /** The intersection of two ranges. If it is empty, the result ends at or before its start. */
-export function commonPart(a: KeyRange, b: KeyRange): KeyRange {
+export function intersectTwoRanges(a: KeyRange, b: KeyRange): KeyRange {
   const start = compareBytes(a.start, b.start) < 0 ? b.start : a.start;
   if (a.end === null || b.end === null) return { start, end: a.end ?? b.end };
   return { start, end: compareBytes(a.end, b.end) < 0 ? a.end : b.end };
@@ -20,7 +20,7 @@ export function commonPart(a: KeyRange, b: KeyRange): KeyRange {
 export function intersection(range: KeyRange, ranges: readonly KeyRange[]): KeyRange[] {
   const parts: KeyRange[] = [];
   for (let at = countBefore(range.start, ranges, false); at < ranges.length; at++) {
-    const part = commonPart(ranges[at] as KeyRange, range);
+    const part = intersectTwoRanges(ranges[at] as KeyRange, range);
     if (part.end !== null && compareBytes(part.start, part.end) >= 0) break;
     parts.push(part);
   }
@@ -29,12 +29,12 @@ export function intersection(range: KeyRange, ranges: readonly KeyRange[]): KeyR
 
 /** Whether `range` has a key that is in one of `ranges`. */
 export function overlaps({ start, end }: KeyRange, ranges: readonly KeyRange[]): boolean {
-  const next = nextRange(start, ranges, false);
+  const next = firstRangeAtOrAfter(start, ranges, false);
   return next !== undefined && (end === null || compareBytes(next.start, end) < 0);
 }
 
 /** The first range that contains `key` or follows it. With `reverse`, the ranges are descending. */
-export function nextRange(
+export function firstRangeAtOrAfter(
   key: Uint8Array,
   ordered: readonly KeyRange[],
   reverse: boolean,

@@ -12,7 +12,7 @@
 import { EMPTY, err, limits, ok, type Result } from "../../base/mod.ts";
 import {
   type ActionResult,
-  ACTIONS_LEVEL,
+  ETCD_API_FORMAT_LEVEL,
   type Lease,
   type LeaseId,
   type Revision,
@@ -104,7 +104,7 @@ export class LeaseService {
       commands.act(permission, { kind: "revoke", id, asOf }, commands.until(deadlineAt, options));
     if (this.#writesAll(caller)) return await revoke(Number.MAX_SAFE_INTEGER);
     for (let tries = 1;; tries++) {
-      const denied = await commands.checkLevel(ACTIONS_LEVEL, deadlineAt) ??
+      const denied = await commands.checkLevel(ETCD_API_FORMAT_LEVEL, deadlineAt) ??
         this.checkItems(caller, id);
       if (denied !== null) return err(denied);
       const revoked = await revoke(replica.state.applied);
@@ -160,7 +160,7 @@ export class LeaseService {
     options: RequestOptions,
   ): Promise<Result<(key: Uint8Array) => boolean, ServiceError>> {
     const { access, commands } = this.#options;
-    const failed = await commands.checkLevel(ACTIONS_LEVEL, commands.deadline(options));
+    const failed = await commands.checkLevel(ETCD_API_FORMAT_LEVEL, commands.deadline(options));
     const readable = access.readable(caller, "read");
     if (!readable.ok) return readable;
     return failed === null ? ok(readable.value.includes ?? (() => true)) : err(failed);

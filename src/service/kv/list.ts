@@ -2,7 +2,7 @@
 
 import { limits, successor } from "../../base/mod.ts";
 import type { KeyRange, KeyValue, Revision } from "../../kv/mod.ts";
-import { commonPart, prefixRange } from "./key_ranges.ts";
+import { intersectTwoRanges, prefixRange } from "./key_ranges.ts";
 import type { RangeReader } from "./range_reader.ts";
 import type { Consistency } from "../types.ts";
 
@@ -63,5 +63,5 @@ export function rangeOfPage({ prefix, start, end, after, reverse }: ListRequest)
   const range = prefixRange(prefix, start, end);
   if (after === undefined) return range;
   const rest = reverse ? { start: prefix, end: after } : { start: successor(after), end: null };
-  return commonPart(range, rest);
+  return intersectTwoRanges(range, rest);
 }

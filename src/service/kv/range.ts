@@ -10,13 +10,13 @@ import { err, limits, ok, type Result } from "../../base/mod.ts";
 import {
   type ActionCheck,
   type ActionStepResult,
-  comparedBytes,
-  isWithinBounds,
   type KeyRange,
   type KeyValue,
+  matchesRevisionFilters,
   type RangeQuery,
   satisfiesCheck,
   sortItems,
+  valueBytesToCompare,
   withoutValue,
 } from "../../kv/mod.ts";
 import { refusal, REFUSALS, type ServiceError } from "../errors.ts";
@@ -68,12 +68,13 @@ export function newReadBudget(): ReadBudget {
   };
 }
 
-export async function answerQuery(query: RangeQuery, source: Source): Promise<Read> {
+export async function executeRangeQuery(query: RangeQuery, source: Source): Promise<Read> {
   const { keys, returns } = query;
   if (keys instanceof Uint8Array) {
     const item = await source.reader.get(keys);
     if (item === null) return COMPACTED;
-    const isReturned = item !== undefined && returns !== "count" && isWithinBounds(query, item);
+    const isReturned = item !== undefined && returns !== "count" &&
+      matchesRevisionFilters(query, item);
     const items = isReturned ? returned(query, [{ key: keys, item }]) : [];
     return ok({ kind: "items", items, count: Number(item !== undefined), more: false });
   }
@@ -85,7 +86,7 @@ export async function answerQuery(query: RangeQuery, source: Source): Promise<Re
   return await (query.sortBy === "key" ? inKeyOrder : sorted)(query, source, count);
 }
 
-export async function answerCheck(
+export async function evaluateActionCheck(
   check: ActionCheck,
   { reader, budget }: Omit<Source, "ranges">,
 ): Promise<Result<boolean, ServiceError>> {
@@ -98,7 +99,9 @@ export async function answerCheck(
   for await (const page of reader.pages([keys], { expected: 1 })) {
     if (page === null) return COMPACTED;
     for (const { item } of page) {
-      if ((budget.comparedBytes -= comparedBytes(check, item)) < 0) return TOO_MUCH_TO_COMPARE;
+      if ((budget.comparedBytes -= valueBytesToCompare(check, item)) < 0) {
+        return TOO_MUCH_TO_COMPARE;
+      }
       if (!satisfiesCheck(check, item)) return ok(false);
     }
     isEmpty = false;
@@ -139,7 +142,7 @@ async function* matching(
   let left = countMax;
   for await (const page of reader.pages(ranges, { reverse: query.descending, expected: left })) {
     if (page === null) return yield null;
-    const items = page.filter(({ item }) => isWithinBounds(query, item)).slice(0, left);
+    const items = page.filter(({ item }) => matchesRevisionFilters(query, item)).slice(0, left);
     yield returned(query, items);
     left -= items.length;
     if (left === 0) return;
@@ -164,9 +167,9 @@ async function sorted(query: RangeQuery, source: Source, count: number): Promise
   };
   for await (const page of reader.pages(ranges)) {
     if (page === null) return COMPACTED;
-    const matched = page.filter(({ item }) => isWithinBounds(query, item));
+    const matched = page.filter(({ item }) => matchesRevisionFilters(query, item));
     found += matched.length;
-    for (const { item } of matched) budget.comparedBytes -= comparedBytes(query, item);
+    for (const { item } of matched) budget.comparedBytes -= valueBytesToCompare(query, item);
     if (budget.comparedBytes < 0) return TOO_MUCH_TO_COMPARE;
     if (Math.min(found, limit) > budget.sortedItems) return TOO_MANY_TO_SORT;
     if (unsorted.push(...matched) >= limits.keptItemsMax) merge();

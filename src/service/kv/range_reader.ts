@@ -6,7 +6,7 @@
 
 import { type Clock, limits } from "../../base/mod.ts";
 import type { Item, KeyRange, KeyValue, KvState, Revision, RevisionView } from "../../kv/mod.ts";
-import { commonPart, intersection, nextRange } from "./key_ranges.ts";
+import { firstRangeAtOrAfter, intersection, intersectTwoRanges } from "./key_ranges.ts";
 
 export type ScanRequest = {
   readonly range: KeyRange;
@@ -115,9 +115,9 @@ export class RangeReader {
     const ordered = reverse ? visible.toReversed() : visible;
     for (let rest: KeyRange | null = range; rest !== null;) {
       const [next] = this.#state.items(rest, reverse);
-      const part: KeyRange | undefined = next && nextRange(next[0], ordered, reverse);
+      const part: KeyRange | undefined = next && firstRangeAtOrAfter(next[0], ordered, reverse);
       if (part === undefined) return;
-      for (const [key, item] of this.#state.items(commonPart(part, rest), reverse)) {
+      for (const [key, item] of this.#state.items(intersectTwoRanges(part, rest), reverse)) {
         if (!visit({ key, item })) return;
       }
       if (reverse) rest = { start: rest.start, end: part.start };

@@ -7,10 +7,10 @@
 
 import { limits, VERSIONSTAMP_KEY_BYTES } from "../../base/mod.ts";
 import {
-  ACTIONS_LEVEL,
   type Check,
+  ETCD_API_FORMAT_LEVEL,
   type LeaseId,
-  leaseOf,
+  leaseIdOfLifetime,
   type Outcome,
   type Step,
   type StepFailure,
@@ -84,7 +84,7 @@ const FORMER_VALUE_BYTES_MAX = 1024 * 1024;
  * The limit is part of the command, so a retry with an idempotency key is only recognised if it has
  * the same limit as the first attempt.
  */
-export function appendLimits(
+export function appendSizeLimitsToTry(
   { steps, elseSteps }: TransactRequest,
   valueBytesMax: number,
   level: number,
@@ -93,7 +93,7 @@ export function appendLimits(
   if (!appends || valueBytesMax !== limits.valueBytesMax) return [valueBytesMax];
   // Before format level 3, the former limit comes first: an older node may get the retry, and knows
   // no other.
-  return level < ACTIONS_LEVEL
+  return level < ETCD_API_FORMAT_LEVEL
     ? [FORMER_VALUE_BYTES_MAX, valueBytesMax]
     : [valueBytesMax, FORMER_VALUE_BYTES_MAX];
 }
@@ -114,7 +114,7 @@ export function checkTransaction(
 
 /** The lowest format level that supports everything in the transaction. */
 export function requiredLevel({ checks, steps, elseSteps }: TransactRequest): number {
-  if (steps.some(leaseIn) || elseSteps.some(leaseIn)) return ACTIONS_LEVEL;
+  if (steps.some(leaseIn) || elseSteps.some(leaseIn)) return ETCD_API_FORMAT_LEVEL;
   const isNew = ({ kind }: StepRequest) => kind === "combine" || kind === "putStamped";
   const isLarge = checks.length + steps.length + elseSteps.length > limits.operationsPerCommandMax;
   return isLarge || steps.some(isNew) || elseSteps.some(isNew) ? 2 : 1;
@@ -189,7 +189,7 @@ function checkStep(step: StepRequest, context: CheckContext): ServiceError | nul
 }
 
 function leaseIn(step: StepRequest): LeaseId | undefined {
-  return "lifetime" in step ? leaseOf(step.lifetime) : undefined;
+  return "lifetime" in step ? leaseIdOfLifetime(step.lifetime) : undefined;
 }
 
 /**

@@ -9,9 +9,9 @@ import type { Cursor, Revision } from "../../kv/mod.ts";
 import type { Waker } from "./waker.ts";
 
 /** A position that is older than any history, so a watch at it is always reset or ended. */
-export const LOST_POSITION = afterRevision(-1);
+export const CURSOR_BEFORE_HISTORY = cursorAfterRevision(-1);
 
-export function afterRevision(revision: Revision): Cursor {
+export function cursorAfterRevision(revision: Revision): Cursor {
   return { revision, position: Infinity };
 }
 
@@ -46,7 +46,7 @@ export class WatchCursor {
 
   /** Advances to `revision`, but never back, because a watch may begin at a future revision. */
   skipTo(revision: Revision): void {
-    if (revision >= this.#position.revision) this.#position = afterRevision(revision);
+    if (revision >= this.#position.revision) this.#position = cursorAfterRevision(revision);
   }
 
   /**

@@ -20,10 +20,10 @@ import {
   type Timer,
 } from "../../base/mod.ts";
 import {
-  ACTIONS_LEVEL,
   type Change,
+  ETCD_API_FORMAT_LEVEL,
+  type KeyOrRange,
   type KeyRange,
-  type Keys,
   rangeOfKeys,
   type Revision,
 } from "../../kv/mod.ts";
@@ -32,9 +32,9 @@ import type { Access, Caller } from "../access.ts";
 import type { Commands } from "../commands.ts";
 import { type Answer, readFailure, refusal, type ServiceError } from "../errors.ts";
 import { checkKeys } from "../validation.ts";
-import { afterRevision, LOST_POSITION, WatchCursor } from "./cursor.ts";
+import { CURSOR_BEFORE_HISTORY, cursorAfterRevision, WatchCursor } from "./cursor.ts";
 import { WatchPermissions } from "./permissions.ts";
-import { rangeIdOf, SharedBatches } from "./shared_batches.ts";
+import { ChangeBatchCache, rangeIdOf } from "./shared_batches.ts";
 import { Waiter, type Waker } from "./waker.ts";
 
 export type RangeWatchesOptions = {
@@ -46,7 +46,7 @@ export type RangeWatchesOptions = {
 };
 
 export type RangeWatchRequest = {
-  readonly keys: Keys;
+  readonly keys: KeyOrRange;
   /** The first revision to report, which may be in the future. 0 means the next revision. */
   readonly from: Revision;
   /** Whether the watch gets a `progress` event when it has had no changes for a while. */
@@ -84,7 +84,7 @@ const NO_LEADER = refusal("noLeader", "This node has no leader; watch on another
 
 export class RangeWatches {
   readonly #options: RangeWatchesOptions;
-  readonly #all = { count: 0, batches: new SharedBatches() };
+  readonly #all = { count: 0, batches: new ChangeBatchCache() };
 
   constructor(options: RangeWatchesOptions) {
     this.#options = options;
@@ -96,9 +96,10 @@ export class RangeWatches {
     { needsLeader }: { readonly needsLeader: boolean },
   ): Answer<WatchStream<W>> {
     const { commands, replica, access } = this.#options;
-    const mustAsk = !commands.hasLevel(ACTIONS_LEVEL) || (needsLeader && replica.leader === null);
+    const mustAsk = !commands.hasLevel(ETCD_API_FORMAT_LEVEL) ||
+      (needsLeader && replica.leader === null);
     const refused = mustAsk
-      ? await commands.checkLevel(ACTIONS_LEVEL, commands.deadline())
+      ? await commands.checkLevel(ETCD_API_FORMAT_LEVEL, commands.deadline())
       : replica.outage && readFailure(replica.outage);
     if (refused !== null) return err(refused);
     const permissions = WatchPermissions.of(access, caller);
@@ -112,7 +113,7 @@ export class RangeWatches {
 type StreamOptions = RangeWatchesOptions & {
   readonly needsLeader: boolean;
   /** The number of watches on all streams of this node, and the batches that they share. */
-  readonly all: { count: number; readonly batches: SharedBatches };
+  readonly all: { count: number; readonly batches: ChangeBatchCache };
 };
 
 export class WatchStream<W extends RangeWatchRequest> {
@@ -161,7 +162,11 @@ export class WatchStream<W extends RangeWatchRequest> {
       request,
       range,
       rangeId: rangeIdOf(range),
-      cursor: new WatchCursor(waker, prefix, isCompacted ? LOST_POSITION : afterRevision(after)),
+      cursor: new WatchCursor(
+        waker,
+        prefix,
+        isCompacted ? CURSOR_BEFORE_HISTORY : cursorAfterRevision(after),
+      ),
       lastSent: after,
       resumesAt: 0,
       progressAt: this.#nextProgressAt(request),
@@ -261,7 +266,7 @@ export class WatchStream<W extends RangeWatchRequest> {
     if (differs.value === null) return null;
     for (const watch of this.#watches.values()) {
       if (!differs.value(watch.range)) continue;
-      watch.cursor.moveTo(LOST_POSITION);
+      watch.cursor.moveTo(CURSOR_BEFORE_HISTORY);
       watch.resumesAt = this.#options.replica.state.applied;
       this.#makeDue(watch);
     }

@@ -5,7 +5,13 @@
  */
 
 import { latin1Text } from "../../base/mod.ts";
-import type { EntryBatch, EntryQuery, KeyRange, KvState, Revision } from "../../kv/mod.ts";
+import type {
+  KeyRange,
+  KvState,
+  LogEntryChangesBatch,
+  LogEntryChangesQuery,
+  Revision,
+} from "../../kv/mod.ts";
 
 const BATCHES_MAX = 16;
 
@@ -14,8 +20,11 @@ export function rangeIdOf({ start, end }: KeyRange): string {
   return `${start.length} ${latin1Text(start)}${end === null ? "" : ` ${latin1Text(end)}`}`;
 }
 
-export class SharedBatches {
-  readonly #batches = new Map<string, { readonly after: Revision; readonly batch: EntryBatch }>();
+export class ChangeBatchCache {
+  readonly #batches = new Map<
+    string,
+    { readonly after: Revision; readonly batch: LogEntryChangesBatch }
+  >();
   #history: unknown;
   #upTo: Revision = 0;
 
@@ -26,8 +35,8 @@ export class SharedBatches {
   read(
     { history }: KvState,
     after: Revision,
-    query: EntryQuery & { readonly rangeId: string },
-  ): EntryBatch | null {
+    query: LogEntryChangesQuery & { readonly rangeId: string },
+  ): LogEntryChangesBatch | null {
     const { upTo, rangeId } = query;
     if (history !== this.#history || upTo !== this.#upTo) this.clear();
     [this.#history, this.#upTo] = [history, upTo];

@@ -9,12 +9,12 @@
  */
 
 import { type Clock, limits, ok, type Result } from "../../base/mod.ts";
-import type { Change, Cursor, Item, Revision, View } from "../../kv/mod.ts";
+import type { Change, Cursor, Item, PointInTimeView, Revision } from "../../kv/mod.ts";
 import type { Replica } from "../../node/mod.ts";
 import type { Access, Caller } from "../access.ts";
 import type { ServiceError } from "../errors.ts";
 import type { Consistency } from "../types.ts";
-import { LOST_POSITION, WatchCursor } from "./cursor.ts";
+import { CURSOR_BEFORE_HISTORY, WatchCursor } from "./cursor.ts";
 import { WatchPermissions } from "./permissions.ts";
 import { Waiter, type Waker } from "./waker.ts";
 
@@ -66,7 +66,7 @@ export class Watch {
   #more = false;
   /** The initial items that have not been sent yet, and the view that they are read from. */
   #items: Iterator<[key: Uint8Array, item: Item]> | null = null;
-  #view: View | null = null;
+  #view: PointInTimeView | null = null;
   #ended = false;
 
   /** Starts a watch. Fails if the caller may watch nothing, or the policy is still loading. */
@@ -82,7 +82,7 @@ export class Watch {
     this.#waiter = new Waiter(options);
     const { now } = replica.state;
     const { after = now } = request;
-    const start = after.revision > now.revision ? LOST_POSITION : after;
+    const start = after.revision > now.revision ? CURSOR_BEFORE_HISTORY : after;
     this.#cursor = new WatchCursor(waker, request.prefix, start);
     this.#lastEventsAtMs = options.clock.now();
     if (request.initial && request.after === undefined) this.#beginInitial();

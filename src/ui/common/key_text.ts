@@ -1,6 +1,13 @@
 /** Keys as text: as they are shown, and as they are typed. */
 
-import { fromUtf8, hex, latin1Text, parseQuotedKey, printedValue, utf8 } from "../../base/mod.ts";
+import {
+  escapedValuePreview,
+  fromUtf8,
+  hex,
+  latin1Text,
+  parseQuotedKey,
+  utf8,
+} from "../../base/mod.ts";
 
 const DATABASE = /^deno\/[\w.-]{1,64}\//;
 const DATABASE_BYTES_MAX = 70;
@@ -20,11 +27,11 @@ type Part = readonly [text: string, end: number];
 
 /** Formats a key for display. Decodes Deno KV keys, and escapes unprintable bytes in others. */
 export function keyText(key: Uint8Array): string {
-  return denoKeyText(key) ?? printedValue(key, Infinity);
+  return denoKeyText(key) ?? escapedValuePreview(key, Infinity);
 }
 
 /** Reads a key as the command line does, so that `$'…'` can name any bytes. */
-export function parseTypedKey(text: string): Uint8Array {
+export function parseKeyInput(text: string): Uint8Array {
   const quoted = parseQuotedKey(text);
   return quoted.ok && quoted.value !== null ? quoted.value : utf8(text);
 }
@@ -61,7 +68,7 @@ function terminatedAt(key: Uint8Array, start: number): Part | null {
   if (key[start] === BYTES) return [`Uint8Array [${bytes.join(", ")}]`, at + 1];
   const text = Uint8Array.from(bytes);
   if (!fromUtf8(text).ok) return null;
-  return [`"${printedValue(text, Infinity).replaceAll('"', '\\"')}"`, at + 1];
+  return [`"${escapedValuePreview(text, Infinity).replaceAll('"', '\\"')}"`, at + 1];
 }
 
 /**

@@ -4,7 +4,7 @@ import type { ComponentChildren, VNode } from "preact";
 import { useEffect, useRef } from "preact/hooks";
 import type { KevaError } from "../../client/mod.ts";
 import { asSentence, durationText } from "./format.ts";
-import type { Polled } from "./poll.ts";
+import type { PollResult } from "./poll.ts";
 
 export type Tone = "good" | "warning" | "bad" | "neutral";
 
@@ -56,7 +56,7 @@ type CardProps = {
   readonly title: ComponentChildren;
   readonly class?: string;
   /** The polled data that the card shows. The card is marked while that data is out of date. */
-  readonly source?: Pick<Polled<unknown>, "value" | "isCurrent" | "ageMs">;
+  readonly source?: Pick<PollResult<unknown>, "value" | "isCurrent" | "ageMs">;
   /** The data comes from a stale read, so it may be out of date. */
   readonly isStale?: boolean;
   readonly actions?: ComponentChildren;
@@ -80,7 +80,9 @@ export function Card(props: CardProps): VNode {
 }
 
 /** A list of names and values. Entries without a value are left out. */
-export function Facts({ facts }: { readonly facts: Record<string, ComponentChildren> }): VNode {
+export function DefinitionList(
+  { facts }: { readonly facts: Record<string, ComponentChildren> },
+): VNode {
   return (
     <dl class="facts">
       {Object.entries(facts).filter(([, value]) => value !== undefined).map(([name, value]) => (

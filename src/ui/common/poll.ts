@@ -15,7 +15,7 @@ const PAUSE_MS_MIN = 400;
 /** When the next result is this much overdue, the last one no longer counts as current. */
 const OVERDUE_MS = 3_000;
 
-export type Polled<T> = {
+export type PollResult<T> = {
   /** The last result, also if later attempts have failed. */
   readonly value: T | undefined;
   /** Why the latest attempt failed. */
@@ -43,7 +43,7 @@ type State<T> = {
   readonly error?: KevaError;
 };
 
-export function usePoll<T>(options: PollOptions<T>): Polled<T> {
+export function usePoll<T>(options: PollOptions<T>): PollResult<T> {
   const { subject, isPaused = false, pauseMs = () => POLL_MS } = options;
   const [stored, setState] = useState<State<T>>({ subject });
   const state: State<T> = stored.subject === subject ? stored : { subject };

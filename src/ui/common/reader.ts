@@ -3,16 +3,16 @@
 import type { Consistency, KevaClient, Listed, ListOptions } from "../../client/mod.ts";
 
 /** How often the key views poll. A tab that has a watch open shows changes sooner. */
-export const READ_PAUSE_MS = 5_000;
+export const KEY_POLL_INTERVAL_MS = 5_000;
 
-export type Reader = {
+export type KeyReadContext = {
   readonly client: KevaClient;
   readonly consistency: Consistency;
   /** True while the node cannot serve reads, which would hold connections until they time out. */
   readonly isPaused: boolean;
 };
 
-export async function listAll(reader: Reader, options: ListOptions): Promise<Listed[]> {
+export async function listAll(reader: KeyReadContext, options: ListOptions): Promise<Listed[]> {
   const items: Listed[] = [];
   const { client, consistency } = reader;
   for await (const item of client.list({ consistency, ...options })) items.push(item);
@@ -21,7 +21,7 @@ export async function listAll(reader: Reader, options: ListOptions): Promise<Lis
 
 /** Everything about an item but its value, which may be large. Null if there is no such item. */
 export async function readMetadata(
-  reader: Reader,
+  reader: KeyReadContext,
   options: ListOptions & { readonly key: Uint8Array },
 ): Promise<Listed | null> {
   const { key, ...rest } = options;

@@ -4,18 +4,18 @@ import type { VNode } from "preact";
 import { useEffect, useMemo, useReducer, useRef } from "preact/hooks";
 import { printedKey } from "../../base/mod.ts";
 import { useCounter, useIsVisible } from "../common/clock.ts";
-import { keyText, parseTypedKey } from "../common/key_text.ts";
+import { keyText, parseKeyInput } from "../common/key_text.ts";
 import { Card, ErrorNotice } from "../common/parts.tsx";
 import { POLL_MS } from "../common/poll.ts";
 import { linkTo, type Route } from "../common/route.ts";
 import { ChangeFeed, type Entry } from "./feed.ts";
-import type { Reader } from "../common/reader.ts";
+import type { KeyReadContext } from "../common/reader.ts";
 import { useWatchSlot } from "./watch_turn.ts";
 
 const TIME = new Intl.DateTimeFormat(undefined, { timeStyle: "medium", hourCycle: "h23" });
 
 type Props = {
-  readonly reader: Reader;
+  readonly reader: KeyReadContext;
   readonly route: Route;
   /** Called after keys have changed, at most once per `POLL_MS`, and not during a flood. */
   readonly onChange: () => void;
@@ -31,7 +31,7 @@ export function Changes({ reader, route, onChange }: Props): VNode {
   useEffect(() => {
     if (!turn.isMine) return;
     const ending = new AbortController();
-    void feed.follow(reader.client, parseTypedKey(prefix), ending.signal);
+    void feed.follow(reader.client, parseKeyInput(prefix), ending.signal);
     return () => ending.abort();
   }, [feed, turn.isMine]);
 

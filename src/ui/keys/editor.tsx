@@ -9,10 +9,16 @@ import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 import { bytesText, limits, utf8 } from "../../base/mod.ts";
 import type { KevaClient, KevaError, Listed } from "../../client/mod.ts";
-import { parseTypedKey } from "../common/key_text.ts";
+import { parseKeyInput } from "../common/key_text.ts";
 import { ErrorNotice, Notice, useFocus } from "../common/parts.tsx";
 import { asKevaError } from "../common/poll.ts";
-import { editableText, fromHexText, hexText, isJson, WHOLE_BYTES_MAX } from "./value_text.ts";
+import {
+  EDITABLE_VALUE_BYTES_MAX,
+  editableText,
+  fromHexText,
+  hexText,
+  isJson,
+} from "./value_text.ts";
 
 /** The timeout of a save, long enough to send the largest value over a slow network. */
 const TIMEOUT_MS = 30_000;
@@ -52,7 +58,7 @@ export function Editor({ client, target, current, initial, onEnd, onConflict }: 
 
   const save = async (over: Listed | null): Promise<void> => {
     if (isSaving) return;
-    const key = isNew ? parseTypedKey(name) : target;
+    const key = isNew ? parseKeyInput(name) : target;
     const value = await bytesOf(draft, contentType);
     if (typeof value === "string") return setFailure(value);
     setBase(over);
@@ -163,7 +169,7 @@ export function Editor({ client, target, current, initial, onEnd, onConflict }: 
 }
 
 function draftOf(value: Uint8Array): Draft {
-  if (value.length > WHOLE_BYTES_MAX) return { form: "file" };
+  if (value.length > EDITABLE_VALUE_BYTES_MAX) return { form: "file" };
   const text = editableText(value);
   return text === null ? { form: "hex", text: hexText(value) } : { form: "text", text };
 }

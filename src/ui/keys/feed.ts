@@ -4,7 +4,7 @@
  * marked.
  */
 
-import { printedValue } from "../../base/mod.ts";
+import { escapedValuePreview } from "../../base/mod.ts";
 import type { KevaClient, KevaError } from "../../client/mod.ts";
 import { pause } from "../common/clock.ts";
 import { asKevaError, POLL_MS } from "../common/poll.ts";
@@ -74,7 +74,7 @@ export class ChangeFeed {
         if (event.kind === "reset") return;
         if (event.kind !== "put" && event.kind !== "delete") continue;
         const { kind, key, revision } = event;
-        const preview = kind === "put" ? printedValue(event.value, PREVIEW_BYTES) : "";
+        const preview = kind === "put" ? escapedValuePreview(event.value, PREVIEW_BYTES) : "";
         this.#add({ kind, key, revision, preview });
         if (performance.now() - period.sinceMs > POLL_MS) {
           period = { sinceMs: performance.now(), events: 0, bytes: 0 };

@@ -7,13 +7,13 @@ import type { KevaError, Listed } from "../../client/mod.ts";
 import { ErrorNotice } from "../common/parts.tsx";
 import { asKevaError } from "../common/poll.ts";
 import { linkTo, type Route } from "../common/route.ts";
-import { type Reader, readMetadata } from "../common/reader.ts";
+import { type KeyReadContext, readMetadata } from "../common/reader.ts";
 
 /** How many earlier versions one click loads. Each takes a request. */
 const STEP = 10;
 const VERSIONS_MAX = 200;
 
-type Props = { readonly reader: Reader; readonly route: Route; readonly newest: Listed };
+type Props = { readonly reader: KeyReadContext; readonly route: Route; readonly newest: Listed };
 
 type Found = {
   readonly versions: readonly Listed[];
@@ -73,7 +73,7 @@ export function History({ reader, route, newest }: Props): VNode {
 }
 
 async function earlier(
-  reader: Reader,
+  reader: KeyReadContext,
   { known, count, signal }: { known: readonly Listed[]; count: number; signal: AbortSignal },
 ): Promise<Found> {
   const versions = [...known];

@@ -5,13 +5,13 @@ import { useEffect, useRef, useState } from "preact/hooks";
 import { bytesText, EMPTY, printedKey } from "../../base/mod.ts";
 import type { KevaClient, KevaError, Listed } from "../../client/mod.ts";
 import { countText } from "../common/format.ts";
-import { keyText, parseTypedKey } from "../common/key_text.ts";
-import { Card, ErrorNotice, Facts, Notice, useFocus } from "../common/parts.tsx";
+import { keyText, parseKeyInput } from "../common/key_text.ts";
+import { Card, DefinitionList, ErrorNotice, Notice, useFocus } from "../common/parts.tsx";
 import { asKevaError, usePoll } from "../common/poll.ts";
 import { linkTo, navigateInPlace, type Route } from "../common/route.ts";
 import { Editor } from "./editor.tsx";
 import { History } from "./history.tsx";
-import { READ_PAUSE_MS, type Reader, readMetadata } from "../common/reader.ts";
+import { KEY_POLL_INTERVAL_MS, type KeyReadContext, readMetadata } from "../common/reader.ts";
 import { Value } from "./value.tsx";
 
 /** The timeout of a read, long enough to fetch the largest value over a slow network. */
@@ -20,7 +20,7 @@ const VALUE_TIMEOUT_MS = 60_000;
 type Stored = Listed & { readonly value: Uint8Array };
 
 type Props = {
-  readonly reader: Reader;
+  readonly reader: KeyReadContext;
   readonly route: Route & { readonly key: string };
   /** A counter that rises when keys have changed, which triggers a new read. */
   readonly changes: number;
@@ -29,11 +29,11 @@ type Props = {
 
 export function Item({ reader, route, changes, onWrite }: Props): VNode {
   const { client, consistency, isPaused } = reader;
-  const key = parseTypedKey(route.key);
+  const key = parseKeyInput(route.key);
   const now = usePoll<Stored | null>({
     subject: consistency,
     isPaused,
-    pauseMs: () => READ_PAUSE_MS,
+    pauseMs: () => KEY_POLL_INTERVAL_MS,
     read: (signal, last) => read(reader, { key, signal, last }),
   });
   const isPast = route.at !== undefined && now.value?.revision !== Number(route.at);
@@ -122,7 +122,7 @@ export function Item({ reader, route, changes, onWrite }: Props): VNode {
 function About({ item }: { readonly item: Listed }): VNode {
   const { key, revision, version, bytes, contentType, lease, expiresMs } = item;
   return (
-    <Facts
+    <DefinitionList
       facts={{
         Revision: revision,
         Writes: version && countText(version),
@@ -185,7 +185,7 @@ type ReadRequest = {
 
 /** Reads an item, but returns `last` without fetching the value if the revision is unchanged. */
 async function read(
-  reader: Reader,
+  reader: KeyReadContext,
   { last, key, ...options }: ReadRequest,
 ): Promise<Stored | null> {
   if (last && (await readMetadata(reader, { key, ...options }))?.revision === last.revision) {

@@ -10,9 +10,11 @@ import { Changes } from "./changes.tsx";
 import { Editor } from "./editor.tsx";
 import { Item } from "./item.tsx";
 import { KeyList } from "./list.tsx";
-import type { Reader } from "../common/reader.ts";
+import type { KeyReadContext } from "../common/reader.ts";
 
-export function Keys({ reader, route }: { readonly reader: Reader; readonly route: Route }): VNode {
+export function Keys(
+  { reader, route }: { readonly reader: KeyReadContext; readonly route: Route },
+): VNode {
   const [changes, noteChange] = useCounter();
   const [isCreating, setIsCreating] = useState(false);
   const { key } = route;

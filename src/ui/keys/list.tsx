@@ -4,19 +4,19 @@ import type { VNode } from "preact";
 import { useEffect } from "preact/hooks";
 import { bytesText, printedKey } from "../../base/mod.ts";
 import type { Listed } from "../../client/mod.ts";
-import { keyText, parseTypedKey } from "../common/key_text.ts";
+import { keyText, parseKeyInput } from "../common/key_text.ts";
 import { Card, ErrorNotice } from "../common/parts.tsx";
 import { usePoll } from "../common/poll.ts";
 import { linkTo, navigate, navigateInPlace, type Route } from "../common/route.ts";
 import { Search } from "../common/search.tsx";
-import { listAll, READ_PAUSE_MS, type Reader } from "../common/reader.ts";
+import { KEY_POLL_INTERVAL_MS, type KeyReadContext, listAll } from "../common/reader.ts";
 
 const PAGE_ITEMS = 50;
 /** A longer key is cut, because it does not fit into a row. */
 const KEY_CHARACTERS_MAX = 200;
 
 type Props = {
-  readonly reader: Reader;
+  readonly reader: KeyReadContext;
   readonly route: Route;
   /** A counter that rises when keys have changed, which triggers a new read. */
   readonly changes: number;
@@ -25,13 +25,13 @@ type Props = {
 
 export function KeyList({ reader, route, changes, onNew }: Props): VNode {
   const { prefix = "", after } = route;
-  const range = { prefix: parseTypedKey(prefix), limit: PAGE_ITEMS + 1 };
+  const range = { prefix: parseKeyInput(prefix), limit: PAGE_ITEMS + 1 };
   const page = usePoll({
     subject: JSON.stringify([prefix, after, reader.consistency]),
     isPaused: reader.isPaused,
-    pauseMs: () => READ_PAUSE_MS,
+    pauseMs: () => KEY_POLL_INTERVAL_MS,
     read: (signal) =>
-      listAll(reader, { ...range, ...after && { after: parseTypedKey(after) }, signal }),
+      listAll(reader, { ...range, ...after && { after: parseKeyInput(after) }, signal }),
   });
   useEffect(page.refresh, [changes]);
 

@@ -2,9 +2,9 @@
 
 import type { VNode } from "preact";
 import { useMemo, useState } from "preact/hooks";
-import { fromUtf8, terminalText, U64_TYPE, utf8 } from "../../base/mod.ts";
+import { escapeForTerminal, fromUtf8, U64_CONTENT_TYPE, utf8 } from "../../base/mod.ts";
 import { countText } from "../common/format.ts";
-import { hexDump, indentedJson, wholeCharacters } from "./value_text.ts";
+import { hexDump, indentedJson, sliceAtUtf8Boundaries } from "./value_text.ts";
 
 const PART_BYTES = { Text: 8_192, JSON: 16_384, Bytes: 2_048 } as const;
 type Form = keyof typeof PART_BYTES;
@@ -17,7 +17,7 @@ export function Value({ name, value, contentType }: Props): VNode {
     return text === null ? null : utf8(text);
   }, [value]);
   const [chosen, choose] = useState<{ form?: Form; part: number }>({ part: 0 });
-  const isCounter = contentType === U64_TYPE && value.length === 8;
+  const isCounter = contentType === U64_CONTENT_TYPE && value.length === 8;
   const fitting = useMemo(() => fittingForm(value, json !== null), [value]);
   const form = chosen.form === "JSON" && json === null ? fitting : chosen.form ?? fitting;
   const bytes = form === "JSON" ? json ?? value : value;
@@ -71,7 +71,7 @@ export function Value({ name, value, contentType }: Props): VNode {
 }
 
 function fittingForm(value: Uint8Array, isJson: boolean): Form {
-  const start = fromUtf8(wholeCharacters(value, 0, PART_BYTES.Text));
+  const start = fromUtf8(sliceAtUtf8Boundaries(value, 0, PART_BYTES.Text));
   if (!start.ok || start.value.includes("\0")) return "Bytes";
   return isJson && /^\s*[{[]/.test(start.value) ? "JSON" : "Text";
 }
@@ -82,7 +82,7 @@ function partText(
 ): string {
   const offset = part * PART_BYTES[form];
   const end = offset + PART_BYTES[form];
-  if (form !== "Bytes") return terminalText(wholeCharacters(bytes, offset, end));
+  if (form !== "Bytes") return escapeForTerminal(sliceAtUtf8Boundaries(bytes, offset, end));
   return hexDump(bytes.subarray(offset, end), { offset, columns });
 }
 

@@ -1,16 +1,16 @@
 /** Values as text, as indented JSON and as hexadecimal digits, and the way back for the editor. */
 
-import { fromUtf8, hex, terminalText, utf8 } from "../../base/mod.ts";
+import { escapeForTerminal, fromUtf8, hex, utf8 } from "../../base/mod.ts";
 
 /** Longer values are not indented and not edited, which would keep the browser busy. */
-export const WHOLE_BYTES_MAX = 128 * 1_024;
+export const EDITABLE_VALUE_BYTES_MAX = 128 * 1_024;
 /** The deepest indentation. Without a limit, deeply nested JSON would grow quadratically. */
 const INDENT_MAX = 20;
 const JSON_TOKEN = /"(?:[^"\\]|\\.)*"|\{\s*\}|\[\s*\]|[{}[\],:]|[^\s{}[\],:"]+/g;
 
 /** Indents JSON as text, because parsing would round numbers. Returns null for other values. */
 export function indentedJson(value: Uint8Array): string | null {
-  const text = value.length <= WHOLE_BYTES_MAX ? fromUtf8(value) : null;
+  const text = value.length <= EDITABLE_VALUE_BYTES_MAX ? fromUtf8(value) : null;
   if (!text?.ok || !isJson(text.value)) return null;
   let depth = 0;
   const line = (): string => `\n${"  ".repeat(Math.min(depth, INDENT_MAX))}`;
@@ -34,7 +34,7 @@ export function isJson(text: string): boolean {
 }
 
 /** The bytes from `start` to `end`, both moved to the beginning of a character. */
-export function wholeCharacters(value: Uint8Array, start: number, end: number): Uint8Array {
+export function sliceAtUtf8Boundaries(value: Uint8Array, start: number, end: number): Uint8Array {
   const aligned = (at: number): number => {
     const limit = at === 0 ? 0 : at + 3;
     while (at < limit && ((value[at] ?? 0) & 0xc0) === 0x80) at++;
@@ -70,7 +70,7 @@ export function fromHexText(text: string): Uint8Array | null {
 /** The value as text, or null if a text field would hide or change any part of it. */
 export function editableText(value: Uint8Array): string | null {
   const text = fromUtf8(value);
-  const isKept = text.ok && !text.value.includes("\r") && terminalText(value) === text.value &&
+  const isKept = text.ok && !text.value.includes("\r") && escapeForTerminal(value) === text.value &&
     utf8(text.value).length === value.length;
   return isKept ? text.value : null;
 }

@@ -8,7 +8,7 @@ import { countText, durationText, pluralText } from "../common/format.ts";
 import { keyText } from "../common/key_text.ts";
 import { Card, ErrorNotice, TableHead } from "../common/parts.tsx";
 import { usePoll } from "../common/poll.ts";
-import { READ_PAUSE_MS, type Reader } from "../common/reader.ts";
+import { KEY_POLL_INTERVAL_MS, type KeyReadContext } from "../common/reader.ts";
 import { linkTo, navigateInPlace, type Route } from "../common/route.ts";
 import { Search } from "../common/search.tsx";
 import { type LeasePage, type LockQueue, PAGE_LEASES, readLeasePage } from "./survey.ts";
@@ -18,14 +18,14 @@ const KEYS_SHOWN = 5;
 const PAUSE_MS_PER_REQUEST = 2_000;
 
 export function Leases(
-  { reader, route }: { readonly reader: Reader; readonly route: Route },
+  { reader, route }: { readonly reader: KeyReadContext; readonly route: Route },
 ): VNode {
   const { lease: search = "" } = route;
   const [page, setPage] = useState(0);
   const found = usePoll<LeasePage>({
     subject: `${page} ${search}`,
     isPaused: reader.isPaused,
-    pauseMs: ({ cost }) => Math.max(READ_PAUSE_MS, cost * PAUSE_MS_PER_REQUEST),
+    pauseMs: ({ cost }) => Math.max(KEY_POLL_INTERVAL_MS, cost * PAUSE_MS_PER_REQUEST),
     read: (signal) => readLeasePage(reader, { search: search.trim().toLowerCase(), page, signal }),
   });
   const { value, error } = found;

@@ -4,9 +4,9 @@
  * creation.
  */
 
-import { latin1Text, parseLeaseText } from "../../base/mod.ts";
+import { latin1Text, parseLeaseIdHex } from "../../base/mod.ts";
 import type { LeaseView, Listed } from "../../client/mod.ts";
-import { listAll, type Reader } from "../common/reader.ts";
+import { type KeyReadContext, listAll } from "../common/reader.ts";
 
 export const PAGE_LEASES = 20;
 /** At most this many locks are shown. */
@@ -37,7 +37,7 @@ export type LeasePage = {
 type Options = { readonly search: string; readonly page: number; readonly signal: AbortSignal };
 
 export async function readLeasePage(
-  reader: Reader,
+  reader: KeyReadContext,
   { search, signal, ...wanted }: Options,
 ): Promise<LeasePage> {
   const { client } = reader;
@@ -70,6 +70,6 @@ export async function readLeasePage(
 /** The lock's prefix if the key ends with a slash and the id of its lease, else null. */
 function lockPrefix(key: Uint8Array, lease: string): Uint8Array | null {
   const length = key.lastIndexOf(SLASH) + 1;
-  const isLock = length > 0 && parseLeaseText(latin1Text(key, length)) === parseLeaseText(lease);
+  const isLock = length > 0 && parseLeaseIdHex(latin1Text(key, length)) === parseLeaseIdHex(lease);
   return isLock ? key.subarray(0, length) : null;
 }

@@ -22,7 +22,7 @@ const MARGIN = 4;
 /** The smallest width of the diagram. A phone shows it at nearly its full size. */
 const WIDTH_MIN = 360;
 
-export function layoutOf(count: number): Layout {
+export function computeRingLayout(count: number): Layout {
   const box = count <= SPACIOUS_MAX ? { width: 112, height: 62 } : { width: 88, height: 54 };
   // The radius at which neighbouring boxes are one box diagonal apart, so that they cannot overlap.
   const needed = Math.hypot(box.width, box.height) / 2 / Math.sin(Math.PI / Math.max(count, 2));
@@ -39,7 +39,10 @@ export function layoutOf(count: number): Layout {
 }
 
 /** The curve to draw between two nodes, which `ends` gives as indexes into `centres`. */
-export function curveOf({ box, middle, centres }: Layout, ends: readonly [number, number]): Curve {
+export function curveBetweenNodes(
+  { box, middle, centres }: Layout,
+  ends: readonly [number, number],
+): Curve {
   const [one, other] = ends.map((at) => centres[at]) as [Point, Point];
   const half = between(one, other, 0.5);
   if (centres.length <= SPACIOUS_MAX) return { from: one, control: half, to: other };
@@ -50,7 +53,7 @@ export function curveOf({ box, middle, centres }: Layout, ends: readonly [number
   return { from: innerEdge(one), control: between(half, middle, 0.55), to: innerEdge(other) };
 }
 
-export function middleOf({ from, control, to }: Curve): Point {
+export function curveMidpoint({ from, control, to }: Curve): Point {
   return between(between(from, to, 0.5), control, 0.5);
 }
 

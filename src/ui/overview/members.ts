@@ -14,7 +14,7 @@ const PROBLEMS: Readonly<Record<Exclude<MemberState, "healthy" | "planned">, str
   diskFull: "disk full",
 };
 
-export type ShownMember = MemberStatus & {
+export type DisplayedMember = MemberStatus & {
   /** The member's problem, or its role if it is healthy. */
   readonly state: string;
   /** How far the member is behind the leader, or the leader's term. May be empty. */
@@ -24,15 +24,18 @@ export type ShownMember = MemberStatus & {
   readonly isDown: boolean;
 };
 
-export type ShownLink = {
-  readonly from: ShownMember;
-  readonly to: ShownMember;
+export type DisplayedPeerLink = {
+  readonly from: DisplayedMember;
+  readonly to: DisplayedMember;
   /** `silent`: an end is down, or nothing is known about the link. */
   readonly state: "leading" | "working" | "oneWay" | "broken" | "silent";
 };
 
-export function membersOf({ members }: ClusterStatus, diagnosis: Diagnosis): ShownMember[] {
-  const shown = members.map((member, at): ShownMember => {
+export function membersForDisplay(
+  { members }: ClusterStatus,
+  diagnosis: Diagnosis,
+): DisplayedMember[] {
+  const shown = members.map((member, at): DisplayedMember => {
     const state = diagnosis.members[at]?.state ?? "healthy";
     const isLeader = member.id === diagnosis.leader;
     const isFit = state === "healthy" || state === "planned";
@@ -48,10 +51,16 @@ export function membersOf({ members }: ClusterStatus, diagnosis: Diagnosis): Sho
   return shown.sort((a, b) => a.id.localeCompare(b.id, "en", { numeric: true }));
 }
 
-export function linksOf(members: readonly ShownMember[], { links }: Diagnosis): ShownLink[] {
+export function peerLinksForDisplay(
+  members: readonly DisplayedMember[],
+  { links }: Diagnosis,
+): DisplayedPeerLink[] {
   const byId = new Map(members.map((member) => [member.id, member]));
   return links.map(({ state, ...ends }) => {
-    const [from, to] = [byId.get(ends.from), byId.get(ends.to)] as [ShownMember, ShownMember];
+    const [from, to] = [byId.get(ends.from), byId.get(ends.to)] as [
+      DisplayedMember,
+      DisplayedMember,
+    ];
     if (state === "oneWay") return { from, to, state };
     if (state === "unknown" || from.isDown || to.isDown) return { from, to, state: "silent" };
     const isLeading = state === "working" && (from.isLeader || to.isLeader);

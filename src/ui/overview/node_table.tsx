@@ -4,10 +4,10 @@ import type { ComponentChildren, VNode } from "preact";
 import { bytesText } from "../../base/mod.ts";
 import { countText, durationText, roundedText } from "../common/format.ts";
 import { StatusIcon, TableHead } from "../common/parts.tsx";
-import type { ShownMember } from "./members.ts";
+import type { DisplayedMember } from "./members.ts";
 
 /** The cell of each column. It is empty if the node is down, or too old to report the figure. */
-const COLUMNS: Readonly<Record<string, (member: ShownMember) => ComponentChildren>> = {
+const COLUMNS: Readonly<Record<string, (member: DisplayedMember) => ComponentChildren>> = {
   State: ({ tone, state }) => (
     <span class="state">
       <StatusIcon tone={tone} />
@@ -24,7 +24,7 @@ const COLUMNS: Readonly<Record<string, (member: ShownMember) => ComponentChildre
   Uptime: ({ status }) => shown(status?.uptimeMs, durationText),
 };
 
-export function NodeTable({ members }: { readonly members: readonly ShownMember[] }): VNode {
+export function NodeTable({ members }: { readonly members: readonly DisplayedMember[] }): VNode {
   return (
     <table>
       <TableHead names={["Node", ...Object.keys(COLUMNS)]} />

@@ -5,12 +5,12 @@ import { useMemo } from "preact/hooks";
 import type { ClusterStatus } from "../../client/mod.ts";
 import { diagnose, type Finding, type Rates, type Severity } from "../../diagnosis/mod.ts";
 import { Card, Notice, StatusIcon, type Tone } from "../common/parts.tsx";
-import type { Polled } from "../common/poll.ts";
-import { linksOf, membersOf } from "./members.ts";
+import type { PollResult } from "../common/poll.ts";
+import { membersForDisplay, peerLinksForDisplay } from "./members.ts";
 import { NodeTable } from "./node_table.tsx";
-import { Picture } from "./picture.tsx";
+import { ClusterDiagram } from "./picture.tsx";
 import { Plot } from "./plot.tsx";
-import type { Sample } from "./samples.ts";
+import type { RequestRateSample } from "./samples.ts";
 import { Summary } from "./summary.tsx";
 
 const TONES: Readonly<Record<Severity, Tone>> = {
@@ -25,15 +25,15 @@ const NAMES: Readonly<Record<Severity, string>> = {
 };
 
 type Props = {
-  readonly status: Polled<ClusterStatus | null>;
-  readonly samples: readonly Sample[];
+  readonly status: PollResult<ClusterStatus | null>;
+  readonly samples: readonly RequestRateSample[];
 };
 
 export function Overview({ status: source, samples }: Props): VNode {
   const { value: status } = source;
   const diagnosis = useMemo(() => status && diagnose(status), [status]);
   if (!status || !diagnosis) return <Missing source={source} />;
-  const members = membersOf(status, diagnosis);
+  const members = membersForDisplay(status, diagnosis);
   const problems = diagnosis.findings.filter(({ severity }) => severity !== "hint");
   const hints = diagnosis.findings.filter(({ severity }) => severity === "hint");
   const common = { source, timesMs: samples.map(({ atMs }) => atMs) };
@@ -55,7 +55,7 @@ export function Overview({ status: source, samples }: Props): VNode {
       <Findings source={source} findings={problems} title="Problems" />
       <div class="instruments">
         <Card title="Cluster" source={source}>
-          <Picture members={members} links={linksOf(members, diagnosis)} />
+          <ClusterDiagram members={members} links={peerLinksForDisplay(members, diagnosis)} />
         </Card>
         <Plot {...common} title="Writes per second" series={rates("writes")} />
         <Plot {...common} title="Write latency, ms" series={latencies("writes")} />
@@ -72,7 +72,7 @@ export function Overview({ status: source, samples }: Props): VNode {
 
 type FindingsProps = {
   readonly title: string;
-  readonly source: Polled<unknown>;
+  readonly source: PollResult<unknown>;
   readonly findings: readonly Finding[];
 };
 

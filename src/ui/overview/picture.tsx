@@ -1,8 +1,15 @@
 /** The cluster as a picture: its nodes on a ring, and the links between them. */
 
 import type { VNode } from "preact";
-import { type Curve, curveOf, type Layout, layoutOf, middleOf, type Point } from "./layout.ts";
-import type { ShownLink, ShownMember } from "./members.ts";
+import {
+  computeRingLayout,
+  type Curve,
+  curveBetweenNodes,
+  curveMidpoint,
+  type Layout,
+  type Point,
+} from "./layout.ts";
+import type { DisplayedMember, DisplayedPeerLink } from "./members.ts";
 
 /** The average width of a character of a name, for cutting those that do not fit. */
 const CHARACTER_WIDTH = 9.6;
@@ -11,7 +18,7 @@ const ARROW = "M-4.5 0h9M1-3.5 4.5 0 1 3.5";
 
 const SAMPLE: Curve = { from: { x: 0, y: 10 }, control: { x: 18, y: 10 }, to: { x: 36, y: 10 } };
 
-const LEGEND: Readonly<Record<ShownLink["state"], string>> = {
+const LEGEND: Readonly<Record<DisplayedPeerLink["state"], string>> = {
   leading: "link with the leader",
   working: "other link",
   oneWay: "one direction only",
@@ -19,15 +26,18 @@ const LEGEND: Readonly<Record<ShownLink["state"], string>> = {
   silent: "no contact",
 };
 
-type Props = { readonly members: readonly ShownMember[]; readonly links: readonly ShownLink[] };
+type Props = {
+  readonly members: readonly DisplayedMember[];
+  readonly links: readonly DisplayedPeerLink[];
+};
 
-export function Picture({ members, links }: Props): VNode {
-  const layout = layoutOf(members.length);
+export function ClusterDiagram({ members, links }: Props): VNode {
+  const layout = computeRingLayout(members.length);
   const drawn = links.map(({ from, to, state }) => {
-    const curve = curveOf(layout, [members.indexOf(from), members.indexOf(to)]);
+    const curve = curveBetweenNodes(layout, [members.indexOf(from), members.indexOf(to)]);
     return { id: `${from.id} ${to.id}`, curve, state };
   });
-  const states = (Object.keys(LEGEND) as ShownLink["state"][])
+  const states = (Object.keys(LEGEND) as DisplayedPeerLink["state"][])
     .filter((state) => links.some((link) => link.state === state));
   return (
     <figure class="picture">
@@ -62,7 +72,7 @@ export function Picture({ members, links }: Props): VNode {
   );
 }
 
-type LineProps = { readonly curve: Curve; readonly state: ShownLink["state"] };
+type LineProps = { readonly curve: Curve; readonly state: DisplayedPeerLink["state"] };
 
 function Line({ curve: { from, control, to }, state }: LineProps): VNode {
   const path = `M${from.x} ${from.y}Q${control.x} ${control.y} ${to.x} ${to.y}`;
@@ -72,7 +82,7 @@ function Line({ curve: { from, control, to }, state }: LineProps): VNode {
 function Mark({ curve, state }: LineProps): VNode | null {
   if (state !== "broken" && state !== "oneWay") return null;
   const { from, to } = curve;
-  const { x, y } = middleOf(curve);
+  const { x, y } = curveMidpoint(curve);
   const degrees = state === "broken" ? 0 : Math.atan2(to.y - from.y, to.x - from.x) * 180 / Math.PI;
   const place = `translate(${x} ${y}) rotate(${degrees})`;
   return (
@@ -84,7 +94,7 @@ function Mark({ curve, state }: LineProps): VNode | null {
 }
 
 type BoxProps = {
-  readonly member: ShownMember;
+  readonly member: DisplayedMember;
   readonly centre: Point;
   readonly box: Layout["box"];
 };
@@ -110,7 +120,10 @@ function shortened(name: string, lengthMax: number): string {
   return name.length <= lengthMax ? name : `${name.slice(0, lengthMax - 4)}…${name.slice(-3)}`;
 }
 
-function descriptionOf(members: readonly ShownMember[], links: readonly ShownLink[]): string {
+function descriptionOf(
+  members: readonly DisplayedMember[],
+  links: readonly DisplayedPeerLink[],
+): string {
   const nodes = members.map(({ id, state, note }) => `${id}: ${state}${note && `, ${note}`}.`);
   const faults = links.flatMap(({ from, to, state }) => {
     if (state === "broken") return [`The link between ${from.id} and ${to.id} is broken.`];

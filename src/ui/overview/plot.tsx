@@ -5,10 +5,13 @@ import { useLayoutEffect, useRef, useState } from "preact/hooks";
 import uPlot from "uplot";
 import { roundedText, shortCountText } from "../common/format.ts";
 import { Card } from "../common/parts.tsx";
-import type { Polled } from "../common/poll.ts";
-import { SAMPLES_MS } from "./samples.ts";
+import type { PollResult } from "../common/poll.ts";
+import { SAMPLE_RETENTION_MS } from "./samples.ts";
 
-/** The shortest span of the time axis, which grows with the samples up to {@link SAMPLES_MS}. */
+/**
+ * The shortest span of the time axis, which grows with the samples up to
+ * {@link SAMPLE_RETENTION_MS}.
+ */
 const SPAN_MS_MIN = 60_000;
 const FONT = "11px system-ui, sans-serif";
 
@@ -16,7 +19,7 @@ export type Series = { readonly name: string; readonly values: readonly (number 
 
 type Props = {
   readonly title: string;
-  readonly source: Polled<unknown>;
+  readonly source: PollResult<unknown>;
   readonly timesMs: readonly number[];
   /** The two lines of the plot. The second is dashed. */
   readonly series: readonly Series[];
@@ -106,7 +109,10 @@ function optionsOf(point: (index: number | null) => void): uPlot.Options {
 
 function timeRange(times: ArrayLike<number>): [number, number] {
   const last = times[times.length - 1] ?? 0;
-  return [last - Math.min(Math.max(last - (times[0] ?? 0), SPAN_MS_MIN), SAMPLES_MS), last];
+  return [
+    last - Math.min(Math.max(last - (times[0] ?? 0), SPAN_MS_MIN), SAMPLE_RETENTION_MS),
+    last,
+  ];
 }
 
 /** The ticks of the time axis, counted back from the newest sample. */

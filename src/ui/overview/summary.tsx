@@ -3,13 +3,13 @@
 import type { VNode } from "preact";
 import type { BackupState, Diagnosis } from "../../diagnosis/mod.ts";
 import { countText, durationText, pluralText } from "../common/format.ts";
-import { Facts, StatusIcon, type Tone } from "../common/parts.tsx";
-import type { Polled } from "../common/poll.ts";
-import type { ShownMember } from "./members.ts";
+import { DefinitionList, StatusIcon, type Tone } from "../common/parts.tsx";
+import type { PollResult } from "../common/poll.ts";
+import type { DisplayedMember } from "./members.ts";
 
 type Props = {
-  readonly source: Polled<unknown>;
-  readonly members: readonly ShownMember[];
+  readonly source: PollResult<unknown>;
+  readonly members: readonly DisplayedMember[];
   readonly diagnosis: Diagnosis;
 };
 
@@ -35,7 +35,7 @@ export function Summary({ source, members, diagnosis }: Props): VNode {
           <p class="quiet">{detail}</p>
         </div>
       </div>
-      {source.isCurrent && <Facts facts={facts} />}
+      {source.isCurrent && <DefinitionList facts={facts} />}
     </div>
   );
 }

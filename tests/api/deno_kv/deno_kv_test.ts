@@ -1,7 +1,7 @@
 /** KV Connect: what the real clients of `tests/e2e/deno_kv_test.ts` cannot be made to show. */
 
 import assert from "node:assert/strict";
-import { MutationType, ValueEncoding, WRITE } from "../../../src/api/deno_kv/messages.ts";
+import { MutationType, ValueEncoding, WRITE_INPUT } from "../../../src/api/deno_kv/messages.ts";
 import { encodeMessage } from "../../../src/api/protobuf/codec.ts";
 import type { Encodable } from "../../../src/api/protobuf/schema.ts";
 import { concat, latin1Text, limits } from "../../../src/base/mod.ts";
@@ -16,8 +16,8 @@ const SET = {
 const headers = { "x-denokv-version": "3" };
 const NO_LEADER = { code: "noLeader", effect: "none", reason: "None.", leader: null } as const;
 
-async function write(client: Http2Client, message: Encodable<typeof WRITE>): Promise<string> {
-  const body = latin1Text(concat(encodeMessage(WRITE, message)));
+async function write(client: Http2Client, message: Encodable<typeof WRITE_INPUT>): Promise<string> {
+  const body = latin1Text(concat(encodeMessage(WRITE_INPUT, message)));
   const answer = await client.ask("POST /deno/db/atomic_write", { headers, body });
   return `${answer.fields[":status"]} ${answer.body}`;
 }

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import * as m from "../../../src/api/etcd/messages.ts";
 import {
-  bigU32At,
+  bigEndianU32At,
   Flag,
   FRAME_PAYLOAD_BYTES_MAX,
   FrameType,
@@ -19,10 +19,10 @@ const METHODS = {
   "KV/Put": [m.PUT_REQUEST, m.PUT_RESPONSE],
   "KV/DeleteRange": [m.DELETE_REQUEST, m.DELETE_RESPONSE],
   "KV/Txn": [m.TXN_REQUEST, m.TXN_RESPONSE],
-  "KV/Compact": [m.COMPACTION_REQUEST, m.WITH_HEADER],
+  "KV/Compact": [m.COMPACTION_REQUEST, m.HEADER_ONLY_RESPONSE],
   "Watch/Watch": [m.WATCH_REQUEST, m.WATCH_RESPONSE],
   "Lease/LeaseGrant": [m.GRANT_REQUEST, m.LEASE_RESPONSE],
-  "Lease/LeaseRevoke": [m.LEASE_ID, m.WITH_HEADER],
+  "Lease/LeaseRevoke": [m.LEASE_ID, m.HEADER_ONLY_RESPONSE],
   "Lease/LeaseKeepAlive": [m.LEASE_ID, m.LEASE_RESPONSE],
   "Lease/LeaseTimeToLive": [m.TIME_TO_LIVE_REQUEST, m.TIME_TO_LIVE_RESPONSE],
   "Cluster/MemberList": [{}, m.MEMBERS_RESPONSE],
@@ -96,8 +96,8 @@ export class Call<N extends Name> {
     const body = latin1Bytes(this.answer.body.slice(this.#readAt));
     const messages: Output<N>[] = [];
     let at = 0;
-    while (at + 5 <= body.length && at + 5 + bigU32At(body, at + 1) <= body.length) {
-      const content = body.subarray(at + 5, at += 5 + bigU32At(body, at + 1));
+    while (at + 5 <= body.length && at + 5 + bigEndianU32At(body, at + 1) <= body.length) {
+      const content = body.subarray(at + 5, at += 5 + bigEndianU32At(body, at + 1));
       const message = decodeMessage(METHODS[this.#name][1] as Schema, content);
       assert.ok(message.ok);
       messages.push(message.value as Output<N>);

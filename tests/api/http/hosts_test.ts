@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { latin1Bytes } from "../../../src/base/mod.ts";
-import { Hosts } from "../../../src/api/http/hosts.ts";
+import { HostAllowlist } from "../../../src/api/http/hosts.ts";
 import { Harness, request, statuses } from "../support.ts";
 
 const CASES: Readonly<Record<string, boolean>> = {
@@ -41,19 +41,19 @@ const CASES: Readonly<Record<string, boolean>> = {
   "[]": false,
 };
 
-function accepts(hosts: Hosts, host: string): boolean {
+function accepts(hosts: HostAllowlist, host: string): boolean {
   const bytes = latin1Bytes(`Host: ${host}\r\n`);
   return hosts.accepts(bytes, 6, 6 + host.length);
 }
 
 Deno.test("Hosts accepts addresses, localhost and the configured names", () => {
   const names = ["kv.example.com", "Host1"];
-  const found = Object.keys(CASES).map((host) => [host, accepts(new Hosts(names), host)]);
+  const found = Object.keys(CASES).map((host) => [host, accepts(new HostAllowlist(names), host)]);
   assert.deepEqual(Object.fromEntries(found), CASES);
 });
 
 Deno.test("Hosts does not depend on earlier requests", () => {
-  const hosts = new Hosts(["kv.example.com", "Host1"]);
+  const hosts = new HostAllowlist(["kv.example.com", "Host1"]);
   for (const [first, expected] of Object.entries(CASES)) {
     for (const [second, then] of Object.entries(CASES)) {
       assert.equal(accepts(hosts, first), expected, first);

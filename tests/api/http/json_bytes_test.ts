@@ -1,7 +1,7 @@
 /** JSON with bytes: the same as from `JSON.stringify`, but in ASCII and in pieces. */
 
 import assert from "node:assert/strict";
-import { asciiJson, JsonWriter } from "../../../src/api/http/json_bytes.ts";
+import { JsonWriter, toAsciiJsonBytes } from "../../../src/api/http/json_bytes.ts";
 import { fromUtf8, latin1Text, utf8 } from "../../../src/base/mod.ts";
 import { Harness } from "../support.ts";
 import { fc } from "../../support/property.ts";
@@ -25,13 +25,16 @@ function expected(name: string, bytes: Uint8Array): Record<string, string> {
   return text.ok ? { [name]: text.value } : { [`${name}Base64`]: bytes.toBase64() };
 }
 
-Deno.test("asciiJson() returns equivalent JSON in ASCII", () => {
+Deno.test("toAsciiJsonBytes() returns equivalent JSON in ASCII", () => {
   fc.assert(fc.property(fc.json({ stringUnit: "binary" }), (json) => {
-    const text = latin1Text(asciiJson(json));
+    const text = latin1Text(toAsciiJsonBytes(json));
     assert.match(text, /^[\x20-\x7e]*$/);
     assert.deepEqual(JSON.parse(text), JSON.parse(json));
   }));
-  assert.equal(latin1Text(asciiJson('"ü\x7f€😀"')), String.raw`"\u00fc\u007f\u20ac\ud83d\ude00"`);
+  assert.equal(
+    latin1Text(toAsciiJsonBytes('"ü\x7f€😀"')),
+    String.raw`"\u00fc\u007f\u20ac\ud83d\ude00"`,
+  );
 });
 
 Deno.test("JsonWriter writes short and long bytes in the same form", async () => {

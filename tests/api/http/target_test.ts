@@ -2,12 +2,12 @@
 
 import assert from "node:assert/strict";
 import {
-  isKeyTarget,
-  KEY_PREFIX,
-  parseKeyTarget,
+  KEY_ROUTE_PREFIX,
+  parseKeyRouteTarget,
   parseQuery,
-  quote,
+  quoteForErrorMessage,
   splitTarget,
+  targetsKeyRoute,
 } from "../../../src/api/http/target.ts";
 import { hex, latin1Bytes, type Result } from "../../../src/base/mod.ts";
 import { keyTarget } from "../../../src/client/mod.ts";
@@ -16,16 +16,16 @@ import { fc } from "../../support/property.ts";
 
 /** The key in hexadecimal, or the error. */
 function keyOf(rest: string, known: readonly string[] = ["key64"]): string {
-  const target = latin1Bytes(KEY_PREFIX + rest);
-  assert.ok(isKeyTarget(target));
-  return show(parseKeyTarget(target, known), ({ key }) => hex(key));
+  const target = latin1Bytes(KEY_ROUTE_PREFIX + rest);
+  assert.ok(targetsKeyRoute(target));
+  return show(parseKeyRouteTarget(target, known), ({ key }) => hex(key));
 }
 
 function show<T>(result: Result<T, HttpError>, value: (ok: T) => string): string {
   return result.ok ? value(result.value) : result.error.code;
 }
 
-Deno.test("parseKeyTarget() parses the examples of its table", () => {
+Deno.test("parseKeyRouteTarget() parses the examples of its table", () => {
   const table: Record<string, string> = {
     "a": "61",
     "%61": "61",
@@ -89,16 +89,16 @@ Deno.test("parseKeyTarget() parses the examples of its table", () => {
   }
 });
 
-Deno.test("parseKeyTarget() copies the key", () => {
-  const target = latin1Bytes(`${KEY_PREFIX}abc`);
-  const parsed = parseKeyTarget(target, []);
+Deno.test("parseKeyRouteTarget() copies the key", () => {
+  const target = latin1Bytes(`${KEY_ROUTE_PREFIX}abc`);
+  const parsed = parseKeyRouteTarget(target, []);
   target.fill(0);
   assert.equal(show(parsed, ({ key }) => hex(key)), "616263");
 });
 
 const bytes = fc.uint8Array({ minLength: 1, maxLength: 200 });
 
-Deno.test("parseKeyTarget() decodes every encoding of a key", () => {
+Deno.test("parseKeyRouteTarget() decodes every encoding of a key", () => {
   fc.assert(
     fc.property(bytes, fc.infiniteStream(fc.boolean()), (key, choices) => {
       let rest = "";
@@ -116,31 +116,31 @@ Deno.test("parseKeyTarget() decodes every encoding of a key", () => {
   );
 });
 
-Deno.test("parseKeyTarget() decodes the targets of KevaClient", () => {
+Deno.test("parseKeyRouteTarget() decodes the targets of KevaClient", () => {
   const dots = fc.array(fc.constantFrom(0x2e, 0x2f), { minLength: 1, maxLength: 4 })
     .map((parts) => Uint8Array.from(parts));
   fc.assert(
     fc.property(fc.oneof(bytes, dots), (key) => {
-      const parsed = parseKeyTarget(latin1Bytes(keyTarget(key)), ["key64"]);
+      const parsed = parseKeyRouteTarget(latin1Bytes(keyTarget(key)), ["key64"]);
       assert.equal(show(parsed, (ok) => hex(ok.key)), hex(key));
     }),
     { numRuns: 2000 },
   );
 });
 
-Deno.test("parseKeyTarget() never throws", () => {
+Deno.test("parseKeyRouteTarget() never throws", () => {
   const visible = fc.uint8Array({ maxLength: 60, min: 0x21, max: 0x7e })
-    .map((rest) => Uint8Array.of(...latin1Bytes(KEY_PREFIX), ...rest));
-  fc.assert(fc.property(visible, (target) => void parseKeyTarget(target, ["a"])), {
+    .map((rest) => Uint8Array.of(...latin1Bytes(KEY_ROUTE_PREFIX), ...rest));
+  fc.assert(fc.property(visible, (target) => void parseKeyRouteTarget(target, ["a"])), {
     numRuns: 3000,
   });
 });
 
-Deno.test("isKeyTarget() compares the whole prefix", () => {
+Deno.test("targetsKeyRoute() compares the whole prefix", () => {
   for (
     const text of ["/v1/storage/key", "/v1/storage/keys/", "/V1/storage/key/a", "//v1/storage"]
   ) {
-    assert.equal(isKeyTarget(latin1Bytes(text)), false, text);
+    assert.equal(targetsKeyRoute(latin1Bytes(text)), false, text);
   }
 });
 
@@ -170,9 +170,9 @@ Deno.test("splitTarget() does not decode the path", () => {
   assert.deepEqual(splitTarget(latin1Bytes("/a")), { path: "/a", query: "" });
 });
 
-Deno.test("quote() shortens text and escapes control characters", () => {
-  assert.equal(quote("a\r\n\x1b[2J\u202e"), '"a\\u{d}\\u{a}\\u{1b}[2J\\u{202e}"');
-  assert.equal(quote("x".repeat(41)), `"${"x".repeat(40)}…"`);
+Deno.test("quoteForErrorMessage() shortens text and escapes control characters", () => {
+  assert.equal(quoteForErrorMessage("a\r\n\x1b[2J\u202e"), '"a\\u{d}\\u{a}\\u{1b}[2J\\u{202e}"');
+  assert.equal(quoteForErrorMessage("x".repeat(41)), `"${"x".repeat(40)}…"`);
 });
 
 Deno.test("parseQuery() reports only a few of many unknown parameters", () => {

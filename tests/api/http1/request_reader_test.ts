@@ -5,7 +5,7 @@
 
 import assert from "node:assert/strict";
 import { latin1Bytes } from "../../../src/base/mod.ts";
-import { BodyMemory } from "../../../src/api/http/body_memory.ts";
+import { BodyMemoryBudget } from "../../../src/api/http/body_memory.ts";
 import { RequestReader } from "../../../src/api/http1/request_reader.ts";
 import type { RequestLimits } from "../../../src/api/http/limits.ts";
 import { ResponseWriter } from "../../../src/api/http1/response_writer.ts";
@@ -24,7 +24,7 @@ function parse(
   cuts: readonly number[] = [],
   limits = LIMITS,
 ): string[] {
-  const memory = new BodyMemory(1e9);
+  const memory = new BodyMemoryBudget(1e9);
   const reader = new RequestReader(limits, memory);
   const seen: string[] = [];
   const offsets = [...cuts, bytes.length].filter((cut) => cut <= bytes.length).sort((a, b) =>
@@ -270,7 +270,7 @@ Deno.test("RequestReader holds to every limit at one less, at it, and at one mor
 });
 
 Deno.test("RequestReader takes memory for what came, and refuses when there is none left", () => {
-  const memory = new BodyMemory(150);
+  const memory = new BodyMemoryBudget(150);
   const reader = () => new RequestReader(LIMITS, memory);
   const begin = (body: string): [RequestReader, string] => {
     const made = reader();
@@ -302,7 +302,7 @@ Deno.test("RequestReader takes memory for what came, and refuses when there is n
 });
 
 Deno.test("RequestReader leaves a body where it is when it came along with its head", () => {
-  const memory = new BodyMemory(0);
+  const memory = new BodyMemoryBudget(0);
   const reader = new RequestReader(LIMITS, memory);
   const bytes = latin1Bytes(post("Content-Length: 3", "abc") + "GET / HTTP/1.1\r\nHost: a\r\n\r\n");
   reader.space().set(bytes);
@@ -322,7 +322,7 @@ Deno.test("RequestReader reads large bodies straight into their place", () => {
   const limits = { ...LIMITS, bodyBytesMax: 1 << 20 };
   const body = Uint8Array.from({ length: 300_000 }, (_, i) => i * 7);
   const head = latin1Bytes(post(`Content-Length: ${body.length}`, ""));
-  const reader = new RequestReader(limits, new BodyMemory(1 << 20));
+  const reader = new RequestReader(limits, new BodyMemoryBudget(1 << 20));
   const stream = new Uint8Array([...head, ...body]);
   let at = 0;
   for (let event = reader.next(); event !== "request"; event = reader.next()) {
@@ -420,7 +420,7 @@ Deno.test("RequestReader never throws, whatever the bytes", () => {
 });
 
 Deno.test("a connection begins with small buffers", () => {
-  const reader = new RequestReader(LIMITS, new BodyMemory(1e9));
+  const reader = new RequestReader(LIMITS, new BodyMemoryBudget(1e9));
   const writer = new ResponseWriter();
   writer.write({ status: 200, headers: {}, body: "" }, { headOnly: false, connection: null });
   assert.ok(reader.space().buffer.byteLength + writer.take().buffer.byteLength <= 4 * 1024);

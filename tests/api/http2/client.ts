@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { type Frame, FrameReader } from "../../../src/api/http2/frame_reader.ts";
 import {
-  bigU32At,
+  bigEndianU32At,
   Flag,
   FRAME_PAYLOAD_BYTES_MAX,
   FrameType,
@@ -108,8 +108,10 @@ export class Http2Client {
   }
 
   #take({ type, flags, stream, payload }: Frame): void {
-    const number = bigU32At(payload, 0);
-    if (type === FrameType.goAway) this.goAways.push({ last: number, code: bigU32At(payload, 4) });
+    const number = bigEndianU32At(payload, 0);
+    if (type === FrameType.goAway) {
+      this.goAways.push({ last: number, code: bigEndianU32At(payload, 4) });
+    }
     const answer = this.#answers.get(stream);
     if (answer === undefined) return;
     if (type === FrameType.resetStream) return void (answer.reset = number);

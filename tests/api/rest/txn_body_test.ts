@@ -1,15 +1,15 @@
 /** Parsing of transactions in JSON. `testdata/txn.http` has more examples. */
 
 import assert from "node:assert/strict";
-import { transactRequest } from "../../../src/api/rest/txn_body.ts";
+import { parseTransactRequest } from "../../../src/api/rest/txn_body.ts";
 import { limits, utf8 } from "../../../src/base/mod.ts";
 
 function refused(json: unknown): string | null {
-  const request = transactRequest(json);
+  const request = parseTransactRequest(json);
   return request.ok ? null : request.error.detail;
 }
 
-Deno.test("transactRequest() counts checks and steps before it parses them", () => {
+Deno.test("parseTransactRequest() counts checks and steps before it parses them", () => {
   const most = Array(limits.operationsPerCommandMax).fill({ op: "get", key: "a" });
   assert.equal(refused({ then: most }), null);
   const tooMany = "A transaction has at most 128 checks and steps; this one has 129.";
@@ -18,10 +18,10 @@ Deno.test("transactRequest() counts checks and steps before it parses them", () 
   assert.equal(refused({ checks: Array(129).fill("x") }), tooMany);
 });
 
-Deno.test("transactRequest() accepts base64 with line breaks and without padding", () => {
+Deno.test("parseTransactRequest() accepts base64 with line breaks and without padding", () => {
   const put = (valueBase64: string) => ({ then: [{ op: "put", key: "a", valueBase64 }] });
   for (const text of ["aGk=", "aGk", "aG\nk=\n"]) {
-    const request = transactRequest(put(text));
+    const request = parseTransactRequest(put(text));
     assert.ok(request.ok);
     assert.deepEqual(request.value.steps[0], {
       kind: "put",

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { AssertionError, latin1Bytes, ok, sleep } from "../../../src/base/mod.ts";
-import { BodyMemory } from "../../../src/api/http/body_memory.ts";
+import { BodyMemoryBudget } from "../../../src/api/http/body_memory.ts";
 import { gate, Harness, request, statuses } from "../support.ts";
 
 const GET = request("GET /v1/storage/key/a");
@@ -55,7 +55,7 @@ Deno.test(
 );
 
 Deno.test("BodyMemory refuses beyond its bound and asserts what is released", () => {
-  const memory = new BodyMemory(10);
+  const memory = new BodyMemoryBudget(10);
   assert.ok(memory.reserve(9));
   assert.ok(memory.reserve(1));
   assert.equal(memory.reserve(1), false);

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import type { EtcdItem } from "../../../src/api/mod.ts";
-import { encodeForeignBackup, loadBackup } from "../../../src/backup/mod.ts";
+import { encodeImportAsBackup, loadBackup } from "../../../src/backup/mod.ts";
 import { type Connection, limits, NetworkError, ok, utf8 } from "../../../src/base/mod.ts";
 import { run } from "../../../src/cli/mod.ts";
 import { EtcdReader, type EtcdReaderOptions } from "../../../src/cli/backup/etcd_data.ts";
@@ -35,7 +35,7 @@ async function read(items: readonly EtcdItem[], leases: ReadonlyMap<bigint, numb
   const { signal } = new AbortController();
   const reader = new EtcdReader({ etcd, clock: new VirtualClock(), counter: { add() {} }, signal });
   const chunks: Uint8Array[] = [];
-  for await (const chunk of encodeForeignBackup(hash, await reader.open())) {
+  for await (const chunk of encodeImportAsBackup(hash, await reader.open())) {
     chunks.push(chunk.slice());
   }
   const source = { path: "a.snap", chunks: ReadableStream.from(chunks) };

@@ -7,7 +7,7 @@ import { KevaClient, KevaNode } from "../../../src/mod.ts";
 import { realPorts } from "../../../src/platform/mod.ts";
 import { denoTlsOptions } from "../../../src/platform/tls/tls_fetch.ts";
 import { configFromText, silentLog } from "../../../src/server/embedded_options.ts";
-import { decodeTrust, signCertificate } from "../../../src/service/mod.ts";
+import { decodeTrustStore, signCertificate } from "../../../src/service/mod.ts";
 import { readSideFile } from "../../../src/storage/mod.ts";
 import { Authority, issuedBy, type Pair } from "../../support/certificates.ts";
 import { freePorts } from "../../support/ports.ts";
@@ -218,7 +218,7 @@ for (const hasClientCa of [false, true]) {
   Deno.test(`what the key signs outside of the cluster is refused, ${setting} client_ca`, () =>
     withSite(async ({ directory, client }) => {
       const copy = valueOf(readSideFile({ ...ports, path: directory }, "authority"));
-      const { authority } = valueOf(decodeTrust(copy as Uint8Array));
+      const { authority } = valueOf(decodeTrustStore(copy as Uint8Array));
       const signed = async (purpose: "server" | "client" | "authority") => {
         const { publicKey, privateKey } = await ports.certificateSigner.newKey();
         const wanted = { purpose, name: "theirs", publicKey, hosts: ["localhost"], ttlMs: 1e9 };

@@ -1,11 +1,11 @@
 /** Unusual variables, flags and files for `serve`, `check-config` and client commands. */
 
 import assert from "node:assert/strict";
-import { ok, type TlsTrust } from "../../../src/base/mod.ts";
+import { ok, type TlsClientSettings } from "../../../src/base/mod.ts";
 import { privateKeyPem, publicKeyLine } from "../../../src/keys/mod.ts";
 import { MemoryDisk } from "../../../src/memory/mod.ts";
 import { ed25519, systemClock } from "../../../src/platform/mod.ts";
-import { type Context, run, type StartOptions } from "../../../src/cli/mod.ts";
+import { type Context, type NodeStartOptions, run } from "../../../src/cli/mod.ts";
 import { keva, world, type WorldOptions } from "../fake_context.ts";
 import { done, fakeCluster } from "../../client/fake_cluster.ts";
 
@@ -20,8 +20,8 @@ const FILES = { "keva.toml": FILE };
 /** The configuration with which `keva serve` starts a node, or its error. */
 async function serve(
   options: Pick<WorldOptions, "env" | "files"> & { readonly args?: readonly string[] },
-): Promise<StartOptions["config"] | string> {
-  let config: StartOptions["config"] | undefined;
+): Promise<NodeStartOptions["config"] | string> {
+  let config: NodeStartOptions["config"] | undefined;
   const startNode: Context["startNode"] = (options) => {
     config = options.config;
     return Promise.resolve({ ok: false, error: { reason: "seen" } });
@@ -271,7 +271,7 @@ Deno.test("serve and check-config warn if the node's name resolves to a loopback
   const names: Record<string, string[]> = { keva1: ["127.0.1.1"], keva2: ["10.0.0.2"] };
   const { ports } = world({ files }).context;
   const resolve = (host: string) => Promise.resolve(names[host] ?? []);
-  const starts: StartOptions[] = [];
+  const starts: NodeStartOptions[] = [];
   const overrides: Partial<Context> = {
     ports: { ...ports, network: { ...ports.network, resolve } },
     startNode: (options) => {
@@ -290,7 +290,7 @@ Deno.test("serve and check-config warn if the node's name resolves to a loopback
 });
 
 Deno.test("--cacert accepts every PEM file with certificates", async () => {
-  const trusted: TlsTrust[] = [];
+  const trusted: TlsClientSettings[] = [];
   const tlsFetch: Context["tlsFetch"] = (trust) => {
     trusted.push(trust);
     return ok(fakeCluster(done({ revision: 1 })).fetch);

@@ -1,9 +1,14 @@
 import assert from "node:assert/strict";
 import { type Clock, err, ok, utf8 } from "../../../src/base/mod.ts";
-import { type Context, run, type RunningNode, type StartOptions } from "../../../src/cli/mod.ts";
+import {
+  type Context,
+  type NodeStartOptions,
+  run,
+  type RunningNode,
+} from "../../../src/cli/mod.ts";
 import { type PublicKey, publicKeyLine } from "../../../src/keys/mod.ts";
 import { systemClock } from "../../../src/platform/mod.ts";
-import type { NodeKeys } from "../../../src/service/mod.ts";
+import type { ReloadableNodeKeys } from "../../../src/service/mod.ts";
 import { Exit, world, type WorldOptions } from "../fake_context.ts";
 
 const FILE = `[[node]]
@@ -21,7 +26,7 @@ function fakeNode() {
   const done = Promise.withResolvers<string>();
   const stopping = Promise.withResolvers<void>();
   const stopped = Promise.withResolvers<void>();
-  const starts: StartOptions[] = [];
+  const starts: NodeStartOptions[] = [];
   let reloads = 0;
   let reloaded = () => {};
   const node: RunningNode = {
@@ -90,7 +95,7 @@ Deno.test("serve passes the whole configuration to the node", async () => {
     { env: { KEVA_NODE_IDENTITY: "host1", KEVA_LOG_LEVEL: "error" } },
   );
   await untilWritten("serves");
-  const { config } = node.starts[0] as StartOptions;
+  const { config } = node.starts[0] as NodeStartOptions;
   assert.equal(config.self.identity, "host1");
   assert.equal(config.workingDirectory, "/data");
   assert.equal(config.cluster.name, "other");
@@ -268,7 +273,7 @@ Deno.test("serve reads authorised keys from the configuration and from the file 
     },
   );
   await untilWritten("serves");
-  const { source, refresh } = node.starts[0]?.keys as NodeKeys;
+  const { source, refresh } = node.starts[0]?.keys as ReloadableNodeKeys;
   const lines = async () => {
     await refresh?.(assert.fail);
     const read = source();

@@ -2,8 +2,8 @@
 
 import assert from "node:assert/strict";
 import { type FindProgram, utf8 } from "../../../src/base/mod.ts";
-import { run, startsPrograms } from "../../../src/cli/mod.ts";
-import { inputPrograms } from "../../../src/platform/mod.ts";
+import { needsSubprocessPermission, run } from "../../../src/cli/mod.ts";
+import { createProgramFinder } from "../../../src/platform/mod.ts";
 import { fakeCluster } from "../../client/fake_cluster.ts";
 import { eventStream, mark, put } from "../../client/fake_events.ts";
 import { LINUX, testWith } from "../../support/needs.ts";
@@ -30,7 +30,7 @@ async function watched({ events, script, options = [], until: last }: Watch) {
   const isBusy = last === "busy";
   let running = 0;
   const findProgram: FindProgram = (command) => {
-    const real = inputPrograms()(command);
+    const real = createProgramFinder()(command);
     return real && ((given) => {
       assert.equal(++running, 1, "one at a time");
       return real({ ...given, graceMs: 300 }).finally(() => running--);
@@ -96,7 +96,7 @@ testWith("a command that fails ends the watch, unless it is to keep going", [LIN
 });
 
 testWith("a missing command is reported before the watch begins", [LINUX], async () => {
-  const overrides = { findProgram: inputPrograms() };
+  const overrides = { findProgram: createProgramFinder() };
   for (const name of ["no-such-program", "./sh", "echo hello"]) {
     const { exit, stderr } = await keva(["watch", "p", "--", name], { overrides });
     assert.deepEqual([exit, stderr], [127, `keva: cannot run ${name}: there is no such program\n`]);
@@ -162,8 +162,8 @@ Deno.test("a single argument of watch is the prefix, also after --", async () =>
 });
 
 Deno.test("watch may start programs only with --, and not in keva shell", async () => {
-  assert.ok(startsPrograms(["-e", "host", "watch", "p", "--", "ls"]));
-  assert.ok(!startsPrograms(["watch", "p"]));
+  assert.ok(needsSubprocessPermission(["-e", "host", "watch", "p", "--", "ls"]));
+  assert.ok(!needsSubprocessPermission(["watch", "p"]));
   const { exit, stderr } = await keva(["shell"], { stdin: utf8("watch p -- ls\n") });
   assert.equal(exit, 2);
   assert.match(stderr, /the shell cannot start programs/);

@@ -1,7 +1,7 @@
 /** Certificates of nodes and clients in files. */
 
 import assert from "node:assert/strict";
-import { ok, type TlsTrust } from "../../../src/base/mod.ts";
+import { ok, type TlsClientSettings } from "../../../src/base/mod.ts";
 import { type Context, run } from "../../../src/cli/mod.ts";
 import { tlsFetch } from "../../../src/platform/mod.ts";
 import { fakeCluster } from "../../client/fake_cluster.ts";
@@ -166,11 +166,11 @@ Deno.test("dev refuses a configuration with TLS", async () => {
 async function asked(
   args: readonly string[],
   options: Pick<WorldOptions, "env" | "files"> = {},
-): Promise<{ origin: string; trust: TlsTrust | undefined }> {
+): Promise<{ origin: string; trust: TlsClientSettings | undefined }> {
   const cluster = fakeCluster(new Response(null, { status: 204 }));
   const files = { "ca.pem": "CA", "web.pem": "CERT", "web.key": "KEY", ...options.files };
-  let trust: TlsTrust | undefined;
-  const tlsFetch = (given: TlsTrust) => {
+  let trust: TlsClientSettings | undefined;
+  const tlsFetch = (given: TlsClientSettings) => {
     trust = given;
     return ok(cluster.fetch);
   };

@@ -1,7 +1,7 @@
 /** Import of files from other programs and from other commands of Keva. */
 
 import assert from "node:assert/strict";
-import { type ItemEncoding, ItemReader } from "../../../src/cli/io/foreign_items.ts";
+import { ImportItemParser, type ItemEncoding } from "../../../src/cli/io/foreign_items.ts";
 import { formatItem } from "../../../src/cli/io/item_line.ts";
 import { utf8 } from "../../../src/base/mod.ts";
 import { on, withCluster } from "../machines.ts";
@@ -17,7 +17,7 @@ function read(
   values: readonly unknown[],
   encoding?: ItemEncoding,
 ): Record<string, string> | string {
-  const reader = new ItemReader(encoding, assert.fail);
+  const reader = new ImportItemParser(encoding, assert.fail);
   const found: Record<string, string> = {};
   for (const value of values) {
     const items = reader.read(value);

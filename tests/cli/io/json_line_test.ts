@@ -1,10 +1,10 @@
 import assert from "node:assert/strict";
 import { utf8 } from "../../../src/base/mod.ts";
-import { jsonLine, terminalSafeJson } from "../../../src/cli/io/json_line.ts";
+import { keyValueJsonLine, terminalSafeJson } from "../../../src/cli/io/json_line.ts";
 
-Deno.test("jsonLine() adds keyText and valueText after the other fields if they are text", () => {
+Deno.test("keyValueJsonLine() adds keyText and valueText after the other fields if they are text", () => {
   const item = { key: utf8("größe"), value: utf8("5 €\n"), contentType: "text/plain", revision: 7 };
-  const line = jsonLine(item);
+  const line = keyValueJsonLine(item);
   assert.deepEqual(Object.entries(JSON.parse(line)), [
     ["key", "Z3LDtsOfZQ=="],
     ["value", "NSDigqwK"],
@@ -14,13 +14,13 @@ Deno.test("jsonLine() adds keyText and valueText after the other fields if they 
     ["valueText", "5 €\n"],
   ]);
   const binary = { kind: "put", key: Uint8Array.of(0xff), value: new Uint8Array(0) };
-  assert.deepEqual(JSON.parse(jsonLine(binary)), {
+  assert.deepEqual(JSON.parse(keyValueJsonLine(binary)), {
     kind: "put",
     key: "/w==",
     value: "",
     valueText: "",
   });
-  assert.deepEqual(JSON.parse(jsonLine({ kind: "synced" })), { kind: "synced" });
+  assert.deepEqual(JSON.parse(keyValueJsonLine({ kind: "synced" })), { kind: "synced" });
 });
 
 Deno.test("harmlessJson() returns equivalent JSON without control characters", () => {

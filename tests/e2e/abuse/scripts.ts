@@ -14,7 +14,7 @@ import { encodeFrame } from "../../../src/peers/frame.ts";
 import { encodeCallGreeting, encodeHello } from "../../../src/peers/handshake.ts";
 import { signWith } from "../../../src/platform/ed25519.ts";
 import { ed25519, nativeHash } from "../../../src/platform/mod.ts";
-import { proofMessage } from "../../../src/platform/tls/tls_endpoint.ts";
+import { handshakeMessageToSign } from "../../../src/platform/tls/tls_endpoint.ts";
 import { writeRequest } from "../../api/http2/client.ts";
 import type { Pair } from "../../support/certificates.ts";
 import type { RawSocket } from "../../support/raw_socket.ts";
@@ -67,7 +67,7 @@ export function keyedScripts(kind: string, to: KeyedPort): Script[] {
   const cluster = Uint8Array.fromHex(to.cluster);
   const self = { id: "n4", cluster, directory: cluster, boot: 1, levels: { min: 1, max: 9 } };
   const proof = async (socket: RawSocket) => {
-    const message = proofMessage(await socket.received(NONCE_BYTES), theirs, own);
+    const message = handshakeMessageToSign(await socket.received(NONCE_BYTES), theirs, own);
     return await socket.encode(concat([own, signWith(to.trustedKey, message)]));
   };
   const proven = [

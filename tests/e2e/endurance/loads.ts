@@ -207,7 +207,7 @@ async function denoKvWatch(round: Round): Promise<void> {
   const bodyOf = async (chunks: Chunks): Promise<Uint8Array> =>
     concat(await Array.fromAsync(chunks));
   assert.equal((await caller.json("/deno/endurance", { supportedVersions: [3] })).version, 3);
-  const watching = await post("watch", encodeMessage(denoKv.WATCH, { keys: [{ key }] }));
+  const watching = await post("watch", encodeMessage(denoKv.WATCH_INPUT, { keys: [{ key }] }));
   const frames = framesOf(watching, 4, (head) => head.getUint32(0, true));
   const change = async () => {
     // Empty messages keep the connection alive.
@@ -218,12 +218,14 @@ async function denoKvWatch(round: Round): Promise<void> {
   await change(); // the present value
   const stored = { data: value, encoding: denoKv.ValueEncoding.bytes };
   const mutations = [{ key, value: stored, type: denoKv.MutationType.set }];
-  const written = await post("atomic_write", encodeMessage(denoKv.WRITE, { mutations }));
+  const written = await post("atomic_write", encodeMessage(denoKv.WRITE_INPUT, { mutations }));
   if (decoded(denoKv.WRITE_OUTPUT, await bodyOf(written)).status !== denoKv.Status.success) {
     throw new Unavailable("the outcome of a write is unknown");
   }
   const ranges = [{ start: key, end: bytesOf(`${round.key}!`), limit: 1 }];
-  const read = await bodyOf(await post("snapshot_read", encodeMessage(denoKv.READ, { ranges })));
+  const read = await bodyOf(
+    await post("snapshot_read", encodeMessage(denoKv.READ_INPUT, { ranges })),
+  );
   assert.deepEqual(decoded(denoKv.READ_OUTPUT, read).ranges[0]?.entries[0]?.value, value);
   assert.deepEqual(await change(), value);
 }

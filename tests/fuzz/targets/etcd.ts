@@ -3,7 +3,11 @@
 import * as messages from "../../../src/api/etcd/messages.ts";
 import { txnOperation } from "../../../src/api/etcd/operations.ts";
 import { decodeMessage, encodeMessage } from "../../../src/api/protobuf/codec.ts";
-import { jsonPieces, keepDigits, messageFromJson } from "../../../src/api/protobuf/json.ts";
+import {
+  encodeJsonChunks,
+  exactNumberReviver,
+  messageFromJson,
+} from "../../../src/api/protobuf/json.ts";
 import type { Decoded, Encodable, Schema } from "../../../src/api/protobuf/schema.ts";
 import { concat, type Result, utf8 } from "../../../src/base/mod.ts";
 import { nobody, Service } from "../../../src/service/mod.ts";
@@ -49,13 +53,14 @@ const JSON_FORM: Codec = {
   decode(schema, bytes) {
     let json: unknown;
     try {
-      json = JSON.parse(new TextDecoder().decode(bytes), keepDigits);
+      json = JSON.parse(new TextDecoder().decode(bytes), exactNumberReviver);
     } catch {
       return { ok: false, error: "no JSON" };
     }
     return messageFromJson(schema, json);
   },
-  encode: async (schema, message) => concat(await Array.fromAsync(jsonPieces(schema, [message]))),
+  encode: async (schema, message) =>
+    concat(await Array.fromAsync(encodeJsonChunks(schema, [message]))),
 };
 
 export const etcdMessages = targetOf("etcd-messages", BINARY);

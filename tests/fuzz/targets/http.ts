@@ -1,15 +1,15 @@
 /** Requests of HTTP clients, and their request targets. */
 
 import { bytesEqual, hex, latin1Bytes } from "../../../src/base/mod.ts";
-import { BodyMemory } from "../../../src/api/http/body_memory.ts";
+import { BodyMemoryBudget } from "../../../src/api/http/body_memory.ts";
 import { RequestReader } from "../../../src/api/http1/request_reader.ts";
 import type { RequestLimits } from "../../../src/api/http/limits.ts";
 import {
-  isKeyTarget,
-  KEY_PREFIX,
-  parseKeyTarget,
+  KEY_ROUTE_PREFIX,
+  parseKeyRouteTarget,
   parseQuery,
   splitTarget,
+  targetsKeyRoute,
 } from "../../../src/api/http/target.ts";
 import { keyTarget } from "../../../src/client/key_target.ts";
 import { joined } from "../mutate.ts";
@@ -97,36 +97,36 @@ export const targets: Target = {
     ].map(latin1Bytes),
   tokens: ["%", "%2", "%2F", "%00", "%zz", "?", "&", "=", "key64=", "Lg", "-_", "..", "/", "+"],
   run(input) {
-    const key = parseKeyTarget(latin1Bytes(keyTarget(input)), PARAMETERS);
+    const key = parseKeyRouteTarget(latin1Bytes(keyTarget(input)), PARAMETERS);
     expect(
       key.ok && bytesEqual(key.value.key, input),
       () => `key ${hex(input)} is not decoded correctly`,
     );
-    return judgeTarget(joined(latin1Bytes(KEY_PREFIX), input));
+    return judgeTarget(joined(latin1Bytes(KEY_ROUTE_PREFIX), input));
   },
 };
 
 function judgeTarget(target: Uint8Array): string {
-  if (!isKeyTarget(target)) {
+  if (!targetsKeyRoute(target)) {
     const parsed = parseQuery(splitTarget(target).query, PARAMETERS);
     if (!parsed.ok) expectPrintable(parsed.error.detail, "the detail");
     return parsed.ok ? `${parsed.value.size} parameters` : parsed.error.code;
   }
-  const parsed = parseKeyTarget(target, PARAMETERS);
+  const parsed = parseKeyRouteTarget(target, PARAMETERS);
   if (!parsed.ok) {
     expectPrintable(parsed.error.detail, "the detail");
     return `${parsed.error.code} ${parsed.error.detail.split('"')[0]}`;
   }
   const { key, parameters } = parsed.value;
   expect(key.length <= target.length, () => `a key of ${key.length} bytes`);
-  const again = parseKeyTarget(latin1Bytes(keyTarget(key)), PARAMETERS);
+  const again = parseKeyRouteTarget(latin1Bytes(keyTarget(key)), PARAMETERS);
   expect(again.ok, () => `the target of key ${hex(key)} is refused`);
   if (again.ok) expectSame(again.value.key, key, "the key");
   return `${[...parameters.keys()]}`;
 }
 
 function readRequests(input: Uint8Array, step: number): Seen {
-  const memory = new BodyMemory(BODY_BYTES_FIRST + 8 * input.length);
+  const memory = new BodyMemoryBudget(BODY_BYTES_FIRST + 8 * input.length);
   const reader = new RequestReader(LIMITS, memory);
   const seen: Seen = { requests: [], targets: [], error: undefined };
   let error: string | undefined;

@@ -1,8 +1,8 @@
 /** HTTP/2 connections, header blocks, and messages in Protocol Buffers. */
 
 import { Database } from "../../../src/api/deno_kv/database.ts";
-import { READ, WRITE, WRITE_OUTPUT } from "../../../src/api/deno_kv/messages.ts";
-import { BodyMemory } from "../../../src/api/http/body_memory.ts";
+import { READ_INPUT, WRITE_INPUT, WRITE_OUTPUT } from "../../../src/api/deno_kv/messages.ts";
+import { BodyMemoryBudget } from "../../../src/api/http/body_memory.ts";
 import type { ServerContext } from "../../../src/api/http/context.ts";
 import { HttpCounters } from "../../../src/api/http/counters.ts";
 import { httpLimits } from "../../../src/api/http/limits.ts";
@@ -86,7 +86,7 @@ export const http2Frames: Target = {
 
 /** Returns what the server sends. Afterwards it must hold nothing. */
 async function serve(input: Uint8Array): Promise<Uint8Array[]> {
-  const [memory, http2] = [new BodyMemory(250), new Http2Budget(limits.unsentBytesMax)];
+  const [memory, http2] = [new BodyMemoryBudget(250), new Http2Budget(limits.unsentBytesMax)];
   const context = {
     clock,
     limits,
@@ -153,8 +153,10 @@ export const protobuf: Target = {
   smokeCases: 5_000,
   seeds: () =>
     [
-      encodeMessage(READ, { ranges: [{ start: EMPTY, end: key, limit: 500, reverse: true }] }),
-      encodeMessage(WRITE, {
+      encodeMessage(READ_INPUT, {
+        ranges: [{ start: EMPTY, end: key, limit: 500, reverse: true }],
+      }),
+      encodeMessage(WRITE_INPUT, {
         checks: [{ key, versionstamp: new Uint8Array(10) }],
         mutations: [{ key, type: 1, expireAtMs: -1, value: { data: key, encoding: 3 } }, {
           key,
@@ -164,17 +166,17 @@ export const protobuf: Target = {
       [Uint8Array.fromHex("08022203010203")],
     ].map(concat),
   run(input) {
-    const [read, write] = [decodeMessage(READ, input), decodeMessage(WRITE, input)];
+    const [read, write] = [decodeMessage(READ_INPUT, input), decodeMessage(WRITE_INPUT, input)];
     const isRead = read.ok && database.rangesOf(read.value).ok;
     if (!write.ok) return `${write.error} ${isRead} ${decodeMessage(WRITE_OUTPUT, input).ok}`;
-    const once = concat(encodeMessage(WRITE, write.value));
-    const again = decodeMessage(WRITE, once);
+    const once = concat(encodeMessage(WRITE_INPUT, write.value));
+    const again = decodeMessage(WRITE_INPUT, once);
     expect(again.ok, () => "an encoded message is refused");
     const isExact = write.value.mutations.every(({ type, expireAtMs, value }) =>
       [type, expireAtMs, value.encoding].every(Number.isSafeInteger)
     );
     if (again.ok && isExact) {
-      expectSame(concat(encodeMessage(WRITE, again.value)), once, "written again");
+      expectSame(concat(encodeMessage(WRITE_INPUT, again.value)), once, "written again");
     }
     const transaction = database.transactionOf(write.value);
     return transaction.ok ? `${transaction.value.steps[0]?.kind}` : transaction.error.detail;

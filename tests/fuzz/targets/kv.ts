@@ -1,6 +1,13 @@
 /** Commands, outcomes, snapshot data, and replies of the leader. */
 
-import { ByteWriter, concat, hex, type Result, utf8, V8_TYPE } from "../../../src/base/mod.ts";
+import {
+  ByteWriter,
+  concat,
+  hex,
+  type Result,
+  utf8,
+  V8_CONTENT_TYPE,
+} from "../../../src/base/mod.ts";
 import {
   type Command,
   decodeCommand,
@@ -8,10 +15,14 @@ import {
   describeCommand,
   encodeCommand,
   KvState,
+  setCommandTimestamp,
   SnapshotLoader,
-  stampCommand,
 } from "../../../src/kv/mod.ts";
-import { decodeReply, encodeReplies, type Reply } from "../../../src/node/writes/reply.ts";
+import {
+  decodeReply,
+  encodeReplies,
+  type ForwardedWriteReply,
+} from "../../../src/node/writes/reply.ts";
 import { nativeHash } from "../../../src/platform/mod.ts";
 import { decodeMembership, encodeMembership } from "../../../src/raft/codec.ts";
 import { level3Run, LEVEL_3_COMMANDS } from "../../kv/level_3_samples.ts";
@@ -80,7 +91,7 @@ const COMMANDS: readonly Command[] = [
           how: "sum",
           key: utf8("v"),
           value: Uint8Array.fromHex(hex),
-          contentType: V8_TYPE,
+          contentType: V8_CONTENT_TYPE,
         } as const
       )),
       { kind: "putStamped", key: utf8("s"), value: utf8("1"), contentType: "" },
@@ -101,7 +112,7 @@ export const commands: Target = {
     const { named } = decoded.value;
     const request = named && { request: new TextDecoder("utf-8", KEEP_BOM).decode(named.name) };
     const again = encodeCommand({ ...decoded.value, ...request });
-    stampCommand(again, decoded.value.timeMs);
+    setCommandTimestamp(again, decoded.value.timeMs);
     expectSame(again, input, "written again");
     const state = new KvState(hash);
     const outcome = state.apply(1, input);
@@ -170,12 +181,12 @@ export const outcomes: Target = {
   },
 };
 
-const REPLIES: readonly Reply[] = [
+const REPLIES: readonly ForwardedWriteReply[] = [
   "notLeader",
   { ok: true, value: { kind: "writeApplied", revision: 9, existed: [true] } },
   { ok: true, value: { kind: "checkFailed", check: 1, revision: 3 } },
   ...(["noLeader", "overloaded", "timeout", "leaderChanged", "diskFull", "stopping"] as const)
-    .map((code): Reply => ({
+    .map((code): ForwardedWriteReply => ({
       ok: false,
       error: { code, effect: "none", reason: "why", leader: "n1" },
     })),
@@ -196,7 +207,7 @@ export const replies: Target = {
   },
 };
 
-function replyKind(reply: Reply): string {
+function replyKind(reply: ForwardedWriteReply): string {
   if (reply === "notLeader") return reply;
   return reply.ok ? reply.value.kind : `${reply.error.code} ${reply.error.effect}`;
 }
@@ -242,7 +253,7 @@ function stateOf(keys: readonly string[]): KvState {
     const put = { kind: "put", key: utf8(key), value: utf8(`${at}`), contentType: "t" } as const;
     const mutation = at === 0 ? put : { ...put, lifetime: { afterMs: 5_000 } };
     const command = encodeCommand({ checks: [], mutations: [mutation] });
-    stampCommand(command, 1_000 + at);
+    setCommandTimestamp(command, 1_000 + at);
     state.apply(at + 1, command);
   }
   if (keys.length > 1) {

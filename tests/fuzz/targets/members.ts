@@ -3,8 +3,8 @@
 import assert from "node:assert/strict";
 import { latin1Text, setU32At } from "../../../src/base/mod.ts";
 import {
-  decodeCall,
-  encodeCall,
+  decodeMemberRpc,
+  encodeMemberRpc,
   invitationText,
   parseInvitation,
 } from "../../../src/members/mod.ts";
@@ -23,18 +23,22 @@ export const calls: Target = {
     const { location, keys, version } = entry("c");
     const { secret } = INVITATION;
     return [
-      encodeCall({ kind: "introduction", location, registry }),
-      encodeCall({ kind: "introduction", location, registry: null }),
-      encodeCall({ kind: "application", secret, location, keys, version, isSpare: true }),
-      encodeCall({ kind: "admission", registry }),
-      encodeCall({ kind: "refusal", isFinal: true, reason: "no" }),
-      encodeCall({ kind: "conflict", what: "address", reason: "no" }),
+      encodeMemberRpc({ kind: "introduction", location, registry }),
+      encodeMemberRpc({ kind: "introduction", location, registry: null }),
+      encodeMemberRpc({ kind: "application", secret, location, keys, version, isSpare: true }),
+      encodeMemberRpc({ kind: "admission", registry }),
+      encodeMemberRpc({ kind: "refusal", isFinal: true, reason: "no" }),
+      encodeMemberRpc({ kind: "conflict", what: "address", reason: "no" }),
     ];
   },
   run: (input) => {
-    const message = decodeCall(input);
+    const message = decodeMemberRpc(input);
     if (!message.ok) return message.error;
-    assert.equal(encodeCall(message.value).toHex(), input.toHex(), "one encoding for each message");
+    assert.equal(
+      encodeMemberRpc(message.value).toHex(),
+      input.toHex(),
+      "one encoding for each message",
+    );
     return message.value.kind;
   },
 };

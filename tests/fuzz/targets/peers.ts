@@ -5,15 +5,15 @@ import { decodeMessage, encodeMessage, messageBytes } from "../../../src/peers/c
 import { encodeFrame, type Frame, FrameReader, writeFrame } from "../../../src/peers/frame.ts";
 import {
   checkGreeting,
-  decodeAnswer,
   decodeHello,
+  decodeWelcomeOrRefusal,
   encodeHello,
+  encodeLinkRenewalHello,
   encodeRefusal,
-  encodeRenewal,
   encodeWelcome,
   type Greeting,
   isCall,
-  isRenewal,
+  isLinkRenewalHello,
   printableNodeId,
   type SelfIdentity,
 } from "../../../src/peers/handshake.ts";
@@ -84,14 +84,14 @@ export const greetings: Target = {
   seeds: () =>
     [
       encodeHello(hash, { ...SELF, id: "n1" }, "n2"),
-      encodeRenewal(hash, { ...SELF, id: "n1" }, "n2"),
+      encodeLinkRenewalHello(hash, { ...SELF, id: "n1" }, "n2"),
       encodeWelcome(hash, { ...SELF, id: "n1" }, "n2"),
       encodeRefusal(hash, "n1 belongs to cluster 00, but n2 to 01"),
     ].map((frame) => frame.subarray(FRAME_HEADER_BYTES - 1)),
   run(input) {
     const frame = { kind: input[0] ?? 0, body: input.subarray(1) };
     const hello = decodeHello(frame);
-    const answer = decodeAnswer(frame);
+    const answer = decodeWelcomeOrRefusal(frame);
     expect(
       !(hello.ok && answer.ok),
       () => "a greeting was decoded both as a request and as an answer",
@@ -115,7 +115,7 @@ export const greetings: Target = {
 
 function expectGreetingAgain(greeting: Greeting, input: Uint8Array, frame: Frame): void {
   const self = { ...greeting, id: greeting.from };
-  const asked = isRenewal(frame) ? encodeRenewal : encodeHello;
+  const asked = isLinkRenewalHello(frame) ? encodeLinkRenewalHello : encodeHello;
   const encode = decodeHello(frame).ok ? asked : encodeWelcome;
   const again = encode(hash, self, greeting.to);
   // A call differs from other greetings only in its kind.

@@ -5,7 +5,7 @@ import { type RecoveredLog, writeSnapshotRef } from "../../../src/raft/mod.ts";
 import { FrameWriter } from "../../../src/storage/frame.ts";
 import { inspectDirectory } from "../../../src/storage/mod.ts";
 import { recoverLog } from "../../../src/storage/recovery.ts";
-import type { Owner } from "../../../src/storage/segment.ts";
+import type { DataFileOwner } from "../../../src/storage/segment.ts";
 import { snapshotName } from "../../../src/storage/snapshot_file.ts";
 import { SnapshotFileReader } from "../../../src/storage/snapshot_reader.ts";
 import { openDataDirectory } from "../../../src/storage/mod.ts";
@@ -34,7 +34,7 @@ import { ReadOnlyDisk } from "./read_only_disk.ts";
 import { repairStorageFrames } from "./storage_frames.ts";
 
 /** Has the directory id that the seeded generator creates first. */
-const OWNER: Owner = await ownerOf();
+const OWNER: DataFileOwner = await ownerOf();
 const SEGMENT_BYTES = 400;
 
 /** The segments of a log. */
@@ -167,7 +167,7 @@ async function fill(opened: Open): Promise<void> {
   }
 }
 
-async function ownerOf(): Promise<Owner> {
+async function ownerOf(): Promise<DataFileOwner> {
   const opened = await openOn(new SimDisk());
   await opened.release();
   return opened.identity;

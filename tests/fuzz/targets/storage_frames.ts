@@ -4,7 +4,7 @@
  */
 
 import { FRAME_KINDS, HEADER_BYTES, zeroSectors } from "../../../src/storage/frame.ts";
-import { recordsSeed } from "../../../src/storage/segment.ts";
+import { recordsChecksumSeed } from "../../../src/storage/segment.ts";
 import { hash } from "../../storage/support.ts";
 import type { SeededRandom } from "../../support/seeded_random.ts";
 
@@ -29,7 +29,7 @@ export function repairStorageFrames(
       view.setUint32(at + 12, previous.check, true);
       view.setUint32(at + 16, previous.sequence + 1, true);
     }
-    const seed = bytes[at + 4] === FRAME_KINDS.records ? recordsSeed(hash, directory) : 0;
+    const seed = bytes[at + 4] === FRAME_KINDS.records ? recordsChecksumSeed(hash, directory) : 0;
     if (number++ !== spared) repair(bytes, { at, end: Math.min(end, bytes.length), seed });
     const check = view.getUint32(at + 28, true);
     previous = { check, sequence: view.getUint32(at + 16, true), end };

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { ByteWriter, decode, packInvitation } from "../../../src/base/mod.ts";
 import {
-  certificatesText,
+  certificatesToPem,
   loginInvitationText,
   parseLoginInvitation,
 } from "../../../src/cli/connect/login_invitation.ts";
@@ -56,7 +56,7 @@ export const loginInvitations: Target = {
     const text = loginInvitationText(hash, {
       ...{ clusterName: "keva", origin: "00ff", name: "ann", secret: "secret" },
       endpoints: ["https://host1:380", "https://[::1]:3801"],
-      authority: certificatesText([Uint8Array.of(1, 2, 3)]),
+      authority: certificatesToPem([Uint8Array.of(1, 2, 3)]),
     });
     const packed = text.slice("kevalogin1_0000".length);
     return [Uint8Array.fromBase64(packed, { alphabet: "base64url" }).subarray(4)];

@@ -2,20 +2,20 @@
 
 import assert from "node:assert/strict";
 import { deserialize, serialize } from "node:v8";
-import { U64_TYPE, V8_TYPE } from "../../../src/base/mod.ts";
-import { combineValues } from "../../../src/kv/commands/binary_numbers.ts";
+import { U64_CONTENT_TYPE, V8_CONTENT_TYPE } from "../../../src/base/mod.ts";
+import { combineDenoKvNumbers } from "../../../src/kv/commands/binary_numbers.ts";
 import { fc } from "../../support/property.ts";
 
-const raw = (hex: string, contentType = V8_TYPE) => ({
+const raw = (hex: string, contentType = V8_CONTENT_TYPE) => ({
   value: Uint8Array.fromHex(hex),
   contentType,
 });
 const v8 = (value: unknown) => raw(serialize(value).toString("hex"));
-const u64 = (hex: string) => raw(hex.padEnd(16, "0"), U64_TYPE);
+const u64 = (hex: string) => raw(hex.padEnd(16, "0"), U64_CONTENT_TYPE);
 type Typed = ReturnType<typeof raw>;
 
 function result(stored: Typed, operand: Typed, how: "sum" | "min" | "max" = "sum"): string {
-  const combined = combineValues(stored, {
+  const combined = combineDenoKvNumbers(stored, {
     kind: "combine",
     how,
     key: Uint8Array.of(1),
@@ -51,7 +51,7 @@ Deno.test("combine() refuses other types, and a sum that is too long", () => {
       v8(1),
       v8(1n),
       v8("1"),
-      raw("01", U64_TYPE),
+      raw("01", U64_CONTENT_TYPE),
       raw("31", ""),
       raw("ff0f49ffffffffff"),
     ]

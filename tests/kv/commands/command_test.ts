@@ -10,8 +10,8 @@ import {
   encodeCommand,
   encodeLongCommand,
   type Outcome,
-  stampCommand,
-  type StampedCommand,
+  setCommandTimestamp,
+  type TimestampedCommand,
 } from "../../../src/kv/mod.ts";
 import { golden, hexDump } from "../../support/golden.ts";
 import { fc } from "../../support/property.ts";
@@ -83,7 +83,7 @@ Deno.test("decodeCommand() gives back what encodeCommand() was given", () => {
   fc.assert(fc.property(command, fc.maxSafeNat(), (command, timeMs) => {
     const bytes = encodeCommand(command);
     assert.equal(valueOf(decodeCommand(bytes)).timeMs, 0);
-    stampCommand(bytes, timeMs);
+    setCommandTimestamp(bytes, timeMs);
     const { named, ...decoded } = valueOf(decodeCommand(bytes));
     const { request, ...unnamed } = command;
     assert.deepEqual(decoded, { ...unnamed, timeMs });
@@ -135,11 +135,11 @@ Deno.test("encodeLongCommand() uses the room before a value, and nothing else be
   }
 });
 
-Deno.test("stampCommand() stamps a view of a larger frame", () => {
+Deno.test("setCommandTimestamp() stamps a view of a larger frame", () => {
   const frame = new Uint8Array(200).fill(0xee);
   const bytes = encodePut({});
   frame.set(bytes, 50);
-  stampCommand(frame.subarray(50, 50 + bytes.length), 123_456_789_012);
+  setCommandTimestamp(frame.subarray(50, 50 + bytes.length), 123_456_789_012);
   assert.equal(valueOf(decodeCommand(frame.slice(50, 50 + bytes.length))).timeMs, 123_456_789_012);
   assert.ok(frame.subarray(0, 50).every((byte) => byte === 0xee));
   assert.ok(frame.subarray(50 + bytes.length).every((byte) => byte === 0xee));
@@ -244,7 +244,7 @@ Deno.test("decodeCommand() holds the bounds of a request's name, and takes one t
   }
   assert.throws(() => named("\ud800"));
   const bytes = named("n");
-  stampCommand(bytes, 7);
+  setCommandTimestamp(bytes, 7);
   assert.ok(decodeCommand(bytes).ok);
   const at = 1 + 8 + 2 + 1; // kind, time, name; then the plain command
   assert.equal(decodeCommand(bytes.with(at + 1, 1)).ok, false);
@@ -288,7 +288,7 @@ Deno.test("encodeCommand() and encodeOutcome() write the bytes that are in logs 
   const commands = { command: EXAMPLE, transaction: TRANSACTION, expiring_command: EXPIRING };
   for (const [name, command] of Object.entries(commands)) {
     const bytes = encodeCommand(command);
-    stampCommand(bytes, Date.UTC(2020, 0, 1));
+    setCommandTimestamp(bytes, Date.UTC(2020, 0, 1));
     golden(import.meta.url, `${name}.txt`, hexDump(bytes));
   }
   const named = encodeCommand({ checks: [], mutations: [], request: "ci\nkey" });
@@ -370,9 +370,9 @@ const OUTCOMES: Outcome[] = [
   },
 ];
 
-function encodeStamped({ timeMs, named, ...command }: StampedCommand): Uint8Array {
+function encodeStamped({ timeMs, named, ...command }: TimestampedCommand): Uint8Array {
   const request = named && { request: valueOf<string>(fromUtf8(named.name)) };
   const bytes = encodeCommand({ ...command, ...request });
-  stampCommand(bytes, timeMs);
+  setCommandTimestamp(bytes, timeMs);
   return bytes;
 }

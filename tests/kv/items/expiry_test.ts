@@ -8,7 +8,7 @@ import {
   KvState,
   type Lifetime,
   type Outcome,
-  stampCommand,
+  setCommandTimestamp,
 } from "../../../src/kv/mod.ts";
 import { nativeHash } from "../../../src/platform/mod.ts";
 import { reloaded } from "../twins.ts";
@@ -19,7 +19,7 @@ class World {
 
   apply(command: Command): Outcome {
     const bytes = encodeCommand(command);
-    stampCommand(bytes, this.timeMs);
+    setCommandTimestamp(bytes, this.timeMs);
     return this.state.apply(this.state.applied + 1, bytes);
   }
 

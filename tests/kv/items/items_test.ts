@@ -5,10 +5,10 @@ import { compareBytes, EMPTY, type Hash, hex, limits, utf8 } from "../../../src/
 import { Items } from "../../../src/kv/items/items.ts";
 import { KeyIndex } from "../../../src/kv/items/key_index.ts";
 import { ascendingSlots, descendingSlots, KeyOrder } from "../../../src/kv/items/key_order.ts";
-import { SORTED_SLOTS_MAX } from "../../../src/kv/items/key_sort.ts";
-import { Slabs } from "../../../src/kv/items/slabs.ts";
-import { NO_SLOT, type Slot, Slots } from "../../../src/kv/items/slots.ts";
-import { Views } from "../../../src/kv/items/views.ts";
+import { SLOTS_PER_SORT_MAX } from "../../../src/kv/items/key_sort.ts";
+import { SlabAllocator } from "../../../src/kv/items/slabs.ts";
+import { ItemSlotTable, NO_SLOT, type Slot } from "../../../src/kv/items/slots.ts";
+import { PointInTimeViews } from "../../../src/kv/items/views.ts";
 import { nativeHash } from "../../../src/platform/mod.ts";
 import { fc } from "../../support/property.ts";
 
@@ -121,7 +121,7 @@ Deno.test("Items are in order if that was deferred, also with long common parts 
 Deno.test("Items are in order if more of them were deferred than one sort takes", () => {
   const items = new Items(hash);
   items.deferOrder(true);
-  const count = SORTED_SLOTS_MAX + 1_000;
+  const count = SLOTS_PER_SORT_MAX + 1_000;
   const keyOf = (number: number) => utf8(`${number}`.padStart(6, "0"));
   for (let at = 0; at < count; at++) items.add(keyOf(at * 7919 % count), EMPTY, "");
   let next = 0;
@@ -244,8 +244,8 @@ Deno.test("At most a fifth of the full slabs is unused (S7)", () => {
   type Bit = { readonly at: number; readonly length: number; readonly keep: boolean };
   const bit: fc.Arbitrary<Bit> = fc.record({ at: fc.nat(39), length: lengths, keep: fc.boolean() });
   fc.assert(fc.property(fc.array(bit, { minLength: 100, maxLength: 2_000 }), (bits) => {
-    const slots = new Slots();
-    const slabs = new Slabs(slots);
+    const slots = new ItemSlotTable();
+    const slabs = new SlabAllocator(slots);
     const stored: (Slot | undefined)[] = [];
     for (const { at, length, keep } of bits) {
       let slot = stored[at];
@@ -295,7 +295,7 @@ Deno.test("Items that are overwritten at random take little more than their size
 
 Deno.test("A view keeps the old items in memory, but not their slabs", () => {
   const { items, overwrite } = overwritable();
-  const views = new Views(items);
+  const views = new PointInTimeViews(items);
   const view = views.open(Infinity);
   for (let i = 0; i < 300; i++) overwrite((slot) => views.keep(slot, items.at(slot)));
   const slabs = new Set([...view.kept.values()].map(({ slab }) => slab));
@@ -308,7 +308,7 @@ Deno.test("A view keeps the old items in memory, but not their slabs", () => {
 Deno.test("A view that is read once keeps only what it or an older view has yet to read", () => {
   for (const hasOlder of [false, true]) {
     const { items, overwrite } = overwritable();
-    const views = new Views(items);
+    const views = new PointInTimeViews(items);
     if (hasOlder) views.open(Infinity);
     const view = views.open(Infinity);
     const reading = view.entriesOnce();

@@ -2,7 +2,12 @@
 
 import assert from "node:assert/strict";
 import { utf8 } from "../../../src/base/mod.ts";
-import { encodeCommand, KvState, type Mutation, type View } from "../../../src/kv/mod.ts";
+import {
+  encodeCommand,
+  KvState,
+  type Mutation,
+  type PointInTimeView,
+} from "../../../src/kv/mod.ts";
 import { nativeHash } from "../../../src/platform/mod.ts";
 import { fc } from "../../support/property.ts";
 
@@ -24,7 +29,7 @@ Deno.test("Views show what there was when they were opened, until they are close
   fc.assert(
     fc.property(fc.array(step, { maxLength: 60 }), (steps) => {
       const state = new KvState(hash);
-      const open: { readonly view: View; readonly expected: string[] }[] = [];
+      const open: { readonly view: PointInTimeView; readonly expected: string[] }[] = [];
       for (const one of steps) {
         if (one.act === "open") open.push({ view: state.view(), expected: shown(state.view()) });
         else if (one.act === "close") open.splice(one.which, 1)[0]?.view.close();
@@ -68,7 +73,7 @@ function apply(state: KvState, act: "put" | "delete", name: string): void {
   state.apply(state.applied + 1, encodeCommand({ checks: [], mutations: [mutation] }));
 }
 
-function shown(view: View, close = true): string[] {
+function shown(view: PointInTimeView, close = true): string[] {
   const items = Array.from(
     view.items(utf8("")),
     ([key, { revision, value }]) => textOf(key, revision, value),

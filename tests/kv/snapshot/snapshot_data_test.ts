@@ -9,10 +9,10 @@ import {
   KvState,
   type Lifetime,
   type RecordKind,
+  setCommandTimestamp,
   type SnapshotData,
   SnapshotDataCopy,
   SnapshotLoader,
-  stampCommand,
 } from "../../../src/kv/mod.ts";
 import { nativeHash } from "../../../src/platform/mod.ts";
 import { golden, hexDump } from "../../support/golden.ts";
@@ -24,7 +24,7 @@ const hash = nativeHash();
 function applyAll(state: KvState, commands: readonly Command[]): void {
   for (const command of commands) {
     const bytes = encodeCommand(command);
-    stampCommand(bytes, state.applied + 1_000);
+    setCommandTimestamp(bytes, state.applied + 1_000);
     state.apply(state.applied + 1, bytes);
   }
 }
@@ -137,7 +137,7 @@ Deno.test("Image blocks() do not depend on what was forgotten before the state w
     applyAll(state, [{ ...putCommand("key", utf8(`${i}`)), request }]);
   }
   const later = encodeCommand({ ...putCommand("key", utf8("later")), request: "later" });
-  stampCommand(later, limits.requestRetentionMs + 2_000);
+  setCommandTimestamp(later, limits.requestRetentionMs + 2_000);
   state.apply(state.applied + 1, later);
   const copy = loaded(state.freeze());
   assert.deepEqual([...copy.freeze().blocks().map(concat)], [

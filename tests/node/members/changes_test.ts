@@ -3,7 +3,11 @@
 import assert from "node:assert/strict";
 import { LEVELS, limits, type Result, utf8 } from "../../../src/base/mod.ts";
 import { invitationText, parseInvitation } from "../../../src/members/mod.ts";
-import type { MemberAnswer, MemberChangeOptions, MemberOperations } from "../../../src/node/mod.ts";
+import type {
+  MemberChangeOptions,
+  MemberOperationResult,
+  MemberOperations,
+} from "../../../src/node/mod.ts";
 import { nativeHash } from "../../../src/platform/mod.ts";
 import type { Member } from "../../../src/raft/mod.ts";
 import { SimCluster, type SimClusterOptions } from "../../support/sim_cluster.ts";
@@ -20,8 +24,8 @@ class Operator {
   }
 
   ask<T>(
-    run: (members: MemberOperations, terms: MemberChangeOptions) => MemberAnswer<T>,
-  ): MemberAnswer<T> {
+    run: (members: MemberOperations, terms: MemberChangeOptions) => MemberOperationResult<T>,
+  ): MemberOperationResult<T> {
     const { cluster, at } = this;
     return cluster.wait(run(cluster.node(at).memberOperations, cluster.terms()));
   }

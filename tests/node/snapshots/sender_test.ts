@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { type Log, ok } from "../../../src/base/mod.ts";
 import { SnapshotSender } from "../../../src/node/snapshots/sender.ts";
-import type { Install } from "../../../src/raft/mod.ts";
+import type { InstallSnapshotMessage } from "../../../src/raft/mod.ts";
 import type { SnapshotStore } from "../../../src/storage/mod.ts";
 import { VirtualClock } from "../../support/virtual_clock.ts";
 
@@ -33,7 +33,7 @@ Deno.test("SnapshotSender limits the rate for a learner, unless it cannot catch 
   const secondsTo = async (to: string) => {
     const startedAt = clock.now();
     isOpen = true;
-    sender.start({ to, term: 1, snapshot: { position } } as Install);
+    sender.start({ to, term: 1, snapshot: { position } } as InstallSnapshotMessage);
     await clock.until(() => !isOpen);
     return Math.round((clock.now() - startedAt) / 1_000);
   };

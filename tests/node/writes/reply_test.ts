@@ -2,7 +2,11 @@
 
 import assert from "node:assert/strict";
 import { ok } from "../../../src/base/mod.ts";
-import { decodeReply, encodeReplies, type Reply } from "../../../src/node/writes/reply.ts";
+import {
+  decodeReply,
+  encodeReplies,
+  type ForwardedWriteReply,
+} from "../../../src/node/writes/reply.ts";
 
 const CODES = ["noLeader", "overloaded", "timeout", "leaderChanged", "diskFull", "stopping"];
 
@@ -11,7 +15,7 @@ Deno.test("decodeReply() reads every failure, with each code and effect", () => 
     for (const effect of ["none", "unknown"]) {
       for (const leader of ["n1", null]) {
         const error = { code, effect, reason: "why", leader };
-        const reply = { ok: false, error } as Reply;
+        const reply = { ok: false, error } as ForwardedWriteReply;
         assert.deepEqual(decodeReply(bytesOf(reply)), ok(reply), `${code} ${effect}`);
       }
     }
@@ -19,7 +23,7 @@ Deno.test("decodeReply() reads every failure, with each code and effect", () => 
 });
 
 Deno.test("decodeReply() reads outcomes, and 'not the leader'", () => {
-  const replies: Reply[] = [
+  const replies: ForwardedWriteReply[] = [
     "notLeader",
     ok({ kind: "writeApplied", revision: 2 ** 40, existed: [true, false] }),
     ok({ kind: "checkFailed", check: 3, revision: 0 }),
@@ -37,6 +41,6 @@ Deno.test("decodeReply() refuses other bytes", () => {
   }
 });
 
-function bytesOf(reply: Reply): Uint8Array {
+function bytesOf(reply: ForwardedWriteReply): Uint8Array {
   return encodeReplies([reply])[0] as Uint8Array;
 }

@@ -1,7 +1,7 @@
 /** The shortcut for a directory that has not changed for a while. */
 
 import assert from "node:assert/strict";
-import { OpenPath } from "../../../src/platform/disk/open_path.ts";
+import { MovedFileDetector } from "../../../src/platform/disk/open_path.ts";
 
 Deno.test("OpenPath notices each change at once, also in a directory that was quiet", async () => {
   const root = Deno.makeTempDirSync();
@@ -17,7 +17,7 @@ Deno.test("OpenPath notices each change at once, also in a directory that was qu
   });
   await new Promise((resolve) => setTimeout(resolve, 2_100));
   for (const [at, file] of files.entries()) {
-    const path = new OpenPath(`${root}/${at}/file`, file);
+    const path = new MovedFileDetector(`${root}/${at}/file`, file);
     assert.ok(path.leadsToFile() && path.leadsToFile());
     changes[at]!(`${root}/${at}`);
     assert.equal(path.leadsToFile(), false);

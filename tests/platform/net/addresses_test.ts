@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { type Address, NetworkError } from "../../../src/base/mod.ts";
-import { dialEach } from "../../../src/platform/net/addresses.ts";
+import { dialFirstReachableAddress } from "../../../src/platform/net/addresses.ts";
 
 const refused = ({ host }: Address) =>
   Promise.reject(new NetworkError("refused", `${host}: nothing listens there`));
@@ -14,13 +14,18 @@ function dialing(
   dialOne: (address: Address, timeoutMs: number) => Promise<string>,
   timeoutMs = 10_000,
 ): Promise<string> {
-  return dialEach({ host: name, port: 1 }, timeoutMs, dialOne, () => Promise.resolve(addresses));
+  return dialFirstReachableAddress(
+    { host: name, port: 1 },
+    timeoutMs,
+    dialOne,
+    () => Promise.resolve(addresses),
+  );
 }
 
 for (
   const addresses of [["::1", "127.0.0.1"], ["127.0.0.1", "::1"], ["::1", "fe80::1", "10.0.0.1"]]
 ) {
-  Deno.test(`dialEach() finds the one of ${addresses} that answers`, async () => {
+  Deno.test(`dialFirstReachableAddress() finds the one of ${addresses} that answers`, async () => {
     const name = `first-${addresses[0]?.length}-of-${addresses.length}`;
     for (const [at, good] of addresses.entries()) {
       const connect = (one: Address) => one.host === good ? Promise.resolve(good) : refused(one);
@@ -29,7 +34,7 @@ for (
   });
 }
 
-Deno.test("dialEach() leaves time for other addresses when one does not answer", async () => {
+Deno.test("dialFirstReachableAddress() leaves time for other addresses when one does not answer", async () => {
   const connect = ({ host }: Address, timeoutMs: number) =>
     host === "::1"
       ? new Promise<string>((_, reject) => {
@@ -39,14 +44,14 @@ Deno.test("dialEach() leaves time for other addresses when one does not answer",
   assert.equal(await dialing("hangs", ["::1", "127.0.0.1"], connect, 2_000), "127.0.0.1");
 });
 
-Deno.test("dialEach() starts after the address that accepted last, which may be another program", async () => {
+Deno.test("dialFirstReachableAddress() starts after the address that accepted last, which may be another program", async () => {
   const connect = ({ host }: Address) => Promise.resolve(host);
   const seen = [];
   for (let i = 0; i < 3; i++) seen.push(await dialing("accepts", ["::1", "127.0.0.1"], connect));
   assert.deepEqual(seen, ["::1", "127.0.0.1", "::1"]);
 });
 
-Deno.test("dialEach() reports why each address failed", async () => {
+Deno.test("dialFirstReachableAddress() reports why each address failed", async () => {
   await assert.rejects(
     dialing("dead", ["::1", "127.0.0.1"], refused),
     new NetworkError(
@@ -56,10 +61,13 @@ Deno.test("dialEach() reports why each address failed", async () => {
   );
 });
 
-Deno.test("dialEach() reports an unknown name, and keeps its time limit", async () => {
+Deno.test("dialFirstReachableAddress() reports an unknown name, and keeps its time limit", async () => {
   const at = { host: "no.such.name.invalid", port: 1 };
   const unknown = new NetworkError("unreachable", "no address is known for it");
-  await assert.rejects(dialEach(at, 10_000, refused, () => Promise.reject(unknown)), unknown);
+  await assert.rejects(
+    dialFirstReachableAddress(at, 10_000, refused, () => Promise.reject(unknown)),
+    unknown,
+  );
   const silent = () => new Promise<never>(() => {});
-  await assert.rejects(dialEach(at, 20, refused, silent), { code: "timeout" });
+  await assert.rejects(dialFirstReachableAddress(at, 20, refused, silent), { code: "timeout" });
 });

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { limits } from "../../../src/base/mod.ts";
-import { LogLines } from "../../../src/platform/process/log_lines.ts";
+import { NonBlockingLogWriter } from "../../../src/platform/process/log_lines.ts";
 import { until } from "../../support/wait.ts";
 
 /** An output that accepts everything, a part or nothing, or never answers. */
@@ -33,7 +33,10 @@ class FakeOutput {
 
 function opened() {
   const stream = new FakeOutput();
-  const lines = new LogLines({ stream, describeDropped: (count) => `dropped ${count}\n` });
+  const lines = new NonBlockingLogWriter({
+    stream,
+    describeDropped: (count) => `dropped ${count}\n`,
+  });
   return { stream, lines };
 }
 

@@ -3,8 +3,11 @@
 import "reflect-metadata"; // before @peculiar/x509
 import assert from "node:assert/strict";
 import { ExtendedKeyUsage, ExtendedKeyUsageExtension, Extension } from "@peculiar/x509";
-import { type ChainLink, chainLinkOf } from "../../../src/platform/tls/certificate.ts";
-import { Authorities, type VerifiedChain } from "../../../src/platform/tls/client_chain.ts";
+import {
+  type ChainCertificate,
+  parseChainCertificate,
+} from "../../../src/platform/tls/certificate.ts";
+import { TrustedClientCas, type VerifiedChain } from "../../../src/platform/tls/client_chain.ts";
 import { asVersion1, Authority, issuedBy, type Pair } from "../../support/certificates.ts";
 import { program, testWith } from "../../support/needs.ts";
 
@@ -16,9 +19,11 @@ const web = await ours.issue(WEB);
 const FOR_SERVERS = [new ExtendedKeyUsageExtension([ExtendedKeyUsage.serverAuth])];
 
 function verify(chain: readonly Shown[], trusted: Shown = ours): Promise<VerifiedChain | null> {
-  const [own, ...others] = chain.map(({ certificate }) => chainLinkOf(certificate) as ChainLink);
-  const authorities = new Authorities(theirs.certificate + trusted.certificate);
-  return authorities.verify(own as ChainLink, others);
+  const [own, ...others] = chain.map(({ certificate }) =>
+    parseChainCertificate(certificate) as ChainCertificate
+  );
+  const authorities = new TrustedClientCas(theirs.certificate + trusted.certificate);
+  return authorities.verify(own as ChainCertificate, others);
 }
 
 async function through(delegating: Promise<Authority>): Promise<Pair[]> {
@@ -33,7 +38,7 @@ Deno.test("a valid chain names its authority, in any order and among other certi
   for (const chain of [[web], [ours], [await second.issue(WEB), first, namesake, ours, second]]) {
     const verified = await verify(chain);
     assert.ok(verified?.isComplete);
-    assert.equal(chainLinkOf(verified.authority)?.subject, "CN=ours");
+    assert.equal(parseChainCertificate(verified.authority)?.subject, "CN=ours");
   }
 });
 
@@ -42,7 +47,7 @@ Deno.test("a malformed extension matters only if it is needed", async () => {
     ours.issue({ ...WEB, extensions: [new Extension(id, false, Uint8Array.of(5, 0))] });
   const [policies, purposes] = ["2.5.29.32", "2.5.29.37"];
   assert.ok((await verify([await issue(policies)]))?.isComplete);
-  assert.equal(chainLinkOf((await issue(purposes)).certificate), undefined);
+  assert.equal(parseChainCertificate((await issue(purposes)).certificate), undefined);
 });
 
 const INVALID: Readonly<Record<string, () => Promise<Shown[]>>> = {

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { type BackupStore, openStore } from "../../../src/backup/mod.ts";
 import { utf8 } from "../../../src/base/mod.ts";
 import { MemoryDisk } from "../../../src/memory/mod.ts";
-import { nativeHash, storeAccess } from "../../../src/platform/mod.ts";
+import { nativeHash, s3FetchAndEnvironment } from "../../../src/platform/mod.ts";
 import { content, MIB } from "../../backup/places.ts";
 import { Authority, LOCAL_NAMES, type Pair } from "../../support/certificates.ts";
 import { ObjectStore } from "../../support/object_store.ts";
@@ -34,7 +34,7 @@ async function withStore({ pair, bundle }: Given, run: (store: BackupStore) => P
     await run(openStore({ kind: "s3", bucket: "shop", key: "a" }, {
       ports: { clock, disk, hash: nativeHash() },
       settings: {},
-      outside: { ...storeAccess(), variables, home: undefined },
+      outside: { ...s3FetchAndEnvironment(), variables, home: undefined },
     }));
   } finally {
     await server.shutdown();

@@ -5,7 +5,7 @@
 
 import assert from "node:assert/strict";
 import { generateKeyPairSync } from "node:crypto";
-import type { TlsCredentials, TlsTrust } from "../../../src/base/mod.ts";
+import type { TlsClientSettings, TlsCredentials } from "../../../src/base/mod.ts";
 import { tlsFetch, tlsNetwork } from "../../../src/platform/mod.ts";
 import { Authority, LOCAL_NAMES } from "../../support/certificates.ts";
 
@@ -33,7 +33,7 @@ const SHAPES: Record<string, (pem: string) => string> = {
  */
 async function meet(
   credentials: TlsCredentials,
-  trust: TlsTrust,
+  trust: TlsClientSettings,
   before = credentials,
 ): Promise<string | undefined> {
   assert.ok(tlsNetwork.check(credentials).ok);

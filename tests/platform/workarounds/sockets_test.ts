@@ -6,7 +6,7 @@ import { Socket } from "node:net";
 import { setImmediate } from "node:timers";
 import type { TLSSocket } from "node:tls";
 import { type Address, NetworkError } from "../../../src/base/mod.ts";
-import { connectionOpened } from "../../../src/platform/workarounds/event_loop.ts";
+import { countOpenConnection } from "../../../src/platform/workarounds/event_loop.ts";
 import { SocketConnection } from "../../../src/platform/net/socket_connection.ts";
 import { listenTls } from "../../../src/platform/tls/tls_server.ts";
 import { UnfinishedHandshakes } from "../../../src/platform/tls/unfinished_handshakes.ts";
@@ -82,7 +82,7 @@ function socketTest(says: string, run: (accepted: Accepted) => Promise<void>): v
 
 /** As on a node with many connections, where writes leave a turn later. */
 async function withManyOpen(run: () => Promise<void>): Promise<void> {
-  const others = Array.from({ length: 100 }, connectionOpened);
+  const others = Array.from({ length: 100 }, countOpenConnection);
   await run().finally(() => others.forEach((close) => close()));
 }
 

@@ -7,7 +7,7 @@ import type {
   Message,
   NodeId,
   RaftStatus,
-  ReadTicket,
+  ReadBatchId,
   RecoveredLog,
 } from "../../../src/raft/mod.ts";
 import { LOG_START, Raft } from "../../../src/raft/mod.ts";
@@ -16,7 +16,7 @@ import { Disk } from "./disk.ts";
 import type { Options } from "./options.ts";
 
 /** A waiting read, and the lowest index at which it may be served. */
-export type WaitingRead = { readonly ticket: ReadTicket; readonly floor: Index };
+export type WaitingRead = { readonly ticket: ReadBatchId; readonly floor: Index };
 
 export type Input = { readonly what: () => string; readonly act: (raft: Raft) => void };
 

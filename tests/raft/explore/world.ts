@@ -3,7 +3,14 @@
  * checks every step.
  */
 
-import type { Install, LogWrite, Message, NodeId, Raft, Ready } from "../../../src/raft/mod.ts";
+import type {
+  InstallSnapshotMessage,
+  LogWrite,
+  Message,
+  NodeId,
+  Raft,
+  Ready,
+} from "../../../src/raft/mod.ts";
 import { Agenda } from "./agenda.ts";
 import { checkClaims } from "./claims.ts";
 import type { Dice } from "./dice.ts";
@@ -260,7 +267,7 @@ export class World {
   }
 
   /** The snapshot is sent with the message. If it does not arrive, the sender is informed. */
-  #sendSnapshot(node: Node, message: Install): void {
+  #sendSnapshot(node: Node, message: InstallSnapshotMessage): void {
     const { incarnation } = node;
     const receiver = this.byId.get(message.to)!;
     const { index } = message.snapshot.position;

@@ -7,14 +7,14 @@ import {
   type Membership,
   type NodeId,
   Raft,
-  type ReadTicket,
+  type ReadBatchId,
   type Role,
   type SnapshotRef,
 } from "../../../src/raft/mod.ts";
 import { Disk } from "./disk.ts";
 
 /** A waiting read. To be linearizable, it must be served at the index `floor` or above. */
-export type WaitingRead = { readonly ticket: ReadTicket; readonly floor: Index };
+export type WaitingRead = { readonly ticket: ReadBatchId; readonly floor: Index };
 
 export type Timing = { readonly electionTicks: number; readonly heartbeatTicks: number };
 

@@ -4,7 +4,13 @@ import assert from "node:assert/strict";
 import { err, ok, type Result } from "../../../src/base/mod.ts";
 import { fingerprint, publicKeyLine } from "../../../src/keys/mod.ts";
 import { nativeHash } from "../../../src/platform/mod.ts";
-import { KeyRing, nobody, type NodeKey, type OwnKey, Service } from "../../../src/service/mod.ts";
+import {
+  KeyRing,
+  type LocalNodeKeyPair,
+  nobody,
+  type NodeKey,
+  Service,
+} from "../../../src/service/mod.ts";
 import type { KeysView } from "../../../src/wire/mod.ts";
 import { FakeReplica } from "../../support/fake_replica.ts";
 import { MemoryLog } from "../../support/memory_log.ts";
@@ -32,10 +38,11 @@ function setUp(authorised: readonly NodeKey[]) {
   const replica = new FakeReplica();
   const log = new MemoryLog();
   const used: string[] = [];
-  const given: { next: Result<readonly NodeKey[], string>; own: Result<OwnKey, string> } = {
-    next: ok(authorised),
-    own: ok({ privateKeyPem: "old", own: OWN.key }),
-  };
+  const given: { next: Result<readonly NodeKey[], string>; own: Result<LocalNodeKeyPair, string> } =
+    {
+      next: ok(authorised),
+      own: ok({ privateKeyPem: "old", own: OWN.key }),
+    };
   const ring = new KeyRing({
     replica,
     hash,
@@ -104,7 +111,7 @@ Deno.test("KeyRing reload() changes this node's own key, then moves its links", 
 
 Deno.test("KeyRing reload() keeps the node's own key if the new one is not valid", async () => {
   const next = nodeKey("n1", 11);
-  const bad: Result<OwnKey, string>[] = [
+  const bad: Result<LocalNodeKeyPair, string>[] = [
     ok({ privateKeyPem: "new", own: next.key }),
     err("node.key has mode 0644"),
   ];

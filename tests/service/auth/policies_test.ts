@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { err, limits, ok, type Result, utf8 } from "../../../src/base/mod.ts";
-import { parsePolicy, type SourcedRule } from "../../../src/access/mod.ts";
+import { parsePolicy, type RuleWithLocation } from "../../../src/access/mod.ts";
 import { raiseLevelCommand } from "../../../src/kv/mod.ts";
 import type { ClusterStatus } from "../../../src/node/mod.ts";
 import { nativeHash } from "../../../src/platform/mod.ts";
@@ -59,7 +59,7 @@ async function setUp({ required = true, file }: Options = {}) {
   };
 }
 
-function read(text: string): Result<readonly SourcedRule[], string> {
+function read(text: string): Result<readonly RuleWithLocation[], string> {
   return parsePolicy("policy.csv", text);
 }
 

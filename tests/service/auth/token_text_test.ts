@@ -6,12 +6,12 @@ import { nativeHash } from "../../../src/platform/mod.ts";
 import {
   decodeTokenVerifier,
   encodeTokenVerifier,
-  isTokenText,
   newTokenId,
   newTokenText,
   saltedHash,
   tokenIdOf,
   type TokenVerifier,
+  verifyTokenText,
 } from "../../../src/service/auth/token_text.ts";
 import { SeededRandom } from "../../support/seeded_random.ts";
 import { fc } from "../../support/property.ts";
@@ -66,16 +66,16 @@ Deno.test("newTokenText() returns a different text of 61 characters each time", 
   }
 });
 
-Deno.test("isTokenText() accepts only the exact text", () => {
+Deno.test("verifyTokenText() accepts only the exact text", () => {
   const id = newTokenId(random);
   const token = newTokenText(id, random);
   const salted = saltedHash(token, { random, hash });
   const check = { id, createdAtMs: 0, roles: [], ...salted };
   const text = token.reveal();
-  assert.ok(isTokenText(text, check, hash));
+  assert.ok(verifyTokenText(text, check, hash));
   for (let at = 0; at < text.length; at++) {
     const other = text.slice(0, at) + (text[at] === "a" ? "b" : "a") + text.slice(at + 1);
-    assert.ok(!isTokenText(other, check, hash), other);
+    assert.ok(!verifyTokenText(other, check, hash), other);
   }
   const again = saltedHash(token, { random, hash });
   assert.notDeepEqual(again.hash, salted.hash, "the salt makes the hash another one");

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { limits, utf8 } from "../../../src/base/mod.ts";
-import type { Keys } from "../../../src/kv/mod.ts";
+import type { KeyOrRange } from "../../../src/kv/mod.ts";
 import {
   nobody,
   type RangeWatchRequest,
@@ -73,7 +73,7 @@ class World {
   }
 }
 
-function request(from: number, keys: Keys = ALL, wantsProgress = false): RangeWatchRequest {
+function request(from: number, keys: KeyOrRange = ALL, wantsProgress = false): RangeWatchRequest {
   return { keys, from, wantsProgress };
 }
 
@@ -98,7 +98,7 @@ async function watchAtRandom(world: World, seen: Set<string>): Promise<void> {
   const stream = await world.open<Checked>();
   const watches = new Set<Checked>();
   const ended: RangeWatchRequest[] = [];
-  const add = (keys: Keys, from: number) => {
+  const add = (keys: KeyOrRange, from: number) => {
     const checked = new WatchModel(model, keys, from === 0 ? model.applied : from - 1);
     const watch = { ...request(from, keys, random.chance(1, 2)), model: checked };
     assert.equal(valueOf(stream.add(watch)), model.applied);

@@ -11,8 +11,8 @@
 import assert from "node:assert/strict";
 import { ok, type Result, sleep } from "../../../src/base/mod.ts";
 import {
-  ACTIONS_LEVEL,
   type Command,
+  ETCD_API_FORMAT_LEVEL,
   forEachStep,
   type KeyValue,
   type Lease,
@@ -126,7 +126,7 @@ export class EtcdClients {
     const { random, actions, referee: { model } } = this.#options;
     const dice = random.below(20);
     // Before the upgrade only Keva's own puts succeed.
-    const puts = model.level < ACTIONS_LEVEL ? 10 : 2;
+    const puts = model.level < ETCD_API_FORMAT_LEVEL ? 10 : 2;
     if (dice < puts) return { checks: [], mutations: [actions.put()] };
     if (dice < 12) return { action: actions.write() };
     if (dice === 12) return { action: actions.compaction() };

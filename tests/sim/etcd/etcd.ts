@@ -6,7 +6,7 @@
  */
 
 import assert from "node:assert/strict";
-import { ACTIONS_LEVEL, type Lease } from "../../../src/kv/mod.ts";
+import { ETCD_API_FORMAT_LEVEL, type Lease } from "../../../src/kv/mod.ts";
 import type { Node } from "../../../src/node/mod.ts";
 import { Service } from "../../../src/service/mod.ts";
 import { RandomActions } from "../../kv/random_actions.ts";
@@ -51,7 +51,7 @@ export class Etcd {
   get isQuiet(): boolean {
     const { level, leases } = this.#referee.model;
     return this.#clients.running === 0 && leases.size === 0 &&
-      (level < ACTIONS_LEVEL || this.#watcher.isCurrent);
+      (level < ETCD_API_FORMAT_LEVEL || this.#watcher.isCurrent);
   }
 
   start(): void {

@@ -6,13 +6,13 @@
 import assert from "node:assert/strict";
 import { latin1Text, utf8 } from "../../../src/base/mod.ts";
 import {
-  ACTIONS_LEVEL,
   type Command,
   decodeCommand,
   encodeCommand,
+  ETCD_API_FORMAT_LEVEL,
+  formatLevelSetByCommand,
   type KvState,
-  leaseOf,
-  levelSetBy,
+  leaseIdOfLifetime,
   type Outcome,
 } from "../../../src/kv/mod.ts";
 import { assertSame, type Expected, expectedOf, RevisionModel } from "../../kv/revision_model.ts";
@@ -83,17 +83,18 @@ export class Referee {
   #compare(state: KvState, payload: Uint8Array, outcome: Outcome): void {
     const { model } = this;
     const command = valueOf(decodeCommand(payload));
-    const raises = outcome.kind === "writeApplied" && levelSetBy(payload) > model.level;
+    const raises = outcome.kind === "writeApplied" &&
+      formatLevelSetByCommand(payload) > model.level;
     if (!raises && !concernsModel(command)) return void model.apply(null, command.timeMs);
     assert.ok(
-      model.level >= ACTIONS_LEVEL || !isOfLevel3(command),
+      model.level >= ETCD_API_FORMAT_LEVEL || !isOfLevel3(command),
       `entry ${state.applied} is of level 3, but the cluster has level ${model.level}`,
     );
     const leases = [...model.leases.keys()];
-    const wasCounting = model.level >= ACTIONS_LEVEL;
+    const wasCounting = model.level >= ETCD_API_FORMAT_LEVEL;
     const expected = model.apply(command, command.timeMs);
     // The model does not know the items of other clients.
-    const isCounting = model.level >= ACTIONS_LEVEL;
+    const isCounting = model.level >= ETCD_API_FORMAT_LEVEL;
     if (isCounting && !wasCounting && state.size > 0) model.compacted = model.applied;
     assert.deepEqual(expectedOf(outcome), expected, `entry ${model.applied} has a wrong outcome`);
     assertSame(state, model, RANGE);
@@ -115,5 +116,7 @@ function concernsModel(command: Command): boolean {
 
 function isOfLevel3(command: Command): boolean {
   if (!("mutations" in command)) return "action" in command;
-  return command.mutations.some((one) => one.kind === "put" && leaseOf(one.lifetime) !== undefined);
+  return command.mutations.some((one) =>
+    one.kind === "put" && leaseIdOfLifetime(one.lifetime) !== undefined
+  );
 }

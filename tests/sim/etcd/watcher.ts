@@ -6,11 +6,11 @@
 import assert from "node:assert/strict";
 import { watch as openStream } from "../../../src/api/etcd/watch.ts";
 import { type KEY_VALUE, WATCH_REQUEST, WATCH_RESPONSE } from "../../../src/api/etcd/messages.ts";
-import type { Call } from "../../../src/api/grpc/method.ts";
+import type { GrpcCallContext } from "../../../src/api/grpc/method.ts";
 import { decodeMessage, encodeMessage } from "../../../src/api/protobuf/codec.ts";
 import type { Decoded, Encodable, Schema } from "../../../src/api/protobuf/schema.ts";
 import { compareBytes, concat, latin1Text, ok, sleep } from "../../../src/base/mod.ts";
-import type { Keys } from "../../../src/kv/mod.ts";
+import type { KeyOrRange } from "../../../src/kv/mod.ts";
 import type { Node } from "../../../src/node/mod.ts";
 import { nobody } from "../../../src/service/mod.ts";
 import type { Event, Row } from "../../kv/revision_model.ts";
@@ -122,7 +122,7 @@ export class EtcdWatcher {
     const { cluster, random, swarm, serviceOf, onWrong } = this.#parts;
     if (session.isOver) return;
     const hasLeader = `${random.chance(1, 2)}`;
-    const request = { header: () => hasLeader } as unknown as Call["request"];
+    const request = { header: () => hasLeader } as unknown as GrpcCallContext["request"];
     const call = { service: serviceOf(session.node.id), caller: nobody, options: {}, request };
     const opened = await openStream(session, call);
     if (!opened.ok) return;
@@ -222,7 +222,7 @@ export class EtcdWatcher {
   }
 }
 
-function isEmpty(keys: Keys): boolean {
+function isEmpty(keys: KeyOrRange): boolean {
   return "end" in keys && keys.end !== null && compareBytes(keys.start, keys.end) >= 0;
 }
 

@@ -92,8 +92,8 @@ export const CORE_MUTANTS: readonly Mutant[] = [
     name: "leads-without-a-majority",
     story: "A leader that reaches no majority goes on leading.",
     ...of("replication.ts"),
-    find: "if (!reachesMajority(core, leadership)) core.becomeFollower(core.term, null);",
-    replace: "reachesMajority(core, leadership);",
+    find: "if (!hasHeardFromMajority(core, leadership)) core.becomeFollower(core.term, null);",
+    replace: "hasHeardFromMajority(core, leadership);",
     expects: /nobody takes over/,
   },
   {

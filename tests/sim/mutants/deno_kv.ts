@@ -11,8 +11,8 @@ export const DENO_KV_MUTANTS: readonly Mutant[] = [
     name: "deno-sum-forgets-value",
     story: "A sum stores its operand.",
     ...of("kv/commands/transaction.ts"),
-    find: "combineValues(draft.get(step.key), step)",
-    replace: "combineValues(null, step)",
+    find: "combineDenoKvNumbers(draft.get(step.key), step)",
+    replace: "combineDenoKvNumbers(null, step)",
     expects: /sums and keys differ/,
   },
   {

@@ -32,7 +32,7 @@ export const ETCD_MUTANTS: readonly Mutant[] = [
     story: "A watch from a revision that its node has not reached begins at the present one.",
     ...of(WATCHES),
     find: "cursor.skipTo(batch.upTo);",
-    replace: "cursor.moveTo(afterRevision(batch.upTo));",
+    replace: "cursor.moveTo(cursorAfterRevision(batch.upTo));",
     expects: /gets an event of/,
   },
   {
@@ -52,7 +52,7 @@ export const ETCD_MUTANTS: readonly Mutant[] = [
     ),
     find: "const query = {",
     replace:
-      "if (cursor.position !== LOST_POSITION) cursor.skipTo(state.history.pastFloor);\nconst query = {",
+      "if (cursor.position !== CURSOR_BEFORE_HISTORY) cursor.skipTo(state.history.pastFloor);\nconst query = {",
     expects: /events up to .* of the model/,
   },
   {
@@ -138,7 +138,7 @@ export const ETCD_MUTANTS: readonly Mutant[] = [
     file: "src/service/service.ts",
     net: "sim",
     suits: ({ etcdClients, oldNodes }) => etcdClients > 0 && oldNodes > 0,
-    find: "(commands.hasLevel(ACTIONS_LEVEL)\n",
+    find: "(commands.hasLevel(ETCD_API_FORMAT_LEVEL)\n",
     replace: "(true\n",
     expects: /but the cluster has level/,
   },

@@ -247,8 +247,8 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     name: "revision-counts-per-key",
     story: "Revisions count the writes of a key, so that they repeat after it was deleted.",
     ...of("kv/store.ts"),
-    find: "[this.applied, leaseOf(lifetime)]",
-    replace: "[(this.get(key)?.revision ?? 0) + 1, leaseOf(lifetime)]",
+    find: "[this.applied, leaseIdOfLifetime(lifetime)]",
+    replace: "[(this.get(key)?.revision ?? 0) + 1, leaseIdOfLifetime(lifetime)]",
     expects: /differ from the model/,
   },
   {
@@ -298,7 +298,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     story:
       "A snapshot does not contain the idempotency keys, so that a repeated request happens twice.",
     ...of("kv/data.ts"),
-    find: "      requests: this.requests.frozen(limits.snapshotBlockBytes - HEAD_BYTES),",
+    find: "      requests: this.requests.frozen(limits.snapshotBlockBytes - BLOCK_PREFIX_BYTES),",
     replace: "      requests: [],",
     expects: /should have the digest/,
   },
@@ -407,8 +407,8 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     file: "src/node/writes/writes.ts",
     net: "tests/node/writes/invalid_commands_test.ts",
     expects: /invariant S1 broken: unreadable command/,
-    find: "checkCommand(command, this.#context.level.max);",
+    find: "checkCommandSupported(command, this.#context.level.max);",
     replace:
-      'this.#context.raft.role === "leader" ? null : checkCommand(command, this.#context.level.max);',
+      'this.#context.raft.role === "leader" ? null : checkCommandSupported(command, this.#context.level.max);',
   },
 ];

@@ -27,7 +27,7 @@ export const WORST_DAY_MUTANTS: readonly Mutant[] = [
     name: "worst-day-predecessor-not-told",
     story: "A restored cluster does not stop the nodes of the old one.",
     ...of("node/members/other_cluster.ts"),
-    find: "return successionNotice(predecessor);",
+    find: "return clusterReplacedNotice(predecessor);",
     replace: "return null;",
     expects: /a write in a second cluster/,
   },
@@ -43,7 +43,8 @@ export const WORST_DAY_MUTANTS: readonly Mutant[] = [
     name: "worst-day-late-removal",
     story: "A removal acts on a member that has joined after it was sent.",
     ...of("node/members/changes.ts"),
-    find: "if (hasTarget && hasChangedSince(registry, name, asOf)) return newerThanRequest(name);",
+    find:
+      "if (hasTarget && invitationChangedSince(registry, name, asOf)) return newerThanRequest(name);",
     replace: "",
     expects: /is removed, which nobody has meant/,
   },

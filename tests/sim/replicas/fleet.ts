@@ -4,7 +4,7 @@
  */
 
 import assert from "node:assert/strict";
-import { Autopilot, numberedNames } from "../../../src/autopilot/mod.ts";
+import { Autopilot, statefulSetPodNames } from "../../../src/autopilot/mod.ts";
 import { type Log, NetworkError, sleep } from "../../../src/base/mod.ts";
 import { type Node, type Ports, startNode } from "../../../src/node/mod.ts";
 import { nativeHash } from "../../../src/platform/mod.ts";
@@ -96,7 +96,7 @@ export class Fleet {
       location: { ...locationOf(pod), host: pod.hostName ?? pod.address },
       listen: pod.address,
       dns: { host: DNS, port: 3 },
-      initialMembers: numberedNames(pod.name, this.#options.size) as string[],
+      initialMembers: statefulSetPodNames(pod.name, this.#options.size) as string[],
       secret: pod.secret,
       keys: {
         own: pod.key,

@@ -9,7 +9,7 @@
 
 import assert from "node:assert/strict";
 import { sleep } from "../../../src/base/mod.ts";
-import { anyRegistry } from "../../../src/members/mod.ts";
+import { storedRegistryOfAnyCluster } from "../../../src/members/mod.ts";
 import type { Node } from "../../../src/node/mod.ts";
 import type { SeededRandom } from "../../support/seeded_random.ts";
 import { SimCluster } from "../../support/sim_cluster.ts";
@@ -200,7 +200,7 @@ export class Site {
       const { state } = node;
       if (this.#checkedAt.get(node) === state.recordsVersion) continue;
       this.#checkedAt.set(node, state.recordsVersion);
-      const { entries = [], removed = [] } = anyRegistry(state) ?? {};
+      const { entries = [], removed = [] } = storedRegistryOfAnyCluster(state) ?? {};
       for (const { id, directory, desiredRole } of [...entries, ...removed]) {
         const isMeant = desiredRole === "voter" || this.#unwanted.has(directory);
         assert.ok(isMeant, `${id} is removed, which nobody has meant`);

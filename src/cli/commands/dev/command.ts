@@ -11,8 +11,8 @@ import {
   prepareDevCluster,
 } from "../../config/dev_config.ts";
 import { wholeNumberParser } from "../../io/options.ts";
-import { withValueKind } from "../../io/value_kind.ts";
-import { listenError } from "../../setup/new_address.ts";
+import { withCompletionKind } from "../../io/value_kind.ts";
+import { probeListenError } from "../../setup/new_address.ts";
 import { DevRequestHandler } from "./request_handler.ts";
 import { type DevRequest, sendDevRequest, serveDevRequests } from "./requests.ts";
 import { DevProcesses } from "./processes.ts";
@@ -63,13 +63,13 @@ export function devCommand(context: Context) {
     .action(({ spare = false }) => give({ kind: "add", isSpare: spare }));
   for (const [kind, summary] of NODE_REQUESTS) {
     subcommand(kind, summary, "host2")
-      .addArgument(withValueKind("devNode", new Argument("<node>", "its name")))
+      .addArgument(withCompletionKind("devNode", new Argument("<node>", "its name")))
       .action((node) => give({ kind, node }));
   }
   subcommand("cut", "cut the links of a node", "host1 host2")
-    .addArgument(withValueKind("devNode", new Argument("<node>", "its name")))
+    .addArgument(withCompletionKind("devNode", new Argument("<node>", "its name")))
     .addArgument(
-      withValueKind(
+      withCompletionKind(
         "devNode",
         new Argument("[others...]", "the other ends of the links (default: all nodes)"),
       ),
@@ -95,7 +95,7 @@ async function dev(context: Context, options: DevOptions): Promise<void> {
 async function checkPorts(context: Context, nodes: readonly NodeConfig[]): Promise<void> {
   for (const { address, userPort, peerPort } of nodes) {
     for (const port of [userPort, peerPort]) {
-      const error = await listenError(context.ports.network, address, port);
+      const error = await probeListenError(context.ports.network, address, port);
       if (error === null) continue;
       const why = error.code === "inUse" ? "is in use" : `cannot be used: ${error.reason}`;
       throw new CommandError(

@@ -10,7 +10,7 @@ import { readTextFile } from "../../io/text_file.ts";
 const POLL_MS = 50;
 
 /** A network that cannot reach the ports listed in `file`. It polls the file until `cancel`. */
-export function cuttableNetwork(context: Context, file: string): Network & Timer {
+export function partitionableNetwork(context: Context, file: string): Network & Timer {
   const { network, clock } = context.ports;
   const open = new Map<Connection, number>();
   const cutPorts = () => readTextFile(context, file)?.split(" ").map(Number) ?? [];

@@ -4,7 +4,12 @@ import { hostAndPort, printableText, shellWord, sleep } from "../../../base/mod.
 import { KevaClient, KevaError } from "../../../client/mod.ts";
 import type { ChildProcess, Context } from "../../context.ts";
 import { CommandError, EXIT_FAILED } from "../../error.ts";
-import { type DevCluster, type DevNode, devNodes, markRemoved } from "../../config/dev_config.ts";
+import {
+  type DevCluster,
+  type DevNode,
+  devNodes,
+  markDevNodeRemoved,
+} from "../../config/dev_config.ts";
 import { onSignals } from "../../io/interruption.ts";
 import { printNotice } from "../../io/messages.ts";
 
@@ -102,9 +107,11 @@ export class DevProcesses {
     const lastLine = this.#lastLines.get(node.identity);
     const why = code === 0 || signal !== null || lastLine === undefined ? "" : `: ${lastLine}`;
     printNotice(this.#context, `${node.identity} ${how}${why}`);
-    if (why.includes(`${node.identity} was removed from`)) void markRemoved(this.#context, node);
-    else if (this.#children.size + this.#killed.size === 0) this.#failure = "all nodes have ended";
-    else if (!this.#killed.has(node.identity)) {
+    if (why.includes(`${node.identity} was removed from`)) {
+      void markDevNodeRemoved(this.#context, node);
+    } else if (this.#children.size + this.#killed.size === 0) {
+      this.#failure = "all nodes have ended";
+    } else if (!this.#killed.has(node.identity)) {
       printNotice(
         this.#context,
         `start it again with: keva ${this.#serveArguments(node).map(shellWord).join(" ")}`,

@@ -5,15 +5,15 @@ import { KevaClient } from "../../../client/mod.ts";
 import { usesNodeKeys } from "../../../config/mod.ts";
 import type { Context } from "../../context.ts";
 import { CommandError } from "../../error.ts";
-import { removalText } from "../member.ts";
+import { memberRemovalText } from "../member.ts";
 import { readTextFile, writeTextFile } from "../../io/text_file.ts";
 import { faultToleranceText } from "../../../diagnosis/mod.ts";
 import {
+  allocateDevNode,
   type DevCluster,
   type DevNode,
   devNodes,
-  markRemoved,
-  nextDevNode,
+  markDevNodeRemoved,
 } from "../../config/dev_config.ts";
 import type { DevRequest } from "./requests.ts";
 import type { DevProcesses } from "./processes.ts";
@@ -42,8 +42,8 @@ export class DevRequestHandler {
         return await this.#add(request.isSpare).finally(() => this.#isAdding = false);
       case "remove": {
         const node = this.#node(request.node);
-        const text = removalText(await this.#client(node).removeMember(node.identity));
-        await markRemoved(this.#context, node);
+        const text = memberRemovalText(await this.#client(node).removeMember(node.identity));
+        await markDevNodeRemoved(this.#context, node);
         return text;
       }
       case "kill":
@@ -66,7 +66,7 @@ export class DevRequestHandler {
 
   async #add(isSpare: boolean): Promise<string> {
     const { spawn, ports: { clock } } = this.#context;
-    const { name, directory, location } = nextDevNode(this.#context, this.#cluster);
+    const { name, directory, location } = allocateDevNode(this.#context, this.#cluster);
     const client = this.#client();
     const { invitation } = await client.inviteMember(name);
     const file = `${directory}/invitation`;

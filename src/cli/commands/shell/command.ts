@@ -2,14 +2,14 @@
 
 import type { Command } from "@commander-js/extra-typings";
 import { ok, type Result } from "../../../base/mod.ts";
-import { cursorContextOf } from "../../completion/cursor_context.ts";
+import { analyzeCursorPosition } from "../../completion/cursor_context.ts";
 import type { Context } from "../../context.ts";
 import { CommandError, EXIT_USAGE, usageError } from "../../error.ts";
 import { readLines } from "../../io/lines.ts";
 import { clientCommand } from "../../io/options.ts";
 import { ShellHistory } from "./history.ts";
 import { splitWords } from "./words.ts";
-import { effectiveVariables } from "../../connect/connect.ts";
+import { envWithoutProfileConflicts } from "../../connect/connect.ts";
 
 const EPILOGUE = `
 Each line is a command without "keva", with quotes and backslashes as in other shells. The options
@@ -58,7 +58,9 @@ type RunLine = (words: readonly string[]) => Promise<number>;
 
 /** Turns the shell's options into `KEVA_…` variables, so that they apply to every command. */
 function environment(context: Context, command: Command): Readonly<Record<string, string>> {
-  const env = effectiveVariables(context, { profile: command.getOptionValue("profile" as never) });
+  const env = envWithoutProfileConflicts(context, {
+    profile: command.getOptionValue("profile" as never),
+  });
   for (const option of command.options) {
     const name = option.attributeName();
     const value: unknown = command.getOptionValue(name as never);
@@ -116,7 +118,7 @@ async function interactive(context: Context, runLine: RunLine, program: Command)
 
 /** The commands, options and choices that Tab offers for `word`. */
 function completions(program: Command, word: string, before: readonly string[]): string[] {
-  const { candidates, lead } = cursorContextOf(program, { before, word, after: [] });
+  const { candidates, lead } = analyzeCursorPosition(program, { before, word, after: [] });
   const texts = candidates.map(({ text }) => lead + text);
   if (before.length > 0) return texts.sort();
   return [...texts, ...ENDING.filter((name) => name.startsWith(word))]
