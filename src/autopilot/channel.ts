@@ -1,7 +1,7 @@
 /**
- * The calls between autopilots. Both sides prove one key, which they compute from the shared
- * secret. The nodes' own port cannot serve these calls, because there a caller must know the key of
- * the node that it calls.
+ * The calls between autopilots. Both sides prove that they have the same key, which they derive from
+ * the shared secret. The port for nodes cannot serve these calls, because it needs the public key of
+ * the called node, which a new replica does not know yet.
  */
 
 import {

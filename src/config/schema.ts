@@ -214,3 +214,6 @@ export function describeValidKeyPlacements(key: string): string[] {
   return Object.entries(all).filter(([, { fields }]) => Object.hasOwn(fields, key))
     .map(([name]) => name === "node" ? "in [[node]]" : `in [${name}]`);
 }
+
+export const CLIENT_THREADS_WARNING =
+  "http.client_threads is ignored: the main thread serves all clients";

@@ -6,6 +6,7 @@ import { openStore, type ScheduledBackupSettings } from "../backup/mod.ts";
 import { type Address, err, limits, type Log, ok, type Process, type Result } from "../base/mod.ts";
 import {
   bootstrapQuorum,
+  CLIENT_THREADS_WARNING,
   type Config,
   isNodeKeyInMemberRegistry,
   listenHost,
@@ -85,9 +86,7 @@ export class KevaNode {
     if (!authorised.ok) return err({ reason: authorised.error });
     const halted = Promise.withResolvers<string>();
     const halt = { isPermanent: false };
-    if (config.http.clientThreads) {
-      log.warn("http.client_threads is ignored: the main thread serves all clients");
-    }
+    if (config.http.clientThreads) log.warn(CLIENT_THREADS_WARNING);
     const reserved = limits.openFilesReserved +
       (config.tls === undefined ? 0 : limits.halfOpenClientsMax);
     const files = affordable(config.limits.connectionsMax, reserved, ports.process, log);

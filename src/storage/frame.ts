@@ -20,7 +20,7 @@ const SECTOR_BYTES = 512;
 export const ALIGNMENT = 8;
 /** The letters "KEVA" as a little-endian number. */
 const MAGIC = 0x4156454b;
-/** The size limit of a frame, whose header must be able to count its zeroed sectors in 16 bits. */
+/** The size limit of a frame. Its header counts the disk sectors that are all zeros in 16 bits. */
 export const FRAME_BYTES_MAX = 0xffff * SECTOR_BYTES;
 
 export const FRAME_KINDS = {

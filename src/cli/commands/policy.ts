@@ -2,12 +2,18 @@
 
 import { Argument, Command } from "@commander-js/extra-typings";
 import { printableText } from "../../base/mod.ts";
-import type { PolicyChange, PolicyRule, PolicyVerdict, PolicyView } from "../../client/mod.ts";
+import {
+  KevaError,
+  type PolicyChange,
+  type PolicyRule,
+  type PolicyVerdict,
+  type PolicyView,
+} from "../../client/mod.ts";
 import type { Context } from "../context.ts";
 import { CommandError, usageError } from "../error.ts";
 import { connect } from "../connect/connect.ts";
 import { keyBase64Option, keyHexOption, parseKey } from "../io/key_argument.ts";
-import { reportUnconfirmedNodes } from "../io/messages.ts";
+import { reportUnconfirmedNodes, warn } from "../io/messages.ts";
 import { clientCommand, timeoutOption } from "../io/options.ts";
 import { table } from "../io/table.ts";
 import { withCompletionKind } from "../io/value_kind.ts";
@@ -111,6 +117,13 @@ function removeCommand(context: Context) {
     .action(async (rule, options) => {
       const client = await connect(context, options);
       printChange(context, "removed", await client.removePolicy(rule));
+      const error = await client.policy().then(() => null, (error: unknown) => error);
+      if (!(error instanceof KevaError && error.code === "forbidden")) return;
+      warn(
+        context,
+        "you have lost the permission admin; another administrator can add the rule again, and so " +
+          "can the operator.token in the data directory of a node",
+      );
     });
 }
 

@@ -117,7 +117,8 @@ export async function runNode(
   const log = context.openLog({ ...config.log, ...isQuiet && { level: "warn" } })
     .with({ node: config.self.identity });
   if (flags.configFile !== given.configFile) {
-    const files = { path: flags.configFile, unused: configPath(context, given) };
+    const unused = configPath(context, given);
+    const files = { path: flags.configFile, ...context.ports.disk.exists(unused) && { unused } };
     log.info("this node uses the configuration in its data directory", files);
   }
   for (const warning of [...loaded.warnings, ...warnings, ...securityWarnings(config)]) {

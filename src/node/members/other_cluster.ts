@@ -24,8 +24,8 @@ export class DuplicateClusterDetector {
   readonly #parts: MemberParts;
   readonly #onGiveWay: () => void;
   /**
-   * Until this time, one caller is enough to convince this node that it has founded a second
-   * cluster by mistake. That is seconds after a restore, or for ever if it started without data.
+   * Until this time, a call from one node of another cluster convinces this node that it has founded
+   * a second cluster by mistake. It is soon after a restore, and Infinity after a start without data.
    */
   readonly #newUntil: number;
   /** When nodes of another cluster have last called, by their data directories. */

@@ -32,6 +32,14 @@ laptopTest(
   },
 );
 
+laptopTest("keva policy remove warns whoever loses admin by it", async ({ cluster, laptop }) => {
+  await laptop.logIn(cluster, "ann");
+  await laptop.ok(["token", "create", "ci", "--prefix", "app/"]);
+  const remove = async (rule: string) => (await laptop.keva(["policy", "remove", rule])).stderr;
+  assert.equal(await remove("g, root, role:full-access"), "");
+  assert.match(await remove("g, ann, role:full-access"), /you have lost the permission admin/);
+});
+
 laptopTest("keva token lists and revokes open invitations", async ({ cluster, laptop }) => {
   await laptop.logIn(cluster, "ann");
   await laptop.ok(["token", "invite", "bob", "--role", "ops", "--ttl", "9000", "--out", "bob"]);
