@@ -30,6 +30,7 @@ export const LONG_FILES: Readonly<Record<string, number>> = {
   "tests/e2e/stop_test.ts": 60,
   "tests/e2e/chaos_test.ts": 50,
   "tests/sim/fixed_seeds_test.ts": 50,
+  "tests/cli/commands/init_test.ts": 50,
   "tests/crash/crash_test.ts": 30,
   "tests/embedding/sources_test.ts": 20,
   "tests/raft/explore/explore_test.ts": 15,
