@@ -22,6 +22,8 @@ export type KevaNodeOptions = {
   readonly tls?: ReloadableTlsCredentials | undefined;
   /** How to reach S3 for backups. Absent: as the environment variables of this process say. */
   readonly outside?: S3Environment;
+  /** @deprecated It is ignored: the main thread serves all clients. */
+  readonly threads?: unknown;
   /** If false, the node opens no port for clients, and is used only through `KevaNode.client()`. */
   readonly http?: boolean;
   /** Set by `keva replica`. `tend` is called with the started node, whose type is not public. */
