@@ -60,6 +60,14 @@ export class Permissions {
     return permissions;
   }
 
+  /** Whether both have a role that allows writing some key. */
+  shareWritingRole(one: CallerNameAndRoles, other: CallerNameAndRoles): boolean {
+    const theirs = this.#subjectsOf(other);
+    return this.#subjectsOf(one).some((subject) =>
+      theirs.includes(subject) && this.#bySubjects([subject]).ranges("write").length > 0
+    );
+  }
+
   /** Casbin's decision with the matching rules, and the row that decided, or null. */
   explain(
     who: CallerNameAndRoles,

@@ -43,7 +43,8 @@ export const limits = {
 
   /**
    * Requests with an idempotency key that are remembered with their outcome, and for how long in
-   * cluster time. More or longer: the oldest is forgotten.
+   * cluster time. More or longer: the oldest is forgotten. From format level 4 on, the limits are
+   * for each caller, and all together have twice as much.
    */
   requestsMax: 100_000,
   requestsBytesMax: 64 * MIB,
@@ -122,8 +123,28 @@ export const limits = {
    * Commands on the leader that are proposed but not applied, in bytes and count. More: 503, effect
    * none.
    */
-  proposalBytesMax: 64 * MIB,
+  proposalBytesMax: 80 * MIB,
   proposalsMax: 16_384,
+  /**
+   * The large writes that a node has under way, counted with the items that they read: of all
+   * callers, of one, and of one while others are active. More wait, until their timeout.
+   */
+  writeBytesMax: 16 * MIB,
+  callerWriteBytesMax: 8 * MIB,
+  contendedWriteBytesMax: 512 * KIB,
+  /**
+   * The running requests of one caller: alone, and while others are active. More wait. A caller at
+   * the lower limit may still start `contendedRequestsPerSecond`.
+   */
+  runningRequestsMax: 2_048,
+  contendedRequestsMax: 32,
+  contendedRequestsPerSecond: 2_000,
+  /** Reads of one caller that touch at least `longReadBytes`, and run side by side. More wait. */
+  longReadsMax: 8,
+  longReadBytes: 32 * KIB,
+  /** How long queued work runs before sockets are polled, and how much of it resumes at once. */
+  timeSliceMs: 2,
+  resumedPerStepMax: 32,
   /** Commands forwarded by this node that wait for the leader's answer. More: 503, effect none. */
   forwardBytesMax: 32 * MIB,
   forwardsMax: 8_192,
@@ -145,6 +166,12 @@ export const limits = {
   expiriesPerCommandMax: 1_000,
   /** The longest lifetime of an item: ten years. Longer: 400, effect none. */
   ttlMsMax: 10 * 365 * 24 * 60 * 60 * 1000,
+
+  /** Prefixes with a quota, and the length of one. More: 507; longer: 400. */
+  prefixQuotasMax: 1_000,
+  quotaPrefixBytesMax: 180,
+  /** While the cluster's quota is full, each caller may still have this much in its leases. */
+  lockBytesMax: 256 * KIB,
 
   /** Leases in total, and items per lease, which are deleted at once. More: 507, effect none. */
   leasesMax: 100_000,
@@ -178,9 +205,9 @@ export const limits = {
    * this, the request is refused.
    */
   comparedBytesMax: 4 * MIB,
-  /** Watches on the streams of etcd's API, on one stream and on all. More: the watch is refused. */
+  /** Watches on one stream of etcd's API, and all watches of a node. More: the watch is refused. */
   watchesPerStreamMax: 20_000,
-  rangeWatchesMax: 100_000,
+  watchesMax: 100_000,
   /** The interval of progress notifications for an idle etcd watch that asks for them. */
   rangeWatchProgressMs: 5_000,
   /** An etcd stream that requires a leader ends when its node has had no leader for this long. */
@@ -190,8 +217,6 @@ export const limits = {
   /** Changes and bytes that one watch reads per loop turn. A single larger value is still sent. */
   watchChangesPerTurnMax: 1_024,
   watchBytesPerTurnMax: 256 * KIB,
-  /** Watches woken in one loop turn. The others follow in later turns, between other work. */
-  watchesWokenPerTurnMax: 32,
   /** An idle watch is sent a progress event with the current revision this often. */
   watchProgressIntervalMs: 10_000,
   /** An idle watch of single keys gets a keep-alive message this often. */
@@ -314,6 +339,9 @@ export const limits = {
   idleTimeoutMs: 75_000,
   /** Request bodies in memory over all connections. More: 503 with Retry-After. */
   bodyBytesInFlightMax: 128 * MIB,
+  /** The body of a request to a route that needs no credentials (413), and all of them (503). */
+  publicBodyBytesMax: 64 * KIB,
+  publicBodyBytesInFlightMax: 4 * MIB,
   /** Header fields of one request. More: 431. */
   headerFieldsMax: 100,
   /** Concurrent requests of one connection, pipelined or as streams. Further ones wait. */
@@ -346,7 +374,10 @@ export const limits = {
   longBodiesShare: 0.25,
   longBodiesPerConnectionMin: 8,
   bodyStallMs: 400,
-  /** Responses over HTTP/2 that wait for their clients. More: the largest ones are reset. */
+  /**
+   * Answers that wait for their clients. From half of this on, long reads of the largest caller
+   * wait. More: its oldest answers are given up.
+   */
   unsentBytesMax: 128 * MIB,
   /** An encoded HTTP/2 header block with its CONTINUATION frames. More: GOAWAY. */
   headerBlockBytesMax: 64 * KIB,

@@ -9,12 +9,12 @@
 
 export * from "./abortable_body.ts";
 export * from "./address.ts";
-export * from "./address_limit.ts";
 export * from "./assert.ts";
 export * from "./authority_name.ts";
 export * from "./change_notifier.ts";
 export * from "./backup_location.ts";
 export * from "./bytes.ts";
+export * from "./connection_pool.ts";
 export * from "./file_copies.ts";
 export * from "./half_sip_hash.ts";
 export * from "./health.ts";
@@ -27,6 +27,7 @@ export * from "./output.ts";
 export * from "./outside_files.ts";
 export * from "./path.ts";
 export * from "./pem.ts";
+export * from "./pool.ts";
 export * from "./ports.ts";
 export * from "./printed.ts";
 export * from "./program.ts";

@@ -5,6 +5,7 @@
  * seed.
  */
 
+import type { Pool } from "./pool.ts";
 import type { Result } from "./result.ts";
 
 /** A running timer. `cancel` is idempotent; a cancelled timer never fires. */
@@ -364,9 +365,21 @@ export type TlsListenOptions = {
    * Called for each client that failed the handshake, or exceeded a limit on unfinished handshakes.
    */
   readonly refused: (remote: Address, reason: string) => void;
+  /** Called when a client is admitted with a certificate, and when a known one has expired. */
+  readonly onCertificate?: (certificate: ClientCertificateUse) => void;
 };
 
+export type ClientCertificateUse = {
+  readonly name: string;
+  readonly expiresMs: number;
+  /** Whether the cluster's own authority has issued it. */
+  readonly isIssued: boolean;
+};
+
+/** A listener for clients. It closes a connection when the client's certificate expires. */
 export interface TlsListener extends Listener {
+  /** The unfinished handshakes by address. */
+  readonly handshakes?: Pool;
   /**
    * Replaces the credentials for new handshakes. Open connections stay open, unless the client's
    * certificate is now missing from `issued.fingerprints`, or its authority was removed.

@@ -29,6 +29,10 @@ export class BoundedQueue<T> {
     return this.#weight;
   }
 
+  get first(): T | undefined {
+    return this.#items[this.#head];
+  }
+
   /** Adds an item, or returns false if the queue is full. An empty queue accepts any weight. */
   push(item: T): boolean {
     const weight = this.#weigh(item);

@@ -55,6 +55,7 @@ const GROUPS: Readonly<Record<string, Loaders>> = {
   "Check and maintain a cluster:": {
     status: async () => (await import("./commands/status.ts")).statusCommand,
     doctor: async () => (await import("./commands/doctor.ts")).doctorCommand,
+    usage: async () => (await import("./commands/usage.ts")).usageCommand,
     ui: async () => (await import("./commands/ui.ts")).uiCommand,
     member: async () => (await import("./commands/member.ts")).memberCommand,
     drain: async () => (await import("./commands/drain.ts")).drainCommand,
@@ -73,6 +74,7 @@ const GROUPS: Readonly<Record<string, Loaders>> = {
   "Control access:": {
     token: async () => (await import("./commands/token.ts")).tokenCommand,
     policy: async () => (await import("./commands/policy.ts")).policyCommand,
+    quota: async () => (await import("./commands/quota.ts")).quotaCommand,
     ca: async () => (await import("./commands/ca.ts")).caCommand,
     keys: async () => (await import("./commands/keys.ts")).keysCommand,
     keygen: async () => (await import("./commands/keygen.ts")).keygenCommand,

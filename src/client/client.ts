@@ -60,6 +60,7 @@ import type {
   PolicyQuestion,
   PolicyVerdict,
   PolicyView,
+  PrefixQuotaView,
   PutAnswer,
   PutOptions,
   Removal,
@@ -106,6 +107,7 @@ const TIMEOUT_MS = 5_000;
 const RANDOM_KEY_BYTES = 16;
 const MEMBERS = "/v1/members";
 const USER_INVITATIONS = "/v1/tokens/invitations";
+const QUOTAS = "/v1/quotas";
 const LEASES = "/v1/leases";
 const AUTHORITY = "/v1/authority";
 const CERTIFICATES = "/v1/certificates";
@@ -296,6 +298,7 @@ export class KevaClient {
       const keys = items?.map((item) => bytesFromJsonField(item, "key") as Uint8Array);
       return {
         ...leaseIn(fields),
+        ...typeof fields["owner"] === "string" && { owner: fields["owner"] },
         remainingMs: Number(fields["remainingMs"]),
         ...keys && { keys },
       };
@@ -306,9 +309,29 @@ export class KevaClient {
   }
 
   /** All leases, in the order in which they expire. */
-  async leases(options: CallOptions = {}): Promise<readonly Lease[]> {
-    const answer = await this.#send({ method: "GET", target: LEASES, sendsTimeout: true }, options);
+  async leases(
+    options: CallOptions & { readonly owner?: string | undefined } = {},
+  ): Promise<readonly Lease[]> {
+    const target = withParameters(LEASES, bytesParameter("owner", options.owner));
+    const answer = await this.#send({ method: "GET", target, sendsTimeout: true }, options);
     return json(answer)["leases"] as readonly Lease[];
+  }
+
+  /** Ends all leases of a caller, deletes their items, and returns their number. Needs `admin`. */
+  async revokeLeasesOf(owner: string, options: CallOptions = {}): Promise<number> {
+    const target = withParameters(LEASES, bytesParameter("owner", owner));
+    // All requests have one stamp, so that leases which are granted meanwhile do not prolong this.
+    const about = {
+      target,
+      asOf: new AsOfRevisionHeader(),
+      isRepeatable: true,
+      sendsTimeout: true,
+    };
+    for (let count = 0;;) {
+      const { revoked, left } = json(await this.#send({ method: "DELETE", ...about }, options));
+      count += Number(revoked);
+      if (left === 0) return count;
+    }
   }
 
   /**
@@ -454,10 +477,10 @@ export class KevaClient {
     roles: readonly string[] = [],
     options: TokenOptions = {},
   ): Promise<NewToken> {
-    const { prefixes = [], readOnly = false } = options;
+    const { prefixes = [], readOnly = false, quotaBytes, lifetimeMs } = options;
     // `prefixes` and `readOnly` are sent only if set, because older nodes refuse unknown fields.
     const access = (prefixes.length > 0 || readOnly) && { prefixes, readOnly };
-    const sent = jsonRequest({ name, roles, ...access });
+    const sent = jsonRequest({ name, roles, ...access, quotaBytes, lifetimeMs });
     const request = {
       method: "POST",
       target: "/v1/tokens",
@@ -469,7 +492,12 @@ export class KevaClient {
 
   /** Creates a one-time secret for {@link logIn}. It replaces earlier ones for the name. */
   async inviteUser(name: string, options: InviteOptions = {}): Promise<UserInvitation> {
-    const sent = jsonRequest({ name, roles: options.roles, ttlMs: options.ttlMs });
+    const sent = jsonRequest({
+      name,
+      roles: options.roles,
+      ttlMs: options.ttlMs,
+      lifetimeMs: options.lifetimeMs,
+    });
     const about = {
       target: USER_INVITATIONS,
       ...sent,
@@ -521,6 +549,24 @@ export class KevaClient {
   async removePolicy(rule: string, options: CallOptions = {}): Promise<PolicyChange> {
     const target = `/v1/policy?rule=${encodeURIComponent(rule)}`;
     return await this.#json({ method: "DELETE", target, asOf: new AsOfRevisionHeader() }, options);
+  }
+
+  /** The prefixes that have a quota, with their use. */
+  async quotas(options: CallOptions = {}): Promise<readonly PrefixQuotaView[]> {
+    const answer = await this.#send({ method: "GET", target: QUOTAS }, options);
+    return json(answer)["quotas"] as readonly PrefixQuotaView[];
+  }
+
+  /** Limits the data under a prefix. Writes beyond that fail with `quotaExceeded`. */
+  async setQuota(prefix: Bytes, quotaBytes: number, options: CallOptions = {}): Promise<void> {
+    const target = withParameters(QUOTAS, bytesParameter("prefix", prefix));
+    const about = { target, isRepeatable: true, asOf: new AsOfRevisionHeader() };
+    await this.#send({ method: "PUT", ...about, ...jsonRequest({ quotaBytes }) }, options);
+  }
+
+  async removeQuota(prefix: Bytes, options: CallOptions = {}): Promise<void> {
+    const target = withParameters(QUOTAS, bytesParameter("prefix", prefix));
+    await this.#send({ method: "DELETE", target, asOf: new AsOfRevisionHeader() }, options);
   }
 
   /** Whether the policy allows an action, and which rule decides. */

@@ -8,6 +8,7 @@ import { memberFindings } from "./members.ts";
 import { quotaFindings, resourceFindings } from "./resources.ts";
 import { ClusterHealthView } from "./topology.ts";
 import type { Cluster, Diagnosis, Finding, Severity } from "./types.ts";
+import { sharingFindings } from "./sharing.ts";
 import { upgradeFindings } from "./upgrade.ts";
 
 const RANKS: Readonly<Record<Severity, number>> = { critical: 0, warning: 1, hint: 2 };
@@ -21,6 +22,7 @@ export function diagnose(status: Cluster): Diagnosis {
     ...availabilityFindings(cluster),
     ...quotaFindings(members, leader),
     ...members.flatMap(resourceFindings),
+    ...sharingFindings(members, leader),
     ...clockFindings(members),
     ...backupFindings(members, backup),
     // Without a leader, a node may not know the format level yet, so upgrades are not judged.

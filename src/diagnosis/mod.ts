@@ -10,6 +10,7 @@
 
 export * from "./diagnose.ts";
 export { expiredCertificatesFinding } from "./resources.ts";
+export { poolAmountText, poolUserText, prefixText } from "./sharing.ts";
 export { durationText, faultToleranceText } from "./text.ts";
 export * from "./thresholds.ts";
 export * from "./traffic.ts";

@@ -16,6 +16,11 @@ export const thresholds = {
   quotaShare: 0.8,
   /** From this share on the quota counts as full, since writes rarely fill it exactly. */
   quotaFullShare: 0.99,
+  /** A caller crowds a pool if it holds this share, or so many requests wait for it. */
+  poolShare: 0.5,
+  poolWaiting: 100,
+  /** Remembered requests are reported only when their pool is this full. */
+  poolFullShare: 0.95,
   /** Open files and connections, each as a share of its limit. */
   filesShare: 0.8,
   /** An open-file limit that allows fewer connections than this is a warning, not a hint. */
@@ -26,7 +31,7 @@ export const thresholds = {
   clusterTimeOffMs: 10_000,
   /** A step of a node's wall clock is reported for this long. */
   clockSetAgoMs: DAY_MS,
-  /** A certificate that needs manual renewal is reported this long before it expires. */
+  /** A certificate or token that needs manual renewal is reported this long before it expires. */
   certificateLeftMs: 14 * DAY_MS,
   /** A backup is overdue after this many intervals: more than 1, because making one takes time. */
   backupIntervals: 1.5,

@@ -96,7 +96,9 @@ export class ByteQueue {
   #chunkFor(lengthBytes: number): Chunk {
     const open = this.#chunks.at(-1);
     if (open !== undefined && open.used + lengthBytes <= open.bytes.length) return open;
-    const chunk = { bytes: new Uint8Array(Math.max(CHUNK_BYTES, lengthBytes)), used: 0 };
+    // Chunks grow with the queue, because there may be thousands of short queues.
+    const usualBytes = Math.min(CHUNK_BYTES, this.#sizeBytes);
+    const chunk = { bytes: new Uint8Array(Math.max(usualBytes, lengthBytes)), used: 0 };
     this.#chunks.push(chunk);
     return chunk;
   }

@@ -111,7 +111,7 @@ export class ReplicatedData {
     const stored = this.#items.at(slot);
     this.#digest.add(keyCheck, key.length, stored);
     if (stored.isCounted) this.#countedItems++;
-    this.#usedBytes += itemQuotaBytes(stored);
+    this.#countBytes(stored, 1);
     this.onChange(stored, previous);
     return previous !== null;
   }
@@ -162,6 +162,7 @@ export class ReplicatedData {
       records: this.records.all(),
       requests: this.requests.frozen(limits.snapshotBlockBytes - BLOCK_PREFIX_BYTES),
       requestsForgottenMs: this.requests.forgottenMs,
+      requestsEvictedMs: [...this.requests.evictedMs].sort(([a], [b]) => a < b ? -1 : 1),
     });
   }
 
@@ -187,9 +188,15 @@ export class ReplicatedData {
     const stored = this.#items.at(slot);
     this.#digest.remove(keyCheck, stored.keyBytes, stored);
     if (stored.isCounted) this.#countedItems--;
-    this.#usedBytes -= itemQuotaBytes(stored);
+    this.#countBytes(stored, -1);
     this.views.keep(slot, stored);
     return stored;
+  }
+
+  #countBytes(stored: StoredItem, sign: 1 | -1): void {
+    const bytes = sign * itemQuotaBytes(stored);
+    this.#usedBytes += bytes;
+    if (stored.lease !== undefined) this.leases.countItemBytes(stored.lease, bytes);
   }
 
   #setLifetime(slot: Slot, key: Uint8Array, expiresMs: number, lease: LeaseId | undefined): void {

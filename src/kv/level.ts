@@ -11,6 +11,9 @@ import type { StateRecord, Write } from "./types.ts";
 /** The first format level with actions (etcd's commands), leases and versions of items. */
 export const ETCD_API_FORMAT_LEVEL = 3;
 
+/** The first format level with owners of leases, quotas of prefixes, and requests by caller. */
+export const SHARING_FORMAT_LEVEL = 4;
+
 const LEVEL = new SettingRecord<number>({
   name: "level",
   read: (reader) => reader.u8(),

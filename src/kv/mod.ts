@@ -8,7 +8,7 @@
  * the files that maintain them. May import: base.
  */
 
-export { actionBytes, forEachStep } from "./commands/action_codec.ts";
+export { actionBytes, forEachStep, isStep } from "./commands/action_codec.ts";
 export {
   commandBytes,
   decodeCommand,
@@ -20,6 +20,8 @@ export {
   type TimestampedCommand,
   writeOutcome,
 } from "./commands/command.ts";
+export { leasesNamedBy } from "./commands/named_leases.ts";
+export { PREFIX_QUOTAS, prefixQuotaName, type PrefixUsage } from "./prefix_quotas.ts";
 export { describeCommand } from "./commands/describe.ts";
 export type {
   Change,
@@ -41,6 +43,7 @@ export {
   ETCD_API_FORMAT_LEVEL,
   formatLevelSetByCommand,
   raiseLevelCommand,
+  SHARING_FORMAT_LEVEL,
 } from "./level.ts";
 export { leaseIdOfLifetime } from "./items/leases.ts";
 export type { RevisionView } from "./history/revision_view.ts";

@@ -12,10 +12,11 @@
  * nodes refuse the same commands, however much memory they really use.
  */
 
-import { latin1Text, limits, utf8 } from "../base/mod.ts";
+import { type Account, latin1Text, limits, utf8 } from "../base/mod.ts";
 import type { StoredItem } from "./items/items.ts";
+import { leaseIdOfLifetime, type Leases } from "./items/leases.ts";
 import { RecordTable, SettingRecord } from "./record_table.ts";
-import type { Mutation, RecordSource, Write } from "./types.ts";
+import type { KeyMutation, LeaseId, Mutation, RecordSource, Write } from "./types.ts";
 
 export const QUOTA_FORMAT_LEVEL = 3;
 const OWN_RECORDS_LEVEL = 4;
@@ -25,6 +26,7 @@ export type MemberQuotas = ReadonlyMap<string, number>;
 
 type Source = RecordSource & { readonly level: number };
 type Data = { readonly usedBytes: number; get(key: Uint8Array): StoredItem | undefined };
+type LeasedBytes = Pick<Leases, "ownerOf" | "itemBytesOf">;
 
 const SHARED = new SettingRecord<MemberQuotas>({
   name: "quota",
@@ -55,11 +57,14 @@ export function itemQuotaBytes({ keyBytes, typeBytes, length }: StoredItem): num
   return ITEM_BYTES + keyBytes + typeBytes + length;
 }
 
-/** Whether `mutations` together add data, and leave more than `quotaBytes`. */
+/**
+ * Whether `mutations` together add data, and leave more than `quotaBytes`. `leases` is null below
+ * format level 4, where locks have no room beyond the quota.
+ */
 export function exceedsQuota(
   data: Data,
   mutations: readonly Mutation[],
-  quotaBytes: number,
+  { quotaBytes, leases }: { readonly quotaBytes: number; readonly leases: LeasedBytes | null },
 ): boolean {
   // If the mutations fit the quota even when every put adds a new item, no lookup is needed.
   let bytesMax = data.usedBytes;
@@ -69,25 +74,44 @@ export function exceedsQuota(
       UTF8_BYTES_PER_UNIT_MAX * one.contentType.length;
   }
   if (bytesMax <= quotaBytes || bytesMax === data.usedBytes) return false;
-  const growth = growthOf(data, mutations);
-  return growth > 0 && data.usedBytes + growth > quotaBytes;
+  const growth = changesOf(data, mutations).reduce((sum, { bytes }) => sum + bytes, 0);
+  if (data.usedBytes + growth <= quotaBytes) return false;
+  return leases === null ? growth > 0 : !isForLocks(data, mutations, leases);
 }
 
-function growthOf(data: Data, mutations: readonly Mutation[]): number {
-  const changed = new Map<string, number>();
-  let growth = 0;
-  for (const one of mutations) {
-    if (one.kind !== "put" && one.kind !== "delete") continue;
-    const name = latin1Text(one.key);
-    const stored = data.get(one.key);
-    const before = changed.get(name) ?? (stored === undefined ? 0 : itemQuotaBytes(stored));
-    const after = one.kind === "delete"
-      ? 0
-      : ITEM_BYTES + one.key.length + utf8(one.contentType).length + one.value.length;
-    changed.set(name, after);
-    growth += after - before;
+/**
+ * Whether a write may pass although the quota is full. It may add items to leases whose owners have
+ * only a few, so that locks still work. Such items must not leave their leases, or a caller could
+ * repeat that without end.
+ */
+function isForLocks(data: Data, mutations: readonly Mutation[], leases: LeasedBytes): boolean {
+  const growth = new Map<Account | null, number>();
+  for (const { lease, bytes } of changesOf(data, mutations)) {
+    const owner = lease === undefined ? null : leases.ownerOf(lease);
+    growth.set(owner, (growth.get(owner) ?? 0) + bytes);
   }
-  return growth;
+  return growth.entries().every(([owner, bytes]) =>
+    bytes <= 0 || (owner !== null && leases.itemBytesOf(owner) + bytes <= limits.lockBytesMax)
+  );
+}
+
+/** The bytes that a write adds under a key, or with a negative number removes. */
+type SizeChange = { key: Uint8Array; bytes: number; lease: LeaseId | undefined };
+
+/** What `mutations` remove and add: for each key, the item before them and the one after them. */
+export function changesOf(data: Pick<Data, "get">, mutations: readonly Mutation[]): SizeChange[] {
+  const last = new Map<string, KeyMutation>();
+  for (const one of mutations) if ("key" in one) last.set(latin1Text(one.key), one);
+  const changes: SizeChange[] = [];
+  for (const one of last.values()) {
+    const { key } = one;
+    const stored = data.get(key);
+    if (stored) changes.push({ key, bytes: -itemQuotaBytes(stored), lease: stored.lease });
+    if (one.kind === "delete") continue;
+    const bytes = ITEM_BYTES + key.length + utf8(one.contentType).length + one.value.length;
+    changes.push({ key, bytes, lease: leaseIdOfLifetime(one.lifetime) });
+  }
+  return changes;
 }
 
 /** The quotas of all members, from one record per member or (format level 3) one for all. */

@@ -3,59 +3,62 @@
  * node, it gets the outcome of the first one, and the request is not applied again.
  *
  * They are part of the replicated data. The oldest ones are forgotten after a time, measured in
- * cluster time, or when there are too many.
+ * cluster time, or when there are too many. From format level 4 on, each caller has a queue with
+ * limits of its own. Below that, all share one queue.
  *
- * Invariants:
- * - S10 each name is stored only once, and requests are in the order of the log.
- * - S11 the number of requests and their total size are limited.
+ * Invariant S11: the number of requests and their total size are limited.
  */
 
 import {
+  type Account,
   assert,
-  ByteReader,
-  bytesEqual,
+  type ByteReader,
   ByteWriter,
   DecodeError,
   fromUtf8,
   type Hash,
-  invariant,
   isAscii,
+  latin1Text,
   limits,
-  printable,
-  u32At,
+  NO_ACCOUNT,
+  Pool,
+  utf8,
 } from "../base/mod.ts";
-import { ByteQueue, type ElementBatch, type QueuePosition } from "./byte_queue.ts";
+import type { ElementBatch } from "./byte_queue.ts";
 import { type ItemDigestInput, ItemsDigest } from "./items/digest.ts";
+import {
+  decodeStoredRequest,
+  RequestQueue,
+  type StoredRequest,
+  storedRequestName,
+  writeStoredRequest,
+} from "./request_queue.ts";
 
-/** The size of the length field before the name of an encoded request. */
-const LENGTH_BYTES = 2;
-/** The size of the time (u64) and the checksum (u32) between the name and the outcome. */
-const TIME_AND_PROOF_BYTES = 12;
-const OUTCOME_LENGTH_BYTES = 4;
 /** The memory that one request takes in the lookup maps. */
 const INDEX_BYTES = 48;
-
-export type StoredRequest = {
-  /** A checksum of the command, to detect another request with the same name. */
-  readonly proof: number;
-  /** The outcome as `writeOutcome` encodes it. This is a view, not a copy. */
-  readonly outcome: Uint8Array;
-  /** When the request was applied, in cluster time. */
-  readonly timeMs: number;
-};
+/** Separates the caller from the idempotency key in the name of a request. */
+const LINE_FEED = 0x0a;
+/**
+ * All callers together have room for this many times the limits of one. So whatever one caller
+ * does, the others keep as much as they would have without it.
+ */
+const FULL_REQUEST_QUEUES_MAX = 2;
+/** When the pool is full, the largest caller loses this share at once, as finding it is slow. */
+const EVICTED_SHARE = 1 / 64;
 
 export class IdempotencyStore {
+  /** The number of requests of each caller, and their bytes. */
+  readonly counts = new Pool("idempotency_keys", FULL_REQUEST_QUEUES_MAX * limits.requestsMax);
+  readonly bytes = new Pool("idempotency_bytes", FULL_REQUEST_QUEUES_MAX * limits.requestsBytesMax);
   readonly #hash: Hash;
   readonly #digest: ItemsDigest;
-  /** The requests, oldest first. Each is encoded as in a snapshot, in about 70 bytes. */
-  readonly #queue = new ByteQueue(lengthAt);
-  /** The newest request for each CRC-32 of a name. */
-  readonly #newest = new Map<number, QueuePosition>();
-  /** For a request, the next older one whose name has the same CRC-32. */
-  readonly #older = new Map<QueuePosition, QueuePosition>();
-  /** When the oldest request was applied. Not used when there is none. */
-  #oldestMs = 0;
+  readonly #queues = new Map<Account, RequestQueue>();
+  /** For each caller that has lost requests for lack of room, the time of the last one. */
+  readonly #evictedMs = new Map<Account, number>();
   readonly #writer = new ByteWriter();
+  #isByCaller = false;
+  /** No request is older than this. */
+  #oldestMs = Infinity;
   #forgottenMs = 0;
 
   constructor(hash: Hash) {
@@ -64,11 +67,11 @@ export class IdempotencyStore {
   }
 
   get size(): number {
-    return this.#queue.size;
+    return this.counts.used;
   }
 
   get sizeBytes(): number {
-    return this.#queue.sizeBytes + this.size * INDEX_BYTES;
+    return this.bytes.used + this.size * INDEX_BYTES;
   }
 
   /** Whether any request was ever stored. Until then, the state's digest leaves requests out. */
@@ -76,20 +79,31 @@ export class IdempotencyStore {
     return this.size > 0 || this.#forgottenMs > 0;
   }
 
-  /** The time of the last forgotten request; 0 when none was forgotten. */
+  /** Requests of any caller up to this time may be forgotten; 0 when none was. */
   get forgottenMs(): number {
     return this.#forgottenMs;
   }
 
-  /** Looks up a request by its name (caller and idempotency key), given in UTF-8. */
-  get(name: Uint8Array): StoredRequest | undefined {
-    const request = this.#find(this.#hash.crc32(name), name);
-    return request && readKept(request);
+  /** Like `forgottenMs`, for the callers that have lost later requests for lack of room. */
+  get evictedMs(): ReadonlyMap<Account, number> {
+    return this.#evictedMs;
   }
 
-  /** All requests, encoded for a snapshot, oldest first, in batches of about `bytesMax`. */
+  /** Looks up a request by its name (caller and idempotency key), given in UTF-8. */
+  get(name: Uint8Array): StoredRequest | undefined {
+    return this.#queues.get(this.#accountOf(name))?.get(name);
+  }
+
+  /** Up to which time the requests of the caller in `name` may be forgotten; 0 when none was. */
+  forgottenMsOf(name: Uint8Array): number {
+    return Math.max(this.#forgottenMs, this.#evictedMs.get(this.#accountOf(name)) ?? 0);
+  }
+
+  /** All requests, encoded for a snapshot, in batches of about `bytesMax`. */
   frozen(bytesMax: number): Iterable<ElementBatch> {
-    return this.#queue.frozen(bytesMax);
+    const queues = [...this.#queues.keys()].sort()
+      .map((account) => (this.#queues.get(account) as RequestQueue).frozen(bytesMax));
+    return queues.values().flatMap((batches) => batches);
   }
 
   /**
@@ -100,120 +114,125 @@ export class IdempotencyStore {
     return this.#hash.crc32(command, command.length);
   }
 
-  /** Adds a new request, and forgets the oldest ones if there are too many. */
-  add(name: Uint8Array, { proof, outcome, timeMs }: StoredRequest): void {
-    const writer = this.#writer.reset().u16(name.length).raw(name);
-    this.restore(writer.u64(timeMs).u32(proof).bytes(outcome).view());
-    while (this.#isFull) this.#forgetOldest();
+  /** Gives each caller a queue of its own from now on. Repeated calls do nothing. */
+  separateCallers(): void {
+    if (this.#isByCaller) return;
+    this.#isByCaller = true;
+    this.#rewriteAll((request) => request);
+  }
+
+  /** Adds a new request, and forgets old ones if there are too many. */
+  add(name: Uint8Array, request: StoredRequest): void {
+    const { counts, bytes } = this;
+    const own = this.restore(writeStoredRequest(this.#writer.reset(), name, request).view());
+    while (counts.heldBy(own) > limits.requestsMax || bytes.heldBy(own) > limits.requestsBytesMax) {
+      this.#evict(own);
+    }
+    while (counts.used > counts.max || bytes.used > bytes.max) {
+      const full = counts.used > counts.max ? counts : bytes;
+      const largest = full.largest() as Account;
+      full.countRefusal();
+      for (let left = counts.heldBy(largest) * EVICTED_SHARE; left > 0; left--) {
+        this.#evict(largest);
+      }
+    }
   }
 
   /** Forgets the requests whose retention time has passed at `timeMs`. */
   forgetUntil(timeMs: number): void {
-    while (this.size > 0 && this.#oldestMs + limits.requestRetentionMs <= timeMs) {
-      this.#forgetOldest();
+    const lastMs = timeMs - limits.requestRetentionMs;
+    if (this.#oldestMs > lastMs) return;
+    this.#oldestMs = Infinity;
+    for (const [account, queue] of this.#queues) {
+      while (queue.oldestMs <= lastMs) {
+        this.#forgottenMs = Math.max(this.#forgottenMs, queue.oldestMs);
+        this.#evictedMs.delete(account);
+        this.#removeOldest(account);
+      }
+      this.#oldestMs = Math.min(this.#oldestMs, queue.oldestMs);
     }
   }
 
   /** Changes the times of all requests. `moved` must keep their order. */
   moveTimes(moved: (timeMs: number) => number): void {
-    const forgottenMs = this.#forgottenMs && moved(this.#forgottenMs);
-    for (let left = this.size; left > 0; left--) {
-      const request = this.#queue.at(this.#queue.first).slice();
-      const kept = readKept(request);
-      this.#forgetOldest();
-      this.add(nameOf(request), { ...kept, timeMs: moved(kept.timeMs) });
-    }
-    this.#forgottenMs = forgottenMs;
+    this.#forgottenMs &&= moved(this.#forgottenMs);
+    for (const [account, timeMs] of this.#evictedMs) this.#evictedMs.set(account, moved(timeMs));
+    this.#rewriteAll((request) => {
+      const kept = decodeStoredRequest(request);
+      const next = { ...kept, timeMs: moved(kept.timeMs) };
+      return writeStoredRequest(this.#writer.reset(), storedRequestName(request), next).view();
+    });
   }
 
-  /** Appends an encoded request, such as one from a snapshot. */
-  restore(request: Uint8Array): void {
-    const name = nameOf(request);
-    const check = this.#hash.crc32(name);
-    invariant("S10", !this.#find(check, name), () => `request ${printable(name)} twice`);
-    const place = this.#queue.push(request);
-    const older = this.#newest.get(check);
-    if (older !== undefined) this.#older.set(place, older);
-    this.#newest.set(check, place);
-    if (this.size === 1) this.#oldestMs = timeMsOf(request);
-    this.#digest.add(check, name.length, this.#digestible(request));
+  /** Appends an encoded request, such as one from a snapshot. Returns whom it is counted for. */
+  restore(request: Uint8Array): Account {
+    const account = this.#accountOf(storedRequestName(request));
+    let queue = this.#queues.get(account);
+    if (queue === undefined) this.#queues.set(account, queue = new RequestQueue(this.#hash));
+    queue.push(request);
+    this.counts.add(account, 1);
+    this.bytes.add(account, request.length);
+    this.#oldestMs = Math.min(this.#oldestMs, queue.oldestMs);
+    this.#digest.add(...this.#digestInput(request));
+    return account;
   }
 
   restoreForgotten(timeMs: number): void {
     this.#forgottenMs = timeMs;
   }
 
+  restoreEvicted(account: Account, timeMs: number): void {
+    this.#evictedMs.set(account, timeMs);
+  }
+
   /** The numbers that the requests contribute to the digest of the whole state. */
   digest(): readonly number[] {
-    return [this.size, this.#forgottenMs, ...this.#digest.sums];
+    const numbers = [this.size, this.#forgottenMs, ...this.#digest.sums];
+    if (this.#evictedMs.size === 0) return numbers;
+    const add = (sum: number, [account, timeMs]: [Account, number]) =>
+      (sum + this.#hash.crc32(utf8(`${account}\n${timeMs}`))) >>> 0;
+    return [...numbers, this.#evictedMs.entries().reduce(add, 0)];
   }
 
-  get #isFull(): boolean {
-    return this.size > limits.requestsMax || this.#queue.sizeBytes > limits.requestsBytesMax;
+  #accountOf(name: Uint8Array): Account {
+    const end = this.#isByCaller ? name.indexOf(LINE_FEED) : -1;
+    if (end <= 0) return NO_ACCOUNT;
+    return isAscii(name) ? latin1Text(name, 0, end) : new TextDecoder().decode(name.slice(0, end));
   }
 
-  #digestible(request: Uint8Array): ItemDigestInput {
-    const { length } = request;
-    return { check: this.#hash.crc32(request), contentType: "", length, revision: 0 };
+  #digestInput(request: Uint8Array): [number, number, ItemDigestInput] {
+    const name = storedRequestName(request);
+    const input = { check: this.#hash.crc32(request), contentType: "", length: request.length };
+    return [this.#hash.crc32(name), name.length, { ...input, revision: 0 }];
   }
 
-  #find(check: number, name: Uint8Array): Uint8Array | undefined {
-    let place = this.#newest.get(check);
-    for (; place !== undefined; place = this.#older.get(place)) {
-      const request = this.#queue.at(place);
-      if (bytesEqual(nameOf(request), name)) return request;
+  /** Forgets the oldest request of an account for lack of room. */
+  #evict(account: Account): void {
+    const { oldestMs, size } = this.#queues.get(account) as RequestQueue;
+    // The time is kept with the caller only while it has requests, so that the map stays bounded.
+    if (this.#isByCaller && size > 1) this.#evictedMs.set(account, oldestMs);
+    else {
+      this.#forgottenMs = Math.max(this.#forgottenMs, oldestMs);
+      this.#evictedMs.delete(account);
     }
-    return undefined;
+    this.#removeOldest(account);
   }
 
-  #forgetOldest(): void {
-    const place = this.#queue.first;
-    const request = this.#queue.at(place);
-    const name = nameOf(request);
-    const check = this.#hash.crc32(name);
-    this.#unlink(check, place);
-    this.#digest.remove(check, name.length, this.#digestible(request));
-    this.#forgottenMs = this.#oldestMs;
-    this.#queue.shift();
-    if (this.size > 0) this.#oldestMs = timeMsOf(this.#queue.at(this.#queue.first));
+  #removeOldest(account: Account): Uint8Array {
+    const queue = this.#queues.get(account) as RequestQueue;
+    const request = queue.shift();
+    if (queue.size === 0) this.#queues.delete(account);
+    this.counts.add(account, -1);
+    this.bytes.add(account, -request.length);
+    this.#digest.remove(...this.#digestInput(request));
+    return request;
   }
 
-  /** Removes the oldest request from the end of the chain of names with the same CRC-32. */
-  #unlink(check: number, oldest: QueuePosition): void {
-    let place = this.#newest.get(check) as QueuePosition;
-    if (place === oldest) {
-      this.#newest.delete(check);
-      return;
+  #rewriteAll(rewrite: (request: Uint8Array) => Uint8Array): void {
+    for (const [account, count] of [...this.counts.holdings]) {
+      for (let left = count; left > 0; left--) this.restore(rewrite(this.#removeOldest(account)));
     }
-    for (let next = place; next !== oldest; next = this.#older.get(next) as QueuePosition) {
-      place = next;
-    }
-    this.#older.delete(place);
   }
-}
-
-/** The end of the name in the encoded request at `at`. */
-function nameEnd(bytes: Uint8Array, at: number): number {
-  return at + LENGTH_BYTES + ((bytes[at] as number) | ((bytes[at + 1] as number) << 8));
-}
-
-function lengthAt(bytes: Uint8Array, at: number): number {
-  const outcomeAt = nameEnd(bytes, at) + TIME_AND_PROOF_BYTES;
-  return outcomeAt + OUTCOME_LENGTH_BYTES + u32At(bytes, outcomeAt) - at;
-}
-
-function nameOf(request: Uint8Array): Uint8Array {
-  return request.subarray(LENGTH_BYTES, nameEnd(request, 0));
-}
-
-function timeMsOf(request: Uint8Array): number {
-  const at = nameEnd(request, 0);
-  return u32At(request, at + 4) * 2 ** 32 + u32At(request, at);
-}
-
-function readKept(request: Uint8Array): StoredRequest {
-  const reader = new ByteReader(request.subarray(nameEnd(request, 0)));
-  return { timeMs: reader.u64(), proof: reader.u32(), outcome: reader.bytes() };
 }
 
 export function writeRequestName(writer: ByteWriter, name: string): void {

@@ -16,6 +16,12 @@
  * leases   kind u8 (8), count u32, then id i64, time to live u64 (ms), expiry time u64 (ms)
  * compacted kind u8 (9), revision u64
  * counts   flags u8; with flag 1 creation revision u64 and version u64; with flag 2 lease i64
+ *
+ * level 4:
+ * owned    kind u8 (10), count u32, then a lease as above, the revision of its grant u64, and its
+ *          owner (u16 length); in place of kind 8
+ * evicted  kind u8 (11), count u32, then a caller (u16 length), and the time u64 (ms) of its last
+ *          request that was forgotten for lack of room
  * ```
  *
  * A lease comes before its items, and an item before its expiry time. Empty kinds are left out.
@@ -24,11 +30,11 @@
  * Invariant S5: a snapshot can be loaded only if the result has the digest of the original state.
  */
 
-import { ByteWriter, latin1Text, limits } from "../base/mod.ts";
+import { type Account, ByteWriter, latin1Text, lengthOf, limits } from "../base/mod.ts";
 import type { ElementBatch } from "./byte_queue.ts";
 import type { StoredItem } from "./items/items.ts";
 import { VERSION_AND_LEASE_BYTES_MAX, writeVersionAndLease } from "./items/item_codec.ts";
-import { LEASE_BYTES, writeLease } from "./items/leases.ts";
+import { LEASE_BYTES, writeLease, writeOwnedLease } from "./items/leases.ts";
 import { writeRecordName } from "./records.ts";
 import type { Item, Lease, StateRecord } from "./types.ts";
 import type { PointInTimeView } from "./items/views.ts";
@@ -42,6 +48,8 @@ export const EXPIRIES_BLOCK_TAG = 6;
 export const VERSIONED_ITEMS_BLOCK_TAG = 7;
 export const LEASES_BLOCK_TAG = 8;
 export const COMPACTED_REVISION_BLOCK_TAG = 9;
+export const OWNED_LEASES_BLOCK_TAG = 10;
+export const CALLER_EVICTIONS_BLOCK_TAG = 11;
 export const SNAPSHOT_DATA_VERSION = 1;
 
 /** The size of a block's head, which has its kind (u8) and the number of its elements (u32). */
@@ -61,6 +69,7 @@ type Frozen = {
   readonly records: readonly StateRecord[];
   readonly requests: Iterable<ElementBatch>;
   readonly requestsForgottenMs: number;
+  readonly requestsEvictedMs: readonly (readonly [Account, number])[];
 };
 
 /**
@@ -97,7 +106,7 @@ export class SnapshotData {
    */
   *blocks(): Generator<readonly Uint8Array[], void, undefined> {
     const { timeMs, size, compacted, leases, items, hasCounts, records } = this.#frozen;
-    const { requests, requestsForgottenMs } = this.#frozen;
+    const { requests, requestsForgottenMs, requestsEvictedMs } = this.#frozen;
     yield headerBlock(this.applied, timeMs, size);
     yield* leaseBlocks(leases);
     const expiries = new WaitingExpiries();
@@ -115,12 +124,20 @@ export class SnapshotData {
     }
     yield* recordBlocks(records);
     for (const { count, parts } of requests) {
-      const block = new ByteWriter(limits.snapshotBlockBytes).u8(REQUESTS_BLOCK_TAG).u32(count);
+      const block = new ByteWriter(BLOCK_PREFIX_BYTES + lengthOf(parts)).u8(REQUESTS_BLOCK_TAG).u32(
+        count,
+      );
       for (const part of parts) block.raw(part);
       yield block.pieces();
     }
     yield* expiries.blocks();
     if (compacted > 0) yield compactedBlock(compacted);
+    yield* section(
+      CALLER_EVICTIONS_BLOCK_TAG,
+      requestsEvictedMs,
+      ([account]) => 10 + 3 * account.length,
+      (block, [account, timeMs]) => block.text(account).u64(timeMs),
+    );
     if (requestsForgottenMs === 0) return;
     yield new ByteWriter().u8(REQUEST_EVICTION_BLOCK_TAG).u64(requestsForgottenMs).pieces();
   }
@@ -157,8 +174,14 @@ export function compactedBlock(revision: number): Block {
   return new ByteWriter().u8(COMPACTED_REVISION_BLOCK_TAG).u64(revision).pieces();
 }
 
-export function leaseBlocks(leases: Iterable<Lease>): Iterable<Block> {
-  return section(LEASES_BLOCK_TAG, leases, () => LEASE_BYTES, writeLease);
+/** Encodes leases. It iterates over them twice. */
+export function* leaseBlocks(leases: Iterable<Lease>): Iterable<Block> {
+  const isOwned = (lease: Lease): lease is Required<Lease> => lease.owner !== undefined;
+  const ownerless = Iterator.from(leases).filter((lease) => !isOwned(lease));
+  yield* section(LEASES_BLOCK_TAG, ownerless, () => LEASE_BYTES, writeLease);
+  const sizeOf = ({ owner }: Required<Lease>) => LEASE_BYTES + 10 + 3 * owner.account.length;
+  const owned = Iterator.from(leases).filter(isOwned);
+  yield* section(OWNED_LEASES_BLOCK_TAG, owned, sizeOf, writeOwnedLease);
 }
 
 export function recordBlocks(records: Iterable<StateRecord>): Iterable<Block> {

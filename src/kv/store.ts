@@ -18,6 +18,7 @@ import {
   invariant,
   limits,
   ok,
+  type Pool,
   type Result,
   utf8,
 } from "../base/mod.ts";
@@ -35,11 +36,13 @@ import { expiryTimeMs } from "./items/expiries.ts";
 import { type Cursor, History } from "./history/history.ts";
 import type { SnapshotData } from "./snapshot_data.ts";
 import { leaseIdOfLifetime, type Leases } from "./items/leases.ts";
-import { ETCD_API_FORMAT_LEVEL, storedFormatLevel } from "./level.ts";
+import { ETCD_API_FORMAT_LEVEL, SHARING_FORMAT_LEVEL, storedFormatLevel } from "./level.ts";
 import { planActionStep } from "./commands/action.ts";
 import { type RevisionView, RevisionViews } from "./history/revision_view.ts";
 import { exceedsQuota, type MemberQuotas, memberQuotas, QUOTA_FORMAT_LEVEL } from "./quota.ts";
-import type { StoredRequest } from "./requests.ts";
+import type { StoredRequest } from "./request_queue.ts";
+import { PrefixQuotas } from "./prefix_quotas.ts";
+import { leasesNamedBy } from "./commands/named_leases.ts";
 import {
   applyTimeCorrection,
   recentClockJumpsTotalMs,
@@ -64,6 +67,7 @@ import type {
   Outcome,
   RecordKind,
   Revision,
+  Sender,
   StateRecord,
   Transaction,
   Write,
@@ -72,6 +76,7 @@ import type { PointInTimeView } from "./items/views.ts";
 
 /** In `KvState.work`, reading or writing this many bytes counts like accessing one item. */
 const BYTES_PER_WORK = 4096;
+const UNCHECKED = { kind: "refused", reason: "leaseUnchecked" } as const;
 const NO_LEASES = ok({ kind: "leases", leases: [] } as const);
 
 export class KvState {
@@ -80,9 +85,12 @@ export class KvState {
   /** A buffer that is reused to encode outcomes, which are copied from it immediately. */
   readonly #outcomeWriter = new ByteWriter();
   readonly #revisionViews: RevisionViews;
+  readonly #prefixQuotas: PrefixQuotas;
   #work = 0;
   #quotas: MemberQuotas = new Map();
   #quotaBytes = Infinity;
+  /** Whether the format level has owners of leases, and room for locks beyond the quota. */
+  #hasOwners = false;
   #timeSetting: TimeCorrectionState;
   /** The number of changes in the history for the entry at `applied`. */
   #changesOfEntry = 0;
@@ -93,10 +101,13 @@ export class KvState {
     this.history = new History(data.applied);
     this.#revisionViews = new RevisionViews(data, this.history);
     data.isCounting = this.level >= ETCD_API_FORMAT_LEVEL;
+    this.#prefixQuotas = new PrefixQuotas(data);
+    this.#followLevel();
     this.#followQuota();
     this.#timeSetting = storedTimeCorrectionState(this);
     data.onChange = (item, previous) => {
       const at = { revision: data.applied, position: this.#changesOfEntry++ };
+      this.#prefixQuotas.changed(item, previous);
       this.history.add(at, item, previous);
       this.#revisionViews.dropStaleIndex();
     };
@@ -167,6 +178,16 @@ export class KvState {
     return this.#quotas;
   }
 
+  get prefixQuotas(): Pick<PrefixQuotas, "all" | "covering"> {
+    return this.#prefixQuotas;
+  }
+
+  /** The pools that are part of the replicated state. */
+  get pools(): readonly Pool[] {
+    const { leases, requests } = this.#data;
+    return [leases.pool, requests.counts, requests.bytes];
+  }
+
   /** The approximate memory of leases, records and requests, which the quota leaves out. */
   get uncountedBytes(): number {
     const { leases, records, requests } = this.#data;
@@ -204,7 +225,7 @@ export class KvState {
     return this.#data.compacted;
   }
 
-  get leases(): Pick<Leases, "size" | "get" | "keys" | "itemCount" | "due" | "frozen"> {
+  get leases(): Pick<Leases, "size" | "get" | "keys" | "itemCount" | "due" | "frozen" | "pool"> {
     return this.#data.leases;
   }
 
@@ -243,9 +264,9 @@ export class KvState {
     return kept && { outcome: outcomeOf(kept), timeMs: kept.timeMs };
   }
 
-  /** The time up to which outcomes of idempotent requests may have been dropped; 0 if none was. */
-  get requestsForgottenMs(): number {
-    return this.#data.requests.forgottenMs;
+  /** Up to which time the requests of the caller in `name` may be forgotten; 0 if none was. */
+  requestsForgottenMs(name: string): number {
+    return this.#data.requests.forgottenMsOf(utf8(name));
   }
 
   /** A checksum of the state in 16 hexadecimal digits, equal on all nodes at the same index. */
@@ -283,9 +304,8 @@ export class KvState {
     const timeMs = command.value.timeMs + this.#timeSetting.correctionMs;
     this.#data.timeMs = Math.max(this.#data.timeMs, timeMs);
     const { named } = command.value;
-    return named === undefined
-      ? this.#execute(command.value)
-      : this.#executeOnce(command.value, named);
+    if (named !== undefined) return this.#executeOnce(command.value, named);
+    return this.#namesUncheckedLease(command.value) ? UNCHECKED : this.#execute(command.value);
   }
 
   /**
@@ -319,16 +339,30 @@ export class KvState {
         ? { kind: "repeated", first: outcomeOf(kept) }
         : { kind: "requestReused" };
     }
+    // This refusal is not remembered, because the node checks the lease and sends the command again.
+    if (this.#namesUncheckedLease(command)) return UNCHECKED;
     const result = this.#execute(command);
     const outcome = writeOutcome(this.#outcomeWriter.reset(), result).view();
     requests.add(name, { proof, outcome, timeMs: this.timeMs });
     return result;
   }
 
+  /** Whether the command names another caller's lease that the sender's node had not seen. */
+  #namesUncheckedLease(command: Command): boolean {
+    const { sender } = command;
+    return sender !== undefined && leasesNamedBy(command).some((id) => {
+      const owner = this.#data.leases.get(id)?.owner;
+      return owner !== undefined && owner.account !== sender.account &&
+        owner.revision > sender.asOf;
+    });
+  }
+
   #execute(command: Command): OriginalOutcome {
     if ("mutations" in command) return this.#write(command);
     if (!("action" in command)) return this.#transact(command);
-    const result = this.#data.isCounting ? this.#act(command.action) : err("levelTooLow" as const);
+    const result = this.#data.isCounting
+      ? this.#act(command.action, command.sender)
+      : err("levelTooLow" as const);
     return result.ok
       ? { kind: "actionApplied", revision: this.applied, result: result.value }
       : { kind: "refused", reason: result.error };
@@ -383,20 +417,31 @@ export class KvState {
   }
 
   #checkLimits(mutations: readonly Mutation[]): CommandRefusalReason | null {
-    return this.#data.leases.checkPuts(mutations) ??
-      (exceedsQuota(this.#data, mutations, this.#quotaBytes) ? "quotaExceeded" : null);
+    const { leases } = this.#data;
+    const quota = { quotaBytes: this.#quotaBytes, leases: this.#hasOwners ? leases : null };
+    return leases.checkPuts(mutations) ??
+      (this.#prefixQuotas.areExceededBy(mutations) ? "prefixQuotaExceeded" : null) ??
+      (exceedsQuota(this.#data, mutations, quota) ? "quotaExceeded" : null);
   }
 
-  #act(action: Action): Result<ActionResult, CommandRefusalReason> {
+  #act(action: Action, sender?: Sender): Result<ActionResult, CommandRefusalReason> {
     if (isStep(action)) return this.#applyStep(action);
     const { leases } = this.#data;
     this.#work += "ids" in action ? action.ids.length : 1;
     switch (action.kind) {
       case "grant": {
         if (leases.get(action.id) !== undefined) return err("leaseExists");
-        if (leases.size >= limits.leasesMax) return err("leasesFull");
+        const fits = sender
+          ? leases.pool.fits(sender.account, 1, sender)
+          : leases.size < limits.leasesMax;
+        if (!fits) {
+          leases.pool.countRefusal();
+          return err("leasesFull");
+        }
         const id = action.id || leases.unusedId(this.applied);
-        return ok({ kind: "leases", leases: [this.#startLease({ id, ttlMs: action.ttlMs })] });
+        const owned = sender && { owner: { account: sender.account, revision: this.applied } };
+        const lease = this.#startLease({ id, ttlMs: action.ttlMs, ...owned });
+        return ok({ kind: "leases", leases: [lease] });
       }
       case "renew": {
         const found = action.ids.flatMap((id) => leases.get(id) ?? []);
@@ -413,6 +458,11 @@ export class KvState {
       case "expireLeases":
         for (const id of action.ids) {
           if ((leases.get(id)?.expiresMs ?? Infinity) <= this.timeMs) this.#endLease(id);
+        }
+        return NO_LEASES;
+      case "revokeLeases":
+        for (const id of action.ids) {
+          if ((leases.get(id)?.owner?.revision ?? Infinity) <= action.asOf) this.#endLease(id);
         }
         return NO_LEASES;
       case "compact":
@@ -434,9 +484,10 @@ export class KvState {
     return reason === null ? result : err(reason);
   }
 
-  #startLease({ id, ttlMs }: Pick<Lease, "id" | "ttlMs">): Lease {
+  /** Starts the time to live of a lease. The result has no owner, as outcomes do not encode one. */
+  #startLease({ id, ttlMs, owner }: Omit<Lease, "expiresMs">): Lease {
     const lease = { id, ttlMs, expiresMs: expiryTimeMs({ afterMs: ttlMs }, this.timeMs) };
-    this.#data.leases.set(lease);
+    this.#data.leases.set(owner ? { ...lease, owner } : lease);
     return lease;
   }
 
@@ -453,11 +504,14 @@ export class KvState {
     const isCounting = this.level >= ETCD_API_FORMAT_LEVEL;
     if (isCounting && !this.#data.isCounting && this.size > 0) this.#data.compacted = this.applied;
     this.#data.isCounting = isCounting;
+    this.#hasOwners = this.level >= SHARING_FORMAT_LEVEL;
+    if (this.#hasOwners) this.#data.requests.separateCallers();
   }
 
   #followQuota(): void {
     this.#quotas = this.level < QUOTA_FORMAT_LEVEL ? new Map() : memberQuotas(this);
     this.#quotaBytes = Math.min(...this.#quotas.values());
+    this.#prefixQuotas.follow(this);
   }
 
   /** The position of the first check that fails, or -1. */

@@ -6,6 +6,8 @@
  * versions and must not change.
  */
 
+import type { Account } from "../base/mod.ts";
+
 /** The index of the log entry that wrote an item. 0 means that there is no item. */
 export type Revision = number;
 
@@ -36,7 +38,13 @@ export type LeaseId = bigint;
  * A time to live that several items share. It ends at `expiresMs` in cluster time, unless it is
  * renewed for another `ttlMs`, which writes none of its items.
  */
-export type Lease = { readonly id: LeaseId; readonly ttlMs: number; readonly expiresMs: number };
+export type Lease = {
+  readonly id: LeaseId;
+  readonly ttlMs: number;
+  readonly expiresMs: number;
+  /** Who was granted the lease, and at which revision. Absent if that was below format level 4. */
+  readonly owner?: { readonly account: Account; readonly revision: Revision };
+};
 
 /**
  * When an item expires: some time after its write, at a fixed time, or with a lease (format level
@@ -219,6 +227,8 @@ export type Action =
    * give leases a grace period after an interruption of service.
    */
   | { readonly kind: "expireLeases"; readonly ids: readonly LeaseId[] }
+  /** Ends those of the named leases that were granted by `asOf` to an owner (format level 4). */
+  | { readonly kind: "revokeLeases"; readonly ids: readonly LeaseId[]; readonly asOf: Revision }
   /** etcd's compaction: its clients can then not read or watch revisions before `revision`. */
   | { readonly kind: "compact"; readonly revision: Revision };
 
@@ -258,11 +268,27 @@ export type CommandRefusalReason =
   | "compacted"
   | "futureRevision"
   /** The command would add data beyond the quota. */
-  | "quotaExceeded";
+  | "quotaExceeded"
+  | "prefixQuotaExceeded"
+  /** The command names another caller's lease that is newer than `Sender.asOf`. */
+  | "leaseUnchecked";
+
+/**
+ * Who has sent a command about leases (format level 4). The state machine knows no policy, so the
+ * node that takes the request decides whether the caller may use the lease of another. That
+ * decision holds only for the leases that the node has seen.
+ */
+export type Sender = {
+  readonly account: Account;
+  readonly isAdmin: boolean;
+  /** The last entry that the node had applied when it checked the caller's permissions. */
+  readonly asOf: Revision;
+};
 
 export type Command = (Write | Transaction | { readonly action: Action }) & {
   /** A name (idempotency key) with which a repeated command is applied only once. */
   readonly request?: string;
+  readonly sender?: Sender;
 };
 
 /** The result of one step. */

@@ -213,7 +213,14 @@ export type NewInvitation = {
 /** The part of the status that only the server for clients knows. */
 export type ClientsStatus = Pick<
   NodeStatus,
-  "connections" | "openFilesMax" | "certificate" | "reads" | "writes"
+  | "connections"
+  | "openFilesMax"
+  | "certificate"
+  | "reads"
+  | "writes"
+  | "pools"
+  | "fullPrefixes"
+  | "endingCredentials"
 >;
 
 export type NodeMetrics = {

@@ -32,6 +32,8 @@ import type { Node, StartError } from "../node/mod.ts";
 import { certificateSigner } from "../platform/mod.ts";
 import {
   Authentication,
+  EndingCredentials,
+  fullestPrefixes,
   GuardedAccess,
   type KeyRing,
   makeOperatorToken,
@@ -167,7 +169,7 @@ function serviceOf(
   const { valueBytesMax, requestTimeoutMs } = config.limits;
   const required = requiresClientAuthentication(config);
   const { hash, random } = ports;
-  const authentication = new Authentication({ replica: node, hash, required, operator });
+  const authentication = new Authentication({ replica: node, hash, required, operator, log });
   const acceptsCertificates = config.tls?.clientCa !== undefined;
   return new Service({
     replica: node,
@@ -221,7 +223,10 @@ async function serveClients(
         counters: http.counters,
         listener: clusterTls ?? { use: (files) => network.use(complete(files)) },
       });
+    const credentials = new EndingCredentials(node);
     node.reportClients(() => {
+      const fullPrefixes = fullestPrefixes(node.state.prefixQuotas.all());
+      const endingCredentials = credentials.list(ports.clock.wallTime(), network.certificateEnds);
       const { open, reads, writes, certificateEndsAtMs: expiresMs } = http.counters;
       const configured = config.limits.connectionsMax;
       const isRenewed = clusterTls?.isRenewing ?? false;
@@ -231,6 +236,9 @@ async function serveClients(
         ...expiresMs !== null && { certificate: { expiresMs, isRenewed } },
         reads: reads.counts,
         writes: writes.counts,
+        pools: [...http.pools(), ...service.pools],
+        ...fullPrefixes.length > 0 && { fullPrefixes },
+        ...endingCredentials.length > 0 && { endingCredentials },
       };
     });
     return ok({ http, certificate });

@@ -1,28 +1,40 @@
 /** The port for clients, with or without TLS. */
 
 import type { TlsCounters } from "../api/mod.ts";
-import type {
-  Address,
-  Connection,
-  Listener,
-  Log,
-  Network,
-  TlsCredentials,
-  TlsListener,
-  TlsListenOptions,
-  TlsNetwork,
+import {
+  type Address,
+  type ClientCertificateUse,
+  type Clock,
+  type Connection,
+  limits,
+  type Listener,
+  type Log,
+  type Network,
+  type TlsCredentials,
+  type TlsListener,
+  type TlsListenOptions,
+  type TlsNetwork,
 } from "../base/mod.ts";
 
 export type ClientPortTls = Omit<TlsListenOptions, "accept" | "refused">;
 
 export type ClientPortOptions = {
-  readonly ports: { readonly network: Network; readonly tlsNetwork: TlsNetwork };
+  readonly ports: {
+    readonly network: Network;
+    readonly tlsNetwork: TlsNetwork;
+    readonly clock: Clock;
+  };
   readonly log: Log;
   /** Undefined: without TLS. */
   readonly tls: ClientPortTls | undefined;
 };
 
+const WARNING_INTERVAL_MS = 60_000;
+
 export class ClientPort {
+  /** When the latest certificate of each name ends, for those of other authorities. */
+  readonly certificateEnds = new Map<string, number>();
+  readonly #warnedAt = new Map<string, number>();
   readonly #options: ClientPortOptions;
   #listener: TlsListener | undefined;
 
@@ -37,7 +49,7 @@ export class ClientPort {
   ): Promise<Listener> {
     const { ports: { network, tlsNetwork }, log, tls } = this.#options;
     if (tls === undefined) return await network.listen(address, accept);
-    return this.#listener = await tlsNetwork.listen(address, {
+    this.#listener = await tlsNetwork.listen(address, {
       ...tls,
       accept,
       // Logged at debug level only, so that strangers cannot fill the log.
@@ -45,10 +57,26 @@ export class ClientPort {
         counters.handshakesFailed++;
         log.debug("client refused", { host, reason });
       },
+      onCertificate: (certificate) => this.#noteCertificate(certificate),
     });
+    counters.handshakes = this.#listener.handshakes ?? null;
+    return this.#listener;
   }
 
   use(credentials: TlsCredentials): void {
     this.#listener?.use(credentials);
+  }
+
+  #noteCertificate({ name, expiresMs, isIssued }: ClientCertificateUse): void {
+    const { ports: { clock }, log } = this.#options;
+    const ends = this.certificateEnds;
+    if (!isIssued && (ends.has(name) || ends.size < limits.clientCertificatesMax)) {
+      ends.set(name, Math.max(expiresMs, ends.get(name) ?? 0));
+    }
+    const warnAt = (this.#warnedAt.get(name) ?? -Infinity) + WARNING_INTERVAL_MS;
+    if (expiresMs >= clock.wallTime() || clock.now() < warnAt) return;
+    if (this.#warnedAt.size >= limits.clientCertificatesMax) this.#warnedAt.clear();
+    this.#warnedAt.set(name, clock.now());
+    log.warn("client certificate has expired", { name });
   }
 }

@@ -3,7 +3,7 @@
  * to `identify`; the service then checks every operation.
  */
 
-import { ChangeNotifier, EMPTY, ok, type Result } from "../base/mod.ts";
+import { type Account, ChangeNotifier, EMPTY, NO_ACCOUNT, ok, type Result } from "../base/mod.ts";
 import type { Action, KeyBoundary } from "../access/mod.ts";
 import type { KeyRange } from "../kv/mod.ts";
 import type { ServiceError } from "./errors.ts";
@@ -20,7 +20,14 @@ export type Caller = {
   readonly token?: string;
   /** The fingerprint of the caller's client certificate, if the cluster has issued it. */
   readonly fingerprint?: string;
+  /** The account of the client's address, for a caller without a name. */
+  readonly address?: Account;
 };
+
+/** Whom the caller's use of shared pools is counted for. */
+export function accountOf({ name, address }: Caller): Account {
+  return name ?? address ?? NO_ACCOUNT;
+}
 
 export const nobody: Caller = { name: null, roles: [] };
 
@@ -70,6 +77,11 @@ export interface Access {
    * loaded yet.
    */
   readable(caller: Caller, action: "read" | "watch" | "write"): Result<VisibleKeys, ServiceError>;
+  /**
+   * Whether `caller` belongs to the same application as the caller named `owner`: they share a role
+   * that may write, or `caller` may write all that `owner` may.
+   */
+  actsFor(caller: Caller, owner: string): boolean;
   /** Increases whenever tokens or rules may have changed. `changes` then notifies its listeners. */
   readonly version: number;
   readonly changes: ChangeNotifier;
@@ -101,9 +113,11 @@ export class PermissionCheck {
   }
 }
 
+export const ALL_KEYS: KeyRange = { start: EMPTY, end: null };
+
 export const EVERY_KEY: VisibleKeys = {
   includes: null,
-  ranges: () => [{ start: EMPTY, end: null }],
+  ranges: () => [ALL_KEYS],
   bounds: null,
 };
 
@@ -114,6 +128,7 @@ export const openAccess: Access = {
   check: () => null,
   checkRange: () => null,
   readable: () => ok(EVERY_KEY),
+  actsFor: () => true,
   version: 0,
   // Each call creates a notifier, as the listeners of a shared one would keep nodes in memory.
   get changes(): ChangeNotifier {

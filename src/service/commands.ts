@@ -1,16 +1,42 @@
 /** Sends commands to the replica with deadlines and idempotency keys, and converts errors. */
 
-import { assert, type Clock, err, limits, ok, sleep } from "../base/mod.ts";
+import {
+  assert,
+  type Clock,
+  err,
+  limits,
+  NO_ACCOUNT,
+  ok,
+  type Result,
+  sleep,
+} from "../base/mod.ts";
 import {
   type Action,
   type ActionResult,
   type Command,
+  commandBytes,
+  type CommandRefusalReason,
   ETCD_API_FORMAT_LEVEL,
+  leasesNamedBy,
   type OriginalOutcome,
+  type Outcome,
   type Revision,
+  type Sender,
+  SHARING_FORMAT_LEVEL,
 } from "../kv/mod.ts";
 import type { Replica } from "../node/mod.ts";
-import type { Caller, PermissionCheck } from "./access.ts";
+import {
+  type Access,
+  accountOf,
+  ALL_KEYS,
+  type Caller,
+  openAccess,
+  type PermissionCheck,
+} from "./access.ts";
+import { prefixQuotaRefusal } from "./sharing/prefix_quotas.ts";
+import { Scheduler, type Turns } from "./sharing/scheduler.ts";
+import { storedBytesOf } from "./sharing/stored_bytes.ts";
+import { WriteQueue } from "./sharing/write_queue.ts";
 import {
   type Answer,
   refusal,
@@ -26,6 +52,7 @@ import { checkIdempotencyKey } from "./validation.ts";
 export type CommandsOptions = {
   readonly replica: Replica;
   readonly clock: Clock;
+  readonly access?: Access | undefined;
   /** The timeout of requests that specify none. */
   readonly requestTimeoutMs?: number;
 };
@@ -41,15 +68,26 @@ const RETRY_MS = 20;
 /** How long to retry after `diskFull`, while the leader hands over to a node that has space. */
 const HAND_OVER_MS = 500;
 
+/** Smaller writes skip the write queue, because the limit on running requests bounds them. */
+const QUEUED_BYTES_MIN = 2 * 1024;
+
 export class Commands {
   readonly timeoutMsMax: number;
+  readonly scheduler: Scheduler;
+  readonly writes: WriteQueue;
+  readonly #access: Access;
   readonly #replica: Replica;
   readonly #clock: Clock;
   readonly #timeoutMs: number;
   #acknowledged: Revision = 0;
   #hasCaughtUp = false;
 
-  constructor({ replica, clock, requestTimeoutMs = limits.requestTimeoutMs }: CommandsOptions) {
+  constructor(options: CommandsOptions) {
+    const { replica, clock, access = openAccess, requestTimeoutMs = limits.requestTimeoutMs } =
+      options;
+    this.scheduler = new Scheduler(clock);
+    this.writes = new WriteQueue(clock, this.scheduler);
+    this.#access = access;
     this.#replica = replica;
     this.#clock = clock;
     this.#timeoutMs = requestTimeoutMs;
@@ -72,6 +110,10 @@ export class Commands {
   /** Copies `options`, with the timeout set to the time that is left until `deadlineAt`. */
   until<T extends RequestOptions>(deadlineAt: number, options: T): T {
     return { ...options, timeoutMs: deadlineAt - this.#clock.now() };
+  }
+
+  turnsOf(caller: Caller): Turns {
+    return this.scheduler.turnsOf(accountOf(caller));
   }
 
   hasLevel(level: number): boolean {
@@ -99,10 +141,11 @@ export class Commands {
    * check permissions. So the first commands of known callers wait until this node has caught up.
    */
   async execute(
-    { caller, check }: PermissionCheck,
+    permission: PermissionCheck,
     command: Command,
     options: CommandOptions,
   ): Answer<ExecutedCommand> {
+    const { caller, check } = permission;
     const deadlineAt = this.deadline(options);
     let named = command;
     const { idempotencyKey } = options;
@@ -117,16 +160,84 @@ export class Commands {
       const refused = failed ?? check();
       if (refused !== null) return err(refused);
     }
-    const executed = await this.#replica.execute(named, deadlineAt);
-    if (!executed.ok) return err(writeFailure(executed.error));
+    const executed = await this.#submitInTurn(permission, named, deadlineAt);
+    if (!executed.ok) return executed;
     const { value } = executed;
     if (value.kind === "requestReused") {
       return err(refusal("idempotencyKeyReused", "Another request was sent with this key."));
     }
     const outcome = value.kind === "repeated" ? value.first : value;
     const replayed = value.kind === "repeated" ? REPLAYED : NOT_REPLAYED;
-    if (outcome.kind === "refused") return err({ ...REFUSALS[outcome.reason], ...replayed });
-    return ok({ outcome, replayed });
+    if (outcome.kind !== "refused") return ok({ outcome, replayed });
+    return err({ ...this.#explain(outcome.reason, caller, command), ...replayed });
+  }
+
+  /** Submits a command. A large one first waits until the caller's earlier ones are done. */
+  #submitInTurn(
+    permission: PermissionCheck,
+    command: Command,
+    deadlineAt: number,
+  ): Answer<Outcome> {
+    const storedBytes = storedBytesOf(command, this.#replica.state);
+    const bytes = commandBytes(command) + storedBytes;
+    if (bytes < QUEUED_BYTES_MIN) return this.#submit(permission, command, deadlineAt);
+    const account = accountOf(permission.caller);
+    return (async () => {
+      if (storedBytes > limits.turnBytesMax) await this.scheduler.turnsOf(account).beginLongRead();
+      const refused = await this.writes.enter(account, bytes, deadlineAt);
+      if (refused !== null) return err(refused);
+      try {
+        const denied = permission.recheck();
+        return denied === null ? await this.#submit(permission, command, deadlineAt) : err(denied);
+      } finally {
+        this.writes.leave(account, bytes);
+      }
+    })();
+  }
+
+  /** Submits a command, and again if it names a lease that this node did not know yet. */
+  async #submit(
+    { caller, check }: PermissionCheck,
+    command: Command,
+    deadlineAt: number,
+  ): Promise<Result<Outcome, ServiceError>> {
+    while (true) {
+      const sender = this.#senderOf(caller, command);
+      // The check must see the very state that `sender.asOf` names.
+      const denied = sender && check();
+      if (denied) return err(denied);
+      const executed = await this.#replica.execute(
+        sender ? { ...command, sender } : command,
+        deadlineAt,
+      );
+      if (!executed.ok) return err(writeFailure(executed.error));
+      const { value } = executed;
+      const isUnchecked = value.kind === "refused" && value.reason === "leaseUnchecked";
+      if (!isUnchecked || this.#clock.now() >= deadlineAt) return executed;
+      const failed = await linearize(this.#replica, deadlineAt);
+      if (failed !== null) return err(failed);
+    }
+  }
+
+  /** The sender of a grant, or of a command about leases by a caller that may not use them all. */
+  #senderOf(caller: Caller, command: Command): Sender | null {
+    const isGrant = "action" in command && command.action.kind === "grant";
+    if (!isGrant && (caller.name === null || leasesNamedBy(command).length === 0)) return null;
+    const account = accountOf(caller);
+    if (!this.hasLevel(SHARING_FORMAT_LEVEL) || account === NO_ACCOUNT) return null;
+    const access = this.#access;
+    if (!isGrant && access.checkRange(caller, "write", ALL_KEYS) === null) return null;
+    const isAdmin = isGrant && caller.name !== null && access.check(caller, "admin") === null;
+    return { account, isAdmin, asOf: this.#replica.state.applied };
+  }
+
+  /** The error for a refused command. If a pool or quota is full, it says who uses how much. */
+  #explain(reason: CommandRefusalReason, caller: Caller, command: Command): ServiceError {
+    const { state } = this.#replica;
+    if (reason === "prefixQuotaExceeded") return prefixQuotaRefusal(command, state);
+    return reason === "leasesFull" && this.hasLevel(SHARING_FORMAT_LEVEL)
+      ? refusal("leaseLimit", state.leases.pool.shortageFor(accountOf(caller)))
+      : REFUSALS[reason];
   }
 
   /**

@@ -49,6 +49,7 @@ export const retryAfterSeconds = {
   memberUnknown: null,
   memberRefused: null,
   outdated: null,
+  quotaMissing: null,
   leaseMissing: null,
   leaseExists: null,
   itemMissing: null,
@@ -93,6 +94,8 @@ export type ServiceError = {
   readonly replayed?: true;
   /** With `outdated`: the present revision, to send as `Keva-As-Of` when retrying. */
   readonly asOf?: string;
+  /** With `quotaExceeded`: it is the quota of a prefix, not that of the cluster. */
+  readonly isOfPrefix?: true;
   /** With `forbidden`: the permission that the caller lacks. */
   readonly permission?: Action;
 };
@@ -129,6 +132,11 @@ export const REFUSALS: Readonly<Record<CommandRefusalReason, ServiceError>> = {
     "quotaExceeded",
     "The write would add data beyond the quota of the cluster.",
   ),
+  prefixQuotaExceeded: {
+    ...refusal("quotaExceeded", "The write would add data beyond the quota of its prefix."),
+    isOfPrefix: true,
+  },
+  leaseUnchecked: refusal("overloaded", "The lease was granted anew while it was being checked."),
 };
 
 function tooLarge(what: string): ServiceError {

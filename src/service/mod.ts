@@ -27,7 +27,10 @@ export type {
 } from "../kv/mod.ts";
 export { itemVersionOrRevision } from "../kv/mod.ts";
 export type { Action } from "../access/mod.ts";
-export { type Access, type Caller, type Credentials, nobody } from "./access.ts";
+export type { Pauser, Scheduler, Turns } from "./sharing/scheduler.ts";
+export { EndingCredentials } from "./auth/ending_credentials.ts";
+export { fullestPrefixes, poolStatus, prefixQuotaView } from "./sharing/usage.ts";
+export { type Access, accountOf, type Caller, type Credentials, nobody } from "./access.ts";
 export { Administration } from "./admin/administration.ts";
 export {
   type ErrorCode,

@@ -12,19 +12,23 @@ import {
   limits,
   ok,
   pollUntil,
+  Pool,
   type Result,
 } from "../base/mod.ts";
 import type { Replica } from "../node/mod.ts";
 import {
   type Check,
   ETCD_API_FORMAT_LEVEL,
+  type Item,
   type KeyMutation,
+  type KeyOrRange,
   type KeyValue,
   type PutRequest,
   type Revision,
 } from "../kv/mod.ts";
 import {
   type Access,
+  accountOf,
   type Caller,
   type Credentials,
   nobody,
@@ -49,7 +53,12 @@ import { linearize } from "./linearize.ts";
 import { overlaps } from "./kv/key_ranges.ts";
 import { type ListAnswer, type ListRequest, rangeOfPage, readPage } from "./kv/list.ts";
 import { MemberService } from "./admin/members.ts";
-import { ActionService } from "./kv/actions.ts";
+import { QuotaService } from "./admin/quotas.ts";
+import type { Scheduler, Turns } from "./sharing/scheduler.ts";
+import { storedBytesIn } from "./sharing/stored_bytes.ts";
+import { poolStatus } from "./sharing/usage.ts";
+import type { PoolStatus } from "../wire/mod.ts";
+import { ActionService, checkIdentity } from "./kv/actions.ts";
 import { RangeWatches } from "./watch/range_watches.ts";
 import { ReadinessWatch } from "./watch/readiness_watch.ts";
 import { RangeReader } from "./kv/range_reader.ts";
@@ -121,10 +130,11 @@ export class Service {
   readonly members: MemberService;
   readonly authority: AuthorityService;
   readonly leases: LeaseService;
+  readonly quotas: QuotaService;
+  readonly scheduler: Scheduler;
+  readonly requestTimeoutMs: number;
   readonly actions: ActionService;
   readonly rangeWatches: RangeWatches;
-  /** Yields to the event loop, so that other requests are served during a long computation. */
-  readonly pause: () => Promise<void>;
   readonly #replica: Replica;
   readonly #clock: Clock;
   readonly #commands: Commands;
@@ -132,16 +142,18 @@ export class Service {
   readonly #auth: AuthServices | undefined;
   readonly #watchParts: Pick<WatchOptions, "replica" | "clock" | "waker">;
   #readiness: Answer<void> | null = null;
-  #readinessWatches = 0;
+  readonly #watches = new Pool("watches", limits.watchesMax);
+  readonly #readinessWatches = new Pool("health_watches", limits.readinessWatchesMax);
 
   constructor(options: ServiceOptions) {
     this.#replica = options.replica;
     this.#clock = options.clock;
-    this.pause = () => options.clock.yield();
     this.#access = options.access ?? openAccess;
     const commands = this.#commands = new Commands(options);
     this.valueBytesMax = options.valueBytesMax ?? limits.valueBytesMax;
+    this.requestTimeoutMs = options.requestTimeoutMs ?? limits.requestTimeoutMs;
     this.requestTimeoutMsMax = commands.timeoutMsMax;
+    this.scheduler = commands.scheduler;
     const parts = {
       ...options,
       commands,
@@ -158,11 +170,12 @@ export class Service {
     this.#auth = auth &&
       { tokens: new Tokens(auth), logins: new Logins(auth), policies: new Policies(auth) };
     const { replica, clock } = options;
-    const waker = new Waker({ replica, clock, rules: this.#access.changes });
+    const waker = new Waker({ replica, rules: this.#access.changes });
     this.#watchParts = { replica, clock, waker };
-    this.leases = new LeaseService(parts);
+    this.leases = new LeaseService({ ...parts, gate });
+    this.quotas = new QuotaService({ ...parts, gate });
     this.actions = new ActionService({ ...parts, leases: this.leases });
-    this.rangeWatches = new RangeWatches({ ...parts, waker });
+    this.rangeWatches = new RangeWatches({ ...parts, waker, pool: this.#watches });
   }
 
   get auth(): AuthServices {
@@ -191,6 +204,33 @@ export class Service {
 
   get outages(): ChangeNotifier {
     return this.#replica.outages;
+  }
+
+  /** Long computations for the caller take these turns, so that others are served in between. */
+  turnsOf(caller: Caller): Turns {
+    return this.#commands.turnsOf(caller);
+  }
+
+  /** Who uses the pools of the service and of the replicated state. */
+  get pools(): PoolStatus[] {
+    const { scheduler, writes } = this.#commands;
+    return [
+      poolStatus(scheduler.requests, scheduler.waiting),
+      poolStatus(writes.pool, writes.waiting),
+      ...[this.#watches, this.#readinessWatches, ...this.#replica.state.pools]
+        .map((pool) => poolStatus(pool)),
+    ];
+  }
+
+  /** Increases whenever a credential may have ended. */
+  get accessVersion(): number {
+    return this.#access.version;
+  }
+
+  /** Whether the token of a caller was revoked or has expired since it was identified. */
+  hasEnded(caller: Caller): boolean {
+    const readable = this.#access.readable(caller, "read");
+    return caller.token !== undefined && !readable.ok && readable.error.code === "unauthenticated";
   }
 
   identify(credentials: Credentials): Result<Caller, ServiceError> {
@@ -225,13 +265,24 @@ export class Service {
       permission.recheck();
     if (refused !== null) return err(refused);
     const { consistency, revision } = options;
-    if (revision === undefined) {
-      return ok({ item: this.#replica.state.get(key) ?? null, consistency });
+    let item: Item | null | undefined = this.#replica.state.get(key);
+    if (revision !== undefined) {
+      const reader = this.#readerAt(revision, caller);
+      if (!reader.ok) return reader;
+      item = await reader.value.get(key);
+      if (item === null) return err(REFUSALS.compacted);
     }
-    const reader = this.#readerAt(revision);
-    if (!reader.ok) return reader;
-    const item = await reader.value.get(key);
-    return item === null ? err(REFUSALS.compacted) : ok({ item: item ?? null, consistency });
+    if (item !== undefined && item.value.length >= limits.longReadBytes) {
+      // The value is not kept meanwhile, or the waiting reads would hold old versions in memory.
+      item = undefined;
+      await this.turnsOf(caller).beginLongRead();
+      const denied = permission.recheck();
+      if (denied !== null) return err(denied);
+      const reader = this.#readerAt(revision ?? this.#replica.state.applied, caller);
+      item = reader.ok ? await reader.value.get(key) : null;
+      if (item === null) return err(REFUSALS.compacted);
+    }
+    return ok({ item: item ?? null, consistency });
   }
 
   /** A page of items, without those that the caller may not read. */
@@ -243,10 +294,11 @@ export class Service {
     assert(request.limit > 0 && request.limit <= limits.listItemsMax, "a limit that is allowed");
     const failed = await this.#catchUp(options);
     if (failed !== null) return err(failed);
+    await this.#awaitTurnIfLong(caller, [rangeOfPage(request)]);
     const readable = this.#access.readable(caller, "read");
     if (!readable.ok) return readable;
     const { consistency, revision = this.#replica.state.applied } = options;
-    const reader = this.#readerAt(revision);
+    const reader = this.#readerAt(revision, caller);
     if (!reader.ok) return reader;
     const page = await readPage(reader.value, request, { visible: readable.value.ranges() });
     return page === null ? err(REFUSALS.compacted) : ok({ ...page, revision, consistency });
@@ -259,6 +311,7 @@ export class Service {
   async readRanges(caller: Caller, requests: readonly ListRequest[]): Answer<KeyValue[][]> {
     const failed = await linearize(this.#replica, this.#commands.deadline());
     if (failed !== null) return err(failed);
+    await this.#awaitTurnIfLong(caller, requests.map(rangeOfPage));
     const readable = this.#access.readable(caller, "read");
     if (!readable.ok) return readable;
     const visible = readable.value.ranges();
@@ -266,7 +319,7 @@ export class Service {
     const refused = hidden && this.#access.checkRange(caller, "read", hidden);
     if (refused) return err(refused);
     const { state } = this.#replica;
-    const reader = new RangeReader(state, state.applied, this.#clock);
+    const reader = new RangeReader(state, state.applied, this.turnsOf(caller));
     const pages = await Promise.all(
       requests.map((request) => readPage(reader, request, { visible, bytesMax: Infinity })),
     );
@@ -309,9 +362,10 @@ export class Service {
       await linearize(this.#replica, this.#commands.deadline(options));
     if (refused !== null) return err(refused);
     const { state } = this.#replica;
-    const found = state.request(callerScopedIdempotencyKey(caller, idempotencyKey));
+    const name = callerScopedIdempotencyKey(caller, idempotencyKey);
+    const found = state.request(name);
     if (found === undefined) {
-      return ok({ state: "notSeen", forgottenMs: state.requestsForgottenMs });
+      return ok({ state: "notSeen", forgottenMs: state.requestsForgottenMs(name) });
     }
     const { outcome, timeMs: atMs } = found;
     const isDone = outcome.kind === "writeApplied" || outcome.kind === "transactionApplied" ||
@@ -341,6 +395,13 @@ export class Service {
       (level > this.level ? await commands.checkLevel(level, deadlineAt) ?? check() : null) ??
       (isGuarded ? await linearize(this.#replica, deadlineAt) ?? permission.recheck() : null);
     if (refused !== null) return err(refused);
+    if (this.#hasNoKeys(caller, request)) {
+      // A caller without any permission must not write to the log. Only this passes the checks.
+      const failed = await linearize(this.#replica, deadlineAt) ??
+        checkIdentity(this.#access, caller);
+      const revision = this.#replica.state.applied;
+      return failed === null ? ok({ revision, failedCheck: null, results: [] }) : err(failed);
+    }
     const execute = (bytesMax: number) =>
       commands.execute(
         permission,
@@ -380,7 +441,12 @@ export class Service {
       const detail = `The watch begins after ${after.revision}, but ${revision} is the newest.`;
       return err(refusal("parameterInvalid", detail));
     }
-    return Watch.begin({ ...this.#watchParts, access: this.#access, caller, request });
+    const counted = this.#countWatch(this.#watches, caller);
+    if (!counted.ok) return counted;
+    const parts = { ...this.#watchParts, turns: this.turnsOf(caller), onEnd: counted.value };
+    const begun = Watch.begin({ ...parts, access: this.#access, caller, request });
+    if (!begun.ok) counted.value();
+    return begun;
   }
 
   /**
@@ -399,18 +465,17 @@ export class Service {
     if (refused !== null) return err(refused);
     const isAllowed = () => permission.check() === null;
     const isCurrent = async () => await confirm() === null;
-    return ok(new KeyWatch({ ...this.#watchParts, keys, isAllowed, isCurrent }));
+    const counted = this.#countWatch(this.#watches, caller);
+    if (!counted.ok) return counted;
+    const parts = { ...this.#watchParts, turns: this.turnsOf(caller), onEnd: counted.value };
+    return ok(new KeyWatch({ ...parts, keys, isAllowed, isCurrent }));
   }
 
-  watchReadiness(): Result<ReadinessWatch, ServiceError> {
-    if (this.#readinessWatches >= limits.readinessWatchesMax) {
-      return err(refusal("overloaded", "Too many clients watch the health of this node."));
-    }
-    this.#readinessWatches++;
+  watchReadiness(caller: Caller = nobody): Result<ReadinessWatch, ServiceError> {
+    const counted = this.#countWatch(this.#readinessWatches, caller);
+    if (!counted.ok) return counted;
     const probe = async () => (await this.ready()).ok;
-    return ok(
-      new ReadinessWatch({ clock: this.#clock, probe, onEnd: () => this.#readinessWatches-- }),
-    );
+    return ok(new ReadinessWatch({ clock: this.#clock, probe, onEnd: counted.value }));
   }
 
   /**
@@ -434,10 +499,35 @@ export class Service {
     return linearize(this.#replica, this.#commands.deadline(options));
   }
 
-  #readerAt(revision: Revision): Result<RangeReader, ServiceError> {
+  /** Whether the transaction is empty, and its caller may neither read nor write any key. */
+  #hasNoKeys(caller: Caller, { checks, steps, elseSteps }: TransactRequest): boolean {
+    return checks.length + steps.length + elseSteps.length === 0 &&
+      (["read", "write"] as const).every((action) => {
+        const allowed = this.#access.readable(caller, action);
+        return !allowed.ok || allowed.value.ranges().length === 0;
+      });
+  }
+
+  #awaitTurnIfLong(caller: Caller, ranges: readonly KeyOrRange[]): Promise<void> | null {
+    const bytes = ranges.reduce((sum, keys) => sum + storedBytesIn(keys, this.#replica.state), 0);
+    return bytes < limits.longReadBytes ? null : this.turnsOf(caller).beginLongRead();
+  }
+
+  /** Counts a watch of the caller. Returns the function that ends that, which may be repeated. */
+  #countWatch(pool: Pool, caller: Caller): Result<() => void, ServiceError> {
+    const account = accountOf(caller);
+    if (!pool.take(account, 1)) return err(refusal("overloaded", pool.shortageFor(account)));
+    let isCounted = true;
+    return ok(() => {
+      if (isCounted) pool.add(account, -1);
+      isCounted = false;
+    });
+  }
+
+  #readerAt(revision: Revision, caller: Caller): Result<RangeReader, ServiceError> {
     const { state } = this.#replica;
     if (revision > state.applied) return err(REFUSALS.futureRevision);
-    return ok(new RangeReader(state, revision, this.#clock));
+    return ok(new RangeReader(state, revision, this.turnsOf(caller)));
   }
 
   async #checkLease(

@@ -39,6 +39,8 @@ export type TokenView = {
   readonly roles: readonly string[];
   /** When the token was created, by the clock of the node that created it. */
   readonly createdAtMs: number;
+  /** When the token expires, in milliseconds since 1970 by the cluster's clock. Absent: never. */
+  readonly endsAtMs?: number;
 };
 
 export type TokenChange = {
@@ -50,6 +52,8 @@ export type TokenChange = {
   readonly rules?: readonly string[];
   /** Other policy rules that mention the name, if any. They apply to every token with this name. */
   readonly rulesOfName?: readonly string[];
+  /** After a revocation: the number of leases that the name still has, if any. */
+  readonly leases?: number;
 };
 
 /** An unused invitation for a user. The user's token will have the same name, id and roles. */

@@ -8,4 +8,6 @@ export type Lease = {
    * When the lease ends unless it is renewed, in milliseconds since 1970 by the cluster's clock.
    */
   readonly expiresMs: number;
+  /** Who was granted it. Only lists and lookups tell, and only to that caller or with `inspect`. */
+  readonly owner?: string;
 };

@@ -119,6 +119,50 @@ export type NodeStatus = {
   /** Counts of the requests for items and leases in all protocols, without watches or probes. */
   readonly reads?: RequestCounts;
   readonly writes?: RequestCounts;
+
+  // Version 0.2.0 reports none of the following.
+
+  /** Who uses what callers share. The pools of the replicated state are equal on all nodes. */
+  readonly pools?: readonly PoolStatus[];
+  /** The few prefixes that use most of their quotas, fullest first. Absent if none has a quota. */
+  readonly fullPrefixes?: readonly PrefixQuotaView[];
+  /** The few tokens and client certificates that end first or have ended lately, in that order. */
+  readonly endingCredentials?: readonly EndingCredential[];
+};
+
+export type PoolStatus = {
+  readonly name: string;
+  readonly used: number;
+  /** The limit. Some pools have a reserve beyond it. */
+  readonly max: number;
+  /** How often something was refused or given up for lack of room, since the node started. */
+  readonly refusals: number;
+  /** The requests that wait for room now. Absent if there are none. */
+  readonly waiting?: number;
+  /** The number of callers and addresses that hold something, and the largest of them. */
+  readonly users: number;
+  readonly largest: readonly PoolShare[];
+};
+
+/** What a caller holds, or an address without credentials. It has neither if both are unknown. */
+export type PoolShare = {
+  readonly caller?: string;
+  readonly address?: string;
+  readonly used: number;
+};
+
+/** The prefix is given as text if it is UTF-8, and otherwise in base64. */
+export type PrefixQuotaView = {
+  readonly prefix?: string;
+  readonly prefixBase64?: string;
+  readonly quotaBytes: number;
+  readonly usedBytes: number;
+};
+
+export type EndingCredential = {
+  readonly kind: "token" | "certificate";
+  readonly name: string;
+  readonly expiresMs: number;
 };
 
 /** Request counts since the node started, from which clients compute rates. */

@@ -214,6 +214,7 @@ const ELSEWHERE: ErrorCode[] = [
   "itemMissing",
   "leaseLimit",
   "quotaExceeded",
+  "quotaMissing",
 ];
 
 Deno.test("serveHttp() conversations show every error code", () => {

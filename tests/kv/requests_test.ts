@@ -71,7 +71,7 @@ Deno.test("KvState.apply() forgets requests by the cluster's time, which no cloc
   world.apply(NO_CHANGE);
   world.timeMs = 0;
   assert.equal(world.put("r1", "one").kind, "writeApplied");
-  assert.equal(world.state.requestsForgottenMs, firstMs);
+  assert.equal(world.state.requestsForgottenMs("any"), firstMs);
 });
 
 Deno.test("KvState.apply() keeps a bounded number of requests, the newest", () => {
@@ -85,7 +85,7 @@ Deno.test("KvState.apply() keeps a bounded number of requests, the newest", () =
     }
     assert.equal(world.state.request("r1"), undefined);
     assert.ok(world.state.request("r2") !== undefined);
-    assert.equal(world.state.requestsForgottenMs, 1_000_001);
+    assert.equal(world.state.requestsForgottenMs("any"), 1_000_001);
     Object.assign(limits, { requestsMax: 100, requestsBytesMax: 150 });
     world.put("r".repeat(90), "long");
     assert.equal(world.state.request("r4"), undefined);
@@ -109,7 +109,7 @@ Deno.test("the digest and the image hold what is remembered, and that something 
   for (const block of blocks) assert.ok(loader.block(block).ok);
   const loaded = loader.finish(snapshotData.digest);
   assert.ok(loaded.ok);
-  assert.equal(loaded.value.requestsForgottenMs, 1_000_000);
+  assert.equal(loaded.value.requestsForgottenMs("any"), 1_000_000);
   assert.deepEqual(loaded.value.request("r2"), world.state.request("r2"));
 
   const without = new SnapshotLoader(hash);

@@ -210,6 +210,8 @@ export class RevisionModel {
           if (action.ids.includes(id) && expiresMs <= this.timeMs) this.#end(id);
         }
         return NO_LEASES;
+      case "revokeLeases":
+        throw new Error("the model has no owners of leases");
       case "compact":
         if (action.revision <= this.compacted) throw "compacted";
         if (action.revision > this.applied - 1) throw "futureRevision";

@@ -43,7 +43,11 @@ async function opened(first: TlsCredentials) {
   };
   const files: { now: Result<TlsCredentials, string> } = { now: ok(first) };
   const port = new ClientPort({
-    ports: { tlsNetwork, network: { listen: () => assert.fail() } as unknown as Network },
+    ports: {
+      clock: new VirtualClock(),
+      tlsNetwork,
+      network: { listen: () => assert.fail() } as unknown as Network,
+    },
     log,
     tls: { credentials: first, clientsCertified: false },
   });

@@ -283,6 +283,7 @@ Deno.test("Service repeats a refusal, and refuses idempotency keys that do not f
 
 /** They need no permission, or check each key, which other tests show. */
 const UNCHECKED = [
+  ...["turnsOf", "pools", "accessVersion", "hasEnded"],
   ...["constructor", "identify", "guarded", "ready", "request", "list", "watch"],
   ...["isOut", "outages", "level", "readRanges", "watchReadiness", "needsCredentials", "position"],
   ...["reachesLeader", "awaitLeader"],
@@ -294,6 +295,7 @@ Deno.test("Service and its parts for operators check the permission of every ope
   const asked: unknown[][] = [];
   const access: Access = {
     guarded: true,
+    actsFor: () => true,
     identify: () => ok(nobody),
     check: (caller, action, key) => {
       asked.push([caller.name, action, key]);
@@ -331,6 +333,12 @@ Deno.test("Service and its parts for operators check the permission of every ope
     "tokens.revoke": ["admin", undefined, () => tokens.revoke(caller, "ci")],
     "logins.list": ["admin", undefined, () => logins.list(caller)],
     "logins.invite": ["admin", undefined, () => logins.invite(caller, { name: "bob", roles: [] })],
+    "quotas.list": ["inspect", undefined, () => service.quotas.list(caller)],
+    "quotas.set": [
+      "admin",
+      undefined,
+      () => service.quotas.set(caller, { prefix: KEY, quotaBytes: 1 }),
+    ],
     "policies.list": ["admin", undefined, () => policies.list(caller)],
     "policies.add": ["admin", undefined, () => policies.add(caller, "p, ann, *, read")],
     "policies.remove": ["admin", undefined, () => policies.remove(caller, "p, ann, *, read")],
@@ -341,7 +349,7 @@ Deno.test("Service and its parts for operators check the permission of every ope
     ],
   };
   const methods = [Service.prototype, Administration.prototype].flatMap(Object.getOwnPropertyNames);
-  for (const [part, object] of Object.entries(service.auth)) {
+  for (const [part, object] of Object.entries({ ...service.auth, quotas: service.quotas })) {
     const names = Object.getOwnPropertyNames(Object.getPrototypeOf(object));
     methods.push(
       ...names.filter((name) => name !== "constructor").map((name) => `${part}.${name}`),

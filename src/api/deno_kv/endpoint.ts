@@ -5,7 +5,7 @@
 
 import * as z from "zod";
 import { latin1Text, utf8 } from "../../base/mod.ts";
-import type { Caller, Service } from "../../service/mod.ts";
+import type { Caller, Pauser, Service } from "../../service/mod.ts";
 import { describeError, type HttpError, refusal } from "../http/errors.ts";
 import { parseJsonBody } from "../http/json_body.ts";
 import type { Request } from "../http/request.ts";
@@ -49,7 +49,7 @@ async function handle(
 ): Promise<Response> {
   const path = latin1Text(target.key);
   const [, name, operation] = NAME_AND_OPERATION.exec(path) ?? [];
-  if (name !== undefined && !operation) return await open(request, service, name);
+  if (name !== undefined && !operation) return await open(request, service.turnsOf(caller), name);
   const run = OPERATIONS.get(operation ?? "");
   if (name === undefined || run === undefined) {
     const detail = `${
@@ -61,11 +61,11 @@ async function handle(
   return answer.ok ? answer.value : problem(answer.error);
 }
 
-async function open(request: Request, service: Service, name: string): Promise<Response> {
+async function open(request: Request, turns: Pauser, name: string): Promise<Response> {
   const token = request.header("authorization")?.replace(/^\S+ +/, "") ?? NO_TOKEN;
   const isSecure = request.isSecure || request.header("x-forwarded-proto") === "https";
   const origin = `${isSecure ? "https" : "http"}://${request.header("host")}`;
-  const offered = await offeredVersions(request.body, service);
+  const offered = await offeredVersions(request.body, turns);
   const version = VERSIONS.find((version) => offered.includes(version));
   if (version === undefined) {
     return problem(
@@ -84,9 +84,9 @@ async function open(request: Request, service: Service, name: string): Promise<R
 }
 
 /** The protocol versions that a client supports. Clients of version 1 send no body. */
-async function offeredVersions(body: Uint8Array, service: Service): Promise<readonly number[]> {
+async function offeredVersions(body: Uint8Array, turns: Pauser): Promise<readonly number[]> {
   if (body.length === 0) return [1];
-  const json = await parseJsonBody(body, service);
+  const json = await parseJsonBody(body, turns);
   return offerSchema.safeParse(json.ok && json.value).data?.supportedVersions ?? [];
 }
 

@@ -123,7 +123,10 @@ function responseOf(pieces: Uint8Array[]): Response {
 function streamOf(pieces: readonly Uint8Array[]): ResponseStream {
   let at = 0;
   let isEnded = false;
+  // Most of the bytes are values that the store has anyway.
+  const heldBytes = Math.min(lengthOf(pieces), limits.commandBytesMax);
   return {
+    heldBytes: () => heldBytes,
     next() {
       if (at === pieces.length) return Promise.resolve(null);
       if (isEnded) return Promise.reject(new NetworkError("reset", "the read was given up"));

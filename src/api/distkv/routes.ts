@@ -49,7 +49,7 @@ export const distkvRoutes: readonly Route[] = [
       if (!answer.ok) return answer;
       const { item } = answer.value;
       const value = item?.value ?? EMPTY;
-      const writer = new JsonWriter(service);
+      const writer = new JsonWriter(service.turnsOf(caller));
       if (!await writer.isText(value)) return err(NO_TEXT);
       await writer.raw(`{${JSON.stringify(name.value)}:`).text(value);
       const body = await writer.raw("}").finish();

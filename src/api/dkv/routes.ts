@@ -90,7 +90,9 @@ export const dkvRoutes: readonly Route[] = [
       if (!answer.ok) return answer;
       const { item } = answer.value;
       if (item === null) return err(refusal("keyMissing", "There is no value for this key."));
-      const writer = new JsonWriter(service).raw(`{"key":"${key.toBase64()}","value":`);
+      const writer = new JsonWriter(service.turnsOf(caller)).raw(
+        `{"key":"${key.toBase64()}","value":`,
+      );
       await writer.base64(item.value);
       return ok({ status: 200, headers: JSON_HEADERS, body: await writer.raw("}").finish() });
     },

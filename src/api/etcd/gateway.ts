@@ -1,7 +1,7 @@
 /** etcd's JSON gateway: the gRPC methods as POST requests with JSON, over any version of HTTP. */
 
 import { concat, EMPTY, err, lengthOf, limits, ok, utf8 } from "../../base/mod.ts";
-import type { Service } from "../../service/mod.ts";
+import type { Pauser } from "../../service/mod.ts";
 import { invalidMessage } from "../grpc/frames.ts";
 import {
   type CallError,
@@ -65,7 +65,11 @@ export function jsonUnary<In extends Schema, Out extends Schema>(
   run: UnaryHandler<In, Out>,
 ): Endpoint {
   return endpointOf(route, async (call) => {
-    const input = await messageIn(route.input, call.request.body, call.service);
+    const input = await messageIn(
+      route.input,
+      call.request.body,
+      call.service.turnsOf(call.caller),
+    );
     const reply = input.ok ? await run(input.value, call) : input;
     if (!reply.ok) return gatewayProblem(reply.error);
     const response = await bodyOf(encodeJsonChunks(route.output, [reply.value])).catch(
@@ -81,7 +85,11 @@ export function jsonStream<In extends Schema, Out extends Schema>(
   open: StreamHandler<In, Out>,
 ): Endpoint {
   return endpointOf(route, async (call) => {
-    const input = await messagesIn(route.input, call.request.body, call.service);
+    const input = await messagesIn(
+      route.input,
+      call.request.body,
+      call.service.turnsOf(call.caller),
+    );
     if (!input.ok) return gatewayProblem(input.error);
     const batches = [input.value];
     const opened = await open({ next: () => Promise.resolve(ok(batches.pop() ?? null)) }, call);
@@ -178,16 +186,17 @@ async function bodyOf(pieces: AsyncGenerator<Uint8Array, void>): Promise<Reply<R
     while (first.length > 0) yield first.shift() as Uint8Array;
     yield* pieces;
   };
-  return ok({ status: 200, headers: JSON_HEADERS, body: null, stream: allOrNothingStream(all()) });
+  const stream = { ...allOrNothingStream(all()), heldBytes: () => lengthOf(first) };
+  return ok({ status: 200, headers: JSON_HEADERS, body: null, stream });
 }
 
 /** Decodes a request message from a JSON body. An empty body counts as `{}`. */
 async function messageIn<S extends Schema>(
   schema: S,
   body: Uint8Array,
-  service: Service,
+  turns: Pauser,
 ): Promise<Reply<Decoded<S>>> {
-  const json = isBlank(body) ? ok({}) : await parseJsonBody(body, service, exactNumberReviver);
+  const json = isBlank(body) ? ok({}) : await parseJsonBody(body, turns, exactNumberReviver);
   if (!json.ok) return err(refusal("bodyInvalid", `The body is not valid. ${json.error}`));
   const message = messageFromJson(schema, json.value);
   return message.ok ? message : err(invalidMessage(message.error));
@@ -196,9 +205,9 @@ async function messageIn<S extends Schema>(
 async function messagesIn<S extends Schema>(
   schema: S,
   body: Uint8Array,
-  service: Service,
+  turns: Pauser,
 ): Promise<Reply<Decoded<S>[]>> {
-  const single = await messageIn(schema, body, service);
+  const single = await messageIn(schema, body, turns);
   if (single.ok) return ok([single.value]);
   const messages: Decoded<S>[] = [];
   for (let [start, lines] = [0, 0]; start < body.length; lines++) {
@@ -208,7 +217,7 @@ async function messagesIn<S extends Schema>(
     const end = body.indexOf(LINE_FEED, start) + 1 || body.length;
     const line = body.subarray(start, start = end);
     if (isBlank(line)) continue;
-    const message = await messageIn(schema, line, service);
+    const message = await messageIn(schema, line, turns);
     if (!message.ok) return message;
     messages.push(message.value);
   }

@@ -9,8 +9,8 @@ import type {
   ActionStepRequest,
   ItemStream,
   KeyValue,
+  Pauser,
   ReadResult,
-  Service,
 } from "../../service/mod.ts";
 import type { GrpcCallContext, Reply, UnaryHandler } from "../grpc/method.ts";
 import type { Decoded, Encodable, StreamedList } from "../protobuf/schema.ts";
@@ -38,7 +38,7 @@ type Answered = {
   readonly operation: ActionStepRequest;
   readonly result: ReadResult;
   readonly header: Header;
-  readonly service: Service;
+  readonly turns: Pauser;
 };
 
 export const range: UnaryHandler<typeof messages.RANGE_REQUEST, typeof messages.RANGE_RESPONSE> = (
@@ -93,14 +93,16 @@ async function run<T>(
   if (!done.ok) return done.error.code === "valueTooLarge" ? err(errors.tooLarge) : done;
   const { revision, result } = done.value;
   const header = buildResponseHeader(service, revision);
-  return ok(respond({ operation: operation.value, result, header, service }));
+  return ok(
+    respond({ operation: operation.value, result, header, turns: service.turnsOf(caller) }),
+  );
 }
 
 function rangeResponse(
-  { result, header, service }: Answered,
+  { result, header, turns }: Answered,
 ): Encodable<typeof messages.RANGE_RESPONSE> {
   const { items, more, count } = result as Items;
-  return { header, kvs: keyValuesOf(items, service), more, count };
+  return { header, kvs: keyValuesOf(items, turns), more, count };
 }
 
 function putResponse({ result, header }: Answered): Encodable<typeof messages.PUT_RESPONSE> {
@@ -109,10 +111,10 @@ function putResponse({ result, header }: Answered): Encodable<typeof messages.PU
 }
 
 function deleteResponse(
-  { result, header, service }: Answered,
+  { result, header, turns }: Answered,
 ): Encodable<typeof messages.DELETE_RESPONSE> {
   const { items, count } = result as Items;
-  return { header, deleted: count, prev_kvs: keyValuesOf(items, service) };
+  return { header, deleted: count, prev_kvs: keyValuesOf(items, turns) };
 }
 
 function txnResponse(answered: Answered): Encodable<typeof messages.TXN_RESPONSE> {
@@ -129,18 +131,18 @@ function branchResponse(
   answered: Answered,
   revisions: { readonly revision: number; present: number },
 ): Encodable<typeof messages.TXN_RESPONSE> {
-  const { header, service } = answered;
+  const { header, turns } = answered;
   const { succeeded, results } = answered.result as Branch;
   const operations = taken(answered.operation, succeeded);
   const responses = results.map((result, at) => {
     const operation = operations[at] as ActionStepRequest;
     if (operation.kind === "if") {
       return {
-        response_txn: branchResponse({ operation, result, header: {}, service }, revisions),
+        response_txn: branchResponse({ operation, result, header: {}, turns }, revisions),
       };
     }
     if (hasChanged(operation, result)) revisions.present = revisions.revision;
-    const inner = { operation, result, header: { revision: revisions.present }, service };
+    const inner = { operation, result, header: { revision: revisions.present }, turns };
     switch (operation.kind) {
       case "range":
         return { response_range: rangeResponse(inner) };
@@ -168,9 +170,9 @@ function taken(operation: ActionStepRequest, succeeded: boolean): readonly Actio
 
 function keyValuesOf(
   items: readonly KeyValue[] | ItemStream,
-  service: Service,
+  turns: Pauser,
 ): KeyValueMessage[] | StreamedList<KeyValueMessage> {
-  if (typeof items !== "function") return mapInBatches(items, keyValue, service);
+  if (typeof items !== "function") return mapInBatches(items, keyValue, turns);
   return async function* () {
     for await (const page of items()) {
       if (page === null) throw revisionDroppedError();

@@ -90,7 +90,11 @@ export const list: UnaryHandler<Record<never, never>, typeof messages.LEASES_RES
 ) => {
   const listed = await service.leases.list(caller, options);
   if (!listed.ok) return listed;
-  const leases = mapInBatches(listed.value.leases, ({ id }) => ({ ID: id }), service);
+  const leases = mapInBatches(
+    listed.value.leases,
+    ({ id }) => ({ ID: id }),
+    service.turnsOf(caller),
+  );
   return ok({ header: buildResponseHeader(service, listed.value.revision), leases });
 };
 

@@ -4,6 +4,7 @@ import { limits, NetworkError, utf8 } from "../../base/mod.ts";
 import {
   type Item,
   itemVersionOrRevision,
+  type Pauser,
   type Revision,
   type Service,
 } from "../../service/mod.ts";
@@ -64,13 +65,13 @@ export function keyValueOf(key: Uint8Array, item: Item): KeyValueMessage {
 export function mapInBatches<T, U>(
   values: readonly T[],
   convert: (value: T) => U,
-  service: Service,
+  turns: Pauser,
 ): U[] | StreamedList<U> {
   const { rangeItemsPerTurnMax: countMax } = limits;
   if (values.length <= limits.keptItemsMax) return values.map(convert);
   return async function* () {
     for (let at = 0; at < values.length; at += countMax) {
-      await service.pause();
+      await turns.pause();
       yield values.slice(at, at + countMax).map(convert);
     }
   };

@@ -9,6 +9,7 @@ import type {
   RangeWatchRequest,
   Service,
   StreamEvent,
+  Turns,
   WatchStream,
 } from "../../service/mod.ts";
 import type { MessageStream, Reply, StreamHandler } from "../grpc/method.ts";
@@ -52,14 +53,27 @@ export const watch: StreamHandler<typeof WATCH_REQUEST, typeof WATCH_RESPONSE> =
     needsLeader: clientRequiresLeader(request),
   });
   return opened.ok
-    ? ok(new WatchSession(service, opened.value, { input, hasLastMessages }))
+    ? ok(
+      new WatchSession(service, opened.value, {
+        input,
+        hasLastMessages,
+        turns: service.turnsOf(caller),
+      }),
+    )
     : opened;
+};
+
+type SessionOptions = {
+  readonly input: MessageStream<Request>;
+  readonly hasLastMessages: boolean;
+  readonly turns: Turns;
 };
 
 class WatchSession implements MessageStream<Response> {
   /** Whether the stream ends with a progress event, from which etcd's Go client resumes. */
   readonly hasLastMessages: boolean;
   readonly #service: Service;
+  readonly #turns: Turns;
   readonly #stream: WatchStream<Watch>;
   readonly #input: MessageStream<Request>;
   /** The watches by id. Null marks a watch that ended by compaction, but is not yet cancelled. */
@@ -75,17 +89,18 @@ class WatchSession implements MessageStream<Response> {
   constructor(
     service: Service,
     stream: WatchStream<Watch>,
-    { input, hasLastMessages }: { input: MessageStream<Request>; hasLastMessages: boolean },
+    { input, hasLastMessages, turns }: SessionOptions,
   ) {
     this.hasLastMessages = hasLastMessages;
     this.#service = service;
+    this.#turns = turns;
     this.#stream = stream;
     this.#input = input;
     void this.#read();
   }
 
   async next(): Promise<Reply<Response[] | null>> {
-    if (this.#wasBusy) await this.#service.pause();
+    if (this.#wasBusy) await new Promise<void>(this.#turns.wake);
     while (!this.#isEnded) {
       const arrived = this.#arrived ?? NONE;
       if (!arrived.ok) return arrived;
@@ -184,7 +199,7 @@ class WatchSession implements MessageStream<Response> {
     const parts = watch.allowsFragments ? fragmentsOf(changes, watch) : [changes];
     for (const part of parts) {
       const events = sharedEvents(part, watch) ??
-        mapInBatches(part, (change) => eventOf(change, watch), service);
+        mapInBatches(part, (change) => eventOf(change, watch), this.#turns);
       responses.push({ header, watch_id, events, fragment: part !== parts.at(-1) });
     }
   }

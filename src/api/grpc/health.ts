@@ -32,8 +32,8 @@ export function healthMethods(others: readonly Endpoint[]): Endpoint[] {
     ),
     serverStreamingEndpoint(
       { ...METHOD, path: "/grpc.health.v1.Health/Watch" },
-      ({ name }, { service }) => {
-        const begun = service.watchReadiness();
+      ({ name }, { service, caller }) => {
+        const begun = service.watchReadiness(caller);
         if (!begun.ok) return { next: () => Promise.resolve(begun) };
         const watch = begun.value;
         return {

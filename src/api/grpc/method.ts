@@ -122,11 +122,13 @@ export function duplexEndpoint<const In extends Schema, const Out extends Schema
   open: StreamHandler<In, Out>,
 ): Endpoint {
   const endpoint = endpointOf(method, async (call) => {
-    const { request, request: { input }, service } = call;
+    const { request, request: { input }, service, caller } = call;
     if (input === undefined) {
       return failure(method, request, refusal("badTarget", "A method has no query."));
     }
-    const opened = await open({ next: frameDecoder(method.input, input, service.pause) }, call);
+    const opened = await open({
+      next: frameDecoder(method.input, input, service.turnsOf(caller).pause),
+    }, call);
     if (!opened.ok) return failure(method, request, opened.error);
     const translate = method.translator?.(request);
     return streamOf(method.output, opened.value, { first: null, translate });

@@ -3,9 +3,9 @@
  * grows as bytes arrive.
  */
 
-import { assert, copyIfSmallView, EMPTY } from "../../base/mod.ts";
+import { assert, copyIfSmallView, EMPTY, limits, NO_ACCOUNT } from "../../base/mod.ts";
 import { type HttpError, refusal } from "./errors.ts";
-import type { BodyMemoryBudget } from "./body_memory.ts";
+import type { BodyMemoryBudget, BodySender } from "./body_memory.ts";
 import { UNKNOWN_BODY_LENGTH } from "./request.ts";
 
 /** A body up to this length gets all of its memory at once. */
@@ -14,6 +14,10 @@ const FIRST_BYTES_MAX = 64 * 1024;
 const COPIED_BYTES_MAX = 1024 * 1024;
 /** Spare bytes in front of a long body, so that it can become a log entry without being copied. */
 const ROOM_BYTES = 8 * 1024;
+
+/** A public body of a known length up to this is not counted, so no stranger can block logins. */
+const UNCOUNTED_BYTES_MAX = 2 * 1024;
+const UNKNOWN_SENDER: BodySender = { account: NO_ACCOUNT, isPublic: false };
 
 export class BodyBuffer {
   readonly #memory: BodyMemoryBudget;
@@ -28,17 +32,19 @@ export class BodyBuffer {
   #lengthMax = 0;
   #exact = true;
   /** The bytes reserved for the current body, and for earlier bodies that are not yet answered. */
-  #reserved = 0;
+  #reserved: [BodySender, number][] = [];
+  #sender = UNKNOWN_SENDER;
 
   constructor(memory: BodyMemoryBudget) {
     this.#memory = memory;
   }
 
-  start(bodyLength: number, bytesMax: number): void {
+  start(bodyLength: number, bytesMax: number, sender = UNKNOWN_SENDER): void {
     assert(this.#length === 0, "one body at a time");
-    this.#bytesMax = bytesMax;
+    this.#sender = sender;
+    this.#bytesMax = sender.isPublic ? Math.min(bytesMax, limits.publicBodyBytesMax) : bytesMax;
     this.#exact = bodyLength !== UNKNOWN_BODY_LENGTH;
-    this.#lengthMax = this.#exact ? bodyLength : this.#bytesMax;
+    this.#lengthMax = this.#exact ? Math.min(bodyLength, this.#bytesMax) : this.#bytesMax;
   }
 
   /** Appends the bytes of `from` between `start` and `end`. Returns an error if a limit is hit. */
@@ -47,9 +53,8 @@ export class BodyBuffer {
     if (needed > this.#lengthMax) {
       return refusal("valueTooLarge", `A body has at most ${this.#bytesMax} bytes.`);
     }
-    if (needed > this.#capacity && !this.#grow(needed)) {
-      return refusal("memoryLimit", "The memory for request bodies is in use.");
-    }
+    const refused = needed > this.#capacity ? this.#grow(needed) : null;
+    if (refused !== null) return refused;
     this.#bytes.set(from.subarray(start, end), this.#length);
     this.#length = needed;
     return null;
@@ -75,24 +80,27 @@ export class BodyBuffer {
 
   /** Releases the reserved memory, when all requests are answered or the connection is closed. */
   release(): void {
-    if (this.#reserved === 0) return;
-    this.#memory.release(this.#reserved);
-    this.#reserved = 0;
+    if (this.#reserved.length === 0) return;
+    for (const [sender, bytes] of this.#reserved) this.#memory.release(sender, bytes);
+    this.#reserved = [];
   }
 
-  #grow(needed: number): boolean {
+  #grow(needed: number): HttpError | null {
     const first = this.#exact ? FIRST_BYTES_MAX : needed;
     const capacity = Math.min(this.#lengthMax, Math.max(first, 2 * needed));
     const more = capacity - this.#capacity;
-    if (!this.#memory.reserve(more)) return false;
-    this.#reserved += more;
+    if (!(this.#sender.isPublic && this.#exact && this.#lengthMax <= UNCOUNTED_BYTES_MAX)) {
+      const refused = this.#memory.reserve(this.#sender, more);
+      if (refused !== null) return refused;
+      this.#reserved.push([this.#sender, more]);
+    }
     this.#capacity = capacity;
-    if (capacity <= this.#bytes.length) return true;
+    if (capacity <= this.#bytes.length) return null;
     const larger = capacity > COPIED_BYTES_MAX
       ? new Uint8Array(ROOM_BYTES + this.#lengthMax).subarray(ROOM_BYTES)
       : new Uint8Array(capacity);
     larger.set(this.#bytes.subarray(0, this.#length));
     this.#bytes = larger;
-    return true;
+    return null;
   }
 }

@@ -4,29 +4,37 @@
  * bodies could shut out all other clients.
  */
 
-import { assert } from "../../base/mod.ts";
+import { type Account, limits, Pool } from "../../base/mod.ts";
+import { type HttpError, refusal } from "./errors.ts";
+
+/** Who sends a body. Anybody can send one to a public route, so those have a pool of their own. */
+export type BodySender = { readonly account: Account; readonly isPublic: boolean };
 
 export class BodyMemoryBudget {
-  readonly #bytesMax: number;
-  #heldBytes = 0;
+  readonly pool: Pool;
+  readonly publicPool = new Pool("public_bodies", limits.publicBodyBytesInFlightMax);
 
   constructor(bytesMax: number) {
-    this.#bytesMax = bytesMax;
+    this.pool = new Pool("bodies", bytesMax);
   }
 
   get heldBytes(): number {
-    return this.#heldBytes;
+    return this.pool.used + this.publicPool.used;
   }
 
-  /** Returns false, and reserves nothing, if the limit would be exceeded. */
-  reserve(bytes: number): boolean {
-    if (this.#heldBytes + bytes > this.#bytesMax) return false;
-    this.#heldBytes += bytes;
-    return true;
+  /** Returns an error, and reserves nothing, if the sender may not have that much more. */
+  reserve(sender: BodySender, bytes: number): HttpError | null {
+    const pool = this.#poolOf(sender);
+    return pool.take(sender.account, bytes)
+      ? null
+      : refusal("memoryLimit", pool.shortageFor(sender.account));
   }
 
-  release(bytes: number): void {
-    this.#heldBytes -= bytes;
-    assert(this.#heldBytes >= 0, "only reserved body memory is released");
+  release(sender: BodySender, bytes: number): void {
+    this.#poolOf(sender).add(sender.account, -bytes);
+  }
+
+  #poolOf({ isPublic }: BodySender): Pool {
+    return isPublic ? this.publicPool : this.pool;
   }
 }

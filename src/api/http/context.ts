@@ -1,7 +1,8 @@
 /** What all connections of a server share. */
 
-import type { Clock, Log } from "../../base/mod.ts";
-import type { Http2Budget } from "./http2_budget.ts";
+import type { Account, Clock, Log, Pool } from "../../base/mod.ts";
+import type { Caller, Scheduler } from "../../service/mod.ts";
+import type { UnsentAnswers } from "./unsent_answers.ts";
 import type { BodyMemoryBudget } from "./body_memory.ts";
 import type { AnswerCounter, HttpCounters } from "./counters.ts";
 import type { HttpError } from "./errors.ts";
@@ -10,9 +11,21 @@ import type { Request } from "./request.ts";
 import type { Response } from "./response.ts";
 import type { DateHeader } from "./date_header.ts";
 
+/** Who has sent a request, as far as its head tells. */
+export type RequestSender = {
+  readonly caller: Caller;
+  readonly account: Account;
+  /** The route needs no credentials, or the request will be refused for lack of them. */
+  readonly isPublic: boolean;
+  /** How long the request may wait for its turn. */
+  readonly waitMsMax: number;
+};
+
 /** Answers requests. A running node, a node that is loading, and `keva ui` each have their own. */
 export interface RequestRouter {
   readonly counter: AnswerCounter;
+  /** Absent if the router knows no callers. */
+  identify?(request: Request): RequestSender;
   /** Returns the response to a request that is refused before its body is read, or null. */
   checkHead(request: Request): Response | null;
   problem(request: Request, error: HttpError): Response;
@@ -29,7 +42,13 @@ export type ServerContext = {
   readonly limits: HttpLimits;
   readonly requests: RequestLimits;
   readonly memory: BodyMemoryBudget;
-  readonly http2: Http2Budget;
+  readonly answers: UnsentAnswers;
+  /** The HTTP/2 streams beyond those that each connection may always have. */
+  readonly streams: Pool;
+  /** The number of HTTP/2 streams whose flow-control window was opened for a long body. */
+  longBodies: number;
+  /** Only a running node has one. */
+  readonly scheduler?: Scheduler | undefined;
   readonly router: RequestRouter;
   readonly hold?: WaitForPolicyReload | undefined;
   readonly counters: HttpCounters;

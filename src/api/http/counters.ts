@@ -1,6 +1,6 @@
 /** Counters of the HTTP server, for metrics. */
 
-import { Histogram, type HistogramSnapshot } from "../../base/mod.ts";
+import { Histogram, type HistogramSnapshot, type Pool } from "../../base/mod.ts";
 import type { RequestCounts } from "../../wire/mod.ts";
 
 /** HTTP statuses range from 100 to 599, and each has a slot in an array of counts. */
@@ -71,6 +71,8 @@ export type TlsCounters = {
   handshakesFailed: number;
   /** When the server certificate expires, in milliseconds since 1970; null: there is none. */
   certificateEndsAtMs: number | null;
+  /** The unfinished handshakes by address; null without TLS. */
+  handshakes?: Pool | null;
 };
 
 export class HttpCounters implements TlsCounters {
@@ -81,6 +83,7 @@ export class HttpCounters implements TlsCounters {
   refused = 0;
   handshakesFailed = 0;
   certificateEndsAtMs: number | null = null;
+  handshakes: Pool | null = null;
   /** Requests that were not valid HTTP or exceeded a limit. */
   malformed = 0;
   /** Connections ended because the client took too long. */

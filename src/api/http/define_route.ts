@@ -8,7 +8,7 @@
 
 import type { output, ZodType } from "zod";
 import { err, ok, type Result } from "../../base/mod.ts";
-import type { Caller, RequestOptions, Service } from "../../service/mod.ts";
+import type { Caller, Pauser, RequestOptions, Service } from "../../service/mod.ts";
 import { type HttpError, refusal } from "./errors.ts";
 import { parseJsonBody, yieldIfBodyIsLarge } from "./json_body.ts";
 import type { Request } from "./request.ts";
@@ -124,7 +124,7 @@ async function parseAndRun<Key, Query, Body>(
     Object.assign(options, read?.(request));
   }
   const body = declared.body
-    ? await parseBody(declared.body, request.body, service)
+    ? await parseBody(declared.body, request.body, service.turnsOf(caller))
     : ok(undefined as Body);
   if (!body.ok) return body;
   const input = { key: key.value, query: query.value, body: body.value, options };
@@ -148,12 +148,12 @@ export function parseParameters<Query>(
 async function parseBody<T>(
   { bytesMax = Infinity, parse }: JsonBody<T>,
   bytes: Uint8Array,
-  service: Service,
+  turns: Pauser,
 ): Promise<Parsed<T>> {
   const body = parse(
-    bytes.length > bytesMax ? err("It is too long.") : await parseJsonBody(bytes, service),
+    bytes.length > bytesMax ? err("It is too long.") : await parseJsonBody(bytes, turns),
   );
-  await yieldIfBodyIsLarge(bytes, service);
+  await yieldIfBodyIsLarge(bytes, turns);
   return body;
 }
 

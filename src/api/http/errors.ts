@@ -75,6 +75,7 @@ const TABLE = {
     "The rule would shut out who adds it",
     "Add a rule for yourself first. With --force it is added anyway, and you cannot undo that.",
   ),
+  quotaMissing: row(404, "The prefix has no quota", "See keva quota list for those that have one."),
   policyMissing: row(
     404,
     "There is no such rule",
@@ -224,9 +225,9 @@ export type ErrorDescription = Row & {
 };
 
 export function describeError(
-  { code, effect }: Pick<HttpError, "code" | "effect">,
+  { code, effect, isOfPrefix }: Pick<HttpError, "code" | "effect" | "isOfPrefix">,
 ): ErrorDescription {
-  const row: Row = TABLE[code];
+  const row: Row = isOfPrefix ? { ...TABLE[code], title: "The prefix is full" } : TABLE[code];
   if (effect === "none") return { ...row, retryAfterSeconds: RETRY_AFTER_SECONDS[code] ?? null };
   const status = code === "internal" ? row.status : 504;
   return { status, title: row.title, next: FIND_OUT, retryAfterSeconds: null };

@@ -7,7 +7,7 @@
  */
 
 import { err, fromUtf8, limits, ok, type Result } from "../../base/mod.ts";
-import type { Service } from "../../service/mod.ts";
+import type { Pauser } from "../../service/mod.ts";
 
 /** Longer bodies are processed in several turns of the event loop. */
 const TURN_BYTES_MAX = 256 * 1024;
@@ -24,29 +24,29 @@ const TOO_MANY = err(`It has more than ${limits.jsonValuesMax} values.`);
 /** Parses a JSON body, or says in one sentence why not. `body` must not change meanwhile. */
 export async function parseJsonBody(
   body: Uint8Array,
-  service: Pick<Service, "pause">,
+  turns: Pauser,
   reviver?: (name: string, value: unknown) => unknown,
 ): Promise<Result<unknown, string>> {
   if (hasMoreValuesThan(body, limits.jsonValuesMax)) return TOO_MANY;
-  await yieldIfBodyIsLarge(body, service);
+  await yieldIfBodyIsLarge(body, turns);
   const text = fromUtf8(body);
   if (!text.ok) return NO_JSON;
-  await yieldIfBodyIsLarge(body, service);
+  await yieldIfBodyIsLarge(body, turns);
   try {
     return ok(JSON.parse(text.value, reviver));
   } catch {
     return NO_JSON;
   } finally {
-    await yieldIfBodyIsLarge(body, service);
+    await yieldIfBodyIsLarge(body, turns);
   }
 }
 
 /** Yields to the event loop if `body` is long, so that other requests are served between steps. */
 export async function yieldIfBodyIsLarge(
   body: Uint8Array,
-  service: Pick<Service, "pause">,
+  turns: Pauser,
 ): Promise<void> {
-  if (body.length > TURN_BYTES_MAX) await service.pause();
+  if (body.length > TURN_BYTES_MAX) await turns.pause();
 }
 
 /** Whether `json` has over `max` values, judged by its commas, brackets and braces. */

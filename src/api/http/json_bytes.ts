@@ -7,7 +7,7 @@
  */
 
 import { fromUtf8, utf8 } from "../../base/mod.ts";
-import type { Service } from "../../service/mod.ts";
+import type { Pauser } from "../../service/mod.ts";
 
 /** Longer values are written in pieces. It is a multiple of 3, so base64 pieces need no padding. */
 const PIECE_BYTES = 48 * 1024;
@@ -31,11 +31,11 @@ type Fields = Readonly<Record<string, unknown>>;
 
 /** A JSON object with `fields`, followed by a named array that may be very long. */
 export async function encodeJsonWithLongArray(
-  service: Pick<Service, "pause">,
+  turns: Pauser,
   fields: Fields,
   [name, objects]: readonly [string, Iterable<Fields>],
 ): Promise<Uint8Array> {
-  const writer = new JsonWriter(service).raw(`${JSON.stringify(fields).slice(0, -1)},"${name}":[`);
+  const writer = new JsonWriter(turns).raw(`${JSON.stringify(fields).slice(0, -1)},"${name}":[`);
   let separator = "";
   for (const object of objects) {
     await writer.raw(separator).object(object);
@@ -51,7 +51,7 @@ export class JsonWriter {
   #text = "";
   #turnBytes = 0;
 
-  constructor({ pause }: Pick<Service, "pause">) {
+  constructor({ pause }: Pauser) {
     this.#pause = pause;
   }
 

@@ -1,3 +1,7 @@
+/** A request, and its body if that is read as a stream. */
+
+import type { Caller } from "../../service/mod.ts";
+
 /**
  * A request, independent of the connection on which it arrived.
  *
@@ -18,6 +22,8 @@ export interface Request {
   readonly certified?: string | undefined;
   /** The fingerprint of the client certificate, if the cluster's own authority issued it. */
   readonly fingerprint?: string | undefined;
+  /** The caller if the request has no credentials. It tells the address of the client. */
+  readonly anonymous?: Caller | undefined;
   /** Whether the request arrived over TLS. */
   readonly isSecure?: boolean;
   readonly isHttp2?: boolean;

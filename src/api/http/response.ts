@@ -42,6 +42,8 @@ export interface ResponseStream {
    * a truncated body would mislead the client.
    */
   end(): void;
+  /** The memory that the stream keeps in use for what it has not returned yet. */
+  heldBytes?(): number;
 }
 
 export const JSON_HEADERS = { "Content-Type": "application/json" };
@@ -113,6 +115,11 @@ export function isCacheable({ headers }: Response): boolean {
 /** Frees what the response holds, when no more of it will be sent. */
 export function discardResponse({ stream, longBody }: Response): void {
   (stream ?? longBody?.pieces)?.end();
+}
+
+/** The memory that a response keeps in use until it is sent. */
+export function heldBytesOf({ body, longBody, stream }: Response): number {
+  return longBody?.heldBytes ?? stream?.heldBytes?.() ?? body?.length ?? 0;
 }
 
 export function withConnectionClose(response: Response): Response {

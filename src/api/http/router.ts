@@ -6,8 +6,9 @@
  * ends the process.
  */
 
-import { AssertionError, type Log, ok, type Result } from "../../base/mod.ts";
-import { type Caller, nobody, type Service } from "../../service/mod.ts";
+import { AssertionError, limits, type Log, ok, type Result } from "../../base/mod.ts";
+import type { RequestSender } from "./context.ts";
+import { accountOf, type Caller, nobody, type Service } from "../../service/mod.ts";
 import type { AnswerCounter, HttpCounters } from "./counters.ts";
 import { type HttpError, refusal } from "./errors.ts";
 import type { Request } from "./request.ts";
@@ -27,7 +28,6 @@ import {
  * would echo credentials.
  */
 const REFUSED_METHODS = ["CONNECT", "TRACE"];
-const NOBODY = ok(nobody);
 const ALL_METHODS = "GET, HEAD, PUT, POST, DELETE, OPTIONS";
 const FORM_TYPES = /^$|text\/plain|multipart\/form-data|application\/x-www-form-urlencoded/i;
 
@@ -80,6 +80,22 @@ export class Router {
     return this.#counter;
   }
 
+  identify(request: Request): RequestSender {
+    const found = this.#match(request);
+    const route = "status" in found ? null : found.route;
+    const identified = route && this.#callerOf(request, route);
+    const caller = identified?.ok ? identified.value : request.anonymous ?? nobody;
+    return {
+      caller,
+      account: accountOf(caller),
+      isPublic: !identified?.ok || route?.permission === "public",
+      // An administrative request without a stamp counts as made when its handler starts.
+      waitMsMax: route?.permission === "admin"
+        ? limits.adminWaitMsMax
+        : this.#options.service.requestTimeoutMs,
+    };
+  }
+
   /** The response to a request that is refused before its body is read, or null. */
   checkHead(request: Request): Response | null {
     const found = this.#find(request);
@@ -91,7 +107,7 @@ export class Router {
 
   /** Builds an error response in the format that the route of the request uses. */
   problem(request: Request, error: HttpError): Response {
-    const found = this.#match(request);
+    const found = this.#find(request);
     return "status" in found ? problemResponse(error) : problemOf(found.route, request, error);
   }
 
@@ -122,13 +138,14 @@ export class Router {
     { permission, authorization }: Endpoint,
   ): Result<Caller, HttpError> {
     const { service } = this.#options;
-    if (!service.guarded || permission === "public") return NOBODY;
-    const { certified, fingerprint } = request;
-    return service.identify({
+    const { certified, fingerprint, anonymous = nobody } = request;
+    if (!service.guarded || permission === "public") return ok(anonymous);
+    const identified = service.identify({
       certified,
       fingerprint,
       authorization: authorization ? authorization(request) : request.header("authorization"),
     });
+    return identified.ok && identified.value === nobody ? ok(anonymous) : identified;
   }
 
   #find(request: Request): Entry | Response {

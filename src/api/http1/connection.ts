@@ -12,15 +12,32 @@
  * - after a response that closes the connection, no further bytes are parsed as requests.
  */
 
-import { AssertionError, type Connection, EMPTY, limits, NetworkError } from "../../base/mod.ts";
+import {
+  type Account,
+  AssertionError,
+  type Connection,
+  EMPTY,
+  limits,
+  NetworkError,
+} from "../../base/mod.ts";
 import { Http2Connection, type Http2Handover } from "../http2/connection.ts";
 import { type HttpError, refusal } from "../http/errors.ts";
-import type { ServerContext } from "../http/context.ts";
+import type { Caller } from "../../service/mod.ts";
+import {
+  admit,
+  type ConnectionPlace,
+  handleAdmitted,
+  unknownSender,
+  withdraw,
+} from "../http/admission.ts";
+import type { RequestSender, ServerContext } from "../http/context.ts";
+import type { UnsentAnswer } from "../http/unsent_answers.ts";
 import type { AnswerCounter } from "../http/counters.ts";
 import type { HttpLimits } from "../http/limits.ts";
 import { RequestReader } from "./request_reader.ts";
 import {
   discardResponse,
+  heldBytesOf,
   problemResponse,
   type Response,
   type ResponseStream,
@@ -31,20 +48,28 @@ import { type Framing, ResponseWriter } from "./response_writer.ts";
 type Phase = "idle" | "head" | "body" | "serving" | "writing" | "lingering" | "closed";
 
 type Pending = {
-  readonly answer: Response | Promise<Response>;
+  answer: Response | Promise<Response>;
   readonly counter: AnswerCounter;
   readonly headOnly: boolean;
   readonly keepAlive: boolean;
   readonly minorVersion: number;
+  /** The bytes that the response counts as unsent; undefined until it is known. */
+  heldBytes: number | undefined;
 };
 
+const SENT: Response = { status: 200, headers: {}, body: null };
 const SAFE_METHODS = ["GET", "HEAD", "OPTIONS"];
 /** Longer bodies are not copied into the buffer with the headers, but written on their own. */
 const COPIED_BYTES_MAX = 16 * 1024;
 /** A scratch buffer for reading bytes that are thrown away. */
 const DISCARDED = new Uint8Array(16 * 1024);
 
-export class ServerConnection {
+/** A single shorter response is not counted as unsent, because the socket nearly always takes it. */
+const COUNTED_BYTES_MIN = 4 * 1024;
+/** The memory that a pipelined response takes besides its body. */
+const RESPONSE_BYTES = 512;
+
+export class ServerConnection implements UnsentAnswer {
   readonly #connection: Connection;
   readonly #context: ServerContext;
   readonly #reader: RequestReader;
@@ -61,13 +86,28 @@ export class ServerConnection {
   /** The streamed response body that is being sent, such as a watch. */
   #stream: ResponseStream | null = null;
   #http2: Http2Connection | null = null;
+  readonly #place: ConnectionPlace;
+  /** The sender of the latest request, and whether that request is still being read. */
+  #sender: RequestSender;
+  #isIdentified = false;
+  /** The bytes of the pending responses, and of the piece of a stream that is being written. */
+  #pendingBytes = 0;
+  #pieceBytes = 0;
+  #closesAfterResponse = false;
 
-  constructor(connection: Connection, context: ServerContext) {
+  constructor(connection: Connection, context: ServerContext, place: ConnectionPlace) {
+    this.#place = place;
+    this.#sender = unknownSender(place.anonymous);
     this.#connection = connection;
     this.#context = context;
     this.#writer = new ResponseWriter(context.date);
     this.#reader = new RequestReader(context.requests, context.memory, connection);
+    this.#reader.anonymous = place.anonymous;
     this.#phaseStartMs = context.clock.now();
+  }
+
+  get account(): Account {
+    return this.#sender.account;
   }
 
   /** Whether no request is in progress, and no byte of the next one has arrived. */
@@ -90,6 +130,26 @@ export class ServerConnection {
     );
   }
 
+  /** Like `dismiss`, for a running connection that has not sent a request. */
+  refuse(response: Response): void {
+    if (this.#http2 !== null) this.#http2.refuse(response);
+    else if (this.#connection.alpn === "h2") this.close();
+    else if (!this.#over) this.#sendLast(response).catch(() => this.close());
+  }
+
+  /** Ends the connection, or its streams, if the credentials of their callers have ended. */
+  dropCallers(hasEnded: (caller: Caller) => boolean): void {
+    if (this.#http2 !== null) return this.#http2.dropCallers(hasEnded);
+    if (!hasEnded(this.#sender.caller)) return;
+    // A running write still gets its answer.
+    if (this.#phase === "serving" && this.#stream === null) this.#closesAfterResponse = true;
+    else this.close();
+  }
+
+  drop(): void {
+    this.close();
+  }
+
   /** Ends the streams that are being sent, because the node stops serving. */
   endStream(): void {
     this.#stream?.end();
@@ -99,6 +159,7 @@ export class ServerConnection {
   close(): void {
     if (this.#phase === "closed") return;
     this.#phase = "closed";
+    this.#context.answers.count(this, 0);
     this.#http2?.close();
     this.endStream();
     this.#reader.close();
@@ -109,6 +170,7 @@ export class ServerConnection {
   /** Ends the connection if the current phase has taken too long. */
   expire(nowMs: number): void {
     if (this.#http2 !== null) return this.#http2.expire(nowMs);
+    if (this.#stream?.heldBytes !== undefined) this.#countUnsent();
     const { limits, counters } = this.#context;
     const timeoutMs = phaseTimeoutMs(this.#phase, limits);
     if (nowMs - this.#phaseStartMs < timeoutMs) return;
@@ -144,13 +206,16 @@ export class ServerConnection {
           else if (!await this.#fill()) return;
           break;
         case "head": {
-          const refused = this.#context.router.checkHead(this.#reader);
-          if (refused === null && !this.#reader.awaitsContinue) this.#reader.acceptBody();
-          else await this.#decide(refused);
+          const refused = this.#identify() ?? this.#context.router.checkHead(this.#reader);
+          if (refused === null && !this.#reader.awaitsContinue) {
+            this.#reader.acceptBody(this.#sender);
+          } else await this.#decide(refused);
           break;
         }
         case "request": {
-          const flushed = this.#dispatch();
+          const refused = this.#isIdentified ? null : this.#identify();
+          this.#isIdentified = false;
+          const flushed = refused === null ? this.#dispatch() : this.#decide(refused);
           if (flushed !== null) await flushed;
           break;
         }
@@ -167,8 +232,19 @@ export class ServerConnection {
     }
   }
 
-  #serveHttp2(start: Http2Handover): Promise<void> {
-    this.#http2 = new Http2Connection(this.#connection, this.#context, start);
+  /** Finds the sender of a new request. Returns a refusal if it may not have this connection. */
+  #identify(): Response | null {
+    this.#isIdentified = true;
+    this.#sender = this.#context.router.identify?.(this.#reader) ?? this.#sender;
+    const noRoom = this.#place.claim(this.#sender);
+    return noRoom && problemResponse(noRoom);
+  }
+
+  #serveHttp2(start: Omit<Http2Handover, "place">): Promise<void> {
+    this.#http2 = new Http2Connection(this.#connection, this.#context, {
+      ...start,
+      place: this.#place,
+    });
     return this.#http2.run();
   }
 
@@ -207,39 +283,74 @@ export class ServerConnection {
       this.#writer.writeContinue();
       await this.#send();
     }
-    reader.acceptBody();
+    reader.acceptBody(this.#sender);
   }
 
   /** Starts handling a request. If a promise is returned, the next request must wait for it. */
   #dispatch(): Promise<void> | null {
     const safe = SAFE_METHODS.includes(this.#reader.method);
-    const hold = this.#context.hold?.();
-    if (hold || (!safe && this.#pending.length > 0)) return this.#dispatchLater(hold);
-    this.#handle();
+    if (!safe && this.#pending.length > 0) return this.#dispatchAfterFlush();
+    const admitted = admit(this.#context, this.#reader, this.#sender);
+    if (admitted !== null) return this.#dispatchWhen(admitted);
+    this.#handle(null);
     const mayGoOn = safe && this.#pending.length < this.#context.limits.pipelinedRequestsMax;
     return mayGoOn ? null : this.#flush();
   }
 
-  async #dispatchLater(hold: Promise<void> | null | undefined): Promise<void> {
+  async #dispatchAfterFlush(): Promise<void> {
     await this.#flush();
-    if (hold) {
-      this.#enter("serving");
-      await hold;
-    }
-    if (this.#over) return;
-    this.#handle();
+    if (!this.#over) await this.#dispatch();
+  }
+
+  async #dispatchWhen(admitted: Promise<HttpError | null>): Promise<void> {
+    this.#enter("serving");
+    const refused = await admitted;
+    if (this.#over) return refused === null ? withdraw(this.#context, this.#sender) : undefined;
+    this.#handle(refused);
     await this.#flush();
   }
 
-  #handle(): void {
-    this.#push(this.#context.router.handle(this.#reader));
-    this.#reader.finish();
+  #handle(refused: HttpError | null): void {
+    const [context, request] = [this.#context, this.#reader];
+    this.#push(
+      refused === null
+        ? handleAdmitted(context, request, this.#sender)
+        : context.router.problem(request, refused),
+    );
+    request.finish();
   }
 
   #push(answer: Response | Promise<Response>): void {
     const { method, keepAlive, minorVersion } = this.#reader;
     const { counter } = this.#context.router;
-    this.#pending.push({ answer, counter, headOnly: method === "HEAD", keepAlive, minorVersion });
+    const headOnly = method === "HEAD";
+    const pending = { answer, counter, headOnly, keepAlive, minorVersion, heldBytes: undefined };
+    // A pipelined response takes memory while those before it are being written.
+    if (this.#pending.push(pending) === 1) return;
+    if (answer instanceof Promise) {
+      answer.then((response) => this.#hold(pending, response), () => {});
+    } else this.#hold(pending, answer);
+  }
+
+  #hold(pending: Pending, response: Response): void {
+    if (pending.heldBytes !== undefined) return;
+    const bytes = response.stream === undefined ? heldBytesOf(response) : 0;
+    const isCounted = bytes >= COUNTED_BYTES_MIN || this.#pending.length > 1;
+    pending.heldBytes = isCounted ? RESPONSE_BYTES + bytes : 0;
+    if (isCounted) this.#countUnsent(pending.heldBytes);
+  }
+
+  /** Lets go of a written response, because the rest of the pipeline may wait for long. */
+  #forget(pending: Pending): void {
+    pending.answer = SENT;
+    if (pending.heldBytes) this.#countUnsent(-pending.heldBytes);
+  }
+
+  #countUnsent(moreBytes = 0): void {
+    this.#pendingBytes += moreBytes;
+    if (this.#phase === "closed") return;
+    const streamBytes = this.#pieceBytes + (this.#stream?.heldBytes?.() ?? 0);
+    this.#context.answers.count(this, this.#pendingBytes + streamBytes);
   }
 
   /** Waits for the pending responses and writes them. */
@@ -256,15 +367,18 @@ export class ServerConnection {
         response.countedStatus ?? response.status,
         this.#context.clock.now() - startMs,
       );
+      this.#hold(pending[i] as Pending, response);
       if (response.stream !== undefined) {
         return await this.#sendStream(response, response.stream, { headOnly, minorVersion });
       }
-      const last = i === pending.length - 1 && this.#context.draining;
+      const last = i === pending.length - 1 &&
+        (this.#context.draining || this.#closesAfterResponse);
       const close = response.close === true || !keepAlive || last;
       const connection = close ? "close" : minorVersion === 0 ? "keep-alive" : null;
       const sent = this.#write(response, { headOnly, connection });
       if (sent !== null) await sent;
       if (close) return await this.#hangUp();
+      this.#forget(pending[i] as Pending);
     }
     this.#pending = [];
     await this.#send();
@@ -284,7 +398,10 @@ export class ServerConnection {
     await this.#send();
     const hungUp = this.#untilHungUp(stream);
     for (let bytes = await stream.next(); bytes !== null; bytes = await stream.next()) {
+      const isCounted = bytes.length >= COUNTED_BYTES_MIN;
+      if (isCounted) this.#countPiece(bytes.length);
       await (chunked ? this.#sendChunk(bytes) : this.#sendWith(bytes));
+      if (isCounted) this.#countPiece(0);
       this.#enter("serving");
     }
     if (chunked && !headOnly) this.#writer.writeChunk(EMPTY);
@@ -293,6 +410,11 @@ export class ServerConnection {
     await this.#connection.closeWrite();
     await hungUp;
     this.close();
+  }
+
+  #countPiece(bytes: number): void {
+    this.#pieceBytes = bytes;
+    this.#countUnsent();
   }
 
   async #sendChunk(bytes: Uint8Array): Promise<void> {

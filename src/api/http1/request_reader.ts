@@ -19,7 +19,8 @@ import { startsWith } from "../http/ascii.ts";
 import { type HttpError, refusal } from "../http/errors.ts";
 import { BodyBuffer } from "../http/body_buffer.ts";
 import { BodyDecoder } from "./body_decoder.ts";
-import type { BodyMemoryBudget } from "../http/body_memory.ts";
+import type { Caller } from "../../service/mod.ts";
+import type { BodyMemoryBudget, BodySender } from "../http/body_memory.ts";
 import { HeadParser } from "./head_parser.ts";
 import { bodyBytesMaxAt, type RequestLimits } from "../http/limits.ts";
 import { type Request, UNKNOWN_BODY_LENGTH } from "../http/request.ts";
@@ -35,6 +36,7 @@ export class RequestReader implements Request {
   readonly certified: string | undefined;
   readonly fingerprint: string | undefined;
   readonly isSecure: boolean;
+  anonymous: Caller | undefined;
   body: Uint8Array = EMPTY;
   error: HttpError | null = null;
 
@@ -155,14 +157,14 @@ export class RequestReader implements Request {
     }
   }
 
-  acceptBody(): void {
+  acceptBody(sender?: BodySender): void {
     assert(this.#state === "decide", "a head that announces a body");
     const { bodyLength } = this.#head;
     this.#inPlace = bodyLength !== UNKNOWN_BODY_LENGTH && bodyLength <= this.#end - this.#at;
     this.#state = "body";
     if (this.#inPlace) return;
     this.#decoder.start(bodyLength);
-    this.#gathered.start(bodyLength, this.#bodyBytesMax());
+    this.#gathered.start(bodyLength, this.#bodyBytesMax(), sender);
   }
 
   /** Discards the handled request, so that the next one can be parsed. */

@@ -10,10 +10,12 @@
  * `Deno.serve` sends no trailers, which gRPC needs. Both versions of HTTP use the same router.
  */
 
-import { type Connection, limits } from "../../base/mod.ts";
+import { type Account, type Connection, limits } from "../../base/mod.ts";
+import type { Caller } from "../../service/mod.ts";
+import { type ConnectionPlace, unknownSender } from "../http/admission.ts";
 import type { ServerContext } from "../http/context.ts";
 import { isFromGoClient } from "../http/go_client.ts";
-import type { Response } from "../http/response.ts";
+import { problemResponse, type Response } from "../http/response.ts";
 import { type Frame, FrameReader } from "./frame_reader.ts";
 import {
   bigEndianU32At,
@@ -50,6 +52,7 @@ export type Http2Handover = {
   readonly first: Uint8Array;
   /** The response to all requests, if the connection is refused. */
   readonly refused: Response | null;
+  readonly place: ConnectionPlace;
 };
 
 export class Http2Connection implements StreamConnectionContext {
@@ -59,7 +62,9 @@ export class Http2Connection implements StreamConnectionContext {
   readonly uploads: UploadScheduler;
   initialWindow = WINDOW_DEFAULT;
   readonly #connection: Connection;
-  readonly #refused: Response | null;
+  readonly #place: ConnectionPlace;
+  #lastCaller: Caller;
+  #refused: Response | null = null;
   readonly #reader: FrameReader;
   readonly #hpack = new HpackDecoder();
   readonly #streams = new Map<number, Stream>();
@@ -82,11 +87,16 @@ export class Http2Connection implements StreamConnectionContext {
   #closeAt = Infinity;
   #pausing: Promise<void> | undefined;
 
-  constructor(connection: Connection, context: ServerContext, { first, refused }: Http2Handover) {
+  constructor(
+    connection: Connection,
+    context: ServerContext,
+    { first, refused, place }: Http2Handover,
+  ) {
     const { clock, limits } = context;
     this.#connection = connection;
     this.context = context;
-    this.#refused = refused;
+    this.#place = place;
+    this.#lastCaller = place.anonymous;
     this.#reader = new FrameReader(first);
     this.sender = new Sender(connection, context, () => this.close());
     // `handle` rejects only if an assertion fails. That is not caught, so that the process ends.
@@ -96,9 +106,7 @@ export class Http2Connection implements StreamConnectionContext {
     );
     this.uploads = new UploadScheduler(context);
     this.#countedSince = this.#incompleteSince = this.#idleSince = clock.now();
-    if (refused === null) return;
-    this.#drainAt = clock.now() + limits.lingerTimeoutMs / 2;
-    this.#closeAt = clock.now() + limits.lingerTimeoutMs;
+    if (refused !== null) this.refuse(refused);
   }
 
   /**
@@ -167,25 +175,36 @@ export class Http2Connection implements StreamConnectionContext {
     );
   }
 
-  closed({ id }: Stream): void {
+  closed({ id, account, isCounted }: Stream): void {
     this.#streams.delete(id);
-    this.context.http2.streams--;
+    if (isCounted) this.context.streams.add(account, -1);
     if (this.#streams.size > 0) return;
     this.#idleSince = this.context.clock.now();
     if (this.#phase === "finishing") this.#hangUp();
   }
 
-  /**
-   * Frees memory by resetting the largest unsent response and refusing the queued requests. The
-   * connection stays open, or its client would not learn the outcome of its pending writes.
-   */
-  resetLargestResponse(): void {
+  turnAwayWaiting(): void {
     for (const stream of this.#streams.values()) {
       if (this.handlers.isWaiting(stream)) stream.turnAway();
     }
-    this.#streams.values().reduce((a, b) => a.countedBytes >= b.countedBytes ? a : b).giveUp(
-      Code.enhanceYourCalm,
-    );
+  }
+
+  /** Answers all further requests with `response`, and ends the connection soon. */
+  refuse(response: Response): void {
+    const { clock, limits } = this.context;
+    this.#refused = response;
+    this.#drainAt = clock.now() + limits.lingerTimeoutMs / 2;
+    this.#closeAt = clock.now() + limits.lingerTimeoutMs;
+  }
+
+  /** Ends the streams of callers whose credentials have ended, and a connection that has no others. */
+  dropCallers(hasEnded: (caller: Caller) => boolean): void {
+    let isShared = false;
+    for (const stream of this.#streams.values()) {
+      if (!hasEnded(stream.from.caller)) isShared = true;
+      else if (!stream.isServing) stream.giveUp(Code.cancel);
+    }
+    if (!isShared && hasEnded(this.#lastCaller)) this.drain();
   }
 
   close(): void {
@@ -266,16 +285,23 @@ export class Http2Connection implements StreamConnectionContext {
     if (!fields.ok) throw new ConnectionError(Code.compression, fields.error);
     if (id <= this.#highestStream) return this.#takeTrailers(frame, fields.value);
     this.#highestStream = id;
-    const { requests, http2, draining, clock } = this.context;
+    const { requests, router, streams, draining, clock } = this.context;
     const request = new Http2Request(fields.value, requests, this.#connection);
-    if (this.#phase === "finishing" || !this.#hasPlace()) {
+    request.anonymous = this.#place.anonymous;
+    const from = (request.error === null && router.identify?.(request)) ||
+      unknownSender(this.#place.anonymous);
+    if (this.#phase === "finishing" || !this.#hasPlace(from.account)) {
       this.#countControlFrame();
       if (isFromGoClient(request)) return this.sender.head(id, ETCD_GO_CLIENT_RETRY_RESPONSE, true);
       return void this.sender.frames.reset(id, Code.refusedStream);
     }
-    const stream = new Stream(id, request, this);
+    const noRoom = this.#refused === null ? this.#place.claim(from) : null;
+    if (noRoom !== null) this.refuse(problemResponse(noRoom));
+    if (from.caller.name !== null) this.#lastCaller = from.caller;
+    const stream = new Stream(id, { request, from }, this);
+    stream.isCounted = this.#streams.size >= limits.streamsPerConnectionMin;
+    if (stream.isCounted) streams.add(from.account, 1);
     this.#streams.set(id, stream);
-    http2.streams++;
     this.#lastAccepted = id;
     this.#idleSince = Infinity;
     stream.begin((flags & Flag.endStream) !== 0, this.#refused);
@@ -301,11 +327,13 @@ export class Http2Connection implements StreamConnectionContext {
     throw new ConnectionError(Code.protocol, reason);
   }
 
-  #hasPlace(): boolean {
-    const { limits: { streamsPerConnectionMax, streamsMax }, http2 } = this.context;
+  #hasPlace(account: Account): boolean {
+    const { limits: { streamsPerConnectionMax }, streams } = this.context;
     const { size } = this.#streams;
-    return size < streamsPerConnectionMax &&
-      (size < limits.streamsPerConnectionMin || http2.streams < streamsMax);
+    if (size >= streamsPerConnectionMax) return false;
+    if (size < limits.streamsPerConnectionMin || streams.fits(account, 1)) return true;
+    streams.countRefusal();
+    return false;
   }
 
   #takeData(frame: Frame): void {

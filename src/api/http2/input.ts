@@ -4,7 +4,7 @@
  */
 
 import { BodyBuffer } from "../http/body_buffer.ts";
-import type { BodyMemoryBudget } from "../http/body_memory.ts";
+import type { BodyMemoryBudget, BodySender } from "../http/body_memory.ts";
 import type { HttpError } from "../http/errors.ts";
 import { type RequestStream, UNKNOWN_BODY_LENGTH } from "../http/request.ts";
 import { WINDOW_DEFAULT } from "./frames.ts";
@@ -17,9 +17,9 @@ export class DuplexInput implements RequestStream {
   #hasEnded = false;
   #wake: (() => void) | null = null;
 
-  constructor(memory: BodyMemoryBudget, onTaken: () => void) {
+  constructor(memory: BodyMemoryBudget, sender: BodySender, onTaken: () => void) {
     this.#buffer = new BodyBuffer(memory);
-    this.#buffer.start(UNKNOWN_BODY_LENGTH, WINDOW_DEFAULT);
+    this.#buffer.start(UNKNOWN_BODY_LENGTH, WINDOW_DEFAULT, sender);
     this.#onTaken = onTaken;
   }
 

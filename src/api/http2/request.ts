@@ -9,6 +9,7 @@ import { type HttpError, refusal } from "../http/errors.ts";
 import { joinValues, type Request, type RequestStream } from "../http/request.ts";
 import { bodyBytesMaxAt, type RequestLimits } from "../http/limits.ts";
 import { quoteForErrorMessage } from "../http/target.ts";
+import type { Caller } from "../../service/mod.ts";
 import type { Field } from "./hpack_tables.ts";
 
 const PSEUDO_HEADERS = [":method", ":scheme", ":path", ":authority"];
@@ -37,6 +38,7 @@ export class Http2Request implements Request {
   target: Uint8Array = EMPTY;
   body: Uint8Array = EMPTY;
   input: RequestStream | undefined;
+  anonymous: Caller | undefined;
   /** Whether the route of the request streams in both directions. */
   isDuplex = false;
   bodyBytesMax: number;

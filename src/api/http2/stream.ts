@@ -11,14 +11,15 @@
  * - a gRPC write that was handled is never reset, because clients would send it again.
  */
 
-import { AssertionError, EMPTY, latin1Bytes, NetworkError } from "../../base/mod.ts";
+import { type Account, AssertionError, EMPTY, latin1Bytes, NetworkError } from "../../base/mod.ts";
 import { BodyBuffer } from "../http/body_buffer.ts";
-import type { ServerContext } from "../http/context.ts";
+import { admit, handleAdmitted, withdraw } from "../http/admission.ts";
+import type { RequestSender, ServerContext } from "../http/context.ts";
+import type { UnsentAnswer } from "../http/unsent_answers.ts";
 import { type HttpError, refusal } from "../http/errors.ts";
 import { ETCD_GO_CLIENT_RETRY_MESSAGE, isFromGoClient } from "../http/go_client.ts";
 import { UNKNOWN_BODY_LENGTH } from "../http/request.ts";
 import { discardResponse, type Response, type ResponseStream } from "../http/response.ts";
-import { targetsKeyRoute } from "../http/target.ts";
 import type { Frame } from "./frame_reader.ts";
 import { Code, Flag, FrameType, WINDOW_DEFAULT } from "./frames.ts";
 import type { Field } from "./hpack_tables.ts";
@@ -39,7 +40,8 @@ export interface StreamConnectionContext {
   /** Yields to the event loop, so that other connections are served. */
   pause(): Promise<void>;
   closed(stream: Stream): void;
-  resetLargestResponse(): void;
+  /** Refuses the requests that wait for a handler. */
+  turnAwayWaiting(): void;
 }
 
 const CONTINUE: Response = { status: 100, headers: {}, body: null };
@@ -71,13 +73,16 @@ const RESPONSE_LOST = {
   "keva-effect": "unknown",
 };
 
-export class Stream implements SendingStream {
+export class Stream implements SendingStream, UnsentAnswer {
   readonly id: number;
   sendWindow: number;
   unsent: Uint8Array = EMPTY;
   endsWithData = false;
   /** The bytes that this stream counts towards the server's limit on unsent responses. */
   countedBytes = 0;
+  /** Whether the stream counts towards the server's limit on streams. */
+  isCounted = false;
+  readonly from: RequestSender;
   readonly #owner: StreamConnectionContext;
   readonly #request: Http2Request;
   #phase: "body" | "serving" | "responding" | "lingering" | "closed" = "body";
@@ -96,9 +101,16 @@ export class Stream implements SendingStream {
   /** When the wait for the client began, and the count of received or unsent bytes at that time. */
   #waitingSince = Infinity;
   #waitingBytes = 0;
+  /** The length of the buffer of which `unsent` is the rest. */
+  #sendingBytes = 0;
 
-  constructor(id: number, request: Http2Request, owner: StreamConnectionContext) {
+  constructor(
+    id: number,
+    { request, from }: { request: Http2Request; from: RequestSender },
+    owner: StreamConnectionContext,
+  ) {
     this.id = id;
+    this.from = from;
     this.#request = request;
     this.#owner = owner;
     this.sendWindow = owner.initialWindow;
@@ -115,13 +127,22 @@ export class Stream implements SendingStream {
     this.#awaitBody();
   }
 
+  get account(): Account {
+    return this.from.account;
+  }
+
+  /** Whether the request waits for its handler's response, and not for the client. */
+  get isServing(): boolean {
+    return this.#phase === "serving";
+  }
+
   get isDuplex(): boolean {
     return this.#input !== null;
   }
 
   #beginDuplex(): void {
     const { context: { memory }, sender, handlers } = this.#owner;
-    this.#input = this.#request.input = new DuplexInput(memory, () => {
+    this.#input = this.#request.input = new DuplexInput(memory, this.from, () => {
       if (this.#receiveWindow > WINDOW_DEFAULT / 2) return;
       sender.frames.windowUpdate(this.id, WINDOW_DEFAULT - this.#receiveWindow);
       this.#receiveWindow = WINDOW_DEFAULT;
@@ -165,6 +186,7 @@ export class Stream implements SendingStream {
       this.#body.start(
         isLast ? Math.min(payload.length, bodyBytesMax) : UNKNOWN_BODY_LENGTH,
         bodyBytesMax,
+        this.from,
       );
     }
     const error = this.#body.append(payload, 0, payload.length);
@@ -211,12 +233,20 @@ export class Stream implements SendingStream {
   }
 
   async handle(): Promise<void> {
-    const { router, clock } = this.#owner.context;
+    const { context } = this.#owner;
+    const { router, clock } = context;
     const startMs = clock.now();
     this.#isHandling = true;
-    const hold = this.#owner.context.hold?.();
-    if (hold) await hold;
-    const answer = router.handle(this.#request);
+    const admitted = admit(context, this.#request, this.from);
+    const refused = admitted && await admitted;
+    if (this.#phase === "closed") {
+      if (refused === null) withdraw(context, this.from);
+      this.#isHandling = false;
+      return this.#release();
+    }
+    const answer = refused === null
+      ? handleAdmitted(context, this.#request, this.from)
+      : router.problem(this.#request, refused);
     const { counter } = router;
     const response = await answer;
     counter.answered(response.countedStatus ?? response.status, clock.now() - startMs);
@@ -226,8 +256,21 @@ export class Stream implements SendingStream {
     if ((response.body?.length ?? 0) > LONG_BYTES) await this.#owner.pause();
     this.#isHandling = false;
     // A long response keeps its handler slot until it is sent, so responses cannot pile up.
-    const heldBytes = this.#phase === "closed" ? 0 : response.longBody?.length ?? this.countedBytes;
+    const heldBytes = this.#isClosed ? 0 : response.longBody?.length ?? this.countedBytes;
     if (heldBytes <= LONG_BYTES || response.stream !== undefined) this.#release();
+  }
+
+  get #isClosed(): boolean {
+    return this.#phase === "closed";
+  }
+
+  /**
+   * Frees memory. The connection stays open, or its client would not learn the outcome of its
+   * pending writes.
+   */
+  drop(): void {
+    this.#owner.turnAwayWaiting();
+    this.giveUp(Code.enhanceYourCalm);
   }
 
   sent(): void {
@@ -250,6 +293,7 @@ export class Stream implements SendingStream {
       return;
     }
     this.#noteProgress(nowMs);
+    if (this.countedBytes > 0 && this.#response?.stream?.heldBytes) this.#countSending();
     if (nowMs - this.#waitingSince < limits.bodyTimeoutMs || uploads.isWaiting(this)) return;
     counters.timeouts++;
     if (this.#phase !== "body") return this.giveUp(Code.cancel);
@@ -354,9 +398,8 @@ export class Stream implements SendingStream {
     if (this.unsent.length === 0) return;
     this.#waitingSince = this.#owner.context.clock.now();
     this.#waitingBytes = this.unsent.length;
-    // A stored value is sent from the store's own memory, so it does not count as unsent bytes.
-    if (targetsKeyRoute(this.#request.target)) return;
-    this.#countUnsent(this.#response?.longBody?.heldBytes ?? bytes.length);
+    this.#sendingBytes = bytes.length;
+    this.#countSending();
   }
 
   async #pull(stream: ResponseStream): Promise<void> {
@@ -394,10 +437,15 @@ export class Stream implements SendingStream {
     this.#waitingSince = this.#owner.context.clock.now();
   }
 
+  #countSending(): void {
+    const { longBody, stream } = this.#response ?? {};
+    this.#countUnsent(longBody?.heldBytes ?? this.#sendingBytes + (stream?.heldBytes?.() ?? 0));
+  }
+
   #countUnsent(bytes: number): void {
-    const more = bytes - this.countedBytes;
+    if (bytes === this.countedBytes) return;
     this.countedBytes = bytes;
-    if (more !== 0) this.#owner.context.http2.countUnsent(this.#owner, more);
+    this.#owner.context.answers.count(this, bytes);
   }
 
   #release(): void {

@@ -12,7 +12,6 @@
 
 import { limits } from "../../base/mod.ts";
 import type { ServerContext } from "../http/context.ts";
-import type { Http2Budget } from "../http/http2_budget.ts";
 
 type Upload = {
   /** When bytes of the body last arrived, or Infinity if no more are expected. */
@@ -23,13 +22,14 @@ type Upload = {
 export class UploadScheduler {
   readonly #active = new Set<Upload>();
   readonly #waiting = new Set<Upload>();
-  readonly #budget: Http2Budget;
+  readonly #context: ServerContext;
   readonly #longBodiesMax: number;
   /** Whether active uploads have stalled. Until none is left, new ones start without waiting. */
   #hasStalled = false;
 
-  constructor({ http2, limits: { bodyBytesInFlightMax, bodyBytesMax } }: ServerContext) {
-    this.#budget = http2;
+  constructor(context: ServerContext) {
+    const { bodyBytesInFlightMax, bodyBytesMax } = context.limits;
+    this.#context = context;
     this.#longBodiesMax = Math.floor(limits.longBodiesShare * bodyBytesInFlightMax / bodyBytesMax);
   }
 
@@ -47,7 +47,7 @@ export class UploadScheduler {
   /** Ends an upload, so that a waiting one can start. Call it once its body's memory is freed. */
   leave(one: Upload): void {
     if (!this.#active.delete(one)) return void this.#waiting.delete(one);
-    this.#budget.longBodies--;
+    this.#context.longBodies--;
     if (this.#active.size === 0) this.#hasStalled = false;
     this.#admit();
   }
@@ -68,11 +68,11 @@ export class UploadScheduler {
   #admit(): void {
     for (const one of this.#waiting) {
       const hasRoom = this.#active.size < limits.longBodiesPerConnectionMin ||
-        this.#budget.longBodies < this.#longBodiesMax;
+        this.#context.longBodies < this.#longBodiesMax;
       if (!hasRoom && !this.#hasStalled) return;
       this.#waiting.delete(one);
       this.#active.add(one);
-      this.#budget.longBodies++;
+      this.#context.longBodies++;
       one.allowLongBody();
     }
   }

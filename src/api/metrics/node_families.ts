@@ -3,6 +3,7 @@
 import { isLinkBroken } from "../../base/mod.ts";
 import { MEMBER_EVENTS, MEMBER_ROLES, type NodeMetrics } from "../../service/mod.ts";
 import { counter, type Family, gauge, histogram, type Sample, seconds } from "./family.ts";
+import { sharingFamilies } from "./sharing_families.ts";
 
 export function nodeFamilies(metrics: NodeMetrics): Family[] {
   return [
@@ -11,6 +12,7 @@ export function nodeFamilies(metrics: NodeMetrics): Family[] {
     ...raftFamilies(metrics),
     ...memberFamilies(metrics),
     ...requestFamilies(metrics),
+    ...sharingFamilies(metrics),
     ...walFamilies(metrics),
     ...snapshotFamilies(metrics),
     ...backupFamilies(metrics),

@@ -5,6 +5,7 @@ import { MEMBER_ROLES } from "../../service/mod.ts";
 import type { NodeStatus } from "../../wire/mod.ts";
 import { jsonRoute } from "../http/define_route.ts";
 import { ADMIN_CHANGE_ERRORS, type Route } from "../http/route.ts";
+import { prefixQuotaSchema } from "./quota_routes.ts";
 
 const text = z.string();
 const count = z.int().min(0);
@@ -80,6 +81,21 @@ const statusFields = () => ({
   certificate: z.looseObject({ expiresMs: ms, isRenewed: z.boolean() }).optional(),
   reads: requestCounts().optional(),
   writes: requestCounts().optional(),
+  pools: z.array(z.looseObject({
+    name: z.string(),
+    used: count,
+    max: count,
+    refusals: count,
+    waiting: count.optional(),
+    users: count,
+    largest: z.array(
+      z.looseObject({ caller: z.string().optional(), address: z.string().optional(), used: count }),
+    ),
+  })).optional(),
+  fullPrefixes: z.array(prefixQuotaSchema()).optional(),
+  endingCredentials: z.array(
+    z.looseObject({ kind: z.enum(["token", "certificate"]), name: z.string(), expiresMs: ms }),
+  ).optional(),
 } satisfies Record<keyof NodeStatus, z.ZodType>);
 
 const clusterAnswer = () =>

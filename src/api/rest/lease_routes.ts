@@ -9,6 +9,7 @@ import { idempotencyHeader } from "../http/idempotency.ts";
 import { encodeJsonWithLongArray } from "../http/json_bytes.ts";
 import { JSON_HEADERS, jsonResponse, REPLAYED_HEADER } from "../http/response.ts";
 import {
+  ADMIN_CHANGE_ERRORS,
   IDEMPOTENCY_ERRORS,
   json,
   READ_ERRORS,
@@ -17,18 +18,27 @@ import {
   WRITE_ERRORS,
 } from "../http/route.ts";
 import { leaseParameter, parseLeaseParameter, ttl } from "./lifetime.ts";
-import { flag, optional, required, timeout } from "./parameters.ts";
+import {
+  asOfHeader,
+  flag,
+  optional,
+  optionalTextParameter,
+  required,
+  timeout,
+} from "./parameters.ts";
 
 const ALL = "/v1/leases";
 const ONE = `${ALL}/{key}`;
 
 const count = z.int().min(0);
 const lease = { id: z.string(), ttlMs: count, expiresMs: count };
+const ownedLease = { ...lease, owner: z.string().optional() };
 const done = { done: z.literal("true"), revision: count };
 const key = {
   ...leaseParameter("The id of the lease"),
   parse: (key: Uint8Array) => parseLeaseParameter(latin1Text(key), "The id"),
 };
+const owner = optionalTextParameter("Only the leases of this caller or address.", "ci");
 const ERRORS_OF_ONE = ["badTarget", "leaseMissing", "upgradeIncomplete"] as const;
 
 export const leaseRoutes: readonly Route[] = [
@@ -73,20 +83,43 @@ export const leaseRoutes: readonly Route[] = [
     summary: "All leases",
     description: "All leases, in the order in which they expire.",
     permission: "read",
-    query: { timeout },
+    query: { owner, timeout },
     responses: success(
       "The leases.",
-      json(() => z.strictObject({ revision: count, leases: z.array(z.strictObject(lease)) })),
+      json(() => z.strictObject({ revision: count, leases: z.array(z.strictObject(ownedLease)) })),
     ),
     errors: [...READ_ERRORS, "upgradeIncomplete"],
-    async run({ service, caller, options }) {
+    async run({ service, caller, query, options }) {
       const listed = await service.leases.list(caller, options);
       if (!listed.ok) return listed;
       const { revision, leases } = listed.value;
-      const all = leases.values().map(fieldsOf);
-      const body = await encodeJsonWithLongArray(service, { revision }, ["leases", all]);
+      const ownerOf = service.leases.visibleOwner(caller);
+      const all = leases.values().map((lease) => ({ ...fieldsOf(lease), owner: ownerOf(lease) }))
+        .filter(({ owner }) => query.owner === undefined || owner === query.owner);
+      const body = await encodeJsonWithLongArray(service.turnsOf(caller), { revision }, [
+        "leases",
+        all,
+      ]);
       return ok({ status: 200, headers: JSON_HEADERS, body });
     },
+  }),
+  jsonRoute({
+    method: "DELETE",
+    path: ALL,
+    id: "revokeLeasesOfOwner",
+    summary: "End all leases of a caller",
+    description: "Ends the leases of a caller, and deletes their items. If the time has not " +
+      "sufficed for all, `left` is above 0, and the request is to be sent again.",
+    permission: "admin",
+    headers: asOfHeader,
+    query: { owner: required(owner, "the name of a caller"), timeout },
+    answer: {
+      description: "The numbers of leases.",
+      schema: () => z.strictObject({ revoked: count, left: count }),
+    },
+    errors: [...ADMIN_CHANGE_ERRORS, "upgradeIncomplete"],
+    run: ({ service, caller, query, options }) =>
+      service.leases.revokeAllOf(caller, query.owner, options),
   }),
   defineRoute({
     method: "GET",
@@ -102,7 +135,7 @@ export const leaseRoutes: readonly Route[] = [
       json(() =>
         z.strictObject({
           revision: count,
-          ...lease,
+          ...ownedLease,
           remainingMs: count,
           items: z.array(
             z.strictObject({ key: z.string().optional(), keyBase64: z.base64().optional() }),
@@ -116,10 +149,15 @@ export const leaseRoutes: readonly Route[] = [
       if (!described.ok) return described;
       const { revision, lease } = described.value;
       if (lease === null) return err(REFUSALS.leaseMissing);
-      const fields = { revision, ...fieldsOf(lease), remainingMs: Math.floor(lease.remainingMs) };
+      const fields = {
+        revision,
+        ...fieldsOf(lease),
+        owner: service.leases.visibleOwner(caller)(lease),
+        remainingMs: Math.floor(lease.remainingMs),
+      };
       if (!withKeys) return ok(jsonResponse(fields));
       const items = lease.keys.map((key) => ({ key }));
-      const body = await encodeJsonWithLongArray(service, fields, ["items", items]);
+      const body = await encodeJsonWithLongArray(service.turnsOf(caller), fields, ["items", items]);
       return ok({ status: 200, headers: JSON_HEADERS, body });
     },
   }),

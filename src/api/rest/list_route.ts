@@ -112,7 +112,13 @@ export const listRoute: Route = defineRoute({
     const answer = await service.list(caller, list, { ...options, consistency, revision });
     if (!answer.ok) return answer;
     const detail = { keysOnly, values, versions };
-    return ok(await pageResponse(answer.value, { detail, lines, writer: new JsonWriter(service) }));
+    return ok(
+      await pageResponse(answer.value, {
+        detail,
+        lines,
+        writer: new JsonWriter(service.turnsOf(caller)),
+      }),
+    );
   },
 });
 

@@ -6,7 +6,11 @@ import { jsonRoute, mapOk, schemaValidatedBody } from "../http/define_route.ts";
 import { ADMIN_CHANGE_ERRORS, READ_ERRORS, type Route, WRITE_ERRORS } from "../http/route.ts";
 import { asOfHeader, optionalTextParameter, required } from "./parameters.ts";
 
-const named = () => ({ name: z.string(), roles: z.array(z.string()).default([]) });
+const named = () => ({
+  name: z.string(),
+  roles: z.array(z.string()).default([]),
+  lifetimeMs: z.number().optional(),
+});
 
 const tokenBody = schemaValidatedBody({
   schema: z.lazy(() =>
@@ -14,6 +18,7 @@ const tokenBody = schemaValidatedBody({
       ...named(),
       prefixes: z.array(z.string()).optional(),
       readOnly: z.boolean().optional(),
+      quotaBytes: z.int().min(0).optional(),
     })
   ),
   example: { name: "ci", roles: ["deploy"] },
@@ -46,12 +51,14 @@ const token = () => ({
   id: z.string(),
   roles: z.array(z.string()),
   createdAtMs: z.number(),
+  endsAtMs: z.number().optional(),
 });
 const change = () => ({
   revision: z.int().min(0),
   pending: z.array(z.string()),
   rules: z.array(z.string()).optional(),
   rulesOfName: z.array(z.string()).optional(),
+  leases: z.int().optional(),
 });
 const invitation = () => ({ ...token(), expiresMs: z.number(), author: z.string().optional() });
 const newTokenAnswer = {
@@ -87,12 +94,13 @@ export const tokenRoutes: readonly Route[] = [
     summary: "Make a token for a client",
     description:
       "Makes a token. Its text is in this answer and nowhere else. With `prefixes`, the " +
-      "same change adds rules by which it may read, watch and, unless `readOnly`, write these keys.",
+      "same change adds rules by which it may read, watch and, unless `readOnly`, write these keys. " +
+      "`quotaBytes` sets the quota of each prefix. With `lifetimeMs`, the token expires.",
     permission: "admin",
     headers: asOfHeader,
     body: tokenBody,
     answer: newTokenAnswer,
-    errors: [...CREATION_ERRORS, "policyInvalid"],
+    errors: [...CREATION_ERRORS, "policyInvalid", "upgradeIncomplete"],
     run: async ({ service, caller, body, options }) =>
       mapOk(await service.auth.tokens.create(caller, body, options), revealToken),
   }),

@@ -5,7 +5,7 @@
 
 import * as z from "zod";
 import { err, ok } from "../../base/mod.ts";
-import type { Service, StepResult, TransactAnswer } from "../../service/mod.ts";
+import type { Pauser, StepResult, TransactAnswer } from "../../service/mod.ts";
 import { defineRoute } from "../http/define_route.ts";
 import { refusal } from "../http/errors.ts";
 import { idempotencyHeader } from "../http/idempotency.ts";
@@ -83,17 +83,19 @@ export const transactRoute: Route = defineRoute({
   ],
   async run({ service, caller, body, options }) {
     const answer = await service.transact(caller, body, options);
-    return answer.ok ? ok(await transactionResponse(answer.value, service)) : answer;
+    return answer.ok
+      ? ok(await transactionResponse(answer.value, service.turnsOf(caller)))
+      : answer;
   },
 });
 
 async function transactionResponse(
   { revision, failedCheck, results, replayed }: TransactAnswer,
-  service: Service,
+  turns: Pauser,
 ): Promise<Response> {
   const branch = failedCheck === null ? { branch: "then" } : { branch: "else", failedCheck };
   const fields = { done: "true", revision, ...branch };
-  const body = await encodeJsonWithLongArray(service, fields, ["results", results.map(fieldsOf)]);
+  const body = await encodeJsonWithLongArray(turns, fields, ["results", results.map(fieldsOf)]);
   const headers = {
     ...JSON_HEADERS,
     "Keva-Revision": String(revision),

@@ -159,6 +159,10 @@ class EventStream implements ResponseStream {
     return this.#ended ? null : bytes;
   }
 
+  heldBytes(): number {
+    return this.#watch?.keptBytes ?? 0;
+  }
+
   end(): void {
     this.#ended = true;
     this.#waited.resolve(null);
@@ -192,8 +196,8 @@ class EventStream implements ResponseStream {
   }
 
   async #encode(events: readonly WatchEvent[]): Promise<Uint8Array> {
-    const { service, request: { initial }, idBeforeItems } = this.#options;
-    const writer = new JsonWriter(service);
+    const { service, caller, request: { initial }, idBeforeItems } = this.#options;
+    const writer = new JsonWriter(service.turnsOf(caller));
     for (const event of events) {
       const isBeforeItems = event.kind === "reset" && initial;
       const id = idBeforeItems === "" ? "id:" : `id: ${idBeforeItems}`;

@@ -16,6 +16,7 @@ import { openApiDocument } from "./openapi.ts";
 import { Accept } from "../http/accept.ts";
 import type { Request } from "../http/request.ts";
 import { redirectToPage } from "../page/files.ts";
+import { quotaRoutes } from "../rest/quota_routes.ts";
 import { policyRoutes } from "../rest/policy_routes.ts";
 import { writeOutcomeRoute } from "../rest/request_route.ts";
 import { jsonResponse, type Response, textResponse } from "../http/response.ts";
@@ -37,6 +38,7 @@ export const routes: readonly Route[] = [
   ...memberRoutes,
   ...tokenRoutes,
   ...policyRoutes,
+  ...quotaRoutes,
   ...authorityRoutes,
   ...healthRoutes,
   {

@@ -4,22 +4,21 @@ import {
   type Address,
   type Clock,
   type Connection,
-  ConnectionLimiter,
   type Listener,
   type Log,
+  Pool,
   sleep,
 } from "../../base/mod.ts";
-import type { Service } from "../../service/mod.ts";
+import type { PoolStatus } from "../../wire/mod.ts";
+import { poolStatus, type Scheduler, type Service } from "../../service/mod.ts";
 import { endpoints, pathsByEndpointFlag } from "./endpoints.ts";
-import { Http2Budget } from "../http/http2_budget.ts";
-import { type HttpError, refusal } from "../http/errors.ts";
+import { UnsentAnswers } from "../http/unsent_answers.ts";
 import { BodyMemoryBudget } from "../http/body_memory.ts";
-import { ServerConnection } from "../http1/connection.ts";
+import { Connections, type CredentialStatus } from "./connections.ts";
 import type { RequestRouter, ServerContext, WaitForPolicyReload } from "../http/context.ts";
 import { HttpCounters, type TlsCounters } from "../http/counters.ts";
 import { HostAllowlist } from "../http/hosts.ts";
 import { type HttpLimits, httpLimits, type PathsByEndpointFlag } from "../http/limits.ts";
-import { problemResponse, withConnectionClose } from "../http/response.ts";
 import { DateHeader } from "../http/date_header.ts";
 import { Router } from "../http/router.ts";
 
@@ -50,6 +49,8 @@ export type HttpServer = {
   /** The listening address, with the actual port if port 0 was requested. */
   readonly address: Address;
   readonly counters: HttpCounters;
+  /** Who uses the pools of the server. */
+  pools(): PoolStatus[];
   /**
    * Shuts down gracefully: refuses new connections, and closes the existing ones after their last
    * response, or after a short grace period if they are idle. After `timeoutMs` it closes them all.
@@ -65,9 +66,11 @@ type ConnectionOptions = Omit<HttpOptions, "service" | "limits"> & {
   readonly paths?: PathsByEndpointFlag;
   readonly router: RequestRouter;
   readonly counters: HttpCounters;
+  readonly scheduler?: Scheduler;
+  readonly credentials?: CredentialStatus;
 };
 
-type ConnectionServer = Pick<HttpServer, "address" | "drain" | "close"> & {
+type ConnectionServer = Pick<HttpServer, "address" | "pools" | "drain" | "close"> & {
   /** Sets whether the running node is out of service for clients. Do not call it after `drain`. */
   setOutage(isOut: boolean): void;
 };
@@ -98,13 +101,22 @@ export async function serveHttp(options: HttpOptions): Promise<HttpServer> {
   const counters = new HttpCounters();
   const router = new Router({ routes: endpoints, service, log, counters });
   const paths = pathsByEndpointFlag;
-  const server = await serveConnections({ ...options, limits, paths, router, counters });
+  const server = await serveConnections({
+    ...options,
+    limits,
+    paths,
+    router,
+    counters,
+    scheduler: service.scheduler,
+    credentials: service,
+  });
   const follow = () => server.setOutage(service.isOut);
   follow();
   const unfollow = service.outages.listen(follow);
   return {
     address: server.address,
     counters,
+    pools: server.pools,
     drain: (timeoutMs) => {
       unfollow();
       return server.drain(timeoutMs);
@@ -127,13 +139,18 @@ export async function serveConnections(options: ConnectionOptions): Promise<Conn
     limits,
     requests: { ...limits, hosts: new HostAllowlist(hosts), paths },
     memory: new BodyMemoryBudget(limits.bodyBytesInFlightMax),
-    http2: new Http2Budget(limits.unsentBytesMax),
+    answers: new UnsentAnswers(limits.unsentBytesMax),
+    streams: new Pool("streams", limits.streamsMax),
+    longBodies: 0,
+    scheduler: options.scheduler,
     router,
     hold,
     counters,
     draining: false,
   };
-  const connections = new Connections(context);
+  const { memory, answers, streams, scheduler } = context;
+  if (scheduler) scheduler.hasUnsentBacklog = (account) => answers.isBacklogOf(account);
+  const connections = new Connections(context, options.credentials);
   const listener = await network.listen(
     address,
     (connection) => connections.accept(connection),
@@ -155,6 +172,9 @@ export async function serveConnections(options: ConnectionOptions): Promise<Conn
   };
   return {
     address: listener.address,
+    pools: () =>
+      [connections.pool, counters.handshakes, streams, memory.pool, memory.publicPool, answers.pool]
+        .flatMap((pool) => pool ? [poolStatus(pool)] : []),
     setOutage(isOut: boolean): void {
       // Idle connections stay open. Closing one could lose a request that is on its way, whereas an
       // open one refuses the request with a clear error.
@@ -192,110 +212,4 @@ async function waitForLateRequests(
     if (counters.refused === refused) return;
   }
   for (let ms = 0; ms < graceMs; ms += DRAIN_STEP_MS) await sleep(clock, DRAIN_STEP_MS);
-}
-
-class Connections {
-  readonly #context: ServerContext;
-  readonly #admission: ConnectionLimiter;
-  readonly #serving = new Set<ServerConnection>();
-  /** Refused connections whose response has not been sent yet. */
-  readonly #refused = new Set<ServerConnection>();
-  #isRefusing = false;
-  #whenEmpty: (() => void) | null = null;
-
-  constructor(context: ServerContext) {
-    const { connectionsMax: max, connectionsPerAddressMax: perAddressMax } = context.limits;
-    this.#context = context;
-    this.#admission = new ConnectionLimiter({ max, perAddressMax });
-  }
-
-  get size(): number {
-    return this.#serving.size + this.#refused.size;
-  }
-
-  accept(connection: Connection): void {
-    const { host } = connection.remote;
-    const { counters, limits } = this.#context;
-    const reason = this.#isRefusing ? "stopping" : this.#admission.enter(host);
-    if (reason === null) {
-      counters.accepted++;
-      const served = new ServerConnection(connection, this.#context);
-      this.#track(this.#serving, served, served.run(), () => this.#admission.leave(host));
-      return;
-    }
-    counters.refused++;
-    if (this.#refused.size >= limits.refusedConnectionsMax) return connection.close();
-    const refused = new ServerConnection(connection, this.#context);
-    const ended = refused.dismiss(withConnectionClose(problemResponse(refusalOf(reason, limits))));
-    this.#track(this.#refused, refused, ended);
-  }
-
-  expire(nowMs: number): void {
-    for (const connection of this.#serving) connection.expire(nowMs);
-    for (const connection of this.#refused) connection.expire(nowMs);
-    if (this.#whenEmpty !== null) this.#closeIdle();
-  }
-
-  /** Ends all streams, and refuses new connections from now on. */
-  refuse(): void {
-    this.#isRefusing = true;
-    this.endStreams();
-  }
-
-  /** Ends all watches, so that their clients continue them on another node. */
-  endStreams(): void {
-    for (const connection of this.#serving) connection.endStream();
-  }
-
-  /** Resolves when the last connection is gone. */
-  drained(): Promise<void> {
-    return new Promise((resolve) => {
-      this.#whenEmpty = resolve;
-      this.#closeIdle();
-    });
-  }
-
-  close(): void {
-    this.#isRefusing = this.#context.draining = true;
-    for (const connection of this.#serving) connection.close();
-    for (const connection of this.#refused) connection.close();
-    // Some handlers may still be running, but nobody will read their responses.
-    this.#serving.clear();
-    this.#refused.clear();
-    this.#whenEmpty?.();
-  }
-
-  #track(
-    set: Set<ServerConnection>,
-    connection: ServerConnection,
-    ended: Promise<void>,
-    after?: () => void,
-  ): void {
-    const { counters } = this.#context;
-    set.add(connection);
-    counters.open++;
-    // `ended` rejects only if an assertion fails. That is not caught, so that the process ends.
-    void ended.finally(() => {
-      set.delete(connection);
-      counters.open--;
-      after?.();
-      if (this.#whenEmpty !== null) this.#closeIdle();
-    });
-  }
-
-  /** Closes all connections, but only once every one of them is idle. Used during a shutdown. */
-  #closeIdle(): void {
-    const all = [...this.#serving];
-    this.endStreams(); // again, because a connection may have switched to HTTP/2 since
-    if (all.every((connection) => connection.idle)) all.forEach((connection) => connection.close());
-    if (this.size === 0) this.#whenEmpty?.();
-  }
-}
-
-function refusalOf(reason: "stopping" | "total" | "address", limits: HttpLimits): HttpError {
-  if (reason === "stopping") return refusal("stopping", "The node is shutting down.");
-  const all = reason === "total"
-    ? `${limits.connectionsMax} connections`
-    : `${limits.connectionsPerAddressMax} connections that one address may have`;
-  return refusal("tooManyConnections", `All ${all} are in use.`);
 }

@@ -32,6 +32,7 @@ import {
 import type { BackupConfig, Config } from "../../config/mod.ts";
 import { type RestoredNode, restoreNode, type RestoreOptions } from "../../node/mod.ts";
 import { checkRestorable, describeStorageError, snapshotFrames } from "../../storage/mod.ts";
+import { warn } from "../io/messages.ts";
 import type { Context } from "../context.ts";
 import { CommandError, describeError, orThrow, usageError } from "../error.ts";
 import { ProgressCounter } from "../io/counter.ts";
@@ -164,6 +165,11 @@ type RestoreRequest = Omit<RestoreOptions, "ports" | "pause" | "onLeft"> & {
   readonly signal: AbortSignal;
 };
 
+const CREDENTIALS_ARE_BACK =
+  "tokens and client certificates that were revoked after this data was " +
+  'saved are valid again. Before clients connect, check "keva token list", "keva ca list" and ' +
+  '"keva policy list", and end them with "keva token revoke" and "keva ca revoke"';
+
 /** Restores a backup into a data directory. Errors name any files that could not be cleaned up. */
 export async function restoreDirectory(
   context: Context,
@@ -174,9 +180,11 @@ export async function restoreDirectory(
   const onLeft = (path: string) => void files.push(path);
   try {
     const options = { ...request, ports: context.ports, onLeft };
-    return valueOf(
+    const restored = valueOf(
       await withCounter(context, signal, ({ pause }) => restoreNode({ ...options, pause }, backup)),
     );
+    if (restored.hasCredentials) warn(context, CREDENTIALS_ARE_BACK);
+    return restored;
   } catch (error) {
     if (files.length === 0) throw error;
     const left = `${listText(files)} could not be removed; do that before you try again`;

@@ -4,7 +4,7 @@ import { Argument, Command } from "@commander-js/extra-typings";
 import { printableText, printedKey } from "../../base/mod.ts";
 import type { Lease } from "../../client/mod.ts";
 import type { Context } from "../context.ts";
-import { CommandError } from "../error.ts";
+import { CommandError, usageError } from "../error.ts";
 import { connect } from "../connect/connect.ts";
 import { runUntilSignal, untilAnyAborted } from "../io/interruption.ts";
 import { terminalSafeJson } from "../io/json_line.ts";
@@ -115,21 +115,35 @@ function list(context: Context) {
   return clientCommand("list")
     .summary("list all leases")
     .description("Lists all leases in the order in which they expire.")
+    .option("--owner <name>", "only those of this caller")
     .option("--json", "print them as JSON")
     .addOption(timeoutOption())
     .action(async (options) => {
-      const leases = await (await connect(context, options)).leases();
+      const leases = await (await connect(context, options)).leases({ owner: options.owner });
       const nowMs = context.ports.clock.wallTime();
       context.stdout.write(options.json ? terminalSafeJson(leases) : leaseTable(leases, nowMs));
     });
 }
 
 function revoke(context: Context) {
-  return commandWithId("revoke")
+  const id = withCompletionKind("lease", new Argument("[id]", "the id of the lease"));
+  return clientCommand("revoke")
+    .addArgument(id.argParser(parseLeaseId))
+    .option("--owner <name>", "end all leases of this caller instead; needs admin")
+    .addOption(timeoutOption())
     .summary("end a lease and delete its items")
     .description("Ends a lease and deletes its items. If it has ended before, the exit code is 1.")
     .action(async (id, options) => {
-      if (!await (await connect(context, options)).revokeLease(id)) throw missing(id);
+      const { owner } = options;
+      if ((id === undefined) === (owner === undefined)) {
+        throw usageError("give either the id of a lease, or --owner");
+      }
+      const client = await connect(context, options);
+      if (id === undefined) {
+        const count = await client.revokeLeasesOf(owner as string);
+        return context.stdout.write(`revoked ${count} ${count === 1 ? "lease" : "leases"}\n`);
+      }
+      if (!await client.revokeLease(id)) throw missing(id);
       context.stdout.write(`revoked ${id}\n`);
     });
 }
@@ -137,12 +151,14 @@ function revoke(context: Context) {
 /** Lists leases. The time left is rounded, because the clocks of the machines may differ. */
 function leaseTable(leases: readonly Lease[], nowMs: number): string {
   if (leases.length === 0) return "There are no leases.\n";
-  const rows = leases.map(({ id, ttlMs, expiresMs }) => [
+  const rows = leases.map(({ id, ttlMs, expiresMs, owner }) => [
     id,
     `${ttlMs / 1000} s`,
     `${Math.max(0, Math.round((expiresMs - nowMs) / 1000))} s`,
+    owner ?? "-",
   ]);
-  return table([["ID", "TTL", "LEFT"], ...rows]);
+  const columns = leases.some(({ owner }) => owner !== undefined) ? 4 : 3;
+  return table([["ID", "TTL", "LEFT", "OWNER"], ...rows].map((row) => row.slice(0, columns)));
 }
 
 function missing(id: string): CommandError {

@@ -1,7 +1,7 @@
 /** `keva token`: creates, lists and revokes the tokens of clients, and invitations for them. */
 
 import { Argument, Command } from "@commander-js/extra-typings";
-import { lengthOf, limits, printableText } from "../../base/mod.ts";
+import { lengthOf, limits, printableText, shellWord } from "../../base/mod.ts";
 import {
   KevaError,
   type OpenInvitation,
@@ -25,7 +25,14 @@ import {
 import { isLoopbackUrl, memberUrls } from "../connect/profile_update.ts";
 import { terminalSafeJson } from "../io/json_line.ts";
 import { printNotice, reportUnconfirmedNodes } from "../io/messages.ts";
-import { clientCommand, parseSeconds, repeatableOption, timeoutOption } from "../io/options.ts";
+import {
+  clientCommand,
+  lifetimeOption,
+  parseByteSize,
+  parseSeconds,
+  repeatableOption,
+  timeoutOption,
+} from "../io/options.ts";
 import { printSecret, secretOutputFileOption } from "../io/secret_output.ts";
 import { table } from "../io/table.ts";
 import { withCompletionKind } from "../io/value_kind.ts";
@@ -41,6 +48,7 @@ are the first rules, all other clients get the role full-access, so that they wo
 
 Examples:
   keva token create ci --prefix app/ --out ci.token
+  keva token create ci --prefix app/ --quota 100MiB --lifetime 90d --out ci.token
   keva token create ci --role deploy --out ci.token
   keva token create ci --token-file /var/lib/keva/operator.token --endpoints localhost:3801
   KEVA_TOKEN=$(cat ci.token) keva get greeting`;
@@ -86,17 +94,38 @@ function createCommand(context: Context) {
       repeatableOption("--prefix <prefix>", "let it read, watch and write these keys; * is all"),
     )
     .option("--read-only", "with --prefix: do not let it write")
+    .option(
+      "--quota <size>",
+      "with --prefix: limit the data under each, as in 100MiB",
+      parseByteSize,
+    )
+    .addOption(lifetimeOption())
     .addOption(secretOutputFileOption("the token"))
     .addOption(timeoutOption())
     .addHelpText("after", CREATE_EPILOGUE)
     .action(async (name, options) => {
-      const { role, prefix: prefixes, readOnly = false, out } = options;
+      const {
+        role,
+        prefix: prefixes,
+        readOnly = false,
+        quota: quotaBytes,
+        lifetime: lifetimeMs,
+        out,
+      } = options;
       if (readOnly && prefixes.length === 0) {
         throw usageError("--read-only needs --prefix; write --prefix '*' for all keys");
       }
+      if (quotaBytes !== undefined && prefixes.length === 0) {
+        throw usageError("--quota needs --prefix");
+      }
       const client = await connect(context, options);
       await printSecret(context, out, async () => {
-        const created = await client.createToken(name, role, { prefixes, readOnly });
+        const created = await client.createToken(name, role, {
+          prefixes,
+          readOnly,
+          quotaBytes,
+          lifetimeMs,
+        });
         if (out === undefined) {
           printNotice(context, "store the token now; it cannot be shown again");
         }
@@ -113,6 +142,7 @@ function inviteCommand(context: Context) {
     .argument("<name>", `the name of the future token: ${NAME}`)
     .addOption(repeatableOption("--role <role>", "a role of the user"))
     .option("--ttl <seconds>", "how long it is valid", parseSeconds, limits.loginMs / 1000)
+    .addOption(lifetimeOption())
     .addOption(secretOutputFileOption("the command"))
     .addOption(timeoutOption())
     .addHelpText("after", INVITE_EPILOGUE)
@@ -122,7 +152,7 @@ function inviteCommand(context: Context) {
         const cluster = await describeCluster(context, target);
         const ttlMs = Math.round(options.ttl * 1000);
         const invited = await createClusterClient(context, target)
-          .inviteUser(name, { roles: options.role, ttlMs });
+          .inviteUser(name, { roles: options.role, ttlMs, lifetimeMs: options.lifetime });
         report(context, invited, CREATED);
         context.stderr.write(
           `Run this once as ${name}, within ${duration(ttlMs) ?? `${options.ttl} s`}:\n`,
@@ -177,13 +207,28 @@ function revokeCommand(context: Context) {
       const revoked = await client.revokeToken(nameOrId);
       context.stdout.write(`revoked ${printableText(revoked.name)}\n`);
       report(context, revoked, REVOKED);
+      if (revoked.leases === undefined) return;
+      const command = `keva lease revoke --owner ${shellWord(revoked.name)}`;
+      printNotice(
+        context,
+        `its leases (${revoked.leases}) stay until they expire; "${command}" ends them`,
+      );
     });
 }
 
 function tokenTable(tokens: readonly TokenView[], now: number): string {
   const age = ({ createdAtMs }: TokenView) => duration(now - createdAtMs) ?? "new";
-  const rows = tokens.map((token) => [...cellsOf(token), age(token)]);
-  return table([["NAME", "ID", "ROLES", "AGE"], ...rows]);
+  const left = ({ endsAtMs }: TokenView) =>
+    endsAtMs === undefined
+      ? "-"
+      : endsAtMs <= now
+      ? "expired"
+      : duration(endsAtMs - now) ?? "< 1 min";
+  const rows = tokens.map((token) => [...cellsOf(token), age(token), left(token)]);
+  const columns = tokens.some(({ endsAtMs }) => endsAtMs !== undefined) ? 5 : 4;
+  return table(
+    [["NAME", "ID", "ROLES", "AGE", "LEFT"], ...rows].map((row) => row.slice(0, columns)),
+  );
 }
 
 function invitationTable(invitations: readonly OpenInvitation[], now: number): string {

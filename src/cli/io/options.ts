@@ -152,6 +152,30 @@ export function parseSeconds(text: string): number {
   throw new InvalidArgumentError(`It must be a number of seconds above 0, at most ${most}.`);
 }
 
+/** Parses a size such as `500`, `100MiB` or `2 GB`. `K`, `M` and `G` alone are powers of 1024. */
+export function parseByteSize(text: string): number {
+  const [, count, unit = "", kind = ""] = /^\s*(\d+(?:\.\d+)?)\s*([kmgt]?)(i?b?)\s*$/i.exec(text) ??
+    [];
+  const power = unit === "" ? 0 : "kmgt".indexOf(unit.toLowerCase()) + 1;
+  const bytes = Math.round(Number(count) * (/^b$/i.test(kind) ? 1000 : 1024) ** power);
+  if (Number.isSafeInteger(bytes)) return bytes;
+  throw new InvalidArgumentError("It must be a size such as 500KiB, 100MiB or 2GB.");
+}
+
+export function lifetimeOption() {
+  const units = { s: 1, m: 60, h: 3_600, d: 86_400, w: 604_800, y: 31_536_000 };
+  return new Option(
+    "--lifetime <time>",
+    "when the token expires, as in 12h or 90d (default: never)",
+  )
+    .argParser((text) => {
+      const [, count, unit = "s"] = /^\s*(\d+)\s*([smhdwy])?\s*$/i.exec(text) ?? [];
+      const ms = Number(count) * units[unit.toLowerCase() as "s"] * 1000;
+      if (ms > 0 && ms <= limits.ttlMsMax) return ms;
+      throw new InvalidArgumentError("It must be a number with s, m, h, d, w or y, at most 10y.");
+    });
+}
+
 export function parseLeaseId(text: string): string {
   const id = parseLeaseIdHex(text.trim());
   if (id !== null) return formatLeaseId(id);

@@ -14,6 +14,7 @@
  *             18 revoke        id i64, as of u64
  *             19 expire leases count u16, then id i64
  *             20 compact       revision u64
+ *             21 revoke leases count u16, then id i64; as of u64 (level 4)
  * check     keys, relation u8, target u8, then a value or a number i64
  * keys      is range u8, then a key, or start, has end u8 and end
  * result    kind u8 and
@@ -60,8 +61,9 @@ const RENEW = 17;
 const REVOKE = 18;
 const EXPIRE = 19;
 const COMPACT = 20;
+const REVOKE_MANY = 21;
 const STEPS = [RANGE, PUT, DELETE, IF];
-const ACTIONS = [...STEPS, GRANT, RENEW, REVOKE, EXPIRE, COMPACT];
+const ACTIONS = [...STEPS, GRANT, RENEW, REVOKE, EXPIRE, COMPACT, REVOKE_MANY];
 const ITEMS = 1;
 const BRANCH = 2;
 const LEASES = 3;
@@ -154,6 +156,8 @@ export function writeAction(writer: ByteWriter, action: Action): void {
       return void writer.u8(REVOKE).i64(action.id).u64(action.asOf);
     case "expireLeases":
       return void writeList(writer.u8(EXPIRE), action.ids, writeId);
+    case "revokeLeases":
+      return void writeList(writer.u8(REVOKE_MANY), action.ids, writeId).u64(action.asOf);
     case "compact":
       return void writer.u8(COMPACT).u64(action.revision);
   }
@@ -176,6 +180,8 @@ export function readAction(reader: ByteReader): Action {
       return { kind: "revoke", id: readLeaseId(reader), asOf: reader.u64() };
     case EXPIRE:
       return { kind: "expireLeases", ids: readIds() };
+    case REVOKE_MANY:
+      return { kind: "revokeLeases", ids: readIds(), asOf: reader.u64() };
     case COMPACT:
       return { kind: "compact", revision: reader.u64() };
     default:

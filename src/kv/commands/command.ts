@@ -3,7 +3,9 @@
  * command once. The same bytes are then sent to other nodes, stored in the log, and applied.
  *
  * ```
- * command   plain, or kind u8 (16), time u64, name of the request, plain with a time of 0
+ * command   named, or kind u8 (17), time u64, account (u16 length), is admin u8, as of u64, named
+ *           with a time of 0 (level 4)
+ * named     plain, or kind u8 (16), time u64, name of the request, plain with a time of 0
  * plain     kind u8 (1 write, 3 transaction, 4 action), time u64 (ms since 1970; 0 until the leader
  *           sets it), then an action (level 3, see `action_codec.ts`), or
  *           checks: count u16, then kind u8 and
@@ -111,7 +113,9 @@ const TRANSACTION = 3;
 const ACTION = 4;
 const PLAIN_COMMANDS = [WRITE_COMMAND_TAG, TRANSACTION, ACTION];
 const NAMED = 16;
-const COMMANDS = [...PLAIN_COMMANDS, NAMED];
+const WITH_SENDER = 17;
+const NAMED_COMMANDS = [...PLAIN_COMMANDS, NAMED];
+const COMMANDS = [...NAMED_COMMANDS, WITH_SENDER];
 
 /** Kinds of mutations and steps. */
 const PUT = 1;
@@ -148,6 +152,8 @@ const REFUSALS: readonly CommandRefusalReason[] = [
   "compacted",
   "futureRevision",
   "quotaExceeded",
+  "prefixQuotaExceeded",
+  "leaseUnchecked",
 ];
 /** The kinds of outcome that a command can have when it is applied for the first time. */
 const FIRST_OUTCOMES = [1, 2, 3, 4, 5, 6, 32];
@@ -228,7 +234,11 @@ export function commandBytes(command: Command): number {
 }
 
 function writeCommand(writer: ByteWriter, command: Command): void {
-  const { request } = command;
+  const { request, sender } = command;
+  if (sender !== undefined) {
+    writeBoolean(writer.u8(WITH_SENDER).u64(0).text(sender.account), sender.isAdmin);
+    writer.u64(sender.asOf);
+  }
   if (request !== undefined) writeRequestName(writer.u8(NAMED).u64(0), request);
   if ("action" in command) return writeAction(writer.u8(ACTION).u64(0), command.action);
   writer.u8("mutations" in command ? WRITE_COMMAND_TAG : TRANSACTION).u64(0);
@@ -373,12 +383,23 @@ function readReason<T>(reader: ByteReader, reasons: readonly T[]): T {
 function readCommand(reader: ByteReader): TimestampedCommand {
   const kind = reader.tag(COMMANDS, "command");
   const timeMs = reader.u64();
+  if (kind !== WITH_SENDER) return readNamed(reader, kind, timeMs);
+  const sender = { account: reader.text(), isAdmin: readBoolean(reader), asOf: reader.u64() };
+  return { ...readNamed(reader, readInnerKind(reader, NAMED_COMMANDS), timeMs), sender };
+}
+
+function readNamed(reader: ByteReader, kind: number, timeMs: number): TimestampedCommand {
   if (kind !== NAMED) return readPlain(reader, kind, timeMs);
   const name = readRequestName(reader);
   const plain = reader.rest;
-  const named = reader.tag(PLAIN_COMMANDS, "named command");
-  if (reader.u64() !== 0) throw new DecodeError("the inner command has a time");
+  const named = readInnerKind(reader, PLAIN_COMMANDS);
   return { ...readPlain(reader, named, timeMs), named: { name, plain } };
+}
+
+function readInnerKind(reader: ByteReader, kinds: readonly number[]): number {
+  const kind = reader.tag(kinds, "named command");
+  if (reader.u64() !== 0) throw new DecodeError("the inner command has a time");
+  return kind;
 }
 
 /** Reads the rest of a command whose kind and time have been read already. */

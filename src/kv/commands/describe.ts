@@ -9,8 +9,11 @@ import type { Action, Check, KeyOrRange, Lifetime, Mutation, Step } from "../typ
 export function describeCommand(bytes: Uint8Array): string {
   const command = decodeCommand(bytes);
   if (!command.ok) return `unreadable command (${command.error})`;
-  const { named } = command.value;
-  const once = named === undefined ? [] : [`once as ${printedKey(named.name)}`];
+  const { named, sender } = command.value;
+  const once = [
+    ...sender === undefined ? [] : [`by ${printableText(sender.account)}`],
+    ...named === undefined ? [] : [`once as ${printedKey(named.name)}`],
+  ];
   if ("action" in command.value) return [...once, describeAction(command.value.action)].join(", ");
   const checks = [...once, ...command.value.checks.map(describeCheck)];
   if ("mutations" in command.value) {
@@ -112,6 +115,8 @@ function describeAction(action: Action): string {
       return `revoke lease ${formatLeaseId(action.id)}`;
     case "expireLeases":
       return `expire leases ${action.ids.map(formatLeaseId).join(" ")}`;
+    case "revokeLeases":
+      return `revoke leases ${action.ids.map(formatLeaseId).join(" ")}`;
     case "compact":
       return `compact to ${action.revision}`;
   }

@@ -6,12 +6,15 @@
  */
 
 import {
+  type Account,
   type ByteReader,
   type ByteWriter,
   DecodeError,
   type Hash,
   invariant,
   limits,
+  NO_ACCOUNT,
+  Pool,
 } from "../../base/mod.ts";
 import { type ItemDigestInput, ItemsDigest } from "./digest.ts";
 import type { Items } from "./items.ts";
@@ -34,11 +37,15 @@ const FIRST_CHOSEN_ID = 1n << 62n;
 const TIME_DIGITS = 14;
 
 /** The heap memory that one lease takes. */
-const MEMORY_BYTES = 320;
+const MEMORY_BYTES = 400;
 
 export const LEASE_BYTES = 24;
 
 export class Leases {
+  /** The number of leases of each owner. */
+  readonly pool = new Pool("leases", limits.leasesMax);
+  /** The bytes that the items in the leases of each owner count towards the quota. */
+  readonly #itemBytes = new Map<Account, number>();
   readonly #digest: ItemsDigest;
   readonly #byId = new Map<LeaseId, Lease>();
   readonly #byExpiry = newTree<Lease>();
@@ -67,7 +74,8 @@ export class Leases {
 
   /** All leases in the order in which they expire. Later changes do not affect them. */
   frozen(): Iterable<Lease> {
-    return this.#byExpiry.clone().values();
+    const copy = this.#byExpiry.clone();
+    return { [Symbol.iterator]: () => copy.values() };
   }
 
   /** The leases that have expired at `timeMs`. Read them without awaiting. */
@@ -76,6 +84,22 @@ export class Leases {
       if (lease.expiresMs > timeMs) return;
       yield lease;
     }
+  }
+
+  ownerOf(id: LeaseId): Account {
+    return this.#byId.get(id)?.owner?.account ?? NO_ACCOUNT;
+  }
+
+  itemBytesOf(owner: Account): number {
+    return this.#itemBytes.get(owner) ?? 0;
+  }
+
+  /** Counts the size of an item that has joined the lease `id`, or has left it if negative. */
+  countItemBytes(id: LeaseId, bytes: number): void {
+    const owner = this.ownerOf(id);
+    const sum = this.itemBytesOf(owner) + bytes;
+    if (sum === 0) this.#itemBytes.delete(owner);
+    else this.#itemBytes.set(owner, sum);
   }
 
   itemCount(id: LeaseId): number {
@@ -106,6 +130,7 @@ export class Leases {
     this.#forget(lease.id);
     this.#byId.set(lease.id, lease);
     this.#byExpiry.set(orderOf(lease), lease);
+    this.pool.add(this.ownerOf(lease.id), 1);
     this.#digest.add(0, 0, digestible(lease));
   }
 
@@ -157,6 +182,7 @@ export class Leases {
   #forget(id: LeaseId): void {
     const lease = this.#byId.get(id);
     if (lease === undefined) return;
+    this.pool.add(this.ownerOf(id), -1);
     this.#byId.delete(id);
     this.#byExpiry.delete(orderOf(lease));
     this.#digest.remove(0, 0, digestible(lease));
@@ -175,6 +201,15 @@ export function readLease(reader: ByteReader): Lease {
   return { id: readLeaseId(reader), ttlMs: reader.u64(), expiresMs: reader.u64() };
 }
 
+export function writeOwnedLease(writer: ByteWriter, lease: Required<Lease>): void {
+  writeLease(writer, lease);
+  writer.u64(lease.owner.revision).text(lease.owner.account);
+}
+
+export function readOwnedLease(reader: ByteReader): Lease {
+  return { ...readLease(reader), owner: { revision: reader.u64(), account: reader.text() } };
+}
+
 export function readLeaseId(reader: ByteReader): LeaseId {
   const id = reader.i64();
   if (id === 0n) throw new DecodeError("a lease with the id 0");
@@ -185,7 +220,8 @@ function orderOf({ id, expiresMs }: Lease): string {
   return expiresMs.toString(16).padStart(TIME_DIGITS, "0") + id;
 }
 
-function digestible({ id, ttlMs, expiresMs }: Lease): ItemDigestInput {
+function digestible({ id, ttlMs, expiresMs, owner }: Lease): ItemDigestInput {
   const counts = { created: ttlMs, version: 2, lease: id };
-  return { check: 0, contentType: "", length: 0, revision: expiresMs, ...counts };
+  const { account: contentType = "", revision: length = 0 } = owner ?? {};
+  return { check: 0, contentType, length, revision: expiresMs, ...counts };
 }

@@ -9,16 +9,19 @@ import {
   limits,
   ok,
   type Result,
+  withReserve,
 } from "../../base/mod.ts";
 import { decodeOriginalOutcome } from "../commands/command.ts";
 import { ReplicatedData } from "../data.ts";
 import {
+  CALLER_EVICTIONS_BLOCK_TAG,
   COMPACTED_REVISION_BLOCK_TAG,
   EXPIRIES_BLOCK_TAG,
   HEADER_BLOCK_TAG,
   headerWithApplied,
   ITEMS_BLOCK_TAG,
   LEASES_BLOCK_TAG,
+  OWNED_LEASES_BLOCK_TAG,
   RECORDS_BLOCK_TAG,
   REQUEST_EVICTION_BLOCK_TAG,
   REQUESTS_BLOCK_TAG,
@@ -26,8 +29,8 @@ import {
   VERSIONED_ITEMS_BLOCK_TAG,
 } from "../snapshot_data.ts";
 import { readVersionAndLease } from "../items/item_codec.ts";
-import { readLease } from "../items/leases.ts";
-import { levelRecord, storedFormatLevel } from "../level.ts";
+import { readLease, readOwnedLease } from "../items/leases.ts";
+import { levelRecord, SHARING_FORMAT_LEVEL, storedFormatLevel } from "../level.ts";
 import { readRecordBody, readRecordName } from "../records.ts";
 import { readRequestName } from "../requests.ts";
 import { SnapshotSummary } from "./summary.ts";
@@ -74,7 +77,9 @@ class SnapshotDataReader<T extends SnapshotDataTarget> {
     [HEADER_BLOCK_TAG]: (reader) => this.#readHeader(reader),
     [ITEMS_BLOCK_TAG]: (reader) => this.#readItems(reader, false),
     [VERSIONED_ITEMS_BLOCK_TAG]: (reader) => this.#readItems(reader, true),
-    [LEASES_BLOCK_TAG]: (reader) => this.#readLeases(reader),
+    [LEASES_BLOCK_TAG]: (reader) => this.#readLeases(reader, readLease),
+    [OWNED_LEASES_BLOCK_TAG]: (reader) => this.#readLeases(reader, readOwnedLease),
+    [CALLER_EVICTIONS_BLOCK_TAG]: (reader) => this.#readEvictions(reader),
     [COMPACTED_REVISION_BLOCK_TAG]: (reader) => this.#data.compacted = reader.u64(),
     [RECORDS_BLOCK_TAG]: (reader) => this.#readRecords(reader),
     [REQUESTS_BLOCK_TAG]: (reader) => this.#readRequests(reader),
@@ -122,12 +127,12 @@ class SnapshotDataReader<T extends SnapshotDataTarget> {
     this.#itemsLeft = left - count;
   }
 
-  #readLeases(reader: ByteReader): void {
+  #readLeases(reader: ByteReader, readOne: typeof readLease): void {
     const count = reader.u32();
-    if (this.#data.leases.size + count > limits.leasesMax) {
+    if (this.#data.leases.size + count > withReserve(limits.leasesMax)) {
       throw new DecodeError(`${count} leases are too many`);
     }
-    for (let read = 0; read < count; read++) this.#data.leases.set(readLease(reader));
+    for (let read = 0; read < count; read++) this.#data.leases.set(readOne(reader));
   }
 
   #readRecords(reader: ByteReader): void {
@@ -153,9 +158,18 @@ class SnapshotDataReader<T extends SnapshotDataTarget> {
     }
   }
 
+  #readEvictions(reader: ByteReader): void {
+    for (let left = reader.u32(); left > 0; left--) {
+      this.#data.requests.restoreEvicted(reader.text(), reader.u64());
+    }
+  }
+
   #readRequests(reader: ByteReader): void {
     const count = reader.u32();
-    if (this.#data.requests.size + count > limits.requestsMax) {
+    if (storedFormatLevel(this.#data.records) >= SHARING_FORMAT_LEVEL) {
+      this.#data.requests.separateCallers();
+    }
+    if (this.#data.requests.size + count > this.#data.requests.counts.max) {
       throw new DecodeError(`${count} requests are too many`);
     }
     for (let read = 0; read < count; read++) {

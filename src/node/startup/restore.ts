@@ -13,6 +13,7 @@ import {
 } from "../../backup/mod.ts";
 import { ByteWriter, err, type Hash, hex, ok, type Result } from "../../base/mod.ts";
 import {
+  CERTIFICATE_RECORD_PREFIX,
   encodeRegistry,
   type MemberRegistry,
   registryUntilReadmitted,
@@ -28,6 +29,7 @@ import {
   restoreDataDirectory,
   type RestoredRole,
 } from "../../storage/mod.ts";
+import type { RecordSource } from "../../kv/mod.ts";
 import { clusterId, type Ports } from "../options.ts";
 import { bootstrapMembership, type StartError } from "./start.ts";
 
@@ -51,6 +53,8 @@ export type RestoredNode = RestoredMembers & {
   readonly size: number;
   /** The revision after which the new cluster continues. */
   readonly revision: number;
+  /** Whether the backup has tokens or client certificates. */
+  readonly hasCredentials: boolean;
 };
 
 /** The highest revision that a restore may start from, because revisions have at most 15 digits. */
@@ -87,13 +91,20 @@ export async function restoreNode(
     });
     if (restored.ok) {
       const known = restoredMembers(oldRegistry(), options);
+      const hasCredentials = snapshotData.records !== undefined &&
+        holdsCredentials(snapshotData.records);
       return known.ok
-        ? ok({ ...known.value, size: snapshotData.size, revision })
+        ? ok({ ...known.value, size: snapshotData.size, revision, hasCredentials })
         : refused(known.error);
     }
     const { error } = restored;
     return "isDamaged" in error ? err(error) : refused(describeStorageError(error));
   }, hash);
+}
+
+function holdsCredentials(source: RecordSource): boolean {
+  return source.records("token").length > 0 ||
+    source.records("setting").some(({ name }) => name.startsWith(CERTIFICATE_RECORD_PREFIX));
 }
 
 function roleOf(

@@ -7,6 +7,7 @@
 import type { DetailedPeerCertificate, TLSSocket } from "node:tls";
 import {
   type Address,
+  type ClientCertificateUse,
   type Connection,
   limits,
   type TlsCredentials,
@@ -24,9 +25,11 @@ const UNFINISHED = "the handshake failed: no TLS 1.3, no valid client certificat
 const UNTRUSTED = "it has no certificate of a configured authority";
 const UNLISTED = "its certificate was revoked, or was not issued as a client certificate";
 
+const EXPIRY_CHECK_MS = 1_000;
+
 export async function listenForClients(
   address: Address,
-  { credentials, clientsCertified, accept, refused }: TlsListenOptions,
+  { credentials, clientsCertified, accept, refused, onCertificate }: TlsListenOptions,
 ): Promise<TlsListener> {
   const isAsked = (credentials.clientAuthorities ?? credentials.issued) !== undefined;
   const handshakes = new UnfinishedHandshakes({
@@ -37,7 +40,12 @@ export async function listenForClients(
     refused,
   });
   let trust = trustOf(credentials);
-  const certified = new Map<SocketConnection, VerifiedChain>();
+  const certified = new Map<SocketConnection, VerifiedChain & ClientCertificateUse>();
+  const useOf = (own: ChainCertificate): ClientCertificateUse => ({
+    name: nameIn(own),
+    expiresMs: own.notAfter.getTime(),
+    isIssued: trust.fingerprints.has(own.fingerprint),
+  });
   const encrypted = async (socket: TLSSocket, remote: Address): Promise<void> => {
     const refuse = (reason: string): void => {
       socket.destroy();
@@ -50,9 +58,10 @@ export async function listenForClients(
       if (isAsked && clientsCertified) return refuse(UNTRUSTED);
       return admit(new SocketConnection(socket, remote));
     }
-    const own = socket.authorized ? parseChainCertificate(shown) : undefined;
-    if (own === undefined) return refuse(UNTRUSTED);
-    const isListed = trust.fingerprints.has(own.fingerprint);
+    const own = parseChainCertificate(shown);
+    const isListed = own !== undefined && trust.fingerprints.has(own.fingerprint);
+    if (isListed && own.notAfter.getTime() < Date.now()) onCertificate?.(useOf(own));
+    if (own === undefined || !socket.authorized) return refuse(UNTRUSTED);
     const connection = new SocketConnection(socket, remote, {
       certified: nameIn(own),
       fingerprint: isListed ? own.fingerprint : undefined,
@@ -67,7 +76,8 @@ export async function listenForClients(
     // `trust` may have been replaced during the `await`, so the chain is checked against it.
     if (!isTrusted(trust, connection, verified)) return refuse(UNLISTED);
     if (socket.destroyed) return; // it is reported as an unfinished handshake
-    certified.set(connection, verified);
+    certified.set(connection, { ...verified, ...useOf(own) });
+    onCertificate?.(useOf(own));
     socket.once("close", () => certified.delete(connection));
     admit(connection);
   };
@@ -85,8 +95,17 @@ export async function listenForClients(
     handshakes,
     encrypted: (socket, remote) => void encrypted(socket, remote),
   });
+  // One timer for each connection would not do, because timers ignore changes of the clock.
+  const expiry = setInterval(() => {
+    for (const [connection, use] of certified) {
+      if (use.expiresMs >= Date.now()) continue;
+      connection.close();
+      onCertificate?.(use);
+    }
+  }, EXPIRY_CHECK_MS);
   return {
     address: server.address,
+    handshakes: handshakes.pool,
     use: (next) => {
       server.use(contextOf(next));
       trust = trustOf(next, trust);
@@ -94,7 +113,10 @@ export async function listenForClients(
         if (!isTrusted(trust, connection, verified)) connection.close();
       }
     },
-    close: () => server.close(),
+    close: () => {
+      clearInterval(expiry);
+      server.close();
+    },
   };
 }
 

@@ -4,50 +4,68 @@
  */
 
 import type { Socket } from "node:net";
-import { type Address, ConnectionLimiter, type ConnectionLimiterOptions } from "../../base/mod.ts";
+import {
+  type Address,
+  addressAccount,
+  type ConnectionLimits,
+  ConnectionPool,
+  type Pool,
+} from "../../base/mod.ts";
 import { remoteOf, underlyingTcpSocket } from "../workarounds/sockets.ts";
 
-export type UnfinishedHandshakesOptions = ConnectionLimiterOptions & {
+export type UnfinishedHandshakesOptions = ConnectionLimits & {
   readonly timeoutMs: number;
   /** The reason given to `refused` for a connection that does not finish in time. */
   readonly unproven: string;
   readonly refused: (remote: Address, reason: string) => void;
 };
 
-type Handshake = { readonly remote: Address; deadline: ReturnType<typeof setTimeout> };
+type Handshake = {
+  readonly remote: Address;
+  readonly since: number;
+  deadline: ReturnType<typeof setTimeout>;
+};
 
 /** If a timer fires this much too late, the process was paused. */
 const PAUSE_MS = 250;
+
+/** A handshake that has taken this long also makes room for one from the same address. */
+const SLOW_MS = 500;
 
 export class UnfinishedHandshakes {
   readonly #options: UnfinishedHandshakesOptions;
   /** Keyed by TCP socket, because several connections can have the same remote address. */
   readonly #handshakes = new Map<Socket, Handshake>();
-  readonly #limit: ConnectionLimiter;
+  readonly #limit: ConnectionPool<Socket>;
 
   constructor(options: UnfinishedHandshakesOptions) {
     this.#options = options;
-    this.#limit = new ConnectionLimiter(options);
+    this.#limit = new ConnectionPool("handshakes", options);
+  }
+
+  get pool(): Pool {
+    return this.#limit.pool;
   }
 
   /** Adds a connection. If there are too many, closes it and returns false. */
   add(socket: Socket): boolean {
     const { timeoutMs, refused, unproven } = this.#options;
     const remote = remoteOf(socket);
-    const reached = this.#limit.enter(remote.host);
-    if (reached !== null) {
+    const reached = this.#limit.limitFor(remote.host);
+    if (reached !== null && !this.#makeRoom(remote.host)) {
       socket.destroy();
       const from = reached === "address" ? " from one address" : "";
       refused(remote, `too many unfinished handshakes${from}`);
       return false;
     }
+    this.#limit.add(socket, remote.host);
     const dueAt = performance.now() + timeoutMs;
     const expire = (): void => {
       // A late timer means that this process was paused, so the other side gets a second timeout.
       if (performance.now() < dueAt + PAUSE_MS) socket.destroy();
       else handshake.deadline = setTimeout(() => socket.destroy(), timeoutMs);
     };
-    const handshake = { remote, deadline: setTimeout(expire, timeoutMs) };
+    const handshake = { remote, since: performance.now(), deadline: setTimeout(expire, timeoutMs) };
     this.#handshakes.set(socket, handshake);
     socket.on("close", () => {
       if (this.remove(socket)) refused(remote, unproven);
@@ -61,12 +79,27 @@ export class UnfinishedHandshakes {
     const handshake = this.#handshakes.get(tcp);
     if (handshake === undefined) return false;
     clearTimeout(handshake.deadline);
-    this.#limit.leave(handshake.remote.host);
+    this.#limit.remove(tcp);
     return this.#handshakes.delete(tcp);
   }
 
   /** Closes all connections whose handshake is unfinished. */
   close(): void {
     for (const socket of this.#handshakes.keys()) socket.destroy();
+  }
+
+  /**
+   * Closes the oldest handshake of the address that has the most, and returns whether it did. Among
+   * equals a young one stays, or in a rush of connections none would finish.
+   */
+  #makeRoom(host: string): boolean {
+    this.pool.countRefusal();
+    const { rivals: [oldest], excess } = this.#limit.rivalsOf(host, addressAccount(host));
+    const handshake = oldest && this.#handshakes.get(oldest);
+    if (!handshake || (excess <= 0 && performance.now() - handshake.since < SLOW_MS)) return false;
+    this.remove(oldest);
+    oldest.destroy();
+    this.#options.refused(handshake.remote, "too many unfinished handshakes");
+    return true;
   }
 }

@@ -11,6 +11,7 @@ import {
   type Hash,
   hex,
   limits,
+  type Log,
   ok,
   type Random,
   type Result,
@@ -20,6 +21,7 @@ import {
 import type { Replica } from "../../node/mod.ts";
 import { callerNameFromCommonName } from "../../access/mod.ts";
 import { type Caller, type Credentials, nobody, OPERATOR_ROLE } from "../access.ts";
+import { uncorrectedClusterTimeMs } from "./login_records.ts";
 import { readFailure, refusal, type ServiceError } from "../errors.ts";
 import {
   newTokenText,
@@ -34,6 +36,7 @@ import {
 export type AuthenticationOptions = {
   readonly replica: Replica;
   readonly hash: Hash;
+  readonly log?: Log;
   /** Whether requests without a token or certificate are refused. */
   readonly required: boolean;
   /** The token for whoever can read this node's files, if the node has one. */
@@ -63,6 +66,8 @@ export function makeOperatorToken(ports: { random: Random; hash: Hash }): Operat
 }
 
 export class Authentication {
+  /** Called when a token has expired, which changes no record. */
+  onExpiry = (): void => {};
   readonly #options: AuthenticationOptions;
   /** The caller and the verifier of each token, by the token's id. */
   readonly #holders = new Map<string, Holder>();
@@ -74,6 +79,9 @@ export class Authentication {
   readonly #issued = new Map<string, Identified>();
   /** The state's `recordsVersion` when `#holders` was built, to notice changes of tokens. */
   #version = -1;
+  /** The tokens that have expired, by their ids, and when the next one does. */
+  readonly #expired = new Map<string, TokenVerifier>();
+  #nextEndMs = Infinity;
 
   constructor(options: AuthenticationOptions) {
     this.#options = options;
@@ -90,10 +98,15 @@ export class Authentication {
     return caller.name === null && this.#options.required ? NO_CREDENTIALS : null;
   }
 
-  /** Returns false if the token of `caller` has been revoked. */
+  /** The roles of the token with this name, if there is one. */
+  rolesOf(name: string): readonly string[] {
+    return TOKENS.get(this.#options.replica.state, name)?.check.roles ?? [];
+  }
+
+  /** Returns false if the token of `caller` has been revoked or has expired. */
   isCurrent({ token }: Caller): boolean {
     if (token === undefined) return true;
-    this.#follow();
+    this.follow();
     return this.#holders.has(token);
   }
 
@@ -125,12 +138,15 @@ export class Authentication {
   }
 
   #bearer(authorization: string): Identified {
-    this.#follow();
+    this.follow();
     const known = this.#known.get(authorization);
     if (known !== undefined) return known;
     const text = SCHEME.exec(authorization)?.[1];
     if (text === undefined) return err(NO_TOKEN);
-    const holder = this.#holders.get(parseOrDeriveTokenId(text, this.#options.hash));
+    const id = parseOrDeriveTokenId(text, this.#options.hash);
+    const expired = this.#expired.get(id);
+    if (expired && verifyTokenText(text, expired, this.#options.hash)) return err(EXPIRED_TOKEN);
+    const holder = this.#holders.get(id);
     if (holder === undefined || !verifyTokenText(text, holder.check, this.#options.hash)) {
       const { outage, reachesLeader } = this.#options.replica;
       if (outage?.code === "joining") return err(readFailure(outage));
@@ -144,19 +160,39 @@ export class Authentication {
     return identified;
   }
 
-  /** Reloads the tokens from the state if any record may have changed. */
-  #follow(): void {
-    const { replica, operator } = this.#options;
+  /** Reloads the tokens from the state if any record may have changed, or one has expired. */
+  follow(): void {
+    const { replica, operator, log } = this.#options;
     const { recordsVersion } = replica.state;
-    if (recordsVersion === this.#version) return;
+    const isDue = this.#nextEndMs < Infinity &&
+      uncorrectedClusterTimeMs(replica) >= this.#nextEndMs;
+    if (recordsVersion === this.#version && !isDue) return;
+    const nowMs = uncorrectedClusterTimeMs(replica);
+    const wasValid = new Set(this.#holders.keys());
+    const hadExpired = new Set(this.#expired.keys());
+    this.#expired.clear();
+    this.#nextEndMs = Infinity;
     this.#version = recordsVersion;
     this.#known.clear();
     this.#holders.clear();
     for (const { name, check } of TOKENS.all(replica.state)) {
       const caller = { name, roles: check.roles, token: check.id };
-      this.#holders.set(check.id, { caller, check });
+      const { id, endsAtMs = Infinity } = check;
+      // The estimate of cluster time may step back a little, which must not revive a token.
+      if (endsAtMs > nowMs && !hadExpired.has(id)) {
+        this.#holders.set(id, { caller, check });
+        this.#nextEndMs = Math.min(this.#nextEndMs, endsAtMs);
+        continue;
+      }
+      this.#expired.set(id, check);
+      if (wasValid.has(id)) log?.warn("token expired", { token: name, id });
     }
-    if (operator === undefined) return;
+    if (operator !== undefined) this.#addOperator(operator);
+    if (isDue) this.onExpiry();
+  }
+
+  #addOperator(operator: OperatorToken): void {
+    const { replica } = this.#options;
     // The operator's name below is reserved, so no other token or certificate can have it.
     const { roles } = operator.check;
     const caller = { name: `operator of ${replica.id}`, roles, token: OPERATOR_ID };
@@ -168,6 +204,7 @@ export const NO_CREDENTIALS = refusal(
   "unauthenticated",
   "The request has neither a token nor a client certificate.",
 );
+const EXPIRED_TOKEN = refusal("unauthenticated", "This token has expired; ask for a new one.");
 const NO_TOKEN = refusal(
   "unauthenticated",
   'The field Authorization is not "Bearer" and a token of Keva.',

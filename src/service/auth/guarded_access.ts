@@ -32,6 +32,7 @@ export class GuardedAccess implements Access {
   constructor(authentication: Authentication, policy: PolicyInForce) {
     this.#authentication = authentication;
     this.#policy = policy;
+    authentication.onExpiry = () => policy.notifyListeners();
   }
 
   identify(credentials: Credentials): Result<Caller, ServiceError> {
@@ -67,11 +68,25 @@ export class GuardedAccess implements Access {
     });
   }
 
+  actsFor(caller: Caller, owner: string): boolean {
+    const permissions = this.#permissionsOf(caller);
+    if (!permissions.ok || permissions.value === null) return permissions.ok;
+    const other = { name: owner, roles: this.#authentication.rolesOf(owner) };
+    if (permissions.value.shareWritingRole(caller, other)) return true;
+    const [own, theirs] = [
+      permissions.value.of(caller),
+      permissions.value.of(other).ranges("write"),
+    ];
+    return theirs.length > 0 &&
+      theirs.every(({ start, end }) => own.allowsAll("write", start, end));
+  }
+
   get changes(): ChangeNotifier {
     return this.#policy.changes;
   }
 
   get version(): number {
+    this.#authentication.follow();
     return this.#policy.version;
   }
 
@@ -89,7 +104,9 @@ export class GuardedAccess implements Access {
 }
 
 const NO_POLICY = ok(null);
-const REVOKED = err(refusal("unauthenticated", "The token of this caller was revoked."));
+const REVOKED = err(
+  refusal("unauthenticated", "The token of this caller was revoked, or has expired."),
+);
 
 function forbidden({ name }: Caller, permission: Action, what: string): ServiceError {
   const detail = `The policy does not give ${name} the permission "${permission}"${what}.`;

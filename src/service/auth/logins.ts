@@ -39,6 +39,7 @@ import {
   checkNameAndRoles,
   nameTakenError,
   type NewToken,
+  tokenEnd,
   type TokensOptions,
   tokenView,
 } from "./tokens.ts";
@@ -47,6 +48,8 @@ export type InviteRequest = {
   readonly name: string;
   readonly roles: readonly string[];
   readonly ttlMs?: number | undefined;
+  /** How long the token is valid, counted from the invitation. By default it does not expire. */
+  readonly lifetimeMs?: number | undefined;
 };
 
 export type LoginRequest = {
@@ -91,7 +94,7 @@ export class Logins {
    */
   invite(
     caller: Caller,
-    { name, roles, ttlMs = limits.loginMs }: InviteRequest,
+    { name, roles, ttlMs = limits.loginMs, lifetimeMs }: InviteRequest,
     options: AdminOptions = {},
   ): Answer<NewInvitation> {
     const { gate, commands, replica, clock, random, log } = this.#options;
@@ -118,13 +121,22 @@ export class Logins {
         );
       }
       const swept = ended.slice(0, SWEPT_MAX).map((login) => login.name);
+      const end = tokenEnd(replica, lifetimeMs);
+      if (!end.ok) return end;
       const secret = newLoginSecret(random);
       const id = newTokenId(random);
       const login: Login = {
         name,
-        check: { id, createdAtMs: clock.wallTime(), roles, ...saltedHash(secret, this.#options) },
+        check: {
+          id,
+          createdAtMs: clock.wallTime(),
+          roles,
+          ...end.value,
+          ...saltedHash(secret, this.#options),
+        },
         origin,
-        expiresMs: Math.floor(uncorrectedClusterTimeMs(replica)) + ttlMs,
+        expiresMs: Math.floor(uncorrectedClusterTimeMs(replica)) +
+          Math.min(ttlMs, lifetimeMs ?? ttlMs),
         author: author.value,
       };
       const checks = [
@@ -183,9 +195,15 @@ export class Logins {
     deadlineAt: number,
   ): Answer<NewToken> {
     const { replica, clock, hash, log } = this.#options;
-    const { name, author, check: { id, roles } } = login;
+    const { name, author, check: { id, roles, endsAtMs } } = login;
     const token = loginTokenText(id, request, hash);
-    const check = { id, createdAtMs: clock.wallTime(), roles, ...saltedHash(token, this.#options) };
+    const check = {
+      id,
+      createdAtMs: clock.wallTime(),
+      roles,
+      endsAtMs,
+      ...saltedHash(token, this.#options),
+    };
     const checks = [LOGINS.isAt(name, login.revision)];
     if (author !== null) checks.push(authorNotRevokedCheck(author));
     const mutations = [LOGINS.delete(name), TOKENS.set({ name, check })];
@@ -194,7 +212,7 @@ export class Logins {
     const { value: revision } = changed;
     log.info("token created", { token: name, id, roles: roles.join(" "), by: "login", revision });
     return ok({
-      ...tokenView(name, check),
+      ...tokenView(replica.state, name, check),
       ...await waitUntilApplied(this.#options, revision),
       token,
     });
@@ -214,7 +232,7 @@ export class Logins {
     const { name, check, revision } = stored;
     const token = loginTokenText(check.id, request, hash);
     if (!verifyTokenText(token.reveal(), check, hash)) return undefined;
-    return { ...tokenView(name, check), revision, token };
+    return { ...tokenView(replica.state, name, check), revision, token };
   }
 
   /** Waits for a read barrier. Callers share one, so anonymous ones cannot fill the read queue. */
@@ -234,7 +252,11 @@ export class Logins {
 function invitationView(state: KvState, login: Login): OpenInvitation {
   const { name, check, author } = login;
   const expiresMs = login.expiresMs + state.timeSetting.correctionMs;
-  return { ...tokenView(name, check), expiresMs, ...author !== null && { author: author.name } };
+  return {
+    ...tokenView(state, name, check),
+    expiresMs,
+    ...author !== null && { author: author.name },
+  };
 }
 
 function whatIsWrongWithTtl(ttlMs: number): string | null {

@@ -165,7 +165,7 @@ export class PolicyInForce {
     const before = new Set(this.#storedRules);
     const isSame = stored.length === before.size && stored.every((rule) => before.has(rule));
     this.#storedRules = stored;
-    if (isSame && this.#version > 0) this.#notify();
+    if (isSame && this.#version > 0) this.notifyListeners();
     else this.#rebuild();
   }
 
@@ -175,10 +175,11 @@ export class PolicyInForce {
     else if (this.exists && this.#evaluator !== null) {
       this.#permissions = new Permissions(this.#evaluator, this.rules.map(({ rule }) => rule));
     }
-    this.#notify();
+    this.notifyListeners();
   }
 
-  #notify(): void {
+  /** Makes watches and connections check their callers again. */
+  notifyListeners(): void {
     this.changes.notify(++this.#version);
   }
 

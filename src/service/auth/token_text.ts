@@ -5,7 +5,7 @@
  * ```
  * text     keva_ id _ secret     id: 12 hexadecimal digits; secret: 32 random bytes in base64url
  * record   version u8 (1), id, created at u64 (ms since 1970), roles: count u8, each a text,
- *          salt, SHA-256 of the salt and the text
+ *          salt, SHA-256 of the salt and the text; with version 2 (level 4) its end u64
  * ```
  *
  * Texts are preceded by their length as u16, salt and hash as u32.
@@ -29,6 +29,7 @@ import { isTokenOrRoleName } from "../../access/mod.ts";
 import { RecordTable } from "../../kv/mod.ts";
 
 const VERSION = 1;
+const VERSION_WITH_END = 2;
 const ID_BYTES = 6;
 const SECRET_BYTES = 32;
 const SALT_BYTES = 16;
@@ -42,6 +43,8 @@ export type TokenVerifier = {
   readonly id: string;
   readonly createdAtMs: number;
   readonly roles: readonly string[];
+  /** When it expires, in cluster time without corrections, which must not revive a token. */
+  readonly endsAtMs?: number | undefined;
   readonly salt: Uint8Array;
   readonly hash: Uint8Array;
 };
@@ -102,10 +105,12 @@ export function verifyTokenText(text: string, check: TokenVerifier, hash: Hash):
 }
 
 export function encodeTokenVerifier(check: TokenVerifier): Uint8Array {
-  const writer = new ByteWriter().u8(VERSION).text(check.id).u64(check.createdAtMs);
+  const writer = new ByteWriter().u8(check.endsAtMs ? VERSION_WITH_END : VERSION).text(check.id)
+    .u64(check.createdAtMs);
   writer.u8(check.roles.length);
   for (const role of check.roles) writer.text(role);
-  return writer.bytes(check.salt).bytes(check.hash).finish();
+  writer.bytes(check.salt).bytes(check.hash);
+  return (check.endsAtMs ? writer.u64(check.endsAtMs) : writer).finish();
 }
 
 /** Decodes the record of a token. Its salt and hash are views of `bytes`, not copies. */
@@ -114,7 +119,7 @@ export function decodeTokenVerifier(bytes: Uint8Array): Result<TokenVerifier, st
 }
 
 function readTokenVerifier(reader: ByteReader): TokenVerifier {
-  reader.tag([VERSION], "version of a token");
+  const version = reader.tag([VERSION, VERSION_WITH_END], "version of a token");
   const id = reader.text();
   if (!ID.test(id)) throw new DecodeError("id of a token");
   const createdAtMs = reader.u64();
@@ -126,7 +131,14 @@ function readTokenVerifier(reader: ByteReader): TokenVerifier {
   const salt = reader.bytes();
   const hash = reader.bytes();
   if (salt.length !== SALT_BYTES || hash.length !== HASH_BYTES) throw new DecodeError("hash");
-  return { id, createdAtMs, roles, salt, hash };
+  return {
+    id,
+    createdAtMs,
+    roles,
+    salt,
+    hash,
+    ...version === VERSION_WITH_END && { endsAtMs: reader.u64() },
+  };
 }
 
 function digest(text: string, salt: Uint8Array, hash: Hash): Uint8Array {

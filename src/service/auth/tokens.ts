@@ -6,9 +6,20 @@
  * neither stored nor logged.
  */
 
-import { err, limits, type Log, ok, type Random, type Secret } from "../../base/mod.ts";
+import {
+  err,
+  limits,
+  type Log,
+  ok,
+  type Random,
+  type Result,
+  type Secret,
+  utf8,
+} from "../../base/mod.ts";
 import { callerNameFromCommonName, isTokenOrRoleName } from "../../access/mod.ts";
-import type { Check, Revision } from "../../kv/mod.ts";
+import { type Check, type KvState, type Revision, SHARING_FORMAT_LEVEL } from "../../kv/mod.ts";
+import type { Replica } from "../../node/mod.ts";
+import { planPrefixQuotas } from "../sharing/prefix_quotas.ts";
 import type { TokenChange, TokenView } from "../../wire/mod.ts";
 import type { Caller } from "../access.ts";
 import {
@@ -17,11 +28,12 @@ import {
   OUTDATED_REQUEST_ERROR,
 } from "../admin_gate.ts";
 import { storedCertificates } from "./authority_records.ts";
-import { type Answer, refusal, type ServiceError } from "../errors.ts";
+import { type Answer, refusal, type ServiceError, UPGRADE_INCOMPLETE } from "../errors.ts";
 import {
   checkInvitationUsable,
   LOGIN_FORMAT_LEVEL,
   LOGINS,
+  uncorrectedClusterTimeMs,
   usableLoginInvitations,
 } from "./login_records.ts";
 import { updateRecords, waitUntilApplied } from "../record_change.ts";
@@ -55,6 +67,10 @@ export type TokenRequest = {
   readonly prefixes?: readonly string[] | undefined;
   /** If true, the rules for the prefixes allow reads and watches, but no writes. */
   readonly readOnly?: boolean | undefined;
+  /** The quota that each of the prefixes gets. */
+  readonly quotaBytes?: number | undefined;
+  /** How long the token is valid. By default it does not expire. */
+  readonly lifetimeMs?: number | undefined;
 };
 
 export type NewToken = TokenView & TokenChange & { readonly token: Secret };
@@ -70,14 +86,17 @@ export class Tokens {
     const { gate, replica } = this.#options;
     return gate.read(
       caller,
-      () => ok(TOKENS.all(replica.state).map(({ name, check }) => tokenView(name, check))),
+      () =>
+        ok(
+          TOKENS.all(replica.state).map(({ name, check }) => tokenView(replica.state, name, check)),
+        ),
     );
   }
 
   /** Creates a token. The answer has its text, which is not stored and cannot be read again. */
   create(
     caller: Caller,
-    { name, prefixes = [], readOnly = false, ...request }: TokenRequest,
+    { name, prefixes = [], readOnly = false, quotaBytes, ...request }: TokenRequest,
     options: AdminOptions = {},
   ): Answer<NewToken> {
     const { gate, replica, clock, random, log } = this.#options;
@@ -85,7 +104,7 @@ export class Tokens {
     return gate.change(caller, action, async ({ asOf, deadlineAt }) => {
       const { state } = replica;
       const invalid = checkNameAndRoles(name, request.roles) ??
-        whatIsWrongWithAccess({ name, roles: request.roles, prefixes, readOnly });
+        whatIsWrongWithAccess({ name, roles: request.roles, prefixes, readOnly, quotaBytes });
       if (invalid !== null) return err(refusal("tokenInvalid", invalid));
       // A delayed request must not bring back a token that was revoked after it was sent.
       if (state.recordDeletedAt > asOf) return err(OUTDATED_REQUEST_ERROR);
@@ -93,6 +112,13 @@ export class Tokens {
       if (login !== undefined && checkInvitationUsable(login, replica) === null) {
         return err(refusal("tokenExists", `There is an open invitation for ${name}.`));
       }
+      const end = tokenEnd(replica, request.lifetimeMs);
+      if (!end.ok) return end;
+      const keys = [...new Set(prefixes)].map((text) => utf8(text === "*" ? "" : text));
+      const quotas = quotaBytes === undefined
+        ? ok(EMPTY_POLICY_RULES_WRITE)
+        : planPrefixQuotas(state, keys, quotaBytes);
+      if (!quotas.ok) return quotas;
       const id = newTokenId(random);
       const role = roleOfToken(name, id);
       const added = prefixes.length === 0
@@ -107,16 +133,23 @@ export class Tokens {
       const roles = prefixes.length === 0 ? request.roles : [...request.roles, role];
       const token = newTokenText(id, random);
       const createdAtMs = clock.wallTime();
-      const check = { id, createdAtMs, roles, ...saltedHash(token, this.#options) };
+      const check = { id, createdAtMs, roles, ...end.value, ...saltedHash(token, this.#options) };
       const checks = [
         TOKENS.isAt(name, 0),
         ...state.level >= LOGIN_FORMAT_LEVEL ? [LOGINS.unchanged(state, name)] : [],
         ...added.value.checks,
+        ...quotas.value.checks,
       ];
-      const mutations = [TOKENS.set({ name, check }), ...added.value.mutations];
+      const mutations = [
+        TOKENS.set({ name, check }),
+        ...added.value.mutations,
+        ...quotas.value.mutations,
+      ];
       if (login !== undefined) mutations.push(LOGINS.delete(name));
       const conflict = (failed: Check) =>
-        added.value.checks.includes(failed) ? OUTDATED_REQUEST_ERROR : nameTakenError(name);
+        [...added.value.checks, ...quotas.value.checks].includes(failed)
+          ? OUTDATED_REQUEST_ERROR
+          : nameTakenError(name);
       const changed = await updateRecords(replica, { checks, mutations, conflict }, deadlineAt);
       if (!changed.ok) return changed;
       const { value: revision } = changed;
@@ -125,7 +158,7 @@ export class Tokens {
       log.info("token created", { token: name, id, roles: roles.join(" "), by, revision });
       for (const rule of rules) log.info("policy rule added", { rule, by, revision });
       return ok({
-        ...tokenView(name, check),
+        ...tokenView(state, name, check),
         ...await this.#change(name, revision, rules),
         token,
       });
@@ -164,7 +197,8 @@ export class Tokens {
       const event = isInvitation ? "invitation revoked" : "token revoked";
       log.info(event, { token: name, id, by, revision });
       for (const rule of rules) log.info("policy rule removed", { rule, by, revision });
-      return ok(await this.#change(name, revision, rules));
+      const leases = replica.state.leases.pool.heldBy(name);
+      return ok({ ...await this.#change(name, revision, rules), ...leases > 0 && { leases } });
     });
   }
 
@@ -207,8 +241,25 @@ export function nameTakenError(name: string): ServiceError {
   return refusal("tokenExists", `There is a token named ${name} already.`);
 }
 
-export function tokenView(name: string, { id, roles, createdAtMs }: TokenVerifier): TokenView {
-  return { name, id, roles, createdAtMs };
+export function tokenView(state: KvState, name: string, check: TokenVerifier): TokenView {
+  const { id, roles, createdAtMs, endsAtMs } = check;
+  const end = endsAtMs !== undefined && { endsAtMs: endsAtMs + state.timeSetting.correctionMs };
+  return { name, id, roles, createdAtMs, ...end };
+}
+
+/** The end of a token that is made now with this lifetime, as its record stores it. */
+export function tokenEnd(
+  replica: Replica,
+  lifetimeMs: number | undefined,
+): Result<Pick<TokenVerifier, "endsAtMs">, ServiceError> {
+  if (lifetimeMs === undefined) return ok({});
+  if (!Number.isInteger(lifetimeMs) || lifetimeMs <= 0 || lifetimeMs > limits.ttlMsMax) {
+    return err(
+      refusal("tokenInvalid", "The lifetime of a token is above 0, and at most ten years."),
+    );
+  }
+  if (replica.state.level < SHARING_FORMAT_LEVEL) return err(UPGRADE_INCOMPLETE);
+  return ok({ endsAtMs: Math.floor(uncorrectedClusterTimeMs(replica)) + lifetimeMs });
 }
 
 const NAMES = "1 to 64 letters, digits and . _ @ -, the first a letter or a digit";
@@ -222,8 +273,11 @@ export function checkNameAndRoles(name: string, roles: readonly string[]): strin
     : null;
 }
 
-function whatIsWrongWithAccess({ roles, prefixes = [], readOnly }: TokenRequest): string | null {
+function whatIsWrongWithAccess(
+  { roles, prefixes = [], readOnly, quotaBytes }: TokenRequest,
+): string | null {
   if (prefixes.length === 0) {
+    if (quotaBytes !== undefined) return "A quota needs a prefix.";
     return readOnly ? "A token that only reads needs a prefix; * is every key." : null;
   }
   return roles.length < limits.rolesPerTokenMax

@@ -34,6 +34,7 @@ import {
   type ReadBudget,
   type ReadResult,
 } from "./range.ts";
+import { storedBytesOf } from "../sharing/stored_bytes.ts";
 import { RangeReader } from "./range_reader.ts";
 import type { ReadOptions, RequestOptions, WriteAnswer } from "../types.ts";
 import {
@@ -210,10 +211,14 @@ export class ActionService {
     else if (commands.known > replica.state.applied) {
       await linearize(replica, Math.min(deadlineAt, clock.now() + CATCH_UP_MS));
     }
+    const turns = commands.turnsOf(caller);
+    if (storedBytesOf({ action: step }, replica.state) >= limits.longReadBytes) {
+      await turns.beginLongRead();
+    }
     const refused = permission.recheck();
     if (refused !== null) return err(refused);
     const { state } = replica;
-    const present = new RangeReader(state, state.applied, clock);
+    const present = new RangeReader(state, state.applied, turns);
     const result = await this.#evaluate(step, { caller, present, budget: newReadBudget() });
     return result.ok ? ok({ revision: present.revision, result: result.value }) : result;
   }
@@ -269,7 +274,7 @@ function checkCondition({ keys, target, operand }: ActionCheck): ServiceError | 
 }
 
 /** Checks only the caller's credentials, for a transaction that may name no key at all. */
-function checkIdentity(access: Access, caller: Caller): ServiceError | null {
+export function checkIdentity(access: Access, caller: Caller): ServiceError | null {
   const known = access.readable(caller, "read");
   return known.ok ? null : known.error;
 }

@@ -1,32 +1,47 @@
 /**
- * Leases. They belong to nobody, so their items decide what a caller may do with them:
+ * Leases, and who may use them. A lease belongs to the caller that was granted it, and to the other
+ * replicas of its application (`Access.actsFor`). Its items count too:
  *
- * - to grant one, it must be allowed to write some key;
- * - to renew one, to write one of its items, because it keeps them alive;
- * - to revoke one or add an item, to write all of its items. Otherwise it could delete them, or
- *   keep others from revoking the lease.
+ * - to grant one, a caller must be allowed to write some key;
+ * - to renew one, an owner must be allowed to write one of its items, if it has any;
+ * - to revoke one or add an item, it must be allowed to write all of them. Otherwise it could
+ *   delete them, or keep them alive;
+ * - any other caller needs to write all items, and cannot use a lease that has none.
  *
- * A refusal does not name the item.
+ * A lease from before format level 4 belongs to everybody. A refusal does not name the item.
  */
 
-import { EMPTY, err, limits, ok, type Result } from "../../base/mod.ts";
+import {
+  addressOfAccount,
+  type Clock,
+  err,
+  limits,
+  NO_ACCOUNT,
+  ok,
+  type Result,
+} from "../../base/mod.ts";
 import {
   type ActionResult,
   ETCD_API_FORMAT_LEVEL,
   type Lease,
   type LeaseId,
   type Revision,
+  SHARING_FORMAT_LEVEL,
 } from "../../kv/mod.ts";
 import type { Replica } from "../../node/mod.ts";
-import { type Access, type Caller, PermissionCheck } from "../access.ts";
+import type { AdminGate, AdminOptions } from "../admin_gate.ts";
+import { type Access, accountOf, ALL_KEYS, type Caller, PermissionCheck } from "../access.ts";
 import type { Commands } from "../commands.ts";
 import { type Answer, refusal, REFUSALS, type ServiceError } from "../errors.ts";
+import { firstError } from "../validation.ts";
 import type { CommandOptions, RequestOptions, WriteAnswer } from "../types.ts";
 
 export type LeaseServiceOptions = {
   readonly replica: Replica;
   readonly access: Access;
   readonly commands: Commands;
+  readonly gate: AdminGate;
+  readonly clock: Clock;
 };
 
 export type LeaseView = Lease & {
@@ -38,11 +53,15 @@ export type LeaseView = Lease & {
 
 type AsOf<T> = T & { readonly revision: Revision };
 
-const ALL_KEYS = { start: EMPTY, end: null };
 /** How often a revocation is attempted if items are added to the lease meanwhile. */
 const REVOKE_TRIES = 5;
 const HIDDEN_ITEMS: ServiceError = {
   ...refusal("forbidden", "The lease has items that the policy does not let this caller write."),
+  permission: "write",
+};
+
+const OF_ANOTHER: ServiceError = {
+  ...refusal("forbidden", "The lease belongs to another caller."),
   permission: "write",
 };
 
@@ -78,12 +97,16 @@ export class LeaseService {
     options: RequestOptions = {},
   ): Answer<AsOf<{ readonly leases: readonly Lease[] }>> {
     const { access, commands, replica } = this.#options;
-    const isForeign = (id: LeaseId): boolean =>
-      replica.state.leases.itemCount(id) > 0 &&
-      replica.state.leases.keys(id).every((key) => access.check(caller, "write", key) !== null);
+    const checkOne = (id: LeaseId): ServiceError | null => {
+      const { leases } = replica.state;
+      if (!this.#isOwner(caller, id)) return this.checkItems(caller, id);
+      const isAllowed = leases.itemCount(id) === 0 ||
+        leases.keys(id).some((key) => access.check(caller, "write", key) === null);
+      return isAllowed ? null : HIDDEN_ITEMS;
+    };
     const check = () =>
       this.#checkWriter(caller) ??
-        (!this.#writesAll(caller) && new Set(ids).values().some(isForeign) ? HIDDEN_ITEMS : null);
+        (this.#writesAll(caller) ? null : firstError([...new Set(ids)], checkOne));
     const permission = new PermissionCheck(access, caller, check);
     const refused = permission.check();
     if (refused !== null) return err(refused);
@@ -113,13 +136,56 @@ export class LeaseService {
     }
   }
 
+  /**
+   * Ends the leases that `owner` had when the request was made. If the time does not suffice for
+   * all, `left` says how many remain.
+   */
+  revokeAllOf(
+    caller: Caller,
+    owner: string,
+    options: AdminOptions = {},
+  ): Answer<{ readonly revoked: number; readonly left: number }> {
+    const { access, clock, commands, gate, replica } = this.#options;
+    const action = { action: "lease revoke", subject: owner, ...options };
+    return gate.change(caller, action, async ({ asOf, deadlineAt }) => {
+      const tooOld = await commands.checkLevel(SHARING_FORMAT_LEVEL, deadlineAt);
+      if (tooOld !== null) return err(tooOld);
+      const isDue = (lease: Lease | undefined) =>
+        lease?.owner !== undefined && ownerName(lease) === owner && lease.owner.revision <= asOf;
+      const due = Iterator.from(replica.state.leases.frozen()).filter(isDue).map(({ id }) => id)
+        .toArray();
+      const permission = new PermissionCheck(access, caller, () => access.check(caller, "admin"));
+      // The second half of the time is left for the last command.
+      const lastAt = (clock.now() + deadlineAt) / 2;
+      let revoked = 0;
+      while (due.length > 0 && clock.now() < lastAt) {
+        const { leases, applied } = replica.state;
+        const ids = takeBatch(due, (id) => leases.itemCount(id)).filter((id) =>
+          isDue(leases.get(id))
+        );
+        const command = { kind: "revokeLeases", ids, asOf: applied } as const;
+        const done = await commands.act(permission, command, commands.until(deadlineAt, {}));
+        if (!done.ok) return revoked > 0 ? err({ ...done.error, effect: "unknown" }) : done;
+        revoked += ids.length;
+      }
+      return ok({ revoked, left: due.length });
+    });
+  }
+
+  /** The owner of a lease as `caller` may see it: its own name, and any with `inspect`. */
+  visibleOwner(caller: Caller): (lease: Lease) => string | undefined {
+    const seesAll = this.#options.access.check(caller, "inspect") === null;
+    return (lease) =>
+      seesAll || lease.owner?.account === accountOf(caller) ? ownerName(lease) : undefined;
+  }
+
   /** Looks up a lease and its remaining time. `lease` is null if it does not exist. */
   async describe(
     caller: Caller,
     { id, withKeys }: { readonly id: LeaseId; readonly withKeys: boolean },
     options: RequestOptions = {},
   ): Answer<AsOf<{ readonly lease: LeaseView | null }>> {
-    const readable = await this.#readable(caller, options);
+    const readable = await this.#readable(caller, options, withKeys);
     if (!readable.ok) return readable;
     const { state, clusterTimeMs } = this.#options.replica;
     const lease = state.leases.get(id);
@@ -134,16 +200,27 @@ export class LeaseService {
     caller: Caller,
     options: RequestOptions = {},
   ): Answer<AsOf<{ readonly leases: readonly Lease[] }>> {
-    const readable = await this.#readable(caller, options);
+    const readable = await this.#readable(caller, options, true);
     if (!readable.ok) return readable;
     const { state } = this.#options.replica;
     return ok({ revision: state.applied, leases: [...state.leases.frozen()] });
   }
 
-  /** Refuses a caller that may not write all items of the lease, as attaching and revoking need. */
+  /** Whether the lease is the caller's, or everybody's. A missing one is left to the command. */
+  #isOwner(caller: Caller, id: LeaseId): boolean {
+    const { access, replica } = this.#options;
+    const owner = replica.state.leases.get(id)?.owner?.account ?? NO_ACCOUNT;
+    return owner === caller.name || owner === NO_ACCOUNT || addressOfAccount(owner) !== null ||
+      access.actsFor(caller, owner);
+  }
+
+  /** Refuses a caller that may not write all items of the lease, or has no right to an empty one. */
   checkItems(caller: Caller, id: LeaseId): ServiceError | null {
     const { access, replica } = this.#options;
     if (this.#writesAll(caller)) return null;
+    if (replica.state.leases.itemCount(id) === 0) {
+      return this.#isOwner(caller, id) ? null : OF_ANOTHER;
+    }
     const { applied, leases } = replica.state;
     let last = this.#allowed;
     if (last?.caller !== caller || last.applied !== applied || last.version !== access.version) {
@@ -158,9 +235,11 @@ export class LeaseService {
   async #readable(
     caller: Caller,
     options: RequestOptions,
+    isLong: boolean,
   ): Promise<Result<(key: Uint8Array) => boolean, ServiceError>> {
     const { access, commands } = this.#options;
     const failed = await commands.checkLevel(ETCD_API_FORMAT_LEVEL, commands.deadline(options));
+    if (isLong && failed === null) await commands.turnsOf(caller).beginLongRead();
     const readable = access.readable(caller, "read");
     if (!readable.ok) return readable;
     return failed === null ? ok(readable.value.includes ?? (() => true)) : err(failed);
@@ -177,6 +256,22 @@ export class LeaseService {
     if (!writable.ok) return writable.error;
     return writable.value.ranges().length > 0 ? null : access.checkRange(caller, "write", ALL_KEYS);
   }
+}
+
+/** The name of a lease's owner, or its address if it had none. */
+function ownerName({ owner }: Lease): string | undefined {
+  return owner && (addressOfAccount(owner.account) ?? owner.account) || undefined;
+}
+
+/** Removes as many leases from the end of `ids` as one command may end. */
+function takeBatch(ids: LeaseId[], itemCount: (id: LeaseId) => number): LeaseId[] {
+  const batch: LeaseId[] = [];
+  for (let items = 0; ids.length > 0 && items < limits.expiriesPerCommandMax;) {
+    const id = ids.pop() as LeaseId;
+    items += itemCount(id);
+    if (batch.push(id) === limits.leasesPerCommandMax) break;
+  }
+  return batch;
 }
 
 function checkTtl(ttlMs: number): ServiceError | null {

@@ -4,9 +4,10 @@
  * revision meanwhile, a method returns null.
  */
 
-import { type Clock, limits } from "../../base/mod.ts";
+import { limits } from "../../base/mod.ts";
 import type { Item, KeyRange, KeyValue, KvState, Revision, RevisionView } from "../../kv/mod.ts";
 import { firstRangeAtOrAfter, intersection, intersectTwoRanges } from "./key_ranges.ts";
+import type { Pauser } from "../sharing/scheduler.ts";
 
 export type ScanRequest = {
   readonly range: KeyRange;
@@ -24,19 +25,19 @@ const PAGE_ITEMS_MIN = 16;
 export class RangeReader {
   readonly revision: Revision;
   readonly #state: KvState;
-  readonly #clock: Clock;
+  readonly #turns: Pauser;
   /** The items examined since the last pause. The readers of one request share this count. */
   #work = { items: 0 };
 
-  constructor(state: KvState, revision: Revision, clock: Clock) {
+  constructor(state: KvState, revision: Revision, turns: Pauser) {
     this.#state = state;
     this.revision = revision;
-    this.#clock = clock;
+    this.#turns = turns;
   }
 
   /** A reader of an earlier revision, for the same request. */
   at(revision: Revision): RangeReader {
-    const earlier = new RangeReader(this.#state, revision, this.#clock);
+    const earlier = new RangeReader(this.#state, revision, this.#turns);
     earlier.#work = this.#work;
     return earlier;
   }
@@ -129,7 +130,7 @@ export class RangeReader {
     while (true) {
       if (this.#work.items >= limits.rangeItemsPerTurnMax) {
         this.#work.items = 0;
-        await this.#clock.yield();
+        await this.#turns.pause();
       }
       const view = this.#state.at(this.revision);
       if (view === "forgotten") return null;

@@ -6,6 +6,7 @@
 import { type Clock, limits } from "../../base/mod.ts";
 import type { Item, Revision } from "../../kv/mod.ts";
 import type { Replica } from "../../node/mod.ts";
+import type { Turns } from "../sharing/scheduler.ts";
 import { Waiter, type Waker } from "./waker.ts";
 
 export type KeyState = {
@@ -19,6 +20,8 @@ export type KeyWatchOptions = {
   readonly replica: Pick<Replica, "state">;
   readonly clock: Clock;
   readonly waker: Waker;
+  readonly turns: Turns;
+  readonly onEnd: () => void;
   readonly keys: readonly Uint8Array[];
   readonly isAllowed: () => boolean;
   /** Whether a majority confirms that this node is up to date. */
@@ -58,6 +61,7 @@ export class KeyWatch {
 
   end(): void {
     this.#isEnded = true;
+    this.#options.onEnd();
     this.#waiter.wake();
   }
 

@@ -10,11 +10,13 @@
  */
 
 import {
+  type Account,
   bytesEqual,
   type Clock,
   err,
   limits,
   ok,
+  type Pool,
   prefixEnd,
   type Result,
   type Timer,
@@ -28,13 +30,14 @@ import {
   type Revision,
 } from "../../kv/mod.ts";
 import type { Replica } from "../../node/mod.ts";
-import type { Access, Caller } from "../access.ts";
+import { type Access, accountOf, type Caller } from "../access.ts";
 import type { Commands } from "../commands.ts";
 import { type Answer, readFailure, refusal, type ServiceError } from "../errors.ts";
 import { checkKeys } from "../validation.ts";
 import { CURSOR_BEFORE_HISTORY, cursorAfterRevision, WatchCursor } from "./cursor.ts";
 import { WatchPermissions } from "./permissions.ts";
 import { ChangeBatchCache, rangeIdOf } from "./shared_batches.ts";
+import type { Turns } from "../sharing/scheduler.ts";
 import { Waiter, type Waker } from "./waker.ts";
 
 export type RangeWatchesOptions = {
@@ -43,6 +46,8 @@ export type RangeWatchesOptions = {
   readonly access: Access;
   readonly commands: Commands;
   readonly waker: Waker;
+  /** The watches of all kinds on this node. */
+  readonly pool: Pool;
 };
 
 export type RangeWatchRequest = {
@@ -84,7 +89,7 @@ const NO_LEADER = refusal("noLeader", "This node has no leader; watch on another
 
 export class RangeWatches {
   readonly #options: RangeWatchesOptions;
-  readonly #all = { count: 0, batches: new ChangeBatchCache() };
+  readonly #batches = new ChangeBatchCache();
 
   constructor(options: RangeWatchesOptions) {
     this.#options = options;
@@ -105,15 +110,22 @@ export class RangeWatches {
     const permissions = WatchPermissions.of(access, caller);
     if (!permissions.ok) return permissions;
     replica.state.history.extend();
-    const options = { ...this.#options, needsLeader, all: this.#all };
+    const options = {
+      ...this.#options,
+      needsLeader,
+      batches: this.#batches,
+      account: accountOf(caller),
+      turns: commands.turnsOf(caller),
+    };
     return ok(new WatchStream(options, permissions.value));
   }
 }
 
 type StreamOptions = RangeWatchesOptions & {
   readonly needsLeader: boolean;
-  /** The number of watches on all streams of this node, and the batches that they share. */
-  readonly all: { count: number; readonly batches: ChangeBatchCache };
+  readonly batches: ChangeBatchCache;
+  readonly account: Account;
+  readonly turns: Turns;
 };
 
 export class WatchStream<W extends RangeWatchRequest> {
@@ -149,7 +161,7 @@ export class WatchStream<W extends RangeWatchRequest> {
 
   /** Adds a watch to the stream, and returns the present revision. */
   add(request: W): Result<Revision, ServiceError> {
-    const { commands, replica, waker, all } = this.#options;
+    const { commands, replica, waker, pool, account } = this.#options;
     const range = rangeOfKeys(request.keys);
     const refused = checkKeys(request.keys) ?? this.#followRules() ?? this.#checkCount() ??
       this.#permissions.checkRange(range);
@@ -172,7 +184,7 @@ export class WatchStream<W extends RangeWatchRequest> {
       progressAt: this.#nextProgressAt(request),
     };
     this.#watches.set(request, watch);
-    all.count++;
+    pool.add(account, 1);
     // The client is told the revision `known`, so no later progress event may name a lower one.
     if (this.#requestedProgress !== null) this.#requestedProgress = known;
     this.#makeDue(watch);
@@ -186,7 +198,7 @@ export class WatchStream<W extends RangeWatchRequest> {
     this.#watches.delete(request);
     this.#due.delete(watch);
     this.#quiet.delete(watch);
-    this.#options.all.count--;
+    this.#options.pool.add(this.#options.account, -1);
   }
 
   /** Requests one progress event for all watches, sent after their changes up to this moment. */
@@ -229,11 +241,11 @@ export class WatchStream<W extends RangeWatchRequest> {
 
   /** Resolves when `take` may have more. */
   async wait(): Promise<void> {
-    const { clock, replica } = this.#options;
+    const { replica } = this.#options;
     const isBehind = (this.#requestedProgress ?? 0) > replica.state.applied;
     const hasWork = this.#due.size > 0 ||
       (!isBehind && (this.#requestedProgress !== null || this.#quiet.size > 0));
-    if (hasWork || this.#failure !== null) return await clock.yield();
+    if (hasWork || this.#failure !== null) return await this.#waiter.yield();
     const stop = isBehind ? replica.advances.listen(() => this.wake()) : null;
     await this.#waiter.wait();
     stop?.();
@@ -247,16 +259,19 @@ export class WatchStream<W extends RangeWatchRequest> {
   /** Removes all watches and stops the timer. It must be called, and may be called repeatedly. */
   end(): void {
     this.#timer.cancel();
-    this.#options.all.batches.clear();
+    this.#options.batches.clear();
     for (const request of this.#watches.keys()) this.remove(request);
     this.wake();
   }
 
   #checkCount(): ServiceError | null {
-    const { watchesPerStreamMax: streamMax, rangeWatchesMax: nodeMax } = limits;
-    if (this.#watches.size < streamMax && this.#options.all.count < nodeMax) return null;
-    const detail = `A stream has at most ${streamMax} watches, and a node ${nodeMax}.`;
-    return refusal("overloaded", detail);
+    const { pool, account } = this.#options;
+    if (this.#watches.size >= limits.watchesPerStreamMax) {
+      return refusal("overloaded", `A stream has at most ${limits.watchesPerStreamMax} watches.`);
+    }
+    if (pool.fits(account, 1)) return null;
+    pool.countRefusal();
+    return refusal("overloaded", pool.shortageFor(account));
   }
 
   /** Ends each watch for which new access rules show other keys, so its client reads them again. */
@@ -274,7 +289,7 @@ export class WatchStream<W extends RangeWatchRequest> {
   }
 
   #takeChanges(events: StreamEvent<W>[], upTo: Revision): void {
-    const { replica: { state }, all } = this.#options;
+    const { replica: { state }, batches } = this.#options;
     let countMax: number = limits.streamChangesPerTurnMax;
     let bytesMax: number = limits.watchBytesPerTurnMax;
     // Each queued watch is served once per call. One with further changes is queued again.
@@ -283,7 +298,7 @@ export class WatchStream<W extends RangeWatchRequest> {
       this.#due.delete(watch);
       const { request, range, rangeId, cursor } = watch;
       const query = { range, rangeId, upTo, countMax, bytesMax };
-      const batch = all.batches.read(state, cursor.revision, query);
+      const batch = batches.read(state, cursor.revision, query);
       if (batch === null) {
         const revision = Math.max(state.compacted, state.history.pastFloor + 1, watch.resumesAt);
         events.push({ kind: "compacted", watch: request, revision });
@@ -344,7 +359,7 @@ export class WatchStream<W extends RangeWatchRequest> {
   #tick(): void {
     const { replica, needsLeader } = this.#options;
     this.#ticks++;
-    this.#options.all.batches.clear();
+    this.#options.batches.clear();
     if (replica.leader !== null) this.#leaderAtTick = this.#ticks;
     const leaderlessMs = (this.#ticks - this.#leaderAtTick) * TICK_MS;
     if (needsLeader && leaderlessMs >= limits.leaderlessMsMax) this.#failure = NO_LEADER;

@@ -6,13 +6,13 @@
  * and the cursor with which it is woken.
  */
 
-import { type ChangeNotifier, type Clock, latin1Text, limits, type Timer } from "../../base/mod.ts";
+import { type ChangeNotifier, type Clock, latin1Text, type Timer } from "../../base/mod.ts";
 import type { Cursor } from "../../kv/mod.ts";
 import type { Replica } from "../../node/mod.ts";
+import type { Turns } from "../sharing/scheduler.ts";
 
 export type WakerOptions = {
   readonly replica: Pick<Replica, "state" | "advances">;
-  readonly clock: Clock;
   /** Notifies its listeners when callers may be allowed to see other keys. */
   readonly rules: ChangeNotifier;
 };
@@ -34,11 +34,6 @@ export class Waker {
   readonly #asleep = new Map<string, Set<Sleeper>>();
   /** For each length, how many of the watched prefixes have it. */
   readonly #lengths = new Map<number, number>();
-  /** The functions that resume the watches which were woken and have not run yet. */
-  readonly #due = new Set<() => void>();
-  #isWaking = false;
-  /** The number of changes that the last call of `look` compared with the watched prefixes. */
-  #examined = 0;
   /** Cancels the subscriptions to writes and rule changes, which exist only while watches wait. */
   #unsubscribe: readonly (() => void)[] = [];
   /** The changes up to this cursor have been compared with the prefixes. */
@@ -63,12 +58,6 @@ export class Waker {
     return () => void this.#remove(sleeper);
   }
 
-  /** Queues `resume` for this turn of the event loop, or a later one if the queue is long. */
-  inTurn(resume: () => void): void {
-    this.#due.add(resume);
-    if (!this.#isWaking) void this.#wakeDue();
-  }
-
   /** Wakes the watches whose prefixes match the latest changes. It also runs after each turn. */
   look(): void {
     const { state } = this.#options.replica;
@@ -76,13 +65,11 @@ export class Waker {
     if (before.revision === state.applied) return;
     this.#seen = state.now;
     if (this.#asleep.size === 0) return;
-    this.#examined = 0;
     const isWhole = state.history.keysSince(before, (key) => this.#wakeFor(key, before));
     if (!isWhole) this.#wakeAll(before);
   }
 
   #wakeFor(key: Uint8Array, before: Cursor): void {
-    this.#examined++;
     if (this.#asleep.size === 0) return;
     const start = latin1Text(key, 0, Math.min(key.length, COMPARED_BYTES));
     for (const length of this.#lengths.keys()) {
@@ -99,21 +86,6 @@ export class Waker {
     for (const sleeper of sleepers) {
       if (this.#remove(sleeper)) sleeper.onWake(upTo);
     }
-  }
-
-  /** Resumes the woken watches, a few per turn of the event loop, as thousands would block it. */
-  async #wakeDue(): Promise<void> {
-    this.#isWaking = true;
-    await null; // lets the caller queue more watches first
-    // If many changes were just applied, this turn is long already, so the watches run in the next.
-    if (this.#examined > limits.watchChangesPerTurnMax) await this.#options.clock.yield();
-    for (let woken = 1; this.#due.size > 0; woken++) {
-      const resume = this.#due.values().next().value as () => void;
-      this.#due.delete(resume);
-      resume();
-      if (woken % limits.watchesWokenPerTurnMax === 0) await this.#options.clock.yield();
-    }
-    this.#isWaking = false;
   }
 
   #add(sleeper: Sleeper): void {
@@ -148,13 +120,13 @@ export class Waker {
 
 /** Lets a watch, or a stream of watches, wait until it is woken and has its turn. */
 export class Waiter {
-  readonly #waker: Waker;
+  readonly #turns: Turns;
   readonly #clock: Clock;
   #resume: (() => void) | null = null;
   #timer: Timer | undefined;
 
-  constructor({ waker, clock }: { readonly waker: Waker; readonly clock: Clock }) {
-    this.#waker = waker;
+  constructor({ turns, clock }: { readonly turns: Turns; readonly clock: Clock }) {
+    this.#turns = turns;
     this.#clock = clock;
   }
 
@@ -163,11 +135,16 @@ export class Waiter {
     return new Promise((resolve) => this.#resume = resolve);
   }
 
+  /** Waits only for the next turn, because there is more to send. */
+  yield(): Promise<void> {
+    return new Promise(this.#turns.wake);
+  }
+
   /** Schedules the pending `wait` to resolve. It does nothing if no `wait` is pending. */
   readonly wake = (): void => {
     if (this.#resume === null) return;
     this.#timer?.cancel();
-    this.#waker.inTurn(this.#resume);
+    this.#turns.wake(this.#resume);
     this.#resume = null;
   };
 }

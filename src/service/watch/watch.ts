@@ -16,6 +16,7 @@ import type { ServiceError } from "../errors.ts";
 import type { Consistency } from "../types.ts";
 import { CURSOR_BEFORE_HISTORY, WatchCursor } from "./cursor.ts";
 import { WatchPermissions } from "./permissions.ts";
+import type { Turns } from "../sharing/scheduler.ts";
 import { Waiter, type Waker } from "./waker.ts";
 
 export type WatchEvent =
@@ -51,6 +52,8 @@ export type WatchOptions = {
   readonly replica: Pick<Replica, "state">;
   readonly clock: Clock;
   readonly waker: Waker;
+  readonly turns: Turns;
+  readonly onEnd: () => void;
   readonly request: WatchRequest;
   readonly access: Access;
   readonly caller: Caller;
@@ -93,6 +96,11 @@ export class Watch {
     return this.#cursor.revision;
   }
 
+  /** The memory for old versions of initial items that have not been sent yet. */
+  get keptBytes(): number {
+    return this.#items === null ? 0 : this.#view?.keptBytes ?? 0;
+  }
+
   /** Waits for the next events; null after `end`, or after a reset without initial items. */
   async next(): Promise<readonly WatchEvent[] | null> {
     while (!this.#ended) {
@@ -100,7 +108,7 @@ export class Watch {
       if (events.length > 0) return this.#returned(events);
       const waitMs = this.#lastEventsAtMs + limits.watchProgressIntervalMs -
         this.#options.clock.now();
-      if (this.#more) await this.#options.clock.yield();
+      if (this.#more) await this.#waiter.yield();
       else if (waitMs <= 0) return this.#returned([this.#progress()]);
       else await this.#wait(waitMs);
     }
@@ -111,6 +119,7 @@ export class Watch {
   end(): void {
     this.#ended = true;
     this.#view?.close();
+    this.#options.onEnd();
     this.#waiter.wake();
   }
 

@@ -212,7 +212,7 @@ http2Test("HTTP/2: resets start no further handlers, and free the memory of bodi
 });
 
 http2Test("HTTP/2: too many streams are refused, but every connection gets some", {
-  limits: { streamsPerConnectionMax: 30, streamsMax: 30 },
+  limits: { streamsPerConnectionMax: 30, streamsMax: 30 - limits.streamsPerConnectionMin },
 }, async (client, harness) => {
   const accepted = async (client: Http2Client) => {
     const watches = times(40, () => client.begin("GET /v1/storage/watch"));

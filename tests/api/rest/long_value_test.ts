@@ -1,6 +1,7 @@
 /** Long values are received and decoded in several turns of the event loop. */
 
 import assert from "node:assert/strict";
+import { setImmediate } from "node:timers";
 import { limits, type Log, utf8 } from "../../../src/base/mod.ts";
 import { HttpCounters } from "../../../src/api/http/counters.ts";
 import { Router } from "../../../src/api/http/router.ts";
@@ -15,6 +16,7 @@ async function stepsOf(method: string, target: string, body: string): Promise<st
   const steps: string[] = [];
   const clock = new VirtualClock();
   clock.yield = () => Promise.resolve(void steps.push("pause"));
+  clock.soon = (run) => void setImmediate(run);
   const replica = new FakeReplica();
   const execute = replica.execute.bind(replica);
   replica.execute = (...request) => {

@@ -56,11 +56,14 @@ Deno.test(
 
 Deno.test("BodyMemory refuses beyond its bound and asserts what is released", () => {
   const memory = new BodyMemoryBudget(10);
-  assert.ok(memory.reserve(9));
-  assert.ok(memory.reserve(1));
-  assert.equal(memory.reserve(1), false);
-  memory.release(10);
-  assert.throws(() => memory.release(1), AssertionError);
+  const sender = { account: "ann", isPublic: false };
+  assert.deepEqual([9, 1, 1].map((bytes) => memory.reserve(sender, bytes)?.code), [
+    undefined,
+    undefined,
+    "memoryLimit",
+  ]);
+  memory.release(sender, 10);
+  assert.throws(() => memory.release(sender, 1), AssertionError);
 });
 
 Deno.test("serveHttp() refuses bodies with 503 before memory runs out", async () => {

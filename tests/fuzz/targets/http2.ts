@@ -7,7 +7,9 @@ import type { ServerContext } from "../../../src/api/http/context.ts";
 import { HttpCounters } from "../../../src/api/http/counters.ts";
 import { httpLimits } from "../../../src/api/http/limits.ts";
 import { Router, type RouterOptions } from "../../../src/api/http/router.ts";
-import { Http2Budget } from "../../../src/api/http/http2_budget.ts";
+import { anonymousAt } from "../../../src/api/http/admission.ts";
+import { UnsentAnswers } from "../../../src/api/http/unsent_answers.ts";
+import { Pool } from "../../../src/base/mod.ts";
 import { Http2Connection } from "../../../src/api/http2/connection.ts";
 import { FrameReader } from "../../../src/api/http2/frame_reader.ts";
 import { Flag, FrameType, FrameWriter, PREFACE, Setting } from "../../../src/api/http2/frames.ts";
@@ -86,13 +88,16 @@ export const http2Frames: Target = {
 
 /** Returns what the server sends. Afterwards it must hold nothing. */
 async function serve(input: Uint8Array): Promise<Uint8Array[]> {
-  const [memory, http2] = [new BodyMemoryBudget(250), new Http2Budget(limits.unsentBytesMax)];
+  const [memory, answers] = [new BodyMemoryBudget(250), new UnsentAnswers(limits.unsentBytesMax)];
+  const streams = new Pool("streams", limits.streamsMax);
   const context = {
     clock,
     limits,
     requests: limits,
     memory,
-    http2,
+    answers,
+    streams,
+    longBodies: 0,
     router,
     counters,
   } as unknown as ServerContext;
@@ -112,13 +117,13 @@ async function serve(input: Uint8Array): Promise<Uint8Array[]> {
       close() {},
     },
     context,
-    { first: OPENING, refused: null },
+    { first: OPENING, refused: null, place: { anonymous: anonymousAt(""), claim: () => null } },
   );
   await connection.run();
   connection.close();
   for (let turn = 0; turn < 4; turn++) await connection.sender.flushing;
   expect(
-    memory.heldBytes === 0 && http2.streams === 0,
+    memory.heldBytes + answers.pool.used + streams.used + context.longBodies === 0,
     () => "a closed connection stays counted",
   );
   return sent;

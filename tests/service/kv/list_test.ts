@@ -26,7 +26,9 @@ function setUp(keys: readonly Uint8Array[], access?: Access, valueBytes = 1) {
   const replica = new FakeReplica();
   const value = new Uint8Array(valueBytes);
   for (const key of keys) replica.change({ kind: "put", key, value, contentType: "" });
-  return { replica, service: new Service({ replica, clock: new VirtualClock(), access }) };
+  const clock = new VirtualClock();
+  clock.soon = queueMicrotask;
+  return { replica, service: new Service({ replica, clock, access }) };
 }
 
 /** All pages of a list, as the hexadecimal keys on each. */

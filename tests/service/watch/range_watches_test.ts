@@ -232,7 +232,7 @@ Deno.test("WatchStream ends without a leader, if its client has asked for that",
 });
 
 Deno.test("WatchStream refuses watches above the limits, until others have ended", async () => {
-  await withLimits({ watchesPerStreamMax: 2, rangeWatchesMax: 3 }, async () => {
+  await withLimits({ watchesPerStreamMax: 2, watchesMax: 3 }, async () => {
     const world = new World();
     const [one, other] = [await world.open(), await world.open()];
     const added = [one, one, one, other, other].map((stream) => stream.add(request(0)).ok);

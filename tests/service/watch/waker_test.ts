@@ -117,7 +117,7 @@ Deno.test("Waker does not wake watches of other prefixes", async () => {
 Deno.test("Waker does not block the event loop while it wakes many watches", async () => {
   const world = new World();
   const all: string[][] = [];
-  for (let i = 0; i < 3 * limits.watchesWokenPerTurnMax; i++) all.push(await world.watch("w/"));
+  for (let i = 0; i < 3 * limits.resumedPerStepMax; i++) all.push(await world.watch("w/"));
   const awake: number[] = [];
   const count = (): void => {
     awake.push(all.filter((told) => told.length > 0).length);
@@ -126,7 +126,7 @@ Deno.test("Waker does not block the event loop while it wakes many watches", asy
   world.clock.soon(count);
   world.put("w/a");
   await world.clock.settle();
-  assert.ok((awake[0] as number) <= limits.watchesWokenPerTurnMax, `${awake}`);
+  assert.ok((awake[0] as number) <= limits.resumedPerStepMax, `${awake}`);
   assert.ok(all.every((told) => told.length === 1));
   await world.end();
 });

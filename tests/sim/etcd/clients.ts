@@ -192,7 +192,8 @@ async function send(service: Service, command: Command): Promise<Done> {
       return done.ok ? ok({ ...done.value, answer: { leases: [done.value.lease] } }) : done;
     }
     case "expireLeases":
-      throw new Error("only a leader lets leases expire");
+    case "revokeLeases":
+      throw new Error("clients of etcd do not send this");
     case "renew": {
       const done = await service.leases.renew(nobody, action.ids);
       return done.ok ? ok({ ...done.value, answer: { leases: done.value.leases } }) : done;

@@ -42,8 +42,8 @@ export const AUTOPILOT_MUTANTS: readonly Mutant[] = [
     name: "quota-forgotten-by-snapshots",
     story: "A node that has loaded a snapshot accepts writes that the others refuse.",
     ...of("kv/store.ts"),
-    find: ">= ETCD_API_FORMAT_LEVEL;\n    this.#followQuota();",
-    replace: ">= ETCD_API_FORMAT_LEVEL;",
+    find: "this.#followQuota();\n    this.#timeSetting = stored",
+    replace: "this.#timeSetting = stored",
     expects: /disagrees about entry/,
   },
   {

@@ -1,0 +1,222 @@
+/**
+ * The connections of a server, within its limits.
+ *
+ * A connection beyond a limit replaces one of another account, if that has more. Where clients need
+ * credentials, this is decided at its first request, because only that tells whose it is.
+ */
+
+import {
+  type Account,
+  addressAccount,
+  type Connection,
+  ConnectionPool,
+  type Pool,
+} from "../../base/mod.ts";
+import type { Caller } from "../../service/mod.ts";
+import { anonymousAt } from "../http/admission.ts";
+import type { RequestSender, ServerContext } from "../http/context.ts";
+import { type HttpError, refusal } from "../http/errors.ts";
+import { problemResponse, withConnectionClose } from "../http/response.ts";
+import { ServerConnection } from "../http1/connection.ts";
+
+/** Tells which credentials have ended. `accessVersion` increases whenever that may change. */
+export type CredentialStatus = {
+  readonly needsCredentials: boolean;
+  readonly accessVersion: number;
+  hasEnded(caller: Caller): boolean;
+};
+
+/** How long a connection beyond a limit may take to send its first request. */
+const FIRST_REQUEST_MS = 1_000;
+/** Connections stay this long after their token has ended, so that watches can say why they end. */
+const ENDED_TOKEN_MS = 1_000;
+const STOPPING = refusal("stopping", "The node is shutting down.");
+
+export class Connections {
+  readonly #context: ServerContext;
+  readonly #credentials: CredentialStatus | undefined;
+  readonly #admitted: ConnectionPool<ServerConnection>;
+  /** The connections beyond the limits: those that were refused, and the undecided ones. */
+  readonly #surplus: ConnectionPool<ServerConnection>;
+  readonly #undecided = new Map<ServerConnection, { host: string; refuseAt: number }>();
+  readonly #all = new Set<ServerConnection>();
+  readonly #serving = new Set<ServerConnection>();
+  #accessVersion: number | undefined;
+  #reviewAt = Infinity;
+  #isRefusing = false;
+  #whenEmpty: (() => void) | null = null;
+
+  constructor(context: ServerContext, credentials?: CredentialStatus) {
+    const { connectionsMax, connectionsPerAddressMax, refusedConnectionsMax } = context.limits;
+    this.#context = context;
+    this.#credentials = credentials;
+    this.#admitted = new ConnectionPool("connections", {
+      max: connectionsMax,
+      perAddressMax: connectionsPerAddressMax,
+    });
+    this.#surplus = new ConnectionPool("connections", {
+      max: refusedConnectionsMax,
+      perAddressMax: Infinity,
+    });
+  }
+
+  get pool(): Pool {
+    return this.#admitted.pool;
+  }
+
+  accept(connection: Connection): void {
+    const { host } = connection.remote;
+    const { counters, clock } = this.#context;
+    const anonymous = anonymousAt(host);
+    let lastAccount = anonymous.address;
+    const claim = ({ caller, account }: RequestSender): HttpError | null => {
+      const refused = this.#undecided.delete(served) ? this.#decide(served, host, account) : null;
+      if (caller.name !== null && account !== lastAccount) {
+        this.#admitted.assign(served, lastAccount = account);
+      }
+      return refused;
+    };
+    const served = new ServerConnection(connection, this.#context, { anonymous, claim });
+    const isFull = this.#admitted.limitFor(host) !== null;
+    if (isFull && !this.#isRefusing && this.#credentials?.needsCredentials) {
+      this.#makeRoomForSurplus(host);
+      this.#surplus.add(served, host);
+      this.#undecided.set(served, { host, refuseAt: clock.now() + FIRST_REQUEST_MS });
+      return this.#track(served, served.run());
+    }
+    if (this.#isRefusing) counters.refused++;
+    const refused = this.#isRefusing ? STOPPING : this.#decide(served, host, addressAccount(host));
+    if (refused === null) return this.#track(served, served.run());
+    if (this.#surplus.limitFor(host) !== null) return connection.close();
+    this.#surplus.add(served, host);
+    this.#track(served, served.dismiss(withConnectionClose(problemResponse(refused))));
+  }
+
+  expire(nowMs: number): void {
+    for (const connection of this.#all) connection.expire(nowMs);
+    for (const [connection, { host, refuseAt }] of this.#undecided) {
+      if (nowMs < refuseAt) continue;
+      this.#undecided.delete(connection);
+      const refused = this.#decide(connection, host, null);
+      if (refused !== null) connection.refuse(withConnectionClose(problemResponse(refused)));
+    }
+    this.#reviewCredentials(nowMs);
+    if (this.#whenEmpty !== null) this.#closeIdle();
+  }
+
+  /** Ends all streams, and refuses new connections from now on. */
+  refuse(): void {
+    this.#isRefusing = true;
+    this.endStreams();
+  }
+
+  /** Ends all watches, so that their clients continue them on another node. */
+  endStreams(): void {
+    for (const connection of this.#serving) connection.endStream();
+  }
+
+  /** Resolves when the last connection is gone. */
+  drained(): Promise<void> {
+    return new Promise((resolve) => {
+      this.#whenEmpty = resolve;
+      this.#closeIdle();
+    });
+  }
+
+  close(): void {
+    this.#isRefusing = this.#context.draining = true;
+    for (const connection of this.#all) connection.close();
+    // Some handlers may still be running, but nobody will read their responses.
+    this.#all.clear();
+    this.#serving.clear();
+    this.#whenEmpty?.();
+  }
+
+  /** Closes the oldest surplus connection of the address that has the most, if there is no room. */
+  #makeRoomForSurplus(host: string): void {
+    if (this.#surplus.limitFor(host) === null) return;
+    const [oldest] = this.#surplus.rivalsOf(host, addressAccount(host)).rivals;
+    if (oldest === undefined) return;
+    if (this.#undecided.has(oldest)) this.#context.counters.refused++;
+    this.#evict(oldest);
+  }
+
+  #admit(connection: ServerConnection, host: string): void {
+    this.#context.counters.accepted++;
+    this.#surplus.remove(connection);
+    this.#admitted.add(connection, host);
+    this.#serving.add(connection);
+  }
+
+  /** Admits or refuses a connection beyond a limit. `account` is null if it has sent no request. */
+  #decide(connection: ServerConnection, host: string, account: Account | null): HttpError | null {
+    const { limits, counters } = this.#context;
+    const limit = this.#admitted.limitFor(host);
+    if (limit !== null) {
+      this.pool.countRefusal();
+      const { rivals = [], excess = 0 } = account === null
+        ? {}
+        : this.#admitted.rivalsOf(host, account);
+      // With an excess of one, the two accounts would only swap their places.
+      if (excess <= 1) {
+        counters.refused++;
+        const all = limit === "total"
+          ? `${limits.connectionsMax} connections`
+          : `${limits.connectionsPerAddressMax} connections that one address may have`;
+        const share = account === null ? "" : ` ${this.pool.shortageFor(account)}`;
+        return refusal("tooManyConnections", `All ${all} are in use.${share}`);
+      }
+      this.#evict((rivals.find(({ idle }) => idle) ?? rivals.at(-1)) as ServerConnection);
+    }
+    this.#admit(connection, host);
+    return null;
+  }
+
+  #evict(connection: ServerConnection): void {
+    this.#forget(connection);
+    connection.close();
+  }
+
+  #forget(connection: ServerConnection): void {
+    this.#admitted.remove(connection);
+    this.#surplus.remove(connection);
+    this.#undecided.delete(connection);
+    this.#serving.delete(connection);
+  }
+
+  #track(connection: ServerConnection, ended: Promise<void>): void {
+    const { counters } = this.#context;
+    this.#all.add(connection);
+    counters.open++;
+    // `ended` rejects only if an assertion fails. That is not caught, so that the process ends.
+    void ended.finally(() => {
+      this.#all.delete(connection);
+      this.#forget(connection);
+      counters.open--;
+      if (this.#whenEmpty !== null) this.#closeIdle();
+    });
+  }
+
+  /** Ends the connections and streams of tokens that were revoked or have expired. */
+  #reviewCredentials(nowMs: number): void {
+    const credentials = this.#credentials;
+    if (credentials === undefined) return;
+    const { accessVersion } = credentials;
+    if (nowMs >= this.#reviewAt) {
+      this.#reviewAt = Infinity;
+      const hasEnded = (caller: Caller) => credentials.hasEnded(caller);
+      for (const connection of this.#serving) connection.dropCallers(hasEnded);
+    }
+    if (accessVersion === this.#accessVersion) return;
+    this.#accessVersion = accessVersion;
+    this.#reviewAt = Math.min(this.#reviewAt, nowMs + ENDED_TOKEN_MS);
+  }
+
+  /** During a shutdown, closes the connections once all are idle. Until then any may send a request. */
+  #closeIdle(): void {
+    const all = [...this.#serving];
+    this.endStreams(); // again, because a connection may have switched to HTTP/2 since
+    if (all.every((connection) => connection.idle)) all.forEach((connection) => connection.close());
+    if (this.#all.size === 0) this.#whenEmpty?.();
+  }
+}

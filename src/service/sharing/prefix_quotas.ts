@@ -1,0 +1,61 @@
+/** Plans the command that sets quotas of prefixes, and explains the refusal of a full one. */
+
+import { err, limits, ok, printedKey, type Result } from "../../base/mod.ts";
+import {
+  type Command,
+  forEachStep,
+  isStep,
+  type KvState,
+  PREFIX_QUOTAS,
+  prefixQuotaName,
+  SHARING_FORMAT_LEVEL,
+  type Write,
+} from "../../kv/mod.ts";
+import { refusal, REFUSALS, type ServiceError, UPGRADE_INCOMPLETE } from "../errors.ts";
+
+export function planPrefixQuotas(
+  state: KvState,
+  prefixes: readonly Uint8Array[],
+  quotaBytes: number,
+): Result<Write, ServiceError> {
+  if (state.level < SHARING_FORMAT_LEVEL) return err(UPGRADE_INCOMPLETE);
+  if (!Number.isSafeInteger(quotaBytes) || quotaBytes < 0) {
+    return err(refusal("parameterInvalid", "A quota is a whole number of bytes."));
+  }
+  if (prefixes.some(({ length }) => length > limits.quotaPrefixBytesMax)) {
+    const detail = `The prefix of a quota has at most ${limits.quotaPrefixBytesMax} bytes.`;
+    return err(refusal("parameterInvalid", detail));
+  }
+  const names = prefixes.map(prefixQuotaName);
+  if (new Set([...PREFIX_QUOTAS.names(state), ...names]).size > limits.prefixQuotasMax) {
+    return err(refusal("recordsFull", `At most ${limits.prefixQuotasMax} prefixes have a quota.`));
+  }
+  return ok({
+    checks: names.map((name) => PREFIX_QUOTAS.unchanged(state, name)),
+    mutations: prefixes.map((prefix) => PREFIX_QUOTAS.set({ prefix, quotaBytes })),
+  });
+}
+
+/** The refusal of a command that exceeds the quota of a prefix. It names the fullest one. */
+export function prefixQuotaRefusal(command: Command, state: KvState): ServiceError {
+  const [fullest] = writtenKeys(command).flatMap((key) => state.prefixQuotas.covering(key))
+    .sort((a, b) => a.quotaBytes - a.usedBytes - (b.quotaBytes - b.usedBytes));
+  if (fullest === undefined) return REFUSALS.prefixQuotaExceeded;
+  const { prefix, usedBytes, quotaBytes } = fullest;
+  const detail = `The write would add data beyond the quota of the prefix ${printedKey(prefix)}, ` +
+    `which has ${usedBytes} of its ${quotaBytes} bytes.`;
+  return { ...REFUSALS.prefixQuotaExceeded, detail };
+}
+
+function writtenKeys(command: Command): Uint8Array[] {
+  if (!("action" in command)) {
+    const steps = "steps" in command ? [...command.steps, ...command.elseSteps] : command.mutations;
+    return steps.flatMap((step) =>
+      "key" in step && !/get|delete/.test(step.kind) ? [step.key] : []
+    );
+  }
+  const keys: Uint8Array[] = [];
+  if (!isStep(command.action)) return keys;
+  forEachStep(command.action, (step) => void (step.kind === "put" && keys.push(step.key)));
+  return keys;
+}

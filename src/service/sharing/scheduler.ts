@@ -1,0 +1,306 @@
+/**
+ * Shares the main thread between callers. Work that could hold others up waits in queues of its
+ * account, and the account that has used the least time goes first. Sockets are polled after each
+ * time slice, so a short request of a modest caller never waits for a backlog.
+ *
+ * Invariant: no queue waits for ever. Each limit here lets work through at a lower rate.
+ */
+
+import {
+  type Account,
+  BoundedQueue,
+  type Clock,
+  limits,
+  Pool,
+  type Timer,
+} from "../../base/mod.ts";
+import { refusal, type ServiceError } from "../errors.ts";
+
+/** How the long work of one caller takes turns with that of others. */
+export type Turns = {
+  /** Waits between two parts of a long computation. */
+  readonly pause: () => Promise<void>;
+  /** Waits before a read whose answer may be long, so that only a few are built at a time. */
+  readonly beginLongRead: () => Promise<void>;
+  /** Calls `resume` when a watch that has something to send has its turn. */
+  readonly wake: (resume: () => void) => void;
+};
+
+export type Pauser = Pick<Turns, "pause">;
+
+/** A request that is about to be handled. */
+export type Arrival = {
+  readonly account: Account;
+  /** The request has no credentials, although the cluster needs them. */
+  readonly isStranger: boolean;
+  readonly bodyBytes: number;
+  readonly waitMsMax: number;
+};
+
+type Start = { readonly refuseAt: number; settle(refused: ServiceError | null): void };
+
+/** The requests that have started without a pause, weighted by their size. */
+type Burst = { size: number; lastAt: number };
+
+/** A request counts once more towards its burst for each of these in its body. */
+const BODY_BYTES_PER_REQUEST = 8 * 1024;
+/** A caller counts as active for this long after a request. */
+const ACTIVE_MS = 250;
+/** How often limits that depend on time are looked at again. */
+const RETRY_MS = 2;
+/** A long read begins at least this often, even if its caller is over its limits. */
+const LONG_READ_INTERVAL_MS = 100;
+/** A slice also ends after this many steps, because a simulated clock stands still. */
+const SLICE_STEPS_MAX = 16;
+/** A step resumes more waiters at once while it takes less than this, because steps cost time. */
+const STEP_MS = 0.5;
+/** Each step counts as this long at least, so that accounts take turns on a simulated clock too. */
+const STEP_MS_MIN = 0.01;
+const IDLE_QUEUES_MIN = 256;
+
+function newQueue<T>(): BoundedQueue<T> {
+  // The limits on connections, streams and watches bound what can wait here.
+  return new BoundedQueue({ itemsMax: Infinity, weightMax: Infinity });
+}
+
+class AccountQueues {
+  readonly starts = newQueue<Start>();
+  readonly longReads = newQueue<() => void>();
+  readonly paused = newQueue<() => void>();
+  readonly watches = newQueue<() => void>();
+  readonly burst: Burst = { size: 0, lastAt: -Infinity };
+  running = 0;
+  spentMs = 0;
+  stepSize = 1;
+  /** Which of the four queues is asked first in the next step. */
+  next = 0;
+  /** When a request may next start beyond the limit for busy callers. */
+  extraAt = -Infinity;
+  longReadAt = -Infinity;
+
+  constructor(readonly account: Account) {}
+
+  get isEmpty(): boolean {
+    return this.starts.length + this.longReads.length + this.paused.length +
+        this.watches.length === 0;
+  }
+}
+
+export class Scheduler {
+  /** The requests of each account that run or wait to start. */
+  readonly requests = new Pool("requests", limits.runningRequestsMax);
+  /** Whether the account has so many unsent answers that its next long ones should wait. */
+  hasUnsentBacklog: (account: Account) => boolean = () => false;
+  readonly #clock: Clock;
+  readonly #all = new Map<Account, AccountQueues>();
+  readonly #waiting = new Set<AccountQueues>();
+  /** Strangers share one burst, because one client may have any number of addresses. */
+  readonly #strangersBurst: Burst = { size: 0, lastAt: -Infinity };
+  #lastAccount: Account | undefined;
+  #contendedUntil = -Infinity;
+  /** The time used by the account that ran last. An account that was idle gets no credit. */
+  #spentMsMin = 0;
+  #isRunning = false;
+  /** Whether sockets must be polled before the next step, because somebody has worked long. */
+  #isSliceOver = false;
+  #retry: Timer | undefined;
+  #sweepAtSize = IDLE_QUEUES_MIN;
+
+  constructor(clock: Clock) {
+    this.#clock = clock;
+  }
+
+  /** Whether more than one account has sent requests lately. */
+  get isContended(): boolean {
+    return this.#clock.now() < this.#contendedUntil;
+  }
+
+  /** The number of requests that wait to start. */
+  get waiting(): number {
+    return this.#waiting.values().reduce(
+      (sum, one) => sum + one.starts.length + one.longReads.length,
+      0,
+    );
+  }
+
+  turnsOf(account: Account): Turns {
+    const wait = (queue: "paused" | "longReads") =>
+      new Promise<void>((resume) => this.#enqueue(account, queue, resume));
+    return {
+      pause: () => wait("paused"),
+      beginLongRead: () => wait("longReads"),
+      wake: (resume) => this.#enqueue(account, "watches", resume),
+    };
+  }
+
+  /**
+   * Returns null if the request may start now. Otherwise the promise resolves to null when it may,
+   * or to a refusal. Unless it is refused, call `finish` when the request has its answer.
+   */
+  start(arrival: Arrival): Promise<ServiceError | null> | null {
+    const { account } = arrival;
+    const now = this.#clock.now();
+    if (account !== (this.#lastAccount ?? account)) this.#contendedUntil = now + ACTIVE_MS;
+    this.#lastAccount = account;
+    const queues = this.#queuesOf(account);
+    this.requests.add(account, 1);
+    const isInBurst = now < this.#contendedUntil && this.#extendsBurst(queues, arrival, now);
+    if (!isInBurst && queues.starts.length === 0 && queues.running < this.#runningMax(now)) {
+      queues.running++;
+      return null;
+    }
+    return new Promise((settle) => {
+      queues.starts.push({ refuseAt: now + arrival.waitMsMax, settle });
+      this.#waiting.add(queues);
+      this.#isSliceOver ||= !this.#isRunning;
+      void this.#run();
+    });
+  }
+
+  finish(account: Account): void {
+    const queues = this.#queuesOf(account);
+    queues.running--;
+    this.requests.add(account, -1);
+    if (queues.starts.length > 0) void this.#run();
+  }
+
+  #runningMax(now: number): number {
+    return now < this.#contendedUntil ? limits.contendedRequestsMax : limits.runningRequestsMax;
+  }
+
+  /** Counts the request towards its burst, and returns whether that has become too long. */
+  #extendsBurst(queues: AccountQueues, { isStranger, bodyBytes }: Arrival, now: number): boolean {
+    const burst = isStranger ? this.#strangersBurst : queues.burst;
+    if (now - burst.lastAt > limits.timeSliceMs) burst.size = 0;
+    burst.lastAt = now;
+    const isLong = burst.size >= limits.contendedRequestsMax;
+    burst.size += 1 + bodyBytes / BODY_BYTES_PER_REQUEST;
+    return isLong;
+  }
+
+  #queuesOf(account: Account): AccountQueues {
+    const known = this.#all.get(account);
+    if (known !== undefined) return known;
+    if (this.#all.size >= this.#sweepAtSize) {
+      for (const one of this.#all.values()) {
+        if (one.running === 0 && !this.#waiting.has(one)) this.#all.delete(one.account);
+      }
+      this.#sweepAtSize = Math.max(IDLE_QUEUES_MIN, 2 * this.#all.size);
+    }
+    const queues = new AccountQueues(account);
+    this.#all.set(account, queues);
+    return queues;
+  }
+
+  #enqueue(account: Account, queue: "paused" | "longReads" | "watches", resume: () => void): void {
+    const queues = this.#queuesOf(account);
+    queues[queue].push(resume);
+    this.#waiting.add(queues);
+    this.#isSliceOver ||= queue === "paused";
+    void this.#run();
+  }
+
+  /** Resumes waiters until none can go on. */
+  async #run(): Promise<void> {
+    if (this.#isRunning) return;
+    this.#isRunning = true;
+    const clock = this.#clock;
+    await null; // lets the caller queue more first
+    for (let [sliceAt, steps] = [clock.now(), 0]; this.#waiting.size > 0; steps++) {
+      const isOver = steps === SLICE_STEPS_MAX || clock.now() - sliceAt >= limits.timeSliceMs;
+      if (isOver || this.#isSliceOver) {
+        await clock.yield();
+        [sliceAt, steps, this.#isSliceOver] = [clock.now(), 0, false];
+      }
+      const startAt = clock.now();
+      const queues = this.#step(startAt);
+      if (queues === undefined) break;
+      // The waiters run before this resolves, so the time until then is theirs.
+      await new Promise<void>((resolve) => clock.soon(resolve));
+      const stepMs = clock.now() - startAt;
+      queues.spentMs += Math.max(stepMs, STEP_MS_MIN);
+      queues.stepSize = stepMs < STEP_MS
+        ? Math.min(2 * queues.stepSize, limits.resumedPerStepMax)
+        : Math.ceil(queues.stepSize * STEP_MS / stepMs);
+    }
+    this.#isRunning = false;
+    if (this.#waiting.size === 0) return this.#cancelRetry();
+    this.#retry ??= clock.after(RETRY_MS, () => {
+      this.#retry = undefined;
+      void this.#run();
+    });
+  }
+
+  #cancelRetry(): void {
+    this.#retry?.cancel();
+    this.#retry = undefined;
+  }
+
+  /** Resumes some waiters of the account that has used the least time, and returns its queues. */
+  #step(now: number): AccountQueues | undefined {
+    for (const one of this.#waiting) one.spentMs = Math.max(one.spentMs, this.#spentMsMin);
+    const inOrder = this.#waiting.size === 1
+      ? this.#waiting
+      : [...this.#waiting].sort((a, b) => a.spentMs - b.spentMs);
+    for (const queues of inOrder) {
+      let count = 0;
+      for (let asked = 0; count === 0 && asked < 4; asked++) count = this.#resume(queues, now);
+      if (queues.isEmpty) this.#waiting.delete(queues);
+      if (count === 0) continue;
+      this.#spentMsMin = queues.spentMs;
+      return queues;
+    }
+    return undefined;
+  }
+
+  /** Resumes waiters from the account's next queue, and returns their number. */
+  #resume(queues: AccountQueues, now: number): number {
+    const { stepSize, paused, longReads, watches } = queues;
+    switch (queues.next = (queues.next + 1) % 4) {
+      case 0:
+        return resumeSome(paused, stepSize);
+      case 1:
+        return resumeSome(watches, stepSize);
+      case 2: {
+        if (longReads.length === 0) return 0;
+        const room = this.hasUnsentBacklog(queues.account)
+          ? 0
+          : limits.longReadsMax - paused.length;
+        const isOverdue = now >= queues.longReadAt + LONG_READ_INTERVAL_MS;
+        const count = resumeSome(longReads, Math.max(Math.min(room, stepSize), Number(isOverdue)));
+        if (count > 0) queues.longReadAt = now;
+        return count;
+      }
+      default:
+        return this.#startSome(queues, now);
+    }
+  }
+
+  #startSome(queues: AccountQueues, now: number): number {
+    const { starts, account } = queues;
+    let count = 0;
+    for (; count < queues.stepSize && starts.length > 0; count++) {
+      if (now >= (starts.first as Start).refuseAt) {
+        this.requests.countRefusal();
+        (starts.shift() as Start).settle(refusal("overloaded", this.requests.shortageFor(account)));
+        this.requests.add(account, -1);
+        continue;
+      }
+      if (queues.running >= this.#runningMax(now)) {
+        // A busy caller also keeps a steady rate, or a slow disk or network would starve it.
+        if (queues.running >= limits.runningRequestsMax || now < queues.extraAt) break;
+        queues.extraAt = Math.max(queues.extraAt, now - 2 * RETRY_MS) +
+          1000 / limits.contendedRequestsPerSecond;
+      }
+      queues.running++;
+      (starts.shift() as Start).settle(null);
+    }
+    return count;
+  }
+}
+
+function resumeSome(queue: BoundedQueue<() => void>, countMax: number): number {
+  const count = Math.min(countMax, queue.length);
+  for (let left = count; left > 0; left--) queue.shift()?.();
+  return count;
+}

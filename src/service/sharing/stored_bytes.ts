@@ -1,0 +1,39 @@
+/** Estimates cheaply how much stored data a request touches, which its own size does not show. */
+
+import { limits } from "../../base/mod.ts";
+import { type Command, forEachStep, isStep, type KeyOrRange, type KvState } from "../../kv/mod.ts";
+
+/** A range with more items counts as the most that a transaction can read. */
+const EXAMINED_ITEMS_MAX = 16;
+
+/** The bytes under a key or in a range, in the present state. */
+export function storedBytesIn(keys: KeyOrRange, state: KvState): number {
+  if (keys instanceof Uint8Array) return state.get(keys)?.value.length ?? 0;
+  let [count, bytes] = [0, 0];
+  for (const [key, { value }] of state.items(keys, false)) {
+    if (++count > EXAMINED_ITEMS_MAX) return limits.transactionResultBytesMax;
+    bytes += key.length + value.length;
+  }
+  return bytes;
+}
+
+/** The stored bytes that a command would read, rewrite or delete as a range, in either branch. */
+export function storedBytesOf(command: Command, state: KvState): number {
+  let bytes = 0;
+  const count = (keys: KeyOrRange): void => {
+    if (bytes < limits.transactionResultBytesMax) bytes += storedBytesIn(keys, state);
+  };
+  if ("steps" in command) {
+    for (const step of [...command.steps, ...command.elseSteps]) {
+      if (step.kind === "deleteRange") count(step.range);
+      else if (step.kind === "get" || step.kind === "append") count(step.key);
+    }
+  } else if ("action" in command && isStep(command.action)) {
+    forEachStep(command.action, (step) => {
+      if (step.kind === "if") step.checks.forEach(({ keys }) => "end" in keys && count(keys));
+      else if (step.kind !== "put") count(step.keys);
+      else if (step.returnsPrevious || step.value === null) count(step.key);
+    });
+  }
+  return bytes;
+}
