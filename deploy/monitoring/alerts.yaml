@@ -236,6 +236,17 @@ groups:
           action: '"keva doctor" says whether to raise the limit of open files or limits.connections_max. Look for clients that leave connections open.'
           runbook: docs/security.md#limits-for-unknown-clients
 
+      # A full pool of remembered requests refuses nothing: busy callers only keep theirs less long.
+      # The window is shorter than the wait, so that a single burst is quiet.
+      - alert: KevaPoolRefusing
+        expr: increase(keva_pool_refusals_total{job="keva", pool!~"idempotency_.*"}[5m]) > 0
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: The pool {{ $labels.pool }} on {{ $labels.instance }} of {{ $labels.cluster }} is short, and keeps refusing its largest user.
+          action: '"keva usage" shows who uses it. Make that client use less, or revoke its credentials.'
+          runbook: docs/sharing.md#who-uses-what
+
       - alert: KevaClockOff
         expr: abs(keva_clock_ahead_seconds{job="keva"}) >= 2
         for: 10m
@@ -255,6 +266,16 @@ groups:
           summary: The certificate of {{ $labels.instance }} of {{ $labels.cluster }} ends in {{ $value | humanizeDuration }}.
           action: Replace the files of the certificate and its key, and run "systemctl reload keva".
           runbook: docs/manual_security.md#renew-the-servers-certificate
+
+      # One that has ended counts for two more weeks, unless it is revoked or replaced.
+      - alert: KevaCredentialExpiring
+        expr: min by (cluster, kind) (keva_credential_end_seconds{job="keva"} > 0) - time() < 7 * 86400
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: A client's {{ $labels.kind }} for {{ $labels.cluster }} ends within a week, or has ended.
+          action: '"keva doctor" names it. Give its client a new one, and revoke the old one.'
+          runbook: docs/security.md#create-use-and-revoke-tokens
 
       # Before the first backup, the time counts from the start of the node that has run longest.
       - alert: KevaBackupOverdue

@@ -1,6 +1,6 @@
 /** Rules about callers: those that crowd others out, fill their quota, or lose their credentials. */
 
-import { bytesText, listText, POOLS, printableText, shellWord } from "../base/mod.ts";
+import { bytesText, listText, POOLS, printableText, shellWord, utf8 } from "../base/mod.ts";
 import type { EndingCredential, PoolShare, PoolStatus, PrefixQuotaView } from "../wire/mod.ts";
 import { durationText } from "./text.ts";
 import { thresholds } from "./thresholds.ts";
@@ -11,7 +11,7 @@ export function sharingFindings(members: readonly Member[], leader: Member | und
   return [
     ...crowding(members),
     ...status?.fullPrefixes?.flatMap(fullPrefix) ?? [],
-    ...endingCredentials(members),
+    ...endingCredentials(members, leader),
   ];
 }
 
@@ -61,16 +61,24 @@ function crowding(members: readonly Member[]): Finding[] {
   });
 }
 
-function isCrowded({ name, used, max, waiting = 0, largest: [top] }: PoolStatus): boolean {
+function isCrowded({ name, used, max, waiting = 0, users, largest: [top] }: PoolStatus): boolean {
   if (top === undefined || 2 * top.used < used) return false;
-  // A busy caller always fills its half of these pools, at nobody's cost.
-  if (name.startsWith("idempotency")) return used >= max * thresholds.poolFullShare;
+  // A busy caller always fills its half of these pools, and cannot have more.
+  if (name.startsWith("idempotency")) return false;
+  // The same holds for a lone caller that imports data, whose writes wait only for each other.
+  if (name === "writes" && users === 1) return false;
   return top.used >= max * thresholds.poolShare || waiting >= thresholds.poolWaiting;
 }
 
 function fullPrefix(quota: PrefixQuotaView): Finding[] {
-  const { usedBytes, quotaBytes, prefix } = quota;
+  const { usedBytes, quotaBytes, prefix, prefixBase64 } = quota;
   if (usedBytes < quotaBytes * thresholds.quotaShare || usedBytes === 0) return [];
+  const size = `${Math.ceil(2 * usedBytes / 2 ** 20)}MiB`;
+  // The command would take these for an option, a wildcard or a quoted key.
+  const isMisread = prefix === undefined || /^-|^\$'|\*$/.test(prefix);
+  const named = isMisread
+    ? `--key-base64 ${shellWord(prefixBase64 ?? base64Of(prefix))}`
+    : prefixText(quota);
   return [{
     kind: "prefixQuota",
     severity: "warning",
@@ -78,19 +86,25 @@ function fullPrefix(quota: PrefixQuotaView): Finding[] {
     problem: `the prefix ${prefixText(quota)} takes ${bytesText(usedBytes)} of its quota of ` +
       bytesText(quotaBytes),
     cause: "Writes that would add data beyond it are refused.",
-    fix: `Delete items under it, or raise its quota${prefix === undefined ? "." : ":"}`,
-    ...prefix !== undefined && {
-      command: `keva quota set ${prefixText(quota)} ${Math.ceil(2 * usedBytes / 2 ** 20)}MiB`,
-    },
+    fix: "Delete items under it, or raise its quota:",
+    command: `keva quota set ${named} ${size}`,
   }];
 }
 
-function endingCredentials(members: readonly Member[]): Finding[] {
+/** Uses `btoa`, because this also runs in browsers that lack `toBase64`. */
+function base64Of(text = ""): string {
+  return btoa(String.fromCharCode(...utf8(text)));
+}
+
+function endingCredentials(members: readonly Member[], leader: Member | undefined): Finding[] {
   // Nodes may have seen different certificates of one name, of which the latest counts.
   const latest = new Map<string, EndingCredential & { leftMs: number }>();
-  for (const { status } of members) {
+  for (const { id, status } of members) {
     for (const one of status?.endingCredentials ?? []) {
-      const nowMs = (one.kind === "token" ? status?.clusterTimeMs : status?.wallTimeMs) ?? 0;
+      const isToken = one.kind === "token";
+      // A node that is behind may still list a token that was revoked.
+      if (isToken && leader?.status?.pools !== undefined && id !== leader.id) continue;
+      const nowMs = (isToken ? status?.clusterTimeMs : undefined) ?? status?.wallTimeMs ?? 0;
       const key = `${one.kind} ${one.name}`;
       if (one.expiresMs < (latest.get(key)?.expiresMs ?? 0)) continue;
       latest.set(key, { ...one, leftMs: one.expiresMs - nowMs });
@@ -106,7 +120,8 @@ function endingCredentials(members: readonly Member[]): Finding[] {
       cause: "From then on, nodes refuse it and close its connections.",
       ...kind === "token"
         ? {
-          fix: "Give its client a new token if it needs one, and then revoke this one:",
+          fix:
+            "Give its client a new token if it needs one. To use the name again, or to end this warning, revoke this one:",
           command: `keva token revoke ${shellWord(name)}`,
         }
         : {

@@ -19,8 +19,6 @@ export const thresholds = {
   /** A caller crowds a pool if it holds this share, or so many requests wait for it. */
   poolShare: 0.5,
   poolWaiting: 100,
-  /** Remembered requests are reported only when their pool is this full. */
-  poolFullShare: 0.95,
   /** Open files and connections, each as a share of its limit. */
   filesShare: 0.8,
   /** An open-file limit that allows fewer connections than this is a warning, not a hint. */

@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { type HttpServer, routes, serveHttp } from "../../src/api/mod.ts";
 import { counter, gauge, nodeFamilies, renderExposition } from "../../src/api/metrics/mod.ts";
+import { POOLS } from "../../src/base/mod.ts";
 import { Service } from "../../src/service/mod.ts";
 import type { NodeStatus } from "../../src/wire/mod.ts";
 import { parseExposition, type Scrape } from "../support/exposition.ts";
@@ -150,6 +151,31 @@ Deno.test("keva_outage_planned tells maintenance from faults", () => {
   const outage = (isPlanned: boolean) => ({ outage: { reason: "any", isPlanned } });
   const statuses = [{}, outage(false), outage(true), { drained: true }];
   assert.deepEqual(statuses.map((it) => valueWith("keva_outage_planned", it)), [0, 0, 1, 1]);
+});
+
+Deno.test("metrics of pools, prefixes and credentials have fixed labels, and name no caller", async () => {
+  const largest = [{ caller: "secret", used: 3 }, { address: "secret", used: 2 }];
+  const ending = (expiresMs: number) => ({ kind: "token", name: "secret", expiresMs } as const);
+  const { text } = await renderExposition(nodeFamilies(fakeMetrics({
+    ...new FakeReplica().status(),
+    pools: [{ name: "watches", used: 5, max: 6, refusals: 7, users: 2, largest }],
+    fullPrefixes: [{ prefix: "secret", usedBytes: 1, quotaBytes: 4 }],
+    endingCredentials: [ending(8_000), ending(9_000)],
+  })));
+  assert.doesNotMatch(text, /secret/);
+  const { values, labels } = parseExposition(text);
+  assert.deepEqual(labels.get("pool"), new Set(Object.keys(POOLS)));
+  const set = [...values].filter(([name, value]) =>
+    /_(pool|prefix|credential)_/.test(name) && value
+  );
+  assert.deepEqual(Object.fromEntries(set), {
+    'keva_pool_used{pool="watches"}': 5,
+    'keva_pool_limit{pool="watches"}': 6,
+    'keva_pool_largest_user{pool="watches"}': 3,
+    'keva_pool_refusals_total{pool="watches"}': 7,
+    "keva_prefix_quota_fullest_ratio": 0.25,
+    'keva_credential_end_seconds{kind="token"}': 8,
+  });
 });
 
 Deno.test("renderExposition() escapes the values of labels", async () => {

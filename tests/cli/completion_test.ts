@@ -39,6 +39,10 @@ Deno.test("Tab offers commands, options, choices and files from the definitions"
     "help get ": [],
     "-e get ge": ["get"],
     "token re": ["revoke"],
+    "us": ["usage"],
+    "quota ": ["help", "list", "remove", "set"],
+    "token create --q": ["--quota"],
+    "token invite --l": ["--lifetime"],
     "member add --ou": ["--out"],
     "ls --rev": ["--reverse", "--revision"],
     "get --consistency ": ["linearizable", "stale"],
@@ -63,14 +67,15 @@ Deno.test("Tab offers commands, options, choices and files from the definitions"
   }
 });
 
-Deno.test("Tab offers keys up to the next slash, members, tokens and leases", async () => {
+Deno.test("Tab offers keys up to the next slash, members, tokens, leases and quotas", async () => {
   await withCluster(async (cluster) => {
     const keys = ["a/b/c", "a/b/d", "a/", "a/e", "ab", "-x", "two words", "$'a'", "dir/\n"];
     for (const key of [...keys, "line\nend", "esc\x1b[2J", "turn\u202e", Uint8Array.of(0xff)]) {
       await cluster.client().put(key, "");
     }
     const lease = await cluster.client().grantLease(60_000);
-    await cluster.client().createToken("ci");
+    const { token } = await cluster.client().createToken("ci");
+    await cluster.client().setQuota("empty/", 1);
     const cases: Record<string, string[]> = {
       "get ": ["a/", "ab", "dir/", "two words"],
       "rm a/": ["a/", "a/b/", "a/e"],
@@ -81,10 +86,16 @@ Deno.test("Tab offers keys up to the next slash, members, tokens and leases", as
       "member remove n1 ": ["n1"],
       "token revoke ": ["ci"],
       "put k v --lease ": [lease.id],
+      "lease revoke ": [lease.id],
+      "quota set d": ["dir/"],
+      "quota remove ": ["empty/"],
     };
     for (const [line, expected] of Object.entries(cases)) {
       assert.deepEqual(await offeredBy(cluster, line), expected, line);
     }
+    await on(cluster, ["lease", "grant", "3600", "--token", token]);
+    await cluster.client().revokeToken("ci");
+    assert.deepEqual(await offeredBy(cluster, "lease revoke --owner c"), ["ci"]);
   });
 });
 

@@ -261,3 +261,63 @@ Deno.test("diagnose: what nodes report cannot control a terminal or a shell", ()
   const outage = { reason: "\x1b[2J", isPlanned: false };
   assert.doesNotMatch(JSON.stringify(diagnose(clusterOf({ n2: { outage } }))), /u001b/);
 });
+
+/** A pool with a limit of 1,000, of which the callers a, b and so on hold these amounts. */
+function pool(name: string, held: readonly number[], waiting = 0): Change {
+  const largest = held.map((used, at) => ({ caller: "abc"[at] as string, used }));
+  const used = held.reduce((a, b) => a + b);
+  return { pools: [{ name, used, max: 1_000, refusals: 0, waiting, users: held.length, largest }] };
+}
+
+Deno.test("diagnose: a caller that crowds a pool is named once, and busy ones are not", () => {
+  const cases: [Change, string][] = [
+    [pool("watches", [500, 1]), "warning crowding n1 n2 n3"],
+    [pool("requests", [200, 1], 100), "warning crowding n1 n2 n3"],
+    [pool("writes", [500, 1]), "warning crowding n1 n2 n3"],
+    [pool("watches", [499, 1]), ""],
+    [pool("requests", [130, 1], 99), ""],
+    [pool("requests", [100, 90, 80], 170), ""],
+    [pool("writes", [500], 200), ""],
+    [pool("idempotency_keys", [500, 500]), ""],
+  ];
+  for (const [change, wanted] of cases) {
+    assert.equal(found(clusterOf(everywhere(change))), wanted, JSON.stringify(change));
+  }
+  assert.equal(commandOf(clusterOf({ n1: pool("leases", [900]) })), "keva lease revoke --owner a");
+});
+
+Deno.test("diagnose: a prefix that is nearly full gets a command for that very prefix", () => {
+  const cases: [object, string | undefined][] = [
+    [{ prefix: "a/", usedBytes: 799 }, undefined],
+    [{ prefix: "a/", usedBytes: 0, quotaBytes: 0 }, undefined],
+    [{ prefix: "a b/" }, "keva quota set 'a b/' 1MiB"],
+    [{ prefix: "" }, "keva quota set '*' 1MiB"],
+    [{ prefix: "*" }, "keva quota set --key-base64 Kg== 1MiB"],
+    [{ prefixBase64: "/wAA" }, "keva quota set --key-base64 /wAA 1MiB"],
+  ];
+  for (const [quota, command] of cases) {
+    const fullPrefixes = [{ usedBytes: 800, quotaBytes: 1_000, ...quota }];
+    assert.equal(commandOf(clusterOf(everywhere({ fullPrefixes }))), command);
+  }
+});
+
+Deno.test("diagnose: credentials that end, unless they were replaced or revoked", () => {
+  const ending = (kind: "token" | "certificate", leftMs: number): Change => ({
+    pools: [],
+    endingCredentials: [{ kind, name: "ci", expiresMs: NOW_MS + leftMs }],
+  });
+  const [token, soon] = [ending("token", 3 * DAY_MS), "the token of ci expires in 3 days"];
+  const cases: [Record<string, Change>, string[]][] = [
+    [everywhere(token), [soon]],
+    [everywhere({ ...token, clusterTimeMs: undefined }), [soon]],
+    [everywhere(ending("token", 14 * DAY_MS)), []],
+    [{ n1: { pools: [] }, n2: token }, []],
+    [{ n2: ending("certificate", -2 * DAY_MS) }, [
+      "the client certificate of ci expired 2 days ago",
+    ]],
+    [{ n2: ending("certificate", 90 * DAY_MS), n3: ending("certificate", DAY_MS) }, []],
+  ];
+  for (const [changes, wanted] of cases) {
+    assert.deepEqual(diagnose(clusterOf(changes)).findings.map(({ problem }) => problem), wanted);
+  }
+});

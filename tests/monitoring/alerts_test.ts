@@ -242,6 +242,27 @@ const SCENARIOS: Record<string, Omit<Scenario, "name">> = {
     { minutes: 10, values: [thresholds.filesShare * 1_000, thresholds.filesShare * 1_000 - 1] },
     onN2((open) => ({ keva_http_connections: open, keva_http_connections_max: 1_000 })),
   ),
+  "a pool keeps refusing": fires(
+    `KevaPoolRefusing pool=watches ${N2}`,
+    11,
+    (node, minute) => node === 2 && { 'keva_pool_refusals_total{pool="watches"}': minute },
+  ),
+  "a pool refuses once, and busy callers lose old remembered requests": quiet(20, (_, minute) => ({
+    'keva_pool_refusals_total{pool="watches"}': minute < 3 ? 0 : 5_000,
+    'keva_pool_refusals_total{pool="idempotency_keys"}': minute,
+  })),
+  ...threshold(
+    "KevaCredentialExpiring kind=certificate",
+    { minutes: 10, values: [7 * DAY_SECONDS - 1, 7 * DAY_SECONDS] },
+    (left) => (node, minute) => ({
+      'keva_credential_end_seconds{kind="certificate"}': node === 2 ? 60 * minute + left : 0,
+    }),
+  ),
+  "a token has ended": fires(
+    "KevaCredentialExpiring kind=token",
+    10,
+    () => ({ 'keva_credential_end_seconds{kind="token"}': 1 }),
+  ),
   ...threshold(
     `KevaClockOff ${N2}`,
     { minutes: 10, values: [thresholds.clockSkewMs, thresholds.clockSkewMs - 1] },

@@ -79,7 +79,7 @@ export function promtoolFiles(rules: string, scenarios: readonly Scenario[]): un
 
 function promtoolTest(scenario: Scenario): unknown {
   const { name, story, minutes, stepMinutes = 1, fires } = scenario;
-  const expr = `group by (alertname, cluster, instance, peer) (${FIRED})`;
+  const expr = `group by (alertname, cluster, instance, peer, pool, kind) (${FIRED})`;
   const samples = fires.map((text) => {
     const [alert, ...labels] = text.split(" ");
     const pairs = [`alertname=${alert}`, "cluster=shop", ...labels];

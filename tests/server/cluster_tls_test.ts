@@ -6,7 +6,7 @@ import { MemoryDisk } from "../../src/memory/mod.ts";
 import { nativeHash } from "../../src/platform/mod.ts";
 import { ClusterTls } from "../../src/server/cluster_tls.ts";
 import { configFromText } from "../../src/server/embedded_options.ts";
-import { nobody, Service } from "../../src/service/mod.ts";
+import { EndingCredentials, nobody, Service } from "../../src/service/mod.ts";
 import { FakeReplica } from "../support/fake_replica.ts";
 import { type FakeCertificate, fakeCertificatesIn, fakeSigner } from "../support/fake_signer.ts";
 import { MemoryLog } from "../support/memory_log.ts";
@@ -202,4 +202,21 @@ Deno.test("on a full disk a node serves all the same, and writes its files later
   disk.open = open;
   await clock.advance(2_000);
   assert.equal(own().issuer, issuer());
+});
+
+Deno.test("only the latest certificate of a name is announced, and none that was revoked", async () => {
+  const { start, clock, ports } = machine();
+  const replica = await newCluster();
+  const { authority } = (await start(replica)).service;
+  const credentials = new EndingCredentials(replica);
+  const daysLeft = () =>
+    credentials.list(clock.wallTime(), new Map())
+      .map(({ expiresMs }) => Math.round((expiresMs - clock.wallTime()) / DAY_MS));
+  for (const days of [1, 90]) {
+    const wish = { name: "web", ...await ports.certificateSigner.newKey(), ttlMs: days * DAY_MS };
+    valueOf(await authority.issue(nobody, wish, {}));
+    assert.deepEqual(daysLeft(), [days]);
+  }
+  valueOf(await authority.revoke(nobody, "web", {}));
+  assert.deepEqual(daysLeft(), []);
 });

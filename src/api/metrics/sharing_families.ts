@@ -1,15 +1,20 @@
 /** Metrics of what callers share. They name no caller or prefix, so their number is fixed. */
 
+import { POOLS } from "../../base/mod.ts";
 import type { NodeMetrics } from "../../service/mod.ts";
 import { counter, type Family, gauge } from "./family.ts";
 
 export function sharingFamilies({ status }: NodeMetrics): Family[] {
   const { pools = [], fullPrefixes = [], endingCredentials = [] } = status;
   const byPool = (value: (pool: (typeof pools)[number]) => number) =>
-    pools.map((pool) => ({ labels: { pool: pool.name }, value: value(pool) }));
-  const ends = (["token", "certificate"] as const).flatMap((kind) => {
+    Object.keys(POOLS).map((name) => {
+      // A node without TLS has no pool of handshakes.
+      const pool = pools.find((one) => one.name === name);
+      return { labels: { pool: name }, value: pool ? value(pool) : 0 };
+    });
+  const ends = (["token", "certificate"] as const).map((kind) => {
     const first = endingCredentials.find((one) => one.kind === kind);
-    return first ? [{ labels: { kind }, value: first.expiresMs / 1000 }] : [];
+    return { labels: { kind }, value: (first?.expiresMs ?? 0) / 1000 };
   });
   const [fullest] = fullPrefixes;
   return [
@@ -32,7 +37,7 @@ export function sharingFamilies({ status }: NodeMetrics): Family[] {
     ),
     gauge(
       "keva_credential_end_seconds",
-      "When the first token or client certificate ends, in seconds since 1970.",
+      "When the first token or client certificate ends, in seconds since 1970; 0 if none does.",
       ends,
     ),
   ];

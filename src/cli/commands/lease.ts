@@ -1,6 +1,6 @@
 /** `keva lease`: grants, renews, shows and revokes leases. */
 
-import { Argument, Command } from "@commander-js/extra-typings";
+import { Argument, Command, InvalidArgumentError, Option } from "@commander-js/extra-typings";
 import { printableText, printedKey } from "../../base/mod.ts";
 import type { Lease } from "../../client/mod.ts";
 import type { Context } from "../context.ts";
@@ -111,11 +111,20 @@ function show(context: Context) {
     });
 }
 
+function ownerOption(description: string) {
+  const option = new Option("--owner <name>", description).argParser((name) => {
+    // An unset shell variable would otherwise look like a caller without leases.
+    if (name === "") throw new InvalidArgumentError("It must be the name of a caller.");
+    return name;
+  });
+  return withCompletionKind("owner", option);
+}
+
 function list(context: Context) {
   return clientCommand("list")
     .summary("list all leases")
     .description("Lists all leases in the order in which they expire.")
-    .option("--owner <name>", "only those of this caller")
+    .addOption(ownerOption("only those of this caller"))
     .option("--json", "print them as JSON")
     .addOption(timeoutOption())
     .action(async (options) => {
@@ -129,7 +138,7 @@ function revoke(context: Context) {
   const id = withCompletionKind("lease", new Argument("[id]", "the id of the lease"));
   return clientCommand("revoke")
     .addArgument(id.argParser(parseLeaseId))
-    .option("--owner <name>", "end all leases of this caller instead; needs admin")
+    .addOption(ownerOption("end all leases of this caller instead; needs admin"))
     .addOption(timeoutOption())
     .summary("end a lease and delete its items")
     .description("Ends a lease and deletes its items. If it has ended before, the exit code is 1.")

@@ -14,6 +14,7 @@ import {
 } from "../io/key_argument.ts";
 import { clientCommand, parseByteSize, timeoutOption } from "../io/options.ts";
 import { quotaTable } from "../io/quota_table.ts";
+import { type CompletionKind, withCompletionKind } from "../io/value_kind.ts";
 
 const EPILOGUE = `
 An item counts with its key, content type and value, and 64 bytes. A write that would take a prefix
@@ -34,16 +35,17 @@ export function quotaCommand(context: Context) {
     .addCommand(removeCommand(context));
 }
 
-function commandWithPrefix(name: string) {
+function commandWithPrefix(name: string, kind: CompletionKind) {
+  const prefix = new Argument("<prefix>", "the keys that begin with this; * is all");
   return clientCommand(name)
-    .argument("<prefix>", "the keys that begin with this; * is all")
+    .addArgument(withCompletionKind(kind, prefix))
     .addOption(keyBase64Option("PREFIX"))
     .addOption(keyHexOption("PREFIX"))
     .addOption(timeoutOption());
 }
 
 function setCommand(context: Context) {
-  return commandWithPrefix("set")
+  return commandWithPrefix("set", "key")
     .summary("set the quota of a prefix")
     .description("Sets the quota of a prefix. Items that are there already stay.")
     .addArgument(new Argument("<size>", "such as 500KiB, 100MiB or 2GB").argParser(parseByteSize))
@@ -68,7 +70,7 @@ function listCommand(context: Context) {
 }
 
 function removeCommand(context: Context) {
-  return commandWithPrefix("remove")
+  return commandWithPrefix("remove", "quota")
     .summary("remove the quota of a prefix")
     .description("Removes the quota of a prefix. Its items stay.")
     .action(async (text, options) => {
@@ -80,6 +82,8 @@ function removeCommand(context: Context) {
 
 function prefixOf(text: string, options: KeyEncodingFlags): Uint8Array {
   if (text === "*") return EMPTY;
+  // An unset shell variable must not limit all keys.
+  if (text === "") throw usageError("the prefix is empty: write '*' for all keys");
   if (!text.endsWith("*")) return parsePrefix(text, options);
   throw usageError("a prefix matches all keys that begin with it: remove the * at its end");
 }

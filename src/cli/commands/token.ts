@@ -154,8 +154,10 @@ function inviteCommand(context: Context) {
         const invited = await createClusterClient(context, target)
           .inviteUser(name, { roles: options.role, ttlMs, lifetimeMs: options.lifetime });
         report(context, invited, CREATED);
+        // The invitation ends with its token at the latest.
+        const validMs = Math.min(ttlMs, options.lifetime ?? ttlMs);
         context.stderr.write(
-          `Run this once as ${name}, within ${duration(ttlMs) ?? `${options.ttl} s`}:\n`,
+          `Run this once as ${name}, within ${duration(validMs) ?? `${validMs / 1000} s`}:\n`,
         );
         const text = loginInvitationText(context.ports.hash, { ...cluster, ...invited });
         return `keva login ${text}\n`;

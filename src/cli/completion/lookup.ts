@@ -59,7 +59,7 @@ async function* candidatesAt(
   if (kind === "profile") return yield* new Profiles(context).names().map(named);
   if (kind === "devNode") return yield* (await devNames(context, options["data"])).map(named);
   const isEncoded = "keyBase64" in options || "keyHex" in options;
-  if (!place.isClient || (kind === "key" && isEncoded)) return;
+  if (!place.isClient || ((kind === "key" || kind === "quota") && isEncoded)) return;
   const { endpoints, profile, token, tokenFile, cacert, cert, key } = options;
   const access = { endpoints, profile, token, tokenFile, cacert, cert, key };
   const client = await connect(context, { ...access, timeout: limits.completionTimeoutMs / 1000 });
@@ -73,6 +73,8 @@ const NAMES = {
   member: async (client, call) => (await client.members(call)).members.map(({ id }) => id),
   token: async (client, call) => (await client.tokens(call)).map(({ name }) => name),
   lease: async (client, call) => (await client.leases(call)).map(({ id }) => id),
+  owner: async (client, call) => (await client.leases(call)).flatMap(({ owner }) => owner ?? []),
+  quota: async (client, call) => (await client.quotas(call)).flatMap(({ prefix }) => prefix ?? []),
   rule: async (client, call) => (await client.policy(call)).rules.map(({ rule }) => rule),
   certificate: async (client, call) =>
     (await client.certificates(call)).certificates.map(({ name }) => name),

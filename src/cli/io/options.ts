@@ -154,11 +154,12 @@ export function parseSeconds(text: string): number {
 
 /** Parses a size such as `500`, `100MiB` or `2 GB`. `K`, `M` and `G` alone are powers of 1024. */
 export function parseByteSize(text: string): number {
-  const [, count, unit = "", kind = ""] = /^\s*(\d+(?:\.\d+)?)\s*([kmgt]?)(i?b?)\s*$/i.exec(text) ??
-    [];
+  const [, count, unit = "", kind = ""] = /^\s*(\d+(?:\.\d+)?)\s*(?:([kmgt])(i?b?)|b)?\s*$/i
+    .exec(text) ?? [];
   const power = unit === "" ? 0 : "kmgt".indexOf(unit.toLowerCase()) + 1;
   const bytes = Math.round(Number(count) * (/^b$/i.test(kind) ? 1000 : 1024) ** power);
-  if (Number.isSafeInteger(bytes)) return bytes;
+  // A fraction of a byte means that the unit was forgotten.
+  if (Number.isSafeInteger(bytes) && (power > 0 || bytes === Number(count))) return bytes;
   throw new InvalidArgumentError("It must be a size such as 500KiB, 100MiB or 2GB.");
 }
 
@@ -169,8 +170,9 @@ export function lifetimeOption() {
     "when the token expires, as in 12h or 90d (default: never)",
   )
     .argParser((text) => {
-      const [, count, unit = "s"] = /^\s*(\d+)\s*([smhdwy])?\s*$/i.exec(text) ?? [];
-      const ms = Number(count) * units[unit.toLowerCase() as "s"] * 1000;
+      // Capitals are refused, because whoever writes 6M means months, not minutes.
+      const [, count, unit = "s"] = /^\s*(\d+)\s*([smhdwy]|min)?\s*$/.exec(text) ?? [];
+      const ms = Number(count) * units[unit[0] as "s"] * 1000;
       if (ms > 0 && ms <= limits.ttlMsMax) return ms;
       throw new InvalidArgumentError("It must be a number with s, m, h, d, w or y, at most 10y.");
     });

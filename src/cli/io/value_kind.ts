@@ -11,6 +11,8 @@ export type CompletionKind =
   | "token"
   | "certificate"
   | "lease"
+  | "owner"
+  | "quota"
   | "rule"
   | "other";
 

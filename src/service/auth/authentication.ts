@@ -51,6 +51,11 @@ type Identified = Result<Caller, ServiceError>;
 /** The id of the operator token. No other token can have it, because their ids are hexadecimal. */
 const OPERATOR_ID = "nodeoperator";
 const SCHEME = /^bearer +(\S+)$/i;
+/**
+ * A node's estimate of cluster time may step back by this much without reviving a token. A longer
+ * step means that the node had started with a wrong clock, and has now learnt the time.
+ */
+const STEP_BACK_MS_MAX = 10_000;
 const NOBODY = ok(nobody);
 const STORED_NAME_BYTES_MAX = limits.requestNameBytesMax - limits.idempotencyKeyBytesMax - 1;
 
@@ -82,6 +87,8 @@ export class Authentication {
   /** The tokens that have expired, by their ids, and when the next one does. */
   readonly #expired = new Map<string, TokenVerifier>();
   #nextEndMs = Infinity;
+  /** If the time falls below this, a token was wrongly taken for expired. */
+  #mistakenBeforeMs = -Infinity;
 
   constructor(options: AuthenticationOptions) {
     this.#options = options;
@@ -164,31 +171,37 @@ export class Authentication {
   follow(): void {
     const { replica, operator, log } = this.#options;
     const { recordsVersion } = replica.state;
-    const isDue = this.#nextEndMs < Infinity &&
-      uncorrectedClusterTimeMs(replica) >= this.#nextEndMs;
+    const isDue = this.#isDue();
     if (recordsVersion === this.#version && !isDue) return;
     const nowMs = uncorrectedClusterTimeMs(replica);
     const wasValid = new Set(this.#holders.keys());
     const hadExpired = new Set(this.#expired.keys());
     this.#expired.clear();
     this.#nextEndMs = Infinity;
+    this.#mistakenBeforeMs = -Infinity;
     this.#version = recordsVersion;
     this.#known.clear();
     this.#holders.clear();
     for (const { name, check } of TOKENS.all(replica.state)) {
       const caller = { name, roles: check.roles, token: check.id };
       const { id, endsAtMs = Infinity } = check;
-      // The estimate of cluster time may step back a little, which must not revive a token.
-      if (endsAtMs > nowMs && !hadExpired.has(id)) {
+      if (nowMs < endsAtMs - (hadExpired.has(id) ? STEP_BACK_MS_MAX : 0)) {
         this.#holders.set(id, { caller, check });
         this.#nextEndMs = Math.min(this.#nextEndMs, endsAtMs);
         continue;
       }
       this.#expired.set(id, check);
+      this.#mistakenBeforeMs = Math.max(this.#mistakenBeforeMs, endsAtMs - STEP_BACK_MS_MAX);
       if (wasValid.has(id)) log?.warn("token expired", { token: name, id });
     }
     if (operator !== undefined) this.#addOperator(operator);
     if (isDue) this.onExpiry();
+  }
+
+  #isDue(): boolean {
+    if (this.#nextEndMs === Infinity && this.#expired.size === 0) return false;
+    const nowMs = uncorrectedClusterTimeMs(this.#options.replica);
+    return nowMs >= this.#nextEndMs || nowMs < this.#mistakenBeforeMs;
   }
 
   #addOperator(operator: OperatorToken): void {

@@ -5,7 +5,7 @@ import type { EndingCredential } from "../../wire/mod.ts";
 import { storedCertificates } from "./authority_records.ts";
 import { TOKENS } from "./token_text.ts";
 
-/** The status lists this many of each kind. */
+/** The status lists this many of each kind that will end, and as many that have ended. */
 const LISTED_MAX = 5;
 /** A credential that has ended is listed for this long, because its client may still need it. */
 const ENDED_MS = 14 * 86_400_000;
@@ -33,9 +33,12 @@ export class EndingCredentials {
     const certified = [...latest]
       .map(([name, expiresMs]): EndingCredential => ({ kind: "certificate", name, expiresMs }));
     const byEnd = (a: EndingCredential, b: EndingCredential) => a.expiresMs - b.expiresMs;
-    return [tokens, certified].flatMap((all) =>
-      all.filter(({ expiresMs }) => expiresMs > nowMs - ENDED_MS).sort(byEnd).slice(0, LISTED_MAX)
-    ).sort(byEnd);
+    return [tokens, certified].flatMap((all) => {
+      const recent = all.filter(({ expiresMs }) => expiresMs > nowMs - ENDED_MS).sort(byEnd);
+      // Those that have ended are counted apart, or a few forgotten ones would hide the next.
+      const ended = recent.filter(({ expiresMs }) => expiresMs <= nowMs).length;
+      return recent.slice(Math.max(0, ended - LISTED_MAX), ended + LISTED_MAX);
+    }).sort(byEnd);
   }
 
   #follow() {

@@ -13,7 +13,12 @@ import { type ByteReader, type ByteWriter, DecodeError } from "../../base/mod.ts
 import { RecordTable } from "../../kv/mod.ts";
 import { type InvitationAuthor, isRevoked } from "../../members/mod.ts";
 import type { Replica } from "../../node/mod.ts";
-import { decodeTokenVerifier, encodeTokenVerifier, type TokenVerifier } from "./token_text.ts";
+import {
+  decodeTokenVerifier,
+  encodeTokenVerifier,
+  TOKENS,
+  type TokenVerifier,
+} from "./token_text.ts";
 
 /** The first format level that can store invitations for users. */
 export const LOGIN_FORMAT_LEVEL = 3;
@@ -71,7 +76,15 @@ export function checkInvitationUsable(
   if (author !== null && isRevoked(replica.state, author)) {
     return "was made with a certificate or token that was revoked";
   }
+  if (author !== null && hasTokenExpired(replica, author.name)) {
+    return "was made with a token that has expired";
+  }
   return uncorrectedClusterTimeMs(replica) < expiresMs ? null : "has expired";
+}
+
+export function hasTokenExpired(replica: Replica, name: string): boolean {
+  const endsAtMs = TOKENS.get(replica.state, name)?.check.endsAtMs ?? Infinity;
+  return uncorrectedClusterTimeMs(replica) >= endsAtMs;
 }
 
 /** The replicated clock without its corrections, which must not prolong or revive an invitation. */

@@ -110,7 +110,7 @@ export class Logins {
       const origin = await this.#origin(deadlineAt);
       if (origin === null) return err(NOT_READY);
       const { state } = replica;
-      if (TOKENS.get(state, name) !== undefined) return err(nameTakenError(name));
+      if (TOKENS.get(state, name) !== undefined) return err(nameTakenError(replica, name));
       const changedAt = Math.max(state.recordDeletedAt, LOGINS.revision(state, name));
       if (changedAt > asOf) return err(OUTDATED_REQUEST_ERROR);
       const others = LOGINS.all(state).filter((login) => login.name !== name);

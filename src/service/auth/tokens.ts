@@ -17,7 +17,14 @@ import {
   utf8,
 } from "../../base/mod.ts";
 import { callerNameFromCommonName, isTokenOrRoleName } from "../../access/mod.ts";
-import { type Check, type KvState, type Revision, SHARING_FORMAT_LEVEL } from "../../kv/mod.ts";
+import {
+  type Check,
+  type KvState,
+  PREFIX_QUOTAS,
+  prefixQuotaName,
+  type Revision,
+  SHARING_FORMAT_LEVEL,
+} from "../../kv/mod.ts";
 import type { Replica } from "../../node/mod.ts";
 import { planPrefixQuotas } from "../sharing/prefix_quotas.ts";
 import type { TokenChange, TokenView } from "../../wire/mod.ts";
@@ -31,6 +38,7 @@ import { storedCertificates } from "./authority_records.ts";
 import { type Answer, refusal, type ServiceError, UPGRADE_INCOMPLETE } from "../errors.ts";
 import {
   checkInvitationUsable,
+  hasTokenExpired,
   LOGIN_FORMAT_LEVEL,
   LOGINS,
   uncorrectedClusterTimeMs,
@@ -119,6 +127,10 @@ export class Tokens {
         ? ok(EMPTY_POLICY_RULES_WRITE)
         : planPrefixQuotas(state, keys, quotaBytes);
       if (!quotas.ok) return quotas;
+      // Nor must it undo a later change of a quota.
+      const isNewer = (key: Uint8Array) =>
+        PREFIX_QUOTAS.revision(state, prefixQuotaName(key)) > asOf;
+      if (quotaBytes !== undefined && keys.some(isNewer)) return err(OUTDATED_REQUEST_ERROR);
       const id = newTokenId(random);
       const role = roleOfToken(name, id);
       const added = prefixes.length === 0
@@ -149,7 +161,7 @@ export class Tokens {
       const conflict = (failed: Check) =>
         [...added.value.checks, ...quotas.value.checks].includes(failed)
           ? OUTDATED_REQUEST_ERROR
-          : nameTakenError(name);
+          : nameTakenError(replica, name);
       const changed = await updateRecords(replica, { checks, mutations, conflict }, deadlineAt);
       if (!changed.ok) return changed;
       const { value: revision } = changed;
@@ -237,8 +249,9 @@ export async function storePresetToken(
   return stored.ok ? ok() : stored;
 }
 
-export function nameTakenError(name: string): ServiceError {
-  return refusal("tokenExists", `There is a token named ${name} already.`);
+export function nameTakenError(replica: Replica, name: string): ServiceError {
+  const advice = hasTokenExpired(replica, name) ? " It has expired; revoke it first." : "";
+  return refusal("tokenExists", `There is a token named ${name} already.${advice}`);
 }
 
 export function tokenView(state: KvState, name: string, check: TokenVerifier): TokenView {

@@ -6,7 +6,7 @@ import type { TestCluster } from "../../../src/mod.ts";
 import { clientOf } from "../../client/real_client.ts";
 import { until } from "../../support/wait.ts";
 import { keva, world } from "../fake_context.ts";
-import { on, withCluster } from "../machines.ts";
+import { laptopTest, on, withCluster } from "../machines.ts";
 
 async function printed(cluster: TestCluster, line: string): Promise<string> {
   const { exit, stdout, stderr } = await on(cluster, line.split(" "));
@@ -51,6 +51,59 @@ Deno.test("lease grants, shows, lists, renews and revokes", () =>
       assert.match(stderr, /has expired, was revoked, or never existed/);
     }
   }));
+
+laptopTest(
+  "the leases of a revoked token are named, listed and ended",
+  async ({ cluster, laptop }) => {
+    await laptop.logIn(cluster, "ann");
+    const ok = (line: string) => laptop.ok(line.split(" "));
+    for (const name of ["a", "b"]) await ok(`token create ${name} --prefix ${name}/ -o ${name}`);
+    for (const [id, name] of ["a", "a", "b"].entries()) {
+      await ok(`lease grant 3600 --id ${id + 1} --token-file ${name}`);
+      await ok(`put ${name}/${id} x --lease ${id + 1} --token-file ${name}`);
+    }
+    assert.match(await ok("lease list --owner b"), /^ID +TTL +LEFT +OWNER\n0+3 .* b$/);
+    assert.equal(await ok("lease list --owner b --token-file a"), "There are no leases.");
+    assert.match(await laptop.fails("lease revoke --owner b --token-file a".split(" ")), /"admin"/);
+    const { stderr } = await laptop.keva(["token", "revoke", "a"]);
+    const [, command = ""] = /its leases \(2\) stay .*"keva (.*)" ends them/.exec(stderr) ?? [];
+    assert.equal(await ok(command), "revoked 2 leases");
+    assert.equal(await ok(command), "revoked 0 leases");
+    assert.equal(await ok("list"), "b/2");
+    assert.equal(await ok("lease revoke --owner b"), "revoked 1 lease");
+    assert.doesNotMatch((await laptop.keva(["token", "revoke", "b"])).stderr, /leases/);
+  },
+);
+
+laptopTest("only the replicas of one application share a lease", async ({ cluster, laptop }) => {
+  await laptop.logIn(cluster, "ann");
+  const ok = (line: string) => laptop.ok(line.split(" "));
+  const tokens: Record<string, [flags: string, mayUse: boolean]> = {
+    owner: ["--prefix a/ --role writers --role readers", true],
+    writer: ["--role writers", true],
+    twin: ["--prefix a/ --prefix shared/", true],
+    reader: ["--prefix b/ --role readers", false],
+    narrower: ["--prefix a/part/", false],
+    tenant: ["--prefix c/", false],
+  };
+  for (const [name, [flags]] of Object.entries(tokens)) {
+    await ok(`token create ${name} ${flags} -o ${name}`);
+  }
+  await ok("policy add p,role:writers,shared/,write");
+  await ok("policy add p,role:readers,*,read");
+  for (const [name, [, mayUse]] of Object.entries(tokens)) {
+    const id = await ok("lease grant 3600 --token-file owner");
+    const key = { reader: "b/", narrower: "a/part/", tenant: "c/" }[name] ?? "shared/";
+    for (const line of [`lease renew ${id}`, `put ${key} x --lease ${id}`, `lease revoke ${id}`]) {
+      const { exit, stderr } = await laptop.keva([...line.split(" "), "--token-file", name]);
+      assert.equal(exit, mayUse ? 0 : 1, `${name}: ${line}: ${stderr}`);
+      if (!mayUse) assert.match(stderr, /belongs to another caller/);
+    }
+  }
+  await ok("token create app --prefix app/ -o app");
+  await ok("token create copy --prefix app/ -o copy");
+  await ok(`lease renew ${await ok("lease grant 3600 --token-file app")} --token-file copy`);
+});
 
 Deno.test("get and list read at a revision", () =>
   withCluster(async (cluster) => {
@@ -112,6 +165,9 @@ Deno.test("wrong arguments for leases and locks are refused before anything is s
   const complaints = {
     "lease grant 0": /number of seconds above 0/,
     "lease show 4611686018427387906": /1 to 16 hexadecimal digits/,
+    "lease revoke": /either the id of a lease, or --owner/,
+    "lease revoke 1 --owner a": /either the id of a lease, or --owner/,
+    "lease revoke --owner=": /the name of a caller/,
     "put a b --lease 1 --ttl 1": /cannot be used with/,
     "list --revision 0": /a revision above 0, or now/,
     "lock a ls": /write -- before the command/,

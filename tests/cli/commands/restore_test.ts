@@ -160,3 +160,15 @@ function withFiles(disk: MemoryDisk, change: (file: DiskFile) => void): MemoryDi
     },
   });
 }
+
+Deno.test("restore and recover warn that revoked tokens are valid again", () =>
+  withBackup(async (cluster, disk) => {
+    await cluster.client().createToken("ci");
+    disk.remove("/a.snap");
+    await on(cluster, ["backup", "/a.snap"], { disk });
+    for (const args of [RESTORE, ["recover", "/data", "--to", "/new", "--cluster-name", "keva"]]) {
+      const { exit, stderr } = await on(cluster, args, { disk });
+      assert.equal(exit, 0, stderr);
+      assert.match(stderr, /revoked after .* are valid again\..*"keva token revoke"/);
+    }
+  }));

@@ -1,6 +1,7 @@
 /** `keva token` with prefixes, invitations and `--out`. */
 
 import assert from "node:assert/strict";
+import { until } from "../../support/wait.ts";
 import { laptopTest } from "../machines.ts";
 
 laptopTest(
@@ -77,5 +78,42 @@ laptopTest(
     assert.match(await laptop.ok(["token", "create", "other", "--out", "-"]), /^keva_/);
     await laptop.ok(["member", "invite", "n2", "--out", "out/secret"]);
     assert.match(laptop.read("out/secret"), /^keva join keva1_\S+\n$/);
+  },
+);
+
+laptopTest(
+  "--lifetime is listed, and an expired name can be made again",
+  async ({ cluster, laptop }) => {
+    await laptop.logIn(cluster, "ann");
+    const create = (
+      lifetime: string,
+    ) => ["token", "create", "ci", "--lifetime", lifetime, "-o", "ci"];
+    for (const wrong of ["0", "-1d", "1.5h", "6M", "11y", "soon", ""]) {
+      assert.match(await laptop.fails(create(wrong)), /a number with s, m, h/, wrong);
+    }
+    await laptop.ok(create("1s"));
+    await until(
+      "its end",
+      async () => /\nci .* expired\n/.test(await laptop.ok(["token", "list"])),
+    );
+    assert.match(await laptop.fails(["list", "--token-file", "ci"]), /This token has expired/);
+    assert.match(await laptop.fails(create("1d")), /It has expired; revoke it first/);
+    await laptop.ok(["token", "revoke", "ci"]);
+    await laptop.ok(create("60h"));
+    await laptop.ok(["list", "--token-file", "ci"]);
+    assert.match(await laptop.ok(["token", "list"]), /LEFT\nann .* -\nci .* 2 d\n/);
+
+    const invited = await laptop.keva([
+      "token",
+      "invite",
+      "bob",
+      "--lifetime",
+      "30min",
+      "-o",
+      "bob",
+    ]);
+    assert.match(invited.stderr, /within 30 min:/);
+    await laptop.ok(["login", "--file", "bob", "--profile", "bob"]);
+    assert.match(await laptop.ok(["token", "list", "--profile", "bob"]), /\nbob .* \d+ min\n/);
   },
 );

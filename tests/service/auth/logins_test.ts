@@ -8,6 +8,7 @@ import { CERTIFICATES } from "../../../src/service/auth/authority_records.ts";
 import {
   Authentication,
   type Caller,
+  EndingCredentials,
   GuardedAccess,
   PolicyInForce,
   Service,
@@ -33,14 +34,16 @@ async function setUp({ level = 3, required = true, acceptsCertificates = false }
   const parts = { replica, clock: new VirtualClock(), hash, random, log, policy, required };
   const access = new GuardedAccess(new Authentication(parts), policy);
   const { clock } = parts;
-  const { auth } = new Service({ replica, clock, auth: { ...parts, acceptsCertificates } });
+  const { auth, quotas } = new Service({ replica, clock, auth: { ...parts, acceptsCertificates } });
   const { tokens, logins, policies } = auth;
   const callerOf = ({ token }: { token: { reveal(): string } }) =>
     valueOf(access.identify({ authorization: `Bearer ${token.reveal()}` }));
   return {
-    ...{ replica, log, tokens, logins, callerOf, policies },
-    create: async (name: string, more: { prefixes?: string[]; readOnly?: boolean } = {}) =>
-      valueOf(await tokens.create(ROOT, { name, roles: [], ...more })),
+    ...{ replica, log, tokens, logins, callerOf, policies, quotas, access },
+    create: async (
+      name: string,
+      more: { prefixes?: string[]; readOnly?: boolean; lifetimeMs?: number } = {},
+    ) => valueOf(await tokens.create(ROOT, { name, roles: [], ...more })),
     invite: async (name: string, by = ROOT) => {
       const { secret } = valueOf(await logins.invite(by, { name, roles: ["ops"] }));
       return { name, secret: secret.reveal(), nonce: MINE };
@@ -316,4 +319,73 @@ Deno.test("the rules of a token do not become the first ones because the last on
     tokens.create(ROOT, { name: "ci", roles: [], prefixes: ["app/"] }, stamp(replica)),
   ]);
   assert.equal(errorOf(created).code, "outdated");
+});
+
+Deno.test("lifetimes and quotas need level 4, and nothing is made without them", async () => {
+  const { tokens, logins, quotas, replica } = await setUp();
+  const { applied } = replica.state;
+  const ci = { name: "ci", roles: [] };
+  const answers = [
+    await tokens.create(ROOT, { ...ci, lifetimeMs: 1 }),
+    await tokens.create(ROOT, { ...ci, prefixes: ["a/"], quotaBytes: 1 }),
+    await logins.invite(ROOT, { ...ci, lifetimeMs: 1 }),
+    await quotas.set(ROOT, { prefix: utf8("a/"), quotaBytes: 1 }),
+  ];
+  for (const answer of answers) assert.equal(errorOf(answer).code, "upgradeIncomplete");
+  assert.deepEqual([valueOf(await quotas.list(ROOT)), replica.state.applied], [[], applied]);
+});
+
+Deno.test("a late request does not undo a later change of a quota", async () => {
+  const { tokens, quotas, replica } = await setUp({ level: 4 });
+  const [late, prefix] = [stamp(replica), utf8("a/")];
+  const token = { name: "ci", roles: [], prefixes: ["a/"], quotaBytes: 1 };
+  for (const quotaBytes of [2, null]) {
+    valueOf(await quotas.set(ROOT, { prefix, quotaBytes }));
+    assert.equal(errorOf(await quotas.set(ROOT, { prefix, quotaBytes: 1 }, late)).code, "outdated");
+    assert.equal(errorOf(await tokens.create(ROOT, token, late)).code, "outdated");
+    assert.ok(!(await quotas.set(ROOT, { prefix, quotaBytes: null }, late)).ok);
+  }
+});
+
+Deno.test("a correction of the clock neither shortens nor revives a token", async () => {
+  const { create, access, replica, tokens } = await setUp({ level: 4 });
+  const dayMs = replica.clusterTimeMs = 86_400_000;
+  const { token } = await create("ci", { lifetimeMs: 1_000 });
+  const isValid = () => access.identify({ authorization: `Bearer ${token.reveal()}` }).ok;
+  const correct = (byMs: number) => {
+    replica.change(...correctTimeCommand(replica.state, replica.clusterTimeMs, byMs).mutations);
+    replica.clusterTimeMs += byMs;
+  };
+  correct(dayMs);
+  assert.equal(valueOf(await tokens.list(ROOT))[0]?.endsAtMs, 2 * dayMs + 1_000);
+  replica.clusterTimeMs += 999;
+  assert.ok(isValid());
+  replica.clusterTimeMs++;
+  assert.ok(!isValid());
+  replica.clusterTimeMs -= 500;
+  correct(-2 * dayMs);
+  assert.ok(!isValid());
+});
+
+Deno.test("a node that has started with a wrong clock accepts tokens once it knows the time", async () => {
+  const { create, access, replica } = await setUp({ level: 4 });
+  const { token } = await create("ci", { lifetimeMs: 60_000 });
+  for (const [timeMs, isValid] of [[1e9, false], [0, true], [60_000, false]] as const) {
+    replica.clusterTimeMs = timeMs;
+    assert.equal(access.identify({ authorization: `Bearer ${token.reveal()}` }).ok, isValid);
+  }
+});
+
+Deno.test("an invitation ends when the token of its author expires", async () => {
+  const { create, invite, callerOf, logins, replica } = await setUp({ level: 4 });
+  const login = await invite("ann", callerOf(await create("boss", { lifetimeMs: 1_000 })));
+  replica.clusterTimeMs += 1_000;
+  assert.match(errorOf(await logins.redeem(login)).detail, /a token that has expired/);
+});
+
+Deno.test("tokens that have ended do not hide the one that ends next", async () => {
+  const { create, replica } = await setUp({ level: 4 });
+  for (let at = 1; at <= 20; at++) await create(`t${at}`, { lifetimeMs: at });
+  const listed = new EndingCredentials(replica).list(10, new Map());
+  assert.deepEqual(listed.map(({ expiresMs }) => expiresMs), [6, 7, 8, 9, 10, 11, 12, 13, 14, 15]);
 });
