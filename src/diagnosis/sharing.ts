@@ -67,7 +67,9 @@ function isCrowded({ name, used, max, waiting = 0, users, largest: [top] }: Pool
   if (name.startsWith("idempotency")) return false;
   // The same holds for a lone caller that imports data, whose writes wait only for each other.
   if (name === "writes" && users === 1) return false;
-  return top.used >= max * thresholds.poolShare || waiting >= thresholds.poolWaiting;
+  if (top.used >= max * thresholds.poolShare) return true;
+  // Of two busy callers, one always has half. That alone makes it no culprit.
+  return waiting >= thresholds.poolWaiting && top.used >= used * thresholds.poolWaitingShare;
 }
 
 function fullPrefix(quota: PrefixQuotaView): Finding[] {

@@ -16,9 +16,11 @@ export const thresholds = {
   quotaShare: 0.8,
   /** From this share on the quota counts as full, since writes rarely fill it exactly. */
   quotaFullShare: 0.99,
-  /** A caller crowds a pool if it holds this share, or so many requests wait for it. */
+  /** A caller crowds a pool if it holds this share of its limit. */
   poolShare: 0.5,
+  /** It also does if so many requests wait, and it holds this share of what is in use. */
   poolWaiting: 100,
+  poolWaitingShare: 0.8,
   /** Open files and connections, each as a share of its limit. */
   filesShare: 0.8,
   /** An open-file limit that allows fewer connections than this is a warning, not a hint. */

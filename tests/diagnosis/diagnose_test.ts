@@ -276,7 +276,7 @@ Deno.test("diagnose: a caller that crowds a pool is named once, and busy ones ar
     [pool("writes", [500, 1]), "warning crowding n1 n2 n3"],
     [pool("watches", [499, 1]), ""],
     [pool("requests", [130, 1], 99), ""],
-    [pool("requests", [100, 90, 80], 170), ""],
+    [pool("requests", [150, 90], 170), ""],
     [pool("writes", [500], 200), ""],
     [pool("idempotency_keys", [500, 500]), ""],
   ];
