@@ -40,6 +40,8 @@ const ADDRESS_PREFIX = "keva:";
 const RESERVE_SHARE = 1 / 4;
 /** The end of the reserve is only for administrators. */
 const ADMIN_SHARE_OF_RESERVE = 1 / 16;
+/** This much of it is only for callers with a name, as enough addresses would use up any share. */
+const NAMED_SHARE_OF_RESERVE = 1 / 4;
 /**
  * Addresses are cheap to come by, so they count together, and this many times as much as a caller
  * with credentials. Thousands of strangers then cannot push out a known caller.
@@ -101,15 +103,17 @@ export class Pool {
 
   /**
    * Whether the account may have `amount` more. All but the largest account may use the first half
-   * of the reserve. After that, none may hold more than is left, so some always remains for the
-   * next one.
+   * of the reserve. After that, none may hold more than is left, so each greedy account leaves half
+   * for the next one.
    */
   fits(account: Account, amount: number, { isAdmin = false } = {}): boolean {
     if (this.#used + amount <= this.max) return true;
     const reserve = withReserve(this.max) - this.max;
     const left = this.max + reserve - this.#used - amount;
     const held = this.heldBy(account);
-    const kept = isAdmin ? 0 : Math.floor(reserve * ADMIN_SHARE_OF_RESERVE);
+    const isStranger = account.startsWith(ADDRESS_PREFIX);
+    const keptShare = isStranger ? NAMED_SHARE_OF_RESERVE : ADMIN_SHARE_OF_RESERVE;
+    const kept = isAdmin ? 0 : Math.floor(reserve * keptShare);
     if (held + amount <= left - kept) return true;
     return left > reserve / 2 && this.#held.values().some((other) => other > held + amount);
   }

@@ -3,7 +3,14 @@
  */
 
 import assert from "node:assert/strict";
-import { type Connection, latin1Bytes, type Log, NetworkError, utf8 } from "../../src/base/mod.ts";
+import {
+  type Connection,
+  latin1Bytes,
+  latin1Text,
+  type Log,
+  NetworkError,
+  utf8,
+} from "../../src/base/mod.ts";
 import { type HttpLimits, type HttpServer, serveHttp } from "../../src/api/mod.ts";
 import { nativeHash } from "../../src/platform/mod.ts";
 import {
@@ -19,6 +26,7 @@ import { FakeReplica } from "../support/fake_replica.ts";
 import { fakeSigner } from "../support/fake_signer.ts";
 import { SeededRandom } from "../support/seeded_random.ts";
 import { SimNetwork } from "../support/sim_network.ts";
+import { valueOf } from "../support/value_of.ts";
 import { VirtualClock } from "../support/virtual_clock.ts";
 
 export type Options = {
@@ -40,6 +48,7 @@ export class Harness {
   readonly operatorToken: string = "";
   readonly network: SimNetwork;
   readonly server: HttpServer;
+  readonly service!: Service;
 
   private constructor(network: SimNetwork, clock: VirtualClock, server: HttpServer) {
     this.network = network;
@@ -69,33 +78,28 @@ export class Harness {
       await createAuthority({ ...authority, replica }, 0);
     }
     const valueBytesMax = options.valueBytesMax ?? 1024;
+    const service = new Service({ replica, clock, valueBytesMax, access, auth, authority });
     const server = await serveHttp({
       network: network.on("server"),
       clock,
       log,
-      service: new Service({
-        replica,
-        clock,
-        valueBytesMax,
-        access,
-        auth,
-        authority,
-      }),
+      service,
       address: { host: "server", port: 380 },
       limits: options.limits ?? {},
       hosts: ["n1", "kv.example.com"],
     });
     return Object.assign(new Harness(network, clock, server), {
       replica,
+      service,
       logged,
       operatorToken: operator.text.reveal(),
     });
   }
 
-  async connect(host = "client"): Promise<Client> {
+  async connect(host = "client", reads = true): Promise<Client> {
     const dialed = this.network.on(host).dial({ host: "server", port: 380 }, 10_000);
     await this.clock.advance(2);
-    return new Client(await dialed, this.clock);
+    return new Client(await dialed, this.clock, reads);
   }
 
   /** Sends `bytes` on a new connection, and returns everything that the server sends. */
@@ -104,6 +108,15 @@ export class Harness {
     const answer = await client.exchange(bytes);
     client.close();
     return answer;
+  }
+
+  /** Makes a token without a request, and returns its text. */
+  async token(name: string): Promise<string> {
+    const { service, clock, operatorToken } = this;
+    const operator = valueOf(service.identify({ authorization: `Bearer ${operatorToken}` }));
+    const created = service.auth.tokens.create(operator, { name, roles: [] }, {});
+    await clock.settle();
+    return valueOf(await created).token.reveal();
   }
 
   /** Ends the server and its timers. */
@@ -118,11 +131,16 @@ export class Client {
   readonly #connection: Connection;
   readonly #clock: VirtualClock;
   #received = "";
+  #reading: Promise<void> | undefined;
 
   constructor(connection: Connection, clock: VirtualClock, reads = true) {
     this.#connection = connection;
     this.#clock = clock;
-    if (reads) void this.#readAll();
+    if (reads) this.startReading();
+  }
+
+  startReading(): void {
+    this.#reading ??= this.#readAll();
   }
 
   send(bytes: Uint8Array | string): void {
@@ -156,7 +174,7 @@ export class Client {
       for (;;) {
         const count = await this.#connection.read(buffer);
         if (count === null) break;
-        for (let i = 0; i < count; i++) this.#received += String.fromCharCode(buffer[i] as number);
+        this.#received += latin1Text(buffer, 0, count);
       }
     } catch (error) {
       if (!(error instanceof NetworkError)) throw error;

@@ -9,6 +9,7 @@ import * as nodeTls from "node:tls";
 import { Extension } from "@peculiar/x509";
 import {
   type Address,
+  addressAccount,
   type Connection,
   limits,
   NetworkError,
@@ -28,6 +29,8 @@ import {
   type Pair,
 } from "../support/certificates.ts";
 import { Stopwatch } from "../support/processor.ts";
+import { until } from "../support/wait.ts";
+import { withLimits } from "../support/with_limits.ts";
 import { networkSuite } from "./network_suite.ts";
 
 const LOCAL: Address = { host: "127.0.0.1", port: 0 };
@@ -386,6 +389,30 @@ doorTest(
     await door.letsIn(dial(door.address));
   },
 );
+
+Deno.test("tlsNetwork closes a handshake of the largest address to make room for another", () =>
+  withLimits({ halfOpenClientsMax: 4, clientHandshakeTimeoutMs: 600_000 }, async () => {
+    const door = await Door.open(anonymous, false);
+    const silent: Socket[] = [];
+    try {
+      for (const localAddress of ["127.0.0.2", "127.0.0.1", "127.0.0.1", "127.0.0.1"]) {
+        silent.push(connect({ ...door.address, localAddress }).on("error", () => {}));
+        await until("it is counted", () => door.listener.handshakes?.used === silent.length);
+      }
+      const [modest, oldest] = silent as [Socket, Socket];
+      const closed = once(oldest.resume(), "close").catch(() => {});
+      const newcomer = await dialByNode(door.address, { localAddress: "127.0.0.3" });
+      newcomer.close();
+      await closed;
+      assert.equal(door.refused[0], "too many unfinished handshakes");
+      assert.equal(door.listener.handshakes?.heldBy(addressAccount("127.0.0.1")), 2);
+      // The modest address has waited longest, and can still finish.
+      (await dialByNode(door.address, { over: modest })).close();
+    } finally {
+      for (const socket of silent) socket.destroy();
+      door.close();
+    }
+  }));
 
 Deno.test("tlsNetwork refuses a listed certificate whose authority ends during the handshake", async () => {
   const fingerprint = createHash("sha256").update(new X509Certificate(web.certificate).raw);

@@ -9,6 +9,7 @@ import {
   type MessageStream,
   networkErrorToTimeout,
   type Reply,
+  shortageField,
   type StreamHandler,
   type UnaryHandler,
 } from "../grpc/method.ts";
@@ -120,7 +121,8 @@ export function jsonStream<In extends Schema, Out extends Schema>(
 function gatewayProblem(original: CallError): Response {
   const { grpcCode: code, message } = etcdError(original);
   const body = toAsciiJsonString({ error: message, code, message });
-  return { status: STATUSES[code] ?? 500, headers: JSON_HEADERS, body };
+  const headers = { ...JSON_HEADERS, ...shortageField(original) };
+  return { status: STATUSES[code] ?? 500, headers, body };
 }
 
 const LINE = { before: '{"result":', after: "}\n" };

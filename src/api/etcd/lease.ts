@@ -1,8 +1,8 @@
 /** etcd's Lease service. Its times are whole seconds. */
 
-import { err, limits, ok } from "../../base/mod.ts";
-import type { RequestOptions } from "../../service/mod.ts";
-import type { StreamHandler, UnaryHandler } from "../grpc/method.ts";
+import { err, limits, ok, type Result } from "../../base/mod.ts";
+import { accountOf, type RequestOptions, type ServiceError } from "../../service/mod.ts";
+import type { GrpcCallContext, StreamHandler, UnaryHandler } from "../grpc/method.ts";
 import { isFromGoClient } from "../http/go_client.ts";
 import { errors } from "./errors.ts";
 import { runIfLeaderReachable } from "./failover.ts";
@@ -51,7 +51,11 @@ export const keepAlive: StreamHandler<typeof messages.LEASE_ID, typeof messages.
       const requests = await input.next();
       if (!requests.ok || requests.value === null) return requests;
       const ids = requests.value.map(({ ID }) => ID);
-      const renew = () => service.leases.renew(caller, ids, options);
+      const renew = () =>
+        asRequest(
+          { service, caller, request, options },
+          () => service.leases.renew(caller, ids, options),
+        );
       const renewed = await (isGo ? runIfLeaderReachable({ service }, renew) : renew());
       if (!renewed.ok) return renewed;
       options = inTimeFor(renewed.value.leases, options);
@@ -61,6 +65,27 @@ export const keepAlive: StreamHandler<typeof messages.LEASE_ID, typeof messages.
     },
   });
 };
+
+/**
+ * Runs the work for a message of a duplex stream as a request of its caller. Otherwise a caller with
+ * many streams could have any number of commands under way. The gateway's request counts already.
+ */
+async function asRequest<T>(
+  { service, caller, request, options }: GrpcCallContext,
+  run: () => Promise<Result<T, ServiceError>>,
+): Promise<Result<T, ServiceError>> {
+  if (request.input === undefined) return await run();
+  const [{ scheduler }, account] = [service, accountOf(caller)];
+  const waitMsMax = options.timeoutMs ?? service.requestTimeoutMs;
+  const started = scheduler.start({ account, isStranger: false, bodyBytes: 0, waitMsMax });
+  const refused = started && await started;
+  if (refused !== null) return err(refused);
+  try {
+    return await run();
+  } finally {
+    scheduler.finish(account);
+  }
+}
 
 /**
  * Cuts the timeout of renewals to a quarter of the shortest TTL, so that a client has time to renew

@@ -233,14 +233,25 @@ function statusFields(
 ): Record<string, string> {
   const error = translate?.(original) ?? original;
   const { code, message } = grpcStatus(error);
-  const text = (error.message ?? message).slice(0, MESSAGE_LENGTH_MAX).toWellFormed();
   // HTTP 413 and 507 become RESOURCE_EXHAUSTED. `grpcStatus` does not do this, because the REST
   // routes in `dkv/` also call it, and must report other codes for these errors.
   const isExhausted = [413, 507].includes(describeError(error).status);
   return {
     "grpc-status": String(error.grpcCode ?? (isExhausted ? GrpcCode.resourceExhausted : code)),
-    "grpc-message": text.replace(/[^ -$&-~]+| $/g, encodeURIComponent),
+    "grpc-message": fieldValueOf(error.message ?? message),
     "keva-code": error.code,
     "keva-effect": error.effect,
+    ...shortageField(error),
   };
+}
+
+/** Tells which pool is short in a field of its own, because clients compare the text of etcd. */
+export function shortageField({ code, detail }: CallError): Record<string, string> {
+  const isShortage = code === "overloaded" || code === "memoryLimit";
+  return isShortage ? { "keva-detail": fieldValueOf(detail) } : {};
+}
+
+function fieldValueOf(text: string): string {
+  return text.slice(0, MESSAGE_LENGTH_MAX).toWellFormed()
+    .replace(/[^ -$&-~]+| $/g, encodeURIComponent);
 }

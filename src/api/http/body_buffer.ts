@@ -15,7 +15,7 @@ const COPIED_BYTES_MAX = 1024 * 1024;
 /** Spare bytes in front of a long body, so that it can become a log entry without being copied. */
 const ROOM_BYTES = 8 * 1024;
 
-/** A public body of a known length up to this is not counted, so no stranger can block logins. */
+/** A public body is not counted while its buffer is this small, so no stranger can block logins. */
 const UNCOUNTED_BYTES_MAX = 2 * 1024;
 const UNKNOWN_SENDER: BodySender = { account: NO_ACCOUNT, isPublic: false };
 
@@ -89,7 +89,7 @@ export class BodyBuffer {
     const first = this.#exact ? FIRST_BYTES_MAX : needed;
     const capacity = Math.min(this.#lengthMax, Math.max(first, 2 * needed));
     const more = capacity - this.#capacity;
-    if (!(this.#sender.isPublic && this.#exact && this.#lengthMax <= UNCOUNTED_BYTES_MAX)) {
+    if (!this.#sender.isPublic || capacity > UNCOUNTED_BYTES_MAX) {
       const refused = this.#memory.reserve(this.#sender, more);
       if (refused !== null) return refused;
       this.#reserved.push([this.#sender, more]);

@@ -90,6 +90,8 @@ export class ServerConnection implements UnsentAnswer {
   /** The sender of the latest request, and whether that request is still being read. */
   #sender: RequestSender;
   #isIdentified = false;
+  /** The latest caller with a name, for which the connection is counted. */
+  #lastCaller: Caller;
   /** The bytes of the pending responses, and of the piece of a stream that is being written. */
   #pendingBytes = 0;
   #pieceBytes = 0;
@@ -98,6 +100,7 @@ export class ServerConnection implements UnsentAnswer {
   constructor(connection: Connection, context: ServerContext, place: ConnectionPlace) {
     this.#place = place;
     this.#sender = unknownSender(place.anonymous);
+    this.#lastCaller = place.anonymous;
     this.#connection = connection;
     this.#context = context;
     this.#writer = new ResponseWriter(context.date);
@@ -140,9 +143,12 @@ export class ServerConnection implements UnsentAnswer {
   /** Ends the connection, or its streams, if the credentials of their callers have ended. */
   dropCallers(hasEnded: (caller: Caller) => boolean): void {
     if (this.#http2 !== null) return this.#http2.dropCallers(hasEnded);
-    if (!hasEnded(this.#sender.caller)) return;
-    // A running write still gets its answer.
-    if (this.#phase === "serving" && this.#stream === null) this.#closesAfterResponse = true;
+    if (!hasEnded(this.#lastCaller)) return;
+    // A running write still gets its answer, and so does a later request without that token.
+    const isOwed = this.#sender.caller === this.#lastCaller
+      ? this.#phase === "serving" && this.#stream === null
+      : !this.idle;
+    if (isOwed) this.#closesAfterResponse = true;
     else this.close();
   }
 
@@ -236,6 +242,7 @@ export class ServerConnection implements UnsentAnswer {
   #identify(): Response | null {
     this.#isIdentified = true;
     this.#sender = this.#context.router.identify?.(this.#reader) ?? this.#sender;
+    if (this.#sender.caller.name !== null) this.#lastCaller = this.#sender.caller;
     const noRoom = this.#place.claim(this.#sender);
     return noRoom && problemResponse(noRoom);
   }

@@ -68,8 +68,8 @@ export class Http2Client {
 
   private constructor(readonly harness: Harness, readonly socket: Client) {}
 
-  static async of(harness: Harness): Promise<Http2Client> {
-    return new Http2Client(harness, await harness.connect());
+  static async of(harness: Harness, host?: string): Promise<Http2Client> {
+    return new Http2Client(harness, await harness.connect(host));
   }
 
   begin(line: string, sent: Sent = {}): Answer {

@@ -1,0 +1,153 @@
+import assert from "node:assert/strict";
+import { limits } from "../../../src/base/mod.ts";
+import { Scheduler } from "../../../src/service/sharing/scheduler.ts";
+import { VirtualClock } from "../../support/virtual_clock.ts";
+
+class World {
+  readonly clock = new VirtualClock();
+  readonly scheduler = new Scheduler(this.clock);
+
+  /** Starts requests, and returns their states, which are kept up to date. */
+  start(account: string, count = 1, waitMsMax = Infinity): string[] {
+    const states: string[] = [];
+    for (let at = 0; at < count; at++) {
+      const started = this.scheduler.start({ account, isStranger: false, bodyBytes: 0, waitMsMax });
+      states.push(started === null ? "runs" : "waits");
+      void started?.then((refused) =>
+        states[at] = refused ? `${refused.code} ${refused.effect} ${refused.detail}` : "runs"
+      );
+    }
+    return states;
+  }
+
+  finish(account: string, count = 1): void {
+    for (let left = count; left > 0; left--) this.scheduler.finish(account);
+  }
+
+  async assertIdle(): Promise<void> {
+    await this.clock.advance(1_000);
+    const { scheduler: { requests, waiting }, clock: { events } } = this;
+    assert.deepEqual([requests.used, requests.holdings.size, waiting], [0, 0, 0]);
+    await this.clock.advance(1_000);
+    assert.equal(this.clock.events, events, "a timer is left");
+  }
+}
+
+const running = (states: string[]) => states.filter((state) => state === "runs").length;
+
+Deno.test("Scheduler starts the requests of a lone caller at once, and further ones in order", async () => {
+  const world = new World();
+  assert.equal(running(world.start("ann", limits.runningRequestsMax)), limits.runningRequestsMax);
+  const more = world.start("ann", 2);
+  await world.clock.advance(1_000);
+  assert.deepEqual([more, world.scheduler.waiting], [["waits", "waits"], 2]);
+  world.finish("ann");
+  await world.clock.settle();
+  assert.deepEqual(more, ["runs", "waits"]);
+  world.finish("ann", limits.runningRequestsMax);
+  await world.clock.settle();
+  world.finish("ann");
+  await world.assertIdle();
+});
+
+Deno.test("Scheduler slows a busy caller to a steady rate beside another, which never waits", async () => {
+  const world = new World();
+  world.start("modest");
+  const greedy = world.start("greedy", limits.runningRequestsMax);
+  assert.ok(running(greedy) <= limits.contendedRequestsMax);
+  assert.deepEqual(world.start("modest"), ["runs"]);
+  await world.clock.advance(20);
+  const before = running(greedy);
+  await world.clock.advance(50);
+  const share = (running(greedy) - before) / (limits.contendedRequestsPerSecond / 20);
+  assert.ok(share > 0.7 && share < 1.3, `${share} times the rate`);
+  await world.clock.advance(2_000);
+  assert.equal(running(greedy), greedy.length, "the limit ends when the other caller is quiet");
+});
+
+Deno.test("Scheduler refuses a request that has waited too long, without effect", async () => {
+  const { runningRequestsMax: max } = limits;
+  const world = new World();
+  world.start("ann", max);
+  const late = world.start("ann", 1, 100);
+  await world.clock.advance(99);
+  assert.deepEqual(late, ["waits"]);
+  await world.clock.advance(50);
+  assert.match(late.join(), /^overloaded none The pool "requests" is short: ann has \d+ of/);
+  assert.deepEqual([world.scheduler.requests.used, world.scheduler.requests.refusals], [max, 1]);
+  world.finish("ann", max);
+  await world.assertIdle();
+});
+
+Deno.test("Scheduler lets accounts take turns, however long their queues are", async () => {
+  const world = new World();
+  const order: string[] = [];
+  for (const [account, count] of [["greedy", 5_000], ["modest", 1]] as const) {
+    const { wake } = world.scheduler.turnsOf(account);
+    for (let left = count; left > 0; left--) wake(() => order.push(account));
+  }
+  await world.assertIdle();
+  assert.equal(order.length, 5_001);
+  assert.ok(order.indexOf("modest") <= limits.resumedPerStepMax);
+});
+
+Deno.test("Scheduler shares time, not steps, and gives no credit for having been idle", async () => {
+  const world = new World();
+  const spentMs = { slow: 0, quick: 0 };
+  const work = async (account: keyof typeof spentMs, stepMs: number) => {
+    while (world.clock.now() < 1_000) {
+      await world.scheduler.turnsOf(account).pause();
+      world.clock.stall(stepMs);
+      if (world.clock.now() > 500) spentMs[account] += stepMs;
+      if (account === "slow" && world.clock.now() === 500) void work("quick", 1);
+    }
+  };
+  void work("slow", 10);
+  await world.clock.settle();
+  assert.ok(Math.abs(spentMs.slow - spentMs.quick) <= 50, JSON.stringify(spentMs));
+});
+
+Deno.test("Scheduler serves every queue of an account while one of them never empties", async () => {
+  const world = new World();
+  const turns = world.scheduler.turnsOf("ann");
+  world.start("ann", limits.runningRequestsMax);
+  const served = new Set<string>();
+  const next = world.start("ann");
+  const isDone = () => served.size === 2 && running(next) === 1;
+  for (let left = 2 * limits.longReadsMax; left > 0; left--) {
+    void (async () => {
+      for (; !isDone() && world.clock.now() < 10_000; world.clock.stall(1)) await turns.pause();
+    })();
+  }
+  turns.wake(() => served.add("watch"));
+  void turns.beginLongRead().then(() => served.add("long read"));
+  world.finish("ann");
+  await world.clock.settle();
+  assert.ok(isDone() && world.clock.now() < 1_000, `${[...served]} at ${world.clock.now()}`);
+});
+
+Deno.test("Scheduler slows the long reads of a caller with unsent answers, but never stops them", async () => {
+  const world = new World();
+  world.scheduler.hasUnsentBacklog = (account) => account === "greedy";
+  const begun = { greedy: 0, modest: 0 };
+  for (const account of ["greedy", "modest"] as const) {
+    const { beginLongRead } = world.scheduler.turnsOf(account);
+    for (let left = 5; left > 0; left--) void beginLongRead().then(() => begun[account]++);
+  }
+  await world.clock.settle();
+  assert.deepEqual(begun, { greedy: 1, modest: 5 });
+  await world.clock.until(() => begun.greedy === 5);
+  await world.assertIdle();
+});
+
+Deno.test("Scheduler keeps the count of a busy account while thousands come and go", async () => {
+  const world = new World();
+  world.start("ann", limits.runningRequestsMax);
+  for (let id = 0; id < 3_000; id++) {
+    assert.deepEqual(world.start(`caller${id}`), ["runs"]);
+    world.finish(`caller${id}`);
+  }
+  const more = world.start("ann");
+  await world.clock.advance(1_000);
+  assert.deepEqual([more, [...world.scheduler.requests.holdings.keys()]], [["waits"], ["ann"]]);
+});
