@@ -18,6 +18,10 @@ export class ConnectionPool<T> {
     this.#perAddressMax = perAddressMax;
   }
 
+  get connections(): Iterable<T> {
+    return this.#entries.keys();
+  }
+
   /** The limit that one more connection from `host` would exceed, or null. */
   limitFor(host: string): "total" | "address" | null {
     if ((this.#byHost.get(host)?.size ?? 0) >= this.#perAddressMax) return "address";

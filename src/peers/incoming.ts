@@ -10,7 +10,9 @@
 
 import {
   type Address,
+  addressAccount,
   type Connection,
+  ConnectionPool,
   err,
   limits,
   ok,
@@ -88,7 +90,10 @@ export class IncomingLinks {
   readonly #live = new Map<NodeId, Link>();
   /** Connections that peers have replaced, kept until their messages are delivered. */
   readonly #leaving = new Map<NodeId, Link>();
-  readonly #halfOpen = new Map<Connection, string>();
+  readonly #halfOpen = new ConnectionPool<Connection>("handshakes", {
+    max: limits.halfOpenLinksMax,
+    perAddressMax: limits.halfOpenLinksPerAddressMax,
+  });
   readonly #loggedAt = new Map<string, number>();
   readonly counters: IncomingCounters = { refused: 0, malformed: 0, received: new Map() };
   readonly #refusals = new RecentRefusals();
@@ -106,7 +111,7 @@ export class IncomingLinks {
       connection.close();
       return this.refused(connection.remote, refusal);
     }
-    this.#halfOpen.set(connection, host);
+    this.#halfOpen.add(connection, host);
     void this.#serve({ connection, key, moved: false, reports: 0, ended: Promise.withResolvers() });
   }
 
@@ -147,17 +152,22 @@ export class IncomingLinks {
 
   close(): void {
     this.#closed = true;
-    for (const connection of this.#halfOpen.keys()) connection.close();
+    for (const connection of this.#halfOpen.connections) connection.close();
     for (const { connection } of this.#live.values()) connection.close();
     for (const { connection } of this.#leaving.values()) connection.close();
   }
 
+  /** Makes room by closing the oldest handshake of an address that has more, or says why not. */
   #crowded(host: string): string | null {
-    if (this.#halfOpen.size >= limits.halfOpenLinksMax) return "too many unfinished handshakes";
-    const same = [...this.#halfOpen.values()].filter((other) => other === host).length;
-    return same >= limits.halfOpenLinksPerAddressMax
-      ? "too many unfinished handshakes from one address"
-      : null;
+    const limit = this.#halfOpen.limitFor(host);
+    if (limit === null) return null;
+    const { rivals: [oldest], excess } = this.#halfOpen.rivalsOf(host, addressAccount(host));
+    if (oldest === undefined || excess <= 0) {
+      return `too many unfinished handshakes${limit === "address" ? " from one address" : ""}`;
+    }
+    this.#halfOpen.remove(oldest);
+    oldest.close();
+    return null;
   }
 
   async #serve(link: Link): Promise<void> {
@@ -169,10 +179,10 @@ export class IncomingLinks {
       // A one-off request stays in `#halfOpen` until it ends, so the handshake limit covers it too.
       const call = { connection, key, stream, greeting: greeted.value.greeting };
       await serveCall(this.#options, call, this.#options.onCall);
-      this.#halfOpen.delete(connection);
+      this.#halfOpen.remove(connection);
       return connection.close();
     }
-    this.#halfOpen.delete(connection);
+    this.#halfOpen.remove(connection);
     if (this.#closed) return connection.close();
     if (!greeted.ok) {
       connection.close();

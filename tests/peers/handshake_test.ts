@@ -221,26 +221,22 @@ Deno.test("a node keeps few half-open links, of one address and in all", async (
   const { halfOpenLinksMax, halfOpenLinksPerAddressMax } = limits;
   const world = new World();
   const n1 = await node(world);
-  const stillOpen = async (connection: Connection): Promise<boolean> => {
-    let open = true;
-    const end = () => void (open = false);
+  const open = new Set<Connection>();
+  const knock = async (host: string): Promise<void> => {
+    const connection = await world.knock("n1", host);
+    const end = () => void open.delete(connection);
+    open.add(connection);
     connection.read(new Uint8Array(1)).then(end, end);
     await world.clock.advance(5);
-    return open;
   };
-  let open = 0;
-  for (let i = 0; i <= halfOpenLinksPerAddressMax; i++) {
-    if (await stillOpen(await world.knock("n1", "one host"))) open++;
-  }
-  assert.equal(open, halfOpenLinksPerAddressMax);
-  for (let i = 0; i < halfOpenLinksMax; i++) {
-    if (await stillOpen(await world.knock("n1", `host ${i}`))) open++;
-  }
-  assert.equal(open, halfOpenLinksMax);
-  // After their deadline there is room again, and a peer can connect.
-  await world.clock.advance(limits.handshakeTimeoutMs);
+  for (let i = 0; i <= halfOpenLinksPerAddressMax; i++) await knock("one host");
+  assert.equal(open.size, halfOpenLinksPerAddressMax);
+  const deadlineAt = world.clock.now() + limits.handshakeTimeoutMs;
+  for (let i = 0; i < halfOpenLinksMax; i++) await knock(`host ${i}`);
+  assert.equal(open.size, halfOpenLinksMax);
   await world.start("n2", ["n1"]);
   await world.clock.until(() => n1.events.includes("up n2"));
+  assert.ok(world.clock.now() < deadlineAt, "the peer does not wait until the others time out");
 });
 
 Deno.test("a node refuses a second process under a peer's name, and raises the alarm (P2)", async () => {

@@ -219,6 +219,12 @@ const RETRY_AFTER_SECONDS: Readonly<Partial<Record<ErrorCode, number | null>>> =
   memoryLimit: 1,
 };
 
+const PREFIX_FULL = row(
+  507,
+  "The prefix is full",
+  'Delete items under it, or raise its quota with "keva quota set". Reads and deletes still work.',
+);
+
 export type ErrorDescription = Row & {
   /** When to retry. Null if the request must not be repeated, or would fail again. */
   readonly retryAfterSeconds: number | null;
@@ -227,7 +233,7 @@ export type ErrorDescription = Row & {
 export function describeError(
   { code, effect, isOfPrefix }: Pick<HttpError, "code" | "effect" | "isOfPrefix">,
 ): ErrorDescription {
-  const row: Row = isOfPrefix ? { ...TABLE[code], title: "The prefix is full" } : TABLE[code];
+  const row: Row = isOfPrefix ? PREFIX_FULL : TABLE[code];
   if (effect === "none") return { ...row, retryAfterSeconds: RETRY_AFTER_SECONDS[code] ?? null };
   const status = code === "internal" ? row.status : 504;
   return { status, title: row.title, next: FIND_OUT, retryAfterSeconds: null };

@@ -26,6 +26,7 @@ export class UnsentAnswers {
    */
   count(answer: UnsentAnswer, bytes: number): void {
     const { pool } = this;
+    if (bytes === 0 && !this.#answers.has(answer)) return;
     const counted = this.#answers.get(answer) ?? { account: answer.account, bytes: 0 };
     const more = bytes - counted.bytes;
     if (more === 0) return;

@@ -22,7 +22,7 @@ import {
 } from "../../base/mod.ts";
 import { Http2Connection, type Http2Handover } from "../http2/connection.ts";
 import { type HttpError, refusal } from "../http/errors.ts";
-import type { Caller } from "../../service/mod.ts";
+import { accountOf, type Caller } from "../../service/mod.ts";
 import {
   admit,
   type ConnectionPlace,
@@ -68,6 +68,9 @@ const DISCARDED = new Uint8Array(16 * 1024);
 const COUNTED_BYTES_MIN = 4 * 1024;
 /** The memory that a pipelined response takes besides its body. */
 const RESPONSE_BYTES = 512;
+const STALL_MS = 100;
+/** The bytes of a stalled write are also in the buffers of the runtime. */
+const BUFFER_COPIES = 2;
 
 export class ServerConnection implements UnsentAnswer {
   readonly #connection: Connection;
@@ -95,6 +98,9 @@ export class ServerConnection implements UnsentAnswer {
   /** The bytes of the pending responses, and of the piece of a stream that is being written. */
   #pendingBytes = 0;
   #pieceBytes = 0;
+  /** The length of the last batch of responses, and what it counts while its write is stalled. */
+  #batchBytes = 0;
+  #stalledBytes = 0;
   #closesAfterResponse = false;
 
   constructor(connection: Connection, context: ServerContext, place: ConnectionPlace) {
@@ -110,7 +116,7 @@ export class ServerConnection implements UnsentAnswer {
   }
 
   get account(): Account {
-    return this.#sender.account;
+    return this.#http2 === null ? this.#sender.account : accountOf(this.#http2.lastCaller);
   }
 
   /** Whether no request is in progress, and no byte of the next one has arrived. */
@@ -175,8 +181,13 @@ export class ServerConnection implements UnsentAnswer {
 
   /** Ends the connection if the current phase has taken too long. */
   expire(nowMs: number): void {
+    // Buffers are counted only here, because most are written long before the next check.
+    const writingSince = this.#http2?.sender.writingSince ??
+      (this.#phase === "writing" ? this.#phaseStartMs : Infinity);
+    const bufferedBytes = this.#http2?.sender.bufferedBytes ?? this.#batchBytes;
+    this.#stalledBytes = nowMs - writingSince >= STALL_MS ? BUFFER_COPIES * bufferedBytes : 0;
+    this.#countUnsent();
     if (this.#http2 !== null) return this.#http2.expire(nowMs);
-    if (this.#stream?.heldBytes !== undefined) this.#countUnsent();
     const { limits, counters } = this.#context;
     const timeoutMs = phaseTimeoutMs(this.#phase, limits);
     if (nowMs - this.#phaseStartMs < timeoutMs) return;
@@ -357,7 +368,7 @@ export class ServerConnection implements UnsentAnswer {
     this.#pendingBytes += moreBytes;
     if (this.#phase === "closed") return;
     const streamBytes = this.#pieceBytes + (this.#stream?.heldBytes?.() ?? 0);
-    this.#context.answers.count(this, this.#pendingBytes + streamBytes);
+    this.#context.answers.count(this, this.#pendingBytes + streamBytes + this.#stalledBytes);
   }
 
   /** Waits for the pending responses and writes them. */
@@ -480,6 +491,7 @@ export class ServerConnection implements UnsentAnswer {
    */
   #send(): Promise<void> {
     this.#enter("writing");
+    this.#batchBytes = this.#writer.length;
     return this.#connection.write(this.#writer.take());
   }
 

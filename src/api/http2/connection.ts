@@ -117,6 +117,10 @@ export class Http2Connection implements StreamConnectionContext {
     return this.#streams.size === 0 && this.sender.flushing === null && this.#phase !== "announced";
   }
 
+  get lastCaller(): Caller {
+    return this.#lastCaller;
+  }
+
   /** Serves until the connection ends. The caller closes it. */
   async run(): Promise<void> {
     this.sender.frames

@@ -65,6 +65,11 @@ export class Http2Request implements Request {
     return this.body.byteOffset;
   }
 
+  /** The size of the header fields, which stay in memory as long as the stream. */
+  get headBytes(): number {
+    return this.#fields.reduce((sum, [name, value]) => sum + name.length + value.length, 0);
+  }
+
   header(name: string): string | null {
     let found: string | null = null;
     for (const field of this.#fields) {

@@ -44,6 +44,7 @@ export class Sender {
   readonly #waiting = new Set<SendingStream>();
   #batch = new FrameWriter();
   #spare = new FrameWriter();
+  #writingBytes = 0;
   #flushing: Promise<void> | null = null;
   #onRoom: (() => void) | null = null;
 
@@ -62,6 +63,11 @@ export class Sender {
   /** Resolves when all frames are sent; null if there are none. */
   get flushing(): Promise<void> | null {
     return this.#flushing;
+  }
+
+  /** The bytes that are being written, and those that wait behind them. */
+  get bufferedBytes(): number {
+    return this.#writingBytes + this.#batch.length;
   }
 
   /** Returns null, or, if unsent frames pile up, a promise to await before handling more input. */
@@ -143,7 +149,9 @@ export class Sender {
         [this.#batch, this.#spare] = [this.#spare, this.#batch];
         this.#onRoom?.();
         this.writingSince = clock.now();
+        this.#writingBytes = this.#spare.length;
         await this.#connection.write(this.#spare.take());
+        this.#writingBytes = 0;
         this.resume();
       } while (this.#batch.length > 0);
     } catch (error) {

@@ -46,6 +46,8 @@ export interface StreamConnectionContext {
 
 const CONTINUE: Response = { status: 100, headers: {}, body: null };
 const LONG_BYTES = 64 * 1024;
+/** Longer header fields count like a body, because there may be tens of thousands of streams. */
+const UNCOUNTED_HEAD_BYTES_MAX = 2 * 1024;
 const WRONG_LENGTH = malformed("The body differs from Content-Length.");
 const ENDLESS_TRAILERS = malformed("A second header block must end the request.");
 
@@ -91,6 +93,8 @@ export class Stream implements SendingStream, UnsentAnswer {
   #isMalformed = false;
   #receiveWindow = WINDOW_DEFAULT;
   #receivedBytes = 0;
+  /** The bytes that the header fields count towards the memory for bodies. */
+  #headBytes = 0;
   /** When body bytes last arrived, and how many had been received by then. */
   #silentSince = Infinity;
   #silentBytes = 0;
@@ -122,6 +126,12 @@ export class Stream implements SendingStream, UnsentAnswer {
     this.#isRequestComplete = isComplete;
     if (refused !== null) return this.#respond(refused);
     if (request.error !== null) return this.#refuse(request.error);
+    const { headBytes } = request;
+    if (headBytes > UNCOUNTED_HEAD_BYTES_MAX) {
+      const noRoom = this.#owner.context.memory.reserve(this.from, headBytes);
+      if (noRoom !== null) return this.#fail(noRoom);
+      this.#headBytes = headBytes;
+    }
     if (request.isDuplex) return this.#beginDuplex();
     if (isComplete) return this.#complete();
     this.#awaitBody();
@@ -346,6 +356,7 @@ export class Stream implements SendingStream, UnsentAnswer {
     this.unsent = EMPTY;
     this.#owner.sender.cancel(this);
     this.#countUnsent(0);
+    if (this.#headBytes > 0) this.#owner.context.memory.release(this.from, this.#headBytes);
     this.#input?.close();
     if (this.#response !== null) discardResponse(this.#response);
     this.#release();

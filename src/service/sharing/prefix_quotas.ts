@@ -42,9 +42,13 @@ export function prefixQuotaRefusal(command: Command, state: KvState): ServiceErr
     .sort((a, b) => a.quotaBytes - a.usedBytes - (b.quotaBytes - b.usedBytes));
   if (fullest === undefined) return REFUSALS.prefixQuotaExceeded;
   const { prefix, usedBytes, quotaBytes } = fullest;
-  const detail = `The write would add data beyond the quota of the prefix ${printedKey(prefix)}, ` +
+  const detail = `The write would add data beyond the quota of ${prefixInWords(prefix)}, ` +
     `which has ${usedBytes} of its ${quotaBytes} bytes.`;
   return { ...REFUSALS.prefixQuotaExceeded, detail };
+}
+
+export function prefixInWords(prefix: Uint8Array): string {
+  return prefix.length === 0 ? "the empty prefix" : `the prefix ${printedKey(prefix)}`;
 }
 
 function writtenKeys(command: Command): Uint8Array[] {

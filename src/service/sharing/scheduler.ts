@@ -31,7 +31,7 @@ export type Pauser = Pick<Turns, "pause">;
 /** A request that is about to be handled. */
 export type Arrival = {
   readonly account: Account;
-  /** The request has no credentials, although the cluster needs them. */
+  /** The request is for a public route, or will be refused for lack of credentials. */
   readonly isStranger: boolean;
   readonly bodyBytes: number;
   readonly waitMsMax: number;
@@ -69,6 +69,7 @@ class AccountQueues {
   readonly paused = newQueue<() => void>();
   readonly watches = newQueue<() => void>();
   readonly burst: Burst = { size: 0, lastAt: -Infinity };
+  isStranger = false;
   running = 0;
   spentMs = 0;
   stepSize = 1;
@@ -96,7 +97,7 @@ export class Scheduler {
   readonly #waiting = new Set<AccountQueues>();
   /** Strangers share one burst, because one client may have any number of addresses. */
   readonly #strangersBurst: Burst = { size: 0, lastAt: -Infinity };
-  #lastAccount: Account | undefined;
+  readonly #last = { account: undefined as Account | undefined, at: -Infinity };
   #contendedUntil = -Infinity;
   /** The time used by the account that ran last. An account that was idle gets no credit. */
   #spentMsMin = 0;
@@ -140,12 +141,18 @@ export class Scheduler {
   start(arrival: Arrival): Promise<ServiceError | null> | null {
     const { account } = arrival;
     const now = this.#clock.now();
-    if (account !== (this.#lastAccount ?? account)) this.#contendedUntil = now + ACTIVE_MS;
-    this.#lastAccount = account;
     const queues = this.#queuesOf(account);
+    // A health probe is no reason to slow others down, and strangers never have the node to themselves.
+    queues.isStranger = arrival.isStranger;
+    if (!arrival.isStranger) {
+      const last = this.#last;
+      if (account !== last.account) this.#contendedUntil = last.at + ACTIVE_MS;
+      [last.account, last.at] = [account, now];
+    }
+    const isLimited = this.#isLimited(queues, now);
     this.requests.add(account, 1);
-    const isInBurst = now < this.#contendedUntil && this.#extendsBurst(queues, arrival, now);
-    if (!isInBurst && queues.starts.length === 0 && queues.running < this.#runningMax(now)) {
+    const isInBurst = isLimited && this.#extendsBurst(queues, arrival, now);
+    if (!isInBurst && queues.starts.length === 0 && queues.running < runningMax(isLimited)) {
       queues.running++;
       return null;
     }
@@ -164,8 +171,8 @@ export class Scheduler {
     if (queues.starts.length > 0) void this.#run();
   }
 
-  #runningMax(now: number): number {
-    return now < this.#contendedUntil ? limits.contendedRequestsMax : limits.runningRequestsMax;
+  #isLimited({ isStranger }: AccountQueues, now: number): boolean {
+    return isStranger || now < this.#contendedUntil;
   }
 
   /** Counts the request towards its burst, and returns whether that has become too long. */
@@ -286,7 +293,7 @@ export class Scheduler {
         this.requests.add(account, -1);
         continue;
       }
-      if (queues.running >= this.#runningMax(now)) {
+      if (queues.running >= runningMax(this.#isLimited(queues, now))) {
         // A busy caller also keeps a steady rate, or a slow disk or network would starve it.
         if (queues.running >= limits.runningRequestsMax || now < queues.extraAt) break;
         queues.extraAt = Math.max(queues.extraAt, now - 2 * RETRY_MS) +
@@ -297,6 +304,10 @@ export class Scheduler {
     }
     return count;
   }
+}
+
+function runningMax(isLimited: boolean): number {
+  return isLimited ? limits.contendedRequestsMax : limits.runningRequestsMax;
 }
 
 function resumeSome(queue: BoundedQueue<() => void>, countMax: number): number {

@@ -83,6 +83,7 @@ type Watch<W> = {
 };
 
 const TICK_MS = 1_000;
+const KEY_BYTES_PER_WATCH = 512;
 /** The fixed cost of serving one watch in a turn, measured in changes examined. */
 const WATCH_WORK = 32;
 const NO_LEADER = refusal("noLeader", "This node has no leader; watch on another one.");
@@ -163,7 +164,7 @@ export class WatchStream<W extends RangeWatchRequest> {
   add(request: W): Result<Revision, ServiceError> {
     const { commands, replica, waker, pool, account } = this.#options;
     const range = rangeOfKeys(request.keys);
-    const refused = checkKeys(request.keys) ?? this.#followRules() ?? this.#checkCount() ??
+    const refused = checkKeys(request.keys) ?? this.#followRules() ?? this.#checkCount(request) ??
       this.#permissions.checkRange(range);
     if (refused !== null) return err(refused);
     const { known } = commands;
@@ -184,7 +185,7 @@ export class WatchStream<W extends RangeWatchRequest> {
       progressAt: this.#nextProgressAt(request),
     };
     this.#watches.set(request, watch);
-    pool.add(account, 1);
+    pool.add(account, weightOf(request));
     // The client is told the revision `known`, so no later progress event may name a lower one.
     if (this.#requestedProgress !== null) this.#requestedProgress = known;
     this.#makeDue(watch);
@@ -198,7 +199,7 @@ export class WatchStream<W extends RangeWatchRequest> {
     this.#watches.delete(request);
     this.#due.delete(watch);
     this.#quiet.delete(watch);
-    this.#options.pool.add(this.#options.account, -1);
+    this.#options.pool.add(this.#options.account, -weightOf(request));
   }
 
   /** Requests one progress event for all watches, sent after their changes up to this moment. */
@@ -264,12 +265,12 @@ export class WatchStream<W extends RangeWatchRequest> {
     this.wake();
   }
 
-  #checkCount(): ServiceError | null {
+  #checkCount(request: W): ServiceError | null {
     const { pool, account } = this.#options;
     if (this.#watches.size >= limits.watchesPerStreamMax) {
       return refusal("overloaded", `A stream has at most ${limits.watchesPerStreamMax} watches.`);
     }
-    if (pool.fits(account, 1)) return null;
+    if (pool.fits(account, weightOf(request))) return null;
     pool.countRefusal();
     return refusal("overloaded", pool.shortageFor(account));
   }
@@ -371,6 +372,14 @@ export class WatchStream<W extends RangeWatchRequest> {
     const hasNews = this.#failure !== null || this.#permissions.isOutdated;
     if (hasNews || this.#quiet.size > 0) this.wake();
   }
+}
+
+/** A watch with long keys counts several times, because the node keeps some copies of them. */
+function weightOf({ keys }: RangeWatchRequest): number {
+  const bytes = keys instanceof Uint8Array
+    ? keys.length
+    : keys.start.length + (keys.end?.length ?? 0);
+  return 1 + Math.floor(bytes / KEY_BYTES_PER_WATCH);
 }
 
 function commonPrefix({ start, end }: KeyRange): Uint8Array {
