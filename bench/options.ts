@@ -25,7 +25,7 @@ export const USAGE =
   --rounds N      the rounds of each row
   --seconds S     the measured time of each round
   --keys N        the number of keys with values of 256 bytes
-  --scale X       multiplies the sizes and durations of the experiments with overwrites
+  --scale X       multiplies the sizes and durations of the experiments with overwrites or floods
   --dir DIR       the directory for the data during the run (default dist/, not the system's
                   temporary directory, which may be memory)
 

@@ -1,5 +1,6 @@
 /** The interface to a system under test. To measure another store, implement it. */
 
+import type { HttpClient } from "../tests/e2e/support/http.ts";
 import type { Data, Workload } from "./workload.ts";
 
 /** One node of the system under test. */
@@ -17,6 +18,8 @@ export type LoadJob =
     readonly workload: Workload;
     readonly warmupMs: number;
     readonly measureMs: number;
+    /** Whether the requests that are under way at the end count too, however long they take. */
+    readonly awaitsAll?: true;
   }
   /** Try to write until the first write is acknowledged; nodes may be down. */
   | { readonly kind: "probe"; readonly data: Data };
@@ -109,6 +112,8 @@ export interface Target {
   readonly ports: readonly number[];
   /** The first bytes of a client, so that the node treats an idle connection as a client's. */
   readonly greeting: Uint8Array;
+  /** The first node's client, with the operator's token if the nodes use TLS. For Keva only. */
+  readonly operator?: HttpClient;
   /** Starts all stopped nodes. Resolves when all serve reads and writes. */
   start(): Promise<void>;
   load(job: LoadJob, onEdge: OnEdge): Promise<Load>;

@@ -31,6 +31,11 @@ export function peakBytesOf(pid: number): number {
   return bytesOf(Deno.readTextFileSync(`/proc/${pid}/status`), "VmHWM");
 }
 
+/** Lets `peakBytesOf` begin anew. */
+export function resetPeak(pid: number): void {
+  Deno.writeTextFileSync(`/proc/${pid}/clear_refs`, "5");
+}
+
 function bytesOf(status: string, name: string): number {
   return Number(new RegExp(`^${name}:\\s+(\\d+) kB$`, "m").exec(status)?.[1]) * 1024;
 }

@@ -18,6 +18,7 @@ import { HpackDecoder } from "../../src/api/http2/hpack.ts";
 import { concat } from "../../src/base/mod.ts";
 import { Connection, connectTo } from "../load/connection.ts";
 import type { Span } from "../load/session.ts";
+import type { Socket } from "../load/socket.ts";
 import { type CallFrames, frame, opening } from "./frames.ts";
 
 const UNEXPECTED_OF_HEADERS = Flag.padded | Flag.priority;
@@ -45,7 +46,7 @@ export class Http2Connection extends Connection {
   #sendWindow = WINDOW_DEFAULT;
   #receivedBytes = 0;
 
-  private constructor(tcp: Deno.TcpConn) {
+  constructor(tcp: Socket) {
     super(tcp, opening());
   }
 

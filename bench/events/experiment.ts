@@ -12,7 +12,7 @@ import { type Data, VALUE_BYTES, type Workload } from "../workload.ts";
 
 export interface Stage {
   readonly targets: readonly TargetName[];
-  /** Multiplies the sizes and durations of the experiments with overwrites. */
+  /** Multiplies the sizes and durations of the experiments with overwrites or floods. */
   readonly scale: number;
   /** Starts a new cluster, and stops it after `run`. */
   with<T>(name: TargetName, run: (target: Target) => Promise<T>, shape?: Shape): Promise<T>;

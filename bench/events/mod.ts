@@ -10,6 +10,8 @@ import { diskBytes, durability } from "./disk.ts";
 import type { Experiment } from "./experiment.ts";
 import { extremes } from "./extremes.ts";
 import { failover } from "./failover.ts";
+import { besideFlood } from "./flood.ts";
+import { floodMemory } from "./flood_memory.ts";
 import { fiveMillion, million } from "./growth.ts";
 import { idle } from "./idle.ts";
 import { keys, trust } from "./keys.ts";
@@ -61,4 +63,6 @@ export const EXPERIMENTS: readonly Experiment[] = [
   long,
   extremes,
   commands,
+  besideFlood,
+  floodMemory,
 ];

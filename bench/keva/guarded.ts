@@ -1,9 +1,14 @@
 /** Settings, policy and token for a cluster with access control. */
 
 import type { Cluster } from "../../tests/e2e/support/cluster.ts";
+import { newCertificates, writePair } from "../../tests/e2e/support/tls.ts";
 
 /** For `ClusterOptions.settings`. */
 export const GUARDED = '[access]\nclients = "authenticated"\npolicy = "policy.csv"\n';
+
+/** For `ClusterOptions.settings`: TLS and tokens, whose rules are in the cluster. */
+export const SECURED = '[tls]\ncertificate = "server.pem"\nprivate_key = "server.key"\n' +
+  '[access]\nclients = "authenticated"\n';
 
 const ROLE = "bench";
 
@@ -15,6 +20,14 @@ export async function writePolicy({ directory }: Cluster): Promise<void> {
   );
   const text = [...rules, `p, role:${ROLE}, *, inspect`].join("\n");
   await Deno.writeTextFile(`${directory}/policy.csv`, text);
+}
+
+/** Writes the files that `SECURED` names, and returns the certificate of the authority. */
+export async function writeCertificates(cluster: Cluster): Promise<string> {
+  const { ca, server } = await newCertificates("bench");
+  writePair(cluster, "server", server);
+  await Deno.writeTextFile(`${cluster.directory}/ca.pem`, ca.certificate);
+  return ca.certificate;
 }
 
 /** Creates a token, and sets it for the clients of the nodes. */

@@ -1,10 +1,11 @@
 /** A cluster of the compiled binary on this machine with default settings, and its load generator. */
 
 import { BINARY, Cluster } from "../../tests/e2e/support/cluster.ts";
+import type { HttpClient } from "../../tests/e2e/support/http.ts";
 import { KEYED, keysFor } from "../../tests/e2e/support/keys.ts";
 import { addNode, member } from "../../tests/e2e/support/members.ts";
 import { output, printed } from "../../tests/e2e/support/process.ts";
-import { GUARDED, tokenFor, writePolicy } from "./guarded.ts";
+import { GUARDED, SECURED, tokenFor, writeCertificates, writePolicy } from "./guarded.ts";
 import { LoadProcess } from "../load/process.ts";
 import { metricsOf } from "../metrics.ts";
 import {
@@ -47,6 +48,8 @@ class KevaTarget implements Target {
   readonly name: "keva" | "other";
   readonly directory: string;
   readonly #cluster: Cluster;
+  /** Absent without TLS. It is filled at the first start. */
+  readonly #caCerts?: string[];
   #lacksKeys: boolean;
   #lacksToken: boolean;
   #token: string | undefined;
@@ -56,10 +59,12 @@ class KevaTarget implements Target {
   constructor({ name, binary, directory, settings = "", alone, isGrpc }: KevaOptions) {
     this.name = name;
     this.directory = directory;
+    if (settings.includes(SECURED)) this.#caCerts = [];
     this.#cluster = new Cluster(directory, {
       binary,
       nodes: alone ? 1 : 3,
-      settings: `${MANY_CLIENTS}${settings}`,
+      settings: settings.includes("connections_") ? settings : `${MANY_CLIENTS}${settings}`,
+      ...this.#caCerts && { tls: { caCerts: this.#caCerts } },
     });
     const script = isGrpc ? "../etcd/load.ts" : "./load.ts";
     this.#generator = new LoadProcess(new URL(script, import.meta.url).href);
@@ -79,7 +84,14 @@ class KevaTarget implements Target {
     return this.#cluster.nodes.map(({ userPort }) => userPort);
   }
 
+  get operator(): HttpClient {
+    const { client, data } = this.#cluster.nodes[0]!;
+    if (this.#caCerts) client.token = Deno.readTextFileSync(`${data}/operator.token`).trim();
+    return client;
+  }
+
   async start(): Promise<void> {
+    if (this.#caCerts?.length === 0) this.#caCerts.push(await writeCertificates(this.#cluster));
     if (this.#lacksKeys) await keysFor(this.#cluster);
     this.#lacksKeys = false;
     if (this.#lacksToken) await writePolicy(this.#cluster);

@@ -2,6 +2,7 @@
 
 import { OutputBuffer } from "./output_buffer.ts";
 import type { Protocol, Session } from "./session.ts";
+import type { Socket } from "./socket.ts";
 
 /** Large enough to receive many answers in one read. */
 const INPUT_BYTES = 1024 * 1024;
@@ -16,10 +17,10 @@ export abstract class Connection {
   protected readonly output: OutputBuffer;
   protected readonly input = new Uint8Array(INPUT_BYTES);
   protected readonly view = new DataView(this.input.buffer);
-  readonly #tcp: Deno.TcpConn;
+  readonly #tcp: Socket;
   #ended: string | null = null;
 
-  protected constructor(tcp: Deno.TcpConn, opening: Uint8Array) {
+  protected constructor(tcp: Socket, opening: Uint8Array) {
     this.#tcp = tcp;
     this.output = new OutputBuffer(tcp, (reason) => this.close(reason));
     this.output.append(opening);

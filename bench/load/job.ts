@@ -51,8 +51,12 @@ async function round(job: JobOf<"round">, on: On, onEdge: OnEdge): Promise<Load>
   onEdge("begin");
   tally.begin();
   await pause(measureMs);
+  if (job.awaitsAll) {
+    end();
+    await running;
+  }
   // Without any answer, as in a short round on a busy machine, there would be no latency to report.
-  while (tally.isEmpty) await pause(1);
+  while (tally.isEmpty && !job.awaitsAll) await pause(1);
   tally.end();
   onEdge("end");
   end();

@@ -1,16 +1,18 @@
 /** Combines everything that is sent in one turn, or during a write, into the next write. */
 
+import type { Socket } from "./socket.ts";
+
 const BYTES_AT_FIRST = 64 * 1024;
 
 export class OutputBuffer {
-  readonly #tcp: Deno.TcpConn;
+  readonly #tcp: Socket;
   readonly #onError: (reason: string) => void;
   #gathering = new Uint8Array(BYTES_AT_FIRST);
   #writing = new Uint8Array(BYTES_AT_FIRST);
   #length = 0;
   #isAwake = false;
 
-  constructor(tcp: Deno.TcpConn, onError: (reason: string) => void) {
+  constructor(tcp: Socket, onError: (reason: string) => void) {
     this.#tcp = tcp;
     this.#onError = onError;
   }

@@ -13,10 +13,13 @@ type Event =
   | { readonly kind: "done"; readonly load: Load };
 
 /** How much longer than planned a job may take, because it waits for pending requests. */
-const PATIENCE_MS = 20_000;
+const PATIENCE_MS = 120_000;
 
 /** This is generous, because all targets are filled at once. */
 const FILL_KEY_MS_MAX = 5;
+
+/** Floods come from the second address. */
+const NET = "--allow-net=127.0.0.1,127.0.0.2";
 
 /** Needed to start its worker. */
 const READ_OWN_CODE = `--allow-read=${ROOT}/bench`;
@@ -43,7 +46,7 @@ export class LoadProcess {
 
   constructor(script: string) {
     this.#child = new Deno.Command(Deno.execPath(), {
-      args: ["run", "--quiet", "--no-check", "--allow-net=127.0.0.1", READ_OWN_CODE, script],
+      args: ["run", "--quiet", "--no-check", NET, READ_OWN_CODE, script],
       stdin: "piped",
       stdout: "piped",
       stderr: "inherit",
