@@ -9,7 +9,7 @@
  * when its quota is set or loaded, and then kept up to date.
  */
 
-import { latin1Text, prefixEnd } from "../base/mod.ts";
+import { DecodeError, latin1Text, prefixEnd } from "../base/mod.ts";
 import type { StoredItem } from "./items/items.ts";
 import { changesOf, itemQuotaBytes } from "./quota.ts";
 import { RecordTable } from "./record_table.ts";
@@ -30,12 +30,18 @@ export const PREFIX_QUOTAS = new RecordTable<PrefixQuota>({
   kind: "setting",
   prefix: "prefix-quota/",
   nameOf: ({ prefix }) => prefixQuotaName(prefix),
-  read: (reader, name) => ({
-    prefix: Uint8Array.fromBase64(name, BASE64),
-    quotaBytes: reader.u64(),
-  }),
+  read: (reader, name) => ({ prefix: prefixOfName(name), quotaBytes: reader.u64() }),
   write: (writer, { quotaBytes }) => writer.u64(quotaBytes),
+  ignoresMalformed: true,
 });
+
+function prefixOfName(name: string): Uint8Array {
+  try {
+    return Uint8Array.fromBase64(name, BASE64);
+  } catch {
+    throw new DecodeError("the prefix of a quota");
+  }
+}
 
 export function prefixQuotaName(prefix: Uint8Array): string {
   return prefix.toBase64(BASE64);

@@ -40,7 +40,7 @@ const INDEX_BYTES = 48;
 const LINE_FEED = 0x0a;
 /**
  * All callers together have room for this many times the limits of one. So whatever one caller
- * does, the others keep as much as they would have without it.
+ * does, the others together keep the limits of one. Beyond that, the largest caller loses first.
  */
 const FULL_REQUEST_QUEUES_MAX = 2;
 /** When the pool is full, the largest caller loses this share at once, as finding it is slow. */

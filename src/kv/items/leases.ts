@@ -222,6 +222,8 @@ function orderOf({ id, expiresMs }: Lease): string {
 
 function digestible({ id, ttlMs, expiresMs, owner }: Lease): ItemDigestInput {
   const counts = { created: ttlMs, version: 2, lease: id };
-  const { account: contentType = "", revision: length = 0 } = owner ?? {};
-  return { check: 0, contentType, length, revision: expiresMs, ...counts };
+  // The digest takes only 32 bits of a length, and revisions are larger after a restore.
+  const { account: contentType = "", revision: granted = 0 } = owner ?? {};
+  const check = Math.floor(granted / 2 ** 32);
+  return { check, contentType, length: granted >>> 0, revision: expiresMs, ...counts };
 }

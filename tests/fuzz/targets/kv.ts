@@ -26,6 +26,7 @@ import {
 import { nativeHash } from "../../../src/platform/mod.ts";
 import { decodeMembership, encodeMembership } from "../../../src/raft/codec.ts";
 import { level3Run, LEVEL_3_COMMANDS } from "../../kv/level_3_samples.ts";
+import { level4Run, LEVEL_4_COMMANDS } from "../../kv/level_4_samples.ts";
 import { encodeOutcome } from "../../kv/outcome_bytes.ts";
 import type { Target } from "../target.ts";
 import { expect, expectPrintable, expectSame } from "./check.ts";
@@ -105,7 +106,7 @@ const KEEP_BOM = { ignoreBOM: true };
 export const commands: Target = {
   name: "commands",
   smokeCases: 12_500,
-  seeds: () => [...COMMANDS, ...LEVEL_3_COMMANDS].map(encodeCommand),
+  seeds: () => [...COMMANDS, ...LEVEL_3_COMMANDS, ...LEVEL_4_COMMANDS].map(encodeCommand),
   run(input) {
     const decoded = decodeCommand(input);
     if (!decoded.ok) return decoded.error;
@@ -128,17 +129,17 @@ export const commands: Target = {
   },
 };
 
-/** Commands on a state of level 3 that has leases and items. */
+/** Commands on a state that has leases and items: of level 4 if they have a sender, or else 3. */
 export const actions: Target = {
   name: "actions",
   smokeCases: 2_500,
   allocationBytesBase: 8 * 1024 * 1024, // Two states and snapshot data have buffers of fixed size.
-  seeds: () => LEVEL_3_COMMANDS.map(encodeCommand),
+  seeds: () => [...LEVEL_3_COMMANDS, ...LEVEL_4_COMMANDS].map(encodeCommand),
   run(input) {
     const decoded = decodeCommand(input);
     if (!decoded.ok) return decoded.error;
     expectPrintable(describeCommand(input), "the description");
-    const { state } = level3Run();
+    const { state } = decoded.value.sender ? level4Run() : level3Run();
     const outcome = state.apply(state.applied + 1, input);
     expect(decodeOutcome(encodeOutcome(outcome)).ok, () => "the outcome cannot be decoded");
     const again = loadSnapshotData(packed(state), state.digest());
@@ -154,6 +155,7 @@ export const outcomes: Target = {
   smokeCases: 15_000,
   seeds: () => [
     ...level3Run().outcomes.map(encodeOutcome),
+    ...level4Run().outcomes.map(encodeOutcome),
     encodeOutcome({ kind: "writeApplied", revision: 9, existed: [true, false] }),
     encodeOutcome({ kind: "checkFailed", check: 1, revision: 2 ** 40 }),
     encodeOutcome({ kind: "recordsFull" }),
@@ -235,7 +237,10 @@ export const snapshotData: Target = {
   name: "snapshot-data",
   smokeCases: 5_000,
   allocationBytesBase: 4 * 1024 * 1024, // Blocks are written into buffers of fixed size.
-  seeds: () => [...[[], ["a"], ["a", "b", "colour"]].map(stateOf), level3Run().state].map(packed),
+  seeds: () =>
+    [...[[], ["a"], ["a", "b", "colour"]].map(stateOf), level3Run().state, level4Run().state].map(
+      packed,
+    ),
   run(input) {
     const loaded = loadSnapshotData(input);
     if (!loaded.ok) return loaded.error;
