@@ -1,6 +1,7 @@
 /** Questions to nodes of the simulated cluster, through the service that every protocol calls. */
 
-import type { Result } from "../../src/base/mod.ts";
+import type { Clock, Result } from "../../src/base/mod.ts";
+import type { Node } from "../../src/node/mod.ts";
 import { Service, type ServiceError } from "../../src/service/mod.ts";
 import type { SimCluster } from "../support/sim_cluster.ts";
 
@@ -10,11 +11,14 @@ export const TIMEOUT_MS = 5_000;
 
 export class Asking {
   readonly #cluster: SimCluster;
+  readonly #serviceOf: typeof openService;
   /** The open requests to each node. Calling an entry ends the request without an answer. */
   readonly #open = new Map<string, Set<() => void>>();
 
-  constructor(cluster: SimCluster) {
+  /** Without `serviceOf`, each request gets a new service that has no access control. */
+  constructor(cluster: SimCluster, serviceOf = openService) {
     this.#cluster = cluster;
+    this.#serviceOf = serviceOf;
   }
 
   /** The process of `id` has ended, so its open requests get no answer. */
@@ -41,11 +45,11 @@ export class Asking {
       const giveUp = () => finish(null);
       const patience = cluster.clock.after(PATIENCE_MS, giveUp);
       open.add(giveUp);
-      host.clock.soon(() => {
-        const { clock } = host;
-        const service = new Service({ replica: node, clock, requestTimeoutMs: TIMEOUT_MS });
-        void operation(service).then(finish);
-      });
+      host.clock.soon(() => void operation(this.#serviceOf(node, host.clock)).then(finish));
     });
   }
+}
+
+function openService(replica: Node, clock: Clock): Service {
+  return new Service({ replica, clock, requestTimeoutMs: TIMEOUT_MS });
 }

@@ -1,6 +1,7 @@
 /**
- * Runs one seed: a safety phase with faults, a liveness phase without, a day of mistakes and restores
- * from old copies in further clusters, and the result. The seed determines everything.
+ * Runs one seed: a safety phase with faults, a liveness phase without, and the result. Further
+ * clusters have a day of mistakes, restores from old copies, and several callers. The seed determines
+ * everything.
  */
 
 import assert from "node:assert/strict";
@@ -25,6 +26,7 @@ import { MemberChanges } from "./member_changes.ts";
 import { Nemesis, ordinarySyncs } from "./nemesis.ts";
 import { runRestores } from "./restores.ts";
 import { checkBackups, haveBackup } from "./scheduled_backups.ts";
+import { runSharing } from "./sharing/run.ts";
 import { applyLimits, drawSwarm, type Swarm } from "./swarm.ts";
 import { Tellers } from "./tellers.ts";
 import { Trace } from "./trace.ts";
@@ -90,6 +92,7 @@ export async function runSeed(seed: number, options: RunOptions = {}): Promise<V
     run.history();
     await run.worstDay();
     await run.restores();
+    await run.sharing();
   } catch (error) {
     failure = error instanceof Error ? error.stack ?? error.message : String(error);
   } finally {
@@ -435,6 +438,11 @@ class Run {
 
   async restores(): Promise<void> {
     await runRestores(new SeededRandom(this.#swarm.seed), this.#trace);
+    this.#throwBroken();
+  }
+
+  async sharing(): Promise<void> {
+    if (this.#swarm.keyedCallers > 0) await runSharing(this.#swarm, this.#trace);
     this.#throwBroken();
   }
 

@@ -121,6 +121,12 @@ export type Swarm = {
   readonly etcdClients: number;
   /** Whether files of running nodes are damaged after the cluster has healed. */
   readonly damagesFiles: boolean;
+  /** How many modest callers of the shared cluster use idempotency keys; 0: there is no such cluster. */
+  readonly keyedCallers: number;
+  /** The format level with which the shared cluster begins, and its limits. */
+  readonly sharedLevel: number;
+  readonly sharedLeasesMax: number;
+  readonly sharedRequestsMax: number;
   readonly limits: { readonly [name in keyof SwarmLimits]: number };
 };
 
@@ -181,6 +187,10 @@ export function drawSwarm(seed: number): Swarm {
     replaceAfterMs,
     etcdClients,
     damagesFiles,
+    keyedCallers: pick([0, 0, 0, 0, 1, 3]),
+    sharedLevel: pick([3, 4]),
+    sharedLeasesMax: pick([32, 64]),
+    sharedRequestsMax: pick([4, 12]),
     limits: all,
   };
 }

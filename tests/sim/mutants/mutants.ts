@@ -8,6 +8,7 @@ import { MEMBER_MUTANTS } from "./members.ts";
 import type { Mutant } from "./mutant.ts";
 import { PROTOCOL_MUTANTS } from "./protocol.ts";
 import { REPLICA_MUTANTS } from "./replica.ts";
+import { SHARING_MUTANTS } from "./sharing.ts";
 import { STORAGE_MUTANTS } from "./storage.ts";
 import { WORST_DAY_MUTANTS } from "./worst_day.ts";
 
@@ -19,6 +20,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...MEMBER_MUTANTS,
   ...DENO_KV_MUTANTS,
   ...ETCD_MUTANTS,
+  ...SHARING_MUTANTS,
   ...WORST_DAY_MUTANTS,
   ...AUTOPILOT_MUTANTS,
 ];

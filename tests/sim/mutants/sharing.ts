@@ -1,0 +1,63 @@
+/** Mistakes with which one caller could hurt another. */
+
+import type { Swarm } from "../swarm.ts";
+import type { Mutant } from "./mutant.ts";
+
+/** The shared cluster runs last, so only seeds whose other parts are short are tried. */
+function of(file: string, sharedLevel = 4): Pick<Mutant, "file" | "net" | "suits"> {
+  const suits = (swarm: Swarm) =>
+    swarm.keyedCallers > 0 && swarm.sharedLevel === sharedLevel && swarm.safetyMs <= 20_000 &&
+    swarm.thinkMsMax >= 200 && swarm.limits.proposalsMax > 4;
+  return { file: `src/${file}`, net: "sim", suits };
+}
+
+export const SHARING_MUTANTS: readonly Mutant[] = [
+  {
+    name: "sharing-unseen-lease-is-free",
+    story: "A caller may use any lease that its node has not seen yet.",
+    ...of("kv/store.ts"),
+    find: "owner.revision > sender.asOf;",
+    replace: "false;",
+    expects: /by greedy changes the lease/,
+  },
+  {
+    name: "sharing-replicas-are-strangers",
+    story: "Only the very caller that was granted a lease counts as its owner.",
+    ...of("service/kv/leases.ts"),
+    find: "access.actsFor(caller, owner);",
+    replace: "false;",
+    expects: /cannot use its application's lease/,
+  },
+  {
+    name: "sharing-no-lease-reserve",
+    story: "A full pool of leases refuses everybody.",
+    ...of("kv/store.ts"),
+    find: "leases.pool.fits(sender.account, 1, sender)",
+    replace: "leases.size < limits.leasesMax",
+    expects: /gets no lease beside the greedy caller/,
+  },
+  {
+    name: "sharing-one-request-queue",
+    story: "The requests of all callers push each other out.",
+    ...of("kv/requests.ts"),
+    find: "if (end <= 0) return NO_ACCOUNT;",
+    replace: "if (end < Infinity) return NO_ACCOUNT;",
+    expects: /is executed twice/,
+  },
+  {
+    name: "sharing-prefix-starts-empty",
+    story: "A quota that is set or loaded does not count the items that exist.",
+    ...of("kv/prefix_quotas.ts"),
+    find: "?? this.#measure(prefix);",
+    replace: "?? 0;",
+    expects: /miscounts the prefix/,
+  },
+  {
+    name: "sharing-sender-at-level-3",
+    story: "A command names its sender while nodes of the older version take part.",
+    ...of("service/commands.ts", 3),
+    find: "!this.hasLevel(SHARING_FORMAT_LEVEL) || account === NO_ACCOUNT",
+    replace: "account === NO_ACCOUNT",
+    expects: /is of level 4, but the cluster is not/,
+  },
+];
