@@ -255,7 +255,7 @@ export class ServerConnection implements UnsentAnswer {
     this.#sender = this.#context.router.identify?.(this.#reader) ?? this.#sender;
     if (this.#sender.caller.name !== null) this.#lastCaller = this.#sender.caller;
     const noRoom = this.#place.claim(this.#sender);
-    return noRoom && problemResponse(noRoom);
+    return noRoom && this.#context.router.problem(this.#reader, noRoom);
   }
 
   #serveHttp2(start: Omit<Http2Handover, "place">): Promise<void> {
