@@ -133,12 +133,12 @@ export const limits = {
   callerWriteBytesMax: 8 * MIB,
   contendedWriteBytesMax: 512 * KIB,
   /**
-   * The running requests of one caller: alone, and while others are active. More wait. A caller at
-   * the lower limit may still start `contendedRequestsPerSecond`.
+   * The running requests of one caller; the least that it may have while others are active; and
+   * those of one address on public routes. More wait.
    */
   runningRequestsMax: 2_048,
-  contendedRequestsMax: 32,
-  contendedRequestsPerSecond: 2_000,
+  contendedRequestsMin: 2,
+  publicRequestsMax: 32,
   /** Reads of one caller that touch at least `longReadBytes`, and run side by side. More wait. */
   longReadsMax: 8,
   longReadBytes: 32 * KIB,

@@ -39,8 +39,6 @@ const NO_ID = -1n;
 const FIRST_KEY = Uint8Array.of(0);
 /** The size at which a watch response is split into fragments: etcd's request size limit. */
 const FRAGMENT_BYTES = 1.5 * 1024 * 1024;
-/** After a batch of this many responses, the stream pauses so that other clients are served. */
-const BUSY_RESPONSES = 128;
 /** The estimated size of an encoded event, without its keys and values. */
 const EVENT_BYTES = 96;
 
@@ -84,7 +82,7 @@ class WatchSession implements MessageStream<Response> {
   #isEnded = false;
   /** The final responses, which are sent after `end` was called. */
   readonly #last: Response[] = [];
-  #wasBusy = false;
+  #hasAnswered = false;
 
   constructor(
     service: Service,
@@ -100,7 +98,10 @@ class WatchSession implements MessageStream<Response> {
   }
 
   async next(): Promise<Reply<Response[] | null>> {
-    if (this.#wasBusy) await new Promise<void>(this.#turns.wake);
+    // Each batch waits for its turn, or a stream that always has events would never let others in.
+    if (this.#hasAnswered && !this.#isEnded) {
+      await (this.#arrived === null ? this.#stream.wait() : new Promise<void>(this.#turns.wake));
+    }
     while (!this.#isEnded) {
       const arrived = this.#arrived ?? NONE;
       if (!arrived.ok) return arrived;
@@ -111,7 +112,7 @@ class WatchSession implements MessageStream<Response> {
       const events = this.#stream.take();
       if (!events.ok) return events;
       for (const event of events.value) this.#report(event, responses);
-      this.#wasBusy = responses.length >= BUSY_RESPONSES;
+      this.#hasAnswered = true;
       if (responses.length > 0) return ok(responses);
       await this.#stream.wait();
     }

@@ -6,33 +6,28 @@
 
 import { setImmediate } from "node:timers";
 
-/** How often a yield waits for a timer, which makes Deno poll its sockets. */
-const TIMER_INTERVAL_MS = 20;
-/** If a zero-delay timer takes longer, Deno may not have polled its sockets, so it is repeated. */
-const TIMER_LATE_MS = 3;
-const NOTHING = new Uint8Array();
+/** Within this many turns, the runtime polls its sockets once. Empty ones take 0.4 ms together. */
+const TURNS_PER_POLL = 62;
+const POLL_INTERVAL_MS = 3;
 
 /**
- * Creates `Clock.yield`, which must let Deno poll its sockets. Deno does so only when it is idle.
- * Waiting for a timer always makes it idle, but takes 2 ms. Waiting for a hash on another thread
- * usually does, and takes 60 µs. So each yield waits for a hash, and now and then for a timer.
+ * Creates `Clock.yield`, which must let Deno poll its sockets. Waiting for a timer would not do,
+ * because other work may keep Deno busy until it fires. So if the last poll is some time ago, a yield
+ * runs as many turns as it takes to get one.
  */
 export function createFairYield(): () => Promise<void> {
-  let timerAt = -Infinity;
-  /** The timer that all yielding callers wait for together, so that Deno really becomes idle. */
-  let waiting: Promise<void> | undefined;
-  const timer = () => new Promise((resolve) => setTimeout(resolve, 0));
-  const wait = async (): Promise<void> => {
-    const startedAt = performance.now();
-    await timer();
-    if (performance.now() - startedAt > TIMER_LATE_MS) await timer();
-    [timerAt, waiting] = [performance.now(), undefined];
+  let polledAt = -Infinity;
+  /** The wait that all callers share, because one that went on would make each of its turns long. */
+  let polling: Promise<void> | undefined;
+  const poll = (done: () => void, turnsLeft = TURNS_PER_POLL): void => {
+    if (turnsLeft > 0) return void setImmediate(poll, done, turnsLeft - 1);
+    [polledAt, polling] = [performance.now(), undefined];
+    done();
   };
-  return async () => {
-    await crypto.subtle.digest("SHA-1", NOTHING);
-    if (performance.now() - timerAt >= TIMER_INTERVAL_MS) return await (waiting ??= wait());
-    await new Promise((resolve) => void setImmediate(resolve));
-  };
+  return () =>
+    performance.now() - polledAt >= POLL_INTERVAL_MS
+      ? polling ??= new Promise((resolve) => poll(resolve))
+      : new Promise((resolve) => void setImmediate(resolve));
 }
 
 /** Writes are deferred only from this many connections on; with fewer, none starves for long. */

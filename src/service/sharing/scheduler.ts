@@ -6,15 +6,9 @@
  * Invariant: no queue waits for ever. Each limit here lets work through at a lower rate.
  */
 
-import {
-  type Account,
-  BoundedQueue,
-  type Clock,
-  limits,
-  Pool,
-  type Timer,
-} from "../../base/mod.ts";
+import { type Account, BoundedQueue, type Clock, limits, Pool } from "../../base/mod.ts";
 import { refusal, type ServiceError } from "../errors.ts";
+import { type Demand, Throttle } from "./throttle.ts";
 
 /** How the long work of one caller takes turns with that of others. */
 export type Turns = {
@@ -44,10 +38,8 @@ type Burst = { size: number; lastAt: number };
 
 /** A request counts once more towards its burst for each of these in its body. */
 const BODY_BYTES_PER_REQUEST = 8 * 1024;
-/** A caller counts as active for this long after a request. */
-const ACTIVE_MS = 250;
-/** How often limits that depend on time are looked at again. */
-const RETRY_MS = 2;
+/** A longer burst takes turns with the work of others. */
+const BURST_MAX = 32;
 /** A long read begins at least this often, even if its caller is over its limits. */
 const LONG_READ_INTERVAL_MS = 100;
 /** A slice also ends after this many steps, because a simulated clock stands still. */
@@ -69,14 +61,13 @@ class AccountQueues {
   readonly paused = newQueue<() => void>();
   readonly watches = newQueue<() => void>();
   readonly burst: Burst = { size: 0, lastAt: -Infinity };
+  readonly demand: Demand = { average: 0, lastAt: -Infinity };
   isStranger = false;
   running = 0;
   spentMs = 0;
   stepSize = 1;
   /** Which of the four queues is asked first in the next step. */
   next = 0;
-  /** When a request may next start beyond the limit for busy callers. */
-  extraAt = -Infinity;
   longReadAt = -Infinity;
 
   constructor(readonly account: Account) {}
@@ -97,23 +88,22 @@ export class Scheduler {
   readonly #waiting = new Set<AccountQueues>();
   /** Strangers share one burst, because one client may have any number of addresses. */
   readonly #strangersBurst: Burst = { size: 0, lastAt: -Infinity };
-  readonly #last = { account: undefined as Account | undefined, at: -Infinity };
-  #contendedUntil = -Infinity;
+  readonly #throttle: Throttle;
   /** The time used by the account that ran last. An account that was idle gets no credit. */
   #spentMsMin = 0;
   #isRunning = false;
   /** Whether sockets must be polled before the next step, because somebody has worked long. */
   #isSliceOver = false;
-  #retry: Timer | undefined;
   #sweepAtSize = IDLE_QUEUES_MIN;
 
   constructor(clock: Clock) {
     this.#clock = clock;
+    this.#throttle = new Throttle(clock, () => void this.#run());
   }
 
-  /** Whether more than one account has sent requests lately. */
-  get isContended(): boolean {
-    return this.#clock.now() < this.#contendedUntil;
+  /** Whether an account other than this one has sent requests lately. */
+  hasRival(account: Account): boolean {
+    return this.#throttle.hasRival(this.#all.get(account)?.demand, this.#clock.now());
   }
 
   /** The number of requests that wait to start. */
@@ -142,17 +132,15 @@ export class Scheduler {
     const { account } = arrival;
     const now = this.#clock.now();
     const queues = this.#queuesOf(account);
-    // A health probe is no reason to slow others down, and strangers never have the node to themselves.
+    this.requests.add(account, 1);
+    // A health probe is no reason to slow others down.
     queues.isStranger = arrival.isStranger;
     if (!arrival.isStranger) {
-      const last = this.#last;
-      if (account !== last.account) this.#contendedUntil = last.at + ACTIVE_MS;
-      [last.account, last.at] = [account, now];
+      this.#throttle.note(queues.demand, queues.running + queues.starts.length + 1, now);
     }
-    const isLimited = this.#isLimited(queues, now);
-    this.requests.add(account, 1);
+    const isLimited = arrival.isStranger || this.#throttle.hasRival(queues.demand, now);
     const isInBurst = isLimited && this.#extendsBurst(queues, arrival, now);
-    if (!isInBurst && queues.starts.length === 0 && queues.running < runningMax(isLimited)) {
+    if (!isInBurst && queues.starts.length === 0 && this.#hasRoom(queues, now)) {
       queues.running++;
       return null;
     }
@@ -171,8 +159,12 @@ export class Scheduler {
     if (queues.starts.length > 0) void this.#run();
   }
 
-  #isLimited({ isStranger }: AccountQueues, now: number): boolean {
-    return isStranger || now < this.#contendedUntil;
+  #hasRoom(queues: AccountQueues, now: number): boolean {
+    const { isStranger, demand, running, longReads, paused } = queues;
+    if (isStranger) return running < limits.publicRequestsMax;
+    // Long work takes turns anyway, and must not keep its caller's short requests from starting.
+    const short = running - longReads.length - paused.length;
+    return running < limits.runningRequestsMax && short < this.#throttle.runningMax(demand, now);
   }
 
   /** Counts the request towards its burst, and returns whether that has become too long. */
@@ -180,7 +172,7 @@ export class Scheduler {
     const burst = isStranger ? this.#strangersBurst : queues.burst;
     if (now - burst.lastAt > limits.timeSliceMs) burst.size = 0;
     burst.lastAt = now;
-    const isLong = burst.size >= limits.contendedRequestsMax;
+    const isLong = burst.size >= BURST_MAX;
     burst.size += 1 + bodyBytes / BODY_BYTES_PER_REQUEST;
     return isLong;
   }
@@ -216,6 +208,7 @@ export class Scheduler {
     for (let [sliceAt, steps] = [clock.now(), 0]; this.#waiting.size > 0; steps++) {
       const isOver = steps === SLICE_STEPS_MAX || clock.now() - sliceAt >= limits.timeSliceMs;
       if (isOver || this.#isSliceOver) {
+        this.#throttle.awaitTick(this.#isHeldBack);
         await clock.yield();
         [sliceAt, steps, this.#isSliceOver] = [clock.now(), 0, false];
       }
@@ -231,17 +224,12 @@ export class Scheduler {
         : Math.ceil(queues.stepSize * STEP_MS / stepMs);
     }
     this.#isRunning = false;
-    if (this.#waiting.size === 0) return this.#cancelRetry();
-    this.#retry ??= clock.after(RETRY_MS, () => {
-      this.#retry = undefined;
-      void this.#run();
-    });
+    if (this.#waiting.size === 0) this.#throttle.cancelTick();
+    else this.#throttle.awaitTick(this.#isHeldBack);
   }
 
-  #cancelRetry(): void {
-    this.#retry?.cancel();
-    this.#retry = undefined;
-  }
+  readonly #isHeldBack = (): boolean =>
+    this.#waiting.values().some(({ starts }) => starts.length > 0);
 
   /** Resumes some waiters of the account that has used the least time, and returns its queues. */
   #step(now: number): AccountQueues | undefined {
@@ -293,21 +281,12 @@ export class Scheduler {
         this.requests.add(account, -1);
         continue;
       }
-      if (queues.running >= runningMax(this.#isLimited(queues, now))) {
-        // A busy caller also keeps a steady rate, or a slow disk or network would starve it.
-        if (queues.running >= limits.runningRequestsMax || now < queues.extraAt) break;
-        queues.extraAt = Math.max(queues.extraAt, now - 2 * RETRY_MS) +
-          1000 / limits.contendedRequestsPerSecond;
-      }
+      if (!this.#hasRoom(queues, now)) break;
       queues.running++;
       (starts.shift() as Start).settle(null);
     }
     return count;
   }
-}
-
-function runningMax(isLimited: boolean): number {
-  return isLimited ? limits.contendedRequestsMax : limits.runningRequestsMax;
 }
 
 function resumeSome(queue: BoundedQueue<() => void>, countMax: number): number {

@@ -61,8 +61,9 @@ export class WriteQueue {
   }
 
   #hasRoom(account: Account): boolean {
-    const { isContended } = this.#scheduler;
-    const ownMax = isContended ? limits.contendedWriteBytesMax : limits.callerWriteBytesMax;
+    const ownMax = this.#scheduler.hasRival(account)
+      ? limits.contendedWriteBytesMax
+      : limits.callerWriteBytesMax;
     return this.pool.used < this.pool.max && this.pool.heldBy(account) < ownMax;
   }
 

@@ -47,6 +47,8 @@ export class KeyWatch {
   async next(): Promise<readonly KeyState[] | null> {
     const { clock, isAllowed, isCurrent } = this.#options;
     const quietAt = clock.now() + limits.keyWatchQuietMs;
+    // A watch whose keys always have changed would otherwise never let others in.
+    if (this.#revisions.length > 0) await this.#waiter.yield();
     while (!this.#isEnded && isAllowed()) {
       const states = this.#look();
       if (states.some(({ changed }) => changed)) return states;

@@ -131,7 +131,7 @@ etcdTest(
 );
 
 Deno.test("requests that wait when their connection breaks count no longer", () =>
-  withLimits({ runningRequestsMax: 1, contendedRequestsMax: 1 }, async () => {
+  withLimits({ runningRequestsMax: 1, contendedRequestsMin: 1 }, async () => {
     const harness = await Harness.start();
     const { clock, network, replica, service: { scheduler } } = harness;
     const [first, second] = [await harness.connect(), await harness.connect()];

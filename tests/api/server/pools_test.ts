@@ -86,10 +86,10 @@ const ROWS: Record<PoolName, Row> = {
   },
   requests: {
     bounds: [
-      ...["runningRequestsMax", "contendedRequestsMax", "longReadsMax"] as const,
+      ...["runningRequestsMax", "publicRequestsMax", "longReadsMax"] as const,
       ...["readsWaitingMax", "proposalsMax", "forwardsMax"] as const,
     ],
-    small: { runningRequestsMax: 8, contendedRequestsMax: 2 },
+    small: { runningRequestsMax: 8, contendedRequestsMin: 2 },
     lone: "runningRequestsMax",
     uses: uses.requests,
     greedy: "waits",

@@ -50,19 +50,55 @@ Deno.test("Scheduler starts the requests of a lone caller at once, and further o
   await world.assertIdle();
 });
 
-Deno.test("Scheduler slows a busy caller to a steady rate beside another, which never waits", async () => {
+/** Lets a modest caller send a request every 10 ms, none of which may wait. */
+async function besideModest(world: World, ms: number): Promise<void> {
+  for (let passedMs = 0; passedMs < ms; passedMs += 10) {
+    assert.deepEqual(world.start("modest"), ["runs"]);
+    world.finish("modest");
+    await world.clock.advance(10);
+  }
+}
+
+Deno.test("Scheduler lets a busy caller beside another run more only while timers are on time", async () => {
   const world = new World();
-  world.start("modest");
+  const after = world.clock.after.bind(world.clock);
+  let lateMs = 5;
+  world.clock.after = (delayMs, run) => after(delayMs + lateMs, run);
+  await besideModest(world, 10);
   const greedy = world.start("greedy", limits.runningRequestsMax);
-  assert.ok(running(greedy) <= limits.contendedRequestsMax);
-  assert.deepEqual(world.start("modest"), ["runs"]);
-  await world.clock.advance(20);
-  const before = running(greedy);
-  await world.clock.advance(50);
-  const share = (running(greedy) - before) / (limits.contendedRequestsPerSecond / 20);
-  assert.ok(share > 0.7 && share < 1.3, `${share} times the rate`);
+  await besideModest(world, 1_000);
+  assert.equal(running(greedy), limits.contendedRequestsMin);
+  lateMs = 0;
+  await besideModest(world, 1_000);
+  const widened = running(greedy);
+  assert.ok(widened > 100 && widened < 200, `${widened}`);
+  lateMs = 5;
+  await besideModest(world, 100);
+  world.finish("greedy", running(greedy));
+  const finished = running(greedy);
+  await besideModest(world, 100);
+  assert.equal(running(greedy) - finished, limits.contendedRequestsMin);
   await world.clock.advance(2_000);
   assert.equal(running(greedy), greedy.length, "the limit ends when the other caller is quiet");
+});
+
+Deno.test("Scheduler does not slow down callers that are equally busy", async () => {
+  const world = new World();
+  const after = world.clock.after.bind(world.clock);
+  world.clock.after = (delayMs, run) => after(delayMs + 5, run);
+  const states = Array.from({ length: 200 }, () => [world.start("ann"), world.start("bob")]);
+  await world.clock.advance(20);
+  assert.equal(running(states.flat(2)), 400);
+});
+
+Deno.test("Scheduler starts short requests of a throttled caller whose long reads wait", async () => {
+  const world = new World();
+  world.scheduler.hasUnsentBacklog = () => true;
+  await besideModest(world, 10);
+  for (let at = 0; at < 20; at++) {
+    assert.deepEqual(world.start("lists"), ["runs"]);
+    void world.scheduler.turnsOf("lists").beginLongRead();
+  }
 });
 
 Deno.test("Scheduler refuses a request that has waited too long, without effect", async () => {

@@ -24,6 +24,7 @@ class World {
   readonly service: Service;
 
   constructor(access?: Access) {
+    this.clock.soon = queueMicrotask; // so that a watch gets its turn while a test awaits it
     this.service = new Service({ replica: this.replica, clock: this.clock, access });
   }
 
