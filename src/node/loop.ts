@@ -188,6 +188,7 @@ export class Loop implements LoopControl {
     parts.expirer.tick();
     parts.backups?.tick();
     parts.memory.tick(parts.applier.kv, raft.status.snapshot.index);
+    parts.applier.kv.history.defaultShare = parts.memory.bufferShare;
     // A leader whose disk has stalled makes writes wait for one more follower, so it hands over.
     const stalled = parts.directory.wal.status().pendingSyncMs;
     if (stalled > this.#options.timing.electionTimeoutMs) this.input(() => raft.transfer());

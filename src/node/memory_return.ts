@@ -1,6 +1,6 @@
 /**
  * Decides when the process gives memory back to the system: after the items have shrunk by a
- * quarter or were replaced by a snapshot, and when the process is near its memory limit.
+ * quarter or were replaced by a snapshot, and when the process is near its memory limit. Buffers then shrink too.
  */
 
 import type { Clock, Process } from "../base/mod.ts";
@@ -19,6 +19,13 @@ const DELAY_MS = 2_000;
  * `garbageBytes` and `garbageShare`.
  */
 const TIGHT = { leftBytes: 192 * 1024 * 1024, garbageBytes: 12 * 1024 * 1024, garbageShare: 1 / 4 };
+/**
+ * Freed buffers stay with the process, where objects cannot use their memory. So it is returned when
+ * the process has more than `share` of its limit, and has grown by `grownBytes` since the last time.
+ */
+const FULL = { share: 1 / 2, grownBytes: 32 * 1024 * 1024, intervalMs: 2_000 };
+/** Between these shares of the limit, the history and unsent answers shrink to `shareMin`. */
+const SHRINKING = { from: 0.7, to: 0.85, shareMin: 1 / 4 };
 const LOOK_MS = { tight: 100, usual: 1_000 };
 /** How long the memory limit is cached. It rarely changes, and is slow to read. */
 const LIMIT_KEPT_MS = 10_000;
@@ -34,6 +41,10 @@ export class MemoryReleaseScheduler {
   readonly #memoryBytes: number | undefined;
   #limit = { bytes: Infinity, until: 0 };
   #lookAt = 0;
+  #bufferShare = 1;
+  /** The least resident memory since it was last returned for growth, and when that may recur. */
+  #residentBytesMin = Infinity;
+  #returnAt = 0;
   /** The smallest heap since the last forced collection. */
   #liveHeapBytes = Infinity;
 
@@ -41,6 +52,11 @@ export class MemoryReleaseScheduler {
   constructor(ports: Ports, memoryBytes?: number) {
     this.#ports = ports;
     this.#memoryBytes = memoryBytes;
+  }
+
+  /** The share of their usual limits that buffers may use. It is below 1 near the memory limit. */
+  get bufferShare(): number {
+    return this.#bufferShare;
   }
 
   /** Gives memory back to the system at once if the `bytes` that became garbage are enough. */
@@ -65,6 +81,16 @@ export class MemoryReleaseScheduler {
     process.returnMemory?.();
   }
 
+  #returnIfGrown(residentBytes: number, nowMs: number): void {
+    const grownBytes = residentBytes - this.#residentBytesMin;
+    this.#residentBytesMin = Math.min(this.#residentBytesMin, residentBytes);
+    const isDue = residentBytes > FULL.share * this.#limit.bytes && nowMs >= this.#returnAt &&
+      grownBytes >= FULL.grownBytes;
+    if (!isDue) return;
+    [this.#returnAt, this.#residentBytesMin] = [nowMs + FULL.intervalMs, residentBytes];
+    this.#ports.process.returnMemory?.();
+  }
+
   #collectIfTight(nowMs: number): void {
     const { process } = this.#ports;
     if (nowMs >= this.#limit.until) {
@@ -72,8 +98,12 @@ export class MemoryReleaseScheduler {
       this.#limit = { bytes, until: nowMs + LIMIT_KEPT_MS };
     }
     const { residentBytes, heapBytes } = process.usage();
+    const usedShare = residentBytes / this.#limit.bytes;
+    const pressure = (usedShare - SHRINKING.from) / (SHRINKING.to - SHRINKING.from);
+    this.#bufferShare = 1 - (1 - SHRINKING.shareMin) * Math.min(1, Math.max(0, pressure));
+    this.#returnIfGrown(residentBytes, nowMs);
     const isTight = this.#limit.bytes - residentBytes < TIGHT.leftBytes;
-    this.#lookAt = nowMs + (isTight ? LOOK_MS.tight : LOOK_MS.usual);
+    this.#lookAt = nowMs + (isTight || usedShare > FULL.share ? LOOK_MS.tight : LOOK_MS.usual);
     const liveBytes = this.#liveHeapBytes = Math.min(this.#liveHeapBytes, heapBytes);
     const garbageBytesMax = Math.max(TIGHT.garbageBytes, TIGHT.garbageShare * liveBytes);
     if (!isTight || heapBytes - liveBytes < garbageBytesMax) return;

@@ -176,6 +176,10 @@ export class Node implements Replica {
     return this.parts.members.origin;
   }
 
+  get bufferShare(): number {
+    return this.parts.memory.bufferShare;
+  }
+
   get hasHung(): boolean {
     return this.parts.hangs.isRecent;
   }

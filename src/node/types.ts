@@ -88,6 +88,8 @@ export interface Replica {
   readonly origin: string | null;
   /** Whether the process was paused until just now, so that arriving requests may be old. */
   readonly hasHung: boolean;
+  /** The share of their usual limits that buffers may use. It is below 1 near the memory limit. */
+  readonly bufferShare?: number;
   /**
    * Replicates and applies a command, and returns its outcome. `deadlineAt` is a time of
    * `Clock.now()`. Never rejects. The bytes in `command` must not change until the promise has

@@ -222,6 +222,11 @@ export class Service {
     ];
   }
 
+  /** The share of their usual limits that buffers may use. It is below 1 near the memory limit. */
+  get bufferShare(): number {
+    return this.#replica.bufferShare ?? 1;
+  }
+
   /** Increases whenever a credential may have ended. */
   get accessVersion(): number {
     return this.#access.version;

@@ -52,3 +52,17 @@ Deno.test("MemoryReturn has garbage collected early, but only when little memory
   assert.equal(collectionsAfter(400, [30, 40, 45, 30]), 1);
   assert.equal(collectionsAfter(400, [200, 200, 240, 200]), 2, "objects that stay cause only one");
 });
+
+Deno.test("Near the memory limit, buffers shrink, and freed memory is returned after growth", () => {
+  const clock = new VirtualClock();
+  let [returns, usage] = [0, usageOf(0, 0)];
+  const process = { usage: () => usage, returnMemory: () => returns++ };
+  const memory = new MemoryReleaseScheduler({ clock, process }, 1_000 * MIB);
+  const seen = [200, 450, 600, 610, 775, 900, 600].map((residentMib) => {
+    usage = usageOf(residentMib, 0);
+    clock.stall(2_000);
+    memory.tick({ sizeBytes: 0, applied: 1, tidyHistory() {} }, 0);
+    return `${returns} ${memory.bufferShare.toFixed(3)}`;
+  });
+  assert.equal(seen.join(), "0 1.000,0 1.000,1 1.000,1 1.000,2 0.625,3 0.250,3 1.000");
+});

@@ -16,7 +16,11 @@ export class UnsentAnswers {
   /** The answers in the order in which they began to wait. */
   readonly #answers = new Map<UnsentAnswer, Counted>();
 
-  constructor(bytesMax: number) {
+  readonly #share: () => number;
+
+  /** `share` tells how much of `bytesMax` may be used at present. */
+  constructor(bytesMax: number, share = () => 1) {
+    this.#share = share;
     this.pool = new Pool("answers", bytesMax);
   }
 
@@ -34,7 +38,7 @@ export class UnsentAnswers {
     pool.add(counted.account, more);
     if (bytes === 0) this.#answers.delete(answer);
     else this.#answers.set(answer, counted);
-    while (more > 0 && pool.used > pool.max) {
+    while (more > 0 && pool.used > pool.max * this.#share()) {
       const largest = pool.largest();
       const [oldest] = this.#answers.entries().find(([, { account }]) => account === largest) ?? [];
       pool.countRefusal();
@@ -45,6 +49,7 @@ export class UnsentAnswers {
   /** Whether half of the pool is in use, and the account holds at least half of what is left. */
   isBacklogOf(account: Account): boolean {
     const { pool } = this;
-    return 2 * pool.used >= pool.max && 2 * pool.heldBy(account) >= pool.max - pool.used;
+    const max = pool.max * this.#share();
+    return 2 * pool.used >= max && 2 * pool.heldBy(account) >= max - pool.used;
   }
 }

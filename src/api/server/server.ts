@@ -67,6 +67,7 @@ type ConnectionOptions = Omit<HttpOptions, "service" | "limits"> & {
   readonly router: RequestRouter;
   readonly counters: HttpCounters;
   readonly scheduler?: Scheduler;
+  readonly bufferShare?: () => number;
   readonly credentials?: CredentialStatus;
 };
 
@@ -109,6 +110,7 @@ export async function serveHttp(options: HttpOptions): Promise<HttpServer> {
     counters,
     scheduler: service.scheduler,
     credentials: service,
+    bufferShare: () => service.bufferShare,
   });
   const follow = () => server.setOutage(service.isOut);
   follow();
@@ -139,7 +141,7 @@ export async function serveConnections(options: ConnectionOptions): Promise<Conn
     limits,
     requests: { ...limits, hosts: new HostAllowlist(hosts), paths },
     memory: new BodyMemoryBudget(limits.bodyBytesInFlightMax),
-    answers: new UnsentAnswers(limits.unsentBytesMax),
+    answers: new UnsentAnswers(limits.unsentBytesMax, options.bufferShare),
     streams: new Pool("streams", limits.streamsMax),
     longBodies: 0,
     scheduler: options.scheduler,

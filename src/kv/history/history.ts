@@ -93,6 +93,8 @@ export class History {
   bytesMax: number | undefined;
   /** Caps the history's default size limit, for a node with little memory. */
   defaultBytesMax = Infinity;
+  /** Lowers the default size limit for as long as the node is short of memory. */
+  defaultShare = 1;
   #isExtended = false;
   #isSkipping = false;
   #floor: Revision;
@@ -240,7 +242,7 @@ export class History {
 
   get #limitBytes(): number {
     const usual = this.#isExtended ? limits.extendedHistoryBytes : limits.historyBytes;
-    return this.bytesMax ?? Math.min(usual, this.defaultBytesMax);
+    return this.bytesMax ?? Math.min(usual, this.defaultBytesMax) * this.defaultShare;
   }
 
   #isAfter(at: number, revision: Revision, position: number): boolean {

@@ -17,7 +17,7 @@ import {
 import { type Answer, refusal } from "../errors.ts";
 import { linearize } from "../linearize.ts";
 import { updateRecords } from "../record_change.ts";
-import { planPrefixQuotas } from "../sharing/prefix_quotas.ts";
+import { planPrefixQuotas, prefixInWords } from "../sharing/prefix_quotas.ts";
 
 export class QuotaService {
   readonly #options: AdminDependencies;
@@ -49,7 +49,7 @@ export class QuotaService {
       const name = prefixQuotaName(prefix);
       const found = PREFIX_QUOTAS.revision(state, name);
       if (quotaBytes === null && found === 0) {
-        return err(refusal("quotaMissing", `The prefix ${subject} has no quota.`));
+        return err(refusal("quotaMissing", `There is no quota for ${prefixInWords(prefix)}.`));
       }
       // A delayed request must not undo a later change.
       if ((found || state.recordDeletedAt) > asOf) return err(OUTDATED_REQUEST_ERROR);

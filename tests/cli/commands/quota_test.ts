@@ -55,7 +55,7 @@ Deno.test("quota sets, lists and removes prefixes of text, of bytes, and all key
     assert.equal(await run("quota remove *"), "removed the quota of all keys\n");
     await run("quota remove /wA= --key-base64");
     assert.deepEqual((await clientOf(cluster).quotas()).map(({ prefix }) => prefix), ["a&b/"]);
-    assert.match(await run("quota remove b/"), /^keva: The prefix b\/ has no quota/);
+    assert.match(await run("quota remove b/"), /^keva: There is no quota for the prefix b\//);
   }));
 
 Deno.test("setQuota() is repeated if its answer was lost", () =>
