@@ -57,7 +57,7 @@ export class IdempotencyStore {
   readonly #evictedMs = new Map<Account, number>();
   readonly #writer = new ByteWriter();
   #isByCaller = false;
-  /** No request is older than this. */
+  /** No queue begins with a request that is older than this. */
   #oldestMs = Infinity;
   #forgottenMs = 0;
 
@@ -221,6 +221,8 @@ export class IdempotencyStore {
   #removeOldest(account: Account): Uint8Array {
     const queue = this.#queues.get(account) as RequestQueue;
     const request = queue.shift();
+    // After a correction of the time, the next request can be older than the removed one.
+    this.#oldestMs = Math.min(this.#oldestMs, queue.oldestMs);
     if (queue.size === 0) this.#queues.delete(account);
     this.counts.add(account, -1);
     this.bytes.add(account, -request.length);

@@ -10,7 +10,9 @@ import {
   setCommandTimestamp,
   SnapshotLoader,
 } from "../../src/kv/mod.ts";
+import { IdempotencyStore } from "../../src/kv/requests.ts";
 import { nativeHash } from "../../src/platform/mod.ts";
+import { withLimits } from "../support/with_limits.ts";
 
 const hash = nativeHash();
 const NO_CHANGE: Command = { checks: [], mutations: [] };
@@ -143,4 +145,16 @@ Deno.test("names whose checks are the same are told apart, and forgotten one by 
   } finally {
     Object.assign(limits, usual);
   }
+});
+
+Deno.test("a request is forgotten on time even if it was stored behind a later one", async () => {
+  await withLimits({ requestsMax: 2, requestRetentionMs: 100 }, () => {
+    const store = new IdempotencyStore(nativeHash());
+    // A correction of the cluster's time can put requests out of order.
+    for (const [name, timeMs] of [["a", 1_050], ["b", 1_000], ["c", 1_060]] as const) {
+      store.add(utf8(name), { proof: 0, outcome: new Uint8Array(1), timeMs });
+    }
+    store.forgetUntil(1_100);
+    assert.deepEqual([store.get(utf8("b")), store.size], [undefined, 1]);
+  });
 });
