@@ -183,7 +183,13 @@ export class Commands {
     if (bytes < QUEUED_BYTES_MIN) return this.#submit(permission, command, deadlineAt);
     const account = accountOf(permission.caller);
     return (async () => {
-      if (storedBytes > limits.turnBytesMax) await this.scheduler.turnsOf(account).beginLongRead();
+      if (storedBytes > limits.turnBytesMax) {
+        await this.scheduler.turnsOf(account).beginLongRead();
+        // A client that has given up must not have newer items deleted.
+        if (this.#clock.now() > deadlineAt) {
+          return err(refusal("overloaded", "The write waited too long behind its caller's reads."));
+        }
+      }
       const refused = await this.writes.enter(account, bytes, deadlineAt);
       if (refused !== null) return err(refused);
       try {

@@ -176,3 +176,20 @@ Deno.test("a caller without any permission writes nothing to the log by any oper
     }
   }
 });
+
+Deno.test("a long delete whose turn comes after its timeout is refused, and deletes nothing", async () => {
+  const { replica, clock, service } = await setUp();
+  for (let count = 0; count < 20; count++) {
+    valueOf(await service.put(SOLO, item(`${SOLO.prefix}${count}`)));
+  }
+  service.scheduler.hasUnsentBacklog = () => true;
+  for (let left = 20; left > 0; left--) void service.turnsOf(SOLO).beginLongRead();
+  const steps = [{ kind: "deleteRange", prefix: utf8(SOLO.prefix) }] as const;
+  const deleting = service.transact(SOLO, { checks: [], steps, elseSteps: [] }, {
+    timeoutMs: 500,
+  });
+  await clock.advance(5_000);
+  const answer = await deleting;
+  assert.deepEqual([codeOf(answer), replica.state.size], ["overloaded", 20]);
+  assert.equal(answer.ok || answer.error.effect, "none");
+});
