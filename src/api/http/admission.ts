@@ -30,9 +30,10 @@ export function unknownSender(caller: Caller): RequestSender {
 export function admit(
   context: ServerContext,
   { body }: Request,
-  { caller, account, isPublic, waitMsMax }: RequestSender,
+  sender: RequestSender,
 ): Promise<HttpError | null> | null {
-  const isStranger = isPublic && caller.name === null;
+  const { account, waitMsMax } = sender;
+  const isStranger = isFromStranger(sender);
   const start = () =>
     context.scheduler?.start({ account, isStranger, bodyBytes: body.length, waitMsMax }) ?? null;
   return context.hold?.()?.then(start) ?? start();
@@ -51,6 +52,10 @@ export function handleAdmitted(
 }
 
 /** Gives up the turn of an admitted request. */
-export function withdraw({ scheduler }: ServerContext, { account }: RequestSender): void {
-  scheduler?.finish(account);
+export function withdraw({ scheduler }: ServerContext, sender: RequestSender): void {
+  scheduler?.finish(sender.account, isFromStranger(sender));
+}
+
+function isFromStranger({ isPublic, caller }: RequestSender): boolean {
+  return isPublic && caller.name === null;
 }

@@ -62,7 +62,6 @@ class AccountQueues {
   readonly watches = newQueue<() => void>();
   readonly burst: Burst = { size: 0, lastAt: -Infinity };
   readonly demand: Demand = { average: 0, lastAt: -Infinity };
-  isStranger = false;
   running = 0;
   spentMs = 0;
   stepSize = 1;
@@ -70,7 +69,7 @@ class AccountQueues {
   next = 0;
   longReadAt = -Infinity;
 
-  constructor(readonly account: Account) {}
+  constructor(readonly account: Account, readonly isStranger: boolean) {}
 
   get isEmpty(): boolean {
     return this.starts.length + this.longReads.length + this.paused.length +
@@ -84,7 +83,9 @@ export class Scheduler {
   /** Whether the account has so many unsent answers that its next long ones should wait. */
   hasUnsentBacklog: (account: Account) => boolean = () => false;
   readonly #clock: Clock;
-  readonly #all = new Map<Account, AccountQueues>();
+  readonly #ofCallers = new Map<Account, AccountQueues>();
+  /** Public requests have queues of their own, so a probe never waits for its address's others. */
+  readonly #ofStrangers = new Map<Account, AccountQueues>();
   readonly #waiting = new Set<AccountQueues>();
   /** Strangers share one burst, because one client may have any number of addresses. */
   readonly #strangersBurst: Burst = { size: 0, lastAt: -Infinity };
@@ -103,7 +104,7 @@ export class Scheduler {
 
   /** Whether an account other than this one has sent requests lately. */
   hasRival(account: Account): boolean {
-    return this.#throttle.hasRival(this.#all.get(account)?.demand, this.#clock.now());
+    return this.#throttle.hasRival(this.#ofCallers.get(account)?.demand, this.#clock.now());
   }
 
   /** The number of requests that wait to start. */
@@ -131,10 +132,9 @@ export class Scheduler {
   start(arrival: Arrival): Promise<ServiceError | null> | null {
     const { account } = arrival;
     const now = this.#clock.now();
-    const queues = this.#queuesOf(account);
+    const queues = this.#queuesOf(account, arrival.isStranger);
     this.requests.add(account, 1);
     // A health probe is no reason to slow others down.
-    queues.isStranger = arrival.isStranger;
     if (!arrival.isStranger) {
       this.#throttle.note(queues.demand, queues.running + queues.starts.length + 1, now);
     }
@@ -152,8 +152,8 @@ export class Scheduler {
     });
   }
 
-  finish(account: Account): void {
-    const queues = this.#queuesOf(account);
+  finish(account: Account, isStranger = false): void {
+    const queues = this.#queuesOf(account, isStranger);
     queues.running--;
     this.requests.add(account, -1);
     if (queues.starts.length > 0) void this.#run();
@@ -177,18 +177,26 @@ export class Scheduler {
     return isLong;
   }
 
-  #queuesOf(account: Account): AccountQueues {
-    const known = this.#all.get(account);
+  #queuesOf(account: Account, isStranger = false): AccountQueues {
+    const byAccount = isStranger ? this.#ofStrangers : this.#ofCallers;
+    const known = byAccount.get(account);
     if (known !== undefined) return known;
-    if (this.#all.size >= this.#sweepAtSize) {
-      for (const one of this.#all.values()) {
-        if (one.running === 0 && !this.#waiting.has(one)) this.#all.delete(one.account);
-      }
-      this.#sweepAtSize = Math.max(IDLE_QUEUES_MIN, 2 * this.#all.size);
-    }
-    const queues = new AccountQueues(account);
-    this.#all.set(account, queues);
+    if (this.#ofCallers.size + this.#ofStrangers.size >= this.#sweepAtSize) this.#forgetIdle();
+    const queues = new AccountQueues(account, isStranger);
+    byAccount.set(account, queues);
     return queues;
+  }
+
+  #forgetIdle(): void {
+    for (const byAccount of [this.#ofCallers, this.#ofStrangers]) {
+      for (const one of byAccount.values()) {
+        if (one.running === 0 && !this.#waiting.has(one)) byAccount.delete(one.account);
+      }
+    }
+    this.#sweepAtSize = Math.max(
+      IDLE_QUEUES_MIN,
+      2 * (this.#ofCallers.size + this.#ofStrangers.size),
+    );
   }
 
   #enqueue(account: Account, queue: "paused" | "longReads" | "watches", resume: () => void): void {
