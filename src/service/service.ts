@@ -401,7 +401,8 @@ export class Service {
       (isGuarded ? await linearize(this.#replica, deadlineAt) ?? permission.recheck() : null);
     if (refused !== null) return err(refused);
     if (this.#hasNoKeys(caller, request)) {
-      // A caller without any permission must not write to the log. Only this passes the checks.
+      // An empty transaction passes every permission check, but such a caller must not write to
+      // the log. It is therefore answered like a read.
       const failed = await linearize(this.#replica, deadlineAt) ??
         checkIdentity(this.#access, caller);
       const revision = this.#replica.state.applied;
@@ -518,7 +519,7 @@ export class Service {
     return bytes < limits.longReadBytes ? null : this.turnsOf(caller).beginLongRead();
   }
 
-  /** Counts a watch of the caller. Returns the function that ends that, which may be repeated. */
+  /** Counts a watch in the pool. Returns a function that releases it, and is safe to call twice. */
   #countWatch(pool: Pool, caller: Caller): Result<() => void, ServiceError> {
     const account = accountOf(caller);
     if (!pool.take(account, 1)) return err(refusal("overloaded", pool.shortageFor(account)));

@@ -127,7 +127,7 @@ export class Tokens {
         ? ok(EMPTY_POLICY_RULES_WRITE)
         : planPrefixQuotas(state, keys, quotaBytes);
       if (!quotas.ok) return quotas;
-      // Nor must it undo a later change of a quota.
+      // A delayed request must not undo a later change of a quota.
       const isNewer = (key: Uint8Array) =>
         PREFIX_QUOTAS.revision(state, prefixQuotaName(key)) > asOf;
       if (quotaBytes !== undefined && keys.some(isNewer)) return err(OUTDATED_REQUEST_ERROR);

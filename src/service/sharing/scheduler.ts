@@ -84,7 +84,7 @@ export class Scheduler {
   hasUnsentBacklog: (account: Account) => boolean = () => false;
   readonly #clock: Clock;
   readonly #ofCallers = new Map<Account, AccountQueues>();
-  /** Public requests have queues of their own, so a probe never waits for its address's others. */
+  /** Public requests queue separately, so that other requests from an address delay no probe. */
   readonly #ofStrangers = new Map<Account, AccountQueues>();
   readonly #waiting = new Set<AccountQueues>();
   /** Strangers share one burst, because one client may have any number of addresses. */
@@ -134,7 +134,7 @@ export class Scheduler {
     const now = this.#clock.now();
     const queues = this.#queuesOf(account, arrival.isStranger);
     this.requests.add(account, 1);
-    // A health probe is no reason to slow others down.
+    // Strangers do not count as rivals, or every health probe would throttle the callers.
     if (!arrival.isStranger) {
       this.#throttle.note(queues.demand, queues.running + queues.starts.length + 1, now);
     }
