@@ -32,6 +32,9 @@ const SEED_COMPUTED_MS_MAX = 180_000;
 const WATCH_MS = 1_000;
 const NOT_COPIED = [".git", "bench", "dist", "keva-data", "node_modules"];
 
+/** The runs that have passed without a mistake. Many mutants are found by the same seed. */
+const passedUnchanged = new Set<string>();
+
 /** A copy of the sources. Only one `hunt` at a time may use it. */
 export function makeSandbox(): string {
   const directory = Deno.makeTempDirSync({ prefix: "keva-mutants-" });
@@ -56,9 +59,15 @@ export async function hunt(sandbox: string, mutant: Mutant): Promise<Hunt> {
   };
   if (failure === null) return verdict(false, ended ? "the process ends" : "nothing fails");
   if (!isFound(mutant, failure)) return verdict(false, `another failure: ${failure}`);
-  const unchanged = await runNet(sandbox, mutant, { first: seed, count: 1 });
-  if (unchanged.failure === null && !unchanged.ended) return verdict(true, failure);
-  return verdict(false, `it also fails without the mistake: ${unchanged.failure}`);
+  const run = JSON.stringify([sandbox, mutant.net, mutant.only, seed]);
+  if (!passedUnchanged.has(run)) {
+    const unchanged = await runNet(sandbox, mutant, { first: seed, count: 1 });
+    if (unchanged.failure !== null || unchanged.ended) {
+      return verdict(false, `it also fails without the mistake: ${unchanged.failure}`);
+    }
+    passedUnchanged.add(run);
+  }
+  return verdict(true, failure);
 }
 
 /** The last seed, the last failure, and whether the process has ended before it was done. */
