@@ -1,7 +1,7 @@
 /** Invitations for users, and the rules that come and go with a token. */
 
 import assert from "node:assert/strict";
-import { hex, limits, type Result, utf8 } from "../../../src/base/mod.ts";
+import { hex, limits, utf8 } from "../../../src/base/mod.ts";
 import { correctTimeCommand } from "../../../src/kv/mod.ts";
 import { nativeHash } from "../../../src/platform/mod.ts";
 import { CERTIFICATES } from "../../../src/service/auth/authority_records.ts";
@@ -12,12 +12,11 @@ import {
   GuardedAccess,
   PolicyInForce,
   Service,
-  type ServiceError,
 } from "../../../src/service/mod.ts";
 import { FakeReplica } from "../../support/fake_replica.ts";
 import { MemoryLog } from "../../support/memory_log.ts";
 import { SeededRandom } from "../../support/seeded_random.ts";
-import { valueOf } from "../../support/value_of.ts";
+import { errorOf, valueOf } from "../../support/value_of.ts";
 import { VirtualClock } from "../../support/virtual_clock.ts";
 import { until } from "../../support/wait.ts";
 
@@ -61,11 +60,6 @@ async function setUp({ level = 3, required = true, acceptsCertificates = false }
 /** With a stamp, the gate reports an outdated change instead of trying it again. */
 function stamp({ origin, state }: FakeReplica) {
   return { asOf: `${origin}.${state.applied}` };
-}
-
-function errorOf(result: Result<unknown, ServiceError>): ServiceError {
-  assert.ok(!result.ok);
-  return result.error;
 }
 
 Deno.test("an invitation gives one token: again for the same nonce, and none for another", async () => {
