@@ -59,9 +59,10 @@ async function measureAll(target: Target, stage: Stage): Promise<Series[]> {
       if (percent > used + 1) used = percent;
     };
     const faults: string[] = [];
+    const visitsMs = [0];
     while (performance.now() < Math.max(openAt, grewAt) + CASE_MS * stage.scale) {
       await Promise.all([
-        visit(modest).catch((error) => faults.push(error.message)),
+        visit(modest).then((ms) => visitsMs.push(ms), (error) => faults.push(error.message)),
         ask(operator, "GET /metrics").then(look, () => {}),
         pause(VISIT_MS),
       ]);
@@ -72,7 +73,8 @@ async function measureAll(target: Target, stage: Stage): Promise<Series[]> {
       throw new Error(`after ${name}, the node does not serve: ${error.message}`);
     });
     const peakMib = peakBytesOf(node!.pid) / MIB;
-    const figures = `${Math.round(peakMib)} MiB, ${Math.round(used)} % of the pool ${pool}`;
+    const figures = `${Math.round(peakMib)} MiB, ${Math.round(used)} % of the pool ${pool}, ` +
+      `slowest visit ${Math.round(Math.max(...visitsMs))} ms`;
     stage.say([`${name}: ${figures}`, ...new Set(faults)].join("\n  "));
     rows.push(
       atMost(`${name}: peak RSS MiB`, MEMORY_MIB, peakMib),
@@ -91,12 +93,14 @@ async function fill(operator: HttpClient, items: number): Promise<void> {
   operator.close();
 }
 
-/** Writes and reads on a new connection. */
-async function visit(client: HttpClient): Promise<void> {
+/** Writes and reads on a new connection, and returns the milliseconds that this took. */
+async function visit(client: HttpClient): Promise<number> {
+  const startedAt = performance.now();
   const value = crypto.randomUUID();
   try {
     await ask(client, "PUT /v1/storage/key/modest/a", utf8(value));
     if (await ask(client, "GET /v1/storage/key/modest/a") !== value) throw new Error("wrong value");
+    return performance.now() - startedAt;
   } finally {
     client.close();
   }

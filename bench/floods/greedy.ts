@@ -103,6 +103,16 @@ export const GREEDY: Readonly<Record<string, readonly [PoolName, ...Group[]]>> =
         "idempotency-key": crypto.randomUUID(),
       })),
   ],
+  "refused bodies": [
+    "connections",
+    writers(256, () => http1(`PUT ${KEYS}${LONG}`, LONG_VALUE, {})),
+  ],
+  "pipelined writes": ["requests", {
+    connections: 4_000,
+    addresses: 2,
+    sends: () => http1(`PUT ${KEYS}${PREFIX}w`, LONG_VALUE.slice(0, 20_000)).repeat(8),
+    reads: true,
+  }],
   "large writes": ["writes", writers(256, () => http1(`PUT ${KEYS}${LONG}`, LONG_VALUE))],
 };
 
@@ -142,7 +152,6 @@ function message(parts: Uint8Array[]): string {
   return latin1Text(new FrameWriter().u8(0).u32(bytes.length).bytes(bytes).take());
 }
 
-/** Fewer than the unfinished handshakes that one address may have. */
 const OPENED_AT_ONCE = 100;
 const RECONNECT_MS = 1_000;
 const DISCARDED = new Uint8Array(64 * 1024);

@@ -333,13 +333,18 @@ export const limits = {
    */
   connectionsPerAddressMax: 2_048,
   /**
+   * The buffers of all connections that have sent long requests, while the node is near its memory
+   * limit. More: those of the largest user are closed.
+   */
+  connectionBufferBytesMax: 128 * MIB,
+  /**
    * File descriptors kept back from clients. They are for two links per peer, unfinished handshakes
    * between nodes, refused and just accepted connections, log, snapshots and the runtime.
    */
   openFilesReserved: 256,
   /**
    * Clients that have not finished their TLS handshake, in total and per address, and how long it
-   * may take. More or longer: closed. They count as connections only after the handshake.
+   * may take. More or longer: closed. There may be more while connections are free.
    */
   halfOpenClientsMax: 512,
   halfOpenClientsPerAddressMax: 256,

@@ -269,6 +269,8 @@ export interface Connection {
   readonly fingerprint?: string | undefined;
   /** The application protocol that the TLS handshake chose, or empty. Absent without TLS. */
   readonly alpn?: string | undefined;
+  /** About how much memory the buffers for long input take. Only closing frees it. */
+  readonly bufferBytes?: number | undefined;
   /** Reads into `buffer`: the number of bytes, or null at the end of the stream. */
   read(buffer: Uint8Array): Promise<number | null>;
   /** Resolves when the operating system has taken all bytes. Only one write at a time. */
@@ -367,6 +369,11 @@ export type TlsListenOptions = {
    * Called for each client that failed the handshake, or exceeded a limit on unfinished handshakes.
    */
   readonly refused: (remote: Address, reason: string) => void;
+  /**
+   * How many more connections the server would take. Handshakes may use their places, because a
+   * handshake does not tell its caller, and a limit would hit the others at the same address.
+   */
+  readonly freeConnections?: () => number;
   /** Called when a client shows a known certificate, and every second while it is connected. */
   readonly onCertificate?: (certificate: ClientCertificateUse) => void;
 };

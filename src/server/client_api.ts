@@ -115,7 +115,7 @@ export async function serveProbesWhileLoading(
   const authority = authorityOptions(options);
   const issued = authority ? await credentialsWhileLoading(authority) : ok(undefined);
   if (!issued.ok) return issued;
-  const network = new ClientPort({ ...options, tls: portTls(options, issued.value) });
+  const network = new ClientPort({ ...options, ...budget, tls: portTls(options, issued.value) });
   try {
     return ok(await serveWhileLoading({ ...httpOptions(options, budget), network }));
   } catch (error) {
@@ -213,7 +213,7 @@ async function serveClients(
   const { config, ports, log, tls: nodeTls } = nodeOptions;
   const options = { ...httpOptions(nodeOptions, { connectionsMax }), service, hold };
   const tls = portTls(nodeOptions, clusterTls?.credentials);
-  const network = new ClientPort({ ports, log, tls });
+  const network = new ClientPort({ ports, log, tls, connectionsMax });
   try {
     const http = await serveHttp({ ...options, network });
     clusterTls?.start({ listener: network, counters: http.counters });

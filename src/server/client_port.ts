@@ -25,6 +25,7 @@ export type ClientPortOptions = {
     readonly clock: Clock;
   };
   readonly log: Log;
+  readonly connectionsMax: number;
   /** Undefined: without TLS. */
   readonly tls: ClientPortTls | undefined;
 };
@@ -51,11 +52,12 @@ export class ClientPort {
     accept: (connection: Connection) => void,
     counters: TlsCounters,
   ): Promise<Listener> {
-    const { ports: { network, tlsNetwork }, log, tls } = this.#options;
+    const { ports: { network, tlsNetwork }, log, tls, connectionsMax } = this.#options;
     if (tls === undefined) return await network.listen(address, accept);
     this.#listener = await tlsNetwork.listen(address, {
       ...tls,
       accept,
+      freeConnections: () => connectionsMax - counters.open,
       // Logged at debug level only, so that strangers cannot fill the log.
       refused: ({ host }, reason) => {
         counters.handshakesFailed++;

@@ -40,6 +40,8 @@ export type Options = {
   readonly authority?: boolean;
   /** Split the transmitted bytes into random pieces. */
   readonly fragment?: boolean;
+  /** What each accepted connection reports as the size of its buffers. */
+  readonly bufferBytes?: number;
 };
 
 export class Harness {
@@ -89,7 +91,13 @@ export class Harness {
       authority,
     });
     const server = await serveHttp({
-      network: network.on("server"),
+      network: {
+        listen: (address, accept) =>
+          network.on("server").listen(
+            address,
+            (one) => accept(Object.assign(one, { bufferBytes: options.bufferBytes })),
+          ),
+      },
       clock,
       log,
       service,

@@ -109,12 +109,14 @@ class Door {
   readonly refused: string[] = [];
   #changed: (() => void) | undefined;
   listener!: TlsListener;
+  freeConnections = 0;
 
   static async open(credentials: TlsCredentials, clientsCertified: boolean): Promise<Door> {
     const door = new Door();
     door.listener = await tlsNetwork.listen(LOCAL, {
       credentials,
       clientsCertified,
+      freeConnections: () => door.freeConnections,
       accept: (connection) => {
         door.accepted.push(connection);
         door.#changed?.();
@@ -408,6 +410,25 @@ Deno.test("tlsNetwork closes a handshake of the largest address to make room for
       assert.equal(door.listener.handshakes?.heldBy(addressAccount("127.0.0.1")), 2);
       // The modest address has waited longest, and can still finish.
       (await dialByNode(door.address, { over: modest })).close();
+    } finally {
+      for (const socket of silent) socket.destroy();
+      door.close();
+    }
+  }));
+
+Deno.test("tlsNetwork lets a rush of handshakes use the places of free connections", () =>
+  withLimits({ halfOpenClientsPerAddressMax: 2, clientHandshakeTimeoutMs: 600_000 }, async () => {
+    const door = await Door.open(anonymous, false);
+    door.freeConnections = 8;
+    const begin = () => connect(door.address).on("error", () => {});
+    const silent = Array.from({ length: 7 }, begin);
+    try {
+      await until("they are counted", () => door.listener.handshakes?.used === 7);
+      await door.letsIn(dial(door.address));
+      assert.deepEqual(door.refused, []);
+      silent.push(begin(), begin());
+      await door.until(() => door.refused.length > 0);
+      assert.equal(door.listener.handshakes?.used, 8);
     } finally {
       for (const socket of silent) socket.destroy();
       door.close();

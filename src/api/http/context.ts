@@ -2,6 +2,7 @@
 
 import type { Account, Clock, Log, Pool } from "../../base/mod.ts";
 import type { Caller, Scheduler } from "../../service/mod.ts";
+import type { ReadPacer } from "./read_pacer.ts";
 import type { UnsentAnswers } from "./unsent_answers.ts";
 import type { BodyMemoryBudget } from "./body_memory.ts";
 import type { AnswerCounter, HttpCounters } from "./counters.ts";
@@ -43,6 +44,9 @@ export type ServerContext = {
   readonly requests: RequestLimits;
   readonly memory: BodyMemoryBudget;
   readonly answers: UnsentAnswers;
+  readonly reads: ReadPacer;
+  /** The share of their usual limits that buffers may use. It is below 1 near the memory limit. */
+  readonly bufferShare?: (() => number) | undefined;
   /** The HTTP/2 streams beyond those that each connection may always have. */
   readonly streams: Pool;
   /** The number of HTTP/2 streams whose flow-control window was opened for a long body. */

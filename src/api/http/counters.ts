@@ -78,8 +78,10 @@ export class RouteCounter {
   }
 }
 
-/** The counters that the TLS listener updates. */
+/** The counters that the TLS listener uses. */
 export type TlsCounters = {
+  /** The connections that are open, without unfinished handshakes. */
+  readonly open: number;
   /** Connections whose TLS handshake failed. */
   handshakesFailed: number;
   /** When the server certificate expires, in milliseconds since 1970; null: there is none. */

@@ -22,7 +22,7 @@ import {
 } from "../../base/mod.ts";
 import { Http2Connection, type Http2Handover } from "../http2/connection.ts";
 import { type HttpError, refusal } from "../http/errors.ts";
-import { accountOf, type Caller } from "../../service/mod.ts";
+import type { Caller } from "../../service/mod.ts";
 import {
   admit,
   type ConnectionPlace,
@@ -75,13 +75,12 @@ const BUFFER_COPIES = 2;
 
 export class ServerConnection implements UnsentAnswer {
   readonly #connection: Connection;
+  readonly #read: Connection["read"];
   readonly #context: ServerContext;
   readonly #reader: RequestReader;
   readonly #writer: ResponseWriter;
   /** Requests whose responses are not written completely. */
   #pending: Pending[] = [];
-  /** The body bytes read since this connection last yielded to the event loop. */
-  #bytesOfTurn = 0;
   /** The phase selects the timeout. It starts as "head", whose timeout is shorter than "idle". */
   #phase: Phase = "head";
   #phaseStartMs: number;
@@ -109,6 +108,7 @@ export class ServerConnection implements UnsentAnswer {
     this.#sender = unknownSender(place.anonymous);
     this.#lastCaller = place.anonymous;
     this.#connection = connection;
+    this.#read = context.reads.pace(connection, this);
     this.#context = context;
     this.#writer = new ResponseWriter(context.date);
     this.#reader = new RequestReader(context.requests, context.memory, connection);
@@ -117,7 +117,11 @@ export class ServerConnection implements UnsentAnswer {
   }
 
   get account(): Account {
-    return this.#http2 === null ? this.#sender.account : accountOf(this.#http2.lastCaller);
+    return this.#http2 === null ? this.#sender.account : this.#http2.account;
+  }
+
+  get bufferBytes(): number {
+    return this.#phase === "closed" ? 0 : this.#connection.bufferBytes ?? 0;
   }
 
   /** Whether no request is in progress, and no byte of the next one has arrived. */
@@ -278,14 +282,9 @@ export class ServerConnection implements UnsentAnswer {
     else if (reader.midRequest) this.#enter("head");
     else if (this.#phase !== "head") this.#enter("idle");
     const space = reader.space().subarray(0, limits.turnBytesMax);
-    const count = await this.#connection.read(space);
+    const count = await this.#read(space);
     if (count === null || this.#over) return false;
     reader.received(count);
-    this.#bytesOfTurn = reader.inBody ? this.#bytesOfTurn + count : 0;
-    if (this.#bytesOfTurn >= limits.turnBytesMax) {
-      this.#bytesOfTurn = 0;
-      await this.#context.clock.yield();
-    }
     return true;
   }
 
@@ -475,7 +474,7 @@ export class ServerConnection implements UnsentAnswer {
    */
   async #untilHungUp(stream: Pick<ResponseStream, "end">): Promise<void> {
     try {
-      while (await this.#connection.read(DISCARDED) !== null) { /* dropped */ }
+      while (await this.#read(DISCARDED) !== null) { /* dropped */ }
     } catch {
       // The connection broke, so the client is gone too.
     }
@@ -550,7 +549,7 @@ export class ServerConnection implements UnsentAnswer {
    */
   async #linger(): Promise<void> {
     while (this.#phase !== "closed") {
-      if (await this.#connection.read(DISCARDED) === null) return;
+      if (await this.#read(DISCARDED) === null) return;
     }
   }
 

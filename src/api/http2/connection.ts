@@ -11,7 +11,7 @@
  */
 
 import { type Account, type Connection, limits } from "../../base/mod.ts";
-import type { Caller } from "../../service/mod.ts";
+import { accountOf, type Caller } from "../../service/mod.ts";
 import { type ConnectionPlace, unknownSender } from "../http/admission.ts";
 import type { ServerContext } from "../http/context.ts";
 import { isFromGoClient } from "../http/go_client.ts";
@@ -64,6 +64,7 @@ export class Http2Connection implements StreamConnectionContext {
   readonly uploads: UploadScheduler;
   initialWindow = WINDOW_DEFAULT;
   readonly #connection: Connection;
+  readonly #read: Connection["read"];
   readonly #place: ConnectionPlace;
   #lastCaller: Caller;
   #refused: Response | null = null;
@@ -96,6 +97,7 @@ export class Http2Connection implements StreamConnectionContext {
   ) {
     const { clock, limits } = context;
     this.#connection = connection;
+    this.#read = context.reads.pace(connection, this);
     this.context = context;
     this.#place = place;
     this.#lastCaller = place.anonymous;
@@ -119,8 +121,8 @@ export class Http2Connection implements StreamConnectionContext {
     return this.#streams.size === 0 && this.sender.flushing === null && this.#phase !== "announced";
   }
 
-  get lastCaller(): Caller {
-    return this.#lastCaller;
+  get account(): Account {
+    return accountOf(this.#lastCaller);
   }
 
   /** Serves until the connection ends. The caller closes it. */
@@ -238,7 +240,7 @@ export class Http2Connection implements StreamConnectionContext {
     else if (this.#reader.isIncomplete) {
       this.#incompleteSince = Math.min(this.#incompleteSince, this.context.clock.now());
     }
-    const count = await this.#connection.read(this.#reader.space());
+    const count = await this.#read(this.#reader.space());
     if (count !== null) this.#reader.received(count);
     this.#heardAt = this.context.clock.now();
     return count !== null;

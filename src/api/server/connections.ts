@@ -10,7 +10,8 @@ import {
   addressAccount,
   type Connection,
   ConnectionPool,
-  type Pool,
+  limits,
+  Pool,
 } from "../../base/mod.ts";
 import type { Caller } from "../../service/mod.ts";
 import { anonymousAt } from "../http/admission.ts";
@@ -78,8 +79,9 @@ export class Connections {
     };
     const served = new ServerConnection(connection, this.#context, { anonymous, claim });
     const isFull = this.#admitted.limitFor(host) !== null;
-    if (isFull && !this.#isRefusing && this.#credentials?.needsCredentials) {
-      this.#makeRoomForSurplus(host);
+    const asksFirst = !this.#isRefusing && this.#credentials?.needsCredentials;
+    if (asksFirst) this.#makeRoomForSurplus(host);
+    if (isFull && asksFirst) {
       this.#surplus.add(served, host);
       this.#undecided.set(served, { host, refuseAt: clock.now() + FIRST_REQUEST_MS });
       return this.#track(served, served.run());
@@ -101,6 +103,7 @@ export class Connections {
       if (refused !== null) connection.refuse(withConnectionClose(problemResponse(refused)));
     }
     this.#reviewCredentials(nowMs);
+    this.#freeBuffers();
     if (this.#whenEmpty !== null) this.#closeIdle();
   }
 
@@ -132,10 +135,16 @@ export class Connections {
     this.#whenEmpty?.();
   }
 
-  /** Closes the oldest surplus connection of the address that has the most, if there is no room. */
+  /**
+   * Closes a surplus connection of the address that has the most, if there is no room for one more.
+   * They may use the free places of admitted ones, and a refused one goes first. Otherwise a rush
+   * from one address would push out another caller's connection before its request was read.
+   */
   #makeRoomForSurplus(host: string): void {
-    if (this.#surplus.limitFor(host) === null) return;
-    const [oldest] = this.#surplus.rivalsOf(host);
+    const [admitted, surplus] = [this.pool, this.#surplus.pool];
+    if (admitted.used + surplus.used < admitted.max + surplus.max) return;
+    const rivals = [...this.#surplus.rivalsOf(host)];
+    const oldest = rivals.find((one) => !this.#undecided.has(one)) ?? rivals[0];
     if (oldest === undefined) return;
     if (this.#undecided.has(oldest)) this.#context.counters.refused++;
     this.#evict(oldest);
@@ -194,6 +203,24 @@ export class Connections {
       counters.open--;
       if (this.#whenEmpty !== null) this.#closeIdle();
     });
+  }
+
+  /** Near the memory limit, closes connections of the account whose buffers take the most. */
+  #freeBuffers(): void {
+    const share = this.#context.bufferShare?.() ?? 1;
+    if (share === 1) return;
+    const buffers = new Pool("connections", share * limits.connectionBufferBytesMax);
+    const idleLast = [...this.#all].filter(({ bufferBytes }) => bufferBytes > 0)
+      .sort((a, b) => Number(a.idle) - Number(b.idle));
+    for (const { account, bufferBytes } of idleLast) buffers.add(account, bufferBytes);
+    const byAccount = Map.groupBy(idleLast, ({ account }) => account);
+    while (buffers.used > buffers.max) {
+      const account = buffers.largest() as Account;
+      const connection = byAccount.get(account)?.pop() as ServerConnection;
+      buffers.add(account, -connection.bufferBytes);
+      this.pool.countRefusal();
+      this.#evict(connection);
+    }
   }
 
   /** Ends the connections and streams of tokens that were revoked or have expired. */

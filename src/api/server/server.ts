@@ -20,6 +20,7 @@ import { HttpCounters, type TlsCounters } from "../http/counters.ts";
 import { HostAllowlist } from "../http/hosts.ts";
 import { type HttpLimits, httpLimits, type PathsByEndpointFlag } from "../http/limits.ts";
 import { DateHeader } from "../http/date_header.ts";
+import { ReadPacer } from "../http/read_pacer.ts";
 import { Router } from "../http/router.ts";
 
 /** A `Network`, or one that also counts the TLS connections that it refuses. */
@@ -142,6 +143,8 @@ export async function serveConnections(options: ConnectionOptions): Promise<Conn
     requests: { ...limits, hosts: new HostAllowlist(hosts), paths },
     memory: new BodyMemoryBudget(limits.bodyBytesInFlightMax),
     answers: new UnsentAnswers(limits.unsentBytesMax, clock, options.bufferShare),
+    reads: new ReadPacer(clock),
+    bufferShare: options.bufferShare,
     streams: new Pool("streams", limits.streamsMax),
     longBodies: 0,
     scheduler: options.scheduler,

@@ -12,12 +12,17 @@ import { countOpenConnection, deferWriteIfManyConnections } from "../workarounds
 import { resumeReading, stopReading } from "../workarounds/sockets.ts";
 
 const BROKEN = "the other side broke the connection";
-/** With so many unread bytes the socket is paused, which stops the sender. */
-const UNREAD_BYTES_MAX = 64 * 1024;
+/**
+ * With so many unread bytes the socket is paused, which stops the sender. This is less than one read
+ * of the runtime, so that each of thousands of waiting connections keeps only one.
+ */
+const UNREAD_BYTES_MAX = 16 * 1024;
 /** Writes are split at this size, because Deno copies whatever the kernel does not take at once. */
 const WRITE_BYTES_MAX = 256 * 1024;
 /** A received chunk below this size is copied, so that Deno's large read buffer can be freed. */
 const KEPT_BYTES_MIN = 16 * 1024;
+/** The runtime's buffers for TLS grow to about this size with long input, and never shrink. */
+const TLS_BUFFER_BYTES = 192 * 1024;
 
 type Reader = {
   readonly buffer: Uint8Array;
@@ -36,6 +41,7 @@ export class SocketConnection implements Connection {
   #paused = false;
   #ended = false;
   #hasWritten = false;
+  #hadLongInput = false;
   /** Why the connection is unusable. It is text, because creating an Error is slow. */
   #failure: string | undefined;
   /** The read that waits for bytes. */
@@ -65,6 +71,11 @@ export class SocketConnection implements Connection {
       this.#fail("closed on this side");
       for (const settle of this.#pendingWrites) settle();
     });
+  }
+
+  get bufferBytes(): number {
+    if (!this.#hadLongInput) return 0;
+    return this.#unreadBytes + (this.alpn === undefined ? 0 : TLS_BUFFER_BYTES);
   }
 
   read(buffer: Uint8Array): Promise<number | null> {
@@ -131,6 +142,7 @@ export class SocketConnection implements Connection {
   #arrived(bytes: Uint8Array): void {
     const reader = this.#reader;
     this.#reader = undefined;
+    this.#hadLongInput ||= bytes.length >= KEPT_BYTES_MIN;
     if (reader !== undefined && bytes.length <= reader.buffer.length) {
       reader.buffer.set(bytes);
       const count = bytes.length;
@@ -144,11 +156,11 @@ export class SocketConnection implements Connection {
       this.#unread.push(new Uint8Array(bytes));
       freeReadBuffer(bytes);
     }
+    reader?.resolve(this.#take(reader.buffer));
     if (this.#unreadBytes >= UNREAD_BYTES_MAX) {
       this.#paused = true;
       stopReading(this.#socket);
     }
-    reader?.resolve(this.#take(reader.buffer));
   }
 
   #take(buffer: Uint8Array): number {

@@ -29,12 +29,14 @@ const EXPIRY_CHECK_MS = 1_000;
 
 export async function listenForClients(
   address: Address,
-  { credentials, clientsCertified, accept, refused, onCertificate }: TlsListenOptions,
+  options: TlsListenOptions,
 ): Promise<TlsListener> {
+  const { credentials, clientsCertified, accept, refused, onCertificate } = options;
   const isAsked = (credentials.clientAuthorities ?? credentials.issued) !== undefined;
   const handshakes = new UnfinishedHandshakes({
     max: limits.halfOpenClientsMax,
     perAddressMax: limits.halfOpenClientsPerAddressMax,
+    freeConnections: options.freeConnections,
     timeoutMs: limits.clientHandshakeTimeoutMs,
     unproven: UNFINISHED,
     refused,

@@ -14,6 +14,8 @@ import {
 import { remoteOf, underlyingTcpSocket } from "../workarounds/sockets.ts";
 
 export type UnfinishedHandshakesOptions = ConnectionLimits & {
+  /** The limits apply only from this many handshakes on. */
+  readonly freeConnections?: (() => number) | undefined;
   readonly timeoutMs: number;
   /** The reason given to `refused` for a connection that does not finish in time. */
   readonly unproven: string;
@@ -49,9 +51,10 @@ export class UnfinishedHandshakes {
 
   /** Adds a connection. If there are too many, closes it and returns false. */
   add(socket: Socket): boolean {
-    const { timeoutMs, refused, unproven } = this.#options;
+    const { timeoutMs, refused, unproven, freeConnections } = this.#options;
     const remote = remoteOf(socket);
-    const reached = this.#limit.limitFor(remote.host);
+    const hasRoom = this.#handshakes.size < (freeConnections?.() ?? 0);
+    const reached = hasRoom ? null : this.#limit.limitFor(remote.host);
     if (reached !== null && !this.#makeRoom(remote.host)) {
       socket.destroy();
       const from = reached === "address" ? " from one address" : "";

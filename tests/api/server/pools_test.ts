@@ -35,7 +35,12 @@ const KIB = 1024;
 
 const ROWS: Record<PoolName, Row> = {
   connections: {
-    bounds: ["connectionsMax", "connectionsPerAddressMax", "refusedConnectionsMax"],
+    bounds: [
+      "connectionsMax",
+      "connectionsPerAddressMax",
+      "refusedConnectionsMax",
+      "connectionBufferBytesMax",
+    ],
     small: { connectionsMax: 24, connectionsPerAddressMax: 24 },
     lone: "connectionsMax",
     uses: uses.connections,

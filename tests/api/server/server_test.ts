@@ -54,6 +54,38 @@ Deno.test(
   },
 );
 
+Deno.test("a rush from a full address does not push out another caller before its request", async () => {
+  const limits = { connectionsMax: 12, connectionsPerAddressMax: 4, refusedConnectionsMax: 2 };
+  const harness = await Harness.start({ limits, authenticated: true });
+  const readOf = async (name: string) =>
+    request("GET /v1/storage/key/a", [`Authorization: Bearer ${await harness.token(name)}`]);
+  const [greedy, modest] = [await readOf("greedy"), await readOf("modest")];
+  const rush = async (count: number, sent: string) => {
+    while (count-- > 0) await (await harness.connect()).exchange(sent);
+  };
+  await rush(4, greedy);
+  const waiting = await harness.connect();
+  await rush(9, "");
+  assert.deepEqual(statuses(await waiting.exchange(modest)), [204]);
+  await rush(9, "");
+  assert.equal(harness.server.counters.open, 14);
+  await harness.stop();
+});
+
+Deno.test("near the memory limit, the largest user loses connections with large buffers", async () => {
+  const harness = await Harness.start({ bufferBytes: 16 * 2 ** 20 });
+  const [modest, busy] = [await harness.connect("modest"), await harness.connect("greedy")];
+  await busy.exchange("GET /livez");
+  for (let count = 0; count < 10; count++) await harness.connect("greedy");
+  for (const [bufferShare, open] of [[1, 12], [1 / 2, 4], [1 / 4, 2]]) {
+    Object.assign(harness.replica, { bufferShare });
+    await harness.clock.advance(300);
+    assert.equal(harness.server.counters.open, open);
+  }
+  assert.deepEqual([modest.ended, busy.ended], [false, false]);
+  await harness.stop();
+});
+
 Deno.test("BodyMemory refuses beyond its bound and asserts what is released", () => {
   const memory = new BodyMemoryBudget(10);
   const sender = { account: "ann", isPublic: false };

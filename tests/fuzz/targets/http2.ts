@@ -8,6 +8,7 @@ import { HttpCounters } from "../../../src/api/http/counters.ts";
 import { httpLimits } from "../../../src/api/http/limits.ts";
 import { Router, type RouterOptions } from "../../../src/api/http/router.ts";
 import { anonymousAt } from "../../../src/api/http/admission.ts";
+import { ReadPacer } from "../../../src/api/http/read_pacer.ts";
 import { UnsentAnswers } from "../../../src/api/http/unsent_answers.ts";
 import { Pool } from "../../../src/base/mod.ts";
 import { Http2Connection } from "../../../src/api/http2/connection.ts";
@@ -100,6 +101,7 @@ async function serve(input: Uint8Array): Promise<Uint8Array[]> {
     memory,
     answers,
     streams,
+    reads: new ReadPacer(clock),
     longBodies: 0,
     router,
     counters,
