@@ -31,8 +31,8 @@ Deno.test("expiry: an item expires on all nodes, soon after its time and never b
   await cluster.converged();
   await cluster.clock.advance(writtenMs + 9_999 - cluster.clock.now());
   assert.deepEqual(present(cluster, "a"), [true, true, true]);
-  await cluster.clock.until(() => !present(cluster, "a").includes(true));
-  assert.ok(cluster.clock.now() - writtenMs < 10_000 + LATE_MS_MAX);
+  await cluster.clock.advance(LATE_MS_MAX);
+  assert.deepEqual(present(cluster, "a"), [false, false, false], "an idle cluster keeps the item");
   await cluster.converged();
   assert.equal(new Set(cluster.digests()).size, 1);
 });

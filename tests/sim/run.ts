@@ -1,7 +1,7 @@
 /**
  * Runs one seed: a safety phase with faults, a liveness phase without, and the result. Further
- * clusters have a day of mistakes, restores from old copies, and several callers. The seed determines
- * everything.
+ * clusters have a day of mistakes, restores from old copies, several callers, and reads that race
+ * with writes. The seed determines everything.
  */
 
 import assert from "node:assert/strict";
@@ -24,6 +24,7 @@ import { Invariants } from "./invariants.ts";
 import { bearSlowLinks, bearWrongClocks } from "./links_and_clocks.ts";
 import { MemberChanges } from "./member_changes.ts";
 import { Nemesis, ordinarySyncs } from "./nemesis.ts";
+import { runRacingReads } from "./racing_reads.ts";
 import { runRestores } from "./restores.ts";
 import { checkBackups, haveBackup } from "./scheduled_backups.ts";
 import { runSharing } from "./sharing/run.ts";
@@ -93,6 +94,7 @@ export async function runSeed(seed: number, options: RunOptions = {}): Promise<V
     await run.worstDay();
     await run.restores();
     await run.sharing();
+    await run.racingReads();
   } catch (error) {
     failure = error instanceof Error ? error.stack ?? error.message : String(error);
   } finally {
@@ -443,6 +445,11 @@ class Run {
 
   async sharing(): Promise<void> {
     if (this.#swarm.keyedCallers > 0) await runSharing(this.#swarm, this.#trace);
+    this.#throwBroken();
+  }
+
+  async racingReads(): Promise<void> {
+    await runRacingReads(this.#swarm.seed);
     this.#throwBroken();
   }
 

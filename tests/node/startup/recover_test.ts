@@ -58,7 +58,7 @@ Deno.test("recovery uses the log with the highest term, even if another one is l
   for (const rest of [follower, leader]) {
     const recovery = open(disk, [`/${cut}`, `/${rest}`]);
     const [best, other] = recovery.found;
-    assert.deepEqual([best.id, other?.id], [rest, cut]);
+    assert.deepEqual([best.id, other?.id], [rest, cut], "a recovery uses the log of an older term");
     assert.ok(
       best.last.term > (other?.last.term ?? 0) && best.last.index < (other?.last.index ?? 0),
     );

@@ -92,10 +92,11 @@ export const ETCD_MUTANTS: readonly Mutant[] = [
   {
     name: "etcd-paused-leader-reads",
     story: "A node that takes itself for the leader, such as a paused one, reads without asking.",
-    ...of("service/kv/actions.ts", ({ faults, nodes }) => nodes > 2 && faults.includes("pause")),
+    file: "src/service/kv/actions.ts",
+    net: "reads",
     find: 'if (options.consistency === "linearizable" || ',
     replace: 'if ((options.consistency === "linearizable" && replica.leader !== replica.id) || ',
-    expects: /is in the future|is answered at/,
+    expects: /not linearizable: a range of etcd/,
   },
   {
     name: "etcd-revision-in-two-messages",
@@ -116,10 +117,12 @@ export const ETCD_MUTANTS: readonly Mutant[] = [
   {
     name: "etcd-late-expiry-ignores-renewal",
     story: "A lease that was renewed after the leader had found it expired ends nevertheless.",
-    ...of("kv/store.ts"),
+    file: "src/kv/store.ts",
+    net: "tests/kv/commands/action_test.ts",
+    only: "ends a lease at its time",
     find: "(leases.get(id)?.expiresMs ?? Infinity) <= this.timeMs",
     replace: "leases.get(id) !== undefined",
-    expects: /the number of leases after/,
+    expects: /the items after entry 6 differ from the model/,
   },
   {
     name: "etcd-lease-ends-late",

@@ -20,6 +20,7 @@ export type Hunt = {
 /** A seed of the core explorer takes milliseconds, so more of them can be tried. */
 const SEEDS_MAX: Record<Harness, number> = {
   sim: 200,
+  reads: 200,
   replicas: 200,
   crash: 200,
   core: 2_000,

@@ -42,10 +42,11 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
   {
     name: "member-learner-counts-for-majority",
     story: "The copy of a learner counts for the majority that commits an entry.",
-    ...of("raft/replication.ts"),
+    file: "src/raft/replication.ts",
+    net: "core",
     find: "const held = core.membership.voters.map(",
     replace: "const held = [...core.membership.voters, ...core.membership.learners].map(",
-    expects: /only the disks of/,
+    expects: /commits .* durable on/,
   },
   {
     name: "member-leaving-leader-continues",

@@ -97,7 +97,8 @@ export const PROTOCOL_MUTANTS: readonly Mutant[] = [
   {
     name: "read-without-round",
     story: "A leader answers reads without a confirmation that it still leads.",
-    ...of("reads.ts"),
+    file: "src/raft/reads.ts",
+    net: "reads",
     find: "    if (round > confirmedFor(core, leadership, id)) continue;\n",
     replace: "",
     expects: /not linearizable/,
@@ -121,7 +122,8 @@ export const PROTOCOL_MUTANTS: readonly Mutant[] = [
   {
     name: "read-joins-departed-batch",
     story: "Reads join a batch whose request was already sent, so that their index is too old.",
-    ...of("reads.ts"),
+    file: "src/raft/reads.ts",
+    net: "reads",
     find: "through: reads.ticket,",
     replace: "through: reads.ticket + 1,",
     expects: /not linearizable/,

@@ -355,15 +355,18 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     name: "silence-keeps-items",
     story:
       "The leader uses only the time of the last command, which does not advance without writes.",
-    ...of("node/expirer.ts"),
+    file: "src/node/expirer.ts",
+    net: "tests/node/expiry_test.ts",
+    only: "soon after its time",
     find: "kv.nextExpiryMs <= time.nowMs()",
     replace: "kv.nextExpiryMs <= kv.timeMs",
-    expects: /never: the removal of expired items/,
+    expects: /an idle cluster keeps the item/,
   },
   {
     name: "backup-of-uncommitted-state",
     story: "A backup contains all entries of the node's log, also those that are not committed.",
-    ...of("node/snapshots/snapshots.ts"),
+    file: "src/node/snapshots/snapshots.ts",
+    net: "reads",
     find: `    const ref = raft.snapshotAt(applier.applied);
     const snapshotData = applier.kv.freeze();
     const head`,
@@ -375,7 +378,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     const ref = raft.snapshotAt(applier.applied);
     const snapshotData = applier.kv.freeze();
     const head`,
-    expects: /a recovery up to .* lacks write/,
+    expects: /which is not committed/,
   },
   {
     name: "backup-without-latest-writes",
@@ -396,10 +399,12 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
   {
     name: "recovery-from-the-longest-log",
     story: "A recovery uses the longest log, even if another one has a later term.",
-    ...of("node/startup/recover.ts"),
+    file: "src/node/startup/recover.ts",
+    net: "tests/node/startup/recover_test.ts",
+    only: "even if another one is longer",
     find: "return one.term > other.term ||",
     replace: "return one.index > other.index ||",
-    expects: /a recovery uses a log of term/,
+    expects: /uses the log of an older term/,
   },
   {
     name: "own-command-unchecked",
