@@ -170,13 +170,17 @@ async function open(group: Group, port: number, scale: number): Promise<void> {
   const keep = async (at: number, socket: Socket | null): Promise<never> => {
     for (;; socket = await connect(at)) {
       if (socket !== null) await use(socket, first, group).catch(() => socket?.close());
-      await pause(RECONNECT_MS);
+      // Otherwise those that come back would keep the rest from ever being opened.
+      await Promise.all([allTried, pause(RECONNECT_MS)]);
     }
   };
   let opened = 0;
-  await Promise.all(Array.from({ length: OPENED_AT_ONCE }, async () => {
-    while (opened < group.connections * scale) void keep(opened, await connect(opened++));
-  }));
+  const allTried: Promise<unknown> = Promise.all(
+    Array.from({ length: OPENED_AT_ONCE }, async () => {
+      while (opened < group.connections * scale) void keep(opened, await connect(opened++));
+    }),
+  );
+  await allTried;
 }
 
 /** Rejects when it notices that the connection has ended, and never ends otherwise. */

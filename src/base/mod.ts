@@ -34,6 +34,7 @@ export * from "./program.ts";
 export * from "./queue.ts";
 export * from "./replace_file.ts";
 export * from "./result.ts";
+export * from "./round_robin.ts";
 export * from "./secret.ts";
 export * from "./sleep.ts";
 export * from "./text.ts";

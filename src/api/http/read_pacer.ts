@@ -11,23 +11,20 @@ import {
   type Clock,
   type Connection,
   limits,
+  RoundRobin,
 } from "../../base/mod.ts";
-
-/** The waiting connections of each account, beginning with the account whose turn is next. */
-type Waiters = Map<Account, (() => void)[]>;
 
 /** Reading and decrypting the bytes of this many connections takes a few milliseconds. */
 const CONNECTIONS_PER_TURN = 4;
 
 export class ReadPacer {
-  readonly #clock: Pick<Clock, "yield">;
-  readonly #ofCallers: Waiters = new Map();
+  readonly #ofCallers: RoundRobin;
   /** Addresses take turns among themselves, because one client may have any number of them. */
-  readonly #ofAddresses: Waiters = new Map();
-  #isRunning = false;
+  readonly #ofAddresses: RoundRobin;
 
   constructor(clock: Pick<Clock, "yield">) {
-    this.#clock = clock;
+    this.#ofCallers = new RoundRobin(clock, CONNECTIONS_PER_TURN);
+    this.#ofAddresses = new RoundRobin(clock, CONNECTIONS_PER_TURN);
   }
 
   /** Returns a `read` that waits for the turn of `owner` after each `limits.turnBytesMax` bytes. */
@@ -49,31 +46,6 @@ export class ReadPacer {
 
   #turnOf(account: Account): Promise<void> {
     const waiters = addressOfAccount(account) === null ? this.#ofCallers : this.#ofAddresses;
-    const own = waiters.get(account) ?? [];
-    waiters.set(account, own);
-    const turn = new Promise<void>((resume) => own.push(resume));
-    if (!this.#isRunning) void this.#run();
-    return turn;
+    return new Promise((resume) => waiters.add(account, resume));
   }
-
-  async #run(): Promise<void> {
-    this.#isRunning = true;
-    while (this.#ofCallers.size + this.#ofAddresses.size > 0) {
-      await this.#clock.yield();
-      for (let left = CONNECTIONS_PER_TURN; left > 0; left--) {
-        resumeNext(this.#ofCallers);
-        resumeNext(this.#ofAddresses);
-      }
-    }
-    this.#isRunning = false;
-  }
-}
-
-function resumeNext(waiters: Waiters): void {
-  const [next] = waiters;
-  if (next === undefined) return;
-  const [account, own] = next;
-  own.shift()?.();
-  waiters.delete(account);
-  if (own.length > 0) waiters.set(account, own);
 }

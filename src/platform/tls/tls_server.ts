@@ -66,8 +66,11 @@ export async function listenTls(
     if (!handshakes.add(socket)) return;
     if (forBrowsers === undefined) return void usual.emit("connection", socket);
     peekAtHello(socket, (hello) => {
-      hasPeeked = true;
-      (isBrowserHello(hello) ? forBrowsers : usual).emit("connection", socket);
+      const server = isBrowserHello(hello) ? forBrowsers : usual;
+      handshakes.whenItsTurn(socket, () => {
+        hasPeeked = true;
+        server.emit("connection", socket);
+      });
     });
   });
   const listener = await listenOn(front, address);

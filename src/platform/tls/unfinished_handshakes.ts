@@ -10,7 +10,9 @@ import {
   type ConnectionLimits,
   ConnectionPool,
   type Pool,
+  RoundRobin,
 } from "../../base/mod.ts";
+import { createFairYield } from "../workarounds/event_loop.ts";
 import { remoteOf, underlyingTcpSocket } from "../workarounds/sockets.ts";
 
 export type UnfinishedHandshakesOptions = ConnectionLimits & {
@@ -25,7 +27,7 @@ export type UnfinishedHandshakesOptions = ConnectionLimits & {
 type Handshake = {
   readonly remote: Address;
   readonly since: number;
-  deadline: ReturnType<typeof setTimeout>;
+  deadline?: ReturnType<typeof setTimeout>;
 };
 
 /** If a timer fires this much too late, the process was paused. */
@@ -34,11 +36,15 @@ const PAUSE_MS = 250;
 /** A handshake that has taken this long also makes room for one from the same address. */
 const SLOW_MS = 500;
 
+/** A handshake takes about a millisecond, so only this many begin in one turn of the event loop. */
+const STARTS_PER_TURN = 8;
+
 export class UnfinishedHandshakes {
   readonly #options: UnfinishedHandshakesOptions;
   /** Keyed by TCP socket, because several connections can have the same remote address. */
   readonly #handshakes = new Map<Socket, Handshake>();
   readonly #limit: ConnectionPool<Socket>;
+  readonly #turns = new RoundRobin({ yield: createFairYield() }, STARTS_PER_TURN);
 
   constructor(options: UnfinishedHandshakesOptions) {
     this.#options = options;
@@ -51,7 +57,7 @@ export class UnfinishedHandshakes {
 
   /** Adds a connection. If there are too many, closes it and returns false. */
   add(socket: Socket): boolean {
-    const { timeoutMs, refused, unproven, freeConnections } = this.#options;
+    const { refused, unproven, freeConnections } = this.#options;
     const remote = remoteOf(socket);
     const hasRoom = this.#handshakes.size < (freeConnections?.() ?? 0);
     const reached = hasRoom ? null : this.#limit.limitFor(remote.host);
@@ -62,18 +68,32 @@ export class UnfinishedHandshakes {
       return false;
     }
     this.#limit.add(socket, remote.host);
-    const dueAt = performance.now() + timeoutMs;
-    const expire = (): void => {
-      // A late timer means that this process was paused, so the other side gets a second timeout.
-      if (performance.now() < dueAt + PAUSE_MS) socket.destroy();
-      else handshake.deadline = setTimeout(() => socket.destroy(), timeoutMs);
-    };
-    const handshake = { remote, since: performance.now(), deadline: setTimeout(expire, timeoutMs) };
+    const handshake = { remote, since: performance.now() };
+    this.#setDeadline(socket, handshake);
     this.#handshakes.set(socket, handshake);
     socket.on("close", () => {
       if (this.remove(socket)) refused(remote, unproven);
     });
     return true;
+  }
+
+  /**
+   * Calls `begin` when the handshake may be computed. In a rush, addresses take turns, and open
+   * connections are served in between. The client is not to blame for that wait, so its time restarts.
+   */
+  whenItsTurn(socket: Socket, begin: () => void): void {
+    const handshake = this.#handshakes.get(socket);
+    if (handshake === undefined) return;
+    if (this.#handshakes.size <= STARTS_PER_TURN) return begin();
+    clearTimeout(handshake.deadline);
+    const account = addressAccount(handshake.remote.host);
+    const resume = (): void => {
+      if (socket.destroyed || !this.#handshakes.has(socket)) return;
+      this.#setDeadline(socket, handshake);
+      begin();
+    };
+    this.#turns.add(account, resume);
+    socket.once("close", () => this.#turns.delete(account, resume));
   }
 
   /** Removes the connection of a TCP or TLS socket. Returns false if it was not here. */
@@ -89,6 +109,16 @@ export class UnfinishedHandshakes {
   /** Closes all connections whose handshake is unfinished. */
   close(): void {
     for (const socket of this.#handshakes.keys()) socket.destroy();
+  }
+
+  #setDeadline(socket: Socket, handshake: Handshake): void {
+    const { timeoutMs } = this.#options;
+    const dueAt = performance.now() + timeoutMs;
+    handshake.deadline = setTimeout(() => {
+      // A late timer means that this process was paused, so the other side gets a second timeout.
+      if (performance.now() < dueAt + PAUSE_MS) socket.destroy();
+      else handshake.deadline = setTimeout(() => socket.destroy(), timeoutMs);
+    }, timeoutMs);
   }
 
   /**
