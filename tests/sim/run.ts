@@ -56,7 +56,14 @@ export type Verdict = {
   readonly trace: string;
 };
 
+/** Each has a cluster of its own. */
+const SCENARIOS = ["faults", "worstDay", "restores", "sharing", "racingReads"] as const;
+
+export type Scenario = typeof SCENARIOS[number];
+
 export type RunOptions = {
+  /** Default: all of them. */
+  readonly only?: Scenario | undefined;
   /** The number of trace lines to keep, counted from the end. */
   readonly traceLinesMax?: number;
 };
@@ -88,13 +95,7 @@ export async function runSeed(seed: number, options: RunOptions = {}): Promise<V
   addEventListener("unhandledrejection", onUnhandled);
   let failure: string | null = null;
   try {
-    await run.safety();
-    await run.liveness();
-    run.history();
-    await run.worstDay();
-    await run.restores();
-    await run.sharing();
-    await run.racingReads();
+    for (const scenario of options.only ? [options.only] : SCENARIOS) await run[scenario]();
   } catch (error) {
     failure = error instanceof Error ? error.stack ?? error.message : String(error);
   } finally {
@@ -255,7 +256,13 @@ class Run {
       });
   }
 
-  async safety(): Promise<void> {
+  async faults(): Promise<void> {
+    await this.#safety();
+    await this.#liveness();
+    this.#history();
+  }
+
+  async #safety(): Promise<void> {
     this.#cluster.network.set({ bytesPerMs: this.#swarm.bytesPerMs });
     for (const id of this.#cluster.ids) this.#nemesis.restart(id);
     this.#clients.start();
@@ -273,7 +280,7 @@ class Run {
     await this.#advance(this.#swarm.safetyMs);
   }
 
-  async liveness(): Promise<void> {
+  async #liveness(): Promise<void> {
     this.#trace.add("sim", "everything heals");
     this.#cluster.network.set({ bytesPerMs: Infinity });
     this.#upgrades.finish();
@@ -453,7 +460,7 @@ class Run {
     this.#throwBroken();
   }
 
-  history(): void {
+  #history(): void {
     const history = this.#clients.recorder.history();
     this.#watchers.assertComplete(history);
     assertLinearizable(history);

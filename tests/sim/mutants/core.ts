@@ -288,6 +288,7 @@ export const CORE_MUTANTS: readonly Mutant[] = [
     find: "return needed(one) + needed(other) <= shared;",
     replace: "return needed(one) + needed(other) < 0;",
     net: "sim",
+    scenario: "restores",
     expects: /ready nodes serve different histories/,
   },
   {

@@ -20,7 +20,6 @@ export type Hunt = {
 /** A seed of the core explorer takes milliseconds, so more of them can be tried. */
 const SEEDS_MAX: Record<Harness, number> = {
   sim: 200,
-  reads: 200,
   replicas: 200,
   crash: 200,
   core: 2_000,
@@ -60,7 +59,7 @@ export async function hunt(sandbox: string, mutant: Mutant): Promise<Hunt> {
   };
   if (failure === null) return verdict(false, ended ? "the process ends" : "nothing fails");
   if (!isFound(mutant, failure)) return verdict(false, `another failure: ${failure}`);
-  const run = JSON.stringify([sandbox, mutant.net, mutant.only, seed]);
+  const run = JSON.stringify([sandbox, mutant.net, mutant.scenario, mutant.only, seed]);
   if (!passedUnchanged.has(run)) {
     const unchanged = await runNet(sandbox, mutant, { first: seed, count: 1 });
     if (unchanged.failure !== null || unchanged.ended) {

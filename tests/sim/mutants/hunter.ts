@@ -5,7 +5,6 @@
 
 import { exploreCrashes } from "../../crash/explore.ts";
 import { explore } from "../../raft/explore/explore.ts";
-import { runRacingReads } from "../racing_reads.ts";
 import { runReplicas } from "../replicas/run.ts";
 import { runSeed } from "../run.ts";
 import { drawSwarm } from "../swarm.ts";
@@ -21,8 +20,7 @@ const { net, suits = () => true } = mutant;
 
 /** Why the seed fails, or null. */
 const harnesses: Record<Harness, (seed: number) => Promise<string | null>> = {
-  sim: async (seed) => (await runSeed(seed, { traceLinesMax: 1 })).failure,
-  reads: (seed) => runRacingReads(seed).then(() => null, reasonOf),
+  sim: async (seed) => (await runSeed(seed, { traceLinesMax: 1, only: mutant.scenario })).failure,
   replicas: (seed) => runReplicas(seed),
   crash: (seed) => exploreCrashes(seed).then(() => null, reasonOf),
   // The lines after the first are the trace, in which any word can occur.

@@ -2,9 +2,10 @@
  * A mutant: the product with one mistake, which is made by one replacement in one file.
  */
 
+import type { Scenario } from "../run.ts";
 import type { Swarm } from "../swarm.ts";
 
-export type Harness = "sim" | "reads" | "replicas" | "crash" | "core";
+export type Harness = "sim" | "replicas" | "crash" | "core";
 
 export type Mutant = {
   readonly name: string;
@@ -16,11 +17,12 @@ export type Mutant = {
   readonly find: string;
   readonly replace: string;
   /**
-   * What must find it: the simulator, its parts for racing reads and for replicas, the crash
-   * explorer, the core explorer, or a test file. For a file in `tests/e2e`, the program is built with
-   * the mistake.
+   * What must find it: the simulator, its part for replicas, the crash explorer, the core explorer,
+   * or a test file. For a file in `tests/e2e`, the program is built with the mistake.
    */
   readonly net: Harness | `tests/${string}_test.ts`;
+  /** For the simulator: only this part of each seed runs. Default: all. */
+  readonly scenario?: Scenario;
   /** For a test file: only the tests whose names contain this text run. Default: all. */
   readonly only?: string;
   /** The failure that the mistake must cause. Any other failure does not count. */

@@ -366,7 +366,8 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     name: "backup-of-uncommitted-state",
     story: "A backup contains all entries of the node's log, also those that are not committed.",
     file: "src/node/snapshots/snapshots.ts",
-    net: "reads",
+    net: "sim",
+    scenario: "racingReads",
     find: `    const ref = raft.snapshotAt(applier.applied);
     const snapshotData = applier.kv.freeze();
     const head`,

@@ -2,8 +2,8 @@
 
 import type { Mutant } from "./mutant.ts";
 
-function of(file: string): Pick<Mutant, "file" | "net" | "suits"> {
-  return { file: `src/${file}`, net: "sim", suits: ({ safetyMs }) => safetyMs <= 20_000 };
+function of(file: string): Pick<Mutant, "file" | "net" | "scenario"> {
+  return { file: `src/${file}`, net: "sim", scenario: "worstDay" };
 }
 
 export const WORST_DAY_MUTANTS: readonly Mutant[] = [
