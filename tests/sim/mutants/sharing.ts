@@ -3,11 +3,9 @@
 import type { Swarm } from "../swarm.ts";
 import type { Mutant } from "./mutant.ts";
 
-/** The shared cluster runs last, so only seeds whose other parts are short are tried. */
 function of(file: string, sharedLevel = 4): Pick<Mutant, "file" | "net" | "scenario" | "suits"> {
   const suits = (swarm: Swarm) =>
-    swarm.keyedCallers > 0 && swarm.sharedLevel === sharedLevel && swarm.safetyMs <= 20_000 &&
-    swarm.thinkMsMax >= 200 && swarm.limits.proposalsMax > 4;
+    swarm.keyedCallers > 0 && swarm.sharedLevel === sharedLevel && swarm.limits.proposalsMax > 4;
   return { file: `src/${file}`, net: "sim", scenario: "sharing", suits };
 }
 
