@@ -51,6 +51,7 @@ import {
 } from "./quota.ts";
 import type { StoredRequest } from "./request_queue.ts";
 import { PrefixQuotas } from "./prefix_quotas.ts";
+import { rangesDeletedBy } from "./commands/deleted_ranges.ts";
 import { leasesNamedBy } from "./commands/named_leases.ts";
 import {
   applyTimeCorrection,
@@ -319,6 +320,14 @@ export class KvState {
   }
 
   // --- Applying ---------------------------------------------------------------------------------
+
+  /** Whether this command may delete a large range. The time of all others is bounded. */
+  mayTakeLong(payload: Uint8Array): boolean {
+    if (this.size <= limits.transactionItemsMax) return false;
+    const command = decodeCommand(payload);
+    return command.ok && rangesDeletedBy(command.value)
+      .some((range) => this.#data.items.count(range) > limits.transactionItemsMax);
+  }
 
   /** Applies the command of the entry at `index`. */
   apply(index: number, payload: Uint8Array): Outcome {

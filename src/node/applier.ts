@@ -41,6 +41,8 @@ export type ApplierOptions = {
   readonly snapshots: SnapshotStore;
   /** Whether the state is wrong, and waits to be replaced by a snapshot. */
   readonly isDiverged: () => boolean;
+  /** Whether an entry has to wait. Whoever says so schedules a turn when the wait is over. */
+  readonly holdsBack?: (entry: Entry) => boolean;
   /** The highest format level that this node supports. */
   readonly levelMax: number;
   readonly historyBytes?: number | undefined;
@@ -108,7 +110,7 @@ export class Applier {
 
   /**
    * Applies the next entries that `raft` has committed, or those that this node could not store.
-   * Returns true if more are left.
+   * Returns true if more can be applied.
    */
   advance(raft: Raft): boolean {
     if (this.#loading || this.isDiverged) return false;
@@ -120,12 +122,15 @@ export class Applier {
       })
       : this.#nextUnstored();
     const workMax = this.#kv.work + limits.applyWorkPerTurnMax;
+    let isHeldBack = false;
     for (const entry of entries) {
+      isHeldBack = this.#options.holdsBack?.(entry) ?? false;
+      if (isHeldBack) break;
       this.#apply(entry);
       if (this.#kv.work >= workMax || this.isDiverged) break;
     }
     raft.applied(Math.min(this.applied, commit));
-    return this.applied < Math.max(commit, this.#unstoredEnd);
+    return !isHeldBack && this.applied < Math.max(commit, this.#unstoredEnd);
   }
 
   /**

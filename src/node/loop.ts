@@ -167,6 +167,7 @@ export class Loop implements LoopControl {
     const { to, from } = parts.links.takeProgress();
     for (const peer of to) raft.transferring(peer, "to");
     for (const peer of from) raft.transferring(peer, "from");
+    parts.largeDeletes.tick();
     this.input(() => raft.tick());
     parts.writes.tick();
     this.input(() => members.tick());
@@ -190,7 +191,8 @@ export class Loop implements LoopControl {
     parts.memory.tick(parts.applier.kv, raft.status.snapshot.index);
     parts.applier.kv.history.defaultShare = parts.memory.bufferShare;
     // A leader whose disk has stalled makes writes wait for one more follower, so it hands over.
-    const stalled = parts.directory.wal.status().pendingSyncMs;
+    // After a large delete, the sync has only waited for this thread.
+    const stalled = parts.largeDeletes.isRecent ? 0 : parts.directory.wal.status().pendingSyncMs;
     if (stalled > this.#options.timing.electionTimeoutMs) this.input(() => raft.transfer());
   }
 

@@ -17,6 +17,7 @@ import { Drain } from "./drain.ts";
 import { Expirer } from "./expirer.ts";
 import { LogForkDetector } from "./forks.ts";
 import { FullDiskHandler } from "./full_disk.ts";
+import { LargeDeletes } from "./large_deletes.ts";
 import { HangDetector } from "./hangs.ts";
 import type { LocalRegistry } from "./members/local_registry.ts";
 import { Members } from "./members/members.ts";
@@ -75,6 +76,7 @@ export class Parts implements NodeContext {
   readonly digests: StateDigestComparer;
   readonly forks: LogForkDetector;
   readonly memory: MemoryReleaseScheduler;
+  readonly largeDeletes: LargeDeletes;
   readonly hangs: HangDetector;
   readonly outage: OutageTracker;
   readonly #loop: LoopControl;
@@ -158,7 +160,9 @@ export class Parts implements NodeContext {
       historyBytes: options.storage.historyBytes,
       replayBytes: directory.recovered.evicted?.lengths.reduce((sum, bytes) => sum + bytes),
       isDiverged: this.isDiverged,
+      holdsBack: (entry) => this.largeDeletes.holdsBack(entry),
     }, kv);
+    this.largeDeletes = new LargeDeletes(this);
     this.digests = new StateDigestComparer(this);
     this.forks = new LogForkDetector(this);
     this.fullDisk = new FullDiskHandler(this);

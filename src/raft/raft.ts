@@ -39,6 +39,7 @@ import {
   onHeartbeat,
   onRejected,
   replicate,
+  sendCommitIndex,
   sendCommitted,
   tickLeader,
   updateFollowerProgressMap,
@@ -277,6 +278,14 @@ export class Raft {
   /** Tells a leader that the log of `peer`, whose disk is full, ends at `index`. */
   endsAt(peer: NodeId, index: Index): void {
     onFullFollowerLogEnd(this.#core, peer, index);
+  }
+
+  /** Makes a leader send its commit index now, instead of with its next entries or heartbeat. */
+  announceCommit(): void {
+    const core = this.#core;
+    for (const [id, progress] of core.leadership?.progress ?? []) {
+      sendCommitIndex(core, id, progress);
+    }
   }
 
   /** Reports that messages to `peer` were lost, or its snapshot did not arrive. */
