@@ -265,7 +265,7 @@ class EffectTracker {
     const next = isRepeatable
       ? "It may have happened, and is safe to repeat."
       : idempotencyKey
-      ? `Send it again with the idempotency key ${idempotencyKey}, so that it happens only once.`
+      ? `It may have happened. Send it again with the idempotency key ${idempotencyKey}, so that it happens only once.`
       : "It may have happened; check that before you repeat it.";
     return new KevaError({ code, effect: "unknown", message, next, status, cause });
   }

@@ -225,7 +225,10 @@ Deno.test("KevaClient.put() reports effect unknown if an earlier attempt may hav
   const refused = problem(401, { code: "unauthenticated", effect: "none", detail: "Who?" });
   const error = await failure(client("reset", refused).keva.put(KEY, VALUE));
   assert.deepEqual([error.code, error.effect], ["unauthenticated", "unknown"]);
-  assert.match(error.next, /^Send it again with the idempotency key [0-9a-f]{32}/);
+  assert.match(
+    error.next,
+    /^It may have happened\. Send it again with the idempotency key [0-9a-f]{32}/,
+  );
 
   const decided = problem(412, { code: "conditionFailed", effect: "none", detail: "No." });
   const outcome = await failure(client("reset", decided).keva.put(KEY, VALUE));

@@ -146,8 +146,8 @@ Deno.test("put reports an unknown effect, with the idempotency key for a retry",
   assert.equal(call?.headers.get("idempotency-key"), "k1");
   assert.equal(
     stderr,
-    "keva: localhost:380 did not answer within 200 ms. Send it again with the idempotency key k1, " +
-      "so that it happens only once.\n",
+    "keva: localhost:380 did not answer within 200 ms. It may have happened. " +
+      "Send it again with the idempotency key k1, so that it happens only once.\n",
   );
 });
 
