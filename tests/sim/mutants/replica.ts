@@ -34,6 +34,11 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     ...of("node/writes/submission.ts"),
     find: 'timedOut: fixed("timeout", "unknown",',
     replace: 'timedOut: fixed("timeout", "none",',
+    scenario: "faults",
+    // A write must take longer than its timeout, and then succeed.
+    suits: (swarm) =>
+      swarm.nodes <= 3 && swarm.electionTimeoutMs === 2_000 && swarm.safetyMs <= 60_000 &&
+      swarm.clients >= 4 && swarm.faults.includes("stalledDisk") && swarm.faults.length <= 4,
     expects: /not linearizable/,
   },
   {
@@ -70,6 +75,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     ...of("node/writes/submission.ts"),
     find: '    "unknown",\n    "this node caught up by a snapshot',
     replace: '    "none",\n    "this node caught up by a snapshot',
+    scenario: "faults",
     // A leader must lose its links with writes under way, fall too far behind for the log, and be
     // back before they time out.
     suits: (swarm) =>
@@ -157,7 +163,9 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
   {
     name: "read-index-reused",
     story: "Later reads are served at the index that was confirmed for earlier ones.",
-    ...of("node/reads.ts"),
+    file: "src/node/reads.ts",
+    net: "sim",
+    scenario: "racingReads",
     find: "      if (batch.ticket <= through) batch.index ??= index;",
     replace: "      batch.index ??= index;",
     expects: /not linearizable/,
@@ -184,6 +192,10 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
       "    const durable = await this.#snapshotter.take(ref, snapshotData);\n    if (durable) input",
     replace:
       "    const durable = true;\n    void this.#snapshotter.take(ref, snapshotData);\n    input",
+    scenario: "faults",
+    suits: (swarm) =>
+      swarm.snapshotEntries === 4 && swarm.syncMsMax === 20 && swarm.safetyMs <= 60_000 &&
+      swarm.faults.includes("blackout"),
     expects: /the snapshot is missing/,
   },
   {
@@ -275,7 +287,12 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     ...of("kv/history/history.ts"),
     find: "    if (!this.#hasAllAfter(cursor)) return null;\n",
     replace: "",
-    expects: /never: watchers catch up/,
+    scenario: "faults",
+    // Expiring items and etcd's clients are checked through the history, and would fail first.
+    suits: (swarm) =>
+      swarm.watchers > 0 && swarm.watcherRestMsMax > 0 &&
+      swarm.expiring + swarm.etcdClients === 0 && swarm.safetyMs <= 20_000,
+    expects: /never: watchers catch up|w\d from \S+ to /,
   },
   {
     name: "watch-resumes-at-now",
@@ -283,7 +300,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     ...of("service/watch/watch.ts"),
     find: "const { after = now } = request;",
     replace: "const after = now;",
-    expects: /never: watchers catch up/,
+    expects: /never: watchers catch up|w\d from \S+ to /,
   },
   {
     name: "history-older-than-the-snapshot",
