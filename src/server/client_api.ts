@@ -213,7 +213,8 @@ async function serveClients(
   const { config, ports, log, tls: nodeTls } = nodeOptions;
   const options = { ...httpOptions(nodeOptions, { connectionsMax }), service, hold };
   const tls = portTls(nodeOptions, clusterTls?.credentials);
-  const network = new ClientPort({ ports, log, tls, connectionsMax });
+  const isMemoryShort = () => service.bufferShare < 1;
+  const network = new ClientPort({ ports, log, tls, connectionsMax, isMemoryShort });
   try {
     const http = await serveHttp({ ...options, network });
     clusterTls?.start({ listener: network, counters: http.counters });

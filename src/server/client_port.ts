@@ -26,6 +26,7 @@ export type ClientPortOptions = {
   };
   readonly log: Log;
   readonly connectionsMax: number;
+  readonly isMemoryShort?: () => boolean;
   /** Undefined: without TLS. */
   readonly tls: ClientPortTls | undefined;
 };
@@ -52,12 +53,13 @@ export class ClientPort {
     accept: (connection: Connection) => void,
     counters: TlsCounters,
   ): Promise<Listener> {
-    const { ports: { network, tlsNetwork }, log, tls, connectionsMax } = this.#options;
+    const { ports: { network, tlsNetwork }, log, tls, connectionsMax, isMemoryShort } =
+      this.#options;
     if (tls === undefined) return await network.listen(address, accept);
     this.#listener = await tlsNetwork.listen(address, {
       ...tls,
       accept,
-      freeConnections: () => connectionsMax - counters.open,
+      freeConnections: () => isMemoryShort?.() ? 0 : Math.max(0, connectionsMax - counters.open),
       // Logged at debug level only, so that strangers cannot fill the log.
       refused: ({ host }, reason) => {
         counters.handshakesFailed++;

@@ -416,6 +416,21 @@ Deno.test("tlsNetwork closes a handshake of the largest address to make room for
     }
   }));
 
+Deno.test("tlsNetwork closes a client that sends a long hello in many records", () =>
+  withLimits({ clientHandshakeTimeoutMs: 600_000 }, async () => {
+    const door = await Door.open(anonymous, false);
+    const socket = connect(door.address).on("error", () => {});
+    try {
+      for (const byte of [1, 0, 0xf0, 0]) socket.write(Uint8Array.of(0x16, 3, 1, 0, 1, byte));
+      const record = Uint8Array.of(0x16, 3, 1, 4, 0, ...new Uint8Array(1_024));
+      for (let count = 0; count < 30; count++) socket.write(record);
+      await until("it is refused", () => door.refused.length === 1);
+    } finally {
+      socket.destroy();
+      door.close();
+    }
+  }));
+
 Deno.test("tlsNetwork lets a rush of handshakes use the places of free connections", () =>
   withLimits({ halfOpenClientsPerAddressMax: 2, clientHandshakeTimeoutMs: 600_000 }, async () => {
     const door = await Door.open(anonymous, false);

@@ -22,7 +22,7 @@ import {
 } from "../../base/mod.ts";
 import { Http2Connection, type Http2Handover } from "../http2/connection.ts";
 import { type HttpError, refusal } from "../http/errors.ts";
-import type { Caller } from "../../service/mod.ts";
+import { accountOf, type Caller } from "../../service/mod.ts";
 import {
   admit,
   type ConnectionPlace,
@@ -118,6 +118,11 @@ export class ServerConnection implements UnsentAnswer {
 
   get account(): Account {
     return this.#http2 === null ? this.#sender.account : this.#http2.account;
+  }
+
+  /** Unlike `account`, this stays the same after a request without credentials. */
+  get owner(): Account {
+    return this.#http2?.account ?? accountOf(this.#lastCaller);
   }
 
   get bufferBytes(): number {

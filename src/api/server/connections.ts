@@ -212,8 +212,8 @@ export class Connections {
     const buffers = new Pool("connections", share * limits.connectionBufferBytesMax);
     const idleLast = [...this.#all].filter(({ bufferBytes }) => bufferBytes > 0)
       .sort((a, b) => Number(a.idle) - Number(b.idle));
-    for (const { account, bufferBytes } of idleLast) buffers.add(account, bufferBytes);
-    const byAccount = Map.groupBy(idleLast, ({ account }) => account);
+    for (const { owner, bufferBytes } of idleLast) buffers.add(owner, bufferBytes);
+    const byAccount = Map.groupBy(idleLast, ({ owner }) => owner);
     while (buffers.used > buffers.max) {
       const account = buffers.largest() as Account;
       const connection = byAccount.get(account)?.pop() as ServerConnection;

@@ -16,27 +16,51 @@ const HANDSHAKE = 22;
 const FIXED_BYTES = 4 + 2 + 32;
 /** Extensions that mark Firefox: delegated_credential (RFC 9345) and encrypted_client_hello. */
 const FIREFOX_EXTENSIONS = [34, 0xfe0d];
+/** A client that sends more before the server has answered is closed. Usual hellos have 2 KiB. */
+const FIRST_BYTES_MAX = 20 * 1024;
+/** A hello in more records never counts as complete, because each new byte has them all read again. */
+const RECORDS_MAX = 64;
 
 /**
- * Calls `arrived` with the first TLS record once it is complete or clearly invalid. The socket is
- * then paused, and the bytes are put back for the handshake to read.
+ * Calls `arrived` once the ClientHello is complete or clearly invalid. The socket is still read, so
+ * that a hang-up is noticed, until `putBack` pauses it and returns the bytes for the handshake.
  */
-export function peekAtHello(socket: Socket, arrived: (record: Uint8Array) => void): void {
+export function peekAtHello(
+  socket: Socket,
+  arrived: (record: Uint8Array, putBack: () => void) => void,
+): void {
   let bytes: Uint8Array = new Uint8Array(0);
+  let hasArrived = false;
   const onData = (more: Uint8Array): void => {
+    if (bytes.length + more.length > FIRST_BYTES_MAX) return void socket.destroy();
     bytes = concat([bytes, more]);
-    if (isIncomplete(bytes)) return;
-    socket.off("data", onData).pause().unshift(bytes);
-    arrived(bytes);
+    if (hasArrived || isIncomplete(bytes)) return;
+    hasArrived = true;
+    arrived(bytes, () => socket.off("data", onData).pause().unshift(bytes));
   };
   socket.on("data", onData);
 }
 
+/** The message may be split into records at any byte. It begins with its type and a 24-bit length. */
 function isIncomplete(bytes: Uint8Array): boolean {
-  if (bytes.length > 0 && bytes[0] !== HANDSHAKE) return false;
-  if (bytes.length < HEADER_BYTES) return true;
-  const length = bigEndian16(new ByteReader(bytes.subarray(3)));
-  return length <= RECORD_BYTES_MAX && bytes.length < HEADER_BYTES + length;
+  const head: number[] = [];
+  for (
+    let [at, messageBytes, count] = [0, 0, 0];
+    at < bytes.length && count < RECORDS_MAX;
+    count++
+  ) {
+    if (bytes[at] !== HANDSHAKE) return false;
+    const start = at + HEADER_BYTES;
+    if (bytes.length < start) return true;
+    const length = bigEndian16(new ByteReader(bytes.subarray(start - 2)));
+    if (length > RECORD_BYTES_MAX) return false;
+    at = start + length;
+    head.push(...bytes.subarray(start, Math.min(at, start + 4 - head.length)));
+    messageBytes += length;
+    const wanted = 4 + head.slice(1).reduce((sum, byte) => sum << 8 | byte, 0);
+    if (messageBytes >= wanted) return bytes.length < at;
+  }
+  return true;
 }
 
 /** Whether `record` is the ClientHello of a browser (RFC 8446, section 4.1.2). */

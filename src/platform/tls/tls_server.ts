@@ -65,10 +65,11 @@ export async function listenTls(
     socket.on("close", () => countClosedSocketForGc("tls"));
     if (!handshakes.add(socket)) return;
     if (forBrowsers === undefined) return void usual.emit("connection", socket);
-    peekAtHello(socket, (hello) => {
+    peekAtHello(socket, (hello, putBack) => {
       const server = isBrowserHello(hello) ? forBrowsers : usual;
       handshakes.whenItsTurn(socket, () => {
         hasPeeked = true;
+        putBack();
         server.emit("connection", socket);
       });
     });

@@ -26,7 +26,8 @@ export type UnfinishedHandshakesOptions = ConnectionLimits & {
 
 type Handshake = {
   readonly remote: Address;
-  readonly since: number;
+  /** Since when the node waits for the client; Infinity while the client waits for its turn. */
+  since: number;
   deadline?: ReturnType<typeof setTimeout>;
 };
 
@@ -68,7 +69,7 @@ export class UnfinishedHandshakes {
       return false;
     }
     this.#limit.add(socket, remote.host);
-    const handshake = { remote, since: performance.now() };
+    const handshake = { remote, since: Infinity };
     this.#setDeadline(socket, handshake);
     this.#handshakes.set(socket, handshake);
     socket.on("close", () => {
@@ -86,8 +87,15 @@ export class UnfinishedHandshakes {
     if (handshake === undefined) return;
     if (this.#handshakes.size <= STARTS_PER_TURN) return begin();
     clearTimeout(handshake.deadline);
+    handshake.since = Infinity;
     const account = addressAccount(handshake.remote.host);
     const resume = (): void => {
+      // The places that this rush has used may have been withdrawn for lack of memory.
+      const { max, freeConnections } = this.#options;
+      const [oldest] = this.pool.used > max + (freeConnections?.() ?? 0)
+        ? this.#limit.rivalsOf("")
+        : [];
+      if (oldest !== undefined) this.#evict(oldest);
       if (socket.destroyed || !this.#handshakes.has(socket)) return;
       this.#setDeadline(socket, handshake);
       begin();
@@ -113,7 +121,8 @@ export class UnfinishedHandshakes {
 
   #setDeadline(socket: Socket, handshake: Handshake): void {
     const { timeoutMs } = this.#options;
-    const dueAt = performance.now() + timeoutMs;
+    handshake.since = performance.now();
+    const dueAt = handshake.since + timeoutMs;
     handshake.deadline = setTimeout(() => {
       // A late timer means that this process was paused, so the other side gets a second timeout.
       if (performance.now() < dueAt + PAUSE_MS) socket.destroy();
@@ -131,9 +140,14 @@ export class UnfinishedHandshakes {
     const excess = this.#limit.excessOver(host, addressAccount(host));
     const handshake = oldest && this.#handshakes.get(oldest);
     if (!handshake || (excess <= 0 && performance.now() - handshake.since < SLOW_MS)) return false;
-    this.remove(oldest);
-    oldest.destroy();
-    this.#options.refused(handshake.remote, "too many unfinished handshakes");
+    this.#evict(oldest);
     return true;
+  }
+
+  #evict(socket: Socket): void {
+    const { remote } = this.#handshakes.get(socket) as Handshake;
+    this.remove(socket);
+    socket.destroy();
+    this.#options.refused(remote, "too many unfinished handshakes");
   }
 }

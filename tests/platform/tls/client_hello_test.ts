@@ -26,7 +26,10 @@ Deno.test("a ClientHello that arrives in pieces is seen whole, and can be read a
   const hello = helloOf("firefox");
   const socket = new PassThrough();
   const seen = Promise.withResolvers<Uint8Array>();
-  peekAtHello(socket as unknown as Socket, seen.resolve);
+  peekAtHello(socket as unknown as Socket, (record, putBack) => {
+    putBack();
+    seen.resolve(record);
+  });
   for (const [from, to] of [[0, 3], [3, 1400], [1400, hello.length]]) {
     socket.write(hello.subarray(from, to));
   }
