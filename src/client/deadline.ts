@@ -24,6 +24,12 @@ export class Deadline {
     if (this.#outer?.aborted) this.#abort();
   }
 
+  /** The limit for a message. That of an attempt also names the one that the user has set. */
+  get text(): string {
+    const own = `${this.timeoutMs} ms`;
+    return this.#parent ? `${own}, its share of ${this.#parent.timeoutMs} ms` : own;
+  }
+
   /** Whether a timeout, and not the caller, has aborted the signal. */
   get timedOut(): boolean {
     return this.#timedOut || this.#parent?.timedOut === true;

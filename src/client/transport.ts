@@ -350,12 +350,12 @@ function attemptError(
   const effect = isWrite ? "unknown" : "none";
   const next = isWrite ? UNKNOWN_EFFECT_ADVICE : "Try again.";
   if (deadline.signal.aborted) {
-    const { timedOut, timeoutMs } = deadline;
+    const { timedOut } = deadline;
     return new KevaError({
       code: timedOut ? "timeout" : "aborted",
       effect,
       message: timedOut
-        ? `${where} did not answer within ${timeoutMs} ms`
+        ? `${where} did not answer within ${deadline.text}`
         : `the request to ${where} was aborted`,
       next,
       cause,
