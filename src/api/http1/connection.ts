@@ -102,6 +102,7 @@ export class ServerConnection implements UnsentAnswer {
   #batchBytes = 0;
   #stalledBytes = 0;
   #closesAfterResponse = false;
+  #closeAt = Infinity;
 
   constructor(connection: Connection, context: ServerContext, place: ConnectionPlace) {
     this.#place = place;
@@ -126,7 +127,8 @@ export class ServerConnection implements UnsentAnswer {
   }
 
   get bufferBytes(): number {
-    return this.#phase === "closed" ? 0 : this.#connection.bufferBytes ?? 0;
+    const isEnding = this.#phase === "closed" || this.#closeAt < Infinity;
+    return isEnding ? 0 : this.#connection.bufferBytes ?? 0;
   }
 
   /** Whether no request is in progress, and no byte of the next one has arrived. */
@@ -168,6 +170,15 @@ export class ServerConnection implements UnsentAnswer {
     else this.close();
   }
 
+  /** Closes the connection, but gives running requests a short time to be answered. */
+  closeSoon(): void {
+    const isOwed = this.#http2 ? !this.idle : this.#pending.length > 0 && this.#stream === null;
+    if (!isOwed) return this.close();
+    this.#closeAt = this.#context.clock.now() + this.#context.limits.lingerTimeoutMs;
+    this.#closesAfterResponse = true;
+    this.#http2?.drain();
+  }
+
   drop(): void {
     this.close();
   }
@@ -191,6 +202,7 @@ export class ServerConnection implements UnsentAnswer {
 
   /** Ends the connection if the current phase has taken too long. */
   expire(nowMs: number): void {
+    if (nowMs >= this.#closeAt) return this.close();
     // Buffers are counted only here, because most are written long before the next check.
     const writingSince = this.#http2?.sender.writingSince ??
       (this.#phase === "writing" ? this.#phaseStartMs : Infinity);

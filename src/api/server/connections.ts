@@ -219,7 +219,7 @@ export class Connections {
       const connection = byAccount.get(account)?.pop() as ServerConnection;
       buffers.add(account, -connection.bufferBytes);
       this.pool.countRefusal();
-      this.#evict(connection);
+      connection.closeSoon();
     }
   }
 

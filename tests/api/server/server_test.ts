@@ -86,6 +86,19 @@ Deno.test("near the memory limit, the largest user loses connections with large 
   await harness.stop();
 });
 
+Deno.test("a connection that is closed for its buffers still gets the answer to its write", async () => {
+  const harness = await Harness.start({ bufferBytes: 2 ** 30 });
+  const open = gate(harness);
+  const client = await harness.connect();
+  await client.exchange(request("PUT /v1/storage/key/a", [], "1"));
+  Object.assign(harness.replica, { bufferShare: 1 / 2 });
+  await harness.clock.advance(600);
+  open();
+  await harness.clock.advance(10);
+  assert.deepEqual([statuses(client.take()), client.ended], [[200], true]);
+  await harness.stop();
+});
+
 Deno.test("BodyMemory refuses beyond its bound and asserts what is released", () => {
   const memory = new BodyMemoryBudget(10);
   const sender = { account: "ann", isPublic: false };
