@@ -10,8 +10,9 @@ import type { NodeContext } from "./context.ts";
 
 /** Within this time, a message has left the process. */
 const SEND_MS = 5;
+const LOGGED_MS_MIN = 500;
 
-type Context = Pick<NodeContext, "self" | "clock" | "raft" | "state" | "input">;
+type Context = Pick<NodeContext, "self" | "clock" | "log" | "raft" | "state" | "input">;
 
 export class LargeDeletes {
   readonly #context: Context;
@@ -43,11 +44,13 @@ export class LargeDeletes {
 
   /** After a large delete, silent voters count as heard for as long as it took on this node. */
   tick(): void {
-    const { self, clock, raft, state } = this.#context;
+    const { self, clock, log, raft, state } = this.#context;
     const [last, at, items] = [this.#lastTick, clock.now(), state().size];
     this.#lastTick = { at, items };
     if (last.items - items > limits.transactionItemsMax) {
       this.#recentUntil = at + Math.min(at - last.at, limits.linkSilenceMsMax);
+      const fields = { items: last.items - items, ms: Math.round(at - last.at) };
+      if (fields.ms >= LOGGED_MS_MIN) log.warn("a large delete has paused this node", fields);
     }
     if (!this.isRecent) return;
     for (const { id } of raft.membership.voters) if (id !== self) raft.transferring(id, "from");

@@ -41,6 +41,10 @@ for (const [name, command] of Object.entries(DELETES)) {
         void cluster.offer(leader.id, "other", "x");
         await clock.advance(4 * PAUSE_MS);
         assert.equal(waiting.size, 0);
+        assert.match(
+          `${cluster.logged.get(leader.id)}`,
+          /large delete has paused this node.*"items":/,
+        );
         assert.deepEqual(
           cluster.ids.map((id) => cluster.node(id).consensus.term),
           [
