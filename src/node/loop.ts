@@ -27,6 +27,8 @@ import { finishRequests } from "./shutdown.ts";
 import type { Failure } from "./types.ts";
 import { failures } from "./writes/submission.ts";
 
+const BACKLOG_SLICE_MS = 20;
+
 export class Loop implements LoopControl {
   readonly parts: Parts;
   /** Notifies its listeners once per turn in which entries were applied. */
@@ -37,6 +39,8 @@ export class Loop implements LoopControl {
   /** The commit index at the node's start. It becomes Infinity once that index is applied. */
   #replayEnd: number;
 
+  /** When the work on a backlog of entries is next interrupted. */
+  #yieldAt: number | undefined;
   #turnScheduled = false;
   #stopping = false;
   #stopped = false;
@@ -126,6 +130,7 @@ export class Loop implements LoopControl {
     for (const batch of ready.confirmedReads) reads.confirmed(batch);
     if (applier.advance(raft)) this.#applyMoreSoon();
     else {
+      this.#yieldAt = undefined;
       parts.directory.wal.clearReadCache();
       parts.fullDisk.applied(ready.confirmedReads.at(-1)?.index ?? 0);
     }
@@ -143,12 +148,17 @@ export class Loop implements LoopControl {
   }
 
   /**
-   * Schedules a turn that applies more entries. Without a leader it yields first, so that the
-   * messages of an election are not delayed.
+   * Schedules a turn that applies more entries. It yields first without a leader, and regularly during
+   * a long backlog. Otherwise sockets are not read, which delays an election or causes one.
    */
   #applyMoreSoon(): void {
-    if (this.parts.raft.leader !== null) return this.schedule();
-    void this.#options.ports.clock.yield().then(() => this.schedule());
+    const { clock } = this.#options.ports;
+    const yieldAt = this.#yieldAt ??= clock.now() + BACKLOG_SLICE_MS;
+    if (this.parts.raft.leader !== null && clock.now() < yieldAt) return this.schedule();
+    void clock.yield().then(() => {
+      this.#yieldAt = undefined;
+      this.schedule();
+    });
   }
 
   #tick(): void {

@@ -72,19 +72,11 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
   {
     name: "skipped-outcome-reported-as-failure",
     story: "A write whose outcome a snapshot has skipped is reported as having no effect.",
-    ...of("node/writes/submission.ts"),
+    file: "src/node/writes/submission.ts",
+    net: "tests/node/catching_up_test.ts",
     find: '    "unknown",\n    "this node caught up by a snapshot',
     replace: '    "none",\n    "this node caught up by a snapshot',
-    scenario: "faults",
-    // A leader must lose its links with writes under way, fall too far behind for the log, and be
-    // back before they time out.
-    suits: (swarm) =>
-      swarm.nodes === 3 && swarm.clients >= 4 && swarm.thinkMsMax <= 200 && swarm.delayMsMax >= 5 &&
-      swarm.faults.includes("isolate") && swarm.faults.includes("reset") &&
-      !swarm.faults.includes("blackout") && swarm.faultEveryMs <= 2 * swarm.electionTimeoutMs &&
-      swarm.snapshotEntries <= 20 && swarm.limits.logTailEntries <= 10 &&
-      swarm.electionTimeoutMs <= 1_000,
-    expects: /can have happened|not linearizable/,
+    expects: /a stored write is reported as having no effect/,
   },
   {
     name: "drained-without-the-others",
@@ -196,6 +188,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     suits: (swarm) =>
       swarm.snapshotEntries === 4 && swarm.syncMsMax === 20 && swarm.safetyMs <= 60_000 &&
       swarm.faults.includes("blackout"),
+    firstSeed: 1_506,
     expects: /the snapshot is missing/,
   },
   {

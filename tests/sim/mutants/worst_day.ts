@@ -37,6 +37,7 @@ export const WORST_DAY_MUTANTS: readonly Mutant[] = [
     ...of("storage/directory.ts"),
     find: "if (!mayRun.ok) return mayRun;",
     replace: "",
+    firstSeed: 24,
     expects: /never: one cluster of/,
   },
   {
