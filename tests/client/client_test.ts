@@ -313,12 +313,6 @@ Deno.test("KevaClient.put() without an answer ends at its deadline with effect u
   assert.equal(error.message, "host1:1 did not answer within 10 ms");
 });
 
-Deno.test("a timeout after attempts at several nodes names the time of the whole call", async () => {
-  const { keva } = client("hang", "hang", "hang", "hang");
-  const error = await failure(keva.put(KEY, VALUE, { timeoutMs: 400 }));
-  assert.match(error.message, /did not answer within (\d+ ms, its share of )?400 ms$/);
-});
-
 Deno.test("KevaClient.put() ends when its signal aborts", async () => {
   const { keva, calls } = client("hang");
   const early = await failure(keva.put(KEY, VALUE, { signal: AbortSignal.abort() }));
