@@ -30,6 +30,7 @@ import {
   decodeOriginalOutcome,
   type IdempotentRequest,
   type TimestampedCommand,
+  WRITE_COMMAND_TAG,
   writeOutcome,
 } from "./commands/command.ts";
 import { ReplicatedData } from "./data.ts";
@@ -323,7 +324,7 @@ export class KvState {
 
   /** Whether this command may delete a large range. The time of all others is bounded. */
   mayTakeLong(payload: Uint8Array): boolean {
-    if (this.size <= limits.transactionItemsMax) return false;
+    if (this.size <= limits.transactionItemsMax || payload[0] === WRITE_COMMAND_TAG) return false;
     const command = decodeCommand(payload);
     return command.ok && rangesDeletedBy(command.value)
       .some((range) => this.#data.items.count(range) > limits.transactionItemsMax);

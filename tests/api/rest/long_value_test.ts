@@ -37,14 +37,17 @@ Deno.test("PUT lets others run while a long value arrives", async () => {
   let pauses = 0;
   clock.yield = () => (pauses++, wait());
   const client = await harness.connect();
+  let sentBytes = 0;
   for (const length of [limits.turnBytesMax / 2, 1_000_000, limits.turnBytesMax / 2]) {
     const value = "a".repeat(length);
     client.send(request("PUT /v1/storage/key/a", [], value));
     await clock.advance(100);
     assert.deepEqual(statuses(client.take()), [200]);
     assert.deepEqual(replica.state.get(utf8("a"))?.value, utf8(value));
+    // Bytes count across requests, or many connections with shorter values would never pause.
+    sentBytes += length;
+    assert.equal(pauses, Math.floor(sentBytes / limits.turnBytesMax));
   }
-  assert.equal(pauses, Math.floor(1_000_000 / limits.turnBytesMax));
   await harness.stop();
 });
 
