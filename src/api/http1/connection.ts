@@ -298,8 +298,7 @@ export class ServerConnection implements UnsentAnswer {
     if (reader.inBody) this.#enter("body");
     else if (reader.midRequest) this.#enter("head");
     else if (this.#phase !== "head") this.#enter("idle");
-    const space = reader.space().subarray(0, limits.turnBytesMax);
-    const count = await this.#read(space);
+    const count = await this.#read(reader.space());
     if (count === null || this.#over) return false;
     reader.received(count);
     return true;
@@ -396,14 +395,13 @@ export class ServerConnection implements UnsentAnswer {
     if (pending.length === 0) return;
     this.#enter("serving");
     const startMs = this.#phaseStartMs;
+    let answeredMs = startMs;
     for (let i = 0; i < pending.length; i++) {
       this.#enter("serving");
       const { answer, counter, headOnly, keepAlive, minorVersion } = pending[i] as Pending;
       const response = answer instanceof Promise ? await answer : answer;
-      counter.answered(
-        response.countedStatus ?? response.status,
-        this.#context.clock.now() - startMs,
-      );
+      answeredMs = this.#context.clock.now();
+      counter.answered(response.countedStatus ?? response.status, answeredMs - startMs);
       this.#hold(pending[i] as Pending, response);
       if (response.deferred !== undefined) return await this.#sendDeferred(response.deferred);
       if (response.stream !== undefined) {
@@ -419,6 +417,7 @@ export class ServerConnection implements UnsentAnswer {
       this.#forget(pending[i] as Pending);
     }
     this.#pending = [];
+    this.#enter("writing", answeredMs);
     await this.#send();
     this.#reader.release();
   }
@@ -570,10 +569,11 @@ export class ServerConnection implements UnsentAnswer {
     }
   }
 
-  #enter(phase: Phase): void {
+  /** Pass `nowMs` if it is known, because reading the clock costs a call into the runtime. */
+  #enter(phase: Phase, nowMs?: number): void {
     if (this.#phase === phase || this.#phase === "closed") return;
     this.#phase = phase;
-    this.#phaseStartMs = this.#context.clock.now();
+    this.#phaseStartMs = nowMs ?? this.#context.clock.now();
   }
 }
 

@@ -14,7 +14,7 @@
  *   until the next `space()`, which comes after the answer.
  */
 
-import { assert, type Connection, EMPTY, latin1Text } from "../../base/mod.ts";
+import { assert, type Connection, EMPTY, latin1Text, limits } from "../../base/mod.ts";
 import { startsWith } from "../http/ascii.ts";
 import { type HttpError, refusal } from "../http/errors.ts";
 import { BodyBuffer } from "../http/body_buffer.ts";
@@ -57,6 +57,8 @@ export class RequestReader implements Request {
   /** Whether the whole body arrived with the head, so that it is used in place, without a copy. */
   #inPlace = false;
   #isFirst = true;
+  /** The view of the target is kept, because routing asks for it several times. */
+  #target: Uint8Array | undefined;
 
   constructor(
     limits: RequestLimits,
@@ -86,7 +88,7 @@ export class RequestReader implements Request {
 
   get target(): Uint8Array {
     this.#assertHead();
-    return this.#head.target(this.#buffer, this.#start);
+    return this.#target ??= this.#head.target(this.#buffer, this.#start);
   }
 
   header(name: string): string | null {
@@ -118,19 +120,19 @@ export class RequestReader implements Request {
     return this.#head.expectsContinue && this.#at === this.#end;
   }
 
-  /** Returns the buffer for the next read, which is never empty. */
+  /** Returns the buffer for the next read, which is neither empty nor too long for one turn. */
   space(): Uint8Array {
     if (this.#state === "body") {
       assert(this.#at === this.#end, "a body is consumed as it comes");
       const free = this.#gathered.free();
       this.#direct = this.#decoder.contiguous > 0 && free.length > 0;
-      if (this.#direct) return free;
+      if (this.#direct) return free.subarray(0, limits.turnBytesMax);
       this.#at = this.#end = this.#start + this.#head.length;
     } else if (this.#start === this.#end) {
       this.#start = this.#end = 0;
     }
     if (this.#buffer.length - this.#end < SPACE_BYTES_MIN) this.#makeRoom();
-    return this.#buffer.subarray(this.#end);
+    return this.#buffer.subarray(this.#end, this.#end + limits.turnBytesMax);
   }
 
   received(count: number): void {
@@ -173,6 +175,7 @@ export class RequestReader implements Request {
     this.#start = this.#at;
     this.#isFirst = false;
     this.#head.reset();
+    this.#target = undefined;
     this.body = EMPTY;
     this.#state = "head";
   }
@@ -186,6 +189,7 @@ export class RequestReader implements Request {
   close(): void {
     this.release();
     this.#buffer = EMPTY;
+    this.#target = undefined;
   }
 
   #nextHead(): "more" | "head" | "request" | "error" {
@@ -245,6 +249,7 @@ export class RequestReader implements Request {
     if (fits) target.copyWithin(0, this.#start, this.#end);
     else target.set(kept);
     this.#buffer = target;
+    this.#target = undefined;
     this.#at -= this.#start;
     this.#end -= this.#start;
     this.#start = 0;
