@@ -20,8 +20,7 @@ import {
 import { neverRun, progressLine, type SkipInJob, skipsOf, summary } from "./test_report.ts";
 import { type Job, killJobs, type Outcome, runJob } from "./test_run.ts";
 
-const USAGE =
-  `deno task test                checks lint and the types of src, and runs the short tests
+const USAGE = `deno task test                checks lint, and runs the short tests
 deno task test PATH…          runs the tests under these paths, also long ones
 deno task test:all            checks formatting, types and lint, and runs every test
 deno task test:all --rest     only what deno task test leaves out
@@ -29,10 +28,9 @@ deno task test:all --skipped  only the tests that the last runs skipped; fails i
                               again that this machine could run`;
 
 const FORMAT: Job = { name: "format", args: ["fmt", "--check"] };
-const TYPES: Job = { name: "types", args: ["check", "--quiet", "main.ts", "src"] };
-const ALL_TYPES: Job = {
-  name: "all types",
-  args: [...TYPES.args, "tests", "tools", "bench", "examples"],
+const TYPES: Job = {
+  name: "types",
+  args: ["check", "--quiet", "main.ts", "src", "tests", "tools", "bench", "examples"],
 };
 /** Given paths that span the workspace, Deno would leave out its rules for packages. */
 const LINT: Job = { name: "lint", args: ["lint", "--quiet"] };
@@ -50,15 +48,15 @@ let leftOut: string[] = [];
 async function main(args: string[]): Promise<void> {
   if (args.includes("--skipped")) return await runSkipped();
   if (args.includes("--rest")) {
-    await run([ALL_TYPES, FORMAT], testJobs(filesFor("tests").filter((file) => !isShort(file))));
+    await run([TYPES, FORMAT], testJobs(filesFor("tests").filter((file) => !isShort(file))));
     return await storeSkips([...await storedSkips() ?? [], ...skipsOf(outcomes)]);
   }
   if (args.length > 0) return await run([], testJobs(args.flatMap(filesFor)));
   const files = filesFor("tests");
-  if (isAll) await run([ALL_TYPES, LINT, FORMAT], testJobs(files));
+  if (isAll) await run([TYPES, LINT, FORMAT], testJobs(files));
   else {
     leftOut = files.filter((file) => !isShort(file));
-    await run([TYPES, LINT], testJobs(files.filter(isShort)));
+    await run([LINT], testJobs(files.filter(isShort)));
   }
   await storeSkips(skipsOf(outcomes));
 }

@@ -48,6 +48,10 @@ export const LONG_FILES: Readonly<Record<string, number>> = {
   "tests/node/writes/large_values_test.ts": 10,
   "tests/contract/closed_connections_test.ts": 10,
   "tests/fuzz/fuzz_test.ts": 10,
+  "tests/platform/workarounds/defects_test.ts": 10,
+  "tests/contract/tls_network_test.ts": 10,
+  "tests/kv/history/revision_view_test.ts": 10,
+  "tests/node/members/members_test.ts": 10,
   "tests/monitoring/alerts_test.ts": 10,
 };
 
@@ -57,9 +61,12 @@ const UNIT_SECONDS = 1;
 /** The end-to-end files that `deno task test` runs. Other short tests cover every protocol. */
 const SHORT_END_TO_END = ["reads", "majority", "leader_kills", "init", "etcdctl", "dkv", "distkv"]
   .map((name) => `${END_TO_END}${name}_test.ts`);
-/** `deno task test` runs it, although it is long. */
-const NEW_SEEDS = "tests/sim/new_seeds_test.ts";
-const NEW_SEEDS_SECONDS = 20;
+/** `deno task test` runs these simulations although they are long, and starts them early. */
+const SIMULATIONS = ["new_seeds", "replicas/replicas", "sharing/sharing"]
+  .map((name) => `tests/sim/${name}_test.ts`);
+const SIMULATION_SECONDS = 20;
+/** These test the benchmarks and not the product, so `deno task test` leaves them out. */
+const BENCH = "tests/bench/";
 
 /** The test files in a folder, or the file itself. */
 export function testFilesUnder(path: string): string[] {
@@ -72,7 +79,8 @@ export function needsBuild(file: string): boolean {
 
 /** Whether `deno task test` runs this file. */
 export function isShort(file: string): boolean {
-  return needsBuild(file) ? SHORT_END_TO_END.includes(file) : !(file in LONG_FILES);
+  if (needsBuild(file)) return SHORT_END_TO_END.includes(file);
+  return !(file in LONG_FILES) && !file.startsWith(BENCH);
 }
 
 export interface TestJob extends Job {
@@ -98,11 +106,11 @@ export function withOnly(job: TestJob, tests: readonly string[]): TestJob {
 
 /** What a test without sanitizers leaves open would close during another file's test, and fail it. */
 function canShare(file: string): boolean {
-  return isShort(file) && !needsBuild(file) &&
+  return !(file in LONG_FILES) && !needsBuild(file) &&
     !/sanitize(Ops|Resources): false/.test(Deno.readTextFileSync(`${ROOT}/${file}`));
 }
 
 function secondsOf(file: string): number {
-  if (file === NEW_SEEDS) return NEW_SEEDS_SECONDS;
+  if (SIMULATIONS.includes(file)) return SIMULATION_SECONDS;
   return LONG_FILES[file] ?? (needsBuild(file) ? END_TO_END_SECONDS : UNIT_SECONDS);
 }

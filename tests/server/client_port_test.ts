@@ -49,9 +49,10 @@ async function opened(first: TlsCredentials) {
       network: { listen: () => assert.fail() } as unknown as Network,
     },
     log,
+    connectionsMax: 10,
     tls: { credentials: first, clientsCertified: false },
   });
-  const counters = { handshakesFailed: 0, certificateEndsAtMs: null as number | null };
+  const counters = { open: 0, handshakesFailed: 0, certificateEndsAtMs: null as number | null };
   await port.listen(ADDRESS, () => {}, counters);
   const tls = { credentials: first, source: () => files.now };
   const certificate = await ServerCertificate.open({

@@ -35,7 +35,7 @@ function machine() {
   const start = async (...given: Parameters<typeof open>) => {
     const tls = valueOf(await open(...given));
     const used: TlsCredentials[] = [tls.credentials];
-    const counters = { handshakesFailed: 0, certificateEndsAtMs: null as number | null };
+    const counters = { open: 0, handshakesFailed: 0, certificateEndsAtMs: null as number | null };
     tls.start({ listener: { use: (next) => void used.push(next) }, counters });
     await clock.advance(2_000);
     const authority = { ...ports, log, inUse: tls };

@@ -65,11 +65,12 @@ Deno.test("the connection of a certificate is closed when it expires, and the lo
   const own = await ca.issue({ subject: "CN=node", names: LOCAL_NAMES });
   const credentials = { ...own, clientAuthorities: ca.certificate };
   const [ports, log, { now }] = [realPorts(), new MemoryLog(), Date];
-  const port = new ClientPort({ ports, log, tls: { credentials, clientsCertified: true } });
+  const tls = { credentials, clientsCertified: true };
+  const port = new ClientPort({ ports, log, tls, connectionsMax: 10 });
   const [accepted, closed] = [new Set<string | undefined>(), [] as string[]];
   const listener = await port.listen({ host: "127.0.0.1", port: 0 }, (connection) => {
     accepted.add(connection.certified);
-  }, { handshakesFailed: 0, certificateEndsAtMs: null });
+  }, { open: 0, handshakesFailed: 0, certificateEndsAtMs: null });
   const sockets = await Promise.all(
     ([["short", 1], ["long", 9]] as const).map(async ([name, days]) => {
       const { certificate: cert, privateKey: key } = await ca.issue({
