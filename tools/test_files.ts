@@ -52,6 +52,8 @@ export const LONG_FILES: Readonly<Record<string, number>> = {
   "tests/contract/tls_network_test.ts": 10,
   "tests/kv/history/revision_view_test.ts": 10,
   "tests/node/members/members_test.ts": 10,
+  "tests/api/etcd/locks_test.ts": 10,
+  "tests/cli/commands/replica_test.ts": 10,
   "tests/monitoring/alerts_test.ts": 10,
 };
 

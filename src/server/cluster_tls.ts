@@ -86,8 +86,8 @@ export class ClusterTls implements NodeTlsAuthorityState {
   #port: TlsPort | undefined;
   #recordsVersion = -1;
   #hasServed = false;
-  #isSigning = false;
-  #isCreating = false;
+  #signing: Promise<void> | undefined;
+  #creating: Promise<void> | undefined;
   #warnOfLevelAt: number | undefined;
   #unfollow: (() => void) | undefined;
 
@@ -163,7 +163,7 @@ export class ClusterTls implements NodeTlsAuthorityState {
   async stop(): Promise<void> {
     this.#unfollow?.();
     this.#unfollow = this.#port = undefined;
-    await this.#store.close();
+    await Promise.all([this.#store.close(), this.#signing, this.#creating]);
   }
 
   #review(): void {
@@ -172,8 +172,12 @@ export class ClusterTls implements NodeTlsAuthorityState {
     // time this node confirms the revocation.
     if (this.#follow()) this.#publish();
     if (this.#isOfCluster) this.#store.keep(this.#trust);
-    else if (!this.#isCreating) void this.#create();
-    if (!this.#isSigning && this.#isDue) void this.#renew().then(() => this.#publish());
+    else this.#creating ??= this.#create().finally(() => this.#creating = undefined);
+    if (!this.#isDue) return;
+    this.#signing ??= this.#renew().then(() => {
+      this.#signing = undefined;
+      this.#publish();
+    });
   }
 
   /**
@@ -201,10 +205,8 @@ export class ClusterTls implements NodeTlsAuthorityState {
    */
   async #create(): Promise<void> {
     const { ports, replica, log } = this.#options;
-    this.#isCreating = true;
     const deadlineAt = ports.clock.now() + limits.requestTimeoutMs;
     const created = await createAuthority({ ...ports, replica, log }, deadlineAt);
-    this.#isCreating = false;
     if (created.ok || created.error.code !== "upgradeIncomplete") return;
     this.#warnOfLevelAt ??= ports.clock.now() + LEVEL_WAIT_MS;
     if (ports.clock.now() < this.#warnOfLevelAt) return;
@@ -226,11 +228,9 @@ export class ClusterTls implements NodeTlsAuthorityState {
   }
 
   async #renew(): Promise<void> {
-    this.#isSigning = true;
     const isOfCluster = this.#isOfCluster;
     const options = { ...this.#options, hosts: this.#hosts };
     const own = this.#own = await signedBy(this.#trust.authority, options);
-    this.#isSigning = false;
     if (!isOfCluster) return;
     const { authority, hosts, expiresMs } = own;
     const expires = Temporal.Instant.fromEpochMilliseconds(expiresMs).toString();

@@ -34,7 +34,6 @@ function clientOf({ node }: Running, token: string): KevaClient {
 
 async function untilVoters(replica: Running, names: string): Promise<void> {
   await replica.line(SERVES);
-  // Otherwise a test may end while the authority is being made.
   await replica.line(/certificate in use/);
   await until(`the voters ${names}`, () => {
     const members = replica.node.members ?? [];
