@@ -172,8 +172,7 @@ export class ServerConnection implements UnsentAnswer {
 
   /** Closes the connection, but gives running requests a short time to be answered. */
   closeSoon(): void {
-    const isOwed = this.#http2 ? !this.idle : this.#pending.length > 0 && this.#stream === null;
-    if (!isOwed) return this.close();
+    if (this.idle || this.#stream !== null) return this.close();
     this.#closeAt = this.#context.clock.now() + this.#context.limits.lingerTimeoutMs;
     this.#closesAfterResponse = true;
     this.#http2?.drain();
@@ -420,6 +419,7 @@ export class ServerConnection implements UnsentAnswer {
     this.#enter("writing", answeredMs);
     await this.#send();
     this.#reader.release();
+    if (this.#closesAfterResponse && !this.#reader.midRequest) await this.#hangUp();
   }
 
   /** Sends a streamed response, in chunks unless the client uses HTTP/1.0, and then closes. */

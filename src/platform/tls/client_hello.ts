@@ -18,7 +18,7 @@ const FIXED_BYTES = 4 + 2 + 32;
 const FIREFOX_EXTENSIONS = [34, 0xfe0d];
 /** A client that sends more before the server has answered is closed. Usual hellos have 2 KiB. */
 const FIRST_BYTES_MAX = 20 * 1024;
-/** A hello in more records never counts as complete, because each new byte has them all read again. */
+/** A client whose hello has more records is closed, because each new byte has all read again. */
 const RECORDS_MAX = 64;
 
 /**
@@ -34,7 +34,10 @@ export function peekAtHello(
   const onData = (more: Uint8Array): void => {
     if (bytes.length + more.length > FIRST_BYTES_MAX) return void socket.destroy();
     bytes = concat([bytes, more]);
-    if (hasArrived || isIncomplete(bytes)) return;
+    if (hasArrived) return;
+    const state = stateOf(bytes);
+    if (state === "tooManyRecords") socket.destroy();
+    if (state !== "arrived") return;
     hasArrived = true;
     arrived(bytes, () => socket.off("data", onData).pause().unshift(bytes));
   };
@@ -42,25 +45,22 @@ export function peekAtHello(
 }
 
 /** The message may be split into records at any byte. It begins with its type and a 24-bit length. */
-function isIncomplete(bytes: Uint8Array): boolean {
+function stateOf(bytes: Uint8Array): "arrived" | "incomplete" | "tooManyRecords" {
   const head: number[] = [];
-  for (
-    let [at, messageBytes, count] = [0, 0, 0];
-    at < bytes.length && count < RECORDS_MAX;
-    count++
-  ) {
-    if (bytes[at] !== HANDSHAKE) return false;
+  for (let [at, messageBytes, count] = [0, 0, 0]; at < bytes.length; count++) {
+    if (count === RECORDS_MAX) return "tooManyRecords";
+    if (bytes[at] !== HANDSHAKE) return "arrived";
     const start = at + HEADER_BYTES;
-    if (bytes.length < start) return true;
+    if (bytes.length < start) break;
     const length = bigEndian16(new ByteReader(bytes.subarray(start - 2)));
-    if (length > RECORD_BYTES_MAX) return false;
+    if (length > RECORD_BYTES_MAX) return "arrived";
     at = start + length;
     head.push(...bytes.subarray(start, Math.min(at, start + 4 - head.length)));
     messageBytes += length;
     const wanted = 4 + head.slice(1).reduce((sum, byte) => sum << 8 | byte, 0);
-    if (messageBytes >= wanted) return bytes.length < at;
+    if (messageBytes >= wanted) return bytes.length < at ? "incomplete" : "arrived";
   }
-  return true;
+  return "incomplete";
 }
 
 /** Whether `record` is the ClientHello of a browser (RFC 8446, section 4.1.2). */

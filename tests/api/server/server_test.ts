@@ -99,6 +99,17 @@ Deno.test("a connection that is closed for its buffers still gets the answer to 
   await harness.stop();
 });
 
+Deno.test("a connection that is closed for its buffers may finish its upload", async () => {
+  const harness = await Harness.start({ bufferBytes: 2 ** 30 });
+  const client = await harness.connect();
+  const put = request("PUT /v1/storage/key/a", [], "12");
+  await client.exchange(put.slice(0, -1));
+  Object.assign(harness.replica, { bufferShare: 1 / 2 });
+  await harness.clock.advance(600);
+  assert.deepEqual([statuses(await client.exchange("2")), client.ended], [[200], true]);
+  await harness.stop();
+});
+
 Deno.test("BodyMemory refuses beyond its bound and asserts what is released", () => {
   const memory = new BodyMemoryBudget(10);
   const sender = { account: "ann", isPublic: false };
