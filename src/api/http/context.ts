@@ -25,6 +25,8 @@ export type RequestSender = {
 /** Answers requests. A running node, a node that is loading, and `keva ui` each have their own. */
 export interface RequestRouter {
   readonly counter: AnswerCounter;
+  /** The refusal for connections that arrive while the server closes. Default: `stopping`. */
+  readonly closingError?: HttpError;
   /** Absent if the router knows no callers. */
   identify?(request: Request): RequestSender;
   /** Returns the response to a request that is refused before its body is read, or null. */

@@ -87,7 +87,9 @@ export class Connections {
       return this.#track(served, served.run());
     }
     if (this.#isRefusing) counters.refused++;
-    const refused = this.#isRefusing ? STOPPING : this.#decide(served, host, addressAccount(host));
+    const refused = this.#isRefusing
+      ? this.#context.router.closingError ?? STOPPING
+      : this.#decide(served, host, addressAccount(host));
     if (refused === null) return this.#track(served, served.run());
     if (this.#surplus.limitFor(host) !== null) return connection.close();
     this.#surplus.add(served, host);

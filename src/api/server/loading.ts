@@ -24,6 +24,7 @@ export async function serveWhileLoading(
   const counters = new HttpCounters();
   const router: RequestRouter = {
     counter: counters.other,
+    closingError: LOADING,
     checkHead: answer,
     handle: answer,
     problem,

@@ -1,9 +1,11 @@
 /** Letting connections in, and ending them in good order. Virtual time. */
 
 import assert from "node:assert/strict";
+import { serveWhileLoading } from "../../../src/api/server/loading.ts";
 import { AssertionError, latin1Bytes, ok, sleep } from "../../../src/base/mod.ts";
 import { BodyMemoryBudget } from "../../../src/api/http/body_memory.ts";
 import { gate, Harness, request, statuses } from "../support.ts";
+import { MemoryLog } from "../../support/memory_log.ts";
 
 const GET = request("GET /v1/storage/key/a");
 const LIVE = request("GET /livez");
@@ -336,3 +338,21 @@ Deno.test(
 function* endless(): Generator<Uint8Array> {
   while (true) yield latin1Bytes("frame");
 }
+
+Deno.test("the server of a loading node does not say that the node stops", async () => {
+  const harness = await Harness.start();
+  harness.server.close();
+  const loading = await serveWhileLoading({
+    network: harness.network.on("server"),
+    clock: harness.clock,
+    log: new MemoryLog(),
+    address: { host: "server", port: 380 },
+    hosts: [],
+  });
+  await (await harness.connect()).exchange("GET /livez");
+  const draining = loading.drain(500);
+  assert.match(await (await harness.connect()).exchange(GET), /"code":"joining"/);
+  await harness.clock.advance(1000);
+  await draining;
+  await harness.stop();
+});
