@@ -153,6 +153,8 @@ export interface Disk {
   list(path: string): string[];
   exists(path: string): boolean;
   permissions(path: string): FilePermissions;
+  /** What `path` leads to after all symbolic links. Absent on a disk that users cannot fill. */
+  resolve?(path: string): { readonly path: string; readonly kind: "file" | "directory" | "other" };
   /** Creates the directory and its parents. No error when it exists. */
   makeDirectory(path: string): void;
   /** Atomically replaces `to`. */

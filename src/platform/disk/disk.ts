@@ -1,7 +1,7 @@
 /** The Disk port, implemented with the files of the operating system. */
 
 import { lchownSync, statfsSync } from "node:fs";
-import { dirname } from "node:path";
+import { dirname, sep } from "node:path";
 import {
   concat,
   type Disk,
@@ -49,6 +49,13 @@ export function nativeDisk(): Disk {
         .sort() ?? [],
     exists: (path) => unlessMissing(path, "stat", () => Deno.lstatSync(path)) !== undefined,
     permissions: (path) => guard(path, "stat", () => permissions(path)),
+    resolve: (path) =>
+      guard(path, "stat", () => {
+        const { isFile, isDirectory } = Deno.statSync(path);
+        if (!isFile && !isDirectory) return { path, kind: "other" };
+        const real = Deno.realPathSync(path).replaceAll(sep, "/");
+        return { path: real, kind: isFile ? "file" : "directory" };
+      }),
     makeDirectory(path) {
       guard(path, "make directory", () => {
         createFor(path, () => Deno.mkdirSync(path, { recursive: true, mode: DIRECTORY_MODE }));
