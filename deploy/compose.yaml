@@ -15,6 +15,9 @@ x-replica: &replica
       # The name that all replicas share.
       aliases: [keva]
   secrets: [secret, admin-token]
+  # All items are in memory, and their quota follows from this limit: 1 GiB holds 279 MiB.
+  # Without a limit, each replica would count on all the memory of the machine.
+  mem_limit: 1g
   read_only: true
   cap_drop: [ALL]
   security_opt: ["no-new-privileges:true"]
@@ -38,6 +41,11 @@ services:
     hostname: keva-2
     volumes: ["keva-2:/var/lib/keva"]
     ports: ["127.0.0.1:3803:3801"]
+
+# Replicas use the addresses that the network gives them. For IPv6 alone:
+#
+# networks:
+#   default: { enable_ipv6: true, enable_ipv4: false }
 
 volumes:
   keva-0:

@@ -26,6 +26,10 @@ spec:
             keva recover data --to recovered --cluster-name keva
             mv data "before-recovery-$(date +%Y%m%dT%H%M%S)"
             mv recovered data
+      # A recovery holds the log in memory besides the items. Raise this with the replicas' limit.
+      resources:
+        requests: { cpu: 250m, memory: 1Gi }
+        limits: { memory: 2Gi }
       securityContext:
         readOnlyRootFilesystem: true
         allowPrivilegeEscalation: false

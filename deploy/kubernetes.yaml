@@ -89,7 +89,8 @@ spec:
             # The names of the service for clients, which go into the certificates.
             - name: KEVA_HTTP_HOSTS
               value: keva,keva.$(NAMESPACE),keva.$(NAMESPACE).svc,keva.$(NAMESPACE).svc.cluster.local
-            # kubectl port-forward connects to localhost.
+            # kubectl port-forward connects to localhost. A replica whose address is IPv6 takes
+            # this as "::".
             - name: KEVA_NETWORK_LISTEN
               value: 0.0.0.0
           ports:
@@ -118,9 +119,11 @@ spec:
             preStop:
               exec:
                 command: [keva, drain, --working-directory=/var/lib/keva/data, --timeout=8]
-          # All items are in memory; see docs/performance.md.
+          # All items are in memory, and their quota follows from this limit: 1 GiB holds 279 MiB.
+          # Without a limit, a replica would count on all the memory of its machine.
           resources:
-            requests: { cpu: 250m, memory: 512Mi }
+            requests: { cpu: 250m, memory: 1Gi }
+            limits: { memory: 1Gi }
           securityContext:
             readOnlyRootFilesystem: true
             allowPrivilegeEscalation: false

@@ -5,7 +5,7 @@ import { parse } from "yaml";
 import manifest from "../../package.json" with { type: "json" };
 import { filesUnder, ROOT } from "../../tools/paths.ts";
 import { LINUX, program, testWith } from "../support/needs.ts";
-import { recipe } from "./deploy/recipes.ts";
+import { documentsOf, type Json, objectsOf, recipe } from "./deploy/recipes.ts";
 import { BINARY, clusterTest } from "./support/cluster.ts";
 import { output, printed, RunningProcess } from "./support/process.ts";
 
@@ -21,6 +21,16 @@ Deno.test("the recipes name the image of this version", () => {
   const paths = filesUnder("deploy", "docs/containers.md");
   const texts = paths.map((path) => Deno.readTextFileSync(`${ROOT}/${path}`)).join("\n");
   assert.deepEqual(new Set(texts.match(/(?<=\bkeva:)\d+\.\S+/g)), new Set([manifest.version]));
+});
+
+Deno.test("every container has a limit on memory, from which its quota follows", () => {
+  const [set] = objectsOf("kubernetes.yaml", "StatefulSet");
+  const [pod] = objectsOf("kubernetes-recover.yaml", "Pod");
+  for (const { resources } of [...set.spec.template.spec.containers, ...pod.spec.containers]) {
+    assert.match(resources.limits.memory, /^\d+Gi$/);
+  }
+  const { services } = documentsOf("compose.yaml")[0]?.value;
+  for (const service of Object.values<Json>(services)) assert.match(service.mem_limit, /^\d+g$/);
 });
 
 testWith("docker-compose accepts compose.yaml", [COMPOSE], async () => {

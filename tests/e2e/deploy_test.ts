@@ -8,6 +8,7 @@ import { CLIENT, type Container, ENGINE, Engine } from "./deploy/engine.ts";
 import { Pod, RESOLVER } from "./deploy/pods.ts";
 import { documentsOf, type Json, objectsOf, podOf } from "./deploy/recipes.ts";
 import { BINARY } from "./support/cluster.ts";
+import { IPV6 } from "./support/hosts.ts";
 import type { RunningProcess } from "./support/process.ts";
 
 const SERVICE = "https://keva:3801";
@@ -174,7 +175,7 @@ testWith("kubernetes.yaml: replicas form a cluster, scale, move, and survive los
   ...ENGINE,
   CURL,
 ], () =>
-  Engine.run(RESOLVER, async (engine) => {
+  Engine.run({ resolver: RESOLVER, family: "IPv4" }, async (engine) => {
     for (const name of ["secret", "admin-token"]) writeSecret(engine, name);
     const set = new StatefulSet(engine);
     await startInAnyOrder(engine, set);
@@ -186,40 +187,58 @@ testWith("kubernetes.yaml: replicas form a cluster, scale, move, and survive los
   }));
 
 testWith(
-  "compose.yaml: three replicas form a cluster",
-  ENGINE,
+  "kubernetes.yaml: replicas form a cluster with IPv6 alone",
+  [...ENGINE, CURL, IPV6],
   () =>
-    Engine.run("options ndots:0", async (engine) => {
-      const { services, secrets } = documentsOf("compose.yaml")[0]?.value;
-      for (const name of Object.keys(secrets)) writeSecret(engine, name);
-      // Compose mounts the files as they are, so they belong to whoever has made them.
-      await engine.shell("chown 1000:1000 secrets/keva/*; chmod 444 secrets/keva/*");
-      const containers: Container[] = [];
-      for (const service of Object.values<Json>(services)) {
-        const [volume, target] = service.volumes[0].split(":");
-        await engine.shell(`cp -a image${target} ${volume}`);
-        const container = await engine.start({
-          hostname: service.hostname,
-          args: service.command,
-          env: service.environment ?? {},
-          isReadOnly: service.read_only,
-          mounts: [
-            { source: volume, target },
-            ...service.secrets.map((name: string) => ({
-              source: `secrets/keva/${name}`,
-              target: `/run/secrets/${name}`,
-              isReadOnly: true,
-            })),
-          ],
-        });
-        engine.publish(container, service.networks.default.aliases);
-        containers.push(container);
-      }
-      for (const { process } of containers) await process.line(/serves https/);
-      const authority = () => containers[0]?.exec(["cat", "data/ca.pem"]).catch(() => undefined);
-      engine.write("ca.pem", await until("the authority", authority));
-      await keva(engine, "put greeting hello");
-      assert.deepEqual(await keva(engine, "get greeting"), ["hello"]);
-      assert.deepEqual(await Promise.all(containers.map((one) => one.stop())), [0, 0, 0]);
+    Engine.run({ resolver: RESOLVER, family: "IPv6" }, async (engine) => {
+      for (const name of ["secret", "admin-token"]) writeSecret(engine, name);
+      const set = new StatefulSet(engine);
+      await startInAnyOrder(engine, set);
+      await set.settled();
+      assert.match(await set.pod(1).delete(), /keva-1 is safe to stop/);
+      await set.start(1); // with a new address
+      await set.settled();
     }),
 );
+
+for (const [family, needs] of [["IPv4", ENGINE], ["IPv6", [...ENGINE, IPV6]]] as const) {
+  testWith(
+    `compose.yaml: three replicas form a cluster with ${family} alone`,
+    needs,
+    () => Engine.run({ resolver: "options ndots:0", family }, composeUp),
+  );
+}
+
+async function composeUp(engine: Engine): Promise<void> {
+  const { services, secrets } = documentsOf("compose.yaml")[0]?.value;
+  for (const name of Object.keys(secrets)) writeSecret(engine, name);
+  // Compose mounts the files as they are, so they belong to whoever has made them.
+  await engine.shell("chown 1000:1000 secrets/keva/*; chmod 444 secrets/keva/*");
+  const containers: Container[] = [];
+  for (const service of Object.values<Json>(services)) {
+    const [volume, target] = service.volumes[0].split(":");
+    await engine.shell(`cp -a image${target} ${volume}`);
+    const container = await engine.start({
+      hostname: service.hostname,
+      args: service.command,
+      env: service.environment ?? {},
+      isReadOnly: service.read_only,
+      mounts: [
+        { source: volume, target },
+        ...service.secrets.map((name: string) => ({
+          source: `secrets/keva/${name}`,
+          target: `/run/secrets/${name}`,
+          isReadOnly: true,
+        })),
+      ],
+    });
+    engine.publish(container, service.networks.default.aliases);
+    containers.push(container);
+  }
+  for (const { process } of containers) await process.line(/serves https/);
+  const authority = () => containers[0]?.exec(["cat", "data/ca.pem"]).catch(() => undefined);
+  engine.write("ca.pem", await until("the authority", authority));
+  await keva(engine, "put greeting hello");
+  assert.deepEqual(await keva(engine, "get greeting"), ["hello"]);
+  assert.deepEqual(await Promise.all(containers.map((one) => one.stop())), [0, 0, 0]);
+}

@@ -231,9 +231,13 @@ async function configure(
   const { configFile: path, nodeIdentity: name } = start;
   const values = { ...SECURE_SETTINGS, "cluster.seeds": dns.host };
   const draft = { header: HEADER, values, name, location, path, set: start.set };
+  const given = generateNodeConfig(context, draft).loaded.config;
   // Clients connect to the DNS name, so it is added to the host names of the certificate.
-  const hosts = new Set([...generateNodeConfig(context, draft).loaded.config.http.hosts, dns.host]);
+  const hosts = new Set([...given.http.hosts, dns.host]);
   const set = [...start.set, `http.hosts=${[...hosts]}`, "cluster.may_found=false"];
+  // One manifest must fit both families of addresses. It cannot say "::" for that, which fails on
+  // a kernel without IPv6.
+  if (given.listen === "0.0.0.0" && location.host.includes(":")) set.push("network.listen=::");
   const { loaded, text } = generateNodeConfig(context, { ...draft, set });
   const { config } = await withReachableListenAddress(
     context,

@@ -27,8 +27,15 @@ export const ENGINE = [
 /** The host with the name server, from which clients call. */
 export const CLIENT = "client";
 const [, BINARY_IN_IMAGE = ""] = instructions("COPY")[0].split(" ");
-const SUBNET = "10.79.0";
+const SUBNETS = { IPv4: "10.79.0.", IPv6: "fd00:79::" };
 const PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
+
+export type NetworkOptions = {
+  /** Further lines for resolv.conf. */
+  readonly resolver: string;
+  /** The only kind of address that hosts have, apart from loopback. */
+  readonly family: keyof typeof SUBNETS;
+};
 
 /** `source` is relative to the directory of the engine. */
 export type Mount = {
@@ -84,17 +91,22 @@ export class Engine {
   readonly hosts: Hosts;
   readonly #started: { hostname: string; process: RunningProcess }[] = [];
   readonly #records = new Map<Container, readonly string[]>();
+  readonly #subnet: string;
   #nameServer: RunningProcess | undefined;
   #lastAddress = 1;
 
-  private constructor(directory: string) {
+  private constructor(directory: string, subnet: string) {
     this.directory = directory;
+    this.#subnet = subnet;
     this.hosts = new Hosts(directory);
   }
 
-  /** `resolver` has further lines for resolv.conf. A failure prints the logs of all containers. */
-  static async run(resolver: string, use: (engine: Engine) => Promise<void>): Promise<void> {
-    const engine = new Engine(await Deno.makeTempDir({ prefix: "keva-e2e-" }));
+  /** A failure prints the logs of all containers. */
+  static async run(
+    { resolver, family }: NetworkOptions,
+    use: (engine: Engine) => Promise<void>,
+  ): Promise<void> {
+    const engine = new Engine(await Deno.makeTempDir({ prefix: "keva-e2e-" }), SUBNETS[family]);
     try {
       await engine.#startNetwork(resolver);
       await engine.#buildImage();
@@ -112,7 +124,7 @@ export class Engine {
   /** Each start has a new address. */
   async start(options: ContainerOptions): Promise<Container> {
     const { hostname } = options;
-    const address = `${SUBNET}.${++this.#lastAddress}`;
+    const address = `${this.#subnet}${++this.#lastAddress}`;
     if (this.#started.some((one) => one.hostname === hostname)) {
       await this.hosts.setAddress(hostname, address);
     } else await this.hosts.add(hostname, address);
@@ -157,9 +169,9 @@ export class Engine {
   }
 
   async #startNetwork(resolver: string): Promise<void> {
-    this.write("resolv.conf", `nameserver ${SUBNET}.1\n${resolver}\n`);
+    this.write("resolv.conf", `nameserver ${this.#subnet}1\n${resolver}\n`);
     this.write("records", "");
-    await this.hosts.add(CLIENT, `${SUBNET}.1`);
+    await this.hosts.add(CLIENT, `${this.#subnet}1`);
     const records = `--addn-hosts=${this.directory}/records`;
     this.#nameServer = this.hosts.startNameServer(CLIENT, records);
     await this.#nameServer.line(/read .*records/);

@@ -1,6 +1,7 @@
 /** Does with the manifests what the controllers, the kubelet and the DNS of Kubernetes would do. */
 
 import assert from "node:assert/strict";
+import { hostAndPort } from "../../../src/base/mod.ts";
 import { until } from "../../support/wait.ts";
 import { CLIENT, type Container, type Engine, type Mount } from "./engine.ts";
 import { type Json, objectsOf } from "./recipes.ts";
@@ -57,7 +58,7 @@ export class Pod {
     assert.ok(process.isRunning, `${this.#manifest.metadata.name} has ended`);
     const { ports, [probe]: { httpGet, timeoutSeconds } } = this.#manifest.spec.containers[0];
     const { containerPort } = ports.find(({ name }: Json) => name === httpGet.port);
-    const url = `${httpGet.scheme}://${address}:${containerPort}${httpGet.path}`;
+    const url = `${httpGet.scheme}://${hostAndPort(address, containerPort)}${httpGet.path}`;
     const flags = ["--fail", "--insecure", "--noproxy", "*", "--max-time", String(timeoutSeconds)];
     return (await this.#engine.hosts.start(CLIENT, "curl", ...flags, url).ended).code === 0;
   }

@@ -11,6 +11,11 @@ export const HOSTS = [
   }),
 ];
 
+export const IPV6 = machineNeed(
+  "IPv6",
+  () => succeeds("unshare", "--net", "ip", "address", "add", "fd00::1/64", "dev", "lo"),
+);
+
 export const DNSMASQ = program("dnsmasq (Debian: dnsmasq-base)", "dnsmasq", "--version");
 
 export class Hosts {
@@ -41,7 +46,9 @@ export class Hosts {
 
   async setAddress(name: string, address: string): Promise<void> {
     await this.#ip(name, "address flush dev eth");
-    await this.#ip(name, `address add ${address}/24 dev eth`);
+    // Without `nodad`, an IPv6 address cannot be used during its first second.
+    const rest = address.includes(":") ? "/64 dev eth nodad" : "/24 dev eth";
+    await this.#ip(name, `address add ${address}${rest}`);
   }
 
   start(name: string, ...command: string[]): RunningProcess {
