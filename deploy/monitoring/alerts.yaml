@@ -215,7 +215,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} of {{ $labels.cluster }} uses {{ $value | humanizePercentage }} of the memory that it may use."
           action: Give all nodes more memory, or delete items. Every node holds all of them.
-          runbook: docs/performance.md#memory
+          runbook: docs/production.md#memory
 
       - alert: KevaQuotaNear
         expr: max by (cluster) (keva_quota_used_bytes{job="keva"} / keva_quota_bytes{job="keva"}) >= 0.8
@@ -234,7 +234,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} of {{ $labels.cluster }} has {{ $value | humanizePercentage }} of the connections that it accepts."
           action: '"keva doctor" says whether to raise the limit of open files or limits.connections_max. Look for clients that leave connections open.'
-          runbook: docs/security.md#limits-for-unknown-clients
+          runbook: docs/limits.md#limits
 
       # A full pool of remembered requests refuses nothing: busy callers only keep theirs less long.
       # The window is shorter than the wait, so that a single burst is quiet.
@@ -301,4 +301,4 @@ groups:
         annotations:
           summary: An upgrade of {{ $labels.cluster }} has been unfinished for a day.
           action: '"keva upgrade" says what is left to do.'
-          runbook: docs/runbooks.md#upgrade-to-a-new-version
+          runbook: docs/upgrades.md#upgrade-to-a-new-version

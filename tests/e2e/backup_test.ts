@@ -99,7 +99,7 @@ clusterTest("a backup under writes is restored to three new nodes, byte for byte
   await cluster.close();
 
   await withCluster({}, async ({ cluster: next }) => {
-    const restore = here(page.next("Restore"), name);
+    const restore = here(page.next("With your own configuration"), name);
     for (const node of next.nodes) await new Operator(next, node).type(restore);
     const again = await new Operator(next, next.nodes[0] as Node).try(restore);
     assert.match(again.stderr, /there is data already.*nothing in it was changed/);
@@ -118,7 +118,7 @@ async function storeOutside(admin: Operator, expected: string): Promise<void> {
   );
   const { id, secret } = objects.credentials;
   const next = () =>
-    page.next("Stores")
+    page.next("Object storage")
       .replace("https://store.example:9000", `http://127.0.0.1:${server.addr.port}`)
       .replace("KEY_ID=…", `KEY_ID=${id}`).replace("ACCESS_KEY=…", `ACCESS_KEY='${secret}'`);
   for (const _ of ["the address", "the credentials"]) await admin.type(next());

@@ -13,7 +13,7 @@ const WITHOUT_MAJORITY_MS = 60_000;
 const KEYS = 60;
 const PATIENCE_MS = 300_000;
 
-/** The program of docs/data.md. */
+/** The program of docs/http.md. */
 const PAGE = `<!doctype html><title>copy</title><script>
 const copy = new Map();
 const source = new EventSource("/v1/storage/watch?prefix=w/&initial=true");

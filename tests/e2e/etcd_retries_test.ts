@@ -12,22 +12,15 @@ import { Service } from "../../src/service/mod.ts";
 import { ROOT } from "../../tools/paths.ts";
 import { FakeReplica } from "../support/fake_replica.ts";
 import { MemoryLog } from "../support/memory_log.ts";
-import { need, program, succeeds, testWith } from "../support/needs.ts";
+import { testWith } from "../support/needs.ts";
 import { until } from "../support/wait.ts";
 import { Mesh } from "./chaos/mesh.ts";
 import { type Node, PATIENT, withCluster } from "./support/cluster.ts";
+import { GO, GO_ENV } from "./support/go.ts";
 import { forNode } from "./support/node_program.ts";
 import { printed, RunningProcess } from "./support/process.ts";
 
 const PROGRAMS = `${ROOT}/tests/e2e/etcd_clients`;
-const GOPATH = "/usr/share/gocode";
-const GO = [
-  program("go (Debian: golang-go)", "go", "version"),
-  need(
-    "etcd's Go client (Debian: golang-etcd-server-dev)",
-    () => succeeds("test", "-d", `${GOPATH}/src/go.etcd.io/etcd/clientv3`),
-  ),
-];
 const LOST = { code: "leaderChanged", effect: "unknown", reason: "", leader: null } as const;
 
 let built: Promise<string> | undefined;
@@ -35,8 +28,7 @@ let built: Promise<string> | undefined;
 function goClient(): Promise<string> {
   const file = `${ROOT}/dist/etcd_go_client`;
   const args = ["build", "-o", file, `${PROGRAMS}/go_client.go`];
-  const env = { GOPATH, GO111MODULE: "off", CGO_ENABLED: "0" };
-  return built ??= printed("go", { args, env }).then(() => file);
+  return built ??= printed("go", { args, env: GO_ENV }).then(() => file);
 }
 
 function serverOptions(): Omit<HttpOptions, "service"> {

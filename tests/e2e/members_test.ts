@@ -186,7 +186,7 @@ clusterTest("docs/members.md: every command", {}, async ({ cluster }) => {
   await cluster.start();
   const page = new Page("docs/members.md");
   const admin = new Operator(cluster, cluster.node("n1"));
-  for (const [heading, name] of [["Add a node", "host4"], ["Spares", "host5"]] as const) {
+  for (const [heading, name] of [["Add a node", "host4"], ["Learners", "host5"]] as const) {
     await admin.type(page.next(heading));
     const node = cluster.newcomer(name);
     await new Operator(cluster, node).start(page.next(heading)).line(/has all data/);

@@ -38,9 +38,12 @@ Deno.test("docs/client.md: the program that reads its token from a file works", 
     const node = await KevaNode.open({ directory: `${folder}/data`, config, identity: "a" });
     try {
       const { token } = await node.client().createToken("ci");
-      await Deno.writeTextFile(`${folder}/ci.token`, `${token}\n`);
+      await Deno.writeTextFile(`${folder}/web.token`, `${token}\n`);
       const printed = codeOf("docs/client.md", "ts").find((code) => code.includes("token:"));
-      const program = printed?.replace("host1:3801", `127.0.0.1:${port}`);
+      const program = printed?.replace("https://host1:3801", `127.0.0.1:${port}`).replace(
+        "keva-client",
+        "keva",
+      );
       const use = `await keva.put("k", "v");\nconsole.log((await keva.get("k"))?.value.length);\n`;
       await Deno.writeTextFile(`${folder}/program.ts`, `${program}${use}await keva.close();\n`);
       assert.equal(await deno("run", "-A", "program.ts"), "1\n");

@@ -2,6 +2,7 @@
 
 import { taskFlags } from "../command_line.ts";
 import { ROOT } from "../paths.ts";
+import { limitsPage } from "./limits.ts";
 import { metricsPage } from "./metrics.ts";
 import { performancePages } from "./performance.ts";
 import { settingsPage } from "./settings.ts";
@@ -15,6 +16,7 @@ export async function references(): Promise<Map<string, string>> {
   });
   return new Map([
     ["docs/settings.md", await formatted(settingsPage(read("keva.toml.example")))],
+    ["docs/limits.md", await formatted(limitsPage())],
     ["docs/metrics.md", await formatted(metricsPage())],
     ["docs/performance.md", await formatted(page)],
     ["docs/performance.svg", chart],

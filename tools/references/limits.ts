@@ -1,0 +1,178 @@
+/** The reference of ports and limits. The figures come from the source, so they cannot go stale. */
+
+import { LIMITS as denoKv } from "../../src/api/deno_kv/messages.ts";
+import { limits } from "../../src/base/limits.ts";
+import { generatedFrom, table } from "./markdown.ts";
+
+const PORTS = [
+  ["3801", "client port (`user_port`): all APIs, metrics and the web UI", "clients, Prometheus"],
+  ["3811", "peer port (`keva_port`): Raft, and nodes that join", "other nodes"],
+  ["3821", "only `keva replica`: replicas find each other", "other replicas"],
+];
+
+const OTHER_PORTS = `All ports are TCP. \`keva dev\` uses 3801 to 3803 and 3811 to 3813. An endpoint
+without a port means port 380.`;
+
+const INTRODUCTION = `Where a [setting](settings.md#limits) is named, the figure is its default. All
+items must also fit into [the quota](operations.md#the-quota). [Pools](sharing.md#pools) says what
+happens when callers compete for a limit.`;
+
+const SIZES = [["MiB", 2 ** 20], ["KiB", 2 ** 10], ["bytes", 1]] as const;
+const TIMES = [["years", 365 * 86_400e3], ["days", 86_400e3], ["hours", 3_600e3], [
+  "s",
+  1e3,
+]] as const;
+
+export function limitsPage(): string {
+  const rows = Object.entries(groups()).flatMap((
+    [group, lines],
+  ) => [[`**${group}**`, ""], ...lines]);
+  return [
+    "# Ports and limits",
+    generatedFrom("tools/references/limits.ts"),
+    "## Ports",
+    table(["port", "use", "open it to"], PORTS),
+    OTHER_PORTS,
+    "## Limits",
+    INTRODUCTION,
+    table(["what", "at most"], rows),
+  ].join("\n\n");
+}
+
+function groups(): Record<string, readonly (readonly [what: string, limit: string])[]> {
+  const l = limits;
+  return {
+    "Items": [
+      ["key", size(l.keyBytesMax)],
+      [
+        "value (`limits.value_bytes_max`)",
+        `${size(l.valueBytesMax)}; can be raised to ${size(l.valueBytesCeiling)}`,
+      ],
+      ["content type", size(l.contentTypeBytesMax)],
+      ["lifetime", time(l.ttlMsMax)],
+      ["page of a list", `${count(l.listItemsMax)} items, about ${size(l.listBytesMax)}`],
+      ["leases", `${count(l.leasesMax)}, with ${count(l.leaseItemsMax)} items each`],
+      ["idempotency key", size(l.idempotencyKeyBytesMax)],
+      [
+        "remembered idempotency keys",
+        `${count(l.requestsMax)} and ${size(l.requestsBytesMax)} per caller, twice that in all, ` +
+        `for ${time(l.requestRetentionMs)}`,
+      ],
+    ],
+    "A transaction": [
+      ["checks and steps", `${count(l.operationsPerCommandMax)}, in a body of the size of a value`],
+      [
+        "items read or changed",
+        `${count(l.transactionItemsMax)}, and one deleted range of any size`,
+      ],
+      [
+        "data",
+        `${size(l.transactionBytesMax)} written, ${size(l.transactionResultBytesMax)} returned`,
+      ],
+    ],
+    "A cluster": [
+      ["members", count(l.nodesMax)],
+      ["tokens, rules and similar records", count(l.recordsMax)],
+      ["rules", `${count(l.policyRulesMax)}, and as many in files`],
+      ["roles and prefixes of a token", `${l.rolesPerTokenMax} and ${l.prefixesPerTokenMax}`],
+      ["validity of a user's invitation", time(l.loginMsMax)],
+      [
+        "client certificates",
+        `${count(l.clientCertificatesMax)}, with names of ${size(l.commonNameBytesMax)}`,
+      ],
+      ["prefixes with a quota", `${count(l.prefixQuotasMax)}, of ${size(l.quotaPrefixBytesMax)}`],
+    ],
+    "A node": [
+      [
+        "connections (`limits.connections_max`)",
+        `${count(l.connectionsMax)}, ${count(l.connectionsPerAddressMax)} per address, and ` +
+        `${l.openFilesReserved} fewer than the limit on open files`,
+      ],
+      [
+        "TLS handshakes under load",
+        `${l.halfOpenClientsMax}, ${l.halfOpenClientsPerAddressMax} per address, ` +
+        `${time(l.clientHandshakeTimeoutMs)} each`,
+      ],
+      [
+        "handshakes on the peer port",
+        `${l.halfOpenLinksMax}, ${l.halfOpenLinksPerAddressMax} per address, ` +
+        `${time(l.handshakeTimeoutMs)} each`,
+      ],
+      [
+        "running requests",
+        `${count(l.runningRequestsMax)} per caller, ${l.pipelinedRequestsMax} per connection, ` +
+        `${l.publicRequestsMax} per address on public routes`,
+      ],
+      ["request header", `${size(l.headerBytesMax)}, within ${time(l.headerTimeoutMs)}`],
+      [
+        "request bodies",
+        `${size(l.bodyBytesInFlightMax)}, ${
+          size(l.publicBodyBytesInFlightMax)
+        } on public routes, ` +
+        `each within ${time(l.bodyTimeoutMs)}`,
+      ],
+      ["writes under way", `${size(l.writeBytesMax)}, ${size(l.callerWriteBytesMax)} per caller`],
+      ["unread answers", size(l.unsentBytesMax)],
+      ["idle connection", time(l.idleTimeoutMs)],
+      [
+        "watches",
+        `${count(l.watchesMax)}, and ${count(l.readinessWatchesMax)} of gRPC's health check`,
+      ],
+      [
+        "HTTP/2 streams",
+        `${count(l.streamsMax)}, beyond ${l.streamsPerConnectionMin} per connection`,
+      ],
+      ["HTTP/2 control frames", `${count(l.controlFramesPerSecondMax)} per second and connection`],
+    ],
+    "etcd's API": [
+      ["request", "a third more than a value, plus 64 KiB"],
+      [
+        "compares, and operations per branch (`limits.transaction_operations_max`)",
+        count(l.transactionOperationsMax),
+      ],
+      [
+        "all of these in a nested transaction",
+        `three times that, within ${count(l.operationsPerLargeCommandMax)} to ` +
+        count(l.transactionOperationsCeiling),
+      ],
+      [
+        "range that is not sorted by key",
+        `${count(l.sortedItemsMax)} keys and ${size(l.sortedBytesMax)}`,
+      ],
+      ["values that are sorted or compared", size(l.comparedBytesMax)],
+      ["watches of a stream", count(l.watchesPerStreamMax)],
+      ["changes of one revision for a watch", count(l.revisionChangesMax)],
+    ],
+    "Deno KV": [
+      ["key and value", `${size(denoKv.keyBytes)} and ${size(denoKv.valueBytes)}`],
+      [
+        "write",
+        `${denoKv.checks} checks, ${count(denoKv.mutations)} mutations, ${size(denoKv.writeBytes)}`,
+      ],
+      ["keys of a `getMany` or `watch`", count(denoKv.watchedKeys)],
+      ["bigint in a sum", "1,016 bytes"],
+    ],
+  };
+}
+
+function count(value: number): string {
+  return value.toLocaleString("en");
+}
+
+function size(bytes: number): string {
+  return inUnit(bytes, SIZES, 1);
+}
+
+function time(ms: number): string {
+  return inUnit(ms, TIMES, 2);
+}
+
+/** Takes the first of `units` of which there are at least `least`. */
+function inUnit(
+  value: number,
+  units: readonly (readonly [string, number])[],
+  least: number,
+): string {
+  const [name, unit] = units.find(([, unit]) => value >= least * unit) ?? units.at(-1)!;
+  return `${count(value / unit)} ${name}`;
+}
