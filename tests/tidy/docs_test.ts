@@ -98,3 +98,26 @@ Deno.test("every runbook that a message of the program cites exists", () => {
   const headings = headingsOf("docs/runbooks.md");
   assert.deepEqual(cited.filter((heading) => !headings.includes(heading)), []);
 });
+
+/** The pages for users and operators, apart from `except`. */
+function guides(...except: string[]): string[] {
+  const others = ["architecture", "performance", "testing", ...except];
+  return PAGES.filter((path) =>
+    path.startsWith("docs/") && !others.includes(posix.basename(path, ".md"))
+  );
+}
+
+function occurrences(pages: readonly string[], pattern: RegExp): string[] {
+  return pages.flatMap((page) =>
+    (read(page).match(pattern) ?? []).map((text) => `${page}: ${text}`)
+  );
+}
+
+Deno.test("only the page on upgrades speaks of older versions", () => {
+  const pattern = /\b0\.[12]\.0\b|\b(?:level|format|format\s+version)\s+\d/gi;
+  assert.deepEqual(occurrences(guides("upgrades"), pattern), []);
+});
+
+Deno.test("the manual calls the installed program, and not that of a clone", () => {
+  assert.deepEqual(occurrences(guides("install"), /dist\/keva/g), []);
+});

@@ -2,6 +2,7 @@
 
 import { LIMITS as denoKv } from "../../src/api/deno_kv/messages.ts";
 import { limits } from "../../src/base/limits.ts";
+import { PORT_STANDARD } from "../../src/client/mod.ts";
 import { generatedFrom, table } from "./markdown.ts";
 
 const PORTS = [
@@ -11,7 +12,7 @@ const PORTS = [
 ];
 
 const OTHER_PORTS = `All ports are TCP. \`keva dev\` uses 3801 to 3803 and 3811 to 3813. An endpoint
-without a port means port 380.`;
+without a port means port ${PORT_STANDARD}.`;
 
 const INTRODUCTION = `Where a [setting](settings.md#limits) is named, the figure is its default. All
 items must also fit into [the quota](operations.md#the-quota). [Pools](sharing.md#pools) says what
@@ -85,44 +86,48 @@ function groups(): Record<string, readonly (readonly [what: string, limit: strin
     "A node": [
       [
         "connections (`limits.connections_max`)",
-        `${count(l.connectionsMax)}, ${count(l.connectionsPerAddressMax)} per address, and ` +
-        `${l.openFilesReserved} fewer than the limit on open files`,
+        shared(l.connectionsMax, l.connectionsPerAddressMax),
       ],
-      [
-        "TLS handshakes under load",
-        `${l.halfOpenClientsMax}, ${l.halfOpenClientsPerAddressMax} per address, ` +
-        `${time(l.clientHandshakeTimeoutMs)} each`,
-      ],
-      [
-        "handshakes on the peer port",
-        `${l.halfOpenLinksMax}, ${l.halfOpenLinksPerAddressMax} per address, ` +
-        `${time(l.handshakeTimeoutMs)} each`,
-      ],
+      ["open files that clients cannot use", count(l.openFilesReserved)],
+      ["TLS handshakes under load", shared(l.halfOpenClientsMax, l.halfOpenClientsPerAddressMax)],
+      ["handshakes on the peer port", shared(l.halfOpenLinksMax, l.halfOpenLinksPerAddressMax)],
       [
         "running requests",
-        `${count(l.runningRequestsMax)} per caller, ${l.pipelinedRequestsMax} per connection, ` +
-        `${l.publicRequestsMax} per address on public routes`,
+        `${count(l.runningRequestsMax)} per caller; ${l.pipelinedRequestsMax} per connection`,
+      ],
+      ["request bodies", size(l.bodyBytesInFlightMax)],
+      [
+        "on public routes",
+        `${l.publicRequestsMax} requests per address; ${
+          size(l.publicBodyBytesInFlightMax)
+        } of bodies`,
+      ],
+      ["writes under way", `${size(l.writeBytesMax)}; ${size(l.callerWriteBytesMax)} per caller`],
+      ["unread answers", size(l.unsentBytesMax)],
+      ["watches", `${count(l.watchesMax)}; ${count(l.readinessWatchesMax)} of gRPC's health check`],
+      [
+        "HTTP/2 streams",
+        `${count(l.streamsMax)}, plus ${l.streamsPerConnectionMin} per connection`,
+      ],
+      [
+        "HTTP/2 bodies above 64 KiB at once",
+        `${Math.floor(l.bodyBytesInFlightMax * l.longBodiesShare / l.valueBytesMax)}, but always ` +
+        `${l.longBodiesPerConnectionMin} per connection`,
+      ],
+    ],
+    "A connection": [
+      [
+        "handshake",
+        `${time(l.clientHandshakeTimeoutMs)}; ${time(l.handshakeTimeoutMs)} on the peer port`,
       ],
       ["request header", `${size(l.headerBytesMax)}, within ${time(l.headerTimeoutMs)}`],
       [
-        "request bodies",
-        `${size(l.bodyBytesInFlightMax)}, ${
-          size(l.publicBodyBytesInFlightMax)
-        } on public routes, ` +
-        `each within ${time(l.bodyTimeoutMs)}`,
+        "sending a body, or reading an answer",
+        `${time(l.bodyTimeoutMs)}; in HTTP/2 for each 64 KiB`,
       ],
-      ["writes under way", `${size(l.writeBytesMax)}, ${size(l.callerWriteBytesMax)} per caller`],
-      ["unread answers", size(l.unsentBytesMax)],
-      ["idle connection", time(l.idleTimeoutMs)],
-      [
-        "watches",
-        `${count(l.watchesMax)}, and ${count(l.readinessWatchesMax)} of gRPC's health check`,
-      ],
-      [
-        "HTTP/2 streams",
-        `${count(l.streamsMax)}, beyond ${l.streamsPerConnectionMin} per connection`,
-      ],
-      ["HTTP/2 control frames", `${count(l.controlFramesPerSecondMax)} per second and connection`],
+      ["idle time", time(l.idleTimeoutMs)],
+      ["HTTP/2 header block", `${size(l.headerBlockBytesMax)} in ${l.headerBlockFramesMax} frames`],
+      ["HTTP/2 control frames", `${count(l.controlFramesPerSecondMax)} per second`],
     ],
     "etcd's API": [
       ["request", "a third more than a value, plus 64 KiB"],
@@ -132,7 +137,7 @@ function groups(): Record<string, readonly (readonly [what: string, limit: strin
       ],
       [
         "all of these in a nested transaction",
-        `three times that, within ${count(l.operationsPerLargeCommandMax)} to ` +
+        `three times that, at least ${count(l.operationsPerLargeCommandMax)} and at most ` +
         count(l.transactionOperationsCeiling),
       ],
       [
@@ -140,6 +145,7 @@ function groups(): Record<string, readonly (readonly [what: string, limit: strin
         `${count(l.sortedItemsMax)} keys and ${size(l.sortedBytesMax)}`,
       ],
       ["values that are sorted or compared", size(l.comparedBytesMax)],
+      ["deleted range of any size", "one per transaction, without `prev_kv`"],
       ["watches of a stream", count(l.watchesPerStreamMax)],
       ["changes of one revision for a watch", count(l.revisionChangesMax)],
     ],
@@ -157,6 +163,10 @@ function groups(): Record<string, readonly (readonly [what: string, limit: strin
 
 function count(value: number): string {
   return value.toLocaleString("en");
+}
+
+function shared(total: number, perAddress: number): string {
+  return `${count(total)}; ${count(perAddress)} per address`;
 }
 
 function size(bytes: number): string {
