@@ -12,7 +12,7 @@
  * of names.
  *
  * Semicolons, tabs, quoted fields and empty fields at the end are accepted too, because
- * spreadsheets write them.
+ * spreadsheets write them, and so are capitals in all but names and keys.
  */
 
 import { err, latin1Text, limits, ok, printableText, type Result, utf8 } from "../base/mod.ts";
@@ -71,7 +71,8 @@ export function parseRule(line: string): Result<Rule, string> {
   }
   const split = ruleFields(line);
   if (!split.ok) return split;
-  const [kind, ...fields] = split.value;
+  const [first = "", ...fields] = split.value;
+  const kind = first.toLowerCase();
   if (kind === "p") return parsePermission(fields);
   if (kind === "g") return parseRole(fields);
   return err(
@@ -105,7 +106,8 @@ export function ruleFields(line: string): Result<string[], string> {
 }
 
 function parsePermission(fields: readonly string[]): Result<Rule, string> {
-  const [subjectText = "", prefixText = "", word = "", last = "allow"] = fields;
+  const [subjectText = "", prefixText = ""] = fields;
+  const [word = "", last = "allow"] = fields.slice(2).map((field) => field.toLowerCase());
   const effect = last === EXACT ? "allow" : last;
   if (fields.length < 3 || fields.length > 4) {
     return err(
@@ -116,7 +118,9 @@ function parsePermission(fields: readonly string[]): Result<Rule, string> {
   if (!subject.ok) return err(`${quoted(subjectText)} is not a subject: ${subject.error}`);
   const actions = Object.hasOwn(WORDS, word) ? WORDS[word] : undefined;
   if (actions === undefined) {
-    return err(`${quoted(word)} is not an action: write ${Object.keys(WORDS).join(", ")}`);
+    return err(
+      `${quoted(fields[2] ?? "")} is not an action: write ${Object.keys(WORDS).join(", ")}`,
+    );
   }
   if (effect !== "allow" && effect !== "deny") {
     return err(`${quoted(effect)} is not allow, deny or exact`);

@@ -195,6 +195,10 @@ async function guard<T>(what: string, run: () => Promise<T>): Promise<T> {
     return await run();
   } catch (error) {
     if (!(error instanceof DiskError)) throw error;
-    throw new StoreError(`${printableText(what)}: ${error.reason}`);
+    // The sandbox of the systemd unit shows every directory as read-only, except that of the data.
+    const advice = /^read-only/i.test(error.reason)
+      ? '; under systemd, add the directory to ReadWritePaths with "systemctl edit keva"'
+      : "";
+    throw new StoreError(`${printableText(what)}: ${error.reason}${advice}`);
   }
 }

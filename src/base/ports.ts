@@ -256,6 +256,14 @@ export class NetworkError extends Error {
   }
 }
 
+/** Why a node cannot listen, and what to do if its address is not one of the machine. */
+export function listenFailureText({ code, reason }: NetworkError): string {
+  return code === "unreachable"
+    ? `${reason}; correct the address, or behind NAT keep it and set network.listen, as with ` +
+      "--set network.listen=0.0.0.0"
+    : reason;
+}
+
 /** A byte stream in both directions. */
 export interface Connection {
   /** Where the other side is, for logs and per-address limits. */

@@ -6,6 +6,16 @@ import { KevaError } from "../client/mod.ts";
 
 const KEY_ARGUMENTS = ["key", "prefix"];
 
+/** Replaces the advice of a node where that names a header or a field of the HTTP API. */
+const OWN_ADVICE = new Map([
+  [
+    "unauthenticated",
+    'Run "keva login" with an invitation, or give --token-file; on the ' +
+    "machine of a node, give its data directory with -w.",
+  ],
+  ["conditionFailed", "Read the key again."],
+]);
+
 export const EXIT_FAILED = 1;
 export const EXIT_USAGE = 2;
 
@@ -71,7 +81,8 @@ export function describeError(error: unknown, trace: boolean): { text: string; e
     return { text: printableLines(error.message), exitCode: error.exitCode };
   }
   if (error instanceof KevaError) {
-    return { text: `${sentence(error.message)} ${error.next}`.trim(), exitCode: EXIT_FAILED };
+    const next = OWN_ADVICE.get(error.code) ?? error.next;
+    return { text: `${sentence(error.message)} ${next}`.trim(), exitCode: EXIT_FAILED };
   }
   if (error instanceof OutputError) return { text: error.message, exitCode: EXIT_FAILED };
   if (error instanceof DiskError) {

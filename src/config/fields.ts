@@ -100,7 +100,10 @@ export function choiceSetting<const T extends string>(
   defaultValue: NoInfer<T>,
 ): SettingType<T> {
   const allowed = choices.map((choice) => `"${choice}"`).join(", ");
-  const type = textType(`one of ${allowed}`, (text) => choices.find((one) => one === text) ?? null);
+  const type = textType(
+    `one of ${allowed}`,
+    (text) => choices.find((one) => one === text.toLowerCase()) ?? null,
+  );
   return setting(type, defaultValue, { unit: "choice", allowed });
 }
 
@@ -108,8 +111,9 @@ export function booleanSetting(defaultValue: boolean): SettingType<boolean> {
   const allowed = "true or false";
   const type: ValueType<boolean> = {
     read: (given) => {
-      if (given === true || given === "true") return ok(true);
-      return given === false || given === "false" ? ok(false) : expectedValueError(allowed, given);
+      const value = typeof given === "string" ? given.toLowerCase() : given;
+      if (value === true || value === "true") return ok(true);
+      return value === false || value === "false" ? ok(false) : expectedValueError(allowed, given);
     },
   };
   return setting(type, defaultValue, { unit: "choice", allowed });

@@ -15,6 +15,7 @@ export { CLIENT_THREADS_WARNING, type Setting, settings } from "./schema.ts";
 export {
   type ConfigProblem,
   type ConfigSources,
+  listsNodes,
   originText,
   problemText,
   requestedLogFormat,

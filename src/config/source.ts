@@ -12,10 +12,13 @@ import { closest, distance } from "fastest-levenshtein";
 import { err, ok, printableText, PROBLEMS_MAX, type Result } from "../base/mod.ts";
 import { type Setting, settings } from "./schema.ts";
 import { explainTomlError } from "./toml_error.ts";
+import { isTable } from "./value_types.ts";
 import { errorMessageIfYaml } from "./yaml.ts";
 
 export type ConfigSources = {
   readonly file: { readonly path: string; readonly text: string };
+  /** A second file without nodes, whose settings override those of `file`. */
+  readonly settingsFile?: { readonly path: string; readonly text: string } | undefined;
   /** The variables whose names start with `KEVA_`. */
   readonly env: Readonly<Record<string, string>>;
   /** `name=value` of each `--set`. */
@@ -85,12 +88,17 @@ export function originText(origin: SettingOrigin): string {
 
 export function mergeSources(sources: ConfigSources): Result<MergedSources, ConfigProblem[]> {
   const { file: { path: file }, env, set } = sources;
-  const text = sources.file.text.replace(/^\ufeff/, ""); // only one of the parsers accepts the mark
+  const text = withoutMark(sources.file.text);
   const read = readToml(file, text);
   if (!read.ok) return err([read.error]);
   const values = read.value;
   const problems: ConfigProblem[] = [];
   const overrides = new Map<string, SettingOrigin>();
+  if (sources.settingsFile !== undefined) {
+    const laid = layOver(values, sources.settingsFile);
+    if (!laid.ok) return err([laid.error]);
+    for (const [key, origin] of laid.value) overrides.set(key, origin);
+  }
   const known = settings();
   function put(setting: Setting, value: string, origin: SettingOrigin): void {
     if (setValue(values, setting.path, value)) overrides.set(pathKey(setting.path), origin);
@@ -117,12 +125,44 @@ export function mergeSources(sources: ConfigSources): Result<MergedSources, Conf
   });
 }
 
+/** False for a file with only settings. Invalid TOML counts as listing nodes, so it is reported. */
+export function listsNodes(text: string): boolean {
+  const read = readToml("", withoutMark(text));
+  return !read.ok || Object.keys(read.value).some((key) => /^nodes?$/i.test(key));
+}
+
+/** Removes a byte-order mark, which only one of the parsers accepts. */
+function withoutMark(text: string): string {
+  return text.replace(/^\ufeff/, "");
+}
+
+/** Copies the settings of a file into `values`, and returns their origins by path. */
+function layOver(
+  values: RawSettingsTree,
+  { path, text }: ConfigSources["file"],
+): Result<Map<string, SettingOrigin>, ConfigProblem> {
+  const read = readToml(path, withoutMark(text));
+  if (!read.ok) return read;
+  const lines = new Lines(withoutMark(text));
+  const origins = new Map<string, SettingOrigin>();
+  const note = (...keys: string[]) =>
+    origins.set(pathKey(keys), { kind: "file", path, line: lines.get(pathKey(keys)) ?? 1 });
+  for (const [name, value] of Object.entries(read.value)) {
+    const below = values[name];
+    const areTables = isTable(value) && isTable(below);
+    values[name] = areTables ? { ...below, ...value } : value;
+    if (!areTables) note(name);
+    if (isTable(value)) { for (const key of Object.keys(value)) note(name, key); }
+  }
+  return ok(origins);
+}
+
 /** Finds the configured log format without parsing the file, which may be invalid TOML. */
 export function requestedLogFormat({ file, env, set }: ConfigSources): "text" | "json" {
   const flag = set.findLast((one) => one.startsWith("log.format="))?.split("=")[1];
-  const format = flag ?? env["KEVA_LOG_FORMAT"];
+  const format = (flag ?? env["KEVA_LOG_FORMAT"])?.toLowerCase();
   if (format !== undefined) return format === "json" ? "json" : "text";
-  return /^[^#\n]*\bformat\s*=\s*["']json["']/m.test(file.text) ? "json" : "text";
+  return /^[^#\n]*\bformat\s*=\s*["']json["']/im.test(file.text) ? "json" : "text";
 }
 
 /** `; did you mean "x"?` if one of `known` is similar to `given`, otherwise "". */

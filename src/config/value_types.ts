@@ -96,7 +96,7 @@ function partOf<T>(
   return undefined;
 }
 
-function isTable(given: unknown): given is Readonly<Record<string, unknown>> {
+export function isTable(given: unknown): given is Readonly<Record<string, unknown>> {
   return typeof given === "object" && given !== null && !Array.isArray(given) &&
     !(given instanceof TomlDate);
 }

@@ -40,8 +40,9 @@ export function backupFindings(members: readonly Member[], state?: BackupState):
       (problem === undefined
         ? ", and needs a leader with the section [backup] in its keva.toml."
         : `, and the last attempt failed: ${problem}.`),
-    fix: 'Mend the place in backup.to; "keva check-config" tests it on each machine, and the ' +
-      "cluster tries again by itself. Until then, save a backup yourself:",
+    fix: 'Mend the place in backup.to; "keva check-config" tests it on each machine, but ' +
+      "cannot see whether a systemd unit lacks it in ReadWritePaths. The cluster tries again by " +
+      "itself. Until then, save a backup yourself:",
     command: "keva backup keva.snap",
   }];
 }

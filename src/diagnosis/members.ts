@@ -18,7 +18,7 @@ export function memberFindings(cluster: ClusterHealthView): Finding[] {
         drained(member),
         dataReplaced(member),
         fileDamaged(member),
-        ...seeds(member),
+        ...seeds(member, cluster.members),
       ].flatMap((found) => found === undefined ? [] : [{ ...found, nodes: [member.id] }])
     ),
   ];
@@ -172,8 +172,13 @@ function fileDamaged({ id, status }: Member): Found | undefined {
   };
 }
 
-function seeds({ id, status }: Member): Found[] {
-  return (status?.seedProblems ?? []).map((problem) => ({
+/** A seed with the address of a member is right, and another finding says that the member is down. */
+function seeds({ id, status }: Member, members: readonly Member[]): Found[] {
+  const isOfMember = (problem: string) =>
+    members.some(({ peerAddress }) =>
+      problem.startsWith(`seed ${peerAddress}: no other`) || problem.endsWith(` at ${peerAddress}`)
+    );
+  return (status?.seedProblems ?? []).filter((problem) => !isOfMember(problem)).map((problem) => ({
     kind: "seed",
     severity: "warning",
     problem: `a seed of ${id} leads to no member`,

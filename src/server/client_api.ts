@@ -13,6 +13,7 @@ import {
   DiskError,
   err,
   FileCopies,
+  listenFailureText,
   NetworkError,
   ok,
   replaceFileEvenIfFull,
@@ -252,7 +253,7 @@ async function serveClients(
     return ok({ http, certificate });
   } catch (error) {
     if (!(error instanceof NetworkError)) throw error;
-    return err({ reason: `cannot listen for clients: ${error.reason}` });
+    return err({ reason: `cannot listen for clients: ${listenFailureText(error)}` });
   }
 }
 

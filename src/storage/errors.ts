@@ -65,7 +65,8 @@ const REMEDIES: Record<StorageErrorCode, string> = {
     "acknowledged writes. If it is gone, see docs/runbooks.md, “A node lost its data”.",
   version: "Start the version of Keva that wrote this directory, or a newer one.",
   full: "Free space on this file system; what is stored is safe.",
-  denied: "Give the user that runs Keva read and write access to the data directory.",
+  denied: "Give the user that runs Keva read and write access to the data directory; if that is " +
+    'missing, root makes it with "install -d -m 700 -o USER PATH".',
   io: "Check the device, its file system and the limits of the process, then start again.",
   mismatch: "Start the transfer again from its beginning.",
 };

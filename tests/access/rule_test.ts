@@ -32,6 +32,8 @@ Deno.test("parseRule() accepts common variations, and ruleText() gives one form"
     ["p, ann, €, watch", "p, ann, %E2%82%AC, watch"],
     ["p, root, *, produce", "p, root, *, produce"],
     ["p, root, %2A, consume", "p, root, %2A, consume"],
+    ["P, Ann, App/, READ, Deny", "p, Ann, App/, read, deny"],
+    ["G, Ann, role:Ops", "g, Ann, role:Ops"],
     ["g, ann, role:ops", "g, ann, role:ops"],
     ["p, system:apiserver, *, read", "p, system:apiserver, *, read"],
     ["p, *.example.com, *, read", "p, *.example.com, *, read"],

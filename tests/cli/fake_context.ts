@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import {
+  type Connection,
   type Disk,
   DiskError,
   type DiskFile,
@@ -46,6 +47,8 @@ export type WorldOptions = {
   readonly stdin?: Uint8Array | "terminal";
   readonly cluster?: Pick<FakeCluster, "fetch">;
   readonly portsInUse?: readonly number[];
+  /** The ports that accept a connection, on any host. Default: 380. */
+  readonly listening?: readonly number[];
   readonly overrides?: Partial<Context>;
 };
 
@@ -80,7 +83,7 @@ export function world(options: WorldOptions = {}): World {
       disk: options.disk ?? memoryDisk(files),
       network: {
         listen: (address) => listen(address.port, options.portsInUse ?? []),
-        dial: () => assert.fail("nothing dials here"),
+        dial: ({ port }) => dial(port, options.listening ?? [380]),
       },
       process: systemProcess,
     },
@@ -194,6 +197,11 @@ function log(settings: Parameters<Context["openLog"]>[0], write: (line: string) 
 function listen(port: number, inUse: readonly number[]): Promise<Listener> {
   if (inUse.includes(port)) return Promise.reject(new NetworkError("inUse", "in use"));
   return Promise.resolve({ address: { host: "127.0.0.1", port }, close: () => {} });
+}
+
+function dial(port: number, listening: readonly number[]): Promise<Connection> {
+  if (listening.includes(port)) return Promise.resolve({ close: () => {} } as Connection);
+  return Promise.reject(new NetworkError("refused", "connection refused"));
 }
 
 function normal(path: string): string {

@@ -332,3 +332,14 @@ Deno.test("diagnose: credentials that end, unless they were replaced or revoked"
     assert.deepEqual(diagnose(clusterOf(changes)).findings.map(({ problem }) => problem), wanted);
   }
 });
+
+Deno.test("diagnose: a seed with the address of a member is no finding", () => {
+  const cluster = clusterOf({});
+  const peerAddress = cluster.members[1]?.peerAddress;
+  const seedProblems = [`seed name: no other member answers at ${peerAddress}`];
+  const members = cluster.members.map((one) => ({
+    ...one,
+    ...one.status && { status: { ...one.status, seedProblems } },
+  }));
+  assert.deepEqual(diagnose({ ...cluster, members }).findings, []);
+});

@@ -72,7 +72,8 @@ export async function openBackupStore(
   config?: BackupConfig,
 ): Promise<BackupStore> {
   const settings = location.kind === "path" ? {} : config?.store ??
-    (await import("../connect/configured_nodes.ts")).configuredS3Settings(context);
+    (await import("../connect/configured_nodes.ts")).configuredS3Settings(context) ??
+    (await import("../connect/local_nodes.ts")).localS3Settings(context, location.bucket);
   return openStore(location, {
     ports: context.ports,
     settings,
@@ -245,7 +246,11 @@ export async function openBackupDestination(
   const store = await openBackupStore(context, place);
   interruptBy(signal, store);
   // Detects an unreadable store or a taken name now, not after the whole backup was made.
-  const names = orThrow(await listFiles(store));
+  const listed = await listFiles(store);
+  if (!listed.ok && name === "" && listed.error.startsWith("there is no directory")) {
+    throw new CommandError(`${listed.error}, or name a file that ends in ${BACKUP_SUFFIX}`);
+  }
+  const names = orThrow(listed);
   if (name === "" || !names.includes(name)) return { store, name };
   throw new CommandError(`${printableText(target)} exists already, and a backup replaces no file`);
 }

@@ -17,8 +17,7 @@ import type { Context } from "../context.ts";
 import { CommandError, orThrow } from "../error.ts";
 import { openBackupStore } from "../backup/stored_backup.ts";
 import {
-  configPath,
-  flagsForDataDirectoryConfig,
+  configPaths,
   identityFromFlagOrEnv,
   type NodeSelectionFlags,
   readConfig,
@@ -27,6 +26,7 @@ import {
 } from "../config/config_file.ts";
 import { checkNodeKeys } from "../config/node_keys.ts";
 import { readTlsCredentials } from "../config/tls_files.ts";
+import { isOutsideSandbox, withLocalConfig } from "../connect/local_nodes.ts";
 import { warn } from "../io/messages.ts";
 import {
   configFileOption,
@@ -41,7 +41,7 @@ The exit code is 0 if a node could start with this configuration, and 1 otherwis
 certificates and policy files are checked as by "keva serve", and so is write access to the directory
 for backups, but nothing is left there. The node is the one named by --node-identity,
 $KEVA_NODE_IDENTITY or the host name. If there is none, only the settings of the whole cluster are
-checked.
+checked. Without a keva.toml here, it checks the node of this machine, as in /var/lib/keva.
 
 Examples:
   keva check-config
@@ -57,7 +57,7 @@ export function checkConfigCommand(context: Context) {
     .addOption(settingOverrideOption())
     .addHelpText("after", EPILOGUE)
     .action(async (given) => {
-      const options = { ...given, ...flagsForDataDirectoryConfig(context, given) };
+      const options = withLocalConfig(context, given);
       const loaded = readConfig(context, options);
       const node = hasNode(context, loaded, options)
         ? await checkNode(context, selectNodeConfig(context, loaded, options))
@@ -68,7 +68,7 @@ export function checkConfigCommand(context: Context) {
       const { length } = loaded.config.nodes;
       const count = length === 1 ? "1 node" : `${length} nodes`;
       context.stdout.write(
-        `${configPath(context, options)} is valid: ${count}.\n` +
+        `${configPaths(context, options).join(" with ")} is valid: ${count}.\n` +
           `\n${nodeTable(loaded)}\n${settingTable(loaded)}${node.text}`,
       );
     });
@@ -109,12 +109,19 @@ async function checkNode(
 }
 
 /** Says where scheduled backups would go. Throws {@link CommandError} if that place is unusable. */
-async function backupText(context: Context, { backup }: Config): Promise<string[]> {
+async function backupText(
+  context: Context,
+  { backup, workingDirectory }: Config,
+): Promise<string[]> {
   if (backup?.to === undefined) return [];
   const store = await openBackupStore(context, backup.to, backup);
   const checked = await checkStore(store);
   if (!checked.ok) throw new CommandError(`backup.to: ${checked.error}`);
-  return [`one node at a time would store backups in ${store.location}`];
+  const isOutside = backup.to.kind === "path" && isOutsideSandbox(workingDirectory, backup.to.path);
+  const need = isOutside
+    ? `, which keva.service allows only with ReadWritePaths=${store.location}`
+    : "";
+  return [`one node at a time would store backups in ${store.location}${need}`];
 }
 
 async function certificateWarnings(

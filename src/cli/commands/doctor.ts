@@ -120,8 +120,15 @@ function unknown(context: Context, error: unknown): never {
 function forUser({ brief: _, ...finding }: Finding, options: ConnectOptions): Finding {
   const isLocal = finding.kind === "notDirect" || finding.kind === "fork";
   if (!finding.command?.startsWith("keva ") || isLocal) return finding;
-  const { endpoints, profile, tokenFile, cacert, cert, key } = options;
-  const flags = Object.entries({ endpoints, profile, "token-file": tokenFile, cacert, cert, key })
+  const { endpoints, profile, workingDirectory, tokenFile, cacert, cert, key } = options;
+  const paths = {
+    "working-directory": workingDirectory,
+    "token-file": tokenFile,
+    cacert,
+    cert,
+    key,
+  };
+  const flags = Object.entries({ endpoints, profile, ...paths })
     .flatMap(([name, value]) => value === undefined ? [] : [`--${name}`, shellWord(value)]);
   return { ...finding, command: printableText([finding.command, ...flags].join(" ")) };
 }

@@ -5,7 +5,8 @@ import { printableText } from "../../base/mod.ts";
 import { describeCommand } from "../../kv/mod.ts";
 import { inspectDirectory, inspectSegment, inspectSnapshot } from "../../storage/mod.ts";
 import type { Context } from "../context.ts";
-import { CommandError } from "../error.ts";
+import { onlyLocalDirectory } from "../connect/local_nodes.ts";
+import { CommandError, usageError } from "../error.ts";
 
 const EPILOGUE = `
 This only reads and takes no lock, so the node may be running. Keys are shown, but not values. For
@@ -13,6 +14,7 @@ damaged data, the output says what is wrong and what a starting node would do. T
 means index 5 of term 2.
 
 Examples:
+  keva inspect
   keva inspect dir ./keva-data/host1
   keva inspect wal ./keva-data/host1/wal/0000000000000001.wal`;
 
@@ -25,11 +27,26 @@ export function inspectCommand(context: Context) {
       "Prints a whole data directory, one segment of the write-ahead log, or one snapshot.",
     )
     .addArgument(
-      new Argument("<what>", "the type of PATH").choices(["dir", "wal", "snapshot"] as const),
+      new Argument("[what]", "the type of PATH").choices(["dir", "wal", "snapshot"] as const)
+        .default("dir" as const),
     )
-    .argument("<path>", "the directory or file")
+    .argument(
+      "[path]",
+      "the directory or file (default: the data directory of this machine's node)",
+    )
+    .option("-w, --working-directory <path>", "instead of PATH: a data directory")
     .addHelpText("after", EPILOGUE)
-    .action((what, path) => {
+    .action((what, given, { workingDirectory }) => {
+      if (given !== undefined && workingDirectory !== undefined) {
+        throw usageError("give PATH or --working-directory, not both");
+      }
+      const path = given ??
+        (what === "dir" ? workingDirectory ?? onlyLocalDirectory(context) : undefined);
+      if (path === undefined) {
+        throw usageError(
+          `name the ${what === "dir" ? "directory" : "file"}: keva inspect ${what} PATH`,
+        );
+      }
       const { disk, hash } = context.ports;
       if (!disk.exists(path)) throw new CommandError(`there is nothing at ${printableText(path)}`);
       const print = (line: string): void => context.stdout.write(`${line}\n`);

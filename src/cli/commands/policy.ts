@@ -40,7 +40,7 @@ confirmed it.
 
 Examples:
   keva policy add "p, ci, app/, write"
-  keva policy add "p, role:readers, *, consume"
+  keva policy add "p, role:readers, *, read"
   keva policy add "g, ann, role:readers"`;
 
 const LIST_EPILOGUE = `

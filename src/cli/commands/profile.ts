@@ -16,8 +16,18 @@ import { table } from "../io/table.ts";
 import { withCompletionKind } from "../io/value_kind.ts";
 
 const EPILOGUE = `
-Commands use the profile of --profile or $KEVA_PROFILE. Otherwise they use the current one, unless
-flags, variables or ./keva.toml name other nodes.
+A command uses the first of these:
+  1. --endpoints, --profile or --working-directory
+  2. $KEVA_ENDPOINTS or $KEVA_PROFILE
+  3. the nodes in $KEVA_CONFIG_FILE, in ./keva.toml, or of "keva dev" in this directory
+  4. the current profile
+  5. a node that listens on localhost:380
+  6. the node in $KEVA_WORKING_DIRECTORY, ./keva-data or /var/lib/keva
+  7. a node that listens on localhost:3801
+
+$KEVA_TOKEN, $KEVA_TOKEN_FILE, $KEVA_CACERT, $KEVA_CERT and $KEVA_KEY stand for the flags with these
+names; --profile and --working-directory ignore the first three. Without credentials, a command uses
+the operator token of this machine's node if you may read it, and sends it to no other node.
 
 Examples:
   keva profile list

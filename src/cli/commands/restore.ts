@@ -3,18 +3,22 @@
  */
 
 import { Command } from "@commander-js/extra-typings";
-import { listText, printableText } from "../../base/mod.ts";
+import { listText, printableText, shellPath } from "../../base/mod.ts";
 import { type Config, isJoinedNodeConfig, usesNodeKeys } from "../../config/mod.ts";
 import type { RestoredNode } from "../../node/mod.ts";
 import type { Context } from "../context.ts";
 import { restoreConfiguredNode } from "../backup/stored_backup.ts";
 import {
-  flagsForDataDirectoryConfig,
+  configPath,
+  hasLegacyEnv,
+  type NodeSelectionFlags,
   readConfig,
   selectNodeConfig,
 } from "../config/config_file.ts";
 import { hasKeyFile } from "../config/key_file.ts";
 import { keyPath } from "../config/node_keys.ts";
+import { withLocalConfig } from "../connect/local_nodes.ts";
+import { CommandError, ignoreDiskError } from "../error.ts";
 import { itemCountText } from "../io/counter.ts";
 import {
   afterRevisionOption,
@@ -25,6 +29,8 @@ import {
 } from "../io/options.ts";
 
 const EPILOGUE = `
+For a cluster with a keva.toml that lists its nodes. Otherwise use "keva init --from".
+
 Run it for each node of the new cluster, with the same file and the options that "keva serve" gets. Then
 start all nodes. Nodes of the old cluster cannot join them, even if both clusters have the same name.
 
@@ -57,7 +63,8 @@ export function restoreCommand(context: Context) {
     .addOption(settingOverrideOption())
     .addHelpText("after", EPILOGUE)
     .action(async (path, given) => {
-      const options = { ...given, ...flagsForDataDirectoryConfig(context, given) };
+      const options = withLocalConfig(context, given);
+      checkHasConfig(context, options, path);
       const config = selectNodeConfig(context, readConfig(context, options), options);
       const restored = await restoreConfiguredNode(context, config, {
         argument: path,
@@ -67,6 +74,17 @@ export function restoreCommand(context: Context) {
       });
       context.stdout.write(resultText(context, config, restored));
     });
+}
+
+/** A cluster of `keva init` has no configuration file that is left after the loss of its data. */
+function checkHasConfig(context: Context, flags: NodeSelectionFlags, backup: string): void {
+  const path = configPath(context, flags);
+  const isMissing = ignoreDiskError(() => !context.ports.disk.exists(path));
+  if (!isMissing || hasLegacyEnv(context, flags)) return;
+  throw new CommandError(
+    `${path}: there is no such file; name one with --config-file, or make a new cluster that the ` +
+      `other machines join: keva init --from ${shellPath(backup)}`,
+  );
 }
 
 function resultText(context: Context, config: Config, restored: RestoredNode): string {

@@ -5,9 +5,13 @@ import { hostAndPort, type Log, type Timer } from "../../base/mod.ts";
 import type { KevaClient } from "../../client/mod.ts";
 import { type Config, securityWarnings, tlsFiles } from "../../config/mod.ts";
 import type { Context, NodeStartOptions, RunningNode } from "../context.ts";
-import { CommandError, EXIT_FAILED } from "../error.ts";
+import { CommandError, EXIT_FAILED, ignoreDiskError } from "../error.ts";
 import {
   configPath,
+  dataDirectoryFromFlagOrEnv,
+  fileListsNodes,
+  hasConfigFile,
+  hasLegacyEnv,
   type NodeSelectionFlags,
   openStartupLog,
   withReachableListenAddress,
@@ -34,7 +38,7 @@ one of the files changes, and on SIGHUP.
 
 If the configuration file is missing or does not list the node, it uses the keva.toml in its data
 directory, as "keva init" and "keva join" write it. If the host name is not listed either, its name
-comes from that directory too.
+comes from that directory too. A configuration file that lists no node at all adds its settings.
 
 On SIGTERM or Ctrl-C, the node transfers leadership, completes the running requests and exits with
 0 within five seconds. A second signal ends it at once. Options without a command, as in "keva
@@ -110,6 +114,7 @@ export async function runNode(
   hooks: NodeLifecycleHooks = {},
 ): Promise<void> {
   openStartupLog(context, given);
+  checkHasNode(context, given);
   const { loaded, ...own } = loadLocalNodeConfig(context, given);
   const flags = { ...given, ...own.flags };
   const { config, warnings } = await withReachableListenAddress(context, own.config);
@@ -118,7 +123,8 @@ export async function runNode(
     .with({ node: config.self.identity });
   if (flags.configFile !== given.configFile) {
     const unused = configPath(context, given);
-    const files = { path: flags.configFile, ...context.ports.disk.exists(unused) && { unused } };
+    const other = flags.settingsFile === undefined ? { unused } : { settings: unused };
+    const files = { path: flags.configFile, ...hasConfigFile(context, unused) && other };
     log.info("this node uses the configuration in its data directory", files);
   }
   for (const warning of [...loaded.warnings, ...warnings, ...securityWarnings(config)]) {
@@ -138,6 +144,19 @@ export async function runNode(
   } finally {
     reloader.stop();
   }
+}
+
+/** Refuses a data directory without a node if no file lists one, as after the loss of a disk. */
+function checkHasNode(context: Context, given: ServeFlags): void {
+  const directory = dataDirectoryFromFlagOrEnv(context, given);
+  const path = configPath(context, given);
+  if (directory === undefined || hasLegacyEnv(context, given)) return;
+  const isEmpty = ignoreDiskError(() => context.ports.disk.list(directory))?.length === 0;
+  if (!isEmpty || (hasConfigFile(context, path) && fileListsNodes(context, path))) return;
+  throw new CommandError(
+    `${directory} has no node, and ${path} is missing or lists none; make one with "keva init" or ` +
+      '"keva join", or see "A node lost its data" in docs/runbooks.md',
+  );
 }
 
 type Serving = Pick<NodeStartOptions, "config" | "log" | "keys" | "tls"> & {

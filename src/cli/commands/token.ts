@@ -3,6 +3,7 @@
 import { Argument, Command } from "@commander-js/extra-typings";
 import { lengthOf, limits, printableText, shellWord } from "../../base/mod.ts";
 import {
+  type KevaClient,
   KevaError,
   type OpenInvitation,
   type TokenChange,
@@ -39,9 +40,8 @@ import { withCompletionKind } from "../io/value_kind.ts";
 
 const CREATE_EPILOGUE = `
 The token is printed only once, because the cluster stores only a hash of it. If clients must
-authenticate themselves, create the first token on the machine of a node, with the operator token
-that the node has written into its working directory. The operator token is valid only on this
-node, until it stops.
+authenticate themselves, create the first token on the machine of a node. There the command uses the
+operator token in the node's data directory, which is valid only on this node, until it stops.
 
 With --prefix, the same change adds rules for these keys, which go when the token is revoked. If they
 are the first rules, all other clients get the role full-access, so that they work as before.
@@ -50,7 +50,7 @@ Examples:
   keva token create ci --prefix app/ --out ci.token
   keva token create ci --prefix app/ --quota 100MiB --lifetime 90d --out ci.token
   keva token create ci --role deploy --out ci.token
-  keva token create ci --token-file /var/lib/keva/operator.token --endpoints localhost:3801
+  keva token create ci --working-directory /var/lib/keva
   KEVA_TOKEN=$(cat ci.token) keva get greeting`;
 
 const INVITE_EPILOGUE = `
@@ -130,6 +130,7 @@ function createCommand(context: Context) {
           printNotice(context, "store the token now; it cannot be shown again");
         }
         report(context, created, CREATED);
+        await warnOfRolesWithoutRules(context, client, role);
         return `${printableText(created.token)}\n`;
       });
     });
@@ -151,9 +152,11 @@ function inviteCommand(context: Context) {
       await printSecret(context, options.out, async () => {
         const cluster = await describeCluster(context, target);
         const ttlMs = Math.round(options.ttl * 1000);
-        const invited = await createClusterClient(context, target)
+        const client = createClusterClient(context, target);
+        const invited = await client
           .inviteUser(name, { roles: options.role, ttlMs, lifetimeMs: options.lifetime });
         report(context, invited, CREATED);
+        await warnOfRolesWithoutRules(context, client, options.role);
         // The invitation ends with its token at the latest.
         const validMs = Math.min(ttlMs, options.lifetime ?? ttlMs);
         context.stderr.write(
@@ -279,6 +282,29 @@ function report(context: Context, change: TokenChange, words: typeof CREATED): v
   for (const rule of rules) printNotice(context, `${words.rule}: ${rule}`);
   for (const rule of rulesOfName) printNotice(context, `${words.ruleOfName}: ${rule}`);
   reportUnconfirmedNodes(context, pending, words.pending);
+}
+
+/** A role is only a name, so a token with a mistyped or new one would be refused everything. */
+async function warnOfRolesWithoutRules(
+  context: Context,
+  client: KevaClient,
+  roles: readonly string[],
+): Promise<void> {
+  if (roles.length === 0) return;
+  // The token exists by now and must be printed, even if the policy cannot be read.
+  const policy = await client.policy().catch((error) => {
+    if (error instanceof KevaError) return undefined;
+    throw error;
+  });
+  if (!policy?.inForce) return;
+  for (const role of new Set(roles)) {
+    if (policy.rules.some(({ rule }) => rule.startsWith(`p, role:${role},`))) continue;
+    warn(
+      context,
+      `no rule names the role ${role}, so it allows nothing yet; add one, as in: ` +
+        `keva policy add "p, role:${role}, PREFIX, read"`,
+    );
+  }
 }
 
 /**

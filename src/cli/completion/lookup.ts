@@ -60,8 +60,8 @@ async function* candidatesAt(
   if (kind === "devNode") return yield* (await devNames(context, options["data"])).map(named);
   const isEncoded = "keyBase64" in options || "keyHex" in options;
   if (!place.isClient || ((kind === "key" || kind === "quota") && isEncoded)) return;
-  const { endpoints, profile, token, tokenFile, cacert, cert, key } = options;
-  const access = { endpoints, profile, token, tokenFile, cacert, cert, key };
+  const { endpoints, profile, workingDirectory, token, tokenFile, cacert, cert, key } = options;
+  const access = { endpoints, profile, workingDirectory, token, tokenFile, cacert, cert, key };
   const client = await connect(context, { ...access, timeout: limits.completionTimeoutMs / 1000 });
   if (kind === "key") yield* keySegments(client, { typed, signal });
   else yield* (await NAMES[kind](client, { signal })).map(named);

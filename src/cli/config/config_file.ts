@@ -15,6 +15,7 @@ import {
   defaultDataDirectory,
   errorMessageIfYaml,
   type LegacyEnvConfig,
+  listsNodes,
   loadConfig,
   type LoadedConfig,
   type NodeConfig,
@@ -23,7 +24,7 @@ import {
   requestedLogFormat,
 } from "../../config/mod.ts";
 import type { Context, FileReadingContext } from "../context.ts";
-import { CommandError } from "../error.ts";
+import { CommandError, ignoreDiskError } from "../error.ts";
 import { pathFromFlagOrEnv } from "../io/given_path.ts";
 
 export const CONFIG_FILE = "keva.toml";
@@ -33,14 +34,54 @@ const RESOLVE_TIMEOUT_MS = 2_000;
 
 export type ConfigFlags = {
   readonly configFile?: string | undefined;
+  /** A file without nodes, whose settings override those of `configFile`. */
+  readonly settingsFile?: string | undefined;
   readonly set?: readonly string[];
 };
+
+/** Ends a command whose user may not read the files of a node. */
+export class NodeFilesDenied extends CommandError {
+  constructor(path: string) {
+    super(
+      `this user may not read ${path}, which belongs to the node of this machine; run the command ` +
+        'as root or as the node\'s user, or choose a cluster with "keva login" or --endpoints',
+    );
+  }
+}
+
+/**
+ * Whether there is a configuration file. After `sudo -u keva`, the current directory is often one
+ * that the user may not enter, which counts as empty. Throws {@link NodeFilesDenied}.
+ */
+export function hasConfigFile({ ports: { disk } }: Context, path: string): boolean {
+  try {
+    return disk.exists(path);
+  } catch (error) {
+    if (!(error instanceof DiskError) || error.code !== "denied") throw error;
+    const isShutOut = ignoreDiskError(() => disk.exists(CONFIG_FILE)) === undefined;
+    if (isShutOut && !path.startsWith("/")) return false;
+    throw new NodeFilesDenied(path);
+  }
+}
 
 /** Reads and checks the configuration. Throws {@link CommandError} with a line for each problem. */
 export function readConfig(context: FileReadingContext, flags: ConfigFlags): LoadedConfig {
   const path = configPath(context, flags);
   const file = dkv(context, flags)?.file ?? { path, text: readText(context, path) };
-  return parseConfig(context, file, flags.set ?? []);
+  const settingsFile = flags.settingsFile === undefined
+    ? undefined
+    : { path: flags.settingsFile, text: readText(context, flags.settingsFile) };
+  return checked({ file, settingsFile, env: context.env, set: flags.set ?? [] });
+}
+
+/** The files that {@link readConfig} reads. */
+export function configPaths(context: FileReadingContext, flags: ConfigFlags): string[] {
+  return [configPath(context, flags), flags.settingsFile ?? []].flat();
+}
+
+/** False for a file that has only settings. Throws {@link CommandError} if it cannot be read. */
+export function fileListsNodes(context: FileReadingContext, path: string): boolean {
+  return listsNodes(readText(context, path));
 }
 
 /** Checks the text of a configuration, and combines it with variables and flags. */
@@ -49,7 +90,11 @@ export function parseConfig(
   file: ConfigSources["file"],
   set: readonly string[],
 ): LoadedConfig {
-  const loaded = loadConfig({ file, env: context.env, set });
+  return checked({ file, env: context.env, set });
+}
+
+function checked(sources: ConfigSources): LoadedConfig {
+  const loaded = loadConfig(sources);
   if (!loaded.ok) throw new CommandError(loaded.error.map(problemText).join("\n"));
   return loaded.value;
 }
@@ -88,7 +133,8 @@ export type NodeSelectionFlags = ConfigFlags & {
 /**
  * Returns flags that select the `keva.toml` in the data directory, or undefined if it is not used.
  * If `keva init` or `keva join` wrote it, it is used unless the usual configuration file lists this
- * node. Otherwise it is used only if no other file exists or is named.
+ * node. Otherwise it is used only if no other file exists or is named. A usual file that lists no
+ * node at all adds its settings.
  */
 export function flagsForDataDirectoryConfig(
   context: Context,
@@ -101,18 +147,22 @@ export function flagsForDataDirectoryConfig(
     const directory = dataDirectoryFromFlagOrEnv(context, flags) ?? defaultDataDirectory(identity);
     const configFile = `${directory}/${CONFIG_FILE}`;
     if (!disk.exists(configFile) || dkv(context, flags) !== null) return undefined;
-    const hasOther = disk.exists(configPath(context, flags));
-    const listed = hasOther ? readConfig(context, flags).config.nodes : [];
+    const other = configPath(context, flags);
+    const hasOther = other === CONFIG_FILE ? hasConfigFile(context, other) : disk.exists(other);
+    const settingsFile = hasOther && !fileListsNodes(context, other) ? other : undefined;
+    const listed = hasOther && settingsFile === undefined
+      ? readConfig(context, flags).config.nodes
+      : [];
     if (listed.some((node) => node.identity === identity)) return undefined;
     const { cluster, nodes } = readConfig(context, { ...flags, configFile }).config;
     const isWritten = cluster.mayFound === false;
-    if (!isWritten && (hasOther || configFileFromFlagOrEnv(context, flags) !== undefined)) {
-      return undefined;
-    }
+    const isOverruled = hasOther || configFileFromFlagOrEnv(context, flags) !== undefined;
+    if (!isWritten && isOverruled && settingsFile === undefined) return undefined;
     const isFirst = (isWritten || nodes.length === 1) &&
       !nodes.some((one) => one.identity === identity);
     const own = isFirst ? nodes[0]?.identity : undefined;
-    return { configFile, nodeIdentity: given ?? own, workingDirectory: directory };
+    const flagsOfNode = { configFile, nodeIdentity: given ?? own, workingDirectory: directory };
+    return settingsFile === undefined ? flagsOfNode : { ...flagsOfNode, settingsFile };
   } catch (error) {
     if (error instanceof DiskError) return undefined; // reported when the node needs the file
     throw error;
@@ -203,6 +253,11 @@ function checkNoQuotedDirectory(
   );
 }
 
+/** Whether the variables of dkv take the place of a configuration file. */
+export function hasLegacyEnv(context: FileReadingContext, flags: ConfigFlags): boolean {
+  return dkv(context, flags) !== null;
+}
+
 /** The configuration from the variables of dkv, a store that Keva replaces, if no file is named. */
 function dkv(context: FileReadingContext, flags: ConfigFlags): LegacyEnvConfig | null {
   if (configFileFromFlagOrEnv(context, flags) !== undefined) return null;
@@ -231,7 +286,8 @@ function readFile(context: FileReadingContext, path: string): Uint8Array {
       throw new CommandError(`the configuration file is missing; its name ${doubt}`);
     }
     const cure = error.code === "missing"
-      ? "there is no such file; name one with --config-file, or copy keva.toml.example and adapt it"
+      ? 'there is no such file; make a cluster with "keva init", name a file with --config-file, or ' +
+        "copy keva.toml.example and adapt it"
       : `it cannot be read: ${error.reason}`;
     throw new CommandError(`${path}: ${cure}`);
   }

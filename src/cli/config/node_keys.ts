@@ -23,7 +23,7 @@ import type { NodeKey, ReloadableNodeKeys } from "../../service/mod.ts";
 import type { Context, FileReadingContext } from "../context.ts";
 import { catchCommandError, orThrow } from "../error.ts";
 import { directoryOf } from "../io/text_file.ts";
-import { type ConfigFlags, configPath, readConfig } from "./config_file.ts";
+import { type ConfigFlags, configPaths, readConfig } from "./config_file.ts";
 import {
   createKeyFile,
   hasKeyFile,
@@ -62,7 +62,10 @@ export async function loadNodeKeys(
     ...context,
     ports: { ...ports, disk },
   });
-  const configCopy = new FileCopies(ports, () => [{ path: configPath(context, flags) }]);
+  const configCopy = new FileCopies(
+    ports,
+    () => configPaths(context, flags).map((path) => ({ path })),
+  );
   const current = () => catchCommandError(() => readConfig(from(configCopy), flags).config);
   const keyCopies = new FileCopies(ports, () => {
     const read = current();
@@ -93,7 +96,7 @@ export async function loadNodeKeys(
 /** Returns the files that a node watches in order to reload its keys when one changes. */
 export function watchedKeyFiles(context: Context, config: Config, flags: ConfigFlags): string[] {
   if (!usesNodeKeys(config)) return [];
-  return [configPath(context, flags), ...authorisedFiles(config), keyPath(config)];
+  return [...configPaths(context, flags), ...authorisedFiles(config), keyPath(config)];
 }
 
 /** Checks the same files as {@link loadNodeKeys}, but creates no key. Returns notes, or throws. */

@@ -9,15 +9,19 @@ import {
   CA_CERTIFICATE_FILE,
   type ClusterConfig,
   defaultDataDirectory,
+  requiresClientAuthentication,
 } from "../../config/mod.ts";
 import {
   CONFIG_FILE,
   configPath,
   dataDirectoryFromFlagOrEnv,
+  fileListsNodes,
   flagsForDataDirectoryConfig,
+  hasConfigFile,
   readConfig,
 } from "../config/config_file.ts";
 import type { Context } from "../context.ts";
+import { catchCommandError } from "../error.ts";
 import { DEV_CONFIG_FILE, DEV_DIRECTORY, devNodes } from "../config/dev_config.ts";
 import { readTextFile } from "../io/text_file.ts";
 import { derCertificatesIn } from "./login_invitation.ts";
@@ -34,16 +38,28 @@ export function configuredEndpoints(context: Context, first?: string): string[] 
 
 /** Names the variable or local `keva.toml` that overrides the current profile, if any. */
 export function findProfileOverride(context: Context, profile: string): string | undefined {
-  const { env, ports: { disk } } = context;
+  const { env } = context;
   const variable = ["KEVA_ENDPOINTS", "KEVA_CONFIG_FILE", "KEVA_TOKEN", "KEVA_TOKEN_FILE"]
     .concat("KEVA_CACERT", env["KEVA_PROFILE"] === profile ? [] : "KEVA_PROFILE")
     .find((name) => env[name] !== undefined);
-  return variable ?? [CONFIG_FILE, DEV_CONFIG_FILE].find((path) => disk.exists(path));
+  return variable ?? [CONFIG_FILE, DEV_CONFIG_FILE].find((path) => {
+    const lists = catchCommandError(() =>
+      hasConfigFile(context, path) && fileListsNodes(context, path)
+    );
+    return !lists.ok || lists.value;
+  });
 }
 
 /** The S3 settings under `[backup]` in the local configuration, if there is one. */
-export function configuredS3Settings(context: Context): BackupConfig["store"] {
-  return configHere(context)?.backup?.store ?? {};
+export function configuredS3Settings(context: Context): BackupConfig["store"] | undefined {
+  const config = configHere(context);
+  return config === null ? undefined : config.backup?.store ?? {};
+}
+
+/** Whether the local configuration makes clients authenticate themselves. */
+export function configuredNeedsCredentials(context: Context, first?: string): boolean {
+  const config = configFor(context, first);
+  return config !== null && requiresClientAuthentication(config);
 }
 
 /** The cluster's CA certificates from the `ca.pem` of a local node, if this user can read it. */
@@ -68,11 +84,20 @@ function configFor(context: Context, first: string | undefined): ClusterConfig |
   return joined === undefined ? configHere(context) : readConfig(context, joined).config;
 }
 
-/** Reads the named or local `keva.toml`, else that of a local `keva dev`. Null without either. */
+/**
+ * Reads the named or local `keva.toml`, else that of a local `keva dev`. Null without either. A
+ * file with only settings selects no cluster.
+ */
 function configHere(context: Context): ClusterConfig | null {
   const isNamed = configPath(context, {}) !== CONFIG_FILE;
+  // The service names a file that need not exist, together with the data directory.
+  const hasDirectory = context.env["KEVA_WORKING_DIRECTORY"] !== undefined;
   for (const configFile of [configPath(context, {}), DEV_CONFIG_FILE]) {
-    if (!isNamed && !context.ports.disk.exists(configFile)) continue;
+    const isThere = hasConfigFile(context, configFile);
+    if (isThere ? !fileListsNodes(context, configFile) : !isNamed || hasDirectory) {
+      if (isNamed) return null;
+      continue;
+    }
     const { config } = readConfig(context, { configFile });
     if (configFile !== DEV_CONFIG_FILE) return config;
     return { ...config, nodes: devNodes(context, { data: DEV_DIRECTORY, configFile, config }) };

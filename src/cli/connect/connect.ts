@@ -2,24 +2,19 @@
  * Connects client commands to the cluster.
  *
  * Invariant: the token of a profile goes only to the endpoints of the profile, or to servers that
- * have a certificate of its authority and the origin (unique id) of its cluster.
+ * have a certificate of its authority and the origin (unique id) of its cluster. An operator token
+ * that a command has found by itself goes only to its own node.
  */
 
 import { Secret, type TlsClientSettings } from "../../base/mod.ts";
-import {
-  type Fetch,
-  KevaClient,
-  KevaError,
-  parseEndpoints,
-  PORT_STANDARD,
-  urlOf,
-} from "../../client/mod.ts";
+import { type Fetch, KevaClient, KevaError, parseEndpoints, urlOf } from "../../client/mod.ts";
 import type { Context } from "../context.ts";
 import { CommandError, usageError } from "../error.ts";
-import { warn } from "../io/messages.ts";
+import { printNotice, warn } from "../io/messages.ts";
 import {
   type ClientTls,
   clientTlsFromFlagsOrEnv,
+  type ClusterConnectionSettings,
   createClientTls,
   type TlsFlags,
   type TokenFlags,
@@ -31,27 +26,28 @@ import { type Profile, Profiles } from "./profiles.ts";
 export type ConnectOptions = TokenFlags & TlsFlags & {
   readonly endpoints?: string | undefined;
   readonly profile?: string | undefined;
+  /** The data directory of the node to use. */
+  readonly workingDirectory?: string | undefined;
   /** Seconds. */
   readonly timeout: number;
   /** Update the profile before the command runs, which may retire the CA that it trusts. */
   readonly updatesFirst?: boolean;
 };
 
-/** Where requests go, and with which credentials. */
-export type ClusterConnectionSettings = {
-  /** As URLs. */
-  readonly endpoints: readonly string[];
-  /** The user gave the endpoints, by `--endpoints` or KEVA_ENDPOINTS. */
-  readonly isGiven: boolean;
-  readonly token: Secret | undefined;
-  readonly trust: ClientTls | undefined;
-  readonly timeoutMs: number;
-  /** Wraps every `fetch` that carries the token. */
-  readonly guard?: (send: Fetch) => Fetch;
-};
+export type { ClusterConnectionSettings };
 
-/** Variables that `--profile` overrides, because they may be meant for another cluster. */
-const CLUSTER_VARIABLES = ["KEVA_ENDPOINTS", "KEVA_TOKEN", "KEVA_TOKEN_FILE", "KEVA_CACERT"];
+/** How `keva shell` hands its `--working-directory` to commands. No real variable has this name. */
+export const SHELL_DIRECTORY = "--working-directory";
+
+/** Variables that `--profile` and `-w` override, because they may be meant for another cluster. */
+const CLUSTER_VARIABLES = [
+  "KEVA_ENDPOINTS",
+  "KEVA_PROFILE",
+  "KEVA_TOKEN",
+  "KEVA_TOKEN_FILE",
+  "KEVA_CACERT",
+  SHELL_DIRECTORY,
+];
 
 /**
  * Returns a client for the cluster that the options select. `first` is the node to try first, if
@@ -71,7 +67,11 @@ export async function connectToEachNode(
   options: ConnectOptions,
 ): Promise<{ readonly endpoint: string; readonly client: KevaClient }[]> {
   const target = await resolveConnectionSettings(context, options);
-  const urls = target.isGiven ? target.endpoints : await currentMembers(context, target);
+  if (target.isOperator) {
+    printNotice(context, 'only this machine\'s node is asked; after "keva login", all nodes are');
+  }
+  const isFixed = target.isGiven || target.isOperator;
+  const urls = isFixed ? target.endpoints : await currentMembers(context, target);
   return urls.map((url) => ({
     endpoint: url.replace(/^http:\/\//, ""),
     client: createClusterClient(context, { ...target, endpoints: [url] }),
@@ -114,18 +114,22 @@ export function createClusterFetch(
   return guard(trust?.fetch ?? context.fetch);
 }
 
-/** The environment variables, without those that `--profile` overrides if it is given. */
+/** The environment variables, without those that `--profile` or `-w` overrides. */
 export function envWithoutProfileConflicts(
   { env }: Context,
-  { profile }: Pick<ConnectOptions, "profile">,
+  { profile, workingDirectory }: Pick<ConnectOptions, "profile" | "workingDirectory">,
 ): Record<string, string> {
-  const ignored = profile === undefined ? [] : CLUSTER_VARIABLES;
+  if (profile !== undefined && workingDirectory !== undefined) {
+    throw usageError("give --profile or --working-directory, not both");
+  }
+  const ignored = (profile ?? workingDirectory) === undefined ? [] : CLUSTER_VARIABLES;
   return Object.fromEntries(Object.entries(env).filter(([name]) => !ignored.includes(name)));
 }
 
 /**
  * Chooses endpoints and credentials. The endpoints come from the first of these that exists: flag,
- * variable, named profile, `keva.toml`, that of `keva dev`, current profile, default.
+ * data directory of `-w`, variable, named profile, `keva.toml`, that of `keva dev`, current
+ * profile, a node of this machine.
  */
 export async function resolveConnectionSettings(
   outer: Context,
@@ -133,13 +137,15 @@ export async function resolveConnectionSettings(
   first?: string,
 ): Promise<ClusterConnectionSettings> {
   const context = { ...outer, env: envWithoutProfileConflicts(outer, options) };
+  const directory = options.workingDirectory ?? context.env[SHELL_DIRECTORY];
   const named = options.profile ?? context.env["KEVA_PROFILE"];
   const text = options.endpoints ?? context.env["KEVA_ENDPOINTS"];
-  const configured = text === undefined && named === undefined
-    ? (await import("./configured_nodes.ts")).configuredEndpoints(context, first)
-    : null;
-  const isNeeded = text === undefined && configured === null;
-  const profile = findProfile(context, { named, isNeeded });
+  const isOpen = (directory ?? text ?? named) === undefined;
+  const configuration = isOpen ? await import("./configured_nodes.ts") : undefined;
+  const configured = configuration?.configuredEndpoints(context, first) ?? null;
+  const profile = directory === undefined
+    ? findProfile(context, { named, isNeeded: text === undefined && configured === null })
+    : undefined;
   // With --cacert, the user expects encryption.
   const isTrusting = (options.cacert ?? context.env["KEVA_CACERT"]) !== undefined;
   const expectsTls = isTrusting || (named !== undefined && Boolean(profile?.authority));
@@ -147,13 +153,42 @@ export async function resolveConnectionSettings(
     ? configured
     : givenEndpoints(context, { text, options, expectsTls, profile });
   const given: ClusterConnectionSettings = {
-    endpoints: others ?? profile?.endpoints ??
-      [`${isTrusting ? "https" : "http"}://localhost:${PORT_STANDARD}`],
+    endpoints: others ?? profile?.endpoints ?? [],
     isGiven: text !== undefined,
     token: tokenFromFlagsOrEnv(context, options),
     trust: clientTlsFromFlagsOrEnv(context, options),
     timeoutMs: options.timeout * 1000,
   };
+  // Imported lazily, because only commands on the machine of a node need it.
+  const local = () => import("./local_connection.ts");
+  if (directory !== undefined) return (await local()).atDirectory(context, given, directory);
+  if (given.endpoints.length === 0) return (await local()).atThisMachine(context, given, first);
+  if (isOpen && others === null && profile && "KEVA_WORKING_DIRECTORY" in context.env) {
+    (await local()).reportOverruledDirectory(context, profile);
+  }
+  const target = await withProfile(context, given, { options, profile, others, configured, first });
+  const isAnonymous = target.token === undefined && target.trust?.own === undefined;
+  const needsToken = isAnonymous && configured !== null &&
+    configuration?.configuredNeedsCredentials(context, first);
+  return needsToken ? (await local()).asLocalOperator(context, target, first) : target;
+}
+
+type Selection = {
+  readonly options: ConnectOptions;
+  readonly profile: Profile | undefined;
+  /** The endpoints, unless they are those of the profile. */
+  readonly others: readonly string[] | null;
+  readonly configured: readonly string[] | null;
+  readonly first: string | undefined;
+};
+
+/** Adds the token and the CA of the profile, as far as they belong to the endpoints. */
+async function withProfile(
+  context: Context,
+  given: ClusterConnectionSettings,
+  { options, profile, others, configured, first }: Selection,
+): Promise<ClusterConnectionSettings> {
+  const named = options.profile ?? context.env["KEVA_PROFILE"];
   const local = configured === null ? undefined : await configuredTrust(context, given, first);
   const unpinned = { ...given, trust: local ?? given.trust };
   if (profile === undefined || (local && !isOfSameCluster(local, profile))) return unpinned;

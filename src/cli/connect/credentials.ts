@@ -9,10 +9,28 @@ import {
   type TlsClientSettings,
 } from "../../base/mod.ts";
 import type { Fetch } from "../../client/mod.ts";
+import type { Config } from "../../config/mod.ts";
 import type { Context } from "../context.ts";
 import { CommandError, readOrFail, usageError } from "../error.ts";
 import { checkedPathFromFlagOrEnv } from "../io/given_path.ts";
 import { readPem } from "../config/tls_files.ts";
+
+/** Where requests go, and with which credentials. */
+export type ClusterConnectionSettings = {
+  /** As URLs. */
+  readonly endpoints: readonly string[];
+  /** The user gave the endpoints, by `--endpoints` or KEVA_ENDPOINTS. */
+  readonly isGiven: boolean;
+  readonly token: Secret | undefined;
+  readonly trust: ClientTls | undefined;
+  readonly timeoutMs: number;
+  /** Wraps every `fetch` that carries the token. */
+  readonly guard?: (send: Fetch) => Fetch;
+  /** Set if the endpoint is a node of this machine that was found by its data directory. */
+  readonly localNode?: Config;
+  /** True if `token` is the operator token of `localNode`, which no other node accepts. */
+  readonly isOperator?: boolean;
+};
 
 export type TokenFlags = {
   readonly token?: string | undefined;

@@ -1,6 +1,6 @@
 /** Options that several commands share. */
 
-import { Command, InvalidArgumentError, Option } from "@commander-js/extra-typings";
+import { Command, Help, InvalidArgumentError, Option } from "@commander-js/extra-typings";
 import {
   formatLeaseId,
   limits,
@@ -88,31 +88,34 @@ export function nodeCountOption<const Flag extends string>(flag: Flag, what: str
   );
 }
 
+const CONNECTION_HEADING = 'Connection ("keva profile --help" has the defaults and variables):';
+
 /** A command that connects to nodes, with the options for endpoints and authentication. */
 export function clientCommand(name: string) {
-  return new Command(name)
-    .option(
-      "-e, --endpoints <host:port>",
-      "the nodes to use, in this order, separated by commas; https://host:port for TLS (default: " +
-        "$KEVA_ENDPOINTS, else the nodes in ./keva.toml, else those of `keva dev` in this directory, " +
-        "else those of the current profile, else localhost:380)",
-    )
+  const command = new Command(name)
+    .option("-e, --endpoints <host:port>", "the nodes, with commas; https://host:port for TLS")
     .addOption(profileOption())
     .option(
-      "--token <token>",
-      "your token; other users of this machine can see it while the command runs, so prefer " +
-        "$KEVA_TOKEN or a file",
+      "-w, --working-directory <path>",
+      "use the node of this data directory, as its operator",
     )
-    .option(
-      "--token-file <path>",
-      "the file with your token (default: $KEVA_TOKEN, else $KEVA_TOKEN_FILE)",
-    )
-    .option(
-      "--cacert <path>",
-      "use TLS, and trust the certificate authorities in this file (default: $KEVA_CACERT)",
-    )
+    .option("--token <token>", "your token; other users can see it here, so prefer a file")
+    .option("--token-file <path>", "the file with your token")
+    .option("--cacert <path>", "use TLS, and trust the CAs in this file")
     .addOption(certOption())
     .addOption(privateKeyOption());
+  for (const option of command.options) option.helpGroup(CONNECTION_HEADING);
+  return command.configureHelp({ groupItems: connectionOptionsLast });
+}
+
+/** Commander lists groups in the order of their first options, which are those of the connection. */
+function connectionOptionsLast<T extends Command | Option>(
+  this: Help,
+  ...args: [all: T[], visible: T[], groupOf: (item: T) => string]
+): Map<string, T[]> {
+  const groups = [...Help.prototype.groupItems.apply(this, args as never) as Map<string, T[]>];
+  const isLast = ([heading]: [string, T[]]) => Number(heading === CONNECTION_HEADING);
+  return new Map(groups.sort((a, b) => isLast(a) - isLast(b)));
 }
 
 export function profileOption() {
@@ -120,7 +123,7 @@ export function profileOption() {
     "profile",
     new Option(
       "--profile <name>",
-      "use this profile of `keva login` (default: $KEVA_PROFILE)",
+      'use this profile of "keva login"',
     ),
   );
 }
@@ -128,12 +131,12 @@ export function profileOption() {
 export function certOption() {
   return new Option(
     "--cert <path>",
-    "your client certificate for TLS (default: $KEVA_CERT)",
+    "your client certificate for TLS",
   );
 }
 
 export function privateKeyOption() {
-  return new Option("--key <path>", "the private key of the certificate (default: $KEVA_KEY)");
+  return new Option("--key <path>", "the private key of the certificate");
 }
 
 export function timeoutOption() {

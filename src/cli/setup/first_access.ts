@@ -16,9 +16,13 @@ import { nodeHostAndPorts } from "../config/config_file.ts";
 
 /** The name of the role, and of the first token that has it. */
 export const ADMIN_NAME = "admin";
-const ADMIN_RULES = ["admin", "consume", "produce"].map((what) =>
-  `p, role:${ADMIN_NAME}, *, ${what}`
-);
+const adminRule = (action: string) => `p, role:${ADMIN_NAME}, *, ${action}`;
+const ADMIN_RULES = ["admin", "read", "watch", "write"].map(adminRule);
+/** The rules that earlier releases wrote, which a backup or a cluster may still have. */
+const FORMER_RULES = new Map([
+  [adminRule("consume"), ["read", "watch"].map(adminRule)],
+  [adminRule("produce"), [adminRule("write")]],
+]);
 /** The timeout of requests. It is long, as the node may have to load data and be elected first. */
 const TIMEOUT_MS = 30_000;
 const RETRY_MS = 500;
@@ -51,7 +55,8 @@ async function tokensOf(node: NodeClient) {
 }
 
 async function rulesOf(node: NodeClient): Promise<{ missing: string[]; others: number }> {
-  const rules = (await node.client.policy(callOptions(node))).rules.map(({ rule }) => rule);
+  const rules = (await node.client.policy(callOptions(node))).rules
+    .flatMap(({ rule }) => FORMER_RULES.get(rule) ?? rule);
   return {
     missing: ADMIN_RULES.filter((rule) => !rules.includes(rule)),
     others: rules.filter((rule) => !ADMIN_RULES.includes(rule)).length,

@@ -2,6 +2,7 @@
 
 import {
   isLoopback,
+  listenFailureText,
   listText,
   type Log,
   type Network,
@@ -139,7 +140,9 @@ export async function portUnavailableReason(
   const error = await probeListenError(network, host, port);
   if (error === null) return null;
   if (error.code === "inUse" || error.code === "denied") return error.reason;
-  throw new CommandError(`cannot listen for clients: ${error.reason}; see --address and --listen`);
+  throw new CommandError(
+    `cannot listen on ${listenFailureText(error)}; see --address and --listen`,
+  );
 }
 
 /** Tries to listen on the port, and returns the error, or null if that works. */

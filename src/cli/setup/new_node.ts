@@ -26,6 +26,7 @@ import { CommandError, orThrow, usageError } from "../error.ts";
 import {
   CONFIG_FILE,
   configPath,
+  hasConfigFile,
   nodeHostAndPorts,
   parseConfig,
   readConfig,
@@ -105,8 +106,14 @@ export function withDataDirectoryErrors<T>(act: () => T): T {
     return act();
   } catch (error) {
     if (!(error instanceof DiskError)) throw error;
+    const cure = error.code === "denied" && error.operation === "make directory"
+      ? `let root make it with "install -d -m 700 -o USER ${shellWord(error.path)}", where USER ` +
+        "runs the node, or choose"
+      : error.code === "denied"
+      ? "run the command as the user who owns it, or choose"
+      : "choose";
     throw new CommandError(
-      `cannot use ${error.path}: ${error.reason}; choose another --working-directory`,
+      `cannot use ${error.path}: ${error.reason}; ${cure} another --working-directory`,
     );
   }
 }
@@ -210,7 +217,7 @@ export type NodeStartFlags = {
 export function serveCommandText(context: Context, start: NodeStartFlags): string {
   const { configFile, nodeIdentity, workingDirectory } = start;
   const isFound = configFile === `${workingDirectory}/${CONFIG_FILE}` &&
-    !withDataDirectoryErrors(() => context.ports.disk.exists(configPath(context, {})));
+    !withDataDirectoryErrors(() => hasConfigFile(context, configPath(context, {})));
   const file = isFound ? "" : ` -c ${shellWord(configFile)} -i ${shellWord(nodeIdentity)}`;
   return `keva serve${file} -w ${shellWord(workingDirectory)}`;
 }

@@ -11,6 +11,7 @@ import {
   hostAndPort,
   LEVELS,
   limits,
+  listenFailureText,
   NetworkError,
   type NodeLocation,
   ok,
@@ -144,7 +145,7 @@ async function whileListening(
     return await work().finally(() => listener.close());
   } catch (error) {
     if (!(error instanceof NetworkError)) throw error;
-    const reason = `cannot listen for the other nodes: ${error.reason}`;
+    const reason = `cannot listen for the other nodes: ${listenFailureText(error)}`;
     const conflict = error.code === "inUse" && { conflict: "address" } as const;
     return err({ reason, isFinal: true, isSent: false, ...conflict });
   }

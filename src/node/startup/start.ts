@@ -4,6 +4,7 @@ import {
   EMPTY,
   err,
   LEVELS,
+  listenFailureText,
   type Log,
   NetworkError,
   ok,
@@ -112,7 +113,7 @@ export async function startNode(options: NodeOptions): Promise<Result<Node, Star
   } catch (error) {
     if (!(error instanceof NetworkError)) throw error;
     await directory.release();
-    return err({ reason: `cannot listen for the other nodes: ${error.reason}` });
+    return err({ reason: `cannot listen for the other nodes: ${listenFailureText(error)}` });
   }
   node = new Node(options, { directory, links, starts, registry, kv, level });
   return ok(node);

@@ -72,8 +72,11 @@ async function listen(
 export async function listenOn(server: Server, address: Address): Promise<Listener> {
   await withNetworkErrors(address, () =>
     new Promise<void>((resolve, reject) => {
-      server.once("error", reject);
-      server.listen({ host: address.host, port: address.port }, () => resolve());
+      // The runtime reports an address that this machine lacks as an invalid argument.
+      server.once("error", (error: Error & { code?: string }) =>
+        reject(error.code === "EINVAL" ? Object.assign(error, { code: "EADDRNOTAVAIL" }) : error));
+      server.listen({ host: address.host, port: address.port }, () =>
+        resolve());
     }));
   server.on("error", () => {}); // an error of one connection must not end the process
   const stopRetries = keepAccepting(server);

@@ -124,17 +124,19 @@ export class Policies {
     return gate.change(caller, action, async ({ asOf, deadlineAt }) => {
       const rule = ruleOf(text);
       if (!rule.ok) return rule;
-      const { name } = ruleRecord(this.#options.hash, rule.value);
-      const found = RULES.get(replica.state, name);
+      const stored = (one: Rule) =>
+        RULES.get(replica.state, ruleRecord(this.#options.hash, one).name);
+      const meant = stored(rule.value) === undefined ? perAction(rule.value) : [rule.value];
+      const found = meant.flatMap((one) => stored(one) ?? []);
       const missing = refusal("policyMissing", "The cluster has no such rule.");
-      if (found === undefined) return err(missing);
-      if (found.revision > asOf) {
+      if (found.length < meant.length) return err(missing);
+      if (found.some(({ revision }) => revision > asOf)) {
         return err(refusal("policyMissing", "The rule is newer than this request, and stays."));
       }
       return await this.#change(caller, rule.value, {
         event: "policy rule removed",
-        checks: [RULES.isAt(name, found.revision)],
-        mutations: [RULES.delete(name)],
+        checks: found.map(({ name, revision }) => RULES.isAt(name, revision)),
+        mutations: found.map(({ name }) => RULES.delete(name)),
         conflict: () => missing,
       }, deadlineAt);
     });
@@ -179,6 +181,15 @@ export class Policies {
     log.info(event, { rule: text, by: caller.name ?? "nobody", revision });
     return ok({ rule: text, ...await waitUntilApplied(this.#options, revision) });
   }
+}
+
+/**
+ * One rule for each action, as tokens and `keva init` write them. Earlier releases wrote `consume`
+ * and `produce`, so scripts remove their rules by these words.
+ */
+function perAction(rule: Rule): Rule[] {
+  if (rule.kind === "role") return [rule];
+  return rule.actions.map((action) => ({ ...rule, word: action, actions: [action] }));
 }
 
 const EXISTS = refusal("policyExists", "The cluster has this rule already.");

@@ -76,7 +76,7 @@ export function planAddTokenRules(
   }
   const invalid = whatIsWrong(prefixes);
   if (invalid !== null) return err(refusal("tokenInvalid", invalid));
-  const words = isReadOnly ? ["consume"] : ["consume", "write"];
+  const words = [...readingWords(replica), ...isReadOnly ? [] : ["write"]];
   const lines = [...new Set(prefixes)].flatMap((text) => {
     const prefix = text === "*" ? "" : latin1Text(utf8(text));
     return words.map((word) => permissionText(role, prefix, word));
@@ -108,7 +108,7 @@ export function planFirstRules(
   const named = [...TOKENS.all(replica.state), ...usableLoginInvitations(replica)];
   const others = [...new Set([...named.map(({ name }) => name), ...certified])];
   if (acceptsCertificates || others.length > OTHERS_MAX) return err(LOCKS_OUT);
-  const rules = others.length === 0 ? [] : fullAccess(others).map(parseRule);
+  const rules = others.length === 0 ? [] : fullAccess(replica, others).map(parseRule);
   return ok(rules.flatMap((rule) => rule.ok ? [rule.value] : []));
 }
 
@@ -153,9 +153,16 @@ export function rulesOfName(
   return found.length === 0 ? {} : { rulesOfName: found.map(ruleText) };
 }
 
-function fullAccess(names: readonly string[]): string[] {
+/** At format level 1, commands are too small for two rules instead of the one with `consume`. */
+function readingWords({ state }: Replica): string[] {
+  return state.level > 1 ? ["read", "watch"] : ["consume"];
+}
+
+function fullAccess(replica: Replica, names: readonly string[]): string[] {
   return [
-    ...["admin", "consume", "write"].map((word) => permissionText(FULL_ACCESS, "", word)),
+    ...["admin", ...readingWords(replica), "write"].map((word) =>
+      permissionText(FULL_ACCESS, "", word)
+    ),
     ...names.map((name) => ruleText({ kind: "role", name, role: FULL_ACCESS })),
   ];
 }

@@ -64,7 +64,7 @@ Deno.test("a backup replaces no file, and asks for a directory that exists", () 
     const cases: [string, RegExp][] = [
       ["/a.snap", /^keva: \/a\.snap exists already/],
       ["/a.snap/", /^keva: cannot read the directory \/a\.snap\/: not a directory\n$/],
-      ["/none", /^keva: there is no directory \/none; create it/],
+      ["/none", /^keva: there is no directory \/none; create it, or name a file .* \.snap/],
       ["/none/b.snap", /^keva: there is no directory \/none\/; create it/],
     ];
     for (const [target, says] of cases) {

@@ -23,7 +23,7 @@ const JOIN = /^ {2}keva join (\S+)$/m;
 const LOGIN = /^ {2}keva login (\S+)$/m;
 const ALL_PRINTED = /keva login |further users/;
 const VOTER = /(\S+) has all data and is a voter/;
-const RULES = ["admin", "consume", "produce"].map((what) => `p, role:admin, *, ${what}`);
+const RULES = ["admin", "read", "watch", "write"].map((what) => `p, role:admin, *, ${what}`);
 const DAY_MS = 24 * 3_600_000;
 const PATIENT = { timeoutMs: PATIENCE_MS };
 
@@ -116,7 +116,7 @@ Deno.test("a repeated init prints the same invitations, and none for a second ad
   await second.client.removePolicy(RULES[2] as string);
   await second.stop();
   const third = await init(site, host);
-  assert.deepEqual(await rulesOf(third), RULES.slice(0, 2));
+  assert.deepEqual(await rulesOf(third), RULES.toSpliced(2, 1));
   await third.client.addPolicy(RULES[2] as string);
   await third.stop();
   const later = await site.run({ ...host, clockAheadMs: DAY_MS }, ["init", "--no-serve"]);
@@ -338,7 +338,7 @@ Deno.test("init refuses wrong input in one sentence", async () => {
   const host = machine(1, { disk: diskWith({ "/no.snap": new Uint8Array(500) }) });
   const refusals: [flags: string[], code: number, error: RegExp][] = [
     [["--set", "access.clients=open", "--set", "insecure=true"], 1, /leave access.clients/],
-    [["--address", "10.0.0.9"], 1, /no address of this machine/],
+    [["--address", "10.0.0.9"], 1, /no address of this machine; .* network\.listen/],
     [["-i", "a b"], 2, /without spaces/],
     [["--from", "/no.snap"], 1, /no.snap/],
   ];

@@ -33,6 +33,26 @@ laptopTest(
   },
 );
 
+laptopTest("keva token warns of a role without rules", async ({ cluster, laptop }) => {
+  await laptop.logIn(cluster, "ann");
+  await laptop.ok(["policy", "add", "p, ann, *, admin"]);
+  await laptop.ok(["policy", "add", "p, role:web2, app/, read"]);
+  for (const step of ["create", "invite"]) {
+    const { stderr } = await laptop.keva(["token", step, step, "--role", "web", "--role", "web2"]);
+    assert.deepEqual(stderr.match(/no rule names the role \w+/g), ["no rule names the role web"]);
+  }
+});
+
+laptopTest("the rules read and watch of a token are also removed as consume", async (test) => {
+  const { cluster, laptop } = test;
+  await laptop.logIn(cluster, "ann");
+  const { stderr } = await laptop.keva(["token", "create", "ci", "--prefix", "a/", "--read-only"]);
+  const [, role] = /added the rule: p, (\S+), a\/, read\n.*a\/, watch\n/.exec(stderr) ?? [];
+  await laptop.ok(["policy", "remove", `p, ${role}, a/, consume`]);
+  assert.doesNotMatch(await laptop.ok(["policy", "list"]), /a\/|consume/);
+  assert.match(await laptop.fails(["get", "k", "--token", "wrong"]), /"keva login".*--token-file/);
+});
+
 laptopTest("keva policy remove warns whoever loses admin by it", async ({ cluster, laptop }) => {
   await laptop.logIn(cluster, "ann");
   await laptop.ok(["token", "create", "ci", "--prefix", "app/"]);

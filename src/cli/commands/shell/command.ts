@@ -9,7 +9,7 @@ import { readLines } from "../../io/lines.ts";
 import { clientCommand } from "../../io/options.ts";
 import { ShellHistory } from "./history.ts";
 import { splitWords } from "./words.ts";
-import { envWithoutProfileConflicts } from "../../connect/connect.ts";
+import { envWithoutProfileConflicts, SHELL_DIRECTORY } from "../../connect/connect.ts";
 
 const EPILOGUE = `
 Each line is a command without "keva", with quotes and backslashes as in other shells. The options
@@ -60,6 +60,7 @@ type RunLine = (words: readonly string[]) => Promise<number>;
 function environment(context: Context, command: Command): Readonly<Record<string, string>> {
   const env = envWithoutProfileConflicts(context, {
     profile: command.getOptionValue("profile" as never),
+    workingDirectory: command.getOptionValue("workingDirectory" as never),
   });
   for (const option of command.options) {
     const name = option.attributeName();
@@ -67,6 +68,7 @@ function environment(context: Context, command: Command): Readonly<Record<string
     if (typeof value !== "string") continue;
     // KEVA_TOKEN takes precedence over KEVA_TOKEN_FILE, so `--token-file` must unset it.
     if (name === "tokenFile") delete env["KEVA_TOKEN"];
+    if (name === "workingDirectory") env[SHELL_DIRECTORY] = value;
     env[`KEVA_${option.name().replaceAll("-", "_").toUpperCase()}`] = value;
   }
   return env;

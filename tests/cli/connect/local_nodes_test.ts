@@ -1,0 +1,213 @@
+/** How commands find the node of this machine, and where its credentials go. */
+
+import assert from "node:assert/strict";
+import { type Disk, DiskError, ok, utf8 } from "../../../src/base/mod.ts";
+import { resolveConnectionSettings } from "../../../src/cli/connect/connect.ts";
+import type { Context } from "../../../src/cli/mod.ts";
+import { keva, world, type WorldOptions } from "../fake_context.ts";
+import { authorityNamed, diskWith, FOLDER, machine, Site } from "../machines.ts";
+
+const SYSTEM = "/var/lib/keva";
+
+type Texts = Record<string, string>;
+
+/** The files of a node of `keva init`, or with `seed` of one that has joined. */
+function node(directory: string, name: string, { port = 3801, ca = name, seed = "" } = {}): Texts {
+  return {
+    [`${directory}/keva.toml`]: `[cluster]\nmay_found = false\nseeds = "${seed}"\n` +
+      '[keys]\nauthorized_keys = "/dev/null"\n[tls]\nauthority = "cluster"\n' +
+      `[access]\nclients = "authenticated"\n[[node]]\nidentity = "${name}"\n` +
+      `address = "10.0.0.1"\nkeva_port = ${port + 10}\nuser_port = ${port}\n`,
+    [`${directory}/ca.pem`]: authorityNamed(ca),
+    [`${directory}/operator.token`]: `operator-of-${name}\n`,
+  };
+}
+
+const PROFILE: Texts = {
+  [`${FOLDER}/current`]: "far\n",
+  [`${FOLDER}/profiles/far.json`]: JSON.stringify({
+    ...{ cluster: "far", origin: "1", user: "ann", token: "of-ann", invitation: "" },
+    ...{ authority: authorityNamed("far"), isExternal: false },
+    ...{ endpoints: ["https://far:1"], members: [] },
+  }),
+};
+
+type Given = Pick<WorldOptions, "env" | "listening" | "stdin"> & {
+  readonly files?: Texts;
+  /** The paths that the user may not read. */
+  readonly denied?: RegExp;
+};
+
+function setUp({ files = {}, denied, ...options }: Given) {
+  const disk = diskWith(
+    Object.fromEntries(Object.entries(files).map(([path, text]) => [path, utf8(text)])),
+  );
+  const guarded = <T>(call: (path: string, size: number) => T) => (path: string, size = 0) => {
+    if (!denied?.test(path)) return call(path, size);
+    throw new DiskError("denied", path, "open", "Permission denied");
+  };
+  Object.assign(
+    disk,
+    {
+      exists: guarded(disk.exists.bind(disk)),
+      read: guarded(disk.read.bind(disk)),
+    } satisfies Partial<Disk>,
+  );
+  const sent: string[] = [];
+  const fetch: Context["fetch"] = (input, init) => {
+    const { origin, pathname } = new URL(String(input));
+    const token = new Headers(init?.headers).get("authorization")?.slice("Bearer ".length);
+    if (!/authority|endpoints/.test(pathname)) sent.push(`${origin} ${token ?? "-"}`);
+    return Promise.reject(new TypeError("client error (Connect): refused"));
+  };
+  const overrides = { configDirectory: FOLDER, fetch, tlsFetch: () => ok(fetch) };
+  return { sent, fetch, options: { listening: [3801, 3802], ...options, disk, overrides } };
+}
+
+/** Where the first request of a command goes and with which token, or else its message. */
+async function asked(given: Given, ...args: string[]): Promise<string> {
+  const { sent, options } = setUp(given);
+  const { stderr } = await keva(args.length > 0 ? args : ["status"], options);
+  return sent[0] ?? stderr;
+}
+
+async function said(given: Given, ...args: string[]): Promise<string> {
+  const { stdout, stderr } = await keva(args, setUp(given).options);
+  return stdout + stderr;
+}
+
+const ALL = { ...node(SYSTEM, "sys"), ...node("./keva-data/n1", "n1"), ...node("/d", "named") };
+
+Deno.test("a command uses the node of the variable, else of this directory, else of the service", async () => {
+  const env = { KEVA_WORKING_DIRECTORY: "/d" };
+  assert.equal(await asked({ files: ALL, env }), "https://10.0.0.1:3801 operator-of-named");
+  assert.equal(await asked({ files: ALL }), "https://10.0.0.1:3801 operator-of-n1");
+  for (const directory of [SYSTEM, `${SYSTEM}/data`]) {
+    assert.match(await asked({ files: node(directory, "sys") }), / operator-of-sys$/);
+  }
+  assert.match(await asked({ files: ALL, env: { KEVA_TOKEN: "own" } }), /:3801 own$/);
+  assert.match(await asked({ files: ALL }, "drain"), / operator-of-n1$/);
+  assert.match(await asked({ files: ALL }, "drain", "n2"), /run "keva drain" on the machine of n2/);
+  assert.match(
+    await asked({ files: ALL, env: { KEVA_WORKING_DIRECTORY: "/typo" } }),
+    /^keva: \/typo is not the data directory of a node/,
+  );
+});
+
+Deno.test("what selected a cluster in earlier releases wins over a node of this machine", async () => {
+  const env = { KEVA_WORKING_DIRECTORY: "/d" };
+  const listed = '[[node]]\nidentity = "a"\naddress = "a"\nkeva_port = 1\nuser_port = 2\n';
+  const files = { ...ALL, ...PROFILE };
+  assert.equal(await asked({ files, env: { ...env, KEVA_ENDPOINTS: "e:1" } }), "http://e:1 -");
+  assert.equal(await asked({ files: { ...ALL, "./keva.toml": listed }, env }), "http://a:2 -");
+  assert.equal(await asked({ files, env }), "https://far:1 of-ann");
+  assert.match(await said({ files, env }, "status"), /using the current profile far; .* -w \/d\n/);
+  assert.doesNotMatch(await said({ files }, "status"), /using the current profile/);
+  const both = { files: ALL, listening: [380, 3801] };
+  assert.equal(await asked(both), "http://localhost:380 -");
+  assert.match(await said(both, "status"), /using localhost:380; .* -w \.\/keva-data\/n1\n/);
+  const selected = { files, env: { KEVA_ENDPOINTS: "e:1" } };
+  assert.match(await asked(selected, "drain"), /give either the name of the node/);
+});
+
+Deno.test("-w wins over variables and profiles, also in keva shell", async () => {
+  const env = { KEVA_ENDPOINTS: "e:1", KEVA_TOKEN: "other", KEVA_PROFILE: "far" };
+  const given = { files: { ...ALL, ...PROFILE }, env };
+  const own = "https://10.0.0.1:3801 operator-of-named";
+  assert.equal(await asked(given, "member", "list", "-w", "/d"), own);
+  assert.equal(await asked({ ...given, stdin: utf8("status\n") }, "shell", "-w", "/d"), own);
+  assert.match(await asked(given, "status", "-w", "/d", "--profile", "far"), /not both/);
+});
+
+Deno.test("an operator token goes only to its own node", async () => {
+  assert.equal(await asked({ files: ALL }, "status", "-w", "/d", "-e", "b:1"), "https://b:1 -");
+  const { options, sent, fetch } = setUp({ files: ALL });
+  const target = await resolveConnectionSettings(world(options).context, { timeout: 1 });
+  for (const host of ["10.0.0.1:3801", "10.0.0.1:3802", "10.0.0.2:3801"]) {
+    const headers = { authorization: "Bearer secret" };
+    await target.guard?.(fetch)(`https://${host}/`, { headers }).catch(() => {});
+  }
+  assert.deepEqual(sent.map((line) => line.split(" ")[1]), ["secret", "-", "-"]);
+  // Anybody may have written the keva.toml of the current directory.
+  const planted = node(".", "thishost", { port: 6000 })["./keva.toml"] as string;
+  const files = { ...node(SYSTEM, "thishost"), "./keva.toml": planted };
+  assert.equal(await asked({ files, listening: [3801, 6000] }), "https://10.0.0.1:6000 -");
+  assert.match(await asked({ files }, "status", "-w", SYSTEM), /:3801 operator-of-thishost$/);
+});
+
+Deno.test("a command inside a data directory uses its operator token", async () => {
+  assert.equal(await asked({ files: node(".", "n1") }), "https://10.0.0.1:3801 operator-of-n1");
+});
+
+Deno.test("of several nodes, a command uses one that runs, but never guesses a cluster", async () => {
+  const first = node("./keva-data/n1", "n1");
+  const joined = node("./keva-data/n2", "n2", { port: 3802, ca: "n1", seed: "10.0.0.1:3811" });
+  const given = { files: { ...first, ...joined }, listening: [3802] };
+  assert.equal(await asked(given), "https://10.0.0.1:3802 operator-of-n2");
+  for (const ca of ["n1", "other"]) {
+    const files = { ...first, ...node("./keva-data/n2", "n2", { port: 3802, ca }) };
+    assert.match(await asked({ ...given, files }), /several nodes here .* --working-directory/);
+  }
+  const down = await said({ files: first, listening: [] }, "status");
+  assert.match(down, /n1, the node in \.\/keva-data\/n1, does not run\n.*no node answers/);
+});
+
+Deno.test("a user who may not read the node's files is told what to do", async () => {
+  for (const denied of [/^\/var\/lib\/keva\//, /operator\.token/]) {
+    const text = await asked({ files: node(SYSTEM, "sys"), denied });
+    assert.match(text, /may not read \/var\/lib\/keva.*as root or as the node's user.*keva login/);
+  }
+  const given = { files: node(SYSTEM, "sys"), denied: /^\/var\/lib\/keva\//, listening: [380] };
+  assert.equal(await asked(given), "http://localhost:380 -");
+});
+
+Deno.test("a current directory that the user may not enter counts as empty", async () => {
+  const given = { files: node(SYSTEM, "sys"), denied: /^[^/]/ };
+  assert.match(await asked(given), / operator-of-sys$/);
+  assert.match(await said(given, "check-config"), /keva\.toml is valid/);
+});
+
+Deno.test("serve says what to do if the data directory has no node", async () => {
+  const text = await said({}, "serve", "-c", "/etc/keva/keva.toml", "-w", SYSTEM);
+  assert.match(text, /var\/lib\/keva has no node.*"keva join".*A node lost its data/);
+});
+
+Deno.test("without any files, a command tries port 380 and then 3801, but keeps its token", async () => {
+  assert.equal(await asked({ listening: [380, 3801] }), "http://localhost:380 -");
+  assert.equal(await asked({}), "http://localhost:3801 -");
+  assert.match(await asked({ env: { KEVA_TOKEN: "t" } }), /give --endpoints 3801/);
+  assert.match(await said({ listening: [] }, "status"), /no cluster is selected/);
+});
+
+Deno.test("a file with only settings adds them to those of keva init", async () => {
+  const files = { ...node(SYSTEM, "sys"), "/etc/keva/keva.toml": '\n[log]\nlevel = "WARN"\n' };
+  const ofUnit = { KEVA_CONFIG_FILE: "/etc/keva/keva.toml", KEVA_WORKING_DIRECTORY: SYSTEM };
+  for (const env of [{}, ofUnit]) {
+    const text = await said({ files, env }, "check-config");
+    assert.match(text, /^\/var\/lib\/keva\/keva\.toml with \/etc\/keva\/keva\.toml is valid/);
+    assert.match(text, /\nlog\.level +warn +\/etc\/keva\/keva\.toml:3\n/);
+    assert.match(text, /\naccess\.clients +authenticated +\/var\/lib\/keva\/keva\.toml:/);
+    assert.match(await asked({ files, env }), / operator-of-sys$/);
+  }
+  assert.match(await asked({ files: node(SYSTEM, "sys"), env: ofUnit }), / operator-of-sys$/);
+  const wrong = { ...files, "/etc/keva/keva.toml": "[cluster]\nnmae = 1\n" };
+  assert.match(
+    await said({ files: wrong }, "check-config"),
+    /etc\/keva\/keva\.toml:2: unknown key/,
+  );
+});
+
+Deno.test("check-config and inspect find a node of keva init, and restore names init --from", async () => {
+  await using site = new Site();
+  const host = machine(1);
+  assert.match(await site.run(host, ["restore", "a.snap"], 1), /keva init --from a\.snap/);
+  await site.run(host, ["init", "-i", "n1", "-w", SYSTEM, "--no-serve"]);
+  assert.match(
+    await site.run(host, ["check-config"]),
+    /n1 would keep its data in \/var\/lib\/keva/,
+  );
+  assert.equal(await site.run(host, ["inspect"]), await site.run(host, ["inspect", "dir", SYSTEM]));
+  host.disk.makeDirectory("/backup");
+  const text = await site.run(host, ["check-config", "--set", "backup.to=/backup"]);
+  assert.match(text, /ReadWritePaths=\/backup/);
+});
