@@ -12,6 +12,7 @@ import {
   browserOpener,
   createDeadlineProgramRunner,
   createProgramFinder,
+  editorRunner,
   gunzip,
   realPorts,
   relaunchAsChildIfPid1,
@@ -28,7 +29,7 @@ await relaunchAsChildIfPid1();
 await runGuardProcessIfRequested();
 // Before the variables are changed below.
 const [prepareProgram, findProgram] = [createDeadlineProgramRunner(), createProgramFinder()];
-const openBrowser = browserOpener();
+const [openBrowser, runEditor] = [browserOpener(), editorRunner()];
 // Otherwise the runtime trusts public certificate authorities in addition to the configured ones.
 Deno.env.set("DENO_TLS_CA_STORE", "");
 // Otherwise requests to this machine would go through the proxy that HTTP_PROXY sets.
@@ -52,6 +53,7 @@ const context: Context = {
   gunzip,
   prepareProgram,
   findProgram,
+  runEditor,
   openBrowser,
   // Loaded only when it is used, because most commands need no node and start faster without it.
   startNode: async (options) => (await import("./src/server/mod.ts")).KevaNode.start(options),

@@ -102,7 +102,7 @@ export const SUBFOLDERS: Readonly<Record<string, string[][]>> = {
   ],
   cli: [
     ["io"],
-    ["config"],
+    ["config", "formats"],
     ["connect"],
     ["setup", "backup", "programs", "completion"],
     [

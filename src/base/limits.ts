@@ -44,6 +44,12 @@ export const limits = {
   transactionBytesMax: 16 * MIB,
   transactionResultBytesMax: 2 * MIB,
 
+  /**
+   * The keys and values that a command holds in memory to import, export or run with configuration.
+   * More: the command fails before it writes anything.
+   */
+  configurationBytesMax: 256 * MIB,
+
   /** Stored tokens, policy rules and similar records, and their sizes. More: 507, effect none. */
   recordsMax: 10_000,
   recordNameBytesMax: 256,

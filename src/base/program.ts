@@ -1,4 +1,4 @@
-/** Interfaces for running a user's program, either with a deadline or with given input. */
+/** Interfaces for running a user's program: with a deadline, with given input, or as an editor. */
 
 import type { Result } from "./result.ts";
 
@@ -59,3 +59,6 @@ export type RunProgram = (run: ProgramRunOptions) => Promise<Result<number, Prog
 
 /** Returns a function that runs `command`, or undefined if the program does not exist. */
 export type FindProgram = (command: readonly string[]) => RunProgram | undefined;
+
+/** Lets the user edit a file. Fails with a phrase that says how the editor has ended. */
+export type RunEditor = (path: string) => Promise<Result<void, string>>;

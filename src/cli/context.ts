@@ -12,6 +12,7 @@ import type {
   PrepareProgram,
   RefreshFiles,
   Result,
+  RunEditor,
   SecureNetwork,
   SignalName,
   TlsClientSettings,
@@ -151,6 +152,7 @@ export type Context = {
   ): ChildProcess;
   readonly prepareProgram: PrepareProgram;
   readonly findProgram: FindProgram;
+  readonly runEditor: RunEditor;
   /**
    * Opens a secret URL in a browser, by way of a private file so that other users cannot see it.
    * Returns a function that removes the file, or null if no browser can be opened.

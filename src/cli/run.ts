@@ -26,6 +26,7 @@ const GROUPS: Readonly<Record<string, Loaders>> = {
   "Get started:": {
     dev: async () => (await import("./commands/dev/command.ts")).devCommand,
     init: async () => (await import("./commands/init.ts")).initCommand,
+    join: async () => (await import("./commands/join.ts")).joinCommand,
     login: async () => (await import("./commands/login.ts")).loginCommand,
     profile: async () => (await import("./commands/profile.ts")).profileCommand,
     shell: async () => {
@@ -41,6 +42,12 @@ const GROUPS: Readonly<Record<string, Loaders>> = {
     txn: async () => (await import("./commands/txn.ts")).txnCommand,
     watch: async () => (await import("./commands/watch.ts")).watchCommand,
   },
+  "Configure programs:": {
+    import: async () => (await import("./commands/import.ts")).importCommand,
+    export: async () => (await import("./commands/export.ts")).exportCommand,
+    edit: async () => (await import("./commands/edit.ts")).editCommand,
+    run: async () => (await import("./commands/run.ts")).runCommand,
+  },
   "Coordinate programs:": {
     lease: async () => (await import("./commands/lease.ts")).leaseCommand,
     lock: async () => (await import("./commands/lock.ts")).lockCommand,
@@ -48,7 +55,6 @@ const GROUPS: Readonly<Record<string, Loaders>> = {
   },
   "Run nodes:": {
     serve: async () => (await import("./commands/serve.ts")).serveCommand,
-    join: async () => (await import("./commands/join.ts")).joinCommand,
     replica: async () => (await import("./commands/replica.ts")).replicaCommand,
     "check-config": async () => (await import("./commands/check_config.ts")).checkConfigCommand,
   },
@@ -63,12 +69,10 @@ const GROUPS: Readonly<Record<string, Loaders>> = {
     clock: async () => (await import("./commands/clock.ts")).clockCommand,
     inspect: async () => (await import("./commands/inspect.ts")).inspectCommand,
   },
-  "Back up and move data:": {
+  "Back up and restore:": {
     backup: async () => (await import("./commands/backup.ts")).backupCommand,
     restore: async () => (await import("./commands/restore.ts")).restoreCommand,
     recover: async () => (await import("./commands/recover.ts")).recoverCommand,
-    export: async () => (await import("./commands/export.ts")).exportCommand,
-    import: async () => (await import("./commands/import.ts")).importCommand,
     "backup-etcd": async () => (await import("./commands/backup_etcd.ts")).backupEtcdCommand,
   },
   "Control access:": {
@@ -140,7 +144,10 @@ const OTHER_COMMANDS: Readonly<Record<string, string>> = {
   "agent": "keva serve",
   "server": "keva serve",
   "start": "keva serve",
-  "run": "keva serve",
+  "exec": "keva run",
+  "env": "keva run",
+  "register": "keva run --register",
+  "services": "keva run --register",
   "validate": "keva check-config",
   "cert": "keva ca",
   "tls": "keva ca",
@@ -168,7 +175,8 @@ Examples:
   keva put greeting hello               store a value
   keva get greeting                     print it
   keva status                           show the state of the cluster
-  keva serve --node-identity host1      run one node of the cluster in ./keva.toml
+  keva import .env --prefix shop/       store the configuration of a program
+  keva run shop/ -- ./server            run the program with it
 
 "keva COMMAND --help" explains a command. Aliases: "set" for put, "ls" for list, "rm" and "del"
 for delete. Exit codes: 0 success, 1 failure, 2 wrong usage.`;
@@ -209,7 +217,8 @@ export function commandMayStartNode(args: readonly string[]): boolean {
 export function needsSubprocessPermission(args: readonly string[]): boolean {
   const [name = "", ...rest] = withCommand(args);
   if (name === "ui") return !rest.includes("--no-open");
-  return ["dev", "lock", "elect"].includes(name) || (name === "watch" && rest.includes("--"));
+  if (name === "watch") return rest.includes("--");
+  return ["dev", "lock", "elect", "run", "edit"].includes(name);
 }
 
 /** Reports an uncaught exception in the same way as {@link run}, and ends the process. */

@@ -31,6 +31,7 @@ import { systemProcess } from "./process/usage.ts";
 import { systemRandom } from "./random.ts";
 
 export * from "./process/browser.ts";
+export * from "./process/editor.ts";
 export * from "./tls/certificate_signer.ts";
 export * from "./clock.ts";
 export * from "./disk/disk.ts";

@@ -112,6 +112,7 @@ export function world(options: WorldOptions = {}): World {
     openBrowser: () => assert.fail("no browser was to be opened"),
     prepareProgram: () => assert.fail("no program was to be run"),
     findProgram: () => assert.fail("no program was to be run"),
+    runEditor: () => assert.fail("no editor was to be opened"),
     exit: (code) => {
       throw new Exit(code);
     },

@@ -17,7 +17,7 @@ import {
 import { connect } from "../connect/connect.ts";
 import { itemCountText, ProgressCounter, sizeText } from "../io/counter.ts";
 import { runInterruptibly } from "../io/interruption.ts";
-import { formatItem } from "../io/item_line.ts";
+import { formatItem } from "../formats/item_line.ts";
 import { keyBase64Option, keyHexOption, parsePrefix } from "../io/key_argument.ts";
 import { clientCommand, timeoutOption } from "../io/options.ts";
 

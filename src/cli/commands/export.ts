@@ -1,51 +1,66 @@
-/** `keva export`: writes items as lines of JSON. */
+/** `keva export`: writes items as lines of JSON, or as configuration. */
 
-import { DiskError, type DiskFile, printableText, shellPath, utf8 } from "../../base/mod.ts";
+import { DiskError, printableText, shellPath } from "../../base/mod.ts";
 import { type Consistency, type KevaClient, KevaError } from "../../client/mod.ts";
 import type { Context } from "../context.ts";
 import { CommandError, usageError } from "../error.ts";
 import { connect } from "../connect/connect.ts";
+import { asFolder } from "../formats/entry.ts";
+import { type Format, formatOfFile, formatOption } from "../formats/format_option.ts";
+import { type ItemSink, openSink } from "../formats/item_sink.ts";
+import { cannotWrite } from "../formats/output.ts";
 import { itemCountText, ProgressCounter } from "../io/counter.ts";
-import { formatItem } from "../io/item_line.ts";
 import { keyBase64Option, keyHexOption, parsePrefix, prefixArgument } from "../io/key_argument.ts";
 import { warn } from "../io/messages.ts";
-import { clientCommand, timeoutOption } from "../io/options.ts";
-import { BufferedOutput } from "../io/buffered_output.ts";
-import { isStandardOutput } from "../io/given_path.ts";
+import { clientCommand, consistencyOption, timeoutOption } from "../io/options.ts";
 
 const EPILOGUE = `
-Each line is an object with key, value, contentType and, if the item expires, expiresMs. Binary
-keys and values are in base64 as key64 and value64. All items are from the same moment. Items that
-the caller may not read and watch are left out. The file appears only when it is complete.
-An item with a lease gets the time at which the lease would expire.
+All items are from the same moment, without those that the caller may not read and watch. A file or
+directory appears only when it is complete, and only you can read it.
+
+In the format jsonl, each line is an object with key, value, contentType and, if the item expires or
+has a lease, expiresMs. Binary keys and values are in base64 as key64 and value64. The other formats
+have only values, with their keys relative to PREFIX, for "keva import --prefix" and for programs.
 
 With --stale, one node writes the items that it has, so it works without a majority of the nodes.
 The latest writes may be missing; "keva status" shows which node has applied the most.
 
 Examples:
   keva export > all.jsonl
-  keva export users/ --file users.jsonl
-  keva export --stale --endpoints host1:380 --file rest.jsonl`;
+  keva export shop/ --format env > .env
+  keva export shop/ --format dir --file shop
+  keva export --stale --endpoints host1:3801 --file rest.jsonl`;
 
 export function exportCommand(context: Context) {
   return clientCommand("export")
-    .summary("write items as lines of JSON")
-    .description("Writes all items whose keys begin with PREFIX as lines of JSON, in key order.")
+    .summary("write keys as a configuration file, a directory or lines of JSON")
+    .description("Writes all items whose keys begin with PREFIX, in key order.")
     .addArgument(prefixArgument())
-    .option("-f, --file <path>", "write to this file instead of standard output")
+    .addOption(formatOption("the format to write (default: jsonl)"))
+    .option("-f, --file <path>", "write to this file or new directory instead of standard output")
+    .option("--prefix <prefix>", "the same as PREFIX")
     .option("--stale", "read from one node only, which may lag behind")
+    .addOption(consistencyOption().hideHelp())
     .addOption(keyBase64Option("PREFIX"))
     .addOption(keyHexOption("PREFIX"))
     .addOption(timeoutOption())
     .addHelpText("after", EPILOGUE)
-    .action(async (text, options) => {
-      const prefix = parsePrefix(text, options);
-      const { file } = options;
-      const sink = isStandardOutput(file) ? new StandardOutput(context) : openFile(context, file);
+    .action(async (argument, options) => {
+      if (argument !== "" && options.prefix !== undefined) {
+        throw usageError("give the prefix as an argument or by --prefix, not both");
+      }
+      const { file, format = "jsonl", prefix: text = argument } = options;
+      const given = parsePrefix(text, options);
+      const prefix = format === "jsonl" ? given : asFolder(given);
+      const named = file !== undefined && options.format === undefined && formatOfFile(file);
+      if (named === "env" || named === "yaml" || named === "toml") {
+        warn(context, `${file} gets lines of JSON; add --format ${named} for that format`);
+      }
+      const sink = openSink(context, { file, format, prefix });
       const counter = new ProgressCounter(context, { verb: "exported" });
       try {
-        const consistency = options.stale === true ? "stale" : "linearizable";
-        const job = { context, prefix, consistency, sink, counter } as const;
+        const consistency = options.stale ? "stale" : options.consistency;
+        const job = { context, prefix, consistency, sink, counter, format } as const;
         const client = await connect(context, options);
         const revision = await writeAll(client, job);
         await sink.finish();
@@ -73,19 +88,12 @@ function noSuchPrefix(text: string): string {
     `run keva export --file ${shellPath(text)}`;
 }
 
-interface Sink {
-  write(text: string): Promise<void> | void;
-  /** Discards what was written. Returns false if that is impossible. */
-  restart(): boolean;
-  finish(): Promise<void>;
-  abandon(): void;
-}
-
 type Job = {
   readonly context: Context;
   readonly prefix: Uint8Array;
   readonly consistency: Consistency;
-  readonly sink: Sink;
+  readonly format: Format;
+  readonly sink: ItemSink;
   readonly counter: ProgressCounter;
 };
 
@@ -117,15 +125,14 @@ function leaseEnds(context: Context, keva: KevaClient): LeaseEnd {
  * are a consistent snapshot, unlike the pages of a list.
  */
 async function writeAll(keva: KevaClient, job: Job): Promise<number> {
-  const { prefix, consistency, sink, counter } = job;
+  const { prefix, consistency, format, sink, counter } = job;
   let leaseEnd = leaseEnds(job.context, keva);
   for await (const event of keva.watch({ prefix, initial: true, consistency })) {
     if (event.kind === "synced") return event.revision;
     if (event.kind === "put") {
-      const item = event.lease ? { ...event, ...await leaseEnd(event.lease) } : event;
-      const line = formatItem(item, counter.items === 0);
-      await sink.write(line);
-      counter.add(line.length);
+      const end = event.lease && format === "jsonl" ? await leaseEnd(event.lease) : {};
+      await sink.add({ ...event, ...end });
+      counter.add(event.key.length + event.value.length);
     } else if (event.kind === "reset") {
       if (!sink.restart()) throw new CommandError("the connection broke; run it again");
       leaseEnd = leaseEnds(job.context, keva); // the new state may have newer leases
@@ -133,98 +140,4 @@ async function writeAll(keva: KevaClient, job: Job): Promise<number> {
     }
   }
   throw new CommandError("the watch ended before all items were sent; run it again");
-}
-
-class StandardOutput implements Sink {
-  readonly #output: BufferedOutput;
-  #isUsed = false;
-
-  constructor({ ports, stdout }: Context) {
-    this.#output = new BufferedOutput({ clock: ports.clock, send: (text) => stdout.send(text) });
-  }
-
-  write(text: string): Promise<void> {
-    this.#isUsed = true;
-    return this.#output.write(text);
-  }
-
-  restart(): boolean {
-    return !this.#isUsed;
-  }
-
-  finish(): Promise<void> {
-    return this.#output.finish();
-  }
-
-  abandon(): void {}
-}
-
-/** Writes to a temporary file, which gets its final name when it is complete. */
-class FileSink implements Sink {
-  readonly #context: Context;
-  readonly #path: string;
-  readonly #file: DiskFile;
-  #offset = 0;
-  #isOpen = true;
-
-  constructor(context: Context, path: string) {
-    const { disk } = context.ports;
-    this.#context = context;
-    this.#path = path;
-    disk.remove(this.#unfinished);
-    this.#file = disk.open(this.#unfinished, "create");
-  }
-
-  get #unfinished(): string {
-    return `${this.#path}.new`;
-  }
-
-  write(text: string): void {
-    const bytes = utf8(text);
-    this.#file.writeAt(this.#offset, bytes);
-    this.#offset += bytes.length;
-  }
-
-  restart(): boolean {
-    this.#file.truncate(0);
-    this.#offset = 0;
-    return true;
-  }
-
-  async finish(): Promise<void> {
-    await this.#file.sync();
-    this.#close();
-    this.#context.ports.disk.rename(this.#unfinished, this.#path);
-  }
-
-  abandon(): void {
-    this.#close();
-    this.#context.ports.disk.remove(this.#unfinished);
-  }
-
-  #close(): void {
-    if (this.#isOpen) this.#file.close();
-    this.#isOpen = false;
-  }
-}
-
-/** Matches devices and pipes, which `--file` refuses: renaming a file would replace them. */
-const DEVICE = /^\/(dev|proc)\//;
-
-function openFile(context: Context, path: string): Sink {
-  if (DEVICE.test(path)) {
-    const name = printableText(path);
-    throw usageError(
-      `--file needs a regular file, and ${name} is not one; use keva export > ${shellPath(path)}`,
-    );
-  }
-  try {
-    return new FileSink(context, path);
-  } catch (error) {
-    throw error instanceof DiskError ? cannotWrite(path, error) : error;
-  }
-}
-
-function cannotWrite(path = "standard output", { reason }: DiskError): CommandError {
-  return new CommandError(`cannot write ${printableText(path)}: ${reason}`);
 }

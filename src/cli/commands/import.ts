@@ -1,173 +1,198 @@
-/** `keva import`: stores items from lines of JSON. */
+/** `keva import`: stores configuration under a prefix, or the items of an export. */
 
 import { Option } from "@commander-js/extra-typings";
-import { limits } from "../../base/mod.ts";
-import { type KevaClient, KevaError } from "../../client/mod.ts";
+import { EMPTY, limits, printedKey, shellPath } from "../../base/mod.ts";
 import type { Context } from "../context.ts";
-import { CommandError, describeError, usageError } from "../error.ts";
-import { connect } from "../connect/connect.ts";
+import { CommandError, readOrFail, usageError } from "../error.ts";
+import { connect, type ConnectOptions } from "../connect/connect.ts";
+import { resolvePath } from "../formats/directory.ts";
+import { asFolder } from "../formats/entry.ts";
+import { type Format, formatOfFile, formatOption } from "../formats/format_option.ts";
+import { changeLines, compare, store } from "../formats/import_changes.ts";
+import type { ImportSource, SourceItem } from "../formats/import_changes.ts";
+import { ItemImporter } from "../formats/item_importer.ts";
 import { itemCountText, ProgressCounter } from "../io/counter.ts";
-import { ImportItemParser, ITEM_ENCODINGS } from "../io/foreign_items.ts";
+import { ImportItemParser, ITEM_ENCODINGS, type ItemEncoding } from "../formats/foreign_items.ts";
 import { openInput } from "../io/input.ts";
-import { type ExportedItem, ITEM_LINE_BYTES_MAX } from "../io/item_line.ts";
-import { type JsonValueWithLineNumber, readJsonValues } from "../io/json_values.ts";
+import { type ExportedItem, ITEM_LINE_BYTES_MAX } from "../formats/item_line.ts";
+import { readJsonValues } from "../formats/json_values.ts";
+import { parsePrefix } from "../io/key_argument.ts";
 import { readLines } from "../io/lines.ts";
-import { warn } from "../io/messages.ts";
+import { printNotice, warn } from "../io/messages.ts";
 import { clientCommand, timeoutOption, wholeNumberParser } from "../io/options.ts";
 
 const EPILOGUE = `
-Each item is an object with key or key64, value or value64 (base64), contentType and expiresMs, as
-"keva export" writes it: one per line, or several in a list. The output of "keva list --values
---json", "etcdctl get --prefix '' -w json" and "consul kv export" is accepted too.
+With --prefix, FILE is a directory or a file of .env, JSON, YAML or TOML. Nested names are joined by
+slashes, a list is one value, and values keep their spelling. The whole file is checked first, and
+only what differs is written: in one transaction, if it has at most ${limits.operationsPerCommandMax} changes and fits one request.
 
-Existing items are overwritten. Items that have expired since the export are removed at once. If
-an item fails, the import stops, and the message says which item it was and how many were stored.
-It is safe to run the import again.
+Without --prefix, FILE has items as "keva export" writes them: objects with key or key64, value or
+value64 (base64), contentType and expiresMs. The output of "keva list --values --json", "etcdctl get
+--prefix '' -w json" and "consul kv export" is accepted too. Items are stored one by one; those that
+have expired, or whose lease has ended, are dropped.
+
+If an import fails, the message says what was stored. It is safe to run it again.
 
 Examples:
-  keva import all.jsonl
+  keva import .env --prefix shop/
+  keva import config.yaml --prefix shop/ --prune --dry-run
+  keva export shop/ --format json | keva import --format json --prefix staging/shop/
   keva export --endpoints old:3801 | keva import --endpoints new:3801`;
 
 const PARALLEL = 32;
 /** The limit of `--parallel`: half of the TLS handshakes that a node allows per address. */
 const PARALLEL_MAX = limits.halfOpenClientsPerAddressMax / 2;
 
+type ImportOptions = ConnectOptions & {
+  /** Undefined: standard input. */
+  readonly file: string | undefined;
+  readonly prefix?: string | undefined;
+  readonly format?: Format | undefined;
+  readonly dryRun?: true | undefined;
+  readonly prune?: true | undefined;
+  readonly hidden?: true | undefined;
+  readonly parallel: number;
+  readonly encoding?: ItemEncoding | undefined;
+};
+
 export function importCommand(context: Context) {
   return clientCommand("import")
-    .summary("store items from lines of JSON")
-    .description("Stores items from JSON, in a file or from standard input.")
-    .argument("[file]", "the file to read (default: standard input)")
+    .summary("store a configuration file, a directory or an export")
+    .description("Stores the settings of a file or directory as keys, or the items of an export.")
+    .argument("[file]", "the file or directory to read (default: standard input)")
+    .option("--prefix <prefix>", "store configuration under this prefix, such as shop/")
+    .addOption(formatOption("the format of FILE, if its name does not show it"))
+    .option("--dry-run", "show the changes, and store nothing")
+    .option("--prune", "delete the keys under the prefix that FILE does not have")
+    .option("--hidden", "include the files of a directory whose names begin with a dot")
     .option("-f, --file <path>", "the same as FILE")
     .option(
       "--parallel <count>",
-      `the number of simultaneous writes, at most ${PARALLEL_MAX}`,
+      `the number of items that are written at once, at most ${PARALLEL_MAX}`,
       parallelFrom,
       PARALLEL,
     )
     .addOption(
-      new Option("--encoding <name>", "the encoding of key and value, if the file does not show it")
-        .choices(ITEM_ENCODINGS),
+      new Option("--encoding <name>", "the encoding of items, if the file does not show it")
+        .choices(ITEM_ENCODINGS).conflicts("prefix"),
     )
     .addOption(timeoutOption())
     .addHelpText("after", EPILOGUE)
-    .action(async (argument, options) => {
-      if (argument !== undefined && options.file !== undefined) {
+    .action(async (argument, flags) => {
+      if (argument !== undefined && flags.file !== undefined) {
         throw usageError("give the file as an argument or by --file, not both");
       }
-      const file = argument ?? options.file;
-      const missing = "there are no items; name a file, or send them through a pipe";
-      const { chunks, sizeBytes } = openInput(context, { file, missing });
-      const counter = new ProgressCounter(context, { verb: "stored", bytesTotal: sizeBytes });
-      const lines = readLines(counter.count(chunks), ITEM_LINE_BYTES_MAX);
-      const client = await connect(context, options);
-      const reader = new ImportItemParser(options.encoding, (warning) => {
-        counter.clear();
-        warn(context, warning);
-      });
-      const importer = new Importer({ client, parallel: options.parallel, counter, reader });
-      await importer.run(readJsonValues(lines, ITEM_LINE_BYTES_MAX));
-      context.stdout.write(`stored ${itemCountText(counter.items)}\n`);
+      const path = argument ?? flags.file;
+      const options = { ...flags, file: path === "-" ? undefined : path };
+      const { prefix, format = "jsonl", prune } = options;
+      if (prefix !== undefined) return await importConfiguration(context, prefix, options);
+      if (prune || format !== "jsonl") throw usageError(NEEDS_PREFIX);
+      await importItems(context, options);
     });
 }
+
+const NEEDS_PREFIX =
+  'say where the keys go, as with --prefix app/, or with --prefix "" for the top';
 
 function parallelFrom(text: string): number {
   const count = wholeNumberParser("It must be a whole number.")(text);
   return Math.min(Math.max(count, 1), PARALLEL_MAX);
 }
 
-/** An item with its position in the file: `place` for messages, `number` for ordering. */
-type Placed = { readonly item: ExportedItem; readonly place: string; readonly number: number };
+function formatAt(context: Context, file: string | undefined): Format | undefined {
+  if (file === undefined) return undefined;
+  return resolvePath(context, file)?.kind === "directory" ? "dir" : formatOfFile(file);
+}
 
-type ImporterOptions = {
-  readonly client: KevaClient;
-  readonly counter: ProgressCounter;
-  readonly parallel: number;
-  readonly reader: ImportItemParser;
-};
-
-class Importer {
-  readonly #options: ImporterOptions;
-  readonly #writes = new Set<Promise<void>>();
-  /** The pending write of each key, so that items with the same key are stored in file order. */
-  readonly #keys = new Map<string, Promise<void>>();
-  #started = 0;
-  /** The number of writes that returned an error, but may have taken effect. */
-  #doubtful = 0;
-  #failure: { readonly number: number; readonly message: string } | null = null;
-
-  constructor(options: ImporterOptions) {
-    this.#options = options;
+async function importConfiguration(
+  context: Context,
+  prefixText: string,
+  options: ImportOptions,
+): Promise<void> {
+  const { file, format = formatAt(context, file), hidden = false } = options;
+  if (format === undefined) {
+    if (file !== undefined) readOrFail(file, () => context.ports.disk.permissions(file));
+    throw usageError(
+      `say the format of ${file ?? "the input"} with --format env, json, yaml or toml`,
+    );
   }
-
-  async run(values: AsyncIterable<JsonValueWithLineNumber>): Promise<void> {
-    try {
-      for await (const { line, value } of values) {
-        const items = this.#options.reader.read(value);
-        if (!items.ok) this.#failed(this.#started, `line ${line}: ${items.error}`);
-        else await this.#startAll(line, items.value);
-        if (this.#failure !== null) break;
-      }
-    } catch (error) {
-      if (!(error instanceof CommandError)) throw error;
-      this.#failed(this.#started, error.message);
-    } finally {
-      await Promise.all(this.#writes);
-      this.#options.counter.clear();
-    }
-    if (this.#failure !== null) throw this.#explained(this.#failure.message);
+  if (format === "jsonl") {
+    throw usageError(
+      'items have whole keys; leave out --prefix, or move keys with "keva export --format json"',
+    );
   }
-
-  async #startAll(line: number, items: readonly ExportedItem[]): Promise<void> {
-    for (const [at, item] of items.entries()) {
-      const place = items.length === 1 ? `line ${line}` : `line ${line}, item ${at + 1}`;
-      await this.#start({ item, place, number: this.#started++ });
-      if (this.#failure !== null) return;
-    }
+  const prefix = asFolder(parsePrefix(prefixText, {}));
+  const { readConfiguration } = await import("../formats/configuration.ts");
+  const source = await readConfiguration(context, { file, format, prefix, withHidden: hidden });
+  if (source.items.length === 0) {
+    // An empty file is what a failed command leaves behind, so it must not prune everything.
+    const empty = `${file ?? "the input"} has no keys`;
+    if (options.prune) throw new CommandError(`${empty}; to delete all, use keva delete --prefix`);
+    warn(context, empty);
   }
+  await importChanges(context, source, { ...options, under: prefix });
+}
 
-  /** Starts to store an item. Resolves when another write may start. */
-  async #start(placed: Placed): Promise<void> {
-    const key = placed.item.key.toBase64();
-    await this.#keys.get(key);
-    const writing: Promise<void> = this.#store(placed).finally(() => {
-      this.#writes.delete(writing);
-      if (this.#keys.get(key) === writing) this.#keys.delete(key);
-    });
-    this.#writes.add(writing);
-    this.#keys.set(key, writing);
-    if (this.#writes.size < this.#options.parallel) return;
-    const { promise, resolve } = Promise.withResolvers<void>();
-    for (const write of this.#writes) void write.then(resolve);
-    await promise;
+async function importChanges(
+  context: Context,
+  source: ImportSource,
+  options: ImportOptions & { readonly under: Uint8Array },
+): Promise<void> {
+  const { under: prefix, prune = false, dryRun = false } = options;
+  const { stdout } = context;
+  const client = await connect(context, options);
+  const { changes, unchanged, leased } = await compare(client, source, { prefix, prune, dryRun });
+  if (leased > 0) printNotice(context, `not pruned, because of a lease: ${itemCountText(leased)}`);
+  const added = changes.filter(({ exists }) => !exists).length;
+  const deleted = changes.filter(({ item }) => item === undefined).length;
+  const counts = `${prefix.length === 0 ? "" : `${printedKey(prefix)}: `}${added} added, ` +
+    `${changes.length - added - deleted} changed, ${deleted} deleted, ${unchanged} unchanged`;
+  if (dryRun) {
+    for (const change of changes) stdout.write(changeLines(change));
+    return stdout.write(`${counts} (dry run; nothing was stored)\n`);
   }
+  const revisions = await store(client, changes);
+  const parts = revisions.length > 1 ? `, in ${revisions.length} transactions` : "";
+  const when = revisions.length === 0 ? "" : ` (revision ${revisions.at(-1)}${parts})`;
+  stdout.write(`${counts}${when}\n`);
+}
 
-  async #store({ item, place, number }: Placed): Promise<void> {
-    const { key, value, ...about } = item;
-    try {
-      await this.#options.client.put(key, value, about);
-      this.#options.counter.add();
-    } catch (error) {
-      if (!(error instanceof KevaError)) throw error;
-      if (error.effect === "unknown") this.#doubtful++;
-      this.#failed(number, `${place}: ${describeError(error, false).text}`);
-    }
+async function importItems(context: Context, options: ImportOptions): Promise<void> {
+  const { file, parallel, encoding, dryRun } = options;
+  const named = formatAt(context, file);
+  const notItems = () =>
+    usageError(
+      `to store it as keys, name their prefix: keva import ${shellPath(file ?? "-")} --prefix app/`,
+    );
+  if (named === "dir") throw notItems();
+  const missing = "there are no items; name a file, or send them through a pipe";
+  const { chunks, sizeBytes } = openInput(context, { file, missing });
+  const verb = dryRun ? "read" : "stored";
+  const counter = new ProgressCounter(context, { verb, bytesTotal: sizeBytes });
+  const lines = readLines(counter.count(chunks), ITEM_LINE_BYTES_MAX);
+  const client = dryRun ? undefined : await connect(context, options);
+  const reader = new ImportItemParser(encoding, (warning) => {
+    counter.clear();
+    warn(context, warning);
+  });
+  const items: SourceItem[] = [];
+  const put = ({ key, value, ...about }: ExportedItem, place: string) =>
+    client ? client.put(key, value, about) : items.push({ key, value, ...about, place });
+  const importer = new ItemImporter({ put, parallel, counter, reader, dryRun });
+  try {
+    await importer.run(readJsonValues(lines, ITEM_LINE_BYTES_MAX));
+  } catch (error) {
+    // A file of items may have any name, so the name counts only if the file has none.
+    const isConfiguration = named === "env" || named === "yaml" || named === "toml";
+    throw isConfiguration && !importer.hasBegun ? notItems() : error;
   }
-
-  /** Keeps the failure that comes first in the file. */
-  #failed(number: number, message: string): void {
-    if (this.#failure === null || number < this.#failure.number) {
-      this.#failure = { number, message };
-    }
+  if (dryRun) {
+    const hasSameType: ImportSource["hasSameType"] = (a, b) => a.contentType === b.contentType;
+    const source = { items, hasSameType, isLeftOut: () => false };
+    return await importChanges(context, source, { ...options, under: EMPTY });
   }
-
-  #explained(message: string): CommandError {
-    const { items } = this.#options.counter;
-    const stored = `${message}\nstored ${itemCountText(items)}`;
-    const again = "run it again, which stores these items again";
-    if (this.#doubtful > 0) {
-      return new CommandError(`${stored}, and maybe ${this.#doubtful} more; ${again}`);
-    }
-    if (items === 0) return new CommandError(`${message}\nnothing was stored`);
-    return new CommandError(`${stored} before that; correct the error and ${again}`);
+  if (importer.leaseEnded > 0) {
+    warn(context, `left out, because the lease has ended: ${itemCountText(importer.leaseEnded)}`);
   }
+  context.stdout.write(`stored ${itemCountText(counter.items)}\n`);
 }

@@ -7,7 +7,7 @@ import type { Context } from "../context.ts";
 import { usageError } from "../error.ts";
 import { openInput } from "../io/input.ts";
 import { terminalSafeJson } from "../io/json_line.ts";
-import { readJsonValues } from "../io/json_values.ts";
+import { readJsonValues } from "../formats/json_values.ts";
 import { readLines } from "../io/lines.ts";
 import {
   clientCommand,

@@ -5,7 +5,7 @@ import { bytesEqual, utf8 } from "../../../src/base/mod.ts";
 import { MemoryDisk } from "../../../src/memory/mod.ts";
 import { nativeDisk, systemClock } from "../../../src/platform/mod.ts";
 import { type Context, run } from "../../../src/cli/mod.ts";
-import { formatItem, parseItem } from "../../../src/cli/io/item_line.ts";
+import { formatItem, parseItem } from "../../../src/cli/formats/item_line.ts";
 import { fc } from "../../support/property.ts";
 import { until } from "../../support/wait.ts";
 import { keva, world } from "../fake_context.ts";

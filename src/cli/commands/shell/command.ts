@@ -29,7 +29,7 @@ const PROMPT = "keva> ";
 const LINE_BYTES_MAX = 16 * 1024 * 1024;
 const ENDING = ["exit", "quit"];
 /** Commands that `keva shell` refuses: they run until stopped, or start other programs. */
-const EXCLUDED = ["serve", "init", "dev", "shell", "lock", "elect", "ui"];
+const EXCLUDED = ["serve", "init", "dev", "shell", "lock", "elect", "run", "edit", "ui"];
 
 type Run = (context: Context) => Promise<number>;
 

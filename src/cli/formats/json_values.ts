@@ -1,7 +1,7 @@
 /** Reads a sequence of JSON values. Each is on one line, or formatted over several lines. */
 
 import { usageError } from "../error.ts";
-import type { Line } from "./lines.ts";
+import type { Line } from "../io/lines.ts";
 
 export type JsonValueWithLineNumber = {
   /** The number of the line on which the value begins. */

@@ -7,7 +7,7 @@
 
 import * as z from "zod";
 import { err, fromUtf8, limits, ok, printableText, type Result, utf8 } from "../../base/mod.ts";
-import { terminalSafeJson } from "./json_line.ts";
+import { terminalSafeJson } from "../io/json_line.ts";
 
 export type ExportedItem = {
   readonly key: Uint8Array;
@@ -15,6 +15,8 @@ export type ExportedItem = {
   readonly contentType: string;
   /** When the item expires, in milliseconds since 1970. Absent: never. */
   readonly expiresMs?: number;
+  /** Lists of items name leases. An export has their expiry instead. */
+  readonly lease?: string;
 };
 
 /** The longest line: JSON takes up to six bytes per byte of the value, plus the other fields. */
@@ -32,6 +34,7 @@ const schema = z.strictObject({
   value64: z.base64().optional(),
   contentType: z.string().default("application/octet-stream"),
   expiresMs: z.int().min(1).optional(),
+  lease: z.string().regex(/^[\da-f]{1,16}$/).optional(),
 });
 
 /**
@@ -54,13 +57,13 @@ export function parseItem(json: unknown): Result<ExportedItem, string> {
     const where = issue?.path.length ? `${issue.path.join(".")}: ` : "";
     return err(printableText(`${where}${issue?.message}`));
   }
-  const { key, key64, value, value64, contentType, expiresMs } = fields.data;
+  const { key, key64, value, value64, contentType, expiresMs, lease } = fields.data;
   const bytes = [bytesOf("key", key, key64), bytesOf("value", value, value64)] as const;
   const [keyBytes, valueBytes] = bytes;
   if (!keyBytes.ok) return keyBytes;
   if (!valueBytes.ok) return valueBytes;
-  const expires = expiresMs === undefined ? {} : { expiresMs };
-  return ok({ key: keyBytes.value, value: valueBytes.value, contentType, ...expires });
+  const lifetime = expiresMs !== undefined ? { expiresMs } : lease !== undefined && { lease };
+  return ok({ key: keyBytes.value, value: valueBytes.value, contentType, ...lifetime });
 }
 
 /** Whether key and value are probably base64: both are valid, and the key is readable text. */

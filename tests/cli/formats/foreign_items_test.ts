@@ -1,8 +1,8 @@
 /** Import of files from other programs and from other commands of Keva. */
 
 import assert from "node:assert/strict";
-import { ImportItemParser, type ItemEncoding } from "../../../src/cli/io/foreign_items.ts";
-import { formatItem } from "../../../src/cli/io/item_line.ts";
+import { ImportItemParser, type ItemEncoding } from "../../../src/cli/formats/foreign_items.ts";
+import { formatItem } from "../../../src/cli/formats/item_line.ts";
 import { utf8 } from "../../../src/base/mod.ts";
 import { on, withCluster } from "../machines.ts";
 
@@ -82,7 +82,7 @@ Deno.test("ItemReader refuses items that it cannot import correctly, and says wh
   const cases: [unknown, RegExp][] = [
     [
       { "app/name": "Café", "app/port": 8080 },
-      /as in \{"key":"a","value":"b"\}; .*jq -c 'to_entries/,
+      /as in \{"key":"a","value":"b"\}; .*--format json --prefix/,
     ],
     ["text", /an item is an object, as in/],
     [[1], /^item 1: an item is an object/],
@@ -92,7 +92,7 @@ Deno.test("ItemReader refuses items that it cannot import correctly, and says wh
     [{ key: "YXBw", value: "", revision: 3, bytes: 0 }, /look like base64/],
     [{ key: "YXBw", revision: 3, bytes: 4 }, /no value; "keva export"/],
     [{ kind: "put", ...NAME, revision: 3 }, /event of "keva watch"/],
-    [{ kind: "ConfigMap", data: { a: "b" } }, /where each field is an item of its own: jq/],
+    [{ kind: "ConfigMap", data: { a: "b" } }, /to store each field as a key, add --format/],
     [{ items: [], next64: "YQ" }, /one page/],
     [{ kvs: [{ key: "YQ==" }, { key: "Yg==" }] }, /--keys-only/],
     [{ kvs: [{ ...NAME, lease: 75 }] }, /^item 1: it has a lease .*jq -c '\.kvs\[\]/],

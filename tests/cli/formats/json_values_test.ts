@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { utf8 } from "../../../src/base/mod.ts";
-import { readJsonValues } from "../../../src/cli/io/json_values.ts";
+import { readJsonValues } from "../../../src/cli/formats/json_values.ts";
 import { readLines } from "../../../src/cli/io/lines.ts";
 
 const ITEMS = [{ key: "größe {[", value: 'a "b" \\ \n' }, { key: "b", value: "" }];

@@ -15,7 +15,15 @@ export const ITEM_ENCODINGS = ["text", "base64"] as const;
 export type ItemEncoding = typeof ITEM_ENCODINGS[number];
 
 /** Fields in Keva's own output that import ignores. */
-const IGNORED = new Set(["revision", "bytes", "consistency", "keyText", "valueText"]);
+const IGNORED = new Set([
+  "revision",
+  "createdRevision",
+  "version",
+  "bytes",
+  "consistency",
+  "keyText",
+  "valueText",
+]);
 
 /** The kinds of events of `keva watch --json`. Items of other programs may also have a `kind`. */
 const EVENTS = new Set<unknown>(["put", "delete", "reset", "synced", "progress"]);
@@ -28,7 +36,6 @@ const UNCLEAR = "key and value look like base64; say by --encoding whether they 
 const TAKEN_AS_TEXT =
   'the first key and value look like base64, but are stored as text, as "keva ' +
   'export" writes them; --encoding says how the file is meant';
-const FROM_MAP = "jq -c 'to_entries[] | {key, value: (.value | tostring)}' FILE | keva import";
 const FROM_ETCD = `jq -c '.kvs[] | {key64: .key, value64: (.value // "")}' FILE | keva import`;
 const FROM_CONSUL = "jq -c '.[] | {key, value64: .value}' FILE | keva import";
 
@@ -67,7 +74,7 @@ export class ImportItemParser {
       return err('it is an event of "keva watch"; "keva export" writes items');
     }
     if (!["key", "key64", "keyBase64"].some((name) => name in fields)) {
-      return err(`${EXPECTED}; where each field is an item of its own: ${FROM_MAP}`);
+      return err(`${EXPECTED}; to store each field as a key, add --format json --prefix PREFIX`);
     }
     const item = Object.fromEntries(Object.entries(fields).filter(([name]) => !IGNORED.has(name)));
     const { revision } = fields;

@@ -1,0 +1,80 @@
+/** Reads and writes configuration in any format. Commands load this, and so the parsers, on demand. */
+
+import { concat, decodeTextFile, limits, utf8 } from "../../base/mod.ts";
+import type { Context } from "../context.ts";
+import { CommandError, usageError } from "../error.ts";
+import { readWholeInput } from "../io/input.ts";
+import { warn } from "../io/messages.ts";
+import { isHidden, readDirectory } from "./directory.ts";
+import { type Entry, TEXT_TYPE, type WarnOfLine } from "./entry.ts";
+import { readEnv, writeEnv } from "./env.ts";
+import type { ConfigurationFormat } from "./format_option.ts";
+import type { ImportSource, SourceItem } from "./import_changes.ts";
+import { readNested, TREE_FORMATS, typedValue, writeNested } from "./nested.ts";
+import { FormatError } from "./tree.ts";
+
+export type ReadOptions = {
+  /** Undefined: standard input. */
+  readonly file: string | undefined;
+  readonly format: ConfigurationFormat;
+  readonly prefix: Uint8Array;
+  readonly withHidden: boolean;
+};
+
+/** Reads and checks the whole source. Throws {@link CommandError} with the file and the line. */
+export async function readConfiguration(
+  context: Context,
+  options: ReadOptions,
+): Promise<ImportSource> {
+  const { file = "standard input", format, prefix, withHidden } = options;
+  const placeOf = (line: number | undefined) => line === undefined ? file : `${file}, line ${line}`;
+  const itemOf = ({ name, line, ...stored }: Entry): SourceItem => {
+    const key = concat([prefix, utf8(name)]);
+    if (!name.isWellFormed()) throw new FormatError(line, "the name has only half of a character");
+    if (key.length === 0 || key.length > limits.keyBytesMax) {
+      const message = `the key has ${key.length} bytes, but must have 1 to ${limits.keyBytesMax}`;
+      throw new FormatError(line, message);
+    }
+    return { key, ...stored, place: format === "dir" ? name : placeOf(line) };
+  };
+  try {
+    const warnOfLine: WarnOfLine = (line, text) => warn(context, `${placeOf(line)}: ${text}`);
+    const items = (await entriesOf(context, options, warnOfLine)).map(itemOf);
+    const hasTypes = format in TREE_FORMATS;
+    return {
+      items,
+      hasSameType: (stored, item) =>
+        !hasTypes || (typedValue(stored) === undefined) === (item.contentType === TEXT_TYPE),
+      isLeftOut: (key) =>
+        format === "dir" && !withHidden &&
+        isHidden(new TextDecoder().decode(key.subarray(prefix.length))),
+    };
+  } catch (error) {
+    if (!(error instanceof FormatError)) throw error;
+    throw new CommandError(`${placeOf(error.line)}: ${error.message}`);
+  }
+}
+
+async function entriesOf(
+  context: Context,
+  { file, format, withHidden }: ReadOptions,
+  warnOfLine: WarnOfLine,
+): Promise<Entry[]> {
+  if (format === "dir") {
+    if (file === undefined) throw usageError("name the directory to import");
+    return readDirectory(context, file, { withHidden });
+  }
+  const missing = "there is nothing to import; name a file, or send it through a pipe";
+  const text = decodeTextFile(await readWholeInput(context, { file, missing }));
+  if (!text.ok) throw new FormatError(undefined, text.error);
+  if (format === "env") return readEnv(text.value, warnOfLine);
+  return readNested(TREE_FORMATS[format], text.value, warnOfLine);
+}
+
+/** The entries must be in the order of their keys. */
+export function configurationText(
+  format: Exclude<ConfigurationFormat, "dir">,
+  entries: readonly Entry[],
+): string {
+  return format === "env" ? writeEnv(entries) : writeNested(TREE_FORMATS[format], entries);
+}

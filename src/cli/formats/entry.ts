@@ -1,0 +1,34 @@
+/** What every format reads and writes: values with names that are relative to a prefix. */
+
+import { concat, fromUtf8, printedKey, utf8 } from "../../base/mod.ts";
+import { CommandError } from "../error.ts";
+
+export const TEXT_TYPE = "text/plain; charset=utf-8";
+
+export type Entry = {
+  /** The key without the prefix. */
+  readonly name: string;
+  readonly value: Uint8Array;
+  readonly contentType: string;
+  readonly line?: number | undefined;
+};
+
+/** Reports something in a file that its author may have meant differently. */
+export type WarnOfLine = (line: number | undefined, warning: string) => void;
+
+/** Adds a slash to a prefix that ends in a letter or digit, or `app` would include `apple/`. */
+export function asFolder(prefix: Uint8Array): Uint8Array {
+  const endsInWord = /[\p{L}\p{M}\p{N}]$/u.test(new TextDecoder().decode(prefix));
+  return endsInWord ? concat([prefix, utf8("/")]) : prefix;
+}
+
+/** The value as text. Throws {@link CommandError} if it is binary. */
+export function textOf({ name, value }: Entry): string {
+  const text = fromUtf8(value);
+  if (text.ok) return text.value;
+  throw cannotExport(name, "its value is not text; --format dir or jsonl can hold it");
+}
+
+export function cannotExport(name: string, reason: string): CommandError {
+  return new CommandError(`cannot export ${printedKey(utf8(name))}: ${reason}`);
+}

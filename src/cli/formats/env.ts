@@ -1,0 +1,96 @@
+/**
+ * `.env` files. `dotenv` reads the values. It skips lines that it does not understand, and knows no
+ * line numbers, so the file is first cut into assignments here. Where `dotenv` would lose characters,
+ * the rules of shells and Docker Compose apply instead.
+ */
+
+import dotenv from "dotenv";
+import { utf8 } from "../../base/mod.ts";
+import { cannotExport, type Entry, TEXT_TYPE, textOf, type WarnOfLine } from "./entry.ts";
+import { FormatError } from "./tree.ts";
+import { variableName } from "./variable_name.ts";
+
+const IGNORED_LINE = /[^\S\n]*(?:#[^\n]*)?(?:\n|$)/y;
+const NAME = /[^\S\n]*(?:export[ \t]+)?([\w.-]+)(?:[ \t]*=|:(?=[ \t]))([ \t]*)/y;
+const QUOTED_VALUES = [
+  /"[^"\\]*(?:\\[^][^"\\]*)*"/,
+  // A path of Windows may end in a backslash.
+  /"[^"\n]*"/,
+  /'[^']*'/,
+  /'[^'\\]*(?:\\[^][^'\\]*)*'/,
+  /`[^`]*`/,
+].map(({ source }) => new RegExp(String.raw`(${source})[ \t]*(?:#[^\n]*)?(?:\n|$)`, "y"));
+const REST_OF_LINE = /([^\n]*)\n?/y;
+
+const ESCAPES: Readonly<Record<string, string>> = { n: "\n", r: "\r" };
+
+/** Throws {@link FormatError}. */
+export function readEnv(text: string, warn: WarnOfLine): Entry[] {
+  const entries = new Map<string, Entry>();
+  let [at, nextLine] = [0, 1];
+  const take = (pattern: RegExp): RegExpExecArray | null => {
+    pattern.lastIndex = at;
+    const match = pattern.exec(text);
+    at += match?.[0].length ?? 0;
+    nextLine += (match?.[0] ?? "").split("\n").length - 1;
+    return match;
+  };
+  while (at < text.length) {
+    const line = nextLine;
+    if (take(IGNORED_LINE)) continue;
+    const [, name, space] = take(NAME) ?? [];
+    if (name === undefined) {
+      throw new FormatError(line, "it is not NAME=VALUE; correct it, or put # before it");
+    }
+    const warnOfValue = (warning: string) => warn(line, `${name} ${warning}`);
+    const isQuoted = /["'`]/.test(text[at] ?? "");
+    const written = isQuoted
+      ? QUOTED_VALUES.values().map(take).find((match) => match !== null)?.[1]
+      : `${space}${take(REST_OF_LINE)?.[1]}`.replace(/[ \t]#[^]*/, "").trim();
+    if (written === undefined) {
+      throw new FormatError(line, `the value of ${name} does not end with its closing quote`);
+    }
+    const first = entries.get(name);
+    if (first !== undefined) warnOfValue(`is in line ${first.line} too; the last value counts`);
+    const value = utf8(valueOf(written, warnOfValue));
+    entries.set(name, { name, value, contentType: TEXT_TYPE, line });
+  }
+  return [...entries.values()];
+}
+
+function valueOf(written: string, warn: (warning: string) => void): string {
+  const [quote, inner] = [/^["'`]?/.exec(written)?.[0], written.slice(1, -1)];
+  if (quote !== "'" && /(?<!\\)\$[{(A-Z_]/.test(written)) {
+    warn("is stored with its $; variables are not expanded");
+  }
+  if (quote === "" && written.includes("#")) {
+    warn("is stored with its #; put a space before it if it begins a comment");
+    return written;
+  }
+  if (quote === '"' && /\\[\\"$`]/.test(inner)) {
+    return inner.replace(/\\([\\"$`nr])/g, (_, char: string) => ESCAPES[char] ?? char);
+  }
+  if (quote === "'" && inner.includes("'")) return inner.replaceAll("\\'", "'");
+  return dotenv.parse(`VALUE=${written}`)["VALUE"] ?? "";
+}
+
+/** Writes a file that a shell can also `source`, without running anything in it. */
+export function writeEnv(entries: readonly Entry[]): string {
+  const keys = new Map<string, string>();
+  return entries.map((entry) => {
+    const name = /^[\w.-]+$/.test(entry.name) ? entry.name : variableName(entry.name);
+    const other = keys.get(name);
+    if (name === "") throw cannotExport(entry.name, "the key is the prefix, and has no name");
+    if (other !== undefined) {
+      throw cannotExport(entry.name, `${other} becomes ${name} too; rename one of them`);
+    }
+    keys.set(name, entry.name);
+    return `${name}=${quotedValue(textOf(entry))}\n`;
+  }).join("");
+}
+
+function quotedValue(text: string): string {
+  if (/^[\w.,:/@%+=-]*$/.test(text)) return text;
+  if (!/['\r]|\\$/.test(text)) return `'${text}'`;
+  return `"${text.replace(/[\\"$`]/g, "\\$&").replaceAll("\r", "\\r")}"`;
+}

@@ -1,0 +1,168 @@
+/** Compares a source with the stored keys, and stores the difference. */
+
+import {
+  bytesEqual,
+  concat,
+  escapedValuePreview,
+  latin1Text,
+  limits,
+  printableText,
+  printedKey,
+} from "../../base/mod.ts";
+import { type KevaClient, KevaError, type TransactionStep } from "../../client/mod.ts";
+import { CommandError, describeError } from "../error.ts";
+
+type Stored = { readonly value: Uint8Array; readonly contentType: string };
+export type SourceItem = Stored & { readonly key: Uint8Array; readonly place: string };
+
+export type ImportSource = {
+  readonly items: readonly SourceItem[];
+  /** For an item whose value is stored already: whether its content type can stay. */
+  hasSameType(stored: Stored, item: SourceItem): boolean;
+  /** Whether the source was read without keys like this one, so that it must not be pruned. */
+  isLeftOut(key: Uint8Array): boolean;
+};
+
+/** A change without an item is a deletion. */
+export type Change = {
+  readonly key: Uint8Array;
+  readonly item?: SourceItem;
+  readonly exists: boolean;
+  /** Only if the options ask for it. */
+  readonly before?: Uint8Array | undefined;
+};
+
+export type Difference = {
+  /** In the order of the keys. */
+  readonly changes: readonly Change[];
+  readonly unchanged: number;
+  /** The number of keys that were not pruned because they have a lease. */
+  readonly leased: number;
+};
+
+export type CompareOptions = {
+  readonly prefix: Uint8Array;
+  readonly prune: boolean;
+  readonly dryRun: boolean;
+};
+
+export async function compare(
+  client: KevaClient,
+  source: ImportSource,
+  { prefix, prune, dryRun }: CompareOptions,
+): Promise<Difference> {
+  const changes = new Map<string, Change>(
+    source.items.map((item) => [latin1Text(item.key), { key: item.key, item, exists: false }]),
+  );
+  let [unchanged, leased] = [0, 0];
+  const range = prune ? {} : rangeOf(inOrder(changes));
+  const listed = client.list({ prefix, values: true, ...range });
+  try {
+    for await (const { key, value, contentType, lease, expiresMs } of range ? listed : []) {
+      const name = latin1Text(key);
+      const item = changes.get(name)?.item;
+      const change = { key, exists: true, before: dryRun ? value : undefined };
+      if (item !== undefined) {
+        const isSame = value && bytesEqual(value, item.value) &&
+          (lease ?? expiresMs) === undefined &&
+          source.hasSameType({ value, contentType }, item);
+        if (isSame) unchanged += Number(changes.delete(name));
+        else changes.set(name, { ...change, item });
+      } else if (prune && !source.isLeftOut(key)) {
+        // A key with a lease is a lock or a registration of a running program.
+        if (lease === undefined) changes.set(name, change);
+        else leased++;
+      }
+    }
+  } catch (error) {
+    // A caller that may only write stores every item.
+    if (prune || dryRun || !(error instanceof KevaError && error.status === 403)) throw error;
+  }
+  return { changes: inOrder(changes), unchanged, leased };
+}
+
+function inOrder(changes: ReadonlyMap<string, Change>): Change[] {
+  return [...changes.keys()].sort().map((name) => changes.get(name) as Change);
+}
+
+function rangeOf(changes: readonly Change[]): { start: Uint8Array; end?: Uint8Array } | undefined {
+  const [first, last] = [changes[0], changes.at(-1)];
+  if (!first || !last) return undefined;
+  const end = concat([last.key, Uint8Array.of(0)]);
+  return { start: first.key, ...end.length <= limits.keyBytesMax && { end } };
+}
+
+/** A change as lines of a diff. Values are shown whole, as they may differ only at the end. */
+export function changeLines({ key, item, before }: Change): string {
+  const line = (sign: string, value: Uint8Array, note = "") =>
+    `${sign} ${printedKey(key)} ${escapedValuePreview(value, Infinity)}${note}\n`;
+  const isSame = item && before && bytesEqual(before, item.value);
+  const note = isSame ? ` (as ${printableText(item.contentType)}, permanent)` : "";
+  return (before ? line("-", before) : "") + (item ? line("+", item.value, note) : "");
+}
+
+/** Stores the changes in as few transactions as the cluster accepts. Returns their revisions. */
+export async function store(client: KevaClient, changes: readonly Change[]): Promise<number[]> {
+  // The longest value goes first, so that nothing is stored if the cluster refuses it. Deletions go
+  // last, so that a renamed key is never missing.
+  const queue = changes.toSorted((a, b) =>
+    (b.item?.value.length ?? -1) - (a.item?.value.length ?? -1)
+  );
+  const revisions: number[] = [];
+  let bytesMax: number = limits.valueBytesCeiling;
+  for (let done = 0; done < queue.length;) {
+    const { batch, bytes } = nextBatch(queue, done, bytesMax);
+    try {
+      revisions.push(await storeBatch(client, batch));
+      done += batch.length;
+    } catch (error) {
+      if (!(error instanceof KevaError)) throw error;
+      // The size of a request is a setting of the node, which a client learns only from a refusal.
+      if (error.status === 413 && batch.length > 1) bytesMax = bytes / 2;
+      else throw failure(error, { batch, done, total: queue.length });
+    }
+  }
+  return revisions;
+}
+
+function nextBatch(
+  queue: readonly Change[],
+  start: number,
+  bytesMax: number,
+): { batch: Change[]; bytes: number } {
+  const batch: Change[] = [];
+  let bytes = 0;
+  for (const change of queue.slice(start, start + limits.operationsPerCommandMax)) {
+    const more = change.key.length + (change.item?.value.length ?? 0);
+    if (batch.length > 0 && bytes + more > bytesMax) break;
+    batch.push(change);
+    bytes += more;
+  }
+  return { batch, bytes };
+}
+
+async function storeBatch(client: KevaClient, batch: readonly Change[]): Promise<number> {
+  const item = batch.length === 1 ? batch[0]?.item : undefined;
+  // The longest values fit only into a request of their own, without base64.
+  if (item) {
+    return (await client.put(item.key, item.value, { contentType: item.contentType })).revision;
+  }
+  const then = batch.map(({ key, item }): TransactionStep =>
+    item
+      ? { op: "put", key, value: item.value, contentType: item.contentType }
+      : { op: "delete", key }
+  );
+  return (await client.txn({ then })).revision;
+}
+
+function failure(
+  error: KevaError,
+  { batch, done, total }: { batch: readonly Change[]; done: number; total: number },
+): CommandError {
+  const place = error.status === 413 && batch[0]?.item ? `${batch[0].item.place}: ` : "";
+  const maybe = error.effect === "unknown" ? `, and maybe ${batch.length} more` : "";
+  const outcome = done === 0 && maybe === ""
+    ? "nothing was stored"
+    : `stored ${done} of ${total} changes${maybe}; run it again to store the rest`;
+  return new CommandError(`${place}${describeError(error, false).text}\n${outcome}`);
+}

@@ -1,0 +1,110 @@
+/** Where the text of an export goes: to standard output, or to a file that appears as a whole. */
+
+import { DiskError, type DiskFile, printableText, shellPath, utf8 } from "../../base/mod.ts";
+import type { Context } from "../context.ts";
+import { CommandError, usageError } from "../error.ts";
+import { BufferedOutput } from "../io/buffered_output.ts";
+import { isStandardOutput } from "../io/given_path.ts";
+
+export interface Output {
+  write(text: string): Promise<void> | void;
+  /** Discards what was written. Returns false if that is impossible. */
+  restart(): boolean;
+  finish(): Promise<void>;
+  abandon(): void;
+}
+
+class StandardOutput implements Output {
+  readonly #output: BufferedOutput;
+  #isUsed = false;
+
+  constructor({ ports, stdout }: Context) {
+    this.#output = new BufferedOutput({ clock: ports.clock, send: (text) => stdout.send(text) });
+  }
+
+  write(text: string): Promise<void> {
+    this.#isUsed = true;
+    return this.#output.write(text);
+  }
+
+  restart(): boolean {
+    return !this.#isUsed;
+  }
+
+  finish(): Promise<void> {
+    return this.#output.finish();
+  }
+
+  abandon(): void {}
+}
+
+/** Writes to a temporary file, which gets its final name when it is complete. */
+class FileOutput implements Output {
+  readonly #context: Context;
+  readonly #path: string;
+  readonly #file: DiskFile;
+  #offset = 0;
+  #isOpen = true;
+
+  constructor(context: Context, path: string) {
+    const { disk } = context.ports;
+    this.#context = context;
+    this.#path = path;
+    disk.remove(this.#unfinished);
+    this.#file = disk.open(this.#unfinished, "create");
+  }
+
+  get #unfinished(): string {
+    return `${this.#path}.new`;
+  }
+
+  write(text: string): void {
+    const bytes = utf8(text);
+    this.#file.writeAt(this.#offset, bytes);
+    this.#offset += bytes.length;
+  }
+
+  restart(): boolean {
+    this.#file.truncate(0);
+    this.#offset = 0;
+    return true;
+  }
+
+  async finish(): Promise<void> {
+    await this.#file.sync();
+    this.#close();
+    this.#context.ports.disk.rename(this.#unfinished, this.#path);
+  }
+
+  abandon(): void {
+    this.#close();
+    this.#context.ports.disk.remove(this.#unfinished);
+  }
+
+  #close(): void {
+    if (this.#isOpen) this.#file.close();
+    this.#isOpen = false;
+  }
+}
+
+/** Matches devices and pipes, which `--file` refuses: renaming a file would replace them. */
+const DEVICE = /^\/(dev|proc)\//;
+
+export function openOutput(context: Context, path: string | undefined): Output {
+  if (isStandardOutput(path)) return new StandardOutput(context);
+  if (DEVICE.test(path)) {
+    const name = printableText(path);
+    throw usageError(
+      `--file needs a regular file, and ${name} is not one; use keva export > ${shellPath(path)}`,
+    );
+  }
+  try {
+    return new FileOutput(context, path);
+  } catch (error) {
+    throw error instanceof DiskError ? cannotWrite(path, error) : error;
+  }
+}
+
+export function cannotWrite(path = "standard output", { reason }: DiskError): CommandError {
+  return new CommandError(`cannot write ${printableText(path)}: ${reason}`);
+}

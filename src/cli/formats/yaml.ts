@@ -1,0 +1,172 @@
+/** YAML files. Anchors and merge keys are resolved, and no value is converted. */
+
+import {
+  isAlias,
+  isMap,
+  isScalar,
+  LineCounter,
+  parseAllDocuments,
+  type ParsedNode,
+  Schema,
+  type YAMLMap,
+} from "yaml";
+import { limits } from "../../base/mod.ts";
+import { addMember, FormatError, hasMembers, newMapping, quoted } from "./tree.ts";
+import type { Mapping, Tree, TreeFormat } from "./tree.ts";
+
+export const yaml: TreeFormat = {
+  mediaType: "application/yaml",
+  read: (text) => read(text) ?? newMapping(),
+  readValue: (text) => read(text) ?? NOTHING,
+  write: (root) => hasMembers(root) ? block(root, "") : "{}\n",
+  inline,
+};
+
+const NOTHING: Tree = { kind: "literal", text: "" };
+const STANDARD_TAG = /^tag:yaml\.org,2002:(str|int|float|bool|null|timestamp|map|seq)$/;
+/** About the memory that a value takes besides its text. */
+const VALUE_BYTES = 256;
+/** YAML needs a question mark before a name of more than 1,024 characters. */
+const SIMPLE_NAME_LENGTH_MAX = 1_000;
+
+/** Programs still differ in their version of YAML, so a literal is what is no string in either. */
+const LITERALS = ["core", "yaml-1.1"].flatMap((schema) => new Schema({ schema }).tags)
+  .flatMap((tag) =>
+    tag.default && "test" in tag && tag.test && !tag.test.test("<<") ? tag.test : []
+  );
+
+function isLiteral(text: string): boolean {
+  return LITERALS.some((pattern) => pattern.test(text));
+}
+
+/** Undefined if the text has no content. */
+function read(text: string): Tree | undefined {
+  const lineCounter = new LineCounter();
+  const lineAt = (offset: number) => lineCounter.linePos(offset).line;
+  // The parser's own check for repeated names takes quadratic time.
+  const options = { lineCounter, schema: "failsafe", uniqueKeys: false, prettyErrors: false };
+  const documents = [...parseAllDocuments(text, options)];
+  const [error] = documents.flatMap(({ errors }) => errors);
+  if (error) throw new FormatError(lineAt(error.pos[0]), `it is not valid YAML: ${error.message}`);
+  const [first, second] = documents.flatMap(({ contents }) =>
+    contents === null || contents.range[0] === contents.range[1] ? [] : contents
+  );
+  if (second !== undefined) {
+    const message = "a second document begins here; import each from a file of its own";
+    throw new FormatError(lineAt(second.range[0]), message);
+  }
+  return first && new Reader(lineAt).treeOf(first);
+}
+
+class Reader {
+  readonly #lineAt: (offset: number) => number;
+  /** An anchor is undefined while its own node is being read. */
+  readonly #anchors = new Map<string, { tree: Tree; bytes: number } | undefined>();
+  /** The size so far with all aliases expanded, which can grow exponentially. */
+  #bytes = 0;
+
+  constructor(lineAt: (offset: number) => number) {
+    this.#lineAt = lineAt;
+  }
+
+  treeOf(node: ParsedNode | null): Tree {
+    if (node === null) return NOTHING;
+    if (isAlias(node)) return this.#expand(node, node.source);
+    const [{ anchor }, before] = [node, this.#bytes];
+    if (anchor) this.#anchors.set(anchor, undefined);
+    const tree = this.#contentOf(node);
+    this.#bytes += VALUE_BYTES + ("text" in tree ? tree.text.length : 0);
+    if (anchor) this.#anchors.set(anchor, { tree, bytes: this.#bytes - before });
+    return tree;
+  }
+
+  #expand(node: ParsedNode, name: string): Tree {
+    const anchor = this.#anchors.get(name);
+    if (anchor === undefined) {
+      this.#fail(node, `*${name} refers to no earlier anchor; put it in quotes if it is text`);
+    }
+    this.#bytes += anchor.bytes;
+    if (this.#bytes <= limits.configurationBytesMax) return anchor.tree;
+    this.#fail(node, "the aliases expand to more than can be imported; use fewer of them");
+  }
+
+  #contentOf(node: Exclude<ParsedNode, { type?: undefined; source: string }>): Tree {
+    const { tag } = node;
+    if (tag !== undefined && !STANDARD_TAG.test(tag)) {
+      const name = tag.replace("tag:yaml.org,2002:", "!!");
+      this.#fail(node, `the tag ${name} cannot be stored; remove it, or put the value in quotes`);
+    }
+    if (isMap(node)) return this.#mappingOf(node);
+    if (!isScalar(node)) return { kind: "list", items: node.items.map((one) => this.treeOf(one)) };
+    const text = node.source;
+    const isString = tag === undefined ? node.type !== "PLAIN" : tag.endsWith(":str");
+    return { kind: !isString && isLiteral(text) ? "literal" : "string", text };
+  }
+
+  #mappingOf({ items }: YAMLMap.Parsed): Mapping {
+    const mapping = newMapping();
+    const merged: Mapping[] = [];
+    for (const { key, value } of items) {
+      const [name, tree] = [this.treeOf(key), this.treeOf(value)];
+      if (!("text" in name)) {
+        this.#fail(key, "a name must be text; put a value that begins with { or [ in quotes");
+      }
+      if (name.text !== "<<" || !isScalar(key) || key.type !== "PLAIN") {
+        addMember(mapping, name.text, { value: tree, line: this.#lineAt(key.range[0]) });
+        continue;
+      }
+      for (const source of tree.kind === "list" ? tree.items : [tree]) {
+        if (source.kind !== "mapping") this.#fail(key, "<< needs a mapping, or a list of them");
+        merged.push(source);
+      }
+    }
+    for (const [name, member] of merged.flatMap(({ members }) => [...members])) {
+      if (!mapping.members.has(name)) mapping.members.set(name, member);
+    }
+    return mapping;
+  }
+
+  #fail(node: ParsedNode, message: string): never {
+    throw new FormatError(this.#lineAt(node.range[0]), message);
+  }
+}
+
+function block({ members }: Mapping, indent: string): string {
+  const inner = `${indent}  `;
+  return [...members].map(([name, { value }]) => {
+    const head = `${indent}${nameOf(name, `\n${indent}`)}:`;
+    if (hasMembers(value)) return `${head}\n${block(value, inner)}`;
+    if (value.kind === "string" && isPlainLines(value.text)) {
+      const lines = value.text.replace(/\n$/, "").replaceAll("\n", `\n${inner}`);
+      return `${head} ${value.text.endsWith("\n") ? "|" : "|-"}\n${inner}${lines}\n`;
+    }
+    return `${`${head} ${inline(value)}`.trimEnd()}\n`;
+  }).join("");
+}
+
+/** Whether a text has several lines that need no escapes, as a certificate does. */
+function isPlainLines(text: string): boolean {
+  return /^[!-~].*\n./.test(text) && !/[^ -~\n]|\n\n| \n| $/.test(text);
+}
+
+function inline(tree: Tree): string {
+  const part = (value: Tree) => inline(value) || "null";
+  if (tree.kind === "list") return `[${tree.items.map(part).join(", ")}]`;
+  if (tree.kind !== "mapping") {
+    return tree.kind === "literal" && isLiteral(tree.text) ? tree.text : stringOf(tree.text);
+  }
+  const pairs = [...tree.members].map(([name, { value }]) =>
+    `${nameOf(name, " ")}: ${part(value)}`
+  );
+  return `{${pairs.join(", ")}}`;
+}
+
+function nameOf(name: string, separator: string): string {
+  const text = stringOf(name);
+  return text.length > SIMPLE_NAME_LENGTH_MAX ? `? ${text}${separator}` : text;
+}
+
+function stringOf(text: string): string {
+  const isPlain = /^[\p{L}_/][\p{L}\d_./@ -]*$/u.test(text) && !text.endsWith(" ");
+  return isPlain && !isLiteral(text) ? text : quoted(text);
+}

@@ -1,0 +1,93 @@
+/** Turns keys into the environment variables of a program. */
+
+import { bytesText, fromUtf8, printedKey, utf8 } from "../../base/mod.ts";
+import { CommandError } from "../error.ts";
+import { variableName } from "../formats/variable_name.ts";
+
+/**
+ * Variables with which whoever may write keys could run code on this machine, or redirect the
+ * program's traffic. A star stands for any text. Letter case is ignored, as some programs do.
+ */
+const UNSAFE_NAMES = [
+  // The loader and the C library
+  "PATH LD_* DYLD_* GCONV_PATH GLIBC_TUNABLES LOCPATH NLSPATH MALLOC_* HOSTALIASES RES_OPTIONS",
+  // Where programs look for their configuration and their helpers
+  "HOME XDG_* TMPDIR SHELL EDITOR VISUAL *PAGER BROWSER LESSOPEN LESSCLOSE *_ASKPASS KUBECONFIG",
+  // Shells
+  "IFS CDPATH PS4 PROMPT_COMMAND SHELLOPTS BASHOPTS BASH_* ZDOTDIR FPATH",
+  // Runtimes
+  "NODE_OPTIONS NODE_PATH NODE_EXTRA_CA_CERTS NODE_TLS_* NPM_CONFIG_* YARN_* DENO_* BUN_*",
+  "PYTHONPATH PYTHONHOME PYTHONSTARTUP PYTHONINSPECT PYTHONWARNINGS PYTHONBREAKPOINT PIP_*",
+  "PYTHONUSERBASE PYTHONPLATLIBDIR PYTHONPYCACHEPREFIX GUNICORN_CMD_ARGS",
+  "PERL5* PERLLIB RUBYOPT RUBYLIB GEM_HOME GEM_PATH BUNDLE_GEMFILE PHPRC PHP_INI_* LUA_*",
+  "*JAVA_OPTIONS JAVA_TOOL_OPTIONS JAVA_OPTS JAVA_HOME CLASSPATH ERL_* ELIXIR_* GOFLAGS GODEBUG",
+  "DOTNET_STARTUP_HOOKS DOTNET_ROOT DOTNET_ADDITIONAL_DEPS CORECLR_* COR_*",
+  "GIT_SSH* GIT_CONFIG* GIT_EXEC_PATH GIT_EXTERNAL_DIFF GIT_EDITOR GIT_PROXY_COMMAND GIT_SSL_*",
+  // Proxies and trust
+  "HTTP_PROXY HTTPS_PROXY ALL_PROXY NO_PROXY SSL_CERT_FILE SSL_CERT_DIR SSLKEYLOGFILE *_CA_BUNDLE",
+  "OPENSSL_* KEVA_* _KEVA_*",
+];
+const UNSAFE = new RegExp(
+  `^(${UNSAFE_NAMES.join(" ").replaceAll("*", ".*").replaceAll(" ", "|")})$`,
+  "i",
+);
+
+/** Linux starts no program with a longer variable, or with much more than this in all. */
+const VARIABLE_BYTES_MAX = 128 * 1024 - 2;
+const ENVIRONMENT_BYTES_MAX = 1024 * 1024;
+/** Each variable also takes a pointer, an equals sign and a zero byte. */
+const OVERHEAD_BYTES = 10;
+
+export type PrefixItems = {
+  readonly prefix: Uint8Array;
+  readonly items: readonly { readonly key: Uint8Array; readonly value: Uint8Array }[];
+};
+
+export type VariableOptions = {
+  /** The unsafe variables that keys may set. */
+  readonly allow: readonly string[];
+  readonly uppercase?: boolean | undefined;
+};
+
+export type KeyVariables = {
+  readonly variables: ReadonlyMap<string, string>;
+  /** Why keys were left out. */
+  readonly warnings: readonly string[];
+};
+
+/** Later prefixes override earlier ones. Throws {@link CommandError} if the result is ambiguous. */
+export function keyVariables(
+  prefixes: readonly PrefixItems[],
+  { allow, uppercase }: VariableOptions,
+): KeyVariables {
+  const variables = new Map<string, string>();
+  const warnings: string[] = [];
+  let bytes = 0;
+  for (const { prefix, items } of prefixes) {
+    const keys = new Map<string, Uint8Array>();
+    for (const { key, value } of items) {
+      const given = variableName(new TextDecoder().decode(key.subarray(prefix.length)));
+      const name = uppercase ? given.toUpperCase() : given;
+      const [text, other] = [fromUtf8(value), keys.get(name)];
+      const leaveOut = (reason: string) =>
+        warnings.push(`${printedKey(key)} is left out: ${reason}`);
+      if (name === "") leaveOut("it is the prefix itself, and has no name");
+      else if (UNSAFE.test(name) && !allow.includes(name)) {
+        leaveOut(`${name} can change what the program runs or trusts; --allow ${name} sets it`);
+      } else if (!text.ok || text.value.includes("\0")) leaveOut("its value is not text");
+      else if (name.length + value.length > VARIABLE_BYTES_MAX) {
+        leaveOut("its value is too long for a variable");
+      } else if (other !== undefined) {
+        const both = `${printedKey(other)} and ${printedKey(key)}`;
+        throw new CommandError(`${both} both become the variable ${name}; delete one of them`);
+      } else {
+        keys.set(name, key);
+        variables.set(name, text.value);
+      }
+    }
+  }
+  for (const [name, text] of variables) bytes += name.length + utf8(text).length + OVERHEAD_BYTES;
+  if (bytes <= ENVIRONMENT_BYTES_MAX) return { variables, warnings };
+  const most = bytesText(ENVIRONMENT_BYTES_MAX);
+  throw new CommandError(`the variables would take more than ${most}; name a longer prefix`);
+}

@@ -1,0 +1,200 @@
+/** `keva import --prefix`, `keva export --format` and `keva edit`, with a test cluster. */
+
+import assert from "node:assert/strict";
+import { err, limits, ok, type RunEditor, utf8 } from "../../../src/base/mod.ts";
+import type { KevaClient } from "../../../src/client/mod.ts";
+import { nativeDisk } from "../../../src/platform/mod.ts";
+import { on, withCluster } from "../machines.ts";
+
+type Setting = {
+  readonly client: KevaClient;
+  readonly folder: string;
+  /** Runs a command with the real disk. `@` in an argument stands for `folder`. */
+  keva(line: string, options?: { stdin?: string; runEditor?: RunEditor }): ReturnType<typeof on>;
+  stored(): Promise<Record<string, string>>;
+};
+
+function test(name: string, body: (setting: Setting) => Promise<void>): void {
+  Deno.test(name, () =>
+    withCluster(async (cluster) => {
+      const [client, folder] = [cluster.node("n1").client(), await Deno.makeTempDir()];
+      const text = (bytes?: Uint8Array) => new TextDecoder().decode(bytes);
+      await body({
+        client,
+        folder,
+        keva: (line, { stdin = "", ...overrides } = {}) =>
+          on(cluster, line.split(" ").map((word) => word.replace("@", folder)), {
+            disk: nativeDisk(),
+            stdin,
+            overrides: { stateDirectory: folder, ...overrides },
+          }),
+        stored: async () =>
+          Object.fromEntries(
+            await Array.fromAsync(
+              client.list({ values: true }),
+              ({ key, value }) => [text(key), text(value)],
+            ),
+          ),
+      }).finally(() => Deno.remove(folder, { recursive: true }));
+    }));
+}
+
+test("import shows its changes, stores them at one revision, and prunes only its own", async (t) => {
+  const { id } = await t.client.grantLease(600_000);
+  for (const key of ["app/OLD", "app/SAME", "app/B", "apple"]) await t.client.put(key, "0");
+  await t.client.put("app/lock", "", { lease: id });
+  await Deno.writeTextFile(`${t.folder}/.env`, "A=1\nB=2\nSAME=0\n");
+  const before = await t.stored();
+  const dry = await t.keva("import @/.env --prefix app --prune --dry-run");
+  assert.match(
+    dry.stdout,
+    /^\+ app\/A 1\n- app\/B 0\n\+ app\/B 2\n- app\/OLD 0\napp\/: 1 added, 1 changed, 1 deleted, 1 un/,
+  );
+  assert.deepEqual(await t.stored(), before);
+
+  const { stdout, stderr } = await t.keva("import @/.env --prefix app --prune");
+  assert.match(stderr, /not pruned, because of a lease: 1 item/);
+  const after = { "app/A": "1", "app/B": "2", "app/SAME": "0", "app/lock": "", apple: "0" };
+  assert.deepEqual(await t.stored(), after);
+  for (const key of ["app/A", "app/B"]) {
+    assert.ok(stdout.endsWith(`(revision ${(await t.client.get(key))?.revision})\n`));
+  }
+  const again = await t.keva("import @/.env --prefix app/");
+  assert.equal(again.stdout, "app/: 0 added, 0 changed, 0 deleted, 3 unchanged\n");
+});
+
+test("import stores nothing from an empty, wrong or unplaced file", async (t) => {
+  await t.client.put("app/A", "1");
+  await Deno.writeTextFile(`${t.folder}/.env`, "B=1\n");
+  const long = "x".repeat(limits.valueBytesMax + 1);
+  const many = Array.from({ length: 200 }, (_, at) => `V${at}=1\n`).join("");
+  const cases: [string, string, RegExp][] = [
+    ["--prefix app/ --format env --prune", "# none\n", /has no keys; to delete all/],
+    ["--prefix app/ --format env", "B=1\nwrong\n", /standard input, line 2/],
+    ["--prefix app/ --format env", `${many}L=${long}`, /line 201: [^]*nothing was stored/],
+    ["--prefix app/", "B=1\n", /say the format/],
+    ["--prune", "", /say where the keys go/],
+    ["@/.env", "", /name their prefix: keva import \S+ --prefix/],
+    ["@", "", /name their prefix/],
+    ["@/none --prefix app/", "", /no such file/i],
+  ];
+  for (const [line, stdin, message] of cases) {
+    const { exit, stderr } = await t.keva(`import ${line}`, { stdin });
+    assert.notEqual(exit, 0);
+    assert.match(stderr, message);
+  }
+  assert.deepEqual(await t.stored(), { "app/A": "1" });
+});
+
+test("import uses several transactions for many or long values, and says so", async (t) => {
+  const long = "x".repeat(limits.valueBytesMax);
+  const lines = Array.from({ length: 300 }, (_, at) => `V${at}=${at < 8 ? long : at}\n`);
+  const { stdout } = await t.keva("import --prefix a/ --format env", { stdin: lines.join("") });
+  assert.match(stdout, /300 added.* in [4-9] transactions/);
+  const stored = await t.stored();
+  assert.deepEqual([Object.keys(stored).length, stored["a/V1"] === long], [300, true]);
+});
+
+test("an export that is imported again changes nothing, but a changed type does", async (t) => {
+  await t.keva("import --prefix a/ --format yaml", { stdin: "n: 1\ns: '1'\nl: [007]\n" });
+  await t.client.putJson("a/object", { b: 1 });
+  await t.client.put("a/n/bytes", utf8("1"));
+  const { stdout: stdin } = await t.keva("export a --format yaml");
+  assert.match((await t.keva("import --prefix a --format yaml", { stdin })).stdout, /5 unchanged/);
+  const swapped = await t.keva("import --prefix a --format yaml", { stdin: "n: '1'\ns: 1\n" });
+  assert.match(swapped.stdout, /2 changed/);
+});
+
+test("a directory survives import and export, without its hidden files", async (t) => {
+  const bytes = Uint8Array.of(0xef, 0xbb, 0xbf, 255, 13, 10);
+  // A mounted ConfigMap has links into a hidden directory.
+  await Deno.mkdir(`${t.folder}/in/..data/sub`, { recursive: true });
+  await Deno.writeFile(`${t.folder}/in/..data/sub/b.bin`, bytes);
+  await Deno.symlink("..data/sub", `${t.folder}/in/sub`);
+  await t.client.put("d/.kept", "1");
+  const { stderr } = await t.keva("import @/in --prefix d/ --prune");
+  assert.match(stderr, /\.\.data is hidden and left out/);
+  assert.deepEqual(Object.keys(await t.stored()), ["d/.kept", "d/sub/b.bin"]);
+  assert.equal((await t.keva("export d/ --format dir --file @/out/")).exit, 0);
+  assert.deepEqual(await Deno.readFile(`${t.folder}/out/sub/b.bin`), bytes);
+  assert.match((await t.keva("import @/out --prefix d/ --hidden")).stdout, /2 unchanged/);
+  assert.match((await t.keva("export d/ --format dir --file @/out")).stderr, /exists already/);
+
+  for (
+    const [target, message] of [["../out/.kept", /which is outside/], [".", /above it/]] as const
+  ) {
+    await Deno.symlink(target, `${t.folder}/in/link`);
+    assert.match((await t.keva("import @/in --prefix e/")).stderr, message);
+    await Deno.remove(`${t.folder}/in/link`);
+  }
+});
+
+test("export writes nothing if a key cannot be a file within the directory", async (t) => {
+  await t.client.put("d/a", "1");
+  for (const key of ["d/../x", "d//etc/x", "d/b/", "d/..\\x", "d/a/b", `d/${"x".repeat(256)}`]) {
+    await t.client.put(key, "1");
+    const { exit, stderr } = await t.keva("export d/ --format dir --file @/out");
+    assert.deepEqual([exit, [...Deno.readDirSync(t.folder)]], [1, []]);
+    assert.match(stderr, /^keva: cannot export /);
+    await t.client.delete(key);
+  }
+});
+
+test("import takes a list with leases, and leaves out those that have ended", async (t) => {
+  const [kept, ended] = [await t.client.grantLease(600_000), await t.client.grantLease(600_000)];
+  await t.client.put("s/a", "1", { lease: kept.id });
+  await t.client.put("s/b", "2", { lease: ended.id });
+  const { stdout: stdin } = await t.keva("list s/ --values --json --versions");
+  await t.client.revokeLease(ended.id);
+  await t.client.delete("s/a");
+  assert.match((await t.keva("import --dry-run", { stdin })).stdout, /^\+ s\/a 1\n/);
+  assert.deepEqual(await t.stored(), {});
+  const { exit, stderr } = await t.keva("import", { stdin });
+  assert.deepEqual([exit, await t.stored()], [0, { "s/a": "1" }]);
+  assert.match(stderr, /the lease has ended: 1 item/);
+  assert.equal((await t.client.get("s/a"))?.lease, kept.id);
+});
+
+function editor(change: (text: string) => string | Promise<string>): { runEditor: RunEditor } {
+  return {
+    async runEditor(path) {
+      await Deno.writeTextFile(path, await change(await Deno.readTextFile(path)));
+      return ok();
+    },
+  };
+}
+
+test("edit keeps type, lease and the end of the value, and leaves no draft", async (t) => {
+  const { id: lease } = await t.client.grantLease(600_000);
+  await t.client.put("a", "1", { lease, contentType: "a/b" });
+  await t.client.put("file", "1\n");
+  for (const key of ["a", "file", "new"]) {
+    await t.keva(
+      `edit ${key}`,
+      editor((text) => `${text}2\n`),
+    );
+  }
+  assert.deepEqual(await t.stored(), { a: "12", file: "1\n2\n", new: "2" });
+  const item = await t.client.get("a");
+  assert.deepEqual([item?.lease, item?.contentType], [lease, "a/b"]);
+  const same = await t.keva("edit a", editor((text) => `${text}\n`));
+  assert.equal(same.stdout, "the value was not changed\n");
+  assert.deepEqual([...Deno.readDirSync(`${t.folder}/drafts`)], []);
+});
+
+test("edit overwrites no newer value, and keeps the draft", async (t) => {
+  await t.client.put("a", "1", { contentType: "a/b" });
+  const { exit, stderr } = await t.keva(
+    "edit a",
+    editor(() => t.client.put("a", "theirs").then(() => "mine\n")),
+  );
+  assert.deepEqual([exit, await t.stored()], [1, { a: "theirs" }]);
+  await t.keva(/keva (put .*)\n$/.exec(stderr)?.[1] ?? "");
+  assert.deepEqual(await t.stored(), { a: "mine" });
+
+  const runEditor: RunEditor = (path) => Deno.writeTextFile(path, "half").then(() => err("failed"));
+  const failed = await t.keva("edit a", { runEditor });
+  const path = /your draft is in (\S+)/.exec(failed.stderr)?.[1] ?? "";
+  assert.deepEqual([await Deno.readTextFile(path), await t.stored()], ["half", { a: "mine" }]);
+  assert.equal((await Deno.stat(path)).mode! & 0o077, 0);
+});

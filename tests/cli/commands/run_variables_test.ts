@@ -1,0 +1,40 @@
+/** Which variables `keva run` makes of keys. */
+
+import assert from "node:assert/strict";
+import { utf8 } from "../../../src/base/mod.ts";
+import { keyVariables, type PrefixItems } from "../../../src/cli/programs/key_variables.ts";
+
+function under(prefix: string, values: Record<string, string | Uint8Array>): PrefixItems {
+  const items = Object.entries(values).map(([name, value]) => ({
+    key: utf8(prefix + name),
+    value: typeof value === "string" ? utf8(value) : value,
+  }));
+  return { prefix: utf8(prefix), items };
+}
+
+Deno.test("keys become valid names, and later prefixes win", () => {
+  const prefixes = [
+    under("a/", { "db/url": "1", port: "1", "2x=": "1" }),
+    under("b/", { DB_URL: "2" }),
+  ];
+  const made = (uppercase: boolean) =>
+    Object.fromEntries(keyVariables(prefixes, { allow: [], uppercase }).variables);
+  assert.deepEqual(made(false), { DB_URL: "2", port: "1", _2X_: "1" });
+  assert.deepEqual(made(true), { DB_URL: "2", PORT: "1", _2X_: "1" });
+});
+
+Deno.test("no spelling of a key sets an unsafe variable unless it is allowed", () => {
+  const names = ["PATH", "ld/preload", "LD_AUDIT", "node-options", "https_proxy", "BASH_FUNC_ls%%"];
+  const prefixes = [under("a/", Object.fromEntries(names.map((name) => [name, "x"])))];
+  const { variables, warnings } = keyVariables(prefixes, { allow: ["PATH"] });
+  assert.deepEqual([[...variables.keys()], warnings.length], [["PATH"], names.length - 1]);
+  assert.match(warnings.join("\n"), /--allow LD_PRELOAD/);
+});
+
+Deno.test("values that no variable can hold are left out, and ambiguous names are refused", () => {
+  const odd = under("a/", { A: "a\0", B: Uint8Array.of(255), C: "x".repeat(200_000), "": "1" });
+  const { variables, warnings } = keyVariables([odd], { allow: [] });
+  assert.deepEqual([variables.size, warnings.length], [0, 4]);
+  const twice = under("a/", { A_B: "1", "a/b": "2" });
+  assert.throws(() => keyVariables([twice], { allow: [] }), /both become the variable A_B/);
+});
