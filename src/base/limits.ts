@@ -251,6 +251,8 @@ export const limits = {
   /** The items and bytes in one page of a list. A single larger item is still returned. */
   listItemsMax: 1_000,
   listBytesMax: 1 * MIB,
+  /** The delimiter of a list, which is searched for in each key of a page. Longer: 400. */
+  delimiterBytesMax: 64,
 
   /**
    * Nodes compare hashes of their states at every multiple of this log index, so all nodes must use
@@ -431,7 +433,7 @@ export const limits = {
   /** A file that a running node reads again, such as its configuration. Larger: refused. */
   copiedFileBytesMax: 1 * MIB,
 
-  /** Shell completions offered at once, and pages of keys read for them. The rest is left out. */
+  /** Shell completions offered at once. The rest is left out. */
   completionsMax: 200,
   /** The time to search for shell completions. After it, those found so far are offered. */
   completionTimeoutMs: 1_000,

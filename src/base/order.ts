@@ -25,6 +25,23 @@ export function prefixEnd(prefix: Uint8Array): Uint8Array | null {
   return end;
 }
 
+/**
+ * The folder in which a list of `prefix` shows `key`: the key up to and including the first
+ * `delimiter` after the prefix. Null if the key has no such delimiter, or lacks the prefix.
+ */
+export function folderOf(
+  key: Uint8Array,
+  { prefix, delimiter }: { readonly prefix: Uint8Array; readonly delimiter: Uint8Array },
+): Uint8Array | null {
+  if (!hasPrefix(key, prefix)) return null;
+  for (let at = prefix.length; at + delimiter.length <= key.length; at++) {
+    let same = 0;
+    while (same < delimiter.length && key[at + same] === delimiter[same]) same++;
+    if (same === delimiter.length) return key.slice(0, at + same);
+  }
+  return null;
+}
+
 /** The smallest byte string above `bytes`. */
 export function successor(bytes: Uint8Array): Uint8Array {
   const next = new Uint8Array(bytes.length + 1);

@@ -8,7 +8,7 @@ import { parseEndpoint } from "./endpoint.ts";
 import { KevaError, notKevaError } from "./error.ts";
 import { base64, bytesFromJsonField } from "./json_fields.ts";
 import { LeaseKeeper, Stopwatch } from "./kept_lease.ts";
-import { bytesParameter, keyTarget, withParameters } from "./key_target.ts";
+import { bytesOf, bytesParameter, keyTarget, withParameters } from "./key_target.ts";
 import { currentRevision, list, type ListPageFetcher, queryParametersForRead } from "./list.ts";
 import { acquireLock, holder, watchHolder } from "./lock.ts";
 import { EndpointSelector } from "./node_order.ts";
@@ -31,6 +31,7 @@ import type {
   EndpointList,
   FinishedUpgrade,
   FinishRotationOptions,
+  FolderListOptions,
   GetOptions,
   GrantOptions,
   Holder,
@@ -47,6 +48,7 @@ import type {
   LeaseOptions,
   LeaseView,
   Listed,
+  ListEntry,
   ListOptions,
   Lock,
   LockOptions,
@@ -210,11 +212,14 @@ export class KevaClient {
     return { revision: Number(revision), existed: existed === true };
   }
 
+  /** The items and folders at one level, in the order of their keys. */
+  list(options: FolderListOptions): AsyncGenerator<ListEntry, void, void>;
   /**
    * Items in the order of their keys. They are read page by page. Each page is a consistent
    * snapshot. Without the option `revision`, later pages may contain later writes.
    */
-  list(options: ListOptions = {}): AsyncGenerator<Listed, void, void> {
+  list(options?: ListOptions): AsyncGenerator<Listed, void, void>;
+  list(options: Partial<FolderListOptions> = {}): AsyncGenerator<ListEntry, void, void> {
     return list(this.#pageRequests(options), options);
   }
 
@@ -695,10 +700,6 @@ function randomKey(): string {
 
 function jsonRequest(value: unknown, headers = {}): Pick<Request, "headers" | "body"> {
   return { headers: { "content-type": JSON_TYPE, ...headers }, body: utf8(JSON.stringify(value)) };
-}
-
-function bytesOf(data: Bytes): Uint8Array {
-  return typeof data === "string" ? utf8(data) : data;
 }
 
 function seconds(ms: number): string {

@@ -1,5 +1,6 @@
 /** Encodes keys and other bytes for URLs, so that URL parsers do not change them. */
 
+import { utf8 } from "../base/mod.ts";
 import { base64 } from "./json_fields.ts";
 import type { Bytes } from "./types.ts";
 
@@ -20,6 +21,10 @@ export function keyTarget(key: Uint8Array): string {
   if (path === ".") return `${KEY_ROUTE}?key64=Lg`;
   if (path === "..") return `${KEY_ROUTE}?key64=Li4`;
   return KEY_ROUTE + path;
+}
+
+export function bytesOf(data: Bytes): Uint8Array {
+  return typeof data === "string" ? utf8(data) : data;
 }
 
 /** A query parameter: text as `name`, and bytes as `name64` in base64url. */

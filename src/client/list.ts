@@ -1,33 +1,85 @@
 /** Reads a list page by page. Without a revision, each page shows the newest state. */
 
+import { compareBytes, EMPTY, folderOf, latin1Bytes, prefixEnd } from "../base/mod.ts";
 import { KevaError, notKevaError } from "./error.ts";
 import { bytesFromJsonField, pickLeaseOrExpiry } from "./json_fields.ts";
-import { bytesParameter, withParameters } from "./key_target.ts";
-import type { Listed, ListOptions } from "./types.ts";
+import { bytesOf, bytesParameter, withParameters } from "./key_target.ts";
+import type { FolderListOptions, ListEntry, ListOptions } from "./types.ts";
 
 export type ListPageFetcher = (target: string) => Promise<Record<string, unknown>>;
 
 const LIST_ROUTE = "/v1/storage/keys";
 const PAGE_ITEMS_MAX = 1_000;
+/** The pages of {@link readAndGroupPage} are short, because one folder may fill them. */
+const GROUPED_ITEMS_MAX = 100;
+
+type PageRequest = Partial<FolderListOptions> & { readonly limit: number };
+
+type Page = {
+  readonly entries: readonly ListEntry[];
+  /** The `after` of the next page. Undefined on the last page. */
+  readonly next: Uint8Array | undefined;
+  readonly revision: number;
+};
 
 export async function* list(
   requestPage: ListPageFetcher,
-  options: ListOptions,
-): AsyncGenerator<Listed, void, void> {
-  let left = options.limit ?? Infinity;
-  let parameters = parametersOf(options);
-  while (left > 0) {
-    const limit = String(Math.min(left, options.pageItems ?? PAGE_ITEMS_MAX));
-    const { items, next64, revision } = await pageOf(requestPage, { ...parameters, limit });
-    for (const item of items as readonly Record<string, unknown>[]) {
-      left--;
-      yield itemOf(item);
-    }
-    if (next64 === undefined) return;
-    const { after: _, after64: __, ...rest } = parameters;
-    parameters = { ...rest, after64: String(next64) };
-    if (options.revision === "now") parameters["revision"] ??= String(revision);
+  options: Partial<FolderListOptions>,
+): AsyncGenerator<ListEntry, void, void> {
+  let read = readPage;
+  let rest = options;
+  for (let left = options.limit ?? Infinity; left > 0;) {
+    const request = { ...rest, limit: Math.min(left, options.pageItems ?? PAGE_ITEMS_MAX) };
+    const { entries, next, revision } = await read(requestPage, request).catch((error) => {
+      const isOlderNode = error instanceof KevaError && error.code === "parameterUnknown";
+      if (!isOlderNode || !options.delimiter?.length || read !== readPage) throw error;
+      read = readAndGroupPage;
+      return read(requestPage, request);
+    });
+    yield* entries;
+    if (next === undefined) return;
+    left -= entries.length;
+    rest = { ...rest, after: next, ...rest.revision === "now" && { revision } };
   }
+}
+
+async function readPage(requestPage: ListPageFetcher, request: PageRequest): Promise<Page> {
+  const { items, next64, revision } = await pageOf(requestPage, parametersOf(request));
+  return {
+    entries: (items as readonly Record<string, unknown>[]).map(entryOf),
+    next: next64 === undefined
+      ? undefined
+      : latin1Bytes(atob(String(next64).replaceAll("-", "+").replaceAll("_", "/"))),
+    revision: Number(revision),
+  };
+}
+
+/** Reads a page with folders from a node of an older release, which lists only keys. */
+async function readAndGroupPage(requestPage: ListPageFetcher, request: PageRequest): Promise<Page> {
+  const { prefix = EMPTY, delimiter = EMPTY, start = EMPTY, after = EMPTY } = request;
+  const level = { prefix: bytesOf(prefix), delimiter: bytesOf(delimiter) };
+  const flat = {
+    ...request,
+    delimiter: undefined,
+    limit: Math.min(request.limit, GROUPED_ITEMS_MAX),
+  };
+  const passed = folderOf(bytesOf(after), level);
+  if (passed !== null && request.reverse) flat.after = passed;
+  else if (passed !== null) {
+    const beyond = prefixEnd(passed);
+    if (beyond === null) flat.end = passed;
+    else if (compareBytes(beyond, bytesOf(start)) > 0) flat.start = beyond;
+  }
+  const page = await readPage(requestPage, flat);
+  const entries: ListEntry[] = [];
+  for (const item of page.entries) {
+    const key = folderOf(item.key, level);
+    if (key === null) entries.push(item);
+    else if (compareBytes(key, entries.at(-1)?.key ?? EMPTY) !== 0) {
+      entries.push({ key, folder: true });
+    }
+  }
+  return { ...page, entries };
 }
 
 async function pageOf(
@@ -60,20 +112,25 @@ export function queryParametersForRead(
   };
 }
 
-function parametersOf(options: ListOptions): Record<string, string> {
-  const { prefix, start, end, after, reverse, values } = options;
+function parametersOf(options: PageRequest): Record<string, string> {
+  const { prefix, delimiter, start, end, after, reverse, values } = options;
   return {
     ...bytesParameter("prefix", prefix?.length === 0 ? undefined : prefix),
+    ...bytesParameter("delimiter", delimiter),
     ...bytesParameter("start", start),
     ...bytesParameter("end", end),
     ...bytesParameter("after", after),
     ...reverse === true && { reverse: "true" },
     ...values === true && { values: "true" },
     ...queryParametersForRead(options),
+    limit: String(options.limit),
   };
 }
 
-function itemOf(item: Record<string, unknown>): Listed {
+function entryOf(item: Record<string, unknown>): ListEntry {
+  const key = bytesFromJsonField(item, "key");
+  if (key === undefined) throw notKevaError("the node listed an item without a key");
+  if (item["folder"] === true) return { key, folder: true };
   const { revision, contentType, createdRevision, version, bytes } = item;
   const about = {
     revision: Number(revision),
@@ -83,8 +140,6 @@ function itemOf(item: Record<string, unknown>): Listed {
       { createdRevision: Number(createdRevision), version: Number(version) },
     bytes: Number(bytes),
   };
-  const key = bytesFromJsonField(item, "key");
   const value = bytesFromJsonField(item, "value");
-  if (key === undefined) throw notKevaError("the node listed an item without a key");
   return value === undefined ? { key, ...about } : { key, ...about, value };
 }

@@ -1,6 +1,6 @@
 /** Computations with ranges of keys. A list of ranges is sorted, and its ranges do not overlap. */
 
-import { compareBytes, partitionPoint, prefixEnd } from "../base/mod.ts";
+import { compareBytes, EMPTY, partitionPoint, prefixEnd } from "../base/mod.ts";
 import type { KeyRange } from "../kv/mod.ts";
 
 /** The keys that begin with `prefix` and are between `start` and `end`. */
@@ -14,6 +14,13 @@ export function intersectTwoRanges(a: KeyRange, b: KeyRange): KeyRange {
   const start = compareBytes(a.start, b.start) < 0 ? b.start : a.start;
   if (a.end === null || b.end === null) return { start, end: a.end ?? b.end };
   return { start, end: compareBytes(a.end, b.end) < 0 ? a.end : b.end };
+}
+
+/** The part of `range` that follows `passed` in the order of reading. It may be empty. */
+export function rangeBeyond(range: KeyRange, passed: KeyRange, reverse: boolean): KeyRange {
+  if (reverse) return intersectTwoRanges(range, { start: EMPTY, end: passed.start });
+  if (passed.end === null) return { start: range.start, end: range.start };
+  return intersectTwoRanges(range, { start: passed.end, end: null });
 }
 
 /** The parts of `range` that are in `ranges`. */

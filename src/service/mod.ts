@@ -65,7 +65,7 @@ export {
   type NodeKey,
   type ReloadableNodeKeys,
 } from "./admin/key_ring.ts";
-export type { ListAnswer, ListRequest } from "./kv/list.ts";
+export type { ListAnswer, ListEntry, ListRequest } from "./kv/list.ts";
 export { MEMBER_EVENTS, MEMBER_ROLES } from "../members/mod.ts";
 export { type ActionStepRequest, actionStepsMax } from "./kv/actions.ts";
 export { type Contender, PLACE_LOST } from "./locks/contender.ts";

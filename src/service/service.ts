@@ -54,7 +54,14 @@ import { LeaseService } from "./kv/leases.ts";
 import { LockService } from "./locks/lock_service.ts";
 import { linearize } from "./linearize.ts";
 import { overlaps } from "./key_ranges.ts";
-import { type ListAnswer, type ListRequest, rangeOfPage, readPage } from "./kv/list.ts";
+import {
+  type FolderListRequest,
+  type ListAnswer,
+  type ListEntry,
+  type ListRequest,
+  rangeOfPage,
+  readPage,
+} from "./kv/list.ts";
 import { MemberService } from "./admin/members.ts";
 import { QuotaService } from "./admin/quotas.ts";
 import type { Scheduler, Turns } from "./sharing/scheduler.ts";
@@ -315,17 +322,27 @@ export class Service {
     return ok({ item: item ?? null, consistency });
   }
 
-  /** A page of items, without those that the caller may not read. */
+  /** A page of items. What the caller may not read is left out, and makes no folder either. */
+  list(
+    caller: Caller,
+    request: ListRequest & { readonly delimiter?: undefined },
+    options: RevisionReadOptions,
+  ): Answer<ListAnswer>;
+  list(
+    caller: Caller,
+    request: FolderListRequest,
+    options: RevisionReadOptions,
+  ): Answer<ListAnswer<ListEntry>>;
   async list(
     caller: Caller,
-    request: ListRequest,
+    request: FolderListRequest,
     options: RevisionReadOptions,
-  ): Answer<ListAnswer> {
+  ): Answer<ListAnswer<ListEntry>> {
     assert(request.limit > 0 && request.limit <= limits.listItemsMax, "a limit that is allowed");
     const failed = await this.#catchUp(options);
     if (failed !== null) return err(failed);
-    // The present state does not tell how much a range had at an earlier revision.
-    await (options.revision === undefined
+    // The first keys of the range do not tell what follows a folder, or what an earlier revision had.
+    await (options.revision === undefined && request.delimiter === undefined
       ? this.#awaitTurnIfLong(caller, [request])
       : this.turnsOf(caller).beginLongRead());
     const readable = this.#access.readable(caller, "read");
@@ -358,7 +375,7 @@ export class Service {
     );
     return ok(pages.map((page) => {
       assert(page !== null, "the newest revision is read at once");
-      return page.items;
+      return page.items.filter((entry) => entry.item !== null);
     }));
   }
 

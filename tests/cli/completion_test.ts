@@ -111,7 +111,7 @@ Deno.test("Tab skips the keys in a folder, and a list that is cut short has its 
       return cluster.node("n1").fetch(input, init);
     };
     assert.deepEqual(await offeredBy(cluster, "get ", { fetch }), ["a/", "a0", "b", "c/"]);
-    assert.equal(requests, 4);
+    assert.equal(requests, 1);
     const some = await offeredBy(cluster, "get a/");
     assert.deepEqual([some.length, some[0], some.at(-1)], [
       limits.completionsMax,

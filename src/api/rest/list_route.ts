@@ -5,11 +5,13 @@
  * If a page is not the last one, `next64` in the JSON and the header `Keva-Next` contain what to
  * send as `after64` for the next page. A page shows the items as of one revision. The next page
  * shows the newest one, unless the client sends `revision`.
+ *
+ * With `delimiter`, folders stand among the items, so that one order and one cursor serve both.
  */
 
 import * as z from "zod";
 import { EMPTY, limits, ok } from "../../base/mod.ts";
-import type { KeyValue, ListAnswer } from "../../service/mod.ts";
+import type { ListAnswer, ListEntry } from "../../service/mod.ts";
 import { Accept } from "../http/accept.ts";
 import { defineRoute } from "../http/define_route.ts";
 import { JsonWriter } from "../http/json_bytes.ts";
@@ -39,6 +41,7 @@ const page = () =>
     items: z.array(z.strictObject({
       key: z.string().optional(),
       keyBase64: z.base64().optional(),
+      folder: z.literal(true).optional(),
       revision: count.optional(),
       contentType: z.string().optional(),
       expiresMs: count.optional(),
@@ -82,11 +85,18 @@ export const listRoute: Route = defineRoute({
   permission: "read",
   query: {
     ...prefixParameters,
+    delimiter: bytes(
+      `List one level: keys that contain these 1 to ${limits.delimiterBytesMax} bytes after the ` +
+        "prefix are replaced by one entry for each folder. It has `folder: true`, and as its key " +
+        "their beginning up to and including the delimiter.",
+      "/",
+    ),
+    delimiter64: base64url("delimiter", "Lw"),
     start: bytes("From this key on.", "a"),
     start64: base64url("start", "YQ"),
     end: bytes("Up to this key, without it.", "z"),
     end64: base64url("end", "eg"),
-    after: bytes("Behind this key, in the order that is asked for.", "a"),
+    after: bytes("After this key, or after its folder, in the order that is asked for.", "a"),
     after64: base64url("after", "YQ"),
     limit,
     reverse: flag("From the last key to the first."),
@@ -101,14 +111,19 @@ export const listRoute: Route = defineRoute({
   errors: [...READ_ERRORS, ...REVISION_ERRORS],
   async run({ request, service, caller, query, options }) {
     const { prefix = EMPTY, start, end, after, reverse, limit = limits.listItemsMax } = query;
-    const { values, keys_only: keysOnly, versions, consistency, revision } = query;
+    const { values, keys_only: keysOnly, versions, consistency, revision, delimiter } = query;
+    if (delimiter && (delimiter.length === 0 || delimiter.length > limits.delimiterBytesMax)) {
+      return invalidParameter(
+        `delimiter has ${delimiter.length} bytes; allowed: 1 to ${limits.delimiterBytesMax}.`,
+      );
+    }
     if (keysOnly && (values || versions)) {
       return invalidParameter(
         `${values ? "values" : "versions"} and keys_only exclude each other.`,
       );
     }
     const lines = new Accept(request.header("accept")).prefers(NDJSON_NAMES, JSON_TYPE);
-    const list = { prefix, start, end, after, reverse, limit, values };
+    const list = { prefix, delimiter, start, end, after, reverse, limit, values };
     const answer = await service.list(caller, list, { ...options, consistency, revision });
     if (!answer.ok) return answer;
     const detail = { keysOnly, values, versions };
@@ -137,7 +152,7 @@ type Detail = { readonly keysOnly: boolean; readonly values: boolean; readonly v
 type Page = { readonly detail: Detail; readonly lines: boolean; readonly writer: JsonWriter };
 
 async function pageResponse(
-  answer: ListAnswer,
+  answer: ListAnswer<ListEntry>,
   { detail, lines, writer }: Page,
 ): Promise<Response> {
   const { revision, consistency } = answer;
@@ -159,7 +174,8 @@ async function pageResponse(
   return { status: 200, headers, body: await writer.finish() };
 }
 
-function fieldsOf({ key, item }: KeyValue, detail: Detail): Record<string, unknown> {
+function fieldsOf({ key, item }: ListEntry, detail: Detail): Record<string, unknown> {
+  if (item === null) return { key, folder: true };
   if (detail.keysOnly) return { key };
   return {
     key,

@@ -14,11 +14,14 @@ import {
   pastRevisionOption,
   timeoutOption,
 } from "../io/options.ts";
-import { formatListedItem, printItems } from "./list.ts";
+import { ITEM_LINES_HELP, printItems } from "./list.ts";
 
 const EPILOGUE = `
-The value is written to standard output unchanged, without an added line end. If the key does not
-exist, nothing is printed and the exit code is 1.
+A file or pipe gets the value unchanged, without an added line end. On a terminal, control
+characters are escaped. If the key does not exist, nothing is printed and the exit code is 1.
+
+With --prefix, each line is a key, a space and its value.
+${ITEM_LINES_HELP}
 
 Examples:
   keva get greeting
@@ -35,7 +38,7 @@ export function getCommand(context: Context) {
     .argument("<key>", "the key")
     .addOption(consistencyOption())
     .option("--prefix", "print a line for each item whose key begins with KEY")
-    .option("--json", "print value (in base64), content type and revision as JSON")
+    .option("--json", "print key, value, content type and revision as JSON")
     .addOption(pastRevisionOption())
     .addOption(itemVersionsOption())
     .addOption(keyBase64Option())
@@ -47,7 +50,7 @@ export function getCommand(context: Context) {
         const prefix = parsePrefix(text, options);
         const client = await connect(context, options);
         const items = client.list({ prefix, values: true, ...clientReadOptions(options) });
-        return await printItems(context, items, options.json ? keyValueJsonLine : formatListedItem);
+        return await printItems(context, items, options);
       }
       const key = parseKey(text, options);
       const client = await connect(context, options);

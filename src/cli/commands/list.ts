@@ -1,9 +1,10 @@
 /** `keva list`: prints keys in order. */
 
 import { Option } from "@commander-js/extra-typings";
-import { escapedValuePreview, printedKey } from "../../base/mod.ts";
-import type { Listed } from "../../client/mod.ts";
+import { escapedValuePreview, limits, printedKey } from "../../base/mod.ts";
+import type { ListEntry } from "../../client/mod.ts";
 import type { Context } from "../context.ts";
+import { usageError } from "../error.ts";
 import { connect } from "../connect/connect.ts";
 import { keyValueJsonLine } from "../io/json_line.ts";
 import { keyBase64Option, keyHexOption, parsePrefix, prefixArgument } from "../io/key_argument.ts";
@@ -17,13 +18,22 @@ import {
   wholeNumberParser,
 } from "../io/options.ts";
 
+/** The help for the lines of `keva list --values` and `keva get --prefix`. */
+export const ITEM_LINES_HELP =
+  `Line ends, backslashes and bytes that are not printable are escaped, and on a terminal a value is
+cut after 64 bytes. With --json, key and value are exact, in base64; keyText and valueText have
+them as text if they are UTF-8.`;
+
 const EPILOGUE = `
-Each line is a key, and with --values the beginning of its value. The list is read page by page,
-so later pages may contain writes that happened after the command was started. With
---revision, all pages show one state.
+Each line is a key, and with --values a space and its value.
+${ITEM_LINES_HELP}
+
+The list is read page by page, so later pages may contain writes that happened after the command
+was started. With --revision, all pages show one state.
 
 Examples:
   keva list
+  keva list app/ --delimiter /
   keva list users/ --values
   keva list logs/ --reverse --limit 10
   keva list users/ --revision now
@@ -34,17 +44,22 @@ export function listCommand(context: Context) {
     .summary("print keys in order")
     .description("Prints the keys that begin with PREFIX, in the order of their bytes.")
     .addArgument(prefixArgument())
+    .option("--prefix", "changes nothing; accepted as in get and delete")
+    .option(
+      "--delimiter <text>",
+      "print one level: group keys into folders that end with this, such as /",
+    )
     .option("--start <key>", "begin with this key")
     .option("--end <key>", "end before this key")
     .option("--reverse", "print the last key first")
     .addOption(
-      new Option("--limit <count>", "the maximum number of keys").argParser(
+      new Option("--limit <count>", "the maximum number of keys and folders").argParser(
         wholeNumberParser("It must be a whole number above 0.", { min: 1 }),
       ),
     )
     .option("--values", "print the values too")
     .addOption(consistencyOption())
-    .option("--json", "print a line of JSON for each item, keys and values in base64")
+    .option("--json", "print a line of JSON for each item or folder")
     .addOption(pastRevisionOption())
     .addOption(itemVersionsOption())
     .addOption(keyBase64Option("PREFIX"))
@@ -53,9 +68,13 @@ export function listCommand(context: Context) {
     .addHelpText("after", EPILOGUE)
     .action(async (text, options) => {
       const { start, end, limit, reverse = false, values = false } = options;
+      const delimiter = options.delimiter === undefined
+        ? undefined
+        : parseDelimiter(options.delimiter);
       const client = await connect(context, options);
       const items = client.list({
         prefix: parsePrefix(text, options),
+        delimiter,
         ...start !== undefined && { start: parsePrefix(start, {}) },
         ...end !== undefined && { end: parsePrefix(end, {}) },
         ...limit !== undefined && { limit },
@@ -63,22 +82,31 @@ export function listCommand(context: Context) {
         values,
         ...clientReadOptions(options),
       });
-      await printItems(context, items, options.json ? keyValueJsonLine : formatListedItem);
+      await printItems(context, items, options);
     });
+}
+
+function parseDelimiter(text: string): Uint8Array {
+  const delimiter = parsePrefix(text, {});
+  if (delimiter.length > 0 && delimiter.length <= limits.delimiterBytesMax) return delimiter;
+  throw usageError(
+    `--delimiter must have 1 to ${limits.delimiterBytesMax} bytes, as in --delimiter /`,
+  );
 }
 
 export async function printItems(
   { stdout }: Context,
-  items: AsyncIterable<Listed>,
-  write: (item: Listed) => string,
+  entries: AsyncIterable<ListEntry>,
+  { json }: { readonly json?: true },
 ): Promise<void> {
-  for await (const item of items) {
-    stdout.write(write(item));
+  for await (const entry of entries) {
+    stdout.write(json ? keyValueJsonLine(entry) : lineOf(entry, stdout.isTerminal));
     if (stdout.closed) return;
   }
 }
 
-export function formatListedItem({ key, value }: Listed): string {
-  const name = printedKey(key);
-  return value === undefined ? `${name}\n` : `${name} ${escapedValuePreview(value)}\n`;
+function lineOf(entry: ListEntry, isTerminal: boolean): string {
+  const name = printedKey(entry.key);
+  if (entry.folder || entry.value === undefined) return `${name}\n`;
+  return `${name} ${escapedValuePreview(entry.value, isTerminal ? undefined : Infinity)}\n`;
 }

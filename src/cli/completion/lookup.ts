@@ -1,7 +1,7 @@
 /** Looks up completions in the cluster and the user's files. It changes and prints nothing. */
 
 import { fromUtf8, limits, utf8 } from "../../base/mod.ts";
-import type { KevaClient } from "../../client/mod.ts";
+import type { KevaClient, ListEntry } from "../../client/mod.ts";
 import type { Context } from "../context.ts";
 import { connect } from "../connect/connect.ts";
 import { Profiles } from "../connect/profiles.ts";
@@ -11,9 +11,8 @@ import type { CompletionCandidate, CompletionContext } from "./cursor_context.ts
 /** Characters that could control the terminal or hide text. Names with them are not offered. */
 const INVISIBLE = /(?! )[\p{C}\p{Z}]/u;
 
-const SLASH = 0x2f;
-/** Keys per list request. It is small, as all keys in one folder give only one completion. */
-const PAGE_ITEMS = 50;
+/** How many of the completions are taken from the end of the list. */
+const LAST_NAMES = 50;
 
 /** Collects candidates until the first failure or the timeout, and returns those found. */
 export async function lookUpCandidates(
@@ -104,28 +103,16 @@ async function* keySegments(
   client: KevaClient,
   { typed, signal }: { readonly typed: string; readonly signal: AbortSignal },
 ): AsyncGenerator<CompletionCandidate, void, void> {
-  const prefix = utf8(typed);
   // Stale reads cost the leader nothing, and work without a majority.
-  const request = { prefix, limit: PAGE_ITEMS, consistency: "stale", signal } as const;
-  const nameOf = (key: Uint8Array) =>
-    key.slice(0, key.indexOf(SLASH, prefix.length) + 1 || undefined);
-  const candidateOf = (name: Uint8Array): CompletionCandidate[] => {
-    const text = fromUtf8(name);
-    if (!text.ok || looksLikeQuotedKey(text.value)) return [];
-    return [{ text: text.value, isPartial: name.length > prefix.length && name.at(-1) === SLASH }];
-  };
-  const last = await Array.fromAsync(client.list({ ...request, reverse: true }));
-  yield* last.flatMap(({ key }) => candidateOf(nameOf(key)));
-  if (last.length < PAGE_ITEMS) return;
+  const request = { prefix: utf8(typed), delimiter: "/", consistency: "stale", signal } as const;
+  const last = await Array.fromAsync(client.list({ ...request, reverse: true, limit: LAST_NAMES }));
+  yield* last.flatMap(candidateOf);
+  if (last.length < LAST_NAMES) return;
+  for await (const entry of client.list(request)) yield* candidateOf(entry);
+}
 
-  let from: { start: Uint8Array } | { after: Uint8Array } | undefined;
-  for (let pages = 0; pages < limits.completionsMax; pages++) {
-    const page = await Array.fromAsync(client.list({ ...request, ...from }));
-    const names = page.map(({ key }) => nameOf(key));
-    yield* names.flatMap(candidateOf);
-    const end = names[PAGE_ITEMS - 1];
-    if (end === undefined) return;
-    const isFolder = end.length > prefix.length && end.at(-1) === SLASH;
-    from = isFolder ? { start: end.with(-1, SLASH + 1) } : { after: end };
-  }
+function candidateOf({ key, folder }: ListEntry): CompletionCandidate[] {
+  const text = fromUtf8(key);
+  if (!text.ok || looksLikeQuotedKey(text.value)) return [];
+  return [{ text: text.value, isPartial: folder === true }];
 }

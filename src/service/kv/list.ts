@@ -1,8 +1,8 @@
-/** One page of the items in a range of keys. */
+/** One page of the items in a range of keys, or of the items and folders at one level of it. */
 
-import { limits, successor } from "../../base/mod.ts";
+import { folderOf, limits, successor } from "../../base/mod.ts";
 import type { KeyRange, KeyValue, Revision } from "../../kv/mod.ts";
-import { intersectTwoRanges, prefixRange } from "../key_ranges.ts";
+import { prefixRange, rangeBeyond } from "../key_ranges.ts";
 import type { RangeReader } from "./range_reader.ts";
 import type { Consistency } from "../types.ts";
 
@@ -22,10 +22,21 @@ export type ListRequest = {
   readonly values: boolean;
 };
 
-/** A page of items. `next` is the `after` for the following page, or null on the last page. */
-type Page = { readonly items: KeyValue[]; readonly next: Uint8Array | null };
+export type FolderListRequest = ListRequest & {
+  /**
+   * Keys that contain it after the prefix are listed as one folder. `start` and `end` select keys
+   * before that, and an `after` within a folder stands for the whole folder.
+   */
+  readonly delimiter?: Uint8Array | undefined;
+};
 
-export type ListAnswer = Page & {
+/** An item, or a folder: the common prefix of keys, which ends with the delimiter. */
+export type ListEntry = KeyValue | { readonly key: Uint8Array; readonly item: null };
+
+/** A page of items. `next` is the `after` for the following page, or null on the last page. */
+type Page<Entry> = { readonly items: Entry[]; readonly next: Uint8Array | null };
+
+export type ListAnswer<Entry = KeyValue> = Page<Entry> & {
   /** The items are as of this revision. */
   readonly revision: Revision;
   readonly consistency: Consistency;
@@ -41,27 +52,34 @@ type PageOptions = {
 /** Reads one page. Returns null if the revision of `reader` is no longer in the history. */
 export async function readPage(
   reader: RangeReader,
-  request: ListRequest,
+  request: FolderListRequest,
   { visible, bytesMax = limits.listBytesMax }: PageOptions,
-): Promise<Page | null> {
-  const { reverse, limit, values } = request;
-  const items: KeyValue[] = [];
+): Promise<Page<ListEntry> | null> {
+  const { prefix, delimiter, reverse, limit, values } = request;
+  const level = delimiter && { prefix, delimiter };
+  const items: ListEntry[] = [];
   let bytes = 0;
   let next: Uint8Array | null = null;
   const scan = { range: rangeOfPage(request), visible, reverse, expected: limit + 1 };
   const isKept = await reader.scan(scan, (found) => {
-    bytes += found.key.length + (values ? found.item.value.length : 0);
+    const folder = level && folderOf(found.key, level);
+    bytes += folder ? folder.length : found.key.length + (values ? found.item.value.length : 0);
     const last = items.at(-1);
-    if (last !== undefined && (items.length === limit || bytes > bytesMax)) next = last.key;
-    else items.push(found);
-    return next === null;
+    if (last !== undefined && (items.length === limit || bytes > bytesMax)) {
+      next = last.key;
+      return false;
+    }
+    items.push(folder ? { key: folder, item: null } : found);
+    return folder ? prefixRange(folder) : true;
   });
   return isKept ? { items, next } : null;
 }
 
-export function rangeOfPage({ prefix, start, end, after, reverse }: ListRequest): KeyRange {
+export function rangeOfPage(request: FolderListRequest): KeyRange {
+  const { prefix, start, end, after, reverse, delimiter } = request;
   const range = prefixRange(prefix, start, end);
   if (after === undefined) return range;
-  const rest = reverse ? { start: prefix, end: after } : { start: successor(after), end: null };
-  return intersectTwoRanges(range, rest);
+  const folder = delimiter && folderOf(after, { prefix, delimiter });
+  const passed = folder ? prefixRange(folder) : { start: after, end: successor(after) };
+  return rangeBeyond(range, passed, reverse);
 }

@@ -6,7 +6,12 @@
 
 import { limits } from "../../base/mod.ts";
 import type { Item, KeyRange, KeyValue, KvState, Revision, RevisionView } from "../../kv/mod.ts";
-import { firstRangeAtOrAfter, intersection, intersectTwoRanges } from "../key_ranges.ts";
+import {
+  firstRangeAtOrAfter,
+  intersection,
+  intersectTwoRanges,
+  rangeBeyond,
+} from "../key_ranges.ts";
 import type { Pauser } from "../sharing/scheduler.ts";
 
 export type ScanRequest = {
@@ -17,6 +22,9 @@ export type ScanRequest = {
   /** How many items are probably needed. */
   readonly expected: number;
 };
+
+/** Returns whether the scan goes on, or a range around the item, beyond which it goes on. */
+type Visit = (found: KeyValue) => boolean | KeyRange;
 
 /** The fixed cost of one read from the state, measured in items examined. */
 const CALL_WORK = 4;
@@ -86,19 +94,13 @@ export class RangeReader {
   }
 
   /**
-   * Calls `visit` for each item until it returns false. Resolves to false if the revision is no
-   * longer kept. The newest revision is read in a single turn and cannot fail, so `visit` must stop
-   * after a bounded number of items.
+   * Calls `visit` for each item until it returns false. A range that it skips costs one seek.
+   * Resolves to false if the revision is no longer kept. The newest revision is read in a single
+   * turn and cannot fail, so `visit` must stop after a bounded number of items.
    */
-  async scan(scan: ScanRequest, visit: (found: KeyValue) => boolean): Promise<boolean> {
-    if (this.revision === this.#state.applied) {
-      this.#scanNewest(scan, visit);
-      return true;
-    }
-    for await (const page of this.pages(intersection(scan.range, scan.visible), scan)) {
-      if (page === null) return false;
-      if (!page.every(visit)) break;
-    }
+  async scan(scan: ScanRequest, visit: Visit): Promise<boolean> {
+    if (this.revision !== this.#state.applied) return await this.#scanEarlier(scan, visit);
+    this.#scanNewest(scan, visit);
     return true;
   }
 
@@ -112,18 +114,46 @@ export class RangeReader {
    * Visiting each range would be slow, because a policy may divide the keys into thousands of
    * ranges, most of them empty.
    */
-  #scanNewest({ range, visible, reverse }: ScanRequest, visit: (found: KeyValue) => boolean): void {
+  #scanNewest({ range, visible, reverse }: ScanRequest, visit: Visit): void {
     const ordered = reverse ? visible.toReversed() : visible;
-    for (let rest: KeyRange | null = range; rest !== null;) {
+    for (let rest = range;;) {
       const [next] = this.#state.items(rest, reverse);
-      const part: KeyRange | undefined = next && firstRangeAtOrAfter(next[0], ordered, reverse);
+      const part = next && firstRangeAtOrAfter(next[0], ordered, reverse);
       if (part === undefined) return;
-      for (const [key, item] of this.#state.items(intersectTwoRanges(part, rest), reverse)) {
-        if (!visit({ key, item })) return;
-      }
-      if (reverse) rest = { start: rest.start, end: part.start };
-      else rest = part.end && { start: part.end, end: rest.end };
+      let skipped: ReturnType<Visit>;
+      do {
+        skipped = true;
+        for (const [key, item] of this.#state.items(intersectTwoRanges(part, rest), reverse)) {
+          if ((skipped = visit({ key, item })) !== true) break;
+        }
+        if (skipped === false) return;
+        rest = rangeBeyond(rest, skipped === true ? part : skipped, reverse);
+      } while (skipped !== true);
     }
+  }
+
+  async #scanEarlier(scan: ScanRequest, visit: Visit): Promise<boolean> {
+    const { reverse } = scan;
+    const parts = intersection(scan.range, scan.visible);
+    let { range: rest, expected } = scan;
+    for (const part of reverse ? parts.toReversed() : parts) {
+      for (let isRead = false; !isRead;) {
+        isRead = true;
+        const ranges = [intersectTwoRanges(part, rest)];
+        for await (const page of this.pages(ranges, { reverse, expected })) {
+          if (page === null) return false;
+          const skipped = visitEach(page, visit);
+          if (skipped === false) return true;
+          if (skipped === true) continue;
+          rest = rangeBeyond(rest, skipped, reverse);
+          // More ranges will probably be skipped, and most of a long page would be read in vain.
+          expected = 1;
+          isRead = false;
+          break;
+        }
+      }
+    }
+    return true;
   }
 
   async #use<T>(read: (view: RevisionView) => T): Promise<T | null> {
@@ -138,4 +168,13 @@ export class RangeReader {
       if (view !== "indexing") return read(view);
     }
   }
+}
+
+/** Visits the items until `visit` returns anything but true, and returns that. */
+function visitEach(items: readonly KeyValue[], visit: Visit): ReturnType<Visit> {
+  for (const found of items) {
+    const next = visit(found);
+    if (next !== true) return next;
+  }
+  return true;
 }
