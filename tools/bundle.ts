@@ -8,6 +8,7 @@
  */
 
 import { builtinModules, isBuiltin } from "node:module";
+import { basename } from "node:path";
 import { build, type Plugin, stop, transform } from "esbuild";
 import { licensesOf } from "./licenses.ts";
 import { buildPage, PAGE_MODULE } from "./page.ts";
@@ -130,7 +131,7 @@ export async function bundle(
     const licenses = licensesOf(root, Object.keys(result.metafile.inputs).concat(pageInputs));
     return new Map(
       result.outputFiles.map(({ path, text, contents }) => [
-        path.slice(path.lastIndexOf("/") + 1),
+        basename(path),
         path.endsWith(".map") ? thinMap(text) : contents,
       ]),
     ).set(LICENSES, new TextEncoder().encode(licenses));

@@ -89,7 +89,10 @@ const child = spawn(denoOrFail(), ["run", ...flags, MAIN, ...process.argv.slice(
 });
 child.on("error", (error) => fail(`Deno, which runs Keva, does not start: ${error.message}`));
 
-for (const name of SIGNALS) process.on(name, () => child.kill(name));
+for (const name of SIGNALS) {
+  // On Windows the console tells the child too, and `kill` would end it without a clean stop.
+  process.on(name, () => process.platform === "win32" || child.kill(name));
+}
 
 const chain = chainToNpx();
 if (chain !== "") {

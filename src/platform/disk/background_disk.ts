@@ -1,6 +1,7 @@
 /** The BackgroundDisk port, implemented with worker threads that run the file calls. */
 
 import { type BackgroundDisk, type BackgroundFile, DiskError } from "../../base/mod.ts";
+import { syncDirectory } from "./directory_sync.ts";
 import { diskError, withDiskErrors } from "./disk_errors.ts";
 import { type FileThread, FileThreads } from "./file_threads.ts";
 import { isStandardInput } from "./standard_input.ts";
@@ -36,10 +37,12 @@ export function backgroundDisk(pipes: Map<string, Uint8Array>): BackgroundDisk {
     rename: (from, to) => run(from, "rename", (thread) => thread.call("rename", from, to)),
     remove: (path) =>
       run(path, "remove", (thread) => thread.call("remove", path)).catch(ifMissing(undefined)),
-    async syncDirectory(path): Promise<void> {
-      const directory = await open(path, "read");
-      await directory.sync().finally(() => directory.close());
-    },
+    syncDirectory: (path) =>
+      run(path, "open", (thread) =>
+        syncDirectory(path, async (options) => {
+          await thread.call("openDirectory", path, options);
+          return { sync: () => thread.call("sync"), close: () => thread.call("close") };
+        })),
   };
 }
 

@@ -15,7 +15,9 @@ import {
 } from "../../base/mod.ts";
 import { tryOrUndefined } from "../calls.ts";
 import { backgroundDisk } from "./background_disk.ts";
+import { syncDirectory } from "./directory_sync.ts";
 import { diskError, isReadOnly, withDiskErrors } from "./disk_errors.ts";
+import { whenNotInUse } from "./files_in_use.ts";
 import { MovedFileDetector } from "./open_path.ts";
 import { createFileOwnershipHelpers } from "./owner.ts";
 import { SpaceReclaimer } from "./space_reclaimer.ts";
@@ -32,9 +34,10 @@ const { createFor, permissions } = createFileOwnershipHelpers({ lchownSync }, { 
 export function nativeDisk(): Disk {
   /**
    * The content of pipes by path. A pipe can be read only once, but a node may read its
-   * configuration again.
+   * configuration again. /dev/null is among them, because `keva init` names it as a file without
+   * keys, and Windows does not have it.
    */
-  const pipes = new Map<string, Uint8Array>();
+  const pipes = new Map<string, Uint8Array>([["/dev/null", new Uint8Array(0)]]);
   const reclaimer = new SpaceReclaimer();
   return {
     background: backgroundDisk(pipes),
@@ -61,10 +64,11 @@ export function nativeDisk(): Disk {
         createFor(path, () => Deno.mkdirSync(path, { recursive: true, mode: DIRECTORY_MODE }));
       });
     },
-    rename: (from, to) => guard(from, "rename", () => Deno.renameSync(from, to)),
+    rename: (from, to) =>
+      guard(from, "rename", () => whenNotInUse(() => Deno.renameSync(from, to))),
     remove: (path) => unlessMissing(path, "remove", () => remove(path, reclaimer)),
     freed: () => reclaimer.freed,
-    syncDirectory,
+    syncDirectory: (path) => syncDirectory(path, (options) => Deno.openSync(path, options)),
     lock,
     deviceOf: (path) => guard(path, "stat", () => Deno.statSync(path).dev),
     freeBytes: (path) =>
@@ -221,7 +225,7 @@ function readUnsized(file: DiskFile, sizeBytesMax: number): Uint8Array {
 function remove(path: string, reclaimer: SpaceReclaimer): void {
   const file = openLarge(path);
   try {
-    Deno.removeSync(path);
+    whenNotInUse(() => Deno.removeSync(path));
   } finally {
     if (file !== null) reclaimer.add(file);
   }
@@ -229,15 +233,9 @@ function remove(path: string, reclaimer: SpaceReclaimer): void {
 
 /** Opens a large file, so that its space can be freed gradually. Null if small or read-only. */
 function openLarge(path: string): Deno.FsFile | null {
-  if (Deno.lstatSync(path).size < LARGE_FILE_BYTES) return null;
+  // Windows may keep the name of a removed file until the file is closed.
+  if (Deno.build.os === "windows" || Deno.lstatSync(path).size < LARGE_FILE_BYTES) return null;
   return tryOrUndefined(() => Deno.openSync(path, { write: true })) ?? null;
-}
-
-async function syncDirectory(path: string): Promise<void> {
-  const directory = openFile(path, "read");
-  await withDiskErrors(path, "sync directory", () => directory.sync()).finally(() =>
-    directory.close()
-  );
 }
 
 function lock(path: string): Result<DiskLock, DiskError> {

@@ -17,6 +17,7 @@ export type FileCalls = {
   rename(from: string, to: string): void;
   remove(path: string): void;
   open(path: string | null, mode: "read" | "create"): void;
+  openDirectory(path: string, options: Deno.OpenOptions): void;
   readAt(offset: number, lengthBytes: number): ArrayBuffer;
   append(buffer: ArrayBuffer): void;
   size(): number;
@@ -25,7 +26,10 @@ export type FileCalls = {
 };
 
 /** Creates the calls in a worker thread. It is sent there as text, so it must be self-contained. */
-export function fileCalls({ createFor, permissions }: FileOwnershipHelpers): FileCalls {
+export function fileCalls(
+  { createFor, permissions }: FileOwnershipHelpers,
+  whenNotInUse: (change: () => void) => void,
+): FileCalls {
   const PART_BYTES = 16 * 1024;
   /** The open file, or null for standard input. */
   let file: Deno.FsFile | null = null;
@@ -62,8 +66,8 @@ export function fileCalls({ createFor, permissions }: FileOwnershipHelpers): Fil
     list: (path) => Array.from(Deno.readDirSync(path), ({ name }) => name).sort(),
     lookUp: (path) => void Deno.lstatSync(path),
     permissions,
-    rename: (from, to) => Deno.renameSync(from, to),
-    remove: (path) => Deno.removeSync(path),
+    rename: (from, to) => whenNotInUse(() => Deno.renameSync(from, to)),
+    remove: (path) => whenNotInUse(() => Deno.removeSync(path)),
     open(path, mode): void {
       position = 0;
       const created = { write: true, createNew: true, mode: 0o600 };
@@ -71,6 +75,7 @@ export function fileCalls({ createFor, permissions }: FileOwnershipHelpers): Fil
       else if (mode === "read") file = Deno.openSync(path, { read: true });
       else file = createFor(path, () => Deno.openSync(path, created));
     },
+    openDirectory: (path, options) => void (file = Deno.openSync(path, options)),
     readAt(offset, lengthBytes): ArrayBuffer {
       if (offset !== position) file?.seekSync(offset, Deno.SeekMode.Start);
       position = -1;

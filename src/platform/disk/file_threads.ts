@@ -8,6 +8,7 @@ import * as workerThreads from "node:worker_threads";
 import { limits } from "../../base/mod.ts";
 import type { SystemError } from "./disk_errors.ts";
 import { type FileCalls, fileCalls } from "./file_calls.ts";
+import { whenNotInUse } from "./files_in_use.ts";
 import { createFileOwnershipHelpers } from "./owner.ts";
 import { lacksFileDescriptors } from "../process/usage.ts";
 
@@ -76,8 +77,8 @@ export class FileThread {
   /** Starts a worker. It runs its own idle timer, as tests report main-thread timers as leaks. */
   constructor(onIdle: () => void) {
     // The worker's code is passed as text, because an embedding program may bundle this module.
-    const calls =
-      `(${fileCalls})((${createFileOwnershipHelpers})(require("node:fs"), require("node:path")))`;
+    const owners = `(${createFileOwnershipHelpers})(require("node:fs"), require("node:path"))`;
+    const calls = `(${fileCalls})(${owners}, ${whenNotInUse})`;
     const port = `require("node:worker_threads").parentPort`;
     const program = `(${answerCalls})(${port}, ${calls}, ${IDLE_MS})`;
     this.#worker = new workerThreads.Worker(program, { eval: true });

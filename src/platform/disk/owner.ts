@@ -17,6 +17,7 @@ export type FileOwnershipHelpers = {
 export function createFileOwnershipHelpers(
   fs: Pick<typeof nodeFs, "lchownSync">,
   { dirname }: Pick<typeof nodePath, "dirname">,
+  os: string = Deno.build.os,
 ): FileOwnershipHelpers {
   const SET_GROUP_ID = 0o2000;
   const GROUP_AND_OTHERS = 0o077;
@@ -34,8 +35,9 @@ export function createFileOwnershipHelpers(
 
   function permissions(path: string): FilePermissions {
     const { mode: bits, uid, gid, isFile } = Deno.statSync(path);
-    // Systems without permission bits get 0600, so that their files count as private.
-    const mode = (bits ?? 0o600) & 0o777;
+    // Windows has access control lists instead, and reports 0666 for every file that can be written.
+    if (os === "windows" || bits === null) return { mode: 0o600, isOwn: true };
+    const mode = bits & 0o777;
     const own = Deno.uid();
     const isOwn = uid === null || uid === own ||
       (own === 0 && Deno.statSync(dirname(path)).uid === uid);

@@ -257,7 +257,8 @@ async function stdinEnded(): Promise<void> {
 }
 
 function onSignal(name: SignalName, run: () => void, launcher?: Launcher): () => void {
-  if (Deno.build.os === "windows" && name !== "SIGINT") return () => {}; // Windows has only SIGINT
+  // On Windows, the other signals stand for other events, such as a window that is closed.
+  if (Deno.build.os === "windows" && name !== "SIGINT") return () => {};
   if (launcher !== undefined) return launcher.onSignal(name, run);
   Deno.addSignalListener(name, run);
   return () => Deno.removeSignalListener(name, run);
@@ -295,7 +296,12 @@ function spawn(options: SpawnOptions): Child {
   return {
     pid: process.pid,
     done: Promise.all([process.status, read]).then(([status]) => status),
-    kill: (signal) => tryOrUndefined(() => process.kill(signal)), // the child may have ended
+    kill: (signal) => {
+      // On Windows every signal kills at once, so the end of its input tells the child to stop.
+      if (Deno.build.os === "windows" && signal === "SIGTERM") {
+        process.stdin.close().catch(() => {});
+      } else tryOrUndefined(() => process.kill(signal)); // the child may have ended
+    },
   };
 }
 
