@@ -1,6 +1,7 @@
-/** keva run and keva edit with real programs. */
+/** keva run and keva edit with real programs, and keva import with the limits of a real node. */
 
 import assert from "node:assert/strict";
+import { limits } from "../../src/base/mod.ts";
 import { KevaClient } from "../../src/mod.ts";
 import { until } from "../support/wait.ts";
 import { BINARY, type Cluster, clusterTest } from "./support/cluster.ts";
@@ -135,3 +136,19 @@ clusterTest("keva run --register holds a key as long as the program runs", { nod
   await killed.end();
   await until("the expiry", async () => await lease("s/b") === undefined);
 });
+
+clusterTest(
+  "keva import splits what one request cannot hold",
+  { nodes: 1 },
+  async ({ cluster }) => {
+    await cluster.start();
+    await using t = setting(cluster);
+    const lengths = [limits.valueBytesMax, 1, limits.valueBytesMax, 1e6, 1];
+    const lines = lengths.map((length, at) => `V${at}=${"x".repeat(length)}\n`);
+    await Deno.writeTextFile(`${cluster.directory}/.env`, lines.join(""));
+    const process = t.keva(["import", ".env", "--prefix", "a/"]);
+    assert.equal((await process.end()).code, 0, process.text);
+    assert.match(process.text, /5 added.* transactions/);
+    assert.deepEqual(await Array.fromAsync(t.client.list(), ({ bytes }) => bytes), lengths);
+  },
+);

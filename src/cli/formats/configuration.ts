@@ -13,6 +13,14 @@ import type { ImportSource, SourceItem } from "./import_changes.ts";
 import { readNested, TREE_FORMATS, typedValue, writeNested } from "./nested.ts";
 import { FormatError } from "./tree.ts";
 
+/** What copying from a web page or a chat leaves in a line, and parsers do not name. */
+const PASTED = [
+  [/^```/, "a Markdown code fence"],
+  [/\u00a0/, "a no-break space"],
+  [/[\u200b\u2060\ufeff]/, "an invisible character"],
+  [/[‘’“”„]/, "typographic quotes"],
+] as const;
+
 export type ReadOptions = {
   /** Undefined: standard input. */
   readonly file: string | undefined;
@@ -67,8 +75,15 @@ async function entriesOf(
   const missing = "there is nothing to import; name a file, or send it through a pipe";
   const text = decodeTextFile(await readWholeInput(context, { file, missing }));
   if (!text.ok) throw new FormatError(undefined, text.error);
-  if (format === "env") return readEnv(text.value, warnOfLine);
-  return readNested(TREE_FORMATS[format], text.value, warnOfLine);
+  try {
+    if (format === "env") return readEnv(text.value, warnOfLine);
+    return readNested(TREE_FORMATS[format], text.value, warnOfLine);
+  } catch (error) {
+    if (!(error instanceof FormatError) || error.line === undefined) throw error;
+    const line = text.value.split("\n", error.line)[error.line - 1] ?? "";
+    const pasted = PASTED.find(([pattern]) => pattern.test(line))?.[1];
+    throw pasted ? new FormatError(error.line, `${error.message} (the line has ${pasted})`) : error;
+  }
 }
 
 /** The entries must be in the order of their keys. */

@@ -63,6 +63,7 @@ function valueOf(written: string, warn: (warning: string) => void): string {
   if (quote !== "'" && /(?<!\\)\$[{(A-Z_]/.test(written)) {
     warn("is stored with its $; variables are not expanded");
   }
+  if (/^[‘“„].*[’”“]$/.test(written)) warn("is stored with its typographic quotes");
   if (quote === "" && written.includes("#")) {
     warn("is stored with its #; put a space before it if it begins a comment");
     return written;

@@ -133,6 +133,7 @@ const FILES: [TextFormat, string, Record<string, string>, RegExp?][] = [
   ["env", 'J="{\\"a\\":1}"\nI=\'it\\\'s\'\nN= # none', { J: '{"a":1}', I: "it's", N: "" }],
   ["env", 'W="C:\\dir\\"\nX="y"\n__proto__=a"b', { W: "C:\\dir\\", X: "y", ["__proto__"]: 'a"b' }],
   ["env", "A=1\nB=#fff\n", { A: "1", B: "#fff" }, /f, line 2: B is stored with its #/],
+  ["env", "A=“b”\n", { A: "“b”" }, /f, line 1: A .* typographic quotes/],
   ["env", "A=${B}/x\n", { A: "${B}/x" }, /f, line 1: A .* not expanded/],
   ["env", "A='1\n'\nA=2\n", { A: "2" }, /f, line 3: A is in line 1 too/],
   ["json", '{ // c\n"a.b": {"c": {}}, "d/e": 1, }', { "a.b/c": "{}", "d/e": "1" }],
@@ -187,6 +188,7 @@ Deno.test("what cannot be read is refused with its line", async () => {
     ["yaml", "a:\n\tb: 1\n", /^f, line 2: it is not valid YAML/],
     ["yaml", `a0: &a0 x\n${bomb.join("")}`, /^f, line \d+: the aliases expand/],
     ["toml", "a = 1\na = 2\n", /^f, line 2: it is not valid TOML/],
+    ["toml", "a\u00a0= 1\n", /^f, line 1: .*has a no-break space/],
     ["toml", "a = 007\n", /^f, line 1: it is not valid TOML/],
   ];
   for (const [format, content, message] of cases) {
