@@ -34,7 +34,7 @@ await withCluster({ settings, waitTime: 3 }, async ({ cluster }) => {
   try {
     await write(client, 0);
     console.log(`no page: ${await load(node)}`);
-    for (const fragment of ["#/cluster", `#/keys?key=${keyOf(0)}`]) {
+    for (const fragment of ["#/cluster", `#/keys?flat=1&key=${keyOf(0)}`]) {
       const visits: Visit[] = [];
       while (visits.length < 10) visits.push(await Visit.open(browser, node, fragment));
       console.log(`ten pages at ${fragment}: ${await load(node)}`);
@@ -65,7 +65,7 @@ async function responsiveness(
   await Promise.all(Array.from({ length: 16 }, async () => {
     while (next < KEYS / BATCH) await write(client, next++);
   }));
-  const visit = await Visit.open(browser, node, `#/keys?key=${keyOf(0)}`);
+  const visit = await Visit.open(browser, node, `#/keys?flat=1&key=${keyOf(0)}`);
   await visit.sees("Live");
   const timed = async (name: string, run: () => Promise<void>): Promise<void> => {
     await visit.page.evaluate(START_TIMING);

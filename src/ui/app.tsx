@@ -4,6 +4,7 @@ import type { ComponentChildren, VNode } from "preact";
 import { useEffect, useMemo, useState } from "preact/hooks";
 import type { KevaClient } from "../client/mod.ts";
 import { Banner } from "./banner.tsx";
+import { mayDropDraft, rescueDraft } from "./common/draft.ts";
 import type { KeyReadContext } from "./common/reader.ts";
 import { linkTo, type Route, useRoute } from "./common/route.ts";
 import { useNodeHealth } from "./contact.ts";
@@ -11,6 +12,7 @@ import { Keys } from "./keys/keys.tsx";
 import { Leases } from "./leases/leases.tsx";
 import { Login, LoginLinkPrompt } from "./login.tsx";
 import { Overview } from "./overview/overview.tsx";
+import { RescuedDraft } from "./rescued_draft.tsx";
 import { clientOf, type Session, storeSession } from "./session.ts";
 
 const TITLES: Readonly<Record<Route["view"], string>> = {
@@ -44,6 +46,7 @@ export function App({ first, isCodeRefused }: Props): VNode {
   const client = useMemo(() =>
     clientOf(session, (by) => {
       storeSession({});
+      rescueDraft();
       if (by === "proxy") setPrompt({ needsLink: true });
       else if (session.isProxied) setPrompt({ problem: PROXY_REFUSED, needsLink: true });
       else setPrompt(session.token === undefined ? {} : { problem: TOKEN_REFUSED });
@@ -55,6 +58,7 @@ export function App({ first, isCodeRefused }: Props): VNode {
       <>
         <Bar />
         <main>
+          <RescuedDraft />
           {prompt.needsLink ? <LoginLinkPrompt problem={prompt.problem} /> : (
             <Login
               problem={prompt.problem}
@@ -67,8 +71,12 @@ export function App({ first, isCodeRefused }: Props): VNode {
     );
   }
   const button = session.token === undefined
-    ? <button type="button" onClick={() => setPrompt({ isOptional: true })}>Log in</button>
-    : <button type="button" onClick={() => change({})}>Log out</button>;
+    ? (
+      <button type="button" onClick={() => mayDropDraft() && setPrompt({ isOptional: true })}>
+        Log in
+      </button>
+    )
+    : <button type="button" onClick={() => mayDropDraft() && change({})}>Log out</button>;
   return <Views key={session.token} client={client} session={session} button={button} />;
 }
 
@@ -120,6 +128,7 @@ function Views({ client, session, button }: ViewsProps): VNode {
         />
       )}
       <main>
+        <RescuedDraft />
         {route.view === "cluster" && <Overview status={contact.status} samples={contact.samples} />}
         {route.view === "keys" && <Keys reader={reader} route={route} />}
         {route.view === "leases" && <Leases reader={reader} route={route} />}

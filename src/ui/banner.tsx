@@ -36,7 +36,7 @@ export function Banner({ problem, status, isProxied, isStale, onStale }: Props):
             {onStale && isAnswering && !isStale && (
               <button type="button" onClick={onStale}>Show stale data</button>
             )}
-            {others.length > 0 && <span>Open this page on</span>}
+            {others.length > 0 && <span>Open the web UI on</span>}
             {others.map(({ id, url }) => <a key={id} href={url} rel="noreferrer">{id}</a>)}
           </div>
         </div>

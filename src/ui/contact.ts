@@ -85,7 +85,7 @@ function problemFromError(
   error: KevaError,
   last: ClusterStatus | null | undefined,
 ): Omit<NodeProblem, "ageMs"> {
-  const name = last?.answeredBy ?? "The node of this page";
+  const name = last?.answeredBy ?? "The node of this web UI";
   if (error.status === undefined || error.code === "notKeva") {
     return { title: `${name} does not answer`, detail: "", isAnswering: false };
   }

@@ -53,7 +53,7 @@ export function Login({ problem, onToken, onCancel }: Props): VNode {
         {onCancel && <button type="button" onClick={onCancel}>Cancel</button>}
       </div>
       <p class="quiet">
-        <code>keva ui</code> opens this page logged in, and <code>keva token create</code>{" "}
+        <code>keva ui</code> opens the web UI logged in, and <code>keva token create</code>{" "}
         makes a token. Only this tab keeps it.
       </p>
     </form>

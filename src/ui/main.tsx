@@ -1,5 +1,5 @@
 /**
- * Layer 5: the web page, which runs in browsers. This is its entry point.
+ * Layer 5: the web UI, which runs in browsers. This is its entry point.
  * `overview/`, `keys/` and `leases/` are one view each, and share only what is in `common/`.
  *
  * Duty: show the cluster and its keys, through the public API and with the visitor's permissions.
@@ -10,6 +10,8 @@
 
 import { render } from "preact";
 import { App } from "./app.tsx";
+import { guardDraftsOnUnload } from "./common/draft.ts";
+import { followHistory } from "./common/route.ts";
 import { redeemLoginCode, storedSession, storeSession, takeLoginCode } from "./session.ts";
 
 async function start(code: string | undefined): Promise<void> {
@@ -21,9 +23,11 @@ async function start(code: string | undefined): Promise<void> {
   render(page, document.getElementById("app") as HTMLElement);
 }
 
-// Opening a login link in a tab that shows this page changes only the fragment, without a reload.
-addEventListener("hashchange", () => {
+guardDraftsOnUnload();
+const firstCode = takeLoginCode();
+// Opening a login link in a tab that shows the web UI changes only the fragment, without a reload.
+followHistory(() => {
   const code = takeLoginCode();
   if (code !== undefined) void start(code);
 });
-void start(takeLoginCode());
+void start(firstCode);

@@ -31,7 +31,7 @@ export function storeSession(session: Session): void {
 /** Removes the one-time login code of a `keva ui` link from the URL, and returns it. */
 export function takeLoginCode(): string | undefined {
   const code = /^#code=(.+)$/.exec(location.hash)?.[1];
-  if (code !== undefined) history.replaceState(null, "", location.pathname);
+  if (code !== undefined) history.replaceState(history.state, "", location.pathname);
   return code;
 }
 

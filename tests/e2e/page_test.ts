@@ -78,7 +78,7 @@ async function browsing({ browser, client, n1 }: Stage): Promise<void> {
   const fill = () => client.txn({ then: users.map((key) => ({ op: "put", key, value: key })) });
   await fill();
   await client.putJson("config/web", { replicas: 2 });
-  const visit = await Visit.open(browser, n1, "#/keys");
+  const visit = await Visit.open(browser, n1, "#/keys?flat=1");
   const { page } = visit;
   await page.getByLabel("Search by prefix").fill("users/");
   await visit.missing("config/web", ".list");
@@ -90,7 +90,7 @@ async function browsing({ browser, client, n1 }: Stage): Promise<void> {
   await visit.button("Previous").click();
   await visit.sees(/users\/050.*users\/099/, ".list");
 
-  await visit.go("#/keys");
+  await visit.go("#/keys?flat=1");
   await visit.link("config/web").press("Enter");
   await visit.sees('"replicas": 2', "pre");
   await watching(visit, client, "config/ping");
@@ -213,7 +213,7 @@ async function badData({ browser, client, n1 }: Stage): Promise<void> {
   const binary = Uint8Array.of(...utf8("bad/"), 0xff, 0x00);
   const large = new Uint8Array(8 * MIB).fill(0x78);
   large.set(utf8("the end"), large.length - 7);
-  const visit = await Visit.open(browser, n1, "#/keys?prefix=bad/");
+  const visit = await Visit.open(browser, n1, "#/keys?prefix=bad/&flat=1");
   await watching(visit, client, "bad/ping");
   await client.put(`bad/${MARKUP}`, MARKUP, { contentType: "text/html" });
   await client.put("bad/\x1b[2J\n\u202e", "one\r\ntwo\x07\u202e");
@@ -277,7 +277,7 @@ async function tabs({ browser, client, n1 }: Stage): Promise<void> {
   await client.put("tabs/a", "before");
   const visits: Visit[] = [];
   while (visits.length < 10) {
-    visits.push(await Visit.open(browser, n1, "#/keys?prefix=tabs/&key=tabs/a"));
+    visits.push(await Visit.open(browser, n1, "#/keys?prefix=tabs/&flat=1&key=tabs/a"));
     await visits.at(-1)?.sees("before", "pre");
   }
   await client.put("tabs/a", "after");
@@ -361,7 +361,7 @@ async function joining({ browser, cluster, n1 }: Stage): Promise<void> {
   const visit = await Visit.open(browser, n1);
   await visit.sees("n3", ".picture");
   cluster.newcomer("n4").join(await member(cluster, n1, "invite", "n4"));
-  await visit.sees(/n4(follower|spare)/, ".picture");
+  await visit.sees(/n4(follower|learner)/, ".picture");
   await visit.check("joined");
   await visit.close();
 }
@@ -380,7 +380,7 @@ async function tokens({ browser, client, n1 }: Stage): Promise<void> {
   await visit.check("login");
   await logIn(token);
   await visit.sees("the permission inspect");
-  await visit.go("#/keys?key=app/a");
+  await visit.go("#/keys?flat=1&key=app/a");
   await visit.page.reload();
   await visit.sees("visible", "pre");
   await visit.sees("app/a", ".list");

@@ -30,6 +30,19 @@ export function keyText(key: Uint8Array): string {
   return denoKeyText(key) ?? escapedValuePreview(key, Infinity);
 }
 
+/** Formats what follows `folder` in a key, or the whole key if nothing does. */
+export function keyTextWithin(folder: Uint8Array, key: Uint8Array): string {
+  if (key.length === folder.length) return keyText(key);
+  // A database's name is ASCII, so it has as many characters as bytes.
+  return denoKeyText(key)?.slice(folder.length) ??
+    escapedValuePreview(key.subarray(folder.length), Infinity);
+}
+
+/** The prefix of the Deno KV database that contains a key, such as `deno/shop/`. */
+export function denoDatabaseOf(key: Uint8Array): string | undefined {
+  return DATABASE.exec(latin1Text(key.subarray(0, DATABASE_BYTES_MAX)))?.[0];
+}
+
 /** Reads a key as the command line does, so that `$'…'` can name any bytes. */
 export function parseKeyInput(text: string): Uint8Array {
   const quoted = parseQuotedKey(text);
@@ -38,7 +51,7 @@ export function parseKeyInput(text: string): Uint8Array {
 
 /** Formats a Deno KV key, as in `deno/shop/["users", 7]`. Returns null for other keys. */
 function denoKeyText(key: Uint8Array): string | null {
-  const database = DATABASE.exec(latin1Text(key.subarray(0, DATABASE_BYTES_MAX)))?.[0];
+  const database = denoDatabaseOf(key);
   if (database === undefined || database.length === key.length) return null;
   const parts: string[] = [];
   for (let at = database.length; at < key.length;) {

@@ -1,6 +1,13 @@
 /** How the views read keys: with which client and consistency, and whether at all. */
 
-import type { Consistency, KevaClient, Listed, ListOptions } from "../../client/mod.ts";
+import type {
+  Consistency,
+  FolderListOptions,
+  KevaClient,
+  Listed,
+  ListEntry,
+  ListOptions,
+} from "../../client/mod.ts";
 
 /** How often the key views poll. A tab that has a watch open shows changes sooner. */
 export const KEY_POLL_INTERVAL_MS = 5_000;
@@ -12,11 +19,22 @@ export type KeyReadContext = {
   readonly isPaused: boolean;
 };
 
-export async function listAll(reader: KeyReadContext, options: ListOptions): Promise<Listed[]> {
-  const items: Listed[] = [];
-  const { client, consistency } = reader;
-  for await (const item of client.list({ consistency, ...options })) items.push(item);
-  return items;
+export function listAll(reader: KeyReadContext, options: ListOptions): Promise<Listed[]> {
+  return collect(reader.client.list({ consistency: reader.consistency, ...options }));
+}
+
+export function listLevel(
+  reader: KeyReadContext,
+  options: FolderListOptions,
+): Promise<ListEntry[]> {
+  return collect(reader.client.list({ consistency: reader.consistency, ...options }));
+}
+
+/** Some browsers lack `Array.fromAsync`. */
+async function collect<T>(entries: AsyncIterable<T>): Promise<T[]> {
+  const all: T[] = [];
+  for await (const entry of entries) all.push(entry);
+  return all;
 }
 
 /** Everything about an item but its value, which may be large. Null if there is no such item. */

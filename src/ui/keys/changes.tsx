@@ -4,11 +4,12 @@ import type { VNode } from "preact";
 import { useEffect, useMemo, useReducer, useRef } from "preact/hooks";
 import { printedKey } from "../../base/mod.ts";
 import { useCounter, useIsVisible } from "../common/clock.ts";
-import { keyText, parseKeyInput } from "../common/key_text.ts";
+import { keyTextWithin, parseKeyInput } from "../common/key_text.ts";
 import { Card, ErrorNotice } from "../common/parts.tsx";
 import { POLL_MS } from "../common/poll.ts";
-import { linkTo, type Route } from "../common/route.ts";
+import { linkToKey, type Route } from "../common/route.ts";
 import { ChangeFeed, type Entry } from "./feed.ts";
+import { placeOf } from "./folders.tsx";
 import type { KeyReadContext } from "../common/reader.ts";
 import { useWatchSlot } from "./watch_turn.ts";
 
@@ -80,10 +81,10 @@ function Row({ entry, route }: { readonly entry: Entry; readonly route: Route })
   const at = String(kind === "put" ? revision : revision - 1);
   return (
     <li>
-      <a href={linkTo({ ...route, key: printedKey(key), at })}>
+      <a href={linkToKey(route, printedKey(key), at)}>
         <span class="quiet time">{TIME.format(atMs)}</span>
         <span class={`kind ${kind}`}>{kind}</span>
-        <span class="key">{keyText(key)}</span>
+        <span class="key">{keyTextWithin(placeOf(route).within, key)}</span>
         <span class="key quiet preview">{preview}</span>
       </a>
     </li>

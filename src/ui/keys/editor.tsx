@@ -6,10 +6,11 @@
  */
 
 import type { VNode } from "preact";
-import { useState } from "preact/hooks";
+import { useEffect, useRef, useState } from "preact/hooks";
 import { bytesText, limits, utf8 } from "../../base/mod.ts";
 import type { KevaClient, KevaError, Listed } from "../../client/mod.ts";
-import { parseKeyInput } from "../common/key_text.ts";
+import { mayDropDraft, useUnsavedDraft } from "../common/draft.ts";
+import { keyText, parseKeyInput } from "../common/key_text.ts";
 import { ErrorNotice, Notice, useFocus } from "../common/parts.tsx";
 import { asKevaError } from "../common/poll.ts";
 import {
@@ -56,6 +57,21 @@ export function Editor({ client, target, current, initial, onEnd, onConflict }: 
   const isOvertaken = !isSaving && current?.revision !== base?.revision;
   const isRefused = typeof failure === "object" && failure.code === "conditionFailed";
 
+  const [opened] = useState({ name, contentType, draft });
+  const isValueChanged = contentOfDraft(draft) !== contentOfDraft(opened.draft);
+  const isChanged = isValueChanged || name !== opened.name || contentType !== opened.contentType;
+  const text = draft.form === "file" ? undefined : draft.text;
+  useUnsavedDraft(isChanged ? { name: isNew ? name : keyText(target), text } : null);
+  // A save may end after the visitor has left, and must not close what is shown by then.
+  const end = useRef<Props["onEnd"] | null>(null);
+  end.current = onEnd;
+  useEffect(() => () => end.current = null, []);
+
+  const choose = (input: HTMLInputElement): void => {
+    const file = input.files?.[0];
+    if (text !== undefined && isValueChanged && !mayDropDraft()) input.value = "";
+    else setDraft(file === undefined ? opened.draft : { form: "file", file });
+  };
   const save = async (over: Listed | null): Promise<void> => {
     if (isSaving) return;
     const key = isNew ? parseKeyInput(name) : target;
@@ -67,7 +83,7 @@ export function Editor({ client, target, current, initial, onEnd, onConflict }: 
     try {
       const guard = { ifRevision: over?.revision ?? 0, ...lifetimeOf(over) };
       await client.put(key, value, { ...guard, contentType, timeoutMs: TIMEOUT_MS });
-      onEnd(key);
+      end.current?.(key);
     } catch (thrown) {
       const error = asKevaError(thrown);
       if (error.effect === "unknown") setMayBeSaved(true);
@@ -127,10 +143,7 @@ export function Editor({ client, target, current, initial, onEnd, onConflict }: 
           <input
             ref={isNew || draft.form !== "file" ? null : first}
             type="file"
-            onChange={({ currentTarget }) => {
-              const file = currentTarget.files?.[0];
-              setDraft(file === undefined ? draftOf(initial.value) : { form: "file", file });
-            }}
+            onChange={({ currentTarget }) => choose(currentTarget)}
           />
         </label>
       </div>
@@ -172,6 +185,10 @@ function draftOf(value: Uint8Array): Draft {
   if (value.length > EDITABLE_VALUE_BYTES_MAX) return { form: "file" };
   const text = editableText(value);
   return text === null ? { form: "hex", text: hexText(value) } : { form: "text", text };
+}
+
+function contentOfDraft(draft: Draft): string | File | undefined {
+  return draft.form === "file" ? draft.file : draft.text;
 }
 
 /** The bytes of the edited value, or an error message for the visitor. */

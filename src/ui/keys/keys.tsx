@@ -1,11 +1,10 @@
 /** The key browser: the list, the chosen key, and the latest changes. */
 
 import type { VNode } from "preact";
-import { useEffect, useState } from "preact/hooks";
 import { EMPTY, printedKey } from "../../base/mod.ts";
 import { useCounter } from "../common/clock.ts";
 import { Card } from "../common/parts.tsx";
-import { navigate, type Route } from "../common/route.ts";
+import { navigateInPlace, type Route } from "../common/route.ts";
 import { Changes } from "./changes.tsx";
 import { Editor } from "./editor.tsx";
 import { Item } from "./item.tsx";
@@ -16,19 +15,17 @@ export function Keys(
   { reader, route }: { readonly reader: KeyReadContext; readonly route: Route },
 ): VNode {
   const [changes, noteChange] = useCounter();
-  const [isCreating, setIsCreating] = useState(false);
   const { key } = route;
-  useEffect(() => setIsCreating(false), [key]);
+  const isCreating = !!route.create;
   const created = (stored?: Uint8Array): void => {
-    setIsCreating(false);
-    if (stored === undefined) return;
-    noteChange();
-    navigate({ ...route, key: printedKey(stored), at: undefined });
+    const chosen = stored && { key: printedKey(stored), at: undefined };
+    navigateInPlace({ ...route, ...chosen, create: undefined });
+    if (stored !== undefined) noteChange();
   };
   return (
     <div class={`keys ${isCreating || key ? "chosen" : ""}`}>
       <h1 class="unseen">Keys</h1>
-      <KeyList reader={reader} route={route} changes={changes} onNew={() => setIsCreating(true)} />
+      <KeyList reader={reader} route={route} changes={changes} />
       <div class="stack">
         {isCreating && (
           <Card title="New key">

@@ -1,37 +1,40 @@
-/** The keys under a prefix, a page at a time. */
+/** The keys and folders under a prefix, a page at a time. */
 
 import type { VNode } from "preact";
 import { useEffect } from "preact/hooks";
 import { bytesText, printedKey } from "../../base/mod.ts";
-import type { Listed } from "../../client/mod.ts";
-import { keyText, parseKeyInput } from "../common/key_text.ts";
+import type { ListEntry } from "../../client/mod.ts";
+import { keyTextWithin, parseKeyInput } from "../common/key_text.ts";
 import { Card, ErrorNotice } from "../common/parts.tsx";
 import { usePoll } from "../common/poll.ts";
-import { linkTo, navigate, navigateInPlace, type Route } from "../common/route.ts";
+import { linkToKey, navigate, navigateInPlace, type Route } from "../common/route.ts";
 import { Search } from "../common/search.tsx";
-import { KEY_POLL_INTERVAL_MS, type KeyReadContext, listAll } from "../common/reader.ts";
+import { KEY_POLL_INTERVAL_MS, type KeyReadContext, listLevel } from "../common/reader.ts";
+import { Breadcrumbs, LayoutSwitch, linkToFolder, placeOf } from "./folders.tsx";
 
 const PAGE_ITEMS = 50;
 /** A longer key is cut, because it does not fit into a row. */
 const KEY_CHARACTERS_MAX = 200;
+const FOLDER_ICON = "M1.7 3.2h4.5l1.5 1.8h6.6v7.8H1.7z";
+const ITEM_ICON = "M3.7 2h5.5l3.1 3.1V14H3.7zM9 2.2v3.1h3.1";
 
 type Props = {
   readonly reader: KeyReadContext;
   readonly route: Route;
   /** A counter that rises when keys have changed, which triggers a new read. */
   readonly changes: number;
-  readonly onNew: () => void;
 };
 
-export function KeyList({ reader, route, changes, onNew }: Props): VNode {
+export function KeyList({ reader, route, changes }: Props): VNode {
   const { prefix = "", after } = route;
-  const range = { prefix: parseKeyInput(prefix), limit: PAGE_ITEMS + 1 };
+  const { folders, within, ...level } = placeOf(route);
+  const range = { ...level, limit: PAGE_ITEMS + 1 };
   const page = usePoll({
-    subject: JSON.stringify([prefix, after, reader.consistency]),
+    subject: JSON.stringify([prefix, level.delimiter, after, reader.consistency]),
     isPaused: reader.isPaused,
     pauseMs: () => KEY_POLL_INTERVAL_MS,
     read: (signal) =>
-      listAll(reader, { ...range, ...after && { after: parseKeyInput(after) }, signal }),
+      listLevel(reader, { ...range, ...after && { after: parseKeyInput(after) }, signal }),
   });
   useEffect(page.refresh, [changes]);
 
@@ -40,7 +43,7 @@ export function KeyList({ reader, route, changes, onNew }: Props): VNode {
   const back = async (): Promise<void> => {
     const end = items?.[0]?.key;
     // If this read fails, go to the first page, whose own read then shows the error.
-    const before = await listAll(reader, { ...range, ...end && { end }, reverse: true })
+    const before = await listLevel(reader, { ...range, ...end && { end }, reverse: true })
       .catch(() => []);
     const key = before[PAGE_ITEMS]?.key;
     navigate({ ...route, after: key && printedKey(key) });
@@ -52,13 +55,16 @@ export function KeyList({ reader, route, changes, onNew }: Props): VNode {
       source={page}
       isStale={reader.consistency === "stale"}
       actions={
-        <button
-          type="button"
-          disabled={reader.isPaused || reader.consistency === "stale"}
-          onClick={onNew}
-        >
-          New key
-        </button>
+        <>
+          <LayoutSwitch route={route} />
+          <button
+            type="button"
+            disabled={reader.isPaused || reader.consistency === "stale"}
+            onClick={() => navigate({ ...route, create: "1" })}
+          >
+            New key
+          </button>
+        </>
       }
     >
       <Search
@@ -66,14 +72,17 @@ export function KeyList({ reader, route, changes, onNew }: Props): VNode {
         value={prefix}
         onSearch={(prefix) => navigateInPlace({ ...route, prefix, after: undefined })}
       />
+      {folders.length > 0 && <Breadcrumbs route={route} folders={folders} />}
       {page.error && !reader.isPaused && <ErrorNotice error={page.error} />}
       {items === undefined && !page.error && (
         <p class="quiet">{reader.isPaused ? "Not read." : "Reading…"}</p>
       )}
       {items?.length === 0 && <p class="quiet">There are no keys here that you may read.</p>}
       {items !== undefined && items.length > 0 && (
-        <ul class="rows" key={after}>
-          {items.map((item) => <Row key={printedKey(item.key)} item={item} route={route} />)}
+        <ul class="rows" key={`${prefix} ${after}`}>
+          {items.map((item) => (
+            <Row key={printedKey(item.key)} item={item} within={within} route={route} />
+          ))}
         </ul>
       )}
       {(after || last) && (
@@ -92,16 +101,43 @@ export function KeyList({ reader, route, changes, onNew }: Props): VNode {
   );
 }
 
-function Row({ item, route }: { readonly item: Listed; readonly route: Route }): VNode {
+type RowProps = {
+  readonly item: ListEntry;
+  /** The folder whose name is left out of the row. */
+  readonly within: Uint8Array;
+  readonly route: Route;
+};
+
+function Row({ item, within, route }: RowProps): VNode {
+  const name = keyTextWithin(within, item.key).slice(0, KEY_CHARACTERS_MAX);
+  if (item.folder) {
+    return (
+      <li>
+        <a class="folder" href={linkToFolder(route, item.key)}>
+          <Icon path={FOLDER_ICON} />
+          <span class="key grow">{name}</span>
+        </a>
+      </li>
+    );
+  }
   const key = printedKey(item.key);
   return (
     <li>
-      <a href={linkTo({ ...route, key, at: undefined })} aria-current={key === route.key}>
-        <span class="key grow">{keyText(item.key).slice(0, KEY_CHARACTERS_MAX)}</span>
+      <a href={linkToKey(route, key)} aria-current={key === route.key && !route.create}>
+        <Icon path={ITEM_ICON} />
+        <span class="key grow">{name}</span>
         {item.lease !== undefined && <span class="badge">lease</span>}
         {item.expiresMs !== undefined && <span class="badge">expires</span>}
         <span class="quiet">{bytesText(item.bytes)}</span>
       </a>
     </li>
+  );
+}
+
+function Icon({ path }: { readonly path: string }): VNode {
+  return (
+    <svg class="sign" viewBox="0 0 16 16" aria-hidden="true">
+      <path d={path} />
+    </svg>
   );
 }

@@ -71,6 +71,7 @@ export function peerLinksForDisplay(
 function roleOf({ role = "voter", status }: MemberStatus, isLeader: boolean): string {
   if (isLeader) return "leader";
   if (status?.drained === true) return "drained";
+  if (role === "spare") return "learner";
   return role === "voter" ? status?.role ?? "follower" : role;
 }
 

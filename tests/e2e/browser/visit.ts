@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import axe from "axe-core";
-import type { BrowserContext, Locator, Page } from "playwright-core";
+import type { BrowserContext, Dialog, Locator, Page } from "playwright-core";
 import { until } from "../../support/wait.ts";
 import type { Node } from "../support/cluster.ts";
 
@@ -28,6 +28,8 @@ export class Visit {
   /** Errors of scripts, violations of the content security policy, and dialogs. */
   readonly #faults: string[] = [];
 
+  #onDialog: ((dialog: Dialog) => void) | null = null;
+
   private constructor(page: Page, origin: string) {
     this.page = page;
     this.origin = origin;
@@ -35,6 +37,7 @@ export class Visit {
     page.on("request", (request) => this.requests.push(request.url()));
     page.on("pageerror", (error) => this.#faults.push(error.stack ?? error.message));
     page.on("dialog", (dialog) => {
+      if (this.#onDialog !== null) return this.#onDialog(dialog);
       this.#faults.push(`dialog: ${dialog.message()}`);
       void dialog.dismiss();
     });
@@ -74,6 +77,21 @@ export class Visit {
 
   async missing(wanted: string | RegExp, selector = "body"): Promise<void> {
     await this.#until(wanted, selector, false);
+  }
+
+  /** Does something that must open a dialog, answers it, and returns its type and message. */
+  async answer(reply: "accept" | "dismiss", act: () => Promise<unknown>): Promise<string> {
+    let asked: Dialog | undefined;
+    this.#onDialog = (dialog) => asked = dialog;
+    // The action may not end before the dialog is answered.
+    const acted = act();
+    acted.catch(() => {});
+    await until("a dialog opens", () => asked !== undefined, PATIENCE_MS);
+    this.#onDialog = null;
+    const dialog = asked as Dialog;
+    await dialog[reply]();
+    await acted;
+    return `${dialog.type()} ${dialog.message()}`.trim();
   }
 
   /** Checks the page as it is now: wide and light, and narrow and dark. */
