@@ -15,6 +15,7 @@ export * from "./change_notifier.ts";
 export * from "./backup_location.ts";
 export * from "./bytes.ts";
 export * from "./connection_pool.ts";
+export * from "./duration.ts";
 export * from "./file_copies.ts";
 export * from "./half_sip_hash.ts";
 export * from "./health.ts";

@@ -3,6 +3,7 @@
 import {
   ok,
   parseBackupLocation,
+  parseDuration,
   parseS3EndpointUrl,
   S3_URL_REQUIREMENT_TEXT,
 } from "../base/mod.ts";
@@ -16,13 +17,7 @@ export type BackupRetention = {
   readonly monthsMs: number;
 };
 
-const UNITS_MS: Readonly<Record<string, number>> = {
-  m: 60_000,
-  h: 3_600_000,
-  d: 86_400_000,
-  w: 7 * 86_400_000,
-  y: 365 * 86_400_000,
-};
+const MINUTE_MS = 60_000;
 const EVERY_MS_MAX = 365 * 86_400_000;
 const KEEP_MS_MAX = 100 * 365 * 86_400_000;
 
@@ -61,11 +56,11 @@ export function urlSetting(absent: string): SettingType<string | undefined> {
   return optionalSetting(type, absent, { unit: "URL", allowed: S3_URL_REQUIREMENT_TEXT });
 }
 
-/** Parses a duration such as `48h` or `30d`. Null if `text` is not one. */
+/** Parses a duration of at least a minute, such as `48h`. Null if `text` is not one. */
 export function parseDurationMs(text: string): number | null {
-  const [, count, unit = ""] = /^\s*(\d{1,6})\s*([mhdwy])\s*$/i.exec(text) ?? [];
-  const ms = Number(count) * (UNITS_MS[unit.toLowerCase()] ?? NaN);
-  return ms > 0 && ms <= KEEP_MS_MAX ? ms : null;
+  // Settings have always taken capitals.
+  const ms = parseDuration(text.toLowerCase()) ?? 0;
+  return ms >= MINUTE_MS && ms <= KEEP_MS_MAX ? ms : null;
 }
 
 export function parseBackupRetention(text: string): BackupRetention | null {

@@ -10,6 +10,7 @@ import {
   normalizeHost,
   ok,
   parseAddress,
+  parseDuration,
   parseHost,
   pathProblem,
 } from "../base/mod.ts";
@@ -68,12 +69,13 @@ export function optionalByteSizeSetting(
   return optionalSetting(wholeNumberType("a whole number of bytes", range), absent, about);
 }
 
-/** A type for seconds, which may have a fraction. It converts them to whole milliseconds. */
+/** A type for seconds, which may have a fraction or a unit. It converts them to whole milliseconds. */
 export function secondsType({ min, max }: Range): ValueType<number> {
   return {
     read: (given) => {
       const isNumber = typeof given === "string" && /^\d{1,9}(\.\d{1,9})?$/.test(given);
-      const value = isNumber ? Number(given) : given;
+      const ms = typeof given === "string" ? parseDuration(given) : null;
+      const value = isNumber ? Number(given) : ms === null ? given : ms / 1000;
       return isWithin(value, { min, max })
         ? ok(Math.round(value * 1000))
         : expectedValueError(`a number of seconds from ${min} to ${max}`, value);

@@ -153,9 +153,9 @@ const BAD_FILES: Record<string, [file: string, ...problems: string[]]> = {
     node({ wait_time: "2024-01-01" }),
     "keva.toml:6: node.wait_time must be a number of seconds from 0.1 to 60, not a date",
   ],
-  "a time with a unit": [
-    node({ wait_time: '"500ms"' }),
-    'keva.toml:6: node.wait_time must be a number of seconds from 0.1 to 60, not "500ms"',
+  "a time with an unknown unit": [
+    node({ wait_time: '"500 millis"' }),
+    'keva.toml:6: node.wait_time must be a number of seconds from 0.1 to 60, not "500 millis"',
   ],
   "a time just out of bounds": [
     node({ wait_time: "0.099" }),

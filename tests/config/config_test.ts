@@ -394,3 +394,14 @@ Deno.test("loadConfig() reads times and places of backups in any spelling", () =
     store: { endpoint: "http://[::1]:9000/x" },
   });
 });
+
+Deno.test("loadConfig() takes units in times, and choices in any letter case", () => {
+  const text = '[log]\nlevel = "INFO"\n[backup]\nevery = "1h30m"\n[[node]]\nidentity = "a"\n' +
+    'address = "::1"\nkeva_port = 1\nuser_port = 2\nwait_time = "500ms"\n';
+  const env = { KEVA_LOG_FORMAT: "Json", KEVA_INSECURE: "TRUE" };
+  const loaded = loadConfig({ file: { path: "keva.toml", text }, env, set: [] });
+  assert.ok(loaded.ok);
+  const { log, insecure, backup, nodes } = loaded.value.config;
+  assert.deepEqual([log, insecure], [{ level: "info", format: "json" }, true]);
+  assert.deepEqual([backup?.everyMs, nodes[0]?.electionTimeoutMs], [5_400_000, 500]);
+});

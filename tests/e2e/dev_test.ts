@@ -85,7 +85,7 @@ Deno.test("keva dev: adds, removes, kills and cuts off nodes, and remembers its 
       await stopWithCtrlC(dev);
       ({ dev } = await started(cwd, port));
       await status(/^host4 [^]*All 3 nodes are up/m);
-      assert.doesNotMatch(dev.text, /^host1 \|/m);
+      assert.doesNotMatch(dev.text, /host1/);
       await stopWithCtrlC(dev);
     } finally {
       await dev.kill();
@@ -121,7 +121,7 @@ async function started(cwd: string, port: number): Promise<Started> {
   const args = ["dev", "--port", String(port)];
   const dev = new RunningProcess(BINARY, { args, cwd, ownGroup: true });
   try {
-    await dev.line(/Ctrl-C stops all of them/);
+    await dev.line(/^ {2}curl http/);
   } catch (error) {
     await dev.kill();
     throw error;

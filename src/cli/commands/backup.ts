@@ -19,7 +19,7 @@ import { itemCountText, ProgressCounter, sizeText } from "../io/counter.ts";
 import { runInterruptibly } from "../io/interruption.ts";
 import { formatItem } from "../formats/item_line.ts";
 import { keyBase64Option, keyHexOption, parsePrefix } from "../io/key_argument.ts";
-import { clientCommand, timeoutOption } from "../io/options.ts";
+import { clientCommand, impliedPrefixOption, timeoutOption } from "../io/options.ts";
 
 const EPILOGUE = `
 A backup contains items, tokens, policy and remembered requests as of one moment, after all writes that
@@ -112,6 +112,7 @@ function printCommand(context: Context) {
     .description("Writes the items of a backup whose keys begin with PREFIX as lines of JSON.")
     .argument("<file>", FILE_ARGUMENT)
     .argument("[prefix]", "what the keys begin with; all keys without it", "")
+    .addOption(impliedPrefixOption())
     .addOption(keyBase64Option("PREFIX"))
     .addOption(keyHexOption("PREFIX"))
     .addHelpText("after", PRINT_EPILOGUE)

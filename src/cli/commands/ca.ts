@@ -1,13 +1,13 @@
 /** `keva ca`: the certificate authority of the cluster, and client certificates. */
 
-import { Argument, Command, Option } from "@commander-js/extra-typings";
+import { Argument, Command, InvalidArgumentError, Option } from "@commander-js/extra-typings";
 import { limits, printableText } from "../../base/mod.ts";
 import type { CertificateList, CertificateView, Rotation } from "../../client/mod.ts";
 import type { Context } from "../context.ts";
 import { usageError } from "../error.ts";
 import { connect } from "../connect/connect.ts";
 import { printNotice, reportUnconfirmedNodes } from "../io/messages.ts";
-import { clientCommand, timeoutOption, wholeNumberParser } from "../io/options.ts";
+import { clientCommand, durationMs, timeoutOption } from "../io/options.ts";
 import { printSecret, secretOutputFileOption } from "../io/secret_output.ts";
 import { table } from "../io/table.ts";
 import { withCompletionKind } from "../io/value_kind.ts";
@@ -83,12 +83,12 @@ function issueCommand(context: Context) {
     .description("Makes a client certificate and its private key, and prints both as PEM.")
     .argument("<name>", "the name of the client, as the rules of the policy have it")
     .addOption(
-      new Option("--days <days>", "how long it is valid").argParser(
-        wholeNumberParser(`It must be a whole number from 1 to ${DAYS_MAX}.`, {
-          min: 1,
-          max: DAYS_MAX,
-        }),
-      ).default(DAYS_DEFAULT),
+      new Option("--days <time>", "how long it is valid, in days or as in 12h")
+        .argParser(parseDays).default(DAYS_DEFAULT),
+    )
+    .addOption(
+      new Option("--lifetime <time>", 'the same, as for "keva token create"')
+        .argParser(parseDays).conflicts("days"),
     )
     .addOption(secretOutputFileOption("them"))
     .addOption(timeoutOption())
@@ -97,13 +97,21 @@ function issueCommand(context: Context) {
       const client = await connect(context, options);
       await printSecret(context, options.out, async () => {
         const { publicKey, privateKey } = await context.ports.certificateSigner.newKey();
-        const ttlMs = options.days * DAY_MS;
+        const ttlMs = Math.round((options.lifetime ?? options.days) * DAY_MS);
         const issued = await client.issueCertificate(name, publicKey, { ttlMs });
         printNotice(context, `issued ${label(issued)}, valid until ${dayOf(issued)}`);
         reportUnconfirmedNodes(context, issued.pending, "may not accept the certificate yet");
         return issued.certificate + privateKey;
       });
     });
+}
+
+function parseDays(text: string): number {
+  const days = (durationMs(text, "d") ?? 0) / DAY_MS;
+  if (days > 0 && days <= DAYS_MAX) return days;
+  throw new InvalidArgumentError(
+    `It must be a number of days or a time such as 12h, above 0 and at most ${DAYS_MAX}d.`,
+  );
 }
 
 function listCommand(context: Context) {

@@ -5,6 +5,7 @@ import type { ClusterStatus } from "../../client/mod.ts";
 import { durationText } from "../../diagnosis/mod.ts";
 import type { Context } from "../context.ts";
 import { connect } from "../connect/connect.ts";
+import { terminalSafeJson } from "../io/json_line.ts";
 import { clientCommand, timeoutOption } from "../io/options.ts";
 import { table } from "../io/table.ts";
 
@@ -22,18 +23,30 @@ export function clockCommand(context: Context) {
     .summary("compare the clocks with cluster time, or set it to them")
     .description("Shows the clock of each node and cluster time, or sets that to the clocks.")
     .addArgument(new Argument("[step]", "set cluster time to the clocks").choices(["sync"]))
+    .option("--json", "print the times, or the correction, as JSON")
     .addOption(timeoutOption())
     .addHelpText("after", EPILOGUE)
     .action(async (step, options) => {
       const client = await connect(context, options);
-      if (step === undefined) return void context.stdout.write(describe(await client.status()));
+      if (step === undefined) {
+        return context.stdout.write((options.json ? timesJson : describe)(await client.status()));
+      }
       const { byMs } = await client.syncClock();
+      if (options.json) return context.stdout.write(terminalSafeJson({ byMs }));
       context.stdout.write(
         byMs === 0
           ? "Cluster time agrees with the clocks.\n"
           : `Cluster time was set ${byMs > 0 ? "forward" : "back"} by ${durationText(byMs)}.\n`,
       );
     });
+}
+
+function timesJson({ members }: ClusterStatus): string {
+  return terminalSafeJson(members.map(({ id, status }) => ({
+    id,
+    wallTimeMs: status?.wallTimeMs ?? null,
+    clusterTimeMs: status?.clusterTimeMs ?? null,
+  })));
 }
 
 function describe({ members }: ClusterStatus): string {

@@ -77,7 +77,7 @@ To start the node again, repeat the command, or use the "keva serve" that it pri
 Examples:
   keva join keva1_…
   keva join --file invitation --listen host4:379,host4:380 --working-directory /var/lib/keva
-  keva join --file invitation --spare`;
+  keva join --file invitation --learner`;
 
 const TIMEOUT_SECONDS = 30;
 const POLL_MS = 50;
@@ -101,7 +101,8 @@ export function joinCommand(context: Context) {
     )
     .addOption(locationOption("--listen", "the address and the ports of this node"))
     .addOption(workingDirectoryOption())
-    .option("--spare", "serve clients, but vote only in place of a failed voter")
+    .option("--learner", "serve clients, but vote only in place of a failed voter")
+    .option("--spare", "the same as --learner")
     .option("--no-serve", "end after joining, so that a service manager can start the node")
     .option("-c, --config-file <path>", "use this configuration, which has a [[node]] for the name")
     .addOption(seedOption())
@@ -151,6 +152,7 @@ function fixedName(
 type Joining = JoinOptions & {
   readonly directory: JoinDirectory;
   readonly configFile?: string | undefined;
+  readonly learner?: true | undefined;
   readonly spare?: true | undefined;
 };
 
@@ -246,7 +248,7 @@ async function apply(
     listen: { host: listenHost(config, config.self), port: location.peerPort },
     seeds: config.cluster.seeds ?? [],
     version: context.version,
-    isSpare: joining.spare === true,
+    isSpare: joining.learner ?? joining.spare ?? false,
     storage: config.storage,
     timeoutMs,
     ...hasKeys(invitation) && {

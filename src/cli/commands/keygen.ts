@@ -1,6 +1,6 @@
 /** `keva keygen`: creates or checks the key of a node. */
 
-import { Command } from "@commander-js/extra-typings";
+import { Command, Option } from "@commander-js/extra-typings";
 import { fingerprint, isValidComment, publicKeyLine } from "../../keys/mod.ts";
 import type { Context } from "../context.ts";
 import { usageError } from "../error.ts";
@@ -25,13 +25,15 @@ export function keygenCommand(context: Context) {
     .summary("create the key with which a node authenticates itself")
     .description("Creates an Ed25519 key for a node, or checks an existing one.")
     .option("-o, --out <dir>", "the directory of the key; created if it is missing", ".")
+    .addOption(new Option("-w, --working-directory <path>", "the same as --out").conflicts("out"))
     .option(
       "-c, --comment <name>",
       "the identity of the node, which follows the public key (default: host name)",
     )
     .option("--check", "check the existing key and print its public key, without changing anything")
     .addHelpText("after", EPILOGUE)
-    .action(async ({ out, comment = context.hostname(), check }) => {
+    .action(async ({ workingDirectory, comment = context.hostname(), check, ...options }) => {
+      const out = workingDirectory ?? options.out;
       if (!isValidComment(comment)) {
         throw usageError("--comment must be one line of at most 255 visible characters");
       }

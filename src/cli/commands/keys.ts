@@ -6,6 +6,7 @@ import { type KevaClient, KevaError, type KeysView } from "../../client/mod.ts";
 import type { Context } from "../context.ts";
 import { CommandError, describeError } from "../error.ts";
 import { type ConnectOptions, connectToEachNode } from "../connect/connect.ts";
+import { terminalSafeJson } from "../io/json_line.ts";
 import { printNotice } from "../io/messages.ts";
 import { clientCommand, timeoutOption } from "../io/options.ts";
 import { table } from "../io/table.ts";
@@ -44,6 +45,7 @@ function listCommand(context: Context) {
   return clientCommand("list")
     .summary("show the authorised keys of each node, and refused connections")
     .description("Shows the authorised keys of each node, and whether its links use them.")
+    .option("--json", "print a line of JSON for each node")
     .addOption(timeoutOption())
     .addHelpText("after", LIST_EPILOGUE)
     .action(async (options) => {
@@ -56,6 +58,7 @@ function reloadCommand(context: Context) {
   return clientCommand("reload")
     .summary("make each node reload the authorised keys")
     .description("Makes each node reload the authorised keys from its files, and shows the result.")
+    .option("--json", "print a line of JSON for each node")
     .addOption(timeoutOption())
     .addHelpText("after", RELOAD_EPILOGUE)
     .action(async (options) => {
@@ -75,14 +78,14 @@ function failWith(problems: readonly string[]): void {
 /** Sends a request to every node and shows the results. */
 async function each(
   context: Context,
-  options: ConnectOptions,
+  options: ConnectOptions & { readonly json?: true | undefined },
   ask: (client: KevaClient) => Promise<KeysView>,
 ): Promise<Problems> {
   const problems: Problems = { failures: [], gaps: [] };
   for (const { endpoint, client } of await connectToEachNode(context, options)) {
     try {
       const view = await ask(client);
-      context.stdout.write(describe(view, endpoint));
+      context.stdout.write(options.json ? terminalSafeJson(view) : describe(view, endpoint));
       problems.gaps.push(...gapsOf(view));
     } catch (error) {
       if (!(error instanceof KevaError)) throw error;

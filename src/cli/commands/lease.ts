@@ -40,7 +40,9 @@ function grant(context: Context) {
   return clientCommand("grant")
     .summary("make a lease and print its id")
     .description("Makes a lease and prints its id.")
-    .addArgument(new Argument("<seconds>", "its time to live").argParser(parseSeconds))
+    .addArgument(
+      new Argument("<time>", "its time to live, in seconds or as in 10m").argParser(parseSeconds),
+    )
     .option("--id <id>", "its id (default: one that was never used)", parseLeaseId)
     .addOption(idempotencyKeyOption())
     .option("--json", "print the lease as JSON")
@@ -69,9 +71,11 @@ function renew(context: Context) {
   return commandWithId("renew")
     .summary("renew a lease once")
     .description("Starts the time to live of a lease again.")
+    .option("--json", "print the lease as JSON")
     .action(async (id, options) => {
-      const { ttlMs } = await (await connect(context, options)).renewLease(id);
-      context.stdout.write(`renewed ${id} for ${ttlMs / 1000} s\n`);
+      const lease = await (await connect(context, options)).renewLease(id);
+      const text = `renewed ${id} for ${lease.ttlMs / 1000} s\n`;
+      context.stdout.write(options.json ? terminalSafeJson(lease) : text);
     });
 }
 

@@ -25,7 +25,7 @@ Examples:
   keva put greeting hello
   keva put logo.png --file logo.png --content-type image/png
   date | keva put now
-  keva put session/ann open --if-revision 0 --ttl 30
+  keva put session/ann open --if-revision 0 --ttl 30s
   keva put workers/a up --lease "$(keva lease grant 30)"`;
 
 type Source = { readonly value: Uint8Array; readonly contentType: string };
@@ -38,7 +38,11 @@ export function putCommand(context: Context) {
     .argument("[value]", "the value, as text")
     .option("-f, --file <path>", "read the value from this file")
     .option("--content-type <type>", "the type that is stored and returned with the value")
-    .option("--ttl <seconds>", "the item expires after this time", parseSeconds)
+    .option(
+      "--ttl <time>",
+      "the item expires after this time, in seconds or as in 10m",
+      parseSeconds,
+    )
     .addOption(
       withCompletionKind(
         "lease",

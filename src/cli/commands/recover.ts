@@ -25,6 +25,7 @@ import {
 } from "../backup/stored_backup.ts";
 import { CONFIG_FILE } from "../config/config_file.ts";
 import { KEY_FILE } from "../config/key_file.ts";
+import { onlyLocalDirectory } from "../connect/local_nodes.ts";
 import { itemCountText, sizeText } from "../io/counter.ts";
 import { checkedPathFromFlagOrEnv } from "../io/given_path.ts";
 import { runInterruptibly } from "../io/interruption.ts";
@@ -54,7 +55,11 @@ export function recoverCommand(context: Context) {
   return new Command("recover")
     .summary("make a new cluster from the data that is left of an old one")
     .description("Makes a new cluster from data directories that are left of an old one.")
-    .argument("<dirs...>", "the data directories of the old nodes that are left")
+    .argument(
+      "[dirs...]",
+      "the data directories that are left (default: that of this machine's node)",
+    )
+    .option("-w, --working-directory <path>", "one of them")
     .requiredOption(
       "--to <target>",
       `a new file that ends in ${BACKUP_SUFFIX}, or a new data directory`,
@@ -62,7 +67,10 @@ export function recoverCommand(context: Context) {
     .option("--cluster-name <name>", "the name of the cluster, which is asked for otherwise")
     .option("--salvage", "use the sound parts of damaged directories, although writes may be lost")
     .addHelpText("after", EPILOGUE)
-    .action(async (directories, { clusterName, to, salvage }) => {
+    .action(async (given, { clusterName, to, salvage, workingDirectory }) => {
+      const named = [...given, workingDirectory ?? []].flat();
+      const directories = named.length > 0 ? named : [onlyLocalDirectory(context) ?? []].flat();
+      if (directories.length === 0) throw usageError("name the data directories that are left");
       const target = checkedPathFromFlagOrEnv(context, { flag: "--to", given: to }) as string;
       const file = target.endsWith(BACKUP_SUFFIX)
         ? await openBackupDestination(context, target)

@@ -60,7 +60,7 @@ or your token is revoked.
 
 Examples:
   keva token invite ann --role ops
-  keva token invite ann --ttl 86400 --out invitation      for "keva login --file invitation"`;
+  keva token invite ann --ttl 24h --out invitation        for "keva login --file invitation"`;
 
 const NAME = "at most 64 letters, digits and . _ @ -";
 
@@ -101,6 +101,7 @@ function createCommand(context: Context) {
     )
     .addOption(lifetimeOption())
     .addOption(secretOutputFileOption("the token"))
+    .option("--json", "print the token with its name, id and rules as JSON")
     .addOption(timeoutOption())
     .addHelpText("after", CREATE_EPILOGUE)
     .action(async (name, options) => {
@@ -131,7 +132,7 @@ function createCommand(context: Context) {
         }
         report(context, created, CREATED);
         await warnOfRolesWithoutRules(context, client, role);
-        return `${printableText(created.token)}\n`;
+        return options.json ? terminalSafeJson(created) : `${printableText(created.token)}\n`;
       });
     });
 }
@@ -142,7 +143,12 @@ function inviteCommand(context: Context) {
     .description("Prints the command with which a user gets a token and a profile, once.")
     .argument("<name>", `the name of the future token: ${NAME}`)
     .addOption(repeatableOption("--role <role>", "a role of the user"))
-    .option("--ttl <seconds>", "how long it is valid", parseSeconds, limits.loginMs / 1000)
+    .option(
+      "--ttl <time>",
+      "how long it is valid, in seconds or as in 24h",
+      parseSeconds,
+      limits.loginMs / 1000,
+    )
     .addOption(lifetimeOption())
     .addOption(secretOutputFileOption("the command"))
     .addOption(timeoutOption())

@@ -33,11 +33,16 @@ export function txnCommand(context: Context) {
     .summary("check, read and change several keys in one transaction")
     .description("Executes a transaction from a file or from standard input.")
     .argument("[file]", "the file with the transaction (default: standard input)")
+    .option("-f, --file <path>", "the same as FILE")
+    .option("--json", "has no effect, because the output is always JSON")
     .addOption(idempotencyKeyOption())
     .addOption(timeoutOption())
     .addHelpText("after", EPILOGUE)
     .action(async (file, options) => {
-      const transaction = await read(context, file);
+      if (file !== undefined && options.file !== undefined) {
+        throw usageError("give the file as an argument or by --file, not both");
+      }
+      const transaction = await read(context, file ?? options.file);
       const client = await connect(context, options);
       const answer = await client.txn(transaction, clientWriteOptions(options));
       const { revision, branch, failedCheck } = answer;

@@ -6,6 +6,7 @@ import type { ClusterStatus } from "../../client/mod.ts";
 import { upgradeState, versionOf } from "../../diagnosis/mod.ts";
 import type { Context } from "../context.ts";
 import { connect } from "../connect/connect.ts";
+import { terminalSafeJson } from "../io/json_line.ts";
 import { printNotice } from "../io/messages.ts";
 import { clientCommand, timeoutOption } from "../io/options.ts";
 import { table } from "../io/table.ts";
@@ -27,18 +28,30 @@ export function upgradeCommand(context: Context) {
     .summary("show how far an upgrade is, or finish it")
     .description("Shows the version of each node and the next step of an upgrade, or finishes it.")
     .addArgument(new Argument("[step]", "let the cluster use the new version").choices(["finish"]))
+    .option("--json", "print the versions, or the result of finish, as JSON")
     .addOption(timeoutOption())
     .addHelpText("after", EPILOGUE)
     .action(async (step, options) => {
       const client = await connect(context, options);
       if (step === undefined) {
-        context.stdout.write(describe(await client.status()));
+        context.stdout.write((options.json ? versionsJson : describe)(await client.status()));
         return;
       }
       const { level, pending } = await client.finishUpgrade();
+      if (options.json) return context.stdout.write(terminalSafeJson({ level, pending }));
       context.stdout.write(`The upgrade is finished: the cluster has level ${level}.\n`);
       for (const node of pending) printNotice(context, `${node} has not confirmed this yet`);
     });
+}
+
+function versionsJson({ cluster, members }: ClusterStatus): string {
+  const { level = null, nextStep = null } = upgradeState(members);
+  const nodes = members.map((member) => ({
+    id: member.id,
+    version: versionOf(member) ?? null,
+    levelMax: member.status === undefined ? null : member.status.levelMax ?? 1,
+  }));
+  return terminalSafeJson({ cluster, level, nextStep, nodes });
 }
 
 function describe({ cluster, members }: ClusterStatus): string {

@@ -10,14 +10,19 @@ import { runUntilSignal } from "../io/interruption.ts";
 import { keyValueJsonLine } from "../io/json_line.ts";
 import { keyBase64Option, keyHexOption, parsePrefix, prefixArgument } from "../io/key_argument.ts";
 import { printNotice } from "../io/messages.ts";
-import { clientCommand, timeoutOption, wholeNumberParser } from "../io/options.ts";
+import {
+  clientCommand,
+  impliedPrefixOption,
+  timeoutOption,
+  wholeNumberParser,
+} from "../io/options.ts";
 import { SIGKILL_GRACE_SECONDS, WatchProgramRunner } from "../programs/event_program.ts";
 
 const EPILOGUE = `
-Each line has the revision, the kind of change, the key and the beginning of the value. If its
-node fails, the watch continues at another one without gaps or repetitions. "reset" means that
-changes are missing, because the nodes no longer have them. Ctrl-C ends the watch. If its output
-is closed, it ends at the next change.
+Each line has the revision, the kind of change, the key and the value; a terminal gets only the
+beginning of a long one. If its node fails, the watch continues at another one without gaps or
+repetitions. "reset" means that changes are missing, because the nodes no longer have them. Ctrl-C
+ends the watch. If its output is closed, it ends at the next change.
 
 With COMMAND, it prints nothing, and runs COMMAND instead of each line: in order, one at a time,
 and without a shell. The value is its standard input; with --json, the line of JSON is. It gets:
@@ -44,6 +49,7 @@ export function watchCommand(context: Context) {
     .usage("[options] [prefix] [-- command...]")
     .addArgument(prefixArgument())
     .allowExcessArguments()
+    .addOption(impliedPrefixOption())
     .option("--initial", "begin with the existing items")
     .addOption(
       new Option("--from <revision>", "begin with the changes of this revision")
@@ -67,7 +73,10 @@ export function watchCommand(context: Context) {
       if (options.keepGoing && !command) throw usageError("--keep-going needs a command after --");
       const program = command && new WatchProgramRunner(context, { ...options, command });
       const { initial = false, from, after } = options;
-      const write = options.json ? keyValueJsonLine : textLine;
+      const bytesMax = context.stdout.isTerminal ? undefined : Infinity;
+      const write = options.json
+        ? keyValueJsonLine
+        : (event: WatchEvent) => textLine(event, bytesMax);
       await runUntilSignal(context, async (signal) => {
         const client = await connect(context, options);
         const events = client.watch({
@@ -106,11 +115,13 @@ function commandIn({ args }: Context, [, ...rest]: readonly string[]): string[] 
   return command;
 }
 
-function textLine(event: WatchEvent): string {
+function textLine(event: WatchEvent, bytesMax: number | undefined): string {
   const { kind, revision } = event;
   switch (kind) {
     case "put":
-      return `${revision} put ${printedKey(event.key)} ${escapedValuePreview(event.value)}\n`;
+      return `${revision} put ${printedKey(event.key)} ${
+        escapedValuePreview(event.value, bytesMax)
+      }\n`;
     case "delete":
       return `${revision} delete ${printedKey(event.key)}\n`;
     case "progress": // no change

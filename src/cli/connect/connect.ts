@@ -236,7 +236,9 @@ export function profileTls(
   if (authority === "") return undefined;
   const trust = createClientTls(context, { authorities: authority, own });
   if (trust.ok) return trust.value;
-  throw new CommandError(new Profiles(context).damaged(name));
+  throw new CommandError(
+    new Profiles(context).damaged(name, '"authority" is not a valid certificate'),
+  );
 }
 
 /** The named or else the current profile. A damaged one is an error only if it is needed. */

@@ -40,6 +40,7 @@ export type Profile = {
 const NAME = /^[A-Za-z0-9][\w.@-]{0,63}$/;
 const TEXT_FIELDS = ["cluster", "origin", "user", "token", "authority", "invitation"] as const;
 const CURRENT = "current";
+const LINES_SEARCHED_MAX = 200;
 const LOCK_WAIT_MS = 10_000;
 const LOCK_POLL_MS = 20;
 
@@ -85,8 +86,12 @@ export class Profiles {
     if (!this.has(checkProfileName(name))) {
       return err(`there is no profile ${name}; "keva profile list" shows those that there are`);
     }
-    const profile = parse(name, this.readFile(fileOf(name)) ?? "");
-    return profile === null ? err(this.damaged(name)) : ok(profile);
+    const text = this.readFile(fileOf(name));
+    if (text === undefined) {
+      return err(this.damaged(name, "it cannot be read; check its owner and mode"));
+    }
+    const profile = parse(name, text);
+    return profile.ok ? profile : err(this.damaged(name, profile.error));
   }
 
   /** Like `read`, but throws {@link CommandError} if the profile is missing or damaged. */
@@ -94,10 +99,9 @@ export class Profiles {
     return orThrow(this.read(name));
   }
 
-  damaged(name: string): string {
-    return `the profile ${this.directory}/${fileOf(name)} is damaged or cannot be read; ` +
-      "it may have the only copy of a token, so check its owner and mode, or else move it aside " +
-      "and log in again";
+  damaged(name: string, fault: string): string {
+    return `the profile ${this.directory}/${fileOf(name)} is damaged: ${fault}. It may have the ` +
+      "only copy of a token, so correct it, or else move it aside and log in again";
   }
 
   /** Returns the path of the profile's `.pem` file, after rewriting it if it is out of date. */
@@ -192,21 +196,41 @@ function authorityFileOf(name: string): string {
   return `profiles/${name}.pem`;
 }
 
-/** Parses a profile, or returns null. Unknown fields are kept, as a later version may need them. */
-function parse(name: string, text: string): Profile | null {
+/** Parses a profile. Unknown fields are kept, as a later version may need them. */
+function parse(name: string, text: string): Result<Profile, string> {
   let fields: Record<string, unknown>;
   try {
     fields = { ...JSON.parse(text) };
   } catch {
-    return null;
+    return err(`line ${firstWrongLine(text)} is not valid JSON`);
   }
   const { endpoints, members, isExternal, token, authority } = fields;
   const scheme = authority === "" ? "http://" : "https://";
   const areUrls = (list: unknown): list is string[] =>
     Array.isArray(list) &&
     list.every((url) => typeof url === "string" && url.startsWith(scheme) && parseEndpoint(url).ok);
-  const isValid = TEXT_FIELDS.every((field) => typeof fields[field] === "string") &&
-    /^[\w-]+$/.test(String(token)) && typeof isExternal === "boolean" &&
-    areUrls(members) && areUrls(endpoints) && endpoints.length > 0;
-  return isValid ? { ...fields, name } as Profile : null;
+  const wrong = TEXT_FIELDS.find((field) => typeof fields[field] !== "string") ??
+    Object.entries({
+      token: /^[\w-]+$/.test(String(token)),
+      isExternal: typeof isExternal === "boolean",
+      members: areUrls(members),
+      endpoints: areUrls(endpoints) && endpoints.length > 0,
+    }).find(([, isValid]) => !isValid)?.[0];
+  if (wrong === undefined) return ok({ ...fields, name } as Profile);
+  return err(`"${wrong}" is missing or not valid`);
+}
+
+/** Finds the line by trying ever more of them. The error of `JSON.parse` may quote the token. */
+function firstWrongLine(text: string): number {
+  const lines = text.split("\n", LINES_SEARCHED_MAX);
+  const at = lines.findIndex((_, last) => {
+    const beginning = `${lines.slice(0, last + 1).join("\n")}\n`;
+    try {
+      JSON.parse(beginning);
+      return false;
+    } catch (error) {
+      return !new RegExp(`end of JSON|position ${beginning.length}\\b`).test(String(error));
+    }
+  });
+  return at === -1 ? lines.length : at + 1;
 }

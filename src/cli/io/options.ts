@@ -4,6 +4,7 @@ import { Command, Help, InvalidArgumentError, Option } from "@commander-js/extra
 import {
   formatLeaseId,
   limits,
+  parseDuration,
   parseHost,
   parseLeaseIdHex,
   parseLocation,
@@ -140,19 +141,34 @@ export function privateKeyOption() {
 }
 
 export function timeoutOption() {
-  return new Option("--timeout <seconds>", "how long to wait for an answer")
-    .argParser((text) => {
-      const seconds = Number(text);
-      if (/^[\d.]+$/.test(text) && seconds > 0 && seconds <= 3600) return seconds;
-      throw new InvalidArgumentError("It must be a number of seconds above 0, at most 3600.");
-    })
-    .default(5);
+  return new Option("--timeout <time>", "how long to wait for an answer, in seconds or as in 2m")
+    .argParser(secondsParser({ max: 3_600, maxText: "1h" })).default(5);
 }
 
-export function parseSeconds(text: string): number {
-  const [seconds, most] = [Number(text), limits.ttlMsMax / 1000];
-  if (/^\d+(\.\d{1,3})?$/.test(text) && seconds > 0 && seconds <= most) return seconds;
-  throw new InvalidArgumentError(`It must be a number of seconds above 0, at most ${most}.`);
+/** Parses a duration above 0 into seconds, which is also the unit of a plain number. */
+export const parseSeconds = secondsParser({ max: limits.ttlMsMax / 1000, maxText: "10y" });
+
+/** Like {@link parseSeconds}, but also for 0. */
+export function parseSecondsOrZero(text: string): number {
+  return durationMs(text, "s") === 0 ? 0 : parseSeconds(text);
+}
+
+function secondsParser({ max, maxText }: { max: number; maxText: string }) {
+  return (text: string): number => {
+    const seconds = (durationMs(text, "s") ?? 0) / 1000;
+    if (seconds > 0 && seconds <= max) return seconds;
+    throw new InvalidArgumentError(
+      `It must be a number of seconds or a time such as 500ms, 30s or 10m, above 0 and at most ${maxText}.`,
+    );
+  };
+}
+
+/** The milliseconds of a duration, or null. `plainUnit` is the unit of a plain number. */
+export function durationMs(text: string, plainUnit: "s" | "d"): number | null {
+  if (!/^(\d+\.?\d*|\.\d+)$/.test(text)) return parseDuration(text);
+  // A positive number must not be rounded to 0, which can mean "do not wait".
+  const ms = Number(text) * (parseDuration(`1${plainUnit}`) as number);
+  return ms > 0 ? Math.max(1, Math.round(ms)) : 0;
 }
 
 /** Parses a size such as `500`, `100MiB` or `2 GB`. `K`, `M` and `G` alone are powers of 1024. */
@@ -167,15 +183,13 @@ export function parseByteSize(text: string): number {
 }
 
 export function lifetimeOption() {
-  const units = { s: 1, m: 60, h: 3_600, d: 86_400, w: 604_800, y: 31_536_000 };
   return new Option(
     "--lifetime <time>",
     "expire this long from now, as in 12h or 90d (default: never)",
   )
     .argParser((text) => {
-      // Capitals are refused, because whoever writes 6M means months, not minutes.
-      const [, count, unit = "s"] = /^\s*(\d+)\s*([smhdwy]|min)\s*$/.exec(text) ?? [];
-      const ms = Number(count) * units[unit[0] as "s"] * 1000;
+      // A plain number is refused, because it could mean seconds or days.
+      const ms = parseDuration(text) ?? 0;
       if (ms > 0 && ms <= limits.ttlMsMax) return ms;
       throw new InvalidArgumentError("It must be a number with s, m, h, d, w or y, at most 10y.");
     });
@@ -193,6 +207,11 @@ export function consistencyOption() {
     "stale: read from one node only, which may lag behind",
   )
     .choices(["linearizable", "stale"] as const).default("linearizable" as const);
+}
+
+/** Accepted for the sake of habit by commands whose argument is a prefix in any case. */
+export function impliedPrefixOption() {
+  return new Option("--prefix", "has no effect, because the argument is always a prefix");
 }
 
 export function pastRevisionOption() {

@@ -22,7 +22,7 @@ import { CommandError, QuietExit, usageError } from "../error.ts";
 import { connect, type ConnectOptions } from "../connect/connect.ts";
 import { onSignals, untilAnyAborted } from "../io/interruption.ts";
 import { warn } from "../io/messages.ts";
-import { clientCommand, parseSeconds, timeoutOption } from "../io/options.ts";
+import { clientCommand, parseSeconds, parseSecondsOrZero, timeoutOption } from "../io/options.ts";
 import { cannotRunError } from "./cannot_run.ts";
 
 const EXIT_BUSY = 75;
@@ -50,20 +50,20 @@ Exit code: that of COMMAND, ${EXIT_BUSY} if --wait has passed, ${EXIT_LOST} if t
 export function lockHolderCommand(name: string) {
   return clientCommand(name)
     .option(
-      "--ttl <seconds>",
+      "--ttl <time>",
       "others wait this long for a holder that has died",
       ttlFrom,
       TTL_SECONDS,
     )
     .option(
-      "--wait <seconds>",
+      "--wait <time>",
       "give up after this time; 0: do not wait (default: no limit)",
-      secondsOrZero,
+      parseSecondsOrZero,
     )
     .option(
-      "--grace <seconds>",
+      "--grace <time>",
       "the time between SIGTERM and SIGKILL, at most half of --ttl (default: a third)",
-      secondsOrZero,
+      parseSecondsOrZero,
     )
     .addOption(timeoutOption());
 }
@@ -72,10 +72,6 @@ function ttlFrom(text: string): number {
   const seconds = parseSeconds(text);
   if (seconds >= 1) return seconds;
   throw new InvalidArgumentError("It must be at least 1 second.");
-}
-
-function secondsOrZero(text: string): number {
-  return /^0+(\.0+)?$/.test(text) ? 0 : parseSeconds(text);
 }
 
 /** Separates the arguments before `--` from the command after it. */

@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { type Context, run } from "../../../src/cli/mod.ts";
 import { loadConfig } from "../../../src/config/mod.ts";
+import { until } from "../../support/wait.ts";
 import { world, type WorldOptions } from "../fake_context.ts";
 
 type FakeChild = {
@@ -50,23 +51,16 @@ Deno.test("dev runs three nodes, prints example commands, and stops all nodes on
   await untilWritten("Ctrl-C stops");
   assert.equal(
     stdout(),
-    `
-A cluster of 3 nodes is ready; the data is in ./keva-data.
+    `A cluster of 3 nodes is ready; data and logs are in ./keva-data. Ctrl-C stops all of them.
 
   host1  http://127.0.0.1:3801
   host2  http://127.0.0.1:3802
   host3  http://127.0.0.1:3803
 
-The web page shows the cluster and its keys: http://127.0.0.1:3801/ui/
-
-Store a value at one node and read it at another:
+Open the web UI at http://127.0.0.1:3801/ui/ or, in another terminal, store a value and read it:
 
   curl -X PUT -H "Content-Type: text/plain" -d hello http://127.0.0.1:3801/v1/storage/key/greeting
   curl http://127.0.0.1:3803/v1/storage/key/greeting
-
-"keva dev --help" shows how to add, kill and cut off nodes from another terminal.
-Ctrl-C stops all of them.
-
 `,
   );
   assert.deepEqual(children.map((child) => child.args.join(" ")), [
@@ -88,6 +82,35 @@ Deno.test("dev prints the output of each node after its name, with control chara
   assert.ok(stderr().includes("host2 | a line with \\u{1b}[2J in it\n"));
   raise("SIGTERM");
   assert.equal(await exit, 0);
+});
+
+Deno.test("dev keeps all lines in files, and prints only trouble unless it has --logs", async () => {
+  const routine = [
+    "TIME WARN  links between nodes and clients are not authenticated; only this machine can reach them",
+    "TIME INFO  recovered node=host1",
+    '{"time":"TIME","level":"info","event":"recovered"}',
+    "host1 of cluster keva serves http://127.0.0.1:3801",
+    "TIME WARN  link down node=host1 peer=host3",
+  ];
+  const trouble = ["TIME WARN  unknown variable KEVA_LOG", "TIME ERROR the disk is full"];
+  const later = "TIME WARN  link down node=host1 peer=host2";
+  for (const flags of [[], ["--logs"]]) {
+    let isReady = false;
+    const { children, exit, stderr, untilWritten, raise, files } = dev(flags, {
+      ready: () => isReady,
+    });
+    const first = await until("a node", () => children[0]);
+    [...routine, ...trouble].forEach(first.say);
+    isReady = true;
+    await untilWritten("Ctrl-C stops");
+    first.say(later);
+    const all = [...routine, ...trouble, later];
+    const shown = flags.length > 0 ? all : [...trouble, later];
+    assert.equal(stderr(), shown.map((line) => `host1 | ${line}\n`).join(""));
+    assert.equal(new TextDecoder().decode(files.get("keva-data/host1.log")), `${all.join("\n")}\n`);
+    raise("SIGINT");
+    assert.equal(await exit, 0);
+  }
 });
 
 Deno.test("dev writes a valid configuration, and uses an existing one", async () => {

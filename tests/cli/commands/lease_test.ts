@@ -163,7 +163,7 @@ Deno.test("lock says when it waits behind a key that will not go by itself", () 
 
 Deno.test("wrong arguments for leases and locks are refused before anything is sent", async () => {
   const complaints = {
-    "lease grant 0": /number of seconds above 0/,
+    "lease grant 0": /number of seconds .* above 0/,
     "lease show 4611686018427387906": /1 to 16 hexadecimal digits/,
     "lease revoke": /either the id of a lease, or --owner/,
     "lease revoke 1 --owner a": /either the id of a lease, or --owner/,

@@ -349,6 +349,14 @@ laptopTest("a damaged profile stops only the commands that need it", async (test
     );
     assert.match(await laptop.ok(["profile", "list"]), /keva \* +- +-/);
   }
+  const line = good.split("\n").findIndex((one) => one.includes('"token"')) + 1;
+  for (const typo of ['"token": x"', '"token" "']) {
+    writeFile(laptop.disk, path, good.replace('"token": "', typo));
+    assert.match(
+      await laptop.fails(["get", "a"]),
+      RegExp(`: line ${line} is not valid JSON\\. It`),
+    );
+  }
   await laptop.ok(["profile", "remove", "keva"]);
   assert.deepEqual(laptop.disk.list(`${FOLDER}/profiles`), []);
 });

@@ -108,7 +108,7 @@ laptopTest(
     const create = (
       lifetime: string,
     ) => ["token", "create", "ci", "--lifetime", lifetime, "-o", "ci"];
-    for (const wrong of ["0s", "90", "-1d", "1.5h", "6M", "11y", "soon", ""]) {
+    for (const wrong of ["0s", "90", "-1d", "6M", "11y", "soon", ""]) {
       assert.match(await laptop.fails(create(wrong)), /a number with s, m, h/, wrong);
     }
     await laptop.ok(create("1s"));

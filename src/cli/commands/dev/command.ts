@@ -15,12 +15,13 @@ import { withCompletionKind } from "../../io/value_kind.ts";
 import { probeListenError } from "../../setup/new_address.ts";
 import { DevRequestHandler } from "./request_handler.ts";
 import { type DevRequest, sendDevRequest, serveDevRequests } from "./requests.ts";
+import { DevNodeLogs } from "./node_logs.ts";
 import { DevProcesses } from "./processes.ts";
 
 const EPILOGUE = `
-The logs of all nodes are printed, each line with the name of its node. Ctrl-C stops all nodes.
-Their data stays, and the next run uses it. The commands act on a cluster that runs in another
-terminal, with the same --data.
+The log of each node is in the data directory, as in host1.log; warnings and errors are printed too.
+Ctrl-C stops all nodes. Their data stays, and the next run uses it. The commands act on a cluster that
+runs in another terminal, with the same --data.
 
 Examples:
   keva dev
@@ -51,6 +52,7 @@ export function devCommand(context: Context) {
         max: PORT_MAX,
       }),
     )
+    .option("--logs", "print the whole logs of the nodes")
     .addHelpText("after", EPILOGUE)
     .action((options) => dev(context, options));
   const give = async (request: DevRequest) =>
@@ -58,9 +60,10 @@ export function devCommand(context: Context) {
   const subcommand = (name: string, summary: string, example: string) =>
     command.command(name).summary(summary).description(`In a running "keva dev": ${summary}.`)
       .addHelpText("after", `\nExample:\n  keva dev ${name} ${example}`.trimEnd());
-  subcommand("add", "let a new node join", "--spare")
-    .option("--spare", "it does not vote")
-    .action(({ spare = false }) => give({ kind: "add", isSpare: spare }));
+  subcommand("add", "let a new node join", "--learner")
+    .option("--learner", "it does not vote")
+    .option("--spare", "the same as --learner")
+    .action(({ learner, spare }) => give({ kind: "add", isSpare: learner ?? spare ?? false }));
   for (const [kind, summary] of NODE_REQUESTS) {
     subcommand(kind, summary, "host2")
       .addArgument(withCompletionKind("devNode", new Argument("<node>", "its name")))
@@ -79,16 +82,23 @@ export function devCommand(context: Context) {
   return command;
 }
 
-async function dev(context: Context, options: DevOptions): Promise<void> {
+async function dev(
+  context: Context,
+  options: DevOptions & { readonly logs?: true },
+): Promise<void> {
   // Opening the log makes output non-blocking, so that a paused terminal cannot stop the nodes.
   context.openLog({ level: "info", format: "text" });
   const cluster = await prepareDevCluster(context, options);
   await checkPorts(context, devNodes(context, cluster));
-  const run = new DevProcesses(context, cluster);
+  const logs = new DevNodeLogs(context, { showsAll: options.logs === true });
+  const run = new DevProcesses(context, cluster, logs);
   const handler = new DevRequestHandler(context, cluster, run);
   const requests = serveDevRequests(context, cluster.data, (request) => handler.carryOut(request));
   handler.heal();
-  await run.run().finally(() => requests.cancel());
+  await run.run().finally(() => {
+    requests.cancel();
+    logs.close();
+  });
 }
 
 /** Fails early if a port is taken, because that error would get lost in the logs of the nodes. */

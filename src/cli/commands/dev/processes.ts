@@ -12,15 +12,16 @@ import {
 } from "../../config/dev_config.ts";
 import { onSignals } from "../../io/interruption.ts";
 import { printNotice } from "../../io/messages.ts";
+import type { DevNodeLogs } from "./node_logs.ts";
 
 const READY_TIMEOUT_MS = 30_000;
 const READY_POLL_MS = 50;
 const STOP_TIMEOUT_MS = 4_800;
-const COLOURS = [36, 35, 33, 32, 34];
 
 export class DevProcesses {
   readonly #context: Context;
   readonly #cluster: DevCluster;
+  readonly #logs: DevNodeLogs;
   /** Nodes ended by `keva dev kill`, which `keva dev start` may start again. */
   readonly #killed = new Set<string>();
   readonly #children = new Map<string, ChildProcess>();
@@ -30,9 +31,10 @@ export class DevProcesses {
   #stopping = false;
   #failure: string | null = null;
 
-  constructor(context: Context, cluster: DevCluster) {
+  constructor(context: Context, cluster: DevCluster, logs: DevNodeLogs) {
     this.#context = context;
     this.#cluster = cluster;
+    this.#logs = logs;
   }
 
   /** Resolves when all nodes have ended. */
@@ -80,13 +82,9 @@ export class DevProcesses {
     return ["serve", "-c", configFile, "-i", identity, "-w", directory];
   }
 
-  #show({ identity, position }: DevNode, line: string): void {
-    const { stderr } = this.#context;
-    const colour = COLOURS[position % COLOURS.length];
-    const prefix = stderr.colour ? `\x1b[${colour}m${identity} |\x1b[0m` : `${identity} |`;
-    const text = printableText(line);
-    if (text.trim() !== "") this.#lastLines.set(identity, text);
-    stderr.write(`${prefix} ${text}\n`);
+  #show(node: DevNode, line: string): void {
+    if (line.trim() !== "") this.#lastLines.set(node.identity, printableText(line));
+    this.#logs.add(node, line);
   }
 
   #ended(node: DevNode, status: Awaited<ChildProcess["done"]>): void {
@@ -126,12 +124,14 @@ export class DevProcesses {
       if (this.#giveUp.signal.aborted) return;
       if (clock.now() > deadline) {
         this.#failure = `the cluster was not ready within ${READY_TIMEOUT_MS / 1000} seconds; ` +
-          `the lines above say why`;
+          `the logs in ${this.#cluster.data} say why`;
         return this.#stop();
       }
       await sleep(clock, READY_POLL_MS);
     }
-    if (!this.#stopping) this.#context.stdout.write(banner(nodes, this.#cluster.data));
+    if (this.#stopping) return;
+    this.#logs.isSteady = true;
+    this.#context.stdout.write(banner(nodes, this.#cluster.data));
   }
 
   /** Whether every running node answers and knows a leader. */
@@ -161,6 +161,7 @@ export class DevProcesses {
 
   #stop(): void {
     this.#stopping = true;
+    this.#logs.isSteady = false;
     printNotice(this.#context, "stopping");
     this.#giveUp.abort();
     for (const child of this.#children.values()) child.kill("SIGTERM");
@@ -183,20 +184,14 @@ function banner(nodes: readonly DevNode[], data: string): string {
   const urls = nodes.map((node) => `http://${hostAndPort(node.address, node.userPort)}`);
   const lines = nodes.map((node, i) => `  ${node.identity}  ${urls[i]}`);
   const what = nodes.length === 1 ? "One node is" : `A cluster of ${nodes.length} nodes is`;
-  return `
-${what} ready; the data is in ${data}.
+  const all = nodes.length === 1 ? "it" : "all of them";
+  return `${what} ready; data and logs are in ${data}. Ctrl-C stops ${all}.
 
 ${lines.join("\n")}
 
-The web page shows the cluster and its keys: ${urls[0]}/ui/
-
-Store a value at one node and read it at another:
+Open the web UI at ${urls[0]}/ui/ or, in another terminal, store a value and read it:
 
   curl -X PUT -H "Content-Type: text/plain" -d hello ${urls[0]}/v1/storage/key/greeting
   curl ${urls.at(-1)}/v1/storage/key/greeting
-
-"keva dev --help" shows how to add, kill and cut off nodes from another terminal.
-Ctrl-C stops ${nodes.length === 1 ? "it" : "all of them"}.
-
 `;
 }

@@ -72,7 +72,7 @@ export class DevRequestHandler {
     const file = `${directory}/invitation`;
     await writeTextFile(this.#context, file, invitation);
     const args = ["join", "--no-serve", "-f", file, "-w", directory];
-    args.push("--listen", locationText(location), ...isSpare ? ["--spare"] : []);
+    args.push("--listen", locationText(location), ...isSpare ? ["--learner"] : []);
     let lastLine = "";
     const { code } = await spawn({ args, line: (line) => lastLine = line }).done;
     this.#context.ports.disk.remove(file);

@@ -1,0 +1,26 @@
+/** Durations as people write them in flags and settings. */
+
+const UNITS_MS: Readonly<Record<string, number>> = {
+  ms: 1,
+  s: 1_000,
+  m: 60_000,
+  min: 60_000,
+  h: 3_600_000,
+  d: 86_400_000,
+  w: 7 * 86_400_000,
+  y: 365 * 86_400_000,
+};
+const PART = /(\d{1,15}(?:\.\d{1,9})?)\s*(ms|min|[smhdwy])\s*/g;
+
+/**
+ * Parses a duration such as `500ms`, `1.5h` or `1h30m` into whole milliseconds. Null if `text` is
+ * not one. Capitals are refused, because whoever writes 6M means months, not minutes.
+ */
+export function parseDuration(text: string): number | null {
+  let ms: number | null = null;
+  const rest = text.trim().replace(PART, (_, count: string, unit: string) => {
+    ms = (ms ?? 0) + Number(count) * (UNITS_MS[unit] as number);
+    return "";
+  });
+  return rest === "" && ms !== null ? Math.round(ms) : null;
+}
