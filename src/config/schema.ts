@@ -132,7 +132,7 @@ const tables = {
     to: backupLocationSetting("none, so that there are no scheduled backups"),
     every: intervalSetting("1h"),
     keep: retentionSetting("48h, 30d"),
-    endpoint: urlSetting("Amazon's store, or $AWS_ENDPOINT_URL"),
+    endpoint: urlSetting("Amazon S3, or $AWS_ENDPOINT_URL"),
     region: optionalNameSetting("$AWS_REGION, or us-east-1"),
     addressing: choiceSetting(S3_ADDRESSING_STYLES, "auto"),
     credentials: pathSetting("none, for $AWS_ACCESS_KEY_ID and $AWS_SECRET_ACCESS_KEY"),

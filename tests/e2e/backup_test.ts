@@ -119,7 +119,7 @@ async function storeOutside(admin: Operator, expected: string): Promise<void> {
   const { id, secret } = objects.credentials;
   const next = () =>
     page.next("Object storage")
-      .replace("https://store.example:9000", `http://127.0.0.1:${server.addr.port}`)
+      .replace("https://s3.example:9000", `http://127.0.0.1:${server.addr.port}`)
       .replace("KEY_ID=…", `KEY_ID=${id}`).replace("ACCESS_KEY=…", `ACCESS_KEY='${secret}'`);
   for (const _ of ["the address", "the credentials"]) await admin.type(next());
   const saved = await admin.type(next());

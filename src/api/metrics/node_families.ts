@@ -50,8 +50,8 @@ function stateFamilies({ status, timesDiverged }: NodeMetrics): Family[] {
       "Whether this node is drained, joining or leaving.",
       flag(status.drained === true || outage?.isPlanned === true),
     ),
-    gauge("keva_level", "The level of the formats that the cluster uses.", status.level),
-    gauge("keva_level_max", "The highest level that this node supports.", status.levelMax),
+    gauge("keva_level", "The format version that the cluster uses.", status.level),
+    gauge("keva_level_max", "The highest format version that this node supports.", status.levelMax),
     counter(
       "keva_data_wrong_total",
       "Times that a majority of the nodes had other data than this one.",
