@@ -251,6 +251,8 @@ export const limits = {
   /** The items and bytes in one page of a list. A single larger item is still returned. */
   listItemsMax: 1_000,
   listBytesMax: 1 * MIB,
+  /** The folders in one page of a list. Each costs a seek, and a page is read in one loop turn. */
+  listFoldersMax: 200,
   /** The delimiter of a list, which is searched for in each key of a page. Longer: 400. */
   delimiterBytesMax: 64,
 

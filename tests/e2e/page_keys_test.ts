@@ -122,6 +122,7 @@ clusterTest("web UI: a draft is not dropped without asking", OPTIONS, async ({ c
   await page.getByLabel("Search by prefix").fill("app/a");
   await lists(visit, ["a"]);
   await page.getByLabel("Search by prefix").fill("app/");
+  await lists(visit, ["a", "b", "db/"]);
   await row(visit, "a").click();
 
   const file = { name: "value", mimeType: "text/plain", buffer: Buffer.from("file") };

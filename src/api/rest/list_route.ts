@@ -88,7 +88,8 @@ export const listRoute: Route = defineRoute({
     delimiter: bytes(
       `List one level: keys that contain these 1 to ${limits.delimiterBytesMax} bytes after the ` +
         "prefix are replaced by one entry for each folder. It has `folder: true`, and as its key " +
-        "their beginning up to and including the delimiter.",
+        "their beginning up to and including the delimiter. A page has at most " +
+        `${limits.listFoldersMax} folders.`,
       "/",
     ),
     delimiter64: base64url("delimiter", "Lw"),

@@ -58,14 +58,16 @@ export async function readPage(
   const { prefix, delimiter, reverse, limit, values } = request;
   const level = delimiter && { prefix, delimiter };
   const items: ListEntry[] = [];
-  let bytes = 0;
+  let [bytes, folders] = [0, 0];
   let next: Uint8Array | null = null;
   const scan = { range: rangeOfPage(request), visible, reverse, expected: limit + 1 };
   const isKept = await reader.scan(scan, (found) => {
     const folder = level && folderOf(found.key, level);
     bytes += folder ? folder.length : found.key.length + (values ? found.item.value.length : 0);
+    if (folder) folders++;
     const last = items.at(-1);
-    if (last !== undefined && (items.length === limit || bytes > bytesMax)) {
+    const isFull = items.length === limit || bytes > bytesMax || folders > limits.listFoldersMax;
+    if (last !== undefined && isFull) {
       next = last.key;
       return false;
     }

@@ -125,6 +125,14 @@ Deno.test("Service.list() counts the values of items towards a page, but not tho
   assert.deepEqual([items.length, next], [3, utf8("c")]);
 });
 
+Deno.test("Service.list() limits the folders of a page", async () => {
+  const { service, put } = setUp();
+  put(Array.from({ length: limits.listFoldersMax + 1 }, (_, i) => utf8(`${i}/a`)));
+  const request = { ...TOP, limit: limits.listItemsMax };
+  const { items, next } = valueOf(await service.list(nobody, request, STALE));
+  assert.deepEqual([items.length, next], [limits.listFoldersMax, items.at(-1)?.key]);
+});
+
 Deno.test("Service.list() with a delimiter takes its turn as a long read", async () => {
   const { clock, service, put } = setUp();
   put(["a/1", "a/2"].map(utf8));
