@@ -164,7 +164,10 @@ const OTHER_COMMANDS: Readonly<Record<string, string>> = {
   "cli": "keva shell",
 };
 
-const CLIENT_OPTION = /^(-e|--(endpoints|profile|token|token-file|cacert|cert|key|timeout))(=|$)/;
+const CLIENT_OPTION =
+  /^(-[ew]|--(endpoints|profile|working-directory|token|token-file|cacert|cert|key|timeout))(=|$)/;
+/** Options of `serve`, which may follow `-w` without a command, and whose value may look like one. */
+const SERVE_OPTION = /^(-[ci]|--(config-file|node-identity|seed))$/;
 
 const VERSION_WORDS = ["--version", "-V", "-v", "version"];
 
@@ -251,6 +254,7 @@ function commandFirst(args: readonly string[]): readonly string[] {
   if (!CLIENT_OPTION.test(args[0] ?? "")) return args;
   const at = args.findIndex((arg, i) =>
     (Object.hasOwn(COMMANDS, arg) || Object.hasOwn(ALIASES, arg)) &&
+    !SERVE_OPTION.test(args[i - 1] ?? "") &&
     (args[i - 1]?.includes("=") || !CLIENT_OPTION.test(args[i - 1] ?? ""))
   );
   if (at === -1) return args;

@@ -115,6 +115,8 @@ Deno.test("-w wins over variables and profiles, also in keva shell", async () =>
   const given = { files: { ...ALL, ...PROFILE }, env };
   const own = "https://10.0.0.1:3801 operator-of-named";
   assert.equal(await asked(given, "member", "list", "-w", "/d"), own);
+  assert.equal(await asked(given, "-w", "/d", "member", "list"), own);
+  assert.match(await asked(given, "-w", "/new", "-i", "status"), /^keva: \/new has no node/);
   assert.equal(await asked({ ...given, stdin: utf8("status\n") }, "shell", "-w", "/d"), own);
   assert.match(await asked(given, "status", "-w", "/d", "--profile", "far"), /not both/);
 });
