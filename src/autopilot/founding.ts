@@ -41,7 +41,7 @@ export async function requestFoundingConsent(
   const reason = volume.state.hasSeenCluster ? EXISTED : checkSurvey(options, survey);
   if (reason !== null) return err(reason);
   const [first, ...others] = initialMembers;
-  if (self !== first) return err(`${first} has not founded the cluster yet; see its log`);
+  if (self !== first) return err(`${first} has not bootstrapped the cluster yet; see its log`);
   const claim = volume.state.promise || hex(random.bytes(CLAIM_BYTES));
   const stored = await volume.update({ promise: claim });
   if (!stored.ok) return stored;

@@ -214,7 +214,7 @@ function whyNone(
   }
   const isNamed = variables["AWS_PROFILE"] ?? variables["AWS_SHARED_CREDENTIALS_FILE"];
   if (shared !== undefined && (isNamed || shared.values.size > 0)) return lacksKeys(shared);
-  return "there are no credentials for the store: set AWS_ACCESS_KEY_ID and " +
+  return "there are no credentials for the object storage: set AWS_ACCESS_KEY_ID and " +
     "AWS_SECRET_ACCESS_KEY, write them into ~/.aws/credentials, or name a file with " +
     "backup.credentials";
 }
@@ -231,7 +231,7 @@ async function credentialsFile(
   sources: S3ConfigSources,
   file: Omit<File, "what">,
 ): Promise<Profile> {
-  const what = `the credentials for the store in ${file.path}`;
+  const what = `the credentials for the object storage in ${file.path}`;
   const name = profileName(sources);
   const values = parseAwsCredentialsProfile(await readText(sources, { ...file, what }), name);
   return { path: file.path, name, values };

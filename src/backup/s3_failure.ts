@@ -90,7 +90,7 @@ function explained({ status, code, message, region }: ErrorResponse, asked: Requ
       `${asked.region}: set backup.region or AWS_REGION`;
   }
   if (code === "") {
-    return `${host} answers with ${status}, and not like an S3 store: check the endpoint`;
+    return `${host} answers with ${status}, and not like S3 object storage: check the endpoint`;
   }
   return `${host} answers with ${status} ${printableText(`${code}: ${message}`.slice(0, 300))}`;
 }
@@ -99,13 +99,13 @@ function explained({ status, code, message, region }: ErrorResponse, asked: Requ
 const CERTIFICATE_FAULTS: readonly (readonly [says: RegExp, means: string])[] = [
   [
     /CaUsedAsEndEntity/,
-    "is marked as an authority (CA:TRUE), which that of a server must not be: make it again " +
+    "is marked as a certificate authority (CA:TRUE), which that of a server must not be: make it again " +
     'with "openssl req -x509 … -addext basicConstraints=critical,CA:FALSE", and name it in ' +
     "AWS_CA_BUNDLE",
   ],
   [
     /UnknownIssuer|BadSignature/,
-    "is not from a trusted authority: set AWS_CA_BUNDLE to a file with its authority, or with " +
+    "is not from a trusted CA: set AWS_CA_BUNDLE to a file with its CA, or with " +
     "the certificate itself if it is self-signed",
   ],
   [

@@ -133,7 +133,9 @@ async function namesAt(client: S3Client, start: string): Promise<string[]> {
     const query = { "list-type": "2", delimiter: "/", "encoding-type": "url", prefix: start };
     const { body } = await client.send({ method: "GET", key: "", query: { ...query, ...from } });
     const page = pageOf(body);
-    if (page === null) throw new StoreError(`${client.host} does not answer like an S3 store`);
+    if (page === null) {
+      throw new StoreError(`${client.host} does not answer like S3 object storage`);
+    }
     for (const key of page.keys) keys.add(key);
     from = page.next;
   }

@@ -66,12 +66,14 @@ export class Upload {
     const id = childElementText(parseDocument(body, "InitiateMultipartUploadResult"), "UploadId");
     if (id !== "") return id;
     this.#isBeginInDoubt = true;
-    throw new StoreError(`${this.#client.host} does not begin an upload like an S3 store`);
+    throw new StoreError(`${this.#client.host} does not begin an upload like S3 object storage`);
   }
 
   async #add(uploadId: string, body: Uint8Array<ArrayBuffer>): Promise<void> {
     if (this.#tags.length === PARTS_MAX) {
-      throw new StoreError(`a backup in a store may have ${PARTS_MAX * PART_BYTES} bytes, no more`);
+      throw new StoreError(
+        `a backup in object storage may have ${PARTS_MAX * PART_BYTES} bytes, no more`,
+      );
     }
     const query = { partNumber: String(this.#tags.length + 1), uploadId };
     const { headers } = await this.#client.send({ method: "PUT", key: this.#key, query, body });
@@ -109,7 +111,10 @@ export class Upload {
     if (this.#id === undefined) return left;
     const { failure } = await this.#remove({ uploadId: this.#id });
     if (failure === undefined) return left;
-    return [...left, `the unfinished upload of ${this.#path} ${failure}: abort it in the store`];
+    return [
+      ...left,
+      `the unfinished upload of ${this.#path} ${failure}: abort it in the object storage`,
+    ];
   }
 
   /** Deletes the file, and returns a message for each thing that may be left in the bucket. */
@@ -128,7 +133,7 @@ export class Upload {
     }
     if (isHidden) return [`a version of ${path} may be left, hidden by a delete marker`];
     return this.#isFileInDoubt
-      ? [`${path} may still appear, because the store has not answered its upload`]
+      ? [`${path} may still appear, because the object storage has not answered its upload`]
       : [];
   }
 
@@ -150,7 +155,7 @@ export class Upload {
     } catch (error) {
       if (!(error instanceof StoreError)) throw error;
       const code = error instanceof S3Failure ? printableText(error.code) : "";
-      const reason = code === "" ? error.message : `the store does not remove it: ${code}`;
+      const reason = code === "" ? error.message : `the object storage does not remove it: ${code}`;
       return { failure: `${isInDoubt ? "may be" : "is"} left (${reason})` };
     }
   }

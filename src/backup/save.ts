@@ -54,7 +54,7 @@ export async function saveBackup(
 function otherBytes(path: string): StoreError {
   const name = printableText(path);
   return new StoreError(
-    `${name} is damaged: it has other bytes than were written; check the disk or the store`,
+    `${name} is damaged: it has other bytes than were written; check the disk or the object storage`,
   );
 }
 

@@ -60,7 +60,7 @@ export function notKevaError(
   message: string,
   details: Partial<KevaErrorDetails> = {},
 ): KevaError {
-  const next = "Check that the endpoint is the user_port of a node.";
+  const next = "Check that the endpoint is the client port of a node.";
   return new KevaError({ code: "notKeva", effect: "none", message, next, ...details });
 }
 

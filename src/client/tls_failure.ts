@@ -15,9 +15,8 @@ const HANDSHAKE_ALERT =
 
 const FAILURES: readonly [reported: RegExp, explain: (where: string) => Sentences][] = [
   [/UnknownIssuer|UNABLE_TO_VERIFY_LEAF|UNABLE_TO_GET_ISSUER|SELF_SIGNED_CERT/, (where) => ({
-    message: `the certificate of ${where} is not signed by a trusted authority`,
-    next:
-      "Trust the authority of the cluster: give keva its certificate by --cacert or KEVA_CACERT.",
+    message: `the certificate of ${where} is not signed by a trusted CA`,
+    next: "Trust the CA of the cluster: give keva its certificate by --cacert or KEVA_CACERT.",
   })],
   [/not valid for (any )?name|NotValidForName|ALTNAME_INVALID/, (where) => ({
     message: `the certificate of ${where} is not valid for this name`,
@@ -37,7 +36,7 @@ const FAILURES: readonly [reported: RegExp, explain: (where: string) => Sentence
   })],
   [/invalid peer certificate/, (where) => ({
     message: `the certificate of ${where} is not a server certificate`,
-    next: "Give the node a certificate with its name, and not that of an authority.",
+    next: "Give the node a certificate with its name, and not that of a CA.",
   })],
   [HANDSHAKE_ALERT, (where) => ({
     message: `${where} refused the TLS handshake`,

@@ -330,7 +330,7 @@ function unreachable(endpoints: readonly Endpoint[], cause: unknown): KevaError 
     code: "unreachable",
     effect: "none",
     message: `no node answers at ${endpoints.map(endpointText).join(" or ")}`,
-    next: "Check that a node is running there, and that this is its user_port.",
+    next: "Check that a node is running there, and that this is its client port.",
     cause,
   });
 }

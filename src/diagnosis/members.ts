@@ -86,7 +86,7 @@ function loneFounder({ id, status }: Member): Found | undefined {
     kind: "loneFounder",
     severity: "critical",
     problem: `${id} serves no clients until there is a second voter`,
-    cause: 'A founder of "keva replica" takes no data that only its own disk would have.',
+    cause: 'An initial member of "keva replica" takes no data that only its own disk would have.',
     fix: "Start the other replicas. If they run, their logs say why they cannot join.",
     brief: `${id} serves no clients: the cluster has one voter, and waits for a second one.`,
   };

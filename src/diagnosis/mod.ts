@@ -11,7 +11,7 @@
 export * from "./diagnose.ts";
 export { expiredCertificatesFinding } from "./resources.ts";
 export { poolAmountText, poolUserText, prefixText } from "./sharing.ts";
-export { durationText, faultToleranceText } from "./text.ts";
+export { durationText, faultToleranceText, roleText } from "./text.ts";
 export * from "./thresholds.ts";
 export * from "./traffic.ts";
 export type * from "./types.ts";

@@ -135,8 +135,7 @@ function endingCredentials(members: readonly Member[], leader: Member | undefine
           fix: "A later certificate exists, but a client still uses this one. Give it the new one.",
         }
         : {
-          fix:
-            "Give its client a new certificate, or revoke this one. With the built-in authority:",
+          fix: "Give its client a new certificate, or revoke this one. With the built-in CA:",
           command: `keva ca issue ${shellWord(name)} --out client.pem`,
         },
     }));

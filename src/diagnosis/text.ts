@@ -29,3 +29,8 @@ export function faultToleranceText(voters: number): string {
     ? `${voters} voters tolerate ${count}.`
     : `${voters} voters tolerate ${count}; one more would raise that to ${failures + 1}.`;
 }
+
+/** A member's role for people. The API keeps the released name `spare` for a learner. */
+export function roleText<Role extends string | undefined>(role: Role): Role | "learner" {
+  return role === "spare" ? "learner" : role;
+}

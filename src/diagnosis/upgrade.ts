@@ -36,7 +36,8 @@ export function upgradeFindings(members: readonly Member[]): Finding[] {
     severity: "warning",
     nodes: older.map(({ id }) => id),
     problem: "an upgrade is not finished",
-    cause: `The cluster still has level ${level}, so it cannot use what the new version adds.`,
+    cause:
+      `The cluster still has format version ${level}, so it cannot use what the new version adds.`,
     fix: older.length > 0
       ? `Start ${names(older)} with the new version, and then finish the upgrade:`
       : "All nodes have the new version. They cannot return to the old one after this:",

@@ -58,7 +58,7 @@ export function checkCommandSupported(command: Uint8Array, levelMax: number): st
   const decoded = decodeCommand(command);
   if (!decoded.ok) return decoded.error;
   const level = formatLevelSetByCommand(command);
-  return level > levelMax ? `it is of level ${level}` : null;
+  return level > levelMax ? `it is of format version ${level}` : null;
 }
 
 function readLevel(body: Uint8Array | undefined): number {

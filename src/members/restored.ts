@@ -76,7 +76,7 @@ function foundersOf(
 }
 
 function unknownNode(self: NodeId, old: readonly RegistryEntry[]): string {
-  const others = old.length === 0 ? "the founders" : listText(old.map(({ id }) => id));
+  const others = old.length === 0 ? "the initial members" : listText(old.map(({ id }) => id));
   return `${self} was no member when this backup was made, and would become a cluster of its own; ` +
     `restore ${others} and invite ${self} again, or use --as-configured for a cluster of ${self} alone`;
 }

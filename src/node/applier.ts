@@ -190,7 +190,11 @@ export class Applier {
 
   #checkLevel(): void {
     const { level } = this.#kv;
-    invariant("N9", level <= this.#options.levelMax, () => `level ${level} is not supported`);
+    invariant(
+      "N9",
+      level <= this.#options.levelMax,
+      () => `format version ${level} is not supported`,
+    );
   }
 
   async #load(): Promise<void> {

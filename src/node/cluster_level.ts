@@ -57,6 +57,6 @@ export function formatLevelOfEntry(entry: Entry): number {
 /** An error message if the data's format level is too high for this version, or else null. */
 export function checkFormatLevelSupported({ min, max }: Levels): string | null {
   if (min <= max) return null;
-  return `the data has level ${min}, but this version of Keva supports only levels up to ${max}: ` +
+  return `the data has format version ${min}, but this version of Keva supports only those up to ${max}: ` +
     "use the version that wrote it, or a newer one";
 }

@@ -145,7 +145,7 @@ export function isSameNameRefusal(reason: string): boolean {
 }
 
 function tooOld(name: string, level: { supports: number; needed: number }): string {
-  return `the version of Keva on ${name} is too old for this cluster, which has level ` +
+  return `the version of Keva on ${name} is too old for this cluster, which has format version ` +
     `${level.needed}, while ${name} supports ${level.supports}: install the version of the others`;
 }
 

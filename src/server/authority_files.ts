@@ -53,7 +53,7 @@ export class AuthorityFiles {
   read(): Result<WithRevision<ClusterTrustStore> | undefined, string> {
     if (this.#isPemForeign()) {
       return err(
-        `${this.#pemPath} has a certificate of another authority, and tls.authority would ` +
+        `${this.#pemPath} has a certificate of another CA, and tls.authority would ` +
           "overwrite it; give the file another name",
       );
     }

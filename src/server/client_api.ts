@@ -258,7 +258,7 @@ async function serveClients(
 }
 
 function complete(files: TlsFiles): TlsCredentials {
-  assert(hasCertificate(files), "a node without the cluster's authority has a certificate");
+  assert(hasCertificate(files), "a node without the cluster's CA has a certificate");
   return files;
 }
 

@@ -115,7 +115,7 @@ Deno.test("a store says in one sentence what is wrong, without the secret key", 
     [{ where: "s3://other/x" }, /^store\.test:9000 has no bucket other: create it/],
     [
       { settings: { credentials: "/none" } },
-      /^the credentials for the store in \/none cannot be u/,
+      /^the credentials for the object storage in \/none cannot be u/,
     ],
   ];
   for (const [given, says] of cases) {
@@ -139,9 +139,9 @@ Deno.test("a store says in one sentence what is wrong, without the secret key", 
       ),
       /answers with 200 Odd: <a> & b$/,
     ],
-    [new Response("<ListBucketResult><Contents><Key>f</Key>"), /does not answer like an S3/],
-    [new Response("<html>hello"), /does not answer like an S3 store/],
-    [new Response("no", { status: 404 }), /answers with 404, and not like an S3 store/],
+    [new Response("<ListBucketResult><Contents><Key>f</Key>"), /does not answer like S3/],
+    [new Response("<html>hello"), /does not answer like S3 object storage/],
+    [new Response("no", { status: 404 }), /answers with 404, and not like S3 object storage/],
     [new Response(new Uint8Array(5 * MIB)), /sends more than was asked for/],
   ];
   for (const [answer, says] of answers) {

@@ -493,10 +493,10 @@ Deno.test("tlsNetwork.check() tells until when, or what is wrong", () => {
   const none = "it contains no certificate in PEM format";
   assert.equal(check({ certificate: "junk" }), none);
   assert.equal(check({ privateKey: "junk" }), "it contains no private key");
-  assert.equal(check({ clientAuthorities: "" }), `the authority of clients: ${none}`);
+  assert.equal(check({ clientAuthorities: "" }), `the CA of clients: ${none}`);
   assert.equal(
     check({ clientAuthorities: ours.certificate + web.certificate }),
-    "the authority of clients: the certificate of CN=web does not belong to an authority",
+    "the CA of clients: the certificate of CN=web does not belong to a CA",
   );
   assert.equal(
     check({ certificate: "-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n" }),

@@ -192,7 +192,7 @@ clusterTest("docs/members.md: every command", {}, async ({ cluster }) => {
     await new Operator(cluster, node).start(page.next(heading)).line(/has all data/);
   }
   const list = page.next("See the members");
-  assert.match((await admin.type(list)).stdout, /^host4 +voter[^]*^host5 +spare/m);
+  assert.match((await admin.type(list)).stdout, /^host4 +voter[^]*^host5 +learner/m);
   const args = ["member", "list", "--watch"];
   const watch = new RunningProcess(BINARY, { args, cwd: cluster.directory });
   try {

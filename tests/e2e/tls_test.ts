@@ -74,7 +74,7 @@ clusterTest("tls: requests with a certificate, with a token, and with neither", 
   assert.equal(textOf((await keva("get", "mine", "--token", token)).stdout), "1");
   assert.match((await keva("get", "mine")).stderr, /has neither a token nor a client certificate/);
   const alone = await output(BINARY, { cwd: cluster.directory, args: ["get", "mine"] });
-  assert.match(alone.stderr, /is not signed by a trusted authority.*--cacert/s);
+  assert.match(alone.stderr, /is not signed by a trusted CA.*--cacert/s);
   const plain = await keva("get", "mine", "--endpoints", `http://localhost:${n1.userPort}`);
   assert.match(plain.stderr, /does not speak plain HTTP/);
 

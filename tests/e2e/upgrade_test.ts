@@ -66,13 +66,13 @@ for (const { commit, level } of RELEASES) {
       await upgrade(
         cluster,
         null,
-        RegExp(`has level ${level}\\.[^]*All nodes have the new version`),
+        RegExp(`has format version ${level}\\.[^]*All nodes have the new version`),
       );
       await upgrade(cluster, "finish", RegExp(`^The upgrade is finished: .* level ${LEVELS.max}`));
       await upgrade(
         cluster,
         null,
-        RegExp(`has level ${LEVELS.max}\\.[^]*There is no upgrade to finish`),
+        RegExp(`has format version ${LEVELS.max}\\.[^]*There is no upgrade to finish`),
       );
       const count = last.acknowledgedCount;
       await until("writes afterwards", () => last.acknowledgedCount > count + 100);

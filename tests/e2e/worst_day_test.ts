@@ -36,7 +36,7 @@ clusterTest("a grown cluster is restored with each node's own file, after a chan
       Deno.removeSync(`${node.data}/${name}`, { recursive: true });
     }
     const said = await keva("restore", "all.snap", "-i", node.name, "-w", node.data);
-    assert.match(said, /these members: n1, n2, n3\.\nIt is founded by n1, and adds n2 and n3/);
+    assert.match(said, /these members: n1, n2, n3\.\nIt is bootstrapped by n1, and adds n2 and n3/);
     node.start();
   }
   for (const node of nodes) await node.ready();

@@ -57,14 +57,20 @@ Deno.test("nodes can go back to an older version until the level is raised", asy
   await cluster.stop("n1");
   cluster.levelMax.set("n1", 1);
   const started = await cluster.start("n1");
-  assert.match(started.ok ? "started" : started.error.reason, /data has level 2, but this version/);
+  assert.match(
+    started.ok ? "started" : started.error.reason,
+    /data has format version 2, but this version/,
+  );
 });
 
 Deno.test("a leader of an older version refuses to raise the level", async () => {
   const cluster = await withOldNode(true);
   const node = cluster.node(await cluster.follower());
   const outcome = await cluster.wait(node.raiseLevel(2, cluster.clock.now() + 5_000));
-  assert.match(outcome.ok ? "raised" : outcome.error.reason, /cannot read .* it is of level 2/);
+  assert.match(
+    outcome.ok ? "raised" : outcome.error.reason,
+    /cannot read .* it is of format version 2/,
+  );
 });
 
 Deno.test("a node of an older version never receives the entry that raises the level (N9)", async () => {

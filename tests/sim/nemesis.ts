@@ -108,7 +108,7 @@ export class Nemesis {
       else if (this.damaged.has(id)) this.lost.set(id, reason);
       else {
         // The level was raised before an older version was installed, so the operator returns.
-        if (/^the data has level/.test(reason) && cluster.levelMax.delete(id)) {
+        if (/^the data has format version/.test(reason) && cluster.levelMax.delete(id)) {
           return this.restart(id);
         }
         this.#expectInjected(id, reason);

@@ -84,7 +84,7 @@ const TABLE = {
   policyExists: row(409, "The rule is there already", "Nothing is left to be done."),
   authorityMissing: row(
     404,
-    "There is no certificate authority",
+    "There is no CA",
     'Start a node with tls.authority = "cluster".',
   ),
   certificateInvalid: row(400, "Such a certificate cannot be issued", FIX),

@@ -38,7 +38,7 @@ const HEADERS = {
   "X-Frame-Options": "DENY",
 };
 
-const NOT_BUILT = "This program runs from the sources, and the web page needs the build: " +
+const NOT_BUILT = "This program runs from the sources, and the web UI needs the build: " +
   'run "npm run build", and start dist/keva.';
 
 type Embedded = Readonly<Record<string, EmbeddedFile>> | null;
@@ -103,7 +103,7 @@ export const pageEndpoints: readonly Endpoint[] = [
 
 /** Redirects to the web page. The location is relative, so it works under a proxy's path prefix. */
 export function redirectToPage(): Response {
-  const { headers, body } = textResponse(302, "The web page is at ui/.");
+  const { headers, body } = textResponse(302, "The web UI is at ui/.");
   return { status: 302, headers: { ...headers, "Location": "ui/" }, body };
 }
 

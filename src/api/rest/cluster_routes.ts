@@ -152,11 +152,11 @@ export const clusterRoutes: readonly Route[] = [
     id: "finishUpgrade",
     summary: "Let the cluster use what a new version adds",
     description:
-      "Raises the level of the cluster to that of the new version, once all nodes have " +
+      "Raises the format version of the cluster to that of the new release, once all nodes have " +
       "it. They cannot return to the old version afterwards.",
     permission: "admin",
     answer: {
-      description: "The level.",
+      description: "The format version.",
       schema: () => z.strictObject({ level: count, pending: z.array(text) }),
     },
     errors: [...ADMIN_CHANGE_ERRORS, "upgradeIncomplete"],

@@ -57,12 +57,12 @@ export const routes: readonly Route[] = [
     path: "/",
     id: "describe",
     summary: "What this server is",
-    description: "The routes in a few lines of text. Browsers are sent to the web page.",
+    description: "The routes in a few lines of text. Browsers are sent to the web UI.",
     permission: "public",
     handle: describe,
     responses: {
       ...success("The routes.", TEXT_CONTENT),
-      302: { description: "For browsers: the web page is at ui/.", content: TEXT_CONTENT },
+      302: { description: "For browsers: the web UI is at ui/.", content: TEXT_CONTENT },
     },
     errors: [],
   },
@@ -88,7 +88,7 @@ function describe(request: Request): Response {
     "This port also serves etcd's v3 API, gRPC, and databases for Deno.openKv at /deno/NAME.";
   return textResponse(
     200,
-    ["Keva, a distributed key-value store.", "", ...lines, "", others, "The web page is at /ui/."]
+    ["Keva, a distributed key-value store.", "", ...lines, "", others, "The web UI is at /ui/."]
       .join("\n"),
   );
 }

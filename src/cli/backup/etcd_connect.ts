@@ -44,7 +44,7 @@ export async function connectEtcd(
   return new EtcdClient({ clock: context.ports.clock, endpoints, timeoutMs, user });
 }
 
-const NEEDS_AUTHORITY = "needs --cacert with the authority of etcd's certificate";
+const NEEDS_AUTHORITY = "needs --cacert with the CA of etcd's certificate";
 
 function tlsDial(context: Context, options: TlsFlags): Network["dial"] | undefined {
   return withTlsFiles(context, { ...options, prefix: "ETCDCTL_" }, ({ authorities, own }) => {

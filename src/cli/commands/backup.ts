@@ -26,7 +26,7 @@ A backup contains items, tokens, policy and remembered requests as of one moment
 were acknowledged before. It takes the permission admin. In a directory, the file is named after cluster,
 revision and time. It is there only once it was read back and checked, and replaces no other.
 
-s3://BUCKET/PREFIX is a directory in an S3-compatible store. Endpoint, region and credentials come from
+s3://BUCKET/PREFIX is a directory in S3-compatible object storage. Endpoint, region and credentials come from
 [backup] in keva.toml, else from AWS_ENDPOINT_URL, AWS_REGION, AWS_ACCESS_KEY_ID and
 AWS_SECRET_ACCESS_KEY, else from the profile AWS_PROFILE in ~/.aws.
 
@@ -66,7 +66,7 @@ export function backupCommand(context: Context) {
     .description("Saves all data of the cluster in a file, or writes it to standard output (-).")
     .argument(
       "[target]",
-      `a directory, a new file that ends in ${BACKUP_SUFFIX}, or -; s3://… for a store`,
+      `a directory, a new file that ends in ${BACKUP_SUFFIX}, or -; s3://… for object storage`,
     )
     .addOption(timeoutOption())
     .addHelpText("after", EPILOGUE)

@@ -37,7 +37,7 @@ export function backupEtcdCommand(context: Context) {
     .description("Saves all keys and leases of a running etcd as a backup of Keva.")
     .argument(
       "<target>",
-      `a directory, or a new file that ends in ${BACKUP_SUFFIX}; s3://… for a store`,
+      `a directory, or a new file that ends in ${BACKUP_SUFFIX}; s3://… for object storage`,
     )
     .option(
       "-e, --endpoints <host:port>",
@@ -45,7 +45,7 @@ export function backupEtcdCommand(context: Context) {
     )
     .option(
       "--cacert <path>",
-      "use TLS, and trust the certificate authorities in this file (default: $ETCDCTL_CACERT)",
+      "use TLS, and trust the CAs in this file (default: $ETCDCTL_CACERT)",
     )
     .option("--cert <path>", "your client certificate for TLS (default: $ETCDCTL_CERT)")
     .option("--key <path>", "the private key of the certificate (default: $ETCDCTL_KEY)")

@@ -17,8 +17,8 @@ const DAYS_DEFAULT = 365;
 const DAYS_MAX = limits.clientCertificateMsMax / DAY_MS;
 
 const EPILOGUE = `
-A cluster has an authority if a node runs with tls.authority = "cluster". Such nodes make and renew
-their own certificates, and keep that of the authority as ca.pem in their data directory.`;
+A cluster has a CA if a node runs with tls.authority = "cluster". Such nodes make and renew
+their own certificates, and keep that of the CA as ca.pem in their data directory.`;
 
 const SHOW_EPILOGUE = `
 During a rotation it prints two certificates, and clients should trust both.
@@ -45,7 +45,7 @@ Examples:
   keva ca revoke 5f0c9a7e21b4d803`;
 
 const ROTATE_EPILOGUE = `
-Until the rotation is finished, clients may trust either authority and have a certificate of either.
+Until the rotation is finished, clients may trust either CA and have a certificate of either.
 Meanwhile give them the output of "keva ca show", and new certificates. Both steps are safe to repeat.
 
 Examples:
@@ -54,8 +54,8 @@ Examples:
 
 export function caCommand(context: Context) {
   return new Command("ca")
-    .summary("show or rotate the certificate authority; issue or revoke certificates")
-    .description("Manages the certificate authority of the cluster, and client certificates.")
+    .summary("show or rotate the cluster's CA; issue or revoke certificates")
+    .description("Manages the certificate authority (CA) of the cluster, and client certificates.")
     .addHelpText("after", EPILOGUE)
     .addCommand(showCommand(context))
     .addCommand(issueCommand(context))
@@ -66,8 +66,8 @@ export function caCommand(context: Context) {
 
 function showCommand(context: Context) {
   return clientCommand("show")
-    .summary("print the certificate of the authority")
-    .description("Prints the certificate of the authority as PEM, for clients to trust.")
+    .summary("print the certificate of the CA")
+    .description("Prints the certificate of the CA as PEM, for clients to trust.")
     .addOption(secretOutputFileOption("it"))
     .addOption(timeoutOption())
     .addHelpText("after", SHOW_EPILOGUE)
@@ -148,10 +148,10 @@ function revokeCommand(context: Context) {
 
 function rotateCommand(context: Context) {
   return clientCommand("rotate")
-    .summary("replace the authority, in two steps")
-    .description("Replaces the authority by a new one, while the cluster serves its clients.")
-    .option("--finish", "end the former authority, and revoke its client certificates")
-    .option("--force", "finish although clients have no certificate of the new authority")
+    .summary("replace the CA, in two steps")
+    .description("Replaces the CA by a new one, while the cluster serves its clients.")
+    .option("--finish", "end the former CA, and revoke its client certificates")
+    .option("--force", "finish although clients have no certificate of the new CA")
     .addOption(timeoutOption())
     .addHelpText("after", ROTATE_EPILOGUE)
     .action(async (options) => {
@@ -161,7 +161,7 @@ function rotateCommand(context: Context) {
         ? await client.finishRotation({ force: options.force === true })
         : await client.rotateAuthority();
       context.stdout.write(revokedText(rotation.revoked) + rotationText(rotation));
-      reportUnconfirmedNodes(context, rotation.pending, "may still use the former authority");
+      reportUnconfirmedNodes(context, rotation.pending, "may still use the former CA");
     });
 }
 
@@ -183,9 +183,9 @@ function rotationText({ authority, former, isChanged }: Rotation): string {
   const id = printableText(authority);
   if (former === null) {
     return `${isChanged ? "The rotation is finished" : "No rotation is under way"}; ` +
-      `only the authority ${id} counts.\n`;
+      `only the CA ${id} counts.\n`;
   }
-  return `${isChanged ? "The new authority is" : "A rotation is under way already, to"} ${id}.\n` +
+  return `${isChanged ? "The new CA is" : "A rotation is under way already, to"} ${id}.\n` +
     'Give clients the output of "keva ca show" and new certificates. Then run ' +
     '"keva ca rotate --finish".\n';
 }

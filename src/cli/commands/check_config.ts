@@ -139,7 +139,7 @@ async function certificateWarnings(
 }
 
 function expiryText({ ports: { clock } }: Context, expiry: CertificateExpiry | undefined): string {
-  if (expiry === undefined) return "its certificate would come from the cluster's authority";
+  if (expiry === undefined) return "its certificate would come from the cluster's CA";
   const { atMs, text } = expiry;
   return atMs > clock.wallTime()
     ? `its certificate is valid until ${text}`

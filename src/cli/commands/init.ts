@@ -74,7 +74,7 @@ import {
 import { runNode } from "./serve.ts";
 
 const EPILOGUE = `
-The cluster has keys for its nodes, HTTPS with its own certificate authority, and a policy in which the
+The cluster has keys for its nodes, HTTPS with its own CA, and a policy in which the
 role admin may do everything. Clients need a token. The command prints a "keva join" for the other
 machines and a "keva login" for the first administrator. It writes keva.toml into the data directory.
 
@@ -264,7 +264,7 @@ async function prepare(
 function checkAccess(config: Config): void {
   if (allowsLogin(config)) return;
   throw new CommandError(
-    '"keva login" needs tokens and the authority of the cluster, so leave access.clients, ' +
+    '"keva login" needs tokens and the CA of the cluster, so leave access.clients, ' +
       "tls.authority, tls.certificate and tls.client_certificates alone; you can change them in " +
       "keva.toml after the first login",
   );

@@ -10,7 +10,7 @@ import {
   requiresClientAuthentication,
   usesNodeKeys,
 } from "../../config/mod.ts";
-import { faultToleranceText } from "../../diagnosis/mod.ts";
+import { faultToleranceText, roleText } from "../../diagnosis/mod.ts";
 import { privateKeyPem } from "../../keys/mod.ts";
 import { ANY_NODE_NAME, type Invitation, parseInvitation } from "../../members/mod.ts";
 import { joinCluster, type JoinError } from "../../node/mod.ts";
@@ -269,7 +269,9 @@ function reportRole(context: Context, node: RunningNode, name: string): Timer {
     if (role !== "voter" && role !== "spare") return;
     timer.cancel();
     const voters = members.filter((member) => member.role === "voter").length;
-    context.stdout.write(`${name} has all data and is a ${role}. ${faultToleranceText(voters)}\n`);
+    context.stdout.write(
+      `${name} has all data and is a ${roleText(role)}. ${faultToleranceText(voters)}\n`,
+    );
   });
   return timer;
 }

@@ -23,7 +23,7 @@ const EPILOGUE = `
 "keva init" and "keva token invite" print invitations. Each works once. If this command fails or is
 interrupted, run it again on the same machine.
 
-The profile has the endpoints, the certificate authority and the token. It becomes the current one,
+The profile has the endpoints, the CA and the token. It becomes the current one,
 which commands use unless flags, variables or ./keva.toml name other nodes. See "keva profile".
 
 Examples:
@@ -144,7 +144,7 @@ async function redeem(
     if (!isUntrustedCaError(error)) throw error;
     throw new CommandError(
       `the server at ${invitation.endpoints.join(" or ")} has no certificate of the invitation's ` +
-        "authority: another cluster answers there, or the authority was replaced; ask for a new invitation",
+        "CA: another cluster answers there, or the CA was replaced; ask for a new invitation",
     );
   }
 }

@@ -3,7 +3,7 @@
 import { Argument, Command } from "@commander-js/extra-typings";
 import { limits, listText, locationText, printableText } from "../../base/mod.ts";
 import type { Invitation, KevaClient, MemberList, Removal } from "../../client/mod.ts";
-import { faultToleranceText } from "../../diagnosis/mod.ts";
+import { faultToleranceText, roleText } from "../../diagnosis/mod.ts";
 import type { Context } from "../context.ts";
 import { CommandError, usageError } from "../error.ts";
 import { connect } from "../connect/connect.ts";
@@ -26,7 +26,7 @@ Examples:
 
 const LIST_EPILOGUE = `
 Voters elect the leader, and a majority of them stores each write. A node that is joining becomes a
-voter when it has all data. Spares serve clients, but do not vote.
+voter when it has all data. Learners serve clients, but do not vote.
 
 Examples:
   keva member list
@@ -241,7 +241,7 @@ function listTable({ leader, members, invitations }: MemberList): string {
     ["NODE", "ROLE", "VERSION", "NODES", "CLIENTS"],
     ...members.map(({ id, role, version, peerAddress, clientAddress }) => [
       id,
-      id === leader ? `${role}, leader` : role,
+      id === leader ? `${role}, leader` : roleText(role),
       version || "-",
       peerAddress,
       clientAddress,

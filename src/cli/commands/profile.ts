@@ -41,9 +41,9 @@ Example:
     "$(keva profile get endpoint)/v1/storage/key/greeting"`;
 
 const TRUST_EPILOGUE = `
-A profile follows the rotations of the built-in authority by itself. Use this command if it was not
-used during a whole rotation, or if another authority was replaced. A node must prove itself with the
-new authority first.
+A profile follows the rotations of the built-in CA by itself. Use this command if it was not
+used during a whole rotation, or if another CA was replaced. A node must prove itself with the
+new CA first.
 
 Example:
   keva profile trust ca.pem`;
@@ -56,7 +56,7 @@ type ProfileFlag = { readonly profile?: string | undefined };
 export function profileCommand(context: Context) {
   return new Command("profile")
     .summary("list, choose or remove the profiles of keva login")
-    .description("Manages profiles: the endpoints, authority and token for one cluster each.")
+    .description("Manages profiles: the endpoints, CA and token for one cluster each.")
     .addHelpText("after", EPILOGUE)
     .addCommand(listCommand(context))
     .addCommand(useCommand(context))
@@ -119,7 +119,7 @@ function removeCommand(context: Context) {
 function getCommand(context: Context) {
   return new Command("get")
     .summary("print one value of a profile, for other programs")
-    .description("Prints a node that answers, all endpoints, the authority's file, or the token.")
+    .description("Prints a node that answers, all endpoints, the CA's file, or the token.")
     .addArgument(new Argument("<value>", "what to print").choices(FIELDS))
     .addOption(profileOption())
     .addHelpText("after", GET_EPILOGUE)
@@ -160,9 +160,9 @@ function envCommand(context: Context) {
 
 function trustCommand(context: Context) {
   return new Command("trust")
-    .summary("give a profile another certificate authority")
-    .description("Replaces the certificate authority of a profile.")
-    .argument("<path>", "the file with the certificates of the authority")
+    .summary("give a profile another CA")
+    .description("Replaces the CA of a profile.")
+    .argument("<path>", "the file with the certificates of the CA")
     .addOption(profileOption())
     .addHelpText("after", TRUST_EPILOGUE)
     .action(async (path, options) => {

@@ -64,7 +64,7 @@ const HEADER =
 
 const EPILOGUE = `
 For Kubernetes and Compose: all replicas run the same command, and their names end in 0, 1, 2 and so on.
-The first --size of them are the initial members. They found a cluster like that of "keva init", but only
+The first --size of them are the initial members. They bootstrap a cluster like that of "keva init", but only
 when all of them are there and no replica has data. Further replicas join by themselves, leave on SIGTERM,
 and are removed when they are gone from DNS for ${GONE_SECONDS} seconds. A replica that has lost its data, or was
 removed, joins as a new member. Until then, it logs what it waits for.

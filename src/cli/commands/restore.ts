@@ -34,8 +34,8 @@ For a cluster with a keva.toml that lists its nodes. Otherwise use "keva init --
 Run it for each node of the new cluster, with the same file and the options that "keva serve" gets. Then
 start all nodes. Nodes of the old cluster cannot join them, even if both clusters have the same name.
 
-The nodes in keva.toml found the new cluster. A node that had joined the old one is restored with its own
-keva.toml and key, and the founders admit it again when it starts. The output names all members.
+The nodes in keva.toml bootstrap the new cluster. A node that had joined the old one is restored with its own
+keva.toml and key, and the initial members admit it again when it starts. The output names all members.
 
 Nothing is restored over existing data. Items, tokens, policy and remembered requests are kept. Revisions
 continue 1,000,000,000,000 higher, and watches from before get a reset. If the cluster has been restored
@@ -57,7 +57,7 @@ export function restoreCommand(context: Context) {
     .addOption(workingDirectoryOption())
     .option(
       "--as-configured",
-      "let the nodes in keva.toml found the cluster, also one that had joined",
+      "let the nodes in keva.toml bootstrap the cluster, also one that had joined",
     )
     .addOption(afterRevisionOption())
     .addOption(settingOverrideOption())
@@ -105,7 +105,7 @@ function resultText(context: Context, config: Config, restored: RestoredNode): s
       members.join(", ")
     }.`,
     returning.length > 0 &&
-    `It is founded by ${listText(founders)}, and adds ${
+    `It is bootstrapped by ${listText(founders)}, and adds ${
       listText(returning)
     } within a day, at the first start.`,
     leftOut.length > 0 &&

@@ -9,6 +9,7 @@ import {
   durationText,
   faultToleranceText,
   type FindingKind,
+  roleText,
   upgradeState,
   versionOf,
 } from "../../diagnosis/mod.ts";
@@ -23,7 +24,7 @@ The exit code is 1 if there is no leader, or if a node is unreachable, lacks a l
 has a disk that is full or does not answer, or serves no clients although it is not drained, joining
 or leaving. LAG is the number of committed entries that a node has not applied yet. FSYNC is the
 duration of disk syncs, and DELAY the delay of the event loop, both as the 99th percentile of the
-last one to two minutes. "keva upgrade --help" explains the level. "keva doctor" checks more.
+last one to two minutes. "keva upgrade --help" explains the format version. "keva doctor" checks more.
 
 Examples:
   keva status
@@ -64,7 +65,7 @@ function describe(status: ClusterStatus, assessment: ClusterHealthSummary): stri
   const rows = status.members.map((member) => {
     const { role, term, commit, applied, fsyncP99Ms, loopDelayP99Ms, leader } = member.status ?? {};
     const [fsync, delay] = [milliseconds(fsyncP99Ms), milliseconds(loopDelayP99Ms)];
-    const shownRole = member.isVoter === false ? member.role : role;
+    const shownRole = member.isVoter === false ? roleText(member.role) : role;
     const version = versionOf(member);
     const cells = [version, shownRole, term, commit, applied, member.lag, fsync, delay, leader];
     const reachable = member.reachable ? "yes" : "no";
@@ -78,7 +79,9 @@ function describe(status: ClusterStatus, assessment: ClusterHealthSummary): stri
   const nodes = table([heading.split(" "), ...rows]);
   // Without a leader, a node may not know the cluster's format level yet, so none is shown.
   const level = assessment.leader === null ? undefined : upgradeState(status.members).level;
-  const name = `${printableText(status.cluster)}${level === undefined ? "" : ` (level ${level})`}`;
+  const name = `${printableText(status.cluster)}${
+    level === undefined ? "" : ` (format version ${level})`
+  }`;
   return `Cluster ${name}, as ${printableText(status.answeredBy)} sees it:\n\n${nodes}` +
     assessment.notes.map((note) => `\n${note}\n`).join("");
 }

@@ -54,7 +54,7 @@ Examples:
   KEVA_TOKEN=$(cat ci.token) keva get greeting`;
 
 const INVITE_EPILOGUE = `
-The invitation has the endpoints and the certificate authority of the cluster. Whoever uses it first
+The invitation has the endpoints and the CA of the cluster. Whoever uses it first
 gets the token, so treat it like a password. It replaces an earlier one for the name, and ends when it
 or your token is revoked.
 
@@ -361,7 +361,7 @@ function givenAuthority({ trust }: ClusterConnectionSettings): Authority {
     return { authority, isExternal: true };
   }
   throw new CommandError(
-    "an invitation needs the authority of the nodes' certificates: give --cacert a file with only " +
+    "an invitation needs the CA of the nodes' certificates: give --cacert a file with only " +
       `that one, of at most ${limits.loginAuthorityBytesMax} bytes`,
   );
 }

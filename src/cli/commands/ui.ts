@@ -19,7 +19,7 @@ const MINUTES = limits.pageCodeMs / 60_000;
 const LINE_FEED = 0x0a;
 
 const EPILOGUE = `
-The command serves the page on 127.0.0.1 until Ctrl-C, and forwards its requests to the cluster with
+The command serves the web UI on 127.0.0.1 until Ctrl-C, and forwards its requests to the cluster with
 your credentials, which the browser never gets. A link works once, within ${MINUTES} minutes. Enter prints
 a new one, for another tab or browser.
 
@@ -30,8 +30,8 @@ Examples:
 
 export function uiCommand(context: Context) {
   return clientCommand("ui")
-    .summary("open the web page, logged in")
-    .description("Opens the web page of the cluster in a browser, logged in as you.")
+    .summary("open the web UI, logged in")
+    .description("Opens the web UI of the cluster in a browser, logged in as you.")
     .addOption(
       new Option("--port <number>", "the port on this machine (default: a free one)")
         .argParser(wholeNumberParser("It must be a number from 0 to 65535.", { max: 65_535 })),
@@ -96,10 +96,10 @@ async function serve(
   const removeFile = opens ? await context.openBrowser(proxy.newLink()) : null;
   const expiry = context.ports.clock.after(limits.pageCodeMs, () => removeFile?.());
   try {
-    const lead = removeFile === null ? "Open" : "If no browser opens the page, open";
+    const lead = removeFile === null ? "Open" : "If no browser opens the web UI, open";
     context.stderr.write(
       `${lead} this link. It works once, within ${MINUTES} minutes.\n` +
-        "Enter prints a new one, and Ctrl-C ends the page.\n",
+        "Enter prints a new one, and Ctrl-C ends the web UI.\n",
     );
     const print = () => context.stdout.write(`${proxy.newLink()}\n`);
     print();

@@ -16,8 +16,8 @@ To upgrade a cluster, start its nodes with the new version, one after the other.
 return to the old version until "keva upgrade finish" has let the cluster use what the new version
 adds. That command needs all nodes, and the permission admin.
 
-The level is the version of the data formats: the one that the cluster uses, and in the table the
-highest that each node supports.
+The format version is that of the data which the cluster stores and sends. The table has the highest
+one that each node supports.
 
 Examples:
   keva upgrade
@@ -39,7 +39,7 @@ export function upgradeCommand(context: Context) {
       }
       const { level, pending } = await client.finishUpgrade();
       if (options.json) return context.stdout.write(terminalSafeJson({ level, pending }));
-      context.stdout.write(`The upgrade is finished: the cluster has level ${level}.\n`);
+      context.stdout.write(`The upgrade is finished: the cluster has format version ${level}.\n`);
       for (const node of pending) printNotice(context, `${node} has not confirmed this yet`);
     });
 }
@@ -63,7 +63,7 @@ function describe({ cluster, members }: ClusterStatus): string {
   const { level, nextStep } = upgradeState(members);
   const isUnknown = members.some(({ status }) => status === undefined);
   const doubt = isUnknown ? " Nodes that have not answered may have another version." : "";
-  const versions = table([["NODE", "VERSION", "LEVEL"], ...rows]);
-  return `Cluster ${printableText(cluster)} has level ${level}.\n\n${versions}\n` +
+  const versions = table([["NODE", "VERSION", "FORMAT"], ...rows]);
+  return `Cluster ${printableText(cluster)} has format version ${level}.\n\n${versions}\n` +
     `${nextStep ?? `There is no upgrade to finish.${doubt}`}\n`;
 }

@@ -52,7 +52,7 @@ export function updateProfileInBackground(
     if (!isUntrusted) return;
     printNotice(
       context,
-      `if the authority of the profile ${profile.name} was replaced, run ` +
+      `if the CA of the profile ${profile.name} was replaced, run ` +
         `"keva profile trust FILE --profile ${profile.name}"`,
     );
   });

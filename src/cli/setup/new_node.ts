@@ -169,7 +169,7 @@ function configText(
     user_port: location.userPort,
     wait_time: values["wait_time"],
   };
-  return `${header}# Other members and all public keys are in the cluster's member registry.\n` +
+  return `${header}# Other members and all public keys are in the cluster's member list.\n` +
     `# keva.toml.example explains all settings.\n\n${stringify({ ...tables, node: [node] })}`;
 }
 

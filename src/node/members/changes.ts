@@ -446,7 +446,7 @@ export class MemberChanges implements MemberOperations {
     if (registry.applied !== null) return ok(registry.applied);
     return isOld()
       ? failed("upgradeIncomplete", 'Members can be changed only after "keva upgrade finish"')
-      : busy("the cluster is still being founded");
+      : busy("the cluster is still being bootstrapped");
   }
 
   async #until(deadlineAt: number, holds: () => boolean): Promise<boolean> {

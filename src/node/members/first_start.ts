@@ -45,7 +45,7 @@ export class BootstrapQuorumPolicy {
     const missing = all.filter((id) => id !== self && !links.isUp(id));
     const isMajority = this.#acceptsMajority && this.#olderNodes.length === 0;
     if (all.length - missing.length >= (isMajority ? majority(all.length) : all.length)) {
-      return "the cluster is new and is being founded";
+      return "the cluster is new and is being bootstrapped";
     }
     const absent = `${missing.join(", ")} cannot be reached`;
     if (isMajority) {

@@ -151,7 +151,7 @@ export class Members {
     if (this.#isInSecondCluster) return secondClusterText(self);
     if (forks.problem !== null) return forks.problem;
     if (isAwaitingReadmission(registry.newest)) {
-      return `${self} was restored, and waits for the restored founders to admit it again` +
+      return `${self} was restored, and waits for the restored initial members to admit it again` +
         (this.#discovery.refusal === null ? "" : ` (${this.#discovery.refusal})`) +
         `; all need the same backup and --after-revision, and if keys have changed since the backup, ` +
         `${self} needs an empty data directory and a new invitation`;
@@ -339,7 +339,7 @@ export class Members {
     if (couldFound && !this.#hasWarnedOfBootstrap) {
       this.#hasWarnedOfBootstrap = true;
       log.warn(
-        "this node is alone in its configuration, and could found a second cluster after the loss " +
+        "this node is alone in its configuration, and could bootstrap a second cluster after the loss " +
           "of its disk; set may_found = false under [cluster]",
       );
     }

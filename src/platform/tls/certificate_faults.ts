@@ -84,7 +84,7 @@ function shown({ type, value }: SubjectAltName): string {
 
 function asAuthority({ isAuthority }: ServerCertificateInfo): string | null {
   if (!isAuthority) return null;
-  return "is that of an authority (CA:TRUE), which keva's commands do not accept from a server; " +
+  return "is that of a certificate authority (CA:TRUE), which keva's commands do not accept from a server; " +
     "make one with basicConstraints=CA:FALSE";
 }
 

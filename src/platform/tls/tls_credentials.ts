@@ -78,7 +78,7 @@ export function checkAuthorities(pem: string): string | null {
   const other = found.value.find(({ ca }) => !ca);
   return other === undefined
     ? null
-    : `the certificate of ${oneLine(other.subject)} does not belong to an authority`;
+    : `the certificate of ${oneLine(other.subject)} does not belong to a CA`;
 }
 
 /** Each certificate in `pem` as its own PEM block. Empty if `pem` is malformed. */

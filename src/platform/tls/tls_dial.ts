@@ -14,10 +14,10 @@ import { TcpConnection, withNetworkErrors } from "../net/network.ts";
 import { type DenoTlsOptions, denoTlsOptions } from "./tls_fetch.ts";
 
 const TLS_FAILURES: readonly (readonly [RegExp, string])[] = [
-  [/UnknownIssuer|BadSignature/, "its certificate is not signed by the given authority"],
+  [/UnknownIssuer|BadSignature/, "its certificate is not signed by the given CA"],
   [
     /alert: .*(Certificate|UnknownCA)/,
-    "it needs a client certificate of an authority that it trusts",
+    "it needs a client certificate of a CA that it trusts",
   ],
   [/corrupt message/, "it does not speak TLS"],
 ];

@@ -27,7 +27,7 @@ export function denoTlsOptions(
   { authorities, own }: TlsClientSettings,
 ): Result<DenoTlsOptions, string> {
   const fault = authorities === undefined ? null : checkAuthorities(authorities);
-  if (fault !== null) return err(`the authority: ${fault}`);
+  if (fault !== null) return err(`the CA: ${fault}`);
   const pair = own && checkCertificateAndKey(own.certificate, own.privateKey);
   if (pair?.ok === false) return err(`the certificate of this client: ${pair.error}`);
   return ok({

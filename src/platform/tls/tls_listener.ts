@@ -22,7 +22,7 @@ import { certificatesOnly, privateKeyOnly } from "./tls_credentials.ts";
 import { listenTls, type TlsContext } from "./tls_server.ts";
 
 const UNFINISHED = "the handshake failed: no TLS 1.3, no valid client certificate, or too slow";
-const UNTRUSTED = "it has no certificate of a configured authority";
+const UNTRUSTED = "it has no certificate of a configured CA";
 const UNLISTED = "its certificate was revoked, or was not issued as a client certificate";
 
 const EXPIRY_CHECK_MS = 1_000;

@@ -12,7 +12,7 @@ export const tlsNetwork: TlsNetwork = {
     const fault = clientAuthorities === undefined ? null : checkAuthorities(clientAuthorities);
     return fault === null
       ? checkCertificateAndKey(certificate, privateKey)
-      : err(`the authority of clients: ${fault}`);
+      : err(`the CA of clients: ${fault}`);
   },
   checkAuthorities,
   faults: async (certificate, use) => {

@@ -81,7 +81,9 @@ export class Administration {
       if (older.length > 0) {
         const have = older.length === 1 ? "has" : "have";
         return incomplete(
-          `${names(older)} still ${have} a version that cannot read data of level ${level}.`,
+          `${
+            names(older)
+          } still ${have} a version that cannot read data of format version ${level}.`,
         );
       }
       const raised = revisionOfOutcome(await replica.raiseLevel(level, deadlineAt));

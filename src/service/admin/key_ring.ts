@@ -90,7 +90,7 @@ export class KeyRing {
     const nodes = [...new Set(this.#stillTrusted.map(({ node }) => node))];
     if (nodes.length === 0) return ok();
     const reason = `the key of ${listText(nodes)} is not in the files any more, but the cluster ` +
-      "takes it from its member registry; put it back if that was a mistake, or remove the node " +
+      "takes it from its member list; put it back if that was a mistake, or remove the node " +
       `for good with "keva member remove ${nodes.map(shellWord).join(" ")}"`;
     this.#options.log.error("key not revoked", { reason });
     return err(refusal("keysInvalid", `${reason}.`));

@@ -90,7 +90,7 @@ type Change = AdminChangeContext & {
 const NAME_LENGTH_MAX = 64;
 const NAMES_SHOWN_MAX = 20;
 
-const MISSING = refusal("authorityMissing", "This cluster has no certificate authority.");
+const MISSING = refusal("authorityMissing", "This cluster has no CA.");
 
 /** Creates the cluster's certificate authority unless it exists. Several nodes may try at once. */
 export async function createAuthority(
@@ -102,7 +102,7 @@ export async function createAuthority(
   if (failed !== null) return err(failed);
   if (storedAuthority(replica) !== undefined) return ok();
   if (replica.state.level < ETCD_API_FORMAT_LEVEL) {
-    return err(refusal("upgradeIncomplete", "Older versions cannot store an authority."));
+    return err(refusal("upgradeIncomplete", "Older versions cannot store a CA."));
   }
   const authority = await newAuthority(parts);
   const command = { checks: [AUTHORITY.isAt(0)], mutations: [AUTHORITY.set(authority)] };
@@ -265,7 +265,7 @@ export class AuthorityService {
     const names = left.slice(0, NAMES_SHOWN_MAX).join(", ") + more;
     return refusal(
       "rotationRefused",
-      `These clients have only certificates of the former authority, and would be cut off: ${names}.`,
+      `These clients have only certificates of the former CA, and would be cut off: ${names}.`,
     );
   }
 
@@ -310,7 +310,7 @@ export class AuthorityService {
 
   #pending(): ServiceError {
     const need = this.#options.replica.state.level < ETCD_API_FORMAT_LEVEL
-      ? `, which needs level ${ETCD_API_FORMAT_LEVEL}: after an upgrade, run "keva upgrade finish"`
+      ? `, which needs format version ${ETCD_API_FORMAT_LEVEL}: after an upgrade, run "keva upgrade finish"`
       : "";
     return refusal("authorityPending", `This node waits for the cluster's authority${need}.`);
   }

@@ -144,7 +144,7 @@ Deno.test("keva ca shows the authority, and issues, lists and revokes certificat
 Deno.test("a rotation keeps old and new clients, and its finish ends only the old ones", () =>
   withSite(async ({ keva, read, issue, client, watch, node }) => {
     const [before, oldWeb] = [read("ca.pem"), await issue("web")];
-    assert.match((await keva("ca", "rotate")).stdout, /^The new authority is [0-9a-f]{16}\./);
+    assert.match((await keva("ca", "rotate")).stdout, /^The new CA is [0-9a-f]{16}\./);
     assert.match((await keva("ca", "rotate")).stdout, /^A rotation is under way already/);
     const both = (await keva("ca", "show")).stdout;
     assert.ok(both.endsWith(before) && both !== before);
@@ -172,7 +172,7 @@ Deno.test("a rotation keeps old and new clients, and its finish ends only the ol
     await open.close();
     await client(newWeb, after).put("k", "v");
     await assertCutOff(client(oldWeb, after));
-    await assert.rejects(client(newWeb, before).get("k"), /not signed by a trusted authority/);
+    await assert.rejects(client(newWeb, before).get("k"), /not signed by a trusted CA/);
     assert.match((await keva("ca", "rotate", "--finish")).stdout, /^No rotation is under way/);
     await until("ca.pem without the former authority", () => read("ca.pem") === after);
   }));

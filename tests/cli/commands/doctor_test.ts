@@ -56,7 +56,7 @@ WARNING: the disk of n2 is nearly full, and 1 more.
            df -h /var/lib/keva  # on n2
 
 [warning] an upgrade is not finished
-  Cause: The cluster still has level 2, so it cannot use what the new version adds.
+  Cause: The cluster still has format version 2, so it cannot use what the new version adds.
   Fix:   All nodes have the new version. They cannot return to the old one after this:
            keva upgrade finish --endpoints 10.0.0.1:3801
 `,

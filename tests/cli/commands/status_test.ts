@@ -44,7 +44,7 @@ Deno.test("status shows all nodes, and exits with 0 if all are up", async () => 
   assert.equal(
     stdout,
     `\
-Cluster keva (level 1), as host1 sees it:
+Cluster keva (format version 1), as host1 sees it:
 
 NODE   VERSION  ROLE      TERM  COMMIT  APPLIED  LAG   FSYNC   DELAY  LEADER  REACHABLE  CLIENTS
 host1  1.2.3    leader       3     120      120    0  1.3 ms  1.0 ms  host1   yes        127.0.0.1:3801

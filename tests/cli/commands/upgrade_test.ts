@@ -39,12 +39,12 @@ Deno.test("upgrade shows the version of each node and the next step", async () =
   assert.equal(
     text,
     `\
-Cluster shop has level 1.
+Cluster shop has format version 1.
 
-NODE   VERSION  LEVEL
-host1  1.1.0        2
-host2  1.0.0        1
-host3  -            -
+NODE   VERSION  FORMAT
+host1  1.1.0         2
+host2  1.0.0         1
+host3  -             -
 
 An upgrade is under way. Start host2 and host3 with the new version, then run "keva upgrade finish".
 `,
@@ -61,8 +61,11 @@ Deno.test("upgrade and status show the same next step", async () => {
   ];
   for (const [versions, level, nextStep] of table) {
     const texts = await upgrade(...versions);
-    assert.match(texts.status, new RegExp(`^Cluster shop \\(level ${level}\\), as host1 sees it:`));
-    assert.match(texts.upgrade, new RegExp(`^Cluster shop has level ${level}\\.`));
+    assert.match(
+      texts.status,
+      new RegExp(`^Cluster shop \\(format version ${level}\\), as host1 sees it:`),
+    );
+    assert.match(texts.upgrade, new RegExp(`^Cluster shop has format version ${level}\\.`));
     assert.match(texts.upgrade, nextStep ?? /There is no upgrade to finish\./);
     if (nextStep === null) assert.doesNotMatch(texts.status, /upgrade/);
     else assert.match(texts.status, nextStep);
@@ -74,7 +77,7 @@ Deno.test("upgrade finish says what it has done, and who has not confirmed it", 
   const { exit, stdout, stderr } = await keva(["upgrade", "finish"], { cluster });
   assert.deepEqual([exit, stdout, stderr], [
     0,
-    "The upgrade is finished: the cluster has level 2.\n",
+    "The upgrade is finished: the cluster has format version 2.\n",
     "keva: host3 has not confirmed this yet\n",
   ]);
   const { method, url } = cluster.calls[0] as { method: string; url: string };

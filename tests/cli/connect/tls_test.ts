@@ -61,7 +61,7 @@ Deno.test("serve reports why it cannot use TLS files in one sentence", async () 
   );
   assert.equal(
     await complaint({ "ca.pem": server.certificate }),
-    `${start}: the authority of clients: the certificate of CN=host1 does not belong to an authority`,
+    `${start}: the CA of clients: the certificate of CN=host1 does not belong to a CA`,
   );
   assert.equal(
     await complaint({ "keva.toml": FILE.replace("ca.pem", "none.pem") }),

@@ -84,6 +84,6 @@ Deno.test("A node knows the level in its log before it applies that", async () =
   cluster.levelMax.set(id, 2);
   assert.match(
     failure(await cluster.start(id)).reason,
-    /has level 4, .* supports only levels up to 2/,
+    /has format version 4, .* supports only those up to 2/,
   );
 });

@@ -65,7 +65,7 @@ const REFUSED: Record<string, [Pair, RegExp]> = {
     /is for DNS:127/,
   ],
   "only a common name": [await ca.issue({ subject: WISH.subject }), /no host in subjectAltName/],
-  "an authority": [await issue({ isAuthority: true }), /that of an authority/],
+  "an authority": [await issue({ isAuthority: true }), /that of a certificate authority/],
   "a later start": [await issue({ fromDays: 1 }), /not valid before \d{4}-/],
   "a client's certificate": [
     await issue({ extensions: [new ExtendedKeyUsageExtension([clientAuth])] }),

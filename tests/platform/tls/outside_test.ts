@@ -61,9 +61,12 @@ Deno.test("what is wrong with TLS is said at once, with its cure", OPTIONS, asyn
   const marked = await authority.issue({ ...wish, isAuthority: true });
   const elsewhere = await authority.issue({ ...wish, names: [{ type: "dns", value: "a.test" }] });
   const cases: [Given, RegExp][] = [
-    [{ pair }, /is not from a trusted authority: set AWS_CA_BUNDLE/],
-    [{ pair, bundle: namesake.certificate }, /is not from a trusted authority/],
-    [{ pair: marked, bundle: marked.certificate }, /is marked as an authority .*CA:FALSE/],
+    [{ pair }, /is not from a trusted CA: set AWS_CA_BUNDLE/],
+    [{ pair, bundle: namesake.certificate }, /is not from a trusted CA/],
+    [
+      { pair: marked, bundle: marked.certificate },
+      /is marked as a certificate authority .*CA:FALSE/,
+    ],
     [{ pair: elsewhere, bundle }, /does not have this host in its subjectAltName/],
     [{ pair: await authority.issue({ ...wish, days: -1 }), bundle }, /is not valid at this time/],
     [{ pair, bundle: null }, /the certificates in \/ca\.pem \(AWS_CA_BUNDLE\) cannot be used/],

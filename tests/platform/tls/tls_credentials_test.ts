@@ -121,7 +121,7 @@ Deno.test("incomplete certificates are refused", () => {
   );
   assert.match(
     complaint({ clientAuthorities: root.certificate.slice(0, 200) }),
-    /^the authority of clients: the CERTIFICATE that begins on line 1 has no END line/,
+    /^the CA of clients: the CERTIFICATE that begins on line 1 has no END line/,
   );
 });
 

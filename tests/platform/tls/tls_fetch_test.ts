@@ -79,12 +79,12 @@ type Case = {
 
 const CASES: Record<string, Case> = {
   "an authority that is not trusted": {
-    says: "the certificate of HERE is not signed by a trusted authority",
+    says: "the certificate of HERE is not signed by a trusted CA",
     next: /--cacert/,
     trust: { authority: theirs },
   },
   "no trusted authority at all": {
-    says: "the certificate of HERE is not signed by a trusted authority",
+    says: "the certificate of HERE is not signed by a trusted CA",
     next: /--cacert/,
     trust: {},
   },
@@ -165,7 +165,7 @@ Deno.test("tlsFetch() reports which certificate or key is wrong", () => {
   };
   assert.equal(
     complaint({ authorities: "junk" }),
-    "the authority: it contains no certificate in PEM format",
+    "the CA: it contains no certificate in PEM format",
   );
   assert.equal(
     complaint({ own: { certificate: web.certificate, privateKey: server.privateKey } }),

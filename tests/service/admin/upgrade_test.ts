@@ -25,8 +25,8 @@ Deno.test("Administration.finishUpgrade() raises the level once, and can be repe
 
 Deno.test("Administration.finishUpgrade() names the members that are older or away", async () => {
   const table: [levels: (number | null)[], says: string][] = [
-    [[2, 1, 2], "n2 still has a version that cannot read data of level 2."],
-    [[1, 1, 2], "n1 and n2 still have a version that cannot read data of level 2."],
+    [[2, 1, 2], "n2 still has a version that cannot read data of format version 2."],
+    [[1, 1, 2], "n1 and n2 still have a version that cannot read data of format version 2."],
     [[2, 1, null], "n3 cannot be reached, and may be older."],
   ];
   for (const [levels, says] of table) {

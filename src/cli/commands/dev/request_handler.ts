@@ -7,7 +7,7 @@ import type { Context } from "../../context.ts";
 import { CommandError } from "../../error.ts";
 import { memberRemovalText } from "../member.ts";
 import { readTextFile, writeTextFile } from "../../io/text_file.ts";
-import { faultToleranceText } from "../../../diagnosis/mod.ts";
+import { faultToleranceText, roleText } from "../../../diagnosis/mod.ts";
 import {
   allocateDevNode,
   type DevCluster,
@@ -84,7 +84,7 @@ export class DevRequestHandler {
       const { role, status } = members.find(({ id }) => id === name) ?? {};
       if (role !== "joining" && typeof status?.leader === "string") {
         const voters = members.filter(({ isVoter }) => isVoter).length;
-        return `${name} is a ${role} and serves ${url}. ${faultToleranceText(voters)}`;
+        return `${name} is a ${roleText(role)} and serves ${url}. ${faultToleranceText(voters)}`;
       }
       await sleep(clock, POLL_MS);
     }
