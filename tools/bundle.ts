@@ -10,7 +10,14 @@
 import { builtinModules, isBuiltin } from "node:module";
 import { basename } from "node:path";
 import { build, type Plugin, stop, transform } from "esbuild";
-import { licensesOf } from "./licenses.ts";
+import {
+  type BundledPackage,
+  denoPackage,
+  LICENSES,
+  licensesOf,
+  packagesOf,
+  usedInputs,
+} from "./licenses.ts";
 import { buildPage, PAGE_MODULE } from "./page.ts";
 import { linesOnly } from "./source_lines.ts";
 
@@ -86,7 +93,6 @@ export const BUNDLE_INPUTS = [
 
 /** The name of the module that imports the others. */
 export const MAIN_MODULE = "main.js";
-export const LICENSES = "THIRD-PARTY-LICENSES.txt";
 
 export type BundleOptions = {
   /**
@@ -100,8 +106,17 @@ export type BundleOptions = {
 export async function bundle(
   root: string,
   entry: string,
-  { shortNames = false }: BundleOptions = {},
+  options: BundleOptions = {},
 ): Promise<Map<string, Uint8Array>> {
+  return (await bundleWithPackages(root, entry, options)).files;
+}
+
+/** Like {@link bundle}, and also returns the packages of which the bundle has code. */
+export async function bundleWithPackages(
+  root: string,
+  entry: string,
+  { shortNames = false }: BundleOptions = {},
+): Promise<{ files: Map<string, Uint8Array>; packages: BundledPackage[] }> {
   const pageInputs: string[] = [];
   try {
     const result = await build({
@@ -128,13 +143,37 @@ export async function bundle(
       plugins: [requiredNodeModules, smallPackages, embeddedPage(root, pageInputs)],
       logLevel: "warning",
     });
-    const licenses = licensesOf(root, Object.keys(result.metafile.inputs).concat(pageInputs));
-    return new Map(
+    const packages = packagesOf(root, usedInputs(result.metafile).concat(pageInputs));
+    const licenses = licensesOf([...packages, denoPackage(root)]);
+    const files = new Map(
       result.outputFiles.map(({ path, text, contents }) => [
         basename(path),
         path.endsWith(".map") ? thinMap(text) : contents,
       ]),
     ).set(LICENSES, new TextEncoder().encode(licenses));
+    return { files, packages };
+  } finally {
+    await stop();
+  }
+}
+
+/** The client library as one module, which runs on Deno, on Node and in browsers. */
+export async function bundleClient(
+  root: string,
+): Promise<{ code: string; packages: BundledPackage[] }> {
+  try {
+    const { outputFiles, metafile } = await build({
+      absWorkingDir: root,
+      entryPoints: ["src/client/mod.ts"],
+      write: false,
+      metafile: true,
+      bundle: true,
+      format: "esm",
+      target: "es2022",
+      logLevel: "warning",
+    });
+    const code = outputFiles.map(({ text }) => text).join("");
+    return { code, packages: packagesOf(root, usedInputs(metafile)) };
   } finally {
     await stop();
   }

@@ -11,13 +11,14 @@ const END_TO_END = "tests/e2e/";
  * at the end. Each has a process of its own, and only `deno task test:all` runs them.
  */
 export const LONG_FILES: Readonly<Record<string, number>> = {
+  "tests/e2e/install_test.ts": 130,
   "tests/e2e/abuse_test.ts": 120,
   "tests/e2e/browser_test.ts": 110,
   "tests/e2e/kill_test.ts": 100,
-  "tests/e2e/install_test.ts": 100,
+  "tests/e2e/release_test.ts": 100,
   "tests/e2e/procedures_test.ts": 90,
   "tests/e2e/upgrade_test.ts": 90,
-  "tests/e2e/deploy_test.ts": 80,
+  "tests/e2e/deploy_test.ts": 100,
   "tests/embedding/newest_deno_test.ts": 80,
   "tests/e2e/members_test.ts": 80,
   "tests/e2e/tls_test.ts": 80,

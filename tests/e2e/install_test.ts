@@ -1,13 +1,16 @@
 /**
  * Installs Keva with npm into an empty folder, with an empty home directory, and tries the command,
- * the client for Node and the library for Deno. Packages come from the npm registry.
+ * the client for Node, also as a package of its own, and the library for Deno. Packages come from the npm registry.
  */
 
 import assert from "node:assert/strict";
+import manifest from "../../package.json" with { type: "json" };
 import { ROOT } from "../../tools/paths.ts";
+import { writeNpmPackages } from "../../tools/release/npm_packages.ts";
 import { codeOf, runEmbeddingPage } from "../embedding/support.ts";
 import { GIT, NPM_REGISTRY, testWith } from "../support/needs.ts";
 import { freePorts } from "../support/ports.ts";
+import { assertManualIsWhole, purlsInSbom } from "./support/packages.ts";
 import { output, RunningProcess } from "./support/process.ts";
 import { copyTree } from "./support/tree.ts";
 
@@ -17,6 +20,14 @@ const COMMAND_MS_MAX = 600_000;
 async function npmSetting(name: string): Promise<string> {
   const { stdout } = await output("npm", { args: ["config", "get", name] });
   return new TextDecoder().decode(stdout).trim();
+}
+
+async function registrySettings(): Promise<Record<string, string>> {
+  return {
+    npm_config_registry: await npmSetting("registry"),
+    npm_config_cache: await npmSetting("cache"), // npm checks the digests of its content.
+    npm_config_prefer_offline: "true",
+  };
 }
 
 /** The digests of the installed packages. */
@@ -29,11 +40,7 @@ for (const [name, source] of [["npm pack", packed], ["a git URL", committed]] as
     async () => {
       const home = await Deno.makeTempDir({ prefix: "keva-install-" });
       try {
-        const user = new User(home, {
-          npm_config_registry: await npmSetting("registry"),
-          npm_config_cache: await npmSetting("cache"), // npm checks the digests of its content.
-          npm_config_prefer_offline: "true",
-        });
+        const user = new User(home, await registrySettings());
         await user.run("npm", "install", await source(home));
         await user.useCommand();
         const digest = await digestOf(`${user.folder}/node_modules/keva`);
@@ -48,6 +55,35 @@ for (const [name, source] of [["npm pack", packed], ["a git URL", committed]] as
     },
   );
 }
+
+testWith(
+  "the packages of a release work, and keva-client needs no other",
+  [NPM_REGISTRY],
+  async () => {
+    const home = await Deno.makeTempDir({ prefix: "keva-install-" });
+    try {
+      await writeNpmPackages(home);
+      const { version, dependencies, devDependencies } = manifest;
+      // With an empty cache and without a registry, any dependency would fail.
+      const developer = new User(`${home}/developer`, { npm_config_offline: "true" });
+      await developer.run("npm", "install", `${home}/keva-client-${version}.tgz`);
+      const client = `${developer.folder}/node_modules/keva-client`;
+      assertManualIsWhole(client);
+      assert.deepEqual(await purlsInSbom(client), [
+        `pkg:npm/eventsource-parser@${devDependencies["eventsource-parser"]}`,
+      ]);
+
+      const operator = new User(`${home}/operator`, await registrySettings());
+      await operator.run("npm", "install", `${home}/keva-${version}.tgz`);
+      const whole = `${operator.folder}/node_modules/keva`;
+      assertManualIsWhole(whole);
+      assert.ok((await purlsInSbom(whole)).includes(`pkg:npm/deno@${dependencies.deno}`));
+      await operator.useCommand((endpoint) => developer.runClient("keva-client", endpoint));
+    } finally {
+      await Deno.remove(home, { recursive: true });
+    }
+  },
+);
 
 Deno.test("the command reports a missing package of Deno", async () => {
   const folder = await Deno.makeTempDir({ prefix: "keva-install-" });
@@ -98,7 +134,7 @@ class User {
   constructor(home: string, env: Record<string, string>) {
     this.folder = `${home}/folder`;
     this.#env = { HOME: home, NO_COLOR: "1", NO_PROXY: "127.0.0.1", ...env };
-    Deno.mkdirSync(this.folder);
+    Deno.mkdirSync(this.folder, { recursive: true });
   }
 
   get #endpoint(): string {
@@ -112,7 +148,8 @@ class User {
     return text;
   }
 
-  async useCommand(): Promise<void> {
+  /** `more` runs while the node still serves. */
+  async useCommand(more?: (endpoint: string) => Promise<void>): Promise<void> {
     const [userPort, peerPort] = this.#ports;
     await Deno.writeTextFile(
       `${this.folder}/keva.toml`,
@@ -123,12 +160,17 @@ class User {
       await this.run("npx", "keva", "put", "greeting", "hello", "--endpoints", this.#endpoint);
       const args = ["keva", "get", "greeting", "--endpoints", this.#endpoint];
       assert.equal(await this.run("npx", ...args), "hello");
+      await more?.(this.#endpoint);
     });
   }
 
   async useClient(): Promise<void> {
     // Ctrl-C signals the whole group. SIGKILL cannot be forwarded by npx.
-    await this.#whileServing("SIGINT", (npx) => npx.signalGroup("SIGINT"), () => this.#runClient());
+    await this.#whileServing(
+      "SIGINT",
+      (npx) => npx.signalGroup("SIGINT"),
+      () => this.runClient("keva", this.#endpoint),
+    );
     await this.#whileServing("SIGTERM", (npx) => npx.signal("SIGKILL"), () => Promise.resolve());
   }
 
@@ -155,10 +197,11 @@ class User {
   }
 
   /** Runs the first program of docs/client.md under Node, and checks its types. */
-  async #runClient(): Promise<void> {
+  async runClient(packageName: string, endpoint: string): Promise<void> {
     const [printed = ""] = codeOf("docs/client.md", "ts");
-    const program = printed.replace(/endpoints: \[.*\]/, `endpoints: ["${this.#endpoint}"]`);
-    assert.notEqual(program, printed);
+    const program = printed.replace(/endpoints: \[.*\]/, `endpoints: ["${endpoint}"]`)
+      .replace(/from "keva(-client)?"/, `from "${packageName}"`);
+    assert.ok(program.includes(endpoint) && program.includes(`from "${packageName}"`));
     await Deno.writeTextFile(`${this.folder}/client.mjs`, `${program}\nconsole.log(item.value);`);
     assert.match(await this.run("node", "client.mjs"), /^Uint8Array\(5\)/);
 

@@ -7,14 +7,21 @@ import { writeArchive } from "../../tools/release/archive.ts";
 import { writeDeb } from "../../tools/release/debian.ts";
 import { findRuntime } from "../../tools/runtime.ts";
 import { machineNeed, program, succeeds, testWith } from "../support/needs.ts";
+import { freePorts } from "../support/ports.ts";
 import { clusterTest } from "./support/cluster.ts";
+import { assertManualIsWhole, purlsInSbom } from "./support/packages.ts";
 import { output, printed, RunningProcess } from "./support/process.ts";
 import { RUNTIME } from "./support/release.ts";
 import { copyTree } from "./support/tree.ts";
 
 const NAME = `keva-${manifest.version}`;
+const DENO_PURL = `pkg:github/denoland/deno@v${manifest.dependencies.deno}`;
+
+/** A release and lintian each take minutes on a busy machine. */
+const SLOW_MS_MAX = 900_000;
 
 const DPKG = program("dpkg-deb (Debian: dpkg)", "dpkg-deb", "--version");
+const LINTIAN = program("lintian", "lintian", "--version");
 const ZIP = [program("zip", "zip", "-v"), program("unzip", "unzip", "-v")];
 
 /** Run in a new mount namespace, this sends all changes of the system to memory below `$0`. */
@@ -36,7 +43,7 @@ function shell(cwd: string, script: string): Promise<string> {
   return printed("sh", { args: ["-ec", script], cwd });
 }
 
-testWith("archives and packages are reproducible, and name their runtime", [
+testWith("archives and packages are reproducible, name their runtime, and have a whole manual", [
   DPKG,
   ...ZIP,
 ], async () => {
@@ -44,8 +51,8 @@ testWith("archives and packages are reproducible, and name their runtime", [
   try {
     const binary = `${directory}/binary`;
     await Deno.writeTextFile(binary, "#!/bin/sh\necho runs; exit\n\0GLIBC_2.27\0GLIBC_2.4\0");
-    const licenses = new Uint8Array();
-    const platform = { binary, licenses, runtime: { kind: "third-party" } } as const;
+    const packages = [{ name: "@a/b", version: "1.0.0", license: "(MIT OR ISC)", texts: [] }];
+    const platform = { binary, packages, runtime: { kind: "third-party" } } as const;
     for (const folder of [`${directory}/a`, `${directory}/b`]) {
       await Deno.mkdir(folder);
       await writeArchive({ ...platform, target: "x86_64-pc-windows-msvc" }, folder);
@@ -69,8 +76,17 @@ testWith("archives and packages are reproducible, and name their runtime", [
     assert.match(control, /^Depends: libc6 \(>= 2\.27\)/m);
     const origins = await shell(directory, `cat ${NAME}-*/BUILD.txt deb/usr/share/doc/*/BUILD.txt`);
     assert.equal((control + origins).match(/a third-party runtime/g)?.length, 4);
-    for (const unpacked of [`${NAME}-*-msvc`, `${NAME}-*-darwin`, "deb/usr/share/doc/keva"]) {
-      await shell(directory, `diff -r ${unpacked}/deploy/monitoring "${ROOT}/deploy/monitoring"`);
+    for (
+      const [root, manual] of [
+        [`${NAME}-x86_64-pc-windows-msvc`, ""],
+        [`${NAME}-aarch64-apple-darwin`, ""],
+        ["deb", "/usr/share/doc/keva"],
+      ]
+    ) {
+      const folder = `${directory}/${root}${manual}`;
+      await shell(folder, `diff -r deploy/monitoring "${ROOT}/deploy/monitoring"`);
+      assertManualIsWhole(`${directory}/${root}`, folder);
+      assert.deepEqual(await purlsInSbom(folder), ["pkg:npm/%40a/b@1.0.0", DENO_PURL]);
     }
   } finally {
     await Deno.remove(directory, { recursive: true });
@@ -78,16 +94,22 @@ testWith("archives and packages are reproducible, and name their runtime", [
 });
 
 clusterTest("deno task release makes a Debian package that serves, and keeps data when purged", {
-  needs: [RUNTIME, DPKG, OVERLAYS],
+  needs: [RUNTIME, DPKG, OVERLAYS, LINTIAN],
   nodes: 1,
 }, async ({ cluster }) => {
   const { directory } = cluster;
   const files = await release(`${directory}/project`);
   const checked = await shell(files, "LC_ALL=C sha256sum --check SHA256SUMS");
-  assert.equal(
-    checked.replace(/keva_.*\.deb/, "DEB"),
-    `BUILD.txt: OK\n${NAME}-${Deno.build.target}.tar.gz: OK\n${NAME}.tgz: OK\nDEB: OK\n`,
-  );
+  const client = `keva-client-${manifest.version}`;
+  assert.deepEqual(checked.replace(/keva_.*\.deb/, "DEB").split(": OK\n"), [
+    "BUILD.txt",
+    ...[".cdx.json", ".tar.gz"].map((end) => `${NAME}-${Deno.build.target}${end}`),
+    ...[NAME, client].flatMap((name) => [`${name}.cdx.json`, `${name}.tgz`]),
+    "DEB",
+    "",
+  ]);
+  await assertLintianAccepts(files);
+  await assertSbomFitsArchive(files);
 
   await Deno.mkdir(`${directory}/changes`);
   const boot = `${OVERLAY}; hostname n1; echo ready; exec sleep 900`;
@@ -100,12 +122,14 @@ clusterTest("deno task release makes a Debian package that serves, and keeps dat
     printed("nsenter", { args: [...enter, "--wd", "sh", "-ec", script] });
   try {
     await machine.line(/^ready$/);
-    await asRoot("dpkg --install project/dist/release/*.deb");
+    const advice = await asRoot("dpkg --install project/dist/release/*.deb");
     await asRoot("keva check-config -c /etc/keva/keva.toml.example");
     assert.equal(await asRoot("stat -c '%U:%G %a' /var/lib/keva"), "keva:keva 700\n");
     const licenses = await asRoot("cat /usr/share/doc/keva/THIRD-PARTY-LICENSES.txt");
     assert.match(licenses, /^===== commander [^]*?^Copyright [^]*^===== deno /m);
-    await asRoot("install -m 0644 keva.toml /etc/keva");
+    const [init] = /keva init --.*/.exec(advice) ?? assert.fail(advice);
+    const [peerPort, clientPort] = freePorts(2);
+    await asRoot(`${init} --listen 127.0.0.1:${peerPort},${clientPort}`);
 
     const unit = await asRoot("cat /usr/lib/systemd/system/keva.service");
     const setting = (name: string) => new RegExp(`^${name}=(.*)$`, "m").exec(unit)?.[1] ?? "";
@@ -115,7 +139,7 @@ clusterTest("deno task release makes a Debian package that serves, and keeps dat
     node.binary = binary;
     node.launcher = ["nsenter", ...enter, "setpriv", ...user];
     node.run(args);
-    await node.ready();
+    await node.running.line(/serves https/);
     await asRoot("keva put greeting hello");
     assert.equal(await asRoot("keva get greeting"), "hello");
     assert.equal((await node.stop()).code, 0);
@@ -130,6 +154,28 @@ clusterTest("deno task release makes a Debian package that serves, and keeps dat
   }
 });
 
+async function assertLintianAccepts(cwd: string): Promise<void> {
+  const args = ["-c", "lintian --fail-on error,warning ./*.deb"];
+  const { code, stdout, stderr } = await output("sh", { args, cwd, timeoutMs: SLOW_MS_MAX });
+  assert.equal(code, 0, new TextDecoder().decode(stdout) + stderr);
+}
+
+async function assertSbomFitsArchive(files: string): Promise<void> {
+  const folder = `${NAME}-${Deno.build.target}`;
+  const compare = `cmp ${folder}.cdx.json ${folder}/SBOM.cdx.json`;
+  const sum = await shell(files, `tar -xf ${folder}.tar.gz; ${compare}; sha256sum ${folder}/keva`);
+  const { metadata } = JSON.parse(Deno.readTextFileSync(`${files}/${folder}.cdx.json`));
+  assert.equal(metadata.component.hashes[0].content, sum.split(" ")[0]);
+
+  const purls = await purlsInSbom(`${files}/${folder}`);
+  const { commander, preact } = manifest.devDependencies;
+  // One of the program, one of the web UI, one that another package brings, and the runtime.
+  for (const part of [`/commander@${commander}`, `/preact@${preact}`, "/asn1js@", DENO_PURL]) {
+    assert.ok(purls.some((purl) => purl.includes(part)), part);
+  }
+  assert.deepEqual(purls.filter((purl) => /esbuild|typescript|playwright/.test(purl)), []);
+}
+
 /** Runs the task in a copy of the project at `root`, and returns the folder with its files. */
 async function release(root: string): Promise<string> {
   copyTree(ROOT, root);
@@ -137,8 +183,6 @@ async function release(root: string): Promise<string> {
   await Deno.mkdir(`${root}/dist`);
   await Deno.mkdir(`${ROOT}/dist/.cache`, { recursive: true });
   await Deno.symlink(`${ROOT}/dist/.cache`, `${root}/dist/.cache`);
-  // The content of the npm package takes long to build, and has its own test.
-  await Deno.writeTextFile(`${root}/tools/npm/build.ts`, "");
   const args = ["task", "release", "--target", Deno.build.target];
   if ((await findRuntime()).kind === "third-party") {
     const env = { KEVA_THIRD_PARTY_RUNTIME: "1" };
@@ -147,6 +191,7 @@ async function release(root: string): Promise<string> {
     assert.match(stderr, /deno task release --third-party-runtime/);
     args.push("--third-party-runtime");
   }
-  await printed(Deno.execPath(), { args, cwd: root });
+  const made = await output(Deno.execPath(), { args, cwd: root, timeoutMs: SLOW_MS_MAX });
+  assert.equal(made.code, 0, made.stderr);
   return `${root}/dist/release`;
 }

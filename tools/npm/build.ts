@@ -3,8 +3,7 @@
  * runs this before it packs the package.
  */
 
-import { build, stop } from "esbuild";
-import { bundle, BUNDLE_INPUTS } from "../bundle.ts";
+import { bundle, BUNDLE_INPUTS, bundleClient } from "../bundle.ts";
 import { fingerprint, restrictUmask, ROOT } from "../paths.ts";
 
 const OUTPUT = `${ROOT}/dist/npm`;
@@ -18,20 +17,6 @@ async function writePrograms(): Promise<void> {
       await Deno.writeFile(`${OUTPUT}/${folder}/${name}`, code);
     }
   }
-}
-
-/** Writes the client library, which runs on Deno, on Node and in browsers. */
-async function writeLibrary(): Promise<void> {
-  await build({
-    absWorkingDir: ROOT,
-    entryPoints: [{ in: "src/client/mod.ts", out: "client" }],
-    outdir: OUTPUT,
-    bundle: true,
-    format: "esm",
-    target: "es2022",
-    logLevel: "warning",
-  });
-  await stop();
 }
 
 async function writeTypes(): Promise<void> {
@@ -59,7 +44,7 @@ if (isNeeded) {
   restrictUmask();
   await Deno.remove(OUTPUT, { recursive: true }).catch(() => {});
   await writePrograms();
-  await writeLibrary();
+  await Deno.writeTextFile(`${OUTPUT}/client.js`, (await bundleClient(ROOT)).code);
   await writeTypes();
   await Deno.writeTextFile(STAMP, stamp());
 }

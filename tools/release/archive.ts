@@ -2,12 +2,12 @@
 
 import manifest from "../../package.json" with { type: "json" };
 import { COMPLETION_SCRIPTS } from "../../src/cli/completion/scripts.ts";
-import { LICENSES } from "../bundle.ts";
+import { filesAboutBinary } from "./binary_files.ts";
+import { manualFiles } from "./pages.ts";
 import { run } from "./programs.ts";
 import {
   datedManualPage,
   exampleConfiguration,
-  originOf,
   type Platform,
   projectFiles,
   withStaged,
@@ -20,14 +20,14 @@ export async function writeArchive(platform: Platform, output: string): Promise<
   const binary = await Deno.readFile(platform.binary);
   const files = [
     { path: isForWindows ? "keva.exe" : "keva", content: binary, isProgram: true },
-    { path: "BUILD.txt", content: originOf(platform) },
-    { path: LICENSES, content: platform.licenses },
+    ...await filesAboutBinary(platform, binary),
     { path: "keva.toml.example", content: exampleConfiguration() },
     { path: "man/keva.1", content: await datedManualPage() },
     { path: "completions/keva.bash", content: COMPLETION_SCRIPTS.bash },
     { path: "completions/_keva", content: COMPLETION_SCRIPTS.zsh },
     { path: "completions/keva.fish", content: COMPLETION_SCRIPTS.fish },
-    ...projectFiles("README.md", "CHANGELOG.md", "SECURITY.md", "LICENSE", "docs", "deploy"),
+    ...projectFiles("LICENSE"),
+    ...manualFiles(),
   ].map((file) => ({ ...file, path: `${name}/${file.path}` }));
   await withStaged(files, ({ directory: cwd, paths, env }) => {
     if (isForWindows) {

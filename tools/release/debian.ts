@@ -6,10 +6,13 @@ import { basename } from "node:path";
 import { gzipSync } from "node:zlib";
 import manifest from "../../package.json" with { type: "json" };
 import { COMPLETION_SCRIPTS } from "../../src/cli/completion/scripts.ts";
-import { LICENSES } from "../bundle.ts";
+import { LICENSES } from "../licenses.ts";
 import { ROOT } from "../paths.ts";
+import { filesAboutBinary } from "./binary_files.ts";
+import { manualFiles } from "./pages.ts";
 import { run } from "./programs.ts";
 import {
+  commitTime,
   datedManualPage,
   exampleConfiguration,
   type File,
@@ -25,6 +28,15 @@ const VERSION = manifest.version.replaceAll("-", "~");
 const EXAMPLE = "etc/keva/keva.toml.example";
 const DOCUMENTS = "usr/share/doc/keva";
 
+/** Debian requires an address. Whoever publishes the package sets theirs, as for Debian's tools. */
+const MAINTAINER = `${Deno.env.get("DEBFULLNAME") ?? "The Keva authors"} ` +
+  `<${Deno.env.get("DEBEMAIL") ?? "noreply@keva.invalid"}>`;
+
+const LINTIAN_OVERRIDES =
+  `# The program is Deno's runtime, into which Deno links this library. Keva reads no images.
+keva: embedded-library lcms2 [usr/bin/keva]
+`;
+
 /** Writes the package into the directory `output`. */
 export async function writeDeb(platform: Platform, output: string): Promise<void> {
   const binary = await Deno.readFile(platform.binary);
@@ -34,16 +46,17 @@ export async function writeDeb(platform: Platform, output: string): Promise<void
   const control = `Package: keva
 Version: ${VERSION}
 Architecture: ${architecture}
-Maintainer: The Keva authors
+Maintainer: ${MAINTAINER}
 Installed-Size: ${Math.ceil(sizeBytes / 1024)}
 Depends: libc6 (>= ${glibcVersionOf(binary)}), libgcc-s1, passwd
 Section: database
 Priority: optional
 Description: distributed key-value store
  Several nodes keep the same data and agree on every change through Raft.
- The package has the node, the command line and a unit for systemd.
+ The package has the node, the command line and a unit for systemd. It starts
+ no node: "keva init" creates a cluster, and "keva join" adds a machine to it.
  .
- ${originOf(platform)}`;
+${originOf(platform).replace(/(.{1,78})\s/g, " $1\n")}`;
   const digests = files.map(({ path, content }) =>
     `${createHash("md5").update(content).digest("hex")}  ${path}\n`
   );
@@ -70,18 +83,50 @@ async function installedFiles(platform: Platform, binary: Uint8Array): Promise<F
     { path: "usr/bin/keva", content: binary, isProgram: true },
     { path: "usr/lib/systemd/system/keva.service", content: unit },
     { path: EXAMPLE, content: exampleConfiguration() },
-    { path: "usr/share/man/man1/keva.1.gz", content: gzipSync(await datedManualPage()) },
+    { path: "usr/share/man/man1/keva.1.gz", content: gzip(await datedManualPage()) },
     { path: "usr/share/bash-completion/completions/keva", content: COMPLETION_SCRIPTS.bash },
     { path: "usr/share/zsh/vendor-completions/_keva", content: COMPLETION_SCRIPTS.zsh },
     { path: "usr/share/fish/vendor_completions.d/keva.fish", content: COMPLETION_SCRIPTS.fish },
-    { path: `${DOCUMENTS}/BUILD.txt`, content: originOf(platform) },
-    { path: `${DOCUMENTS}/copyright`, content: Deno.readFileSync(`${ROOT}/LICENSE`) },
-    { path: `${DOCUMENTS}/${LICENSES}`, content: platform.licenses },
-    ...projectFiles("CHANGELOG.md", "SECURITY.md", "docs", "deploy").map(({ path, content }) => ({
-      path: `${DOCUMENTS}/${path.replace(/^docs\//, "")}`,
-      content,
-    })),
+    { path: "usr/share/lintian/overrides/keva", content: LINTIAN_OVERRIDES },
+    { path: inDocuments("copyright"), content: await copyright() },
+    { path: inDocuments("changelog.gz"), content: gzip(await changelog()) },
+    ...(await filesAboutBinary(platform, binary))
+      .map((file) => ({ ...file, path: inDocuments(file.path) })),
+    ...manualFiles(
+      inDocuments,
+      new Map([["LICENSE", inDocuments("copyright")], ["keva.toml.example", EXAMPLE]]),
+    ),
   ];
+}
+
+function inDocuments(path: string): string {
+  return `${DOCUMENTS}/${path.replace(/^docs\//, "")}`;
+}
+
+async function copyright(): Promise<string> {
+  return `Copyright ${(await commitTime()).getUTCFullYear()} The Keva authors
+
+Keva is licensed under the Apache License, Version 2.0. On Debian systems, its
+text is in /usr/share/common-licenses/Apache-2.0.
+
+The program contains Deno and packages from npm. Their copyright notices and
+licences are in /${DOCUMENTS}/${LICENSES}.
+`;
+}
+
+/** In the format that Debian's tools read. */
+async function changelog(): Promise<string> {
+  return `keva (${VERSION}) unstable; urgency=medium
+
+  * See /${DOCUMENTS}/CHANGELOG.md.
+
+ -- ${MAINTAINER}  ${(await commitTime()).toUTCString().replace("GMT", "+0000")}
+`;
+}
+
+/** Debian's policy asks for the highest level. */
+function gzip(text: string): Uint8Array {
+  return gzipSync(text, { level: 9 });
 }
 
 /** The newest version of glibc that the binary names for its symbols. */

@@ -1,20 +1,23 @@
 /** `deno task release` makes the files of a release in dist/release. It publishes nothing. */
 
 import { createHash } from "node:crypto";
+import { writeFile } from "node:fs/promises";
+import manifest from "../../package.json" with { type: "json" };
 import { buildBinary, checkTarget, TARGETS } from "../build.ts";
-import { bundle, LICENSES } from "../bundle.ts";
+import { bundleWithPackages } from "../bundle.ts";
 import { taskFlags } from "../command_line.ts";
 import { filesUnder, restrictUmask, ROOT } from "../paths.ts";
 import { findRuntime, noRuntimeError } from "../runtime.ts";
 import { writeArchive } from "./archive.ts";
+import { sbomOfBinary } from "./binary_files.ts";
 import { writeDeb } from "./debian.ts";
-import { run } from "./programs.ts";
+import { writeNpmPackages } from "./npm_packages.ts";
 import { originOf, type Platform } from "./staging.ts";
 
 const USAGE = `deno task release [--target TRIPLE] [--third-party-runtime]
 
-Makes an archive for each platform, a .deb for those with Linux, the npm package and SHA256SUMS in
-dist/release. Needs GNU tar, gzip, zip and dpkg-deb.
+Makes an archive for each platform, a .deb for those with Linux, the npm packages, their SBOMs and
+SHA256SUMS in dist/release. Needs GNU tar, gzip, zip and dpkg-deb.
 
   --target TRIPLE        only for this platform, such as x86_64-unknown-linux-gnu
   --third-party-runtime  if Deno's runtime cannot be downloaded, uses a third party's copy from npm,
@@ -32,8 +35,10 @@ async function release(request: Request): Promise<void> {
   for (const platform of platforms) {
     const writers = platform.target.includes("linux") ? [writeArchive, writeDeb] : [writeArchive];
     await Promise.all(writers.map((write) => write(platform, OUTPUT)));
+    const sbom = await sbomOfBinary(platform, await Deno.readFile(platform.binary));
+    await writeFile(`${OUTPUT}/keva-${manifest.version}-${platform.target}.cdx.json`, sbom.content);
   }
-  await run("npm", { args: ["pack", "--silent", "--pack-destination", OUTPUT], cwd: ROOT });
+  await writeNpmPackages(OUTPUT);
   const origins = platforms.map(originOf).join("");
   await Deno.writeTextFile(`${OUTPUT}/BUILD.txt`, origins);
   await writeChecksums();
@@ -43,12 +48,12 @@ async function release(request: Request): Promise<void> {
 async function buildPlatforms({ target: only, thirdParty }: Request): Promise<Platform[]> {
   const platforms: Platform[] = [];
   const targets = only === undefined ? await possibleTargets(thirdParty) : [only];
-  const licenses = (await bundle(ROOT, "main.ts")).get(LICENSES) as Uint8Array;
+  const { packages } = await bundleWithPackages(ROOT, "main.ts", { shortNames: true });
   for (const target of targets) {
     const runtime = await findRuntime({ target, thirdParty });
     if (runtime.kind === "none") throw noRuntimeError(runtime, { target, task: "release" });
     const binary = await buildBinary({ target, thirdParty });
-    platforms.push({ target, runtime, binary, licenses });
+    platforms.push({ target, runtime, binary, packages });
   }
   return platforms;
 }

@@ -2,6 +2,7 @@
 
 import { dirname } from "node:path";
 import manifest from "../../package.json" with { type: "json" };
+import type { BundledPackage } from "../licenses.ts";
 import { filesUnder, ROOT } from "../paths.ts";
 import { describe, type Runtime } from "../runtime.ts";
 import { manualPage } from "./manual.ts";
@@ -12,8 +13,8 @@ export type Platform = {
   /** The path of the single binary. */
   readonly binary: string;
   readonly runtime: Runtime;
-  /** Of the packages in the binary. */
-  readonly licenses: Uint8Array;
+  /** Those that are bundled in the binary. */
+  readonly packages: readonly BundledPackage[];
 };
 
 export type File = {
@@ -43,11 +44,11 @@ export function exampleConfiguration(): string {
 
 /** With the date of the last commit. */
 export async function datedManualPage(): Promise<string> {
-  return manualPage(new Date(await commitSeconds() * 1000).toISOString().slice(0, 10));
+  return manualPage((await commitTime()).toISOString().slice(0, 10));
 }
 
 /** These files and folders of the project, with their paths in it. */
-export function projectFiles(...paths: string[]): File[] {
+export function projectFiles(...paths: string[]): (File & { readonly content: Uint8Array })[] {
   return filesUnder(...paths).map((path) => ({
     path,
     content: Deno.readFileSync(`${ROOT}/${path}`),
@@ -69,7 +70,7 @@ export async function withStaged(
       modes.set(path, isProgram ? 0o755 : 0o644);
       for (let up = dirname(path); up !== "."; up = dirname(up)) modes.set(up, 0o755);
     }
-    const seconds = await commitSeconds();
+    const seconds = (await commitTime()).getTime() / 1000;
     for (const [path, mode] of [...modes, [".", 0o755] as const]) {
       await Deno.chmod(`${directory}/${path}`, mode);
       await Deno.utime(`${directory}/${path}`, seconds, seconds);
@@ -82,7 +83,9 @@ export async function withStaged(
 }
 
 /** The time of the last commit. Without a history, the first day that a zip file can record. */
-async function commitSeconds(): Promise<number> {
+export async function commitTime(): Promise<Date> {
   const args = ["log", "-1", "--format=%ct"];
-  return await run("git", { args, cwd: ROOT }).then(Number, () => Date.UTC(1980, 0, 1) / 1000);
+  const ms = await run("git", { args, cwd: ROOT })
+    .then((seconds) => Number(seconds) * 1000, () => Date.UTC(1980, 0, 1));
+  return new Date(ms);
 }

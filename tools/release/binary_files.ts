@@ -1,0 +1,24 @@
+/** What archives and Debian packages say about the binary in them. */
+
+import { denoPackage, LICENSES, licensesOf } from "../licenses.ts";
+import { ROOT } from "../paths.ts";
+import { describe } from "../runtime.ts";
+import { sbomFile } from "./sbom.ts";
+import { type File, originOf, type Platform } from "./staging.ts";
+
+/** `bytes` is the content of the platform's binary. */
+export async function filesAboutBinary(platform: Platform, bytes: Uint8Array): Promise<File[]> {
+  return [
+    { path: "BUILD.txt", content: originOf(platform) },
+    { path: LICENSES, content: licensesOf([...platform.packages, denoPackage(ROOT)]) },
+    await sbomOfBinary(platform, bytes),
+  ];
+}
+
+export function sbomOfBinary(
+  { target, runtime, packages }: Platform,
+  bytes: Uint8Array,
+): Promise<File> {
+  const binary = { target, bytes, origin: describe(runtime) };
+  return sbomFile({ name: "keva", type: "application", packages, binary });
+}
