@@ -1,4 +1,7 @@
-/** Runs every command of docs/security.md, docs/manual_security.md and docs/runbooks.md. */
+/**
+ * Runs the manual's steps for clusters with a `keva.toml` of their own: docs/manual_security.md,
+ * docs/upgrades.md and a part of docs/runbooks.md. manual_test.ts has those for `keva init`.
+ */
 
 import assert from "node:assert/strict";
 import { BINARY, type Cluster, clusterTest, type Node } from "./support/cluster.ts";
@@ -12,9 +15,13 @@ import { areMet, CURL, LINUX } from "../support/needs.ts";
 import { Stopwatch } from "../support/processor.ts";
 import { until } from "../support/wait.ts";
 
-const security = new Page("docs/security.md");
 const manual = new Page("docs/manual_security.md");
 const runbooks = new Page("docs/runbooks.md");
+const upgrades = new Page("docs/upgrades.md");
+const OWN_FILE = "With your own keva.toml";
+const ownFileCommands: string[] = [];
+while (runbooks.has(OWN_FILE)) ownFileCommands.push(runbooks.next(OWN_FILE));
+const ownFileCommandsLeft = new Set(ownFileCommands);
 const SECURE = '[tls]\nauthority = "cluster"\n[access]\nclients = "authenticated"\n';
 const RELEASE = RELEASES[0].commit;
 const user = areMet(...AS_SERVICE_USER) ? SERVICE_USER : undefined;
@@ -74,8 +81,7 @@ clusterTest("docs/manual_security.md: keys of nodes are made, replaced and revok
   assert.equal((await put(n2.client, bytesOf("k"), bytesOf("v"))).effect, "done");
 });
 
-clusterTest("docs/security.md: the first tokens, and the first rules of a policy", {
-  needs: [CURL],
+clusterTest("docs/manual_security.md: the first token, and the first rules of a policy", {
   settings: SECURE,
 }, async ({ cluster }) => {
   for (const node of cluster.nodes) node.start();
@@ -84,25 +90,9 @@ clusterTest("docs/security.md: the first tokens, and the first rules of a policy
   for (const node of cluster.nodes) await node.running.line(/certificate in use/);
   const write = "keva put ready yes --token-file /var/lib/keva/operator.token";
   await until("a write", async () => (await admin.try(write)).code === 0);
-  await admin.type(security.next("The operator token"));
-  await admin.type(manual.next("The first token and rule"));
-  await typeAll(admin, "Create, use and revoke tokens", {
-    "curl ": /^hello$/,
-    "token list": /^ci .*deploy/m,
-  });
-  assert.equal((await admin.try("keva get greeting --token-file ci.token")).code, 1, "revoked");
+  await admin.type(new Page("docs/security.md").next("The operator token"));
   await typeAll(admin, "The first token and rule", {});
-  await typeAll(admin, "Policy", {
-    "policy list": /p, ci, app\/, write/,
-    "policy test": /^allowed: p, ci, app\/, write/,
-  });
   assert.equal((await admin.type("keva policy list")).code, 0, "the administrator keeps access");
-  await typeAll(admin, "A token for a prefix", {});
-  const may = async (command: string) => (await admin.try(`keva ${command}`)).code === 0;
-  assert.ok(await may("put app/a 1 --token-file web.token"));
-  assert.ok(await may("get app/a --token-file monitor.token"));
-  assert.ok(!await may("put app/a 2 --token-file monitor.token"));
-  await typeAll(admin, "Invite users", { "token invite": /^keva login kevalogin1_/ });
 });
 
 /** Runs the other commands of a section. `answers` has patterns for their output by command. */
@@ -112,10 +102,9 @@ async function typeAll(
   answers: Readonly<Record<string, RegExp>>,
 ): Promise<void> {
   const unneeded = new Set(Object.keys(answers));
-  const page = [security, manual].find((page) => page.has(heading));
-  assert.ok(page !== undefined, `"${heading}" has no commands`);
-  while (page.has(heading)) {
-    const command = page.next(heading);
+  assert.ok(manual.has(heading), `"${heading}" has no commands`);
+  while (manual.has(heading)) {
+    const command = manual.next(heading);
     const { stdout } = await operator.type(command);
     for (const [text, pattern] of Object.entries(answers)) {
       if (!command.includes(text)) continue;
@@ -125,23 +114,6 @@ async function typeAll(
   }
   assert.deepEqual([...unneeded], []);
 }
-
-clusterTest("docs/security.md: the cluster's authority, its certificates and its rotation", {
-  needs: [CURL],
-  nodes: 1,
-  settings: SECURE,
-}, async ({ cluster }) => {
-  const [n1] = cluster.nodes as [Node];
-  const admin = new Operator(cluster, n1);
-  n1.start();
-  await admin.type("export KEVA_WORKING_DIRECTORY=/var/lib/keva");
-  await admin.type("export KEVA_TOKEN_FILE=/var/lib/keva/operator.token");
-  await n1.running.line(/certificate in use/);
-  await until("a write", async () => (await admin.try("keva put greeting hello")).code === 0);
-  await typeAll(admin, "TLS", { "curl ": /^ready/ });
-  await typeAll(admin, "Client certificates", { "curl ": /^hello$/, "ca list": /^web /m });
-  await typeAll(admin, "Rotate the authority", { "--finish": /^The rotation is finished/ });
-});
 
 const certificates = await newCertificates("clients");
 
@@ -158,7 +130,7 @@ clusterTest("docs/manual_security.md: clients with certificates, their first tok
   const [n1] = cluster.nodes as [Node];
   assert.equal((await put(n1.client, bytesOf("greeting"), bytesOf("hello"))).effect, "done");
   const admin = new Operator(cluster, n1);
-  await typeAll(admin, "Certificates from another authority", {
+  await typeAll(admin, "Certificates from another CA", {
     "curl ": /^hello$/,
     "keva get": /^hello\n?$/,
   });
@@ -189,59 +161,28 @@ clusterTest("docs/manual_security.md: clients with certificates, their first tok
   await n1.running.line(/certificate in use/, { from: before });
 });
 
-clusterTest("docs/runbooks.md: status, a damaged log, a new node, a new cluster", {}, async ({
-  cluster,
-}) => {
+/** A command for clusters with their own file. Their tests use them in another order than the page. */
+function withOwnFile(start: string): string {
+  const command = ownFileCommands.find((command) => command.startsWith(start));
+  assert.ok(command !== undefined, `"${OWN_FILE}" has no ${start}`);
+  ownFileCommandsLeft.delete(command);
+  return command;
+}
+
+clusterTest("docs/runbooks.md: a node of keva.toml lost its data", {}, async ({ cluster }) => {
   await cluster.start();
-  const [n1, n2, n3] = cluster.nodes as [Node, Node, Node];
-  const all = operators(cluster);
-  const [admin] = all as [Operator];
-  assert.match((await admin.type(runbooks.next("Runbooks"))).stdout, /All 3 nodes are up/);
-  await admin.type(runbooks.next("Runbooks"));
+  const [n1] = cluster.nodes as [Node];
+  const admin = new Operator(cluster, n1);
   assert.equal((await put(n1.client, bytesOf("k"), bytesOf("v"))).effect, "done");
-
-  await n1.stop();
-  const alone = await admin.type(runbooks.next("Save the writes of one node"));
-  assert.match(alone.stdout, /data of 1 of 3 nodes/);
-  assert.match((await admin.type(runbooks.next("Save the writes of one node"))).stdout, /"k"/);
-
-  // Flips a bit in the first half of the log, so that valid frames follow it.
-  const [segment] = [...Deno.readDirSync(`${n1.data}/wal`)].map(({ name }) => name).sort();
-  const path = `${n1.data}/wal/${segment}`;
-  const bytes = Deno.readFileSync(path);
-  bytes[100] = (bytes[100] as number) ^ 1;
-  Deno.writeFileSync(path, bytes);
-  const refused = n1.start();
-  assert.equal((await refused.end()).code, 1);
-  assert.match(refused.text, /at byte \d+/);
-  const inspected = await admin.try(runbooks.next("The write-ahead log is damaged"));
-  assert.match(inspected.stdout + inspected.stderr, /wal/);
-  const salvaged = await admin.type(runbooks.next("The write-ahead log is damaged"));
-  assert.match(salvaged.stdout, /No later revision is lost here/);
-  await admin.type(runbooks.next("A node lost its data"));
-  assert.match(n1.start().text, /^$/);
-  await n1.running.line(/is bound to data directory .*, not /);
   await n1.stop();
   Deno.removeSync(n1.data, { recursive: true });
-  await admin.type(runbooks.next("A node lost its data"));
-  await admin.start(runbooks.next("A node lost its data")).line(/n1 has all data and is a voter/);
-  assert.deepEqual(await get(n1.client, bytesOf("k")), bytesOf("v"));
+  await n1.start().line(/is bound to data directory .*, not /);
   await n1.stop();
-
-  const move = "Move to a new cluster";
-  const atN2 = all[1] as Operator;
-  await atN2.type(runbooks.next(move));
-  await Promise.all([n2, n3].map((node) => node.stop()));
-  for (const command of [runbooks.next(move), runbooks.next(move)]) {
-    for (const operator of all) await operator.type(command);
-  }
-  await cluster.start();
-  const status = runbooks.next(move);
-  await until(
-    "all up",
-    async () => (await admin.try(status)).stdout.includes("All 3 nodes are up"),
-  );
-  assert.equal(textOf(await get(n3.client, bytesOf("k")) ?? bytesOf("none")), "v");
+  Deno.removeSync(n1.data, { recursive: true });
+  await admin.type("keva member replace host1 > invitation");
+  const join = "keva join --file invitation --listen host1:3811,host1:3801 -w /var/lib/keva";
+  await admin.start(join).line(/n1 has all data and is a voter/);
+  assert.deepEqual(await get(n1.client, bytesOf("k")), bytesOf("v"));
 });
 
 clusterTest("docs/runbooks.md: two of three nodes lost their data", {}, async ({ cluster }) => {
@@ -257,11 +198,10 @@ clusterTest("docs/runbooks.md: two of three nodes lost their data", {}, async ({
   // The disks are found again later.
   for (const { data } of [n2, n3]) Deno.renameSync(data, `${data}.lost`);
 
-  const lost = "Most nodes lost their data";
-  await admin.type(runbooks.next(lost));
-  const recovered = await admin.type(runbooks.next(lost));
+  Deno.renameSync(n1.data, `${n1.data}.old`);
+  const recovered = await admin.type(withOwnFile("keva recover"));
   assert.match(recovered.stdout, /data of 1 of 3 nodes.* only n2 and n3 had are lost/);
-  const restore = runbooks.next(lost);
+  const restore = withOwnFile("keva restore");
   for (const operator of all) await operator.type(restore);
   await cluster.start();
   for (const node of cluster.nodes) {
@@ -279,7 +219,7 @@ clusterTest("docs/runbooks.md: two of three nodes lost their data", {}, async ({
   const [table] = /\[\[node\]\][^[]*/.exec(Deno.readTextFileSync(cluster.configFile)) as [string];
   Deno.writeTextFileSync(cluster.configFile, table);
   const sinceLost = new Stopwatch(() => cluster.pids);
-  await admin.type(runbooks.next("Begin with one node"));
+  await admin.type("keva recover /var/lib/keva.old --to /var/lib/keva --cluster-name keva");
   n1.start();
   await n1.ready();
   const tookMs = sinceLost.stop();
@@ -288,49 +228,7 @@ clusterTest("docs/runbooks.md: two of three nodes lost their data", {}, async ({
   assert.equal(textOf(await get(n1.client, bytesOf("n2")) ?? bytesOf("none")), "old");
 });
 
-clusterTest("docs/runbooks.md: a backup is damaged", { nodes: 1 }, async ({ cluster }) => {
-  await cluster.start();
-  const [n1] = cluster.nodes as [Node];
-  const admin = new Operator(cluster, n1);
-  const backups = `${cluster.directory}/backups`;
-  Deno.mkdirSync(backups);
-  assert.equal((await put(n1.client, bytesOf("k"), bytesOf("v"))).effect, "done");
-  const path = `${backups}/a.snap`;
-  await admin.type(`keva backup ${path}`);
-  const bytes = Deno.readFileSync(path);
-  bytes[200] = (bytes[200] as number) ^ 1;
-  Deno.writeFileSync(path, bytes);
-  const damaged = "A backup is damaged";
-  const verified = await admin.try(runbooks.next(damaged).replace("/backup/FILE.snap", path));
-  assert.equal(verified.code, 1);
-  assert.match(
-    verified.stderr,
-    /^keva: [^\n]* is damaged or incomplete: .*, at byte \d+; use another/,
-  );
-  await admin.type(runbooks.next(damaged).replace("keva backup /backup", `keva backup ${backups}`));
-  assert.equal([...Deno.readDirSync(backups)].length, 2);
-});
-
-clusterTest("docs/runbooks.md: data was deleted by mistake", { nodes: 1 }, async ({ cluster }) => {
-  await cluster.start();
-  const [n1] = cluster.nodes as [Node];
-  const admin = new Operator(cluster, n1);
-  const file = `${cluster.directory}/a.snap`;
-  const keys = ["app/a", "app/b", "other"].map(bytesOf);
-  for (const key of keys) assert.equal((await put(n1.client, key, bytesOf("old"))).effect, "done");
-  await admin.type(`keva backup ${file}`);
-  await admin.type("keva delete --prefix app/");
-  assert.equal((await put(n1.client, keys[2] as Uint8Array, bytesOf("new"))).effect, "done");
-
-  const mistake = "Data was deleted by mistake";
-  const next = () => runbooks.next(mistake).replace("/backup/FILE.snap", file);
-  assert.equal((await admin.type(next())).stdout.match(/"app\/[ab]"/g)?.length, 2);
-  assert.match((await admin.type(next())).stdout, /stored 2 items/);
-  const values = await Promise.all(keys.map((key) => get(n1.client, key)));
-  assert.deepEqual(values.map((value) => value && textOf(value)), ["old", "old", "new"]);
-});
-
-clusterTest("docs/runbooks.md: upgrade to a new version", {
+clusterTest("docs/upgrades.md: upgrade to a new version", {
   needs: releaseNeeds(RELEASE),
 }, async ({ cluster }) => {
   const release = await releasedBinary(RELEASE);
@@ -342,8 +240,8 @@ clusterTest("docs/runbooks.md: upgrade to a new version", {
   const upgrade = "Upgrade to a new version";
   const refused = await admin.try("keva backup before.snap");
   assert.match(refused.stderr, /cannot make backups\. Save the items with "keva export/);
-  assert.match((await admin.type(runbooks.next(upgrade))).stderr, /^exported 1 item /);
-  const status = runbooks.next(upgrade);
+  assert.match((await admin.type(upgrades.next("From 0.1.0+level1"))).stderr, /^exported 1 item /);
+  const status = upgrades.next(upgrade);
   assert.match((await admin.try(status)).stdout, /^n1 +0\.1\.0\+level1 /m);
   for (const node of cluster.nodes) {
     await node.stop();
@@ -355,12 +253,12 @@ clusterTest("docs/runbooks.md: upgrade to a new version", {
     );
     if (node === n1) await admin.type("keva backup before.snap --endpoints host1:3801");
   }
-  const state = runbooks.next(upgrade);
+  const state = upgrades.next(upgrade);
   await until(
     "the next step",
     async () => (await admin.try(state)).stdout.includes('Run "keva upgrade finish"'),
   );
-  const finish = runbooks.next(upgrade);
+  const finish = upgrades.next(upgrade);
   await until("the end of the upgrade", async () => (await admin.try(finish)).code === 0);
   assert.equal(textOf(await get(n1.client, bytesOf("k")) ?? bytesOf("none")), "v");
 });
@@ -396,11 +294,10 @@ clusterTest("docs/runbooks.md: the address of a node changes", {
   const admin = new Operator(cluster, n3);
   await n3.stop();
   await n3.start().line(/serves http/);
-  const heading = "The address of a node changes";
   const to = n3.location.replaceAll("127.0.0.1", "127.0.0.3");
-  await admin.type(runbooks.next(heading).replace(/\S+$/, to));
+  await admin.type(withOwnFile("keva member move").replace(/\S+$/, to));
   await n2.running.line(/member moved/);
-  const status = runbooks.next(heading);
+  const status = "keva status";
   await until(
     "all up",
     async () => (await admin.try(status)).stdout.includes("All 3 nodes are up"),
@@ -444,32 +341,10 @@ clusterTest("docs/runbooks.md: a node has wrong data", {
   assert.match(Deno.readTextFileSync(`${cluster.directory}/items.jsonl`), /"right"|cmlnaHQ=/);
 });
 
-clusterTest("docs/runbooks.md: the data directory belongs to another user", {
-  nodes: 1,
-  user,
-  needs: AS_SERVICE_USER,
-}, async ({ cluster }) => {
-  prepare(cluster);
-  const [n1] = cluster.nodes as [Node];
-  await cluster.start();
-  await n1.stop();
-  const give = new Operator(cluster, n1);
-  await give.type(`chown -R 0:0 ${n1.data}`);
-  const refused = n1.start();
-  assert.equal((await refused.end()).code, 1);
-  assert.match(refused.text, /read and write access/);
-  assert.doesNotMatch(refused.text, /internal error/);
-  await give.type(runbooks.next("The data directory belongs to somebody else"));
-  assert.equal(Deno.statSync(n1.data).uid, SERVICE_USER);
-  await cluster.start();
-});
-
-Deno.test("the pages on security and docs/runbooks.md: every command was run", () => {
-  const left = [...areMet(CURL) ? [...security.left, ...manual.left] : [], ...runbooks.left].filter(
-    (command) =>
-      !(user === undefined && command.startsWith("chown")) &&
-      !(!areMet(...releaseNeeds(RELEASE)) &&
-        /^keva (status|upgrade|export --file before)/.test(command)),
-  );
-  assert.deepEqual(left, []);
+Deno.test("the steps for clusters with their own keva.toml: every command was run", () => {
+  assert.deepEqual([
+    ...areMet(CURL) ? manual.left : [],
+    ...areMet(...releaseNeeds(RELEASE)) ? upgrades.left : [],
+    ...areMet(LINUX) ? ownFileCommandsLeft : [],
+  ], []);
 });

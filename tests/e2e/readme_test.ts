@@ -70,6 +70,8 @@ async function typeAll(): Promise<void> {
   }
 }
 
+/** Without the text that only packages show. */
 function commandsOn(page: string): string[] {
-  return commandsOf(Deno.readTextFileSync(`${ROOT}/${page}`));
+  const text = Deno.readTextFileSync(`${ROOT}/${page}`);
+  return commandsOf(text.replaceAll(/^<!-- package$[^]*?^-->$/gm, ""));
 }

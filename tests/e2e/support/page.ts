@@ -9,38 +9,64 @@ import { machineNeed, ROOT_USER } from "../../support/needs.ts";
 import { BINARY, type Cluster, type Node } from "./cluster.ts";
 import { textOf } from "./kv.ts";
 import { output, type RunningProcess } from "./process.ts";
-import { commandsOf } from "./readme.ts";
+import { type Block, blocksOf, type Step, stepsOf } from "./steps.ts";
 
 export type Typed = { readonly code: number; readonly stdout: string; readonly stderr: string };
 
 export class Page {
-  /** The commands that were not run yet, by heading. */
-  readonly #commands = new Map<string, string[]>();
+  readonly path: string;
+  readonly #blocks = new Map<string, Block[]>();
+  /** The steps that were not run yet, by heading. */
+  readonly #steps = new Map<string, Step[]>();
 
-  constructor(path: string) {
-    const text = Deno.readTextFileSync(`${ROOT}/${path}`);
-    for (const part of text.split(/^#+ /m).slice(1)) {
-      const heading = part.slice(0, part.indexOf("\n"));
-      const commands = commandsOf(part);
-      if (commands.length > 0) this.#commands.set(heading, commands);
+  /** Only blocks of these languages have commands. A `console` block may need several machines. */
+  constructor(path: string, languages: readonly string[] = ["sh"]) {
+    this.path = path;
+    for (const block of blocksOf(Deno.readTextFileSync(`${ROOT}/${path}`))) {
+      const { heading } = block;
+      this.#blocks.set(heading, [...this.#blocks.get(heading) ?? [], block]);
+      this.#steps.set(heading, [...this.#steps.get(heading) ?? [], ...stepsOf(block, languages)]);
     }
+  }
+
+  /** The sections with commands that were not run yet. */
+  get headings(): string[] {
+    return [...this.#steps.keys()].filter((heading) => this.has(heading));
   }
 
   /** Commands that no test has run. */
   get left(): string[] {
-    return [...this.#commands.values()].flat();
+    return [...this.#steps.values()].flat().map(({ command }) => command);
   }
 
   /** Whether a section has commands that were not run yet. */
   has(heading: string): boolean {
-    return (this.#commands.get(heading)?.length ?? 0) > 0;
+    return (this.#steps.get(heading)?.length ?? 0) > 0;
   }
 
   /** The next command of a section. */
   next(heading: string): string {
-    const command = this.#commands.get(heading)?.shift();
-    assert.ok(command !== undefined, `"${heading}" has no further command`);
-    return command;
+    return this.nextStep(heading).command;
+  }
+
+  nextStep(heading: string): Step {
+    const step = this.#steps.get(heading)?.shift();
+    assert.ok(step !== undefined, `"${heading}" in ${this.path} has no further command`);
+    return step;
+  }
+
+  /** Counts the rest of a section as run. The caller says why this test does not run it. */
+  leaveOut(heading: string, reason: string): void {
+    assert.ok(this.has(heading), `"${heading}" in ${this.path} has nothing to leave out`);
+    console.log(`not run here: "${heading}" in ${this.path}, because ${reason}`);
+    this.#steps.delete(heading);
+  }
+
+  /** The text of a section's first block in a language, such as the settings that it shows. */
+  block(heading: string, language: string): string {
+    const block = this.#blocks.get(heading)?.find((block) => block.language === language);
+    assert.ok(block !== undefined, `"${heading}" in ${this.path} has no block of ${language}`);
+    return `${block.lines.join("\n")}\n`;
   }
 }
 
@@ -86,8 +112,7 @@ export class Operator {
       .replaceAll("/var/lib/keva", data)
       .replace(/host\d:3811,host\d:3801/, this.#node.location)
       .replaceAll("host1:3801", `${address}:${userPort}`)
-      .replaceAll("host1", name)
-      .replaceAll("keva: ", `${SERVICE_USER}:${SERVICE_USER} `);
+      .replaceAll("host1", name);
   }
 }
 

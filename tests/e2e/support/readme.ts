@@ -1,11 +1,12 @@
 /**
  * Runs the commands of a Markdown file in order.
  *
- * Every line of a ```sh block is a command, up to a comment after two spaces. A command that runs
- * nodes stays in the foreground, and gets Ctrl-C before the next command that needs the same ports.
+ * A command that runs nodes stays in the foreground, and gets Ctrl-C before the next command that
+ * needs the same ports.
  */
 
 import { RunningProcess } from "./process.ts";
+import { blocksOf, stepsOf } from "./steps.ts";
 import { until } from "../../support/wait.ts";
 
 export type Typed = { readonly command: string; readonly output: string };
@@ -19,15 +20,15 @@ const FOREGROUND: readonly Foreground[] = [
 ];
 
 export function commandsOf(markdown: string): string[] {
-  const blocks = [...markdown.matchAll(/^ *```sh\n([\s\S]*?)^ *```$/gm)];
-  return blocks.flatMap(([, block = ""]) => block.split("\n")).map((line) =>
-    line.replace(/ {2,}#.*$/, "").trim()
-  ).filter((line) => line !== "");
+  return blocksOf(markdown).flatMap((block) => stepsOf(block, ["sh"])).map(({ command }) =>
+    command
+  );
 }
 
 export class Terminal {
   readonly #cwd: string;
   readonly #env: Record<string, string>;
+  readonly #exports: string[] = [];
   readonly #running: { readonly group: string; readonly process: RunningProcess }[] = [];
 
   constructor(cwd: string, env: Record<string, string>) {
@@ -42,6 +43,7 @@ export class Terminal {
     const process = this.#spawn(command);
     const { code } = await process.end();
     if (code !== 0) throw new Error(`$ ${command}\n${process.text}\nexit code ${code}`);
+    if (command.startsWith("export ")) this.#exports.push(command);
     return { command, output: process.text };
   }
 
@@ -66,7 +68,8 @@ export class Terminal {
   }
 
   #spawn(command: string): RunningProcess {
-    const options = { args: ["-c", command], cwd: this.#cwd, env: this.#env, ownGroup: true };
+    const script = [...this.#exports, command].join("\n");
+    const options = { args: ["-c", script], cwd: this.#cwd, env: this.#env, ownGroup: true };
     return new RunningProcess("sh", options);
   }
 }
