@@ -14,7 +14,7 @@ import {
   pastRevisionOption,
   timeoutOption,
 } from "../io/options.ts";
-import { ITEM_LINES_HELP, printItems } from "./list.ts";
+import { ITEM_LINES_HELP, printItems, staleOption } from "./list.ts";
 
 const EPILOGUE = `
 A file or pipe gets the value unchanged, without an added line end. On a terminal, control
@@ -37,6 +37,7 @@ export function getCommand(context: Context) {
     .description("Prints the value of a key, as of the last acknowledged write.")
     .argument("<key>", "the key")
     .addOption(consistencyOption())
+    .addOption(staleOption())
     .option("--prefix", "print a line for each item whose key begins with KEY")
     .option("--json", "print key, value, content type and revision as JSON")
     .addOption(pastRevisionOption())

@@ -59,6 +59,7 @@ export function listCommand(context: Context) {
     )
     .option("--values", "print the values too")
     .addOption(consistencyOption())
+    .addOption(staleOption())
     .option("--json", "print a line of JSON for each item or folder")
     .addOption(pastRevisionOption())
     .addOption(itemVersionsOption())
@@ -84,6 +85,10 @@ export function listCommand(context: Context) {
       });
       await printItems(context, items, options);
     });
+}
+
+export function staleOption() {
+  return new Option("--stale", "the same as --consistency stale").implies({ consistency: "stale" });
 }
 
 function parseDelimiter(text: string): Uint8Array {

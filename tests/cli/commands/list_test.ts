@@ -11,7 +11,11 @@ Deno.test("list and get --prefix", (t) =>
   withCluster(async (cluster) => {
     const items = { "app/db/url": `${LONG}\n`, "app/db/user": "shop", "app/name": "ä", "top": "" };
     for (const [key, value] of Object.entries(items)) await cluster.client().put(key, value);
-    const fetch: Context["fetch"] = (input, init) => cluster.node("n1").fetch(input, init);
+    let lastUrl = "";
+    const fetch: Context["fetch"] = (input, init) => {
+      lastUrl = String(input);
+      return cluster.node("n1").fetch(input, init);
+    };
     const printed = async (line: string, isTerminal = false): Promise<string> => {
       const given = world({ args: [...line.split(" "), "-e", "n1"], cluster: { fetch } });
       const exit = await run({ ...given.context, stdout: { ...given.context.stdout, isTerminal } });
@@ -35,6 +39,13 @@ Deno.test("list and get --prefix", (t) =>
     await t.step("list accepts --prefix as get and delete do", async () => {
       for (const line of ["list --prefix app/db", "list app/db --prefix"]) {
         assert.equal(await printed(line), "app/db/url\napp/db/user\n");
+      }
+    });
+
+    await t.step("--stale asks for a stale read", async () => {
+      for (const line of ["get top", "get --prefix top", "list"]) {
+        await printed(`${line} --stale`);
+        assert.match(lastUrl, /consistency=stale/, line);
       }
     });
 
