@@ -12,11 +12,11 @@ const END_TO_END = "tests/e2e/";
  */
 export const LONG_FILES: Readonly<Record<string, number>> = {
   "tests/e2e/install_test.ts": 130,
+  "tests/e2e/manual_test.ts": 130,
   "tests/e2e/abuse_test.ts": 120,
   "tests/e2e/browser_test.ts": 110,
   "tests/e2e/kill_test.ts": 100,
   "tests/e2e/release_test.ts": 100,
-  "tests/e2e/procedures_test.ts": 90,
   "tests/e2e/upgrade_test.ts": 90,
   "tests/e2e/deploy_test.ts": 100,
   "tests/embedding/newest_deno_test.ts": 80,
@@ -27,6 +27,7 @@ export const LONG_FILES: Readonly<Record<string, number>> = {
   "tests/e2e/drain_test.ts": 60,
   "tests/e2e/hanging_files_test.ts": 60,
   "tests/e2e/memory_test.ts": 60,
+  "tests/e2e/procedures_test.ts": 60,
   "tests/e2e/snapshot_test.ts": 60,
   "tests/e2e/stop_test.ts": 60,
   "tests/e2e/chaos_test.ts": 50,

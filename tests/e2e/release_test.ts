@@ -140,8 +140,9 @@ clusterTest("deno task release makes a Debian package that serves, and keeps dat
     node.launcher = ["nsenter", ...enter, "setpriv", ...user];
     node.run(args);
     await node.running.line(/serves https/);
-    await asRoot("keva put greeting hello");
-    assert.equal(await asRoot("keva get greeting"), "hello");
+    // Away from the test's keva.toml, commands find the node in /var/lib/keva.
+    await asRoot("cd /; keva put greeting hello");
+    assert.equal(await asRoot("cd /; keva get greeting"), "hello");
     assert.equal((await node.stop()).code, 0);
 
     const data = "find /var/lib/keva -type f -user keva -exec sha256sum {} + | sort";
