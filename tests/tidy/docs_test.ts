@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { posix } from "node:path";
 import { filesUnder, ROOT } from "../../tools/paths.ts";
 import { references } from "../../tools/references/main.ts";
+import { hasHeading, linksOf } from "../support/markdown.ts";
 
 const PAGES = [
   ...[...Deno.readDirSync(ROOT)].map(({ name }) => name),
@@ -20,24 +21,11 @@ function found(text: string, pattern: RegExp): string[] {
   return [...text.matchAll(pattern)].map(([, group = ""]) => group);
 }
 
-function withoutCodeBlocks(path: string): string {
-  return read(path).replaceAll(/^ *```[^]*?^ *```$/gm, "");
-}
-
-function headingsOf(path: string): string[] {
-  return found(withoutCodeBlocks(path), /^#+ (.*)$/gm);
-}
-
-/** As GitHub makes it. */
-function anchorOf(heading: string): string {
-  return heading.toLowerCase().replaceAll(/[^\p{L}\p{N} _-]/gu, "").replaceAll(" ", "-");
-}
-
 function leadsSomewhere(page: string, link: string): boolean {
   const [file = "", anchor] = link.split("#");
   const target = file === "" ? page : posix.join(posix.dirname(page), file);
   if (filesUnder(target).length === 0) return false;
-  return anchor === undefined || headingsOf(target).map(anchorOf).includes(anchor);
+  return anchor === undefined || hasHeading(read(target), anchor);
 }
 
 Deno.test("references and measured figures are current; if not, run `deno task docs`", async () => {
@@ -56,10 +44,15 @@ Deno.test("docs/metrics.md has every metric that the source or a page names", ()
   assert.deepEqual(named.filter((name) => name !== "keva_port" && !listed.includes(name)), []);
 });
 
+Deno.test("docs/operations.md has every kind of finding of the doctor", () => {
+  const [union = ""] = found(read("src/diagnosis/types.ts"), /type FindingKind =([^;]+);/g);
+  const kinds = found(union, /"(\w+)"/g);
+  assert.ok(kinds.length > 0);
+  assert.deepEqual(kinds.filter((kind) => !read("docs/operations.md").includes(`\`${kind}\``)), []);
+});
+
 Deno.test("every link between pages leads to a file, and to a heading if it names one", () => {
-  const links = PAGES.flatMap((page) =>
-    found(withoutCodeBlocks(page), /\]\((?!\w+:)([^)\s]+)\)/g).map((link) => ({ page, link }))
-  );
+  const links = PAGES.flatMap((page) => linksOf(read(page)).map((link) => ({ page, link })));
   assert.ok(links.length > 0);
   assert.deepEqual(links.filter(({ page, link }) => !leadsSomewhere(page, link)), []);
 });
@@ -95,7 +88,7 @@ Deno.test("every runbook that a message of the program cites exists", () => {
     ];
   });
   assert.ok(cited.length > 0);
-  const headings = headingsOf("docs/runbooks.md");
+  const headings = found(read("docs/runbooks.md"), /^##+ (.*)$/gm);
   assert.deepEqual(cited.filter((heading) => !headings.includes(heading)), []);
 });
 

@@ -51,7 +51,12 @@ function groups(): Record<string, readonly (readonly [what: string, limit: strin
       ],
       ["content type", size(l.contentTypeBytesMax)],
       ["lifetime", time(l.ttlMsMax)],
-      ["page of a list", `${count(l.listItemsMax)} items, about ${size(l.listBytesMax)}`],
+      [
+        "page of a list",
+        `${count(l.listItemsMax)} items, ${l.listFoldersMax} folders, about ${
+          size(l.listBytesMax)
+        }`,
+      ],
       ["delimiter of a list", size(l.delimiterBytesMax)],
       ["configuration to import, export or run with", size(l.configurationBytesMax)],
       ["leases", `${count(l.leasesMax)}, with ${count(l.leaseItemsMax)} items each`],
