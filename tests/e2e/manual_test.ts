@@ -7,7 +7,7 @@
 import assert from "node:assert/strict";
 import { until } from "../support/wait.ts";
 import { type Machine, type Machines, machinesTest } from "./support/machines.ts";
-import type { Page } from "./support/page.ts";
+import { Page } from "./support/page.ts";
 import { Reader, readPage } from "./support/reader.ts";
 import { isAsShown } from "./support/steps.ts";
 
@@ -86,13 +86,13 @@ machinesTest("docs/cluster.md: nodes in the foreground", async (machines) => {
 });
 
 machinesTest("the guides, from installing to a restore", async (machines) => {
-  const install = readPage("docs/install.md");
-  await installFromArchive(install, await machines.get("host1"));
+  await installFromArchive(machines);
   const cluster = readPage("docs/cluster.md");
   const site = await setUp(machines, cluster);
   cluster.leaveOut("On several machines", "the test before runs it");
   cluster.leaveOut("With your own configuration", "readme_test.ts runs it");
-  assertAllRun(cluster, install, readPage("docs/production.md"));
+  // readme_test.ts runs the README's blocks of `sh`, which need a clone.
+  assertAllRun(cluster, readPage("docs/production.md"), new Page("README.md", ["console"]));
   const backups = readPage("docs/backup.md");
   await scheduleBackups(backups, site);
   await followConfiguration(site);
@@ -102,12 +102,17 @@ machinesTest("the guides, from installing to a restore", async (machines) => {
 });
 
 /** Undoes what the Debian package has done, and installs the service as the page says. */
-async function installFromArchive(page: Page, machine: Machine): Promise<void> {
+async function installFromArchive(machines: Machines): Promise<void> {
+  const page = new Page("docs/install.md", ["sh", "console", "text"]);
+  const machine = await machines.get("host1");
   await machine.run(`set -e; mkdir -p archive/deploy; cd archive
     printf '#!/bin/sh\\nexec %s "$@"\\n' "$(readlink /usr/local/bin/keva)" > keva
     mv /etc/systemd/system/keva.service deploy
     rm -r /usr/local/bin/keva /var/lib/keva; userdel keva`);
-  await machine.run(`set -e\n${page.block("A service from an archive", "text")}cd`);
+  await new Reader(machines).follow(page, "A service from an archive");
+  await machine.run("cd");
+  page.leaveOut("From a clone", "it needs the npm registry; readme_test.ts builds in a clone");
+  assertAllRun(page);
 }
 
 async function followSecurity({ reader, nodes: [host1], laptop }: Site): Promise<void> {
@@ -281,7 +286,7 @@ async function recoverCluster(page: Page, { reader, nodes }: Site): Promise<void
   await host2.run("mv /var/lib/keva /var/lib/found");
   await host3.run("rm -r /var/lib/keva");
   assert.notEqual((await host3.try("systemctl start keva")).code, 0);
-  assert.match(host3.journal.trimEnd().split("\n").at(-1) as string, /keva\.toml/);
+  assert.match(host3.journal, /\/var\/lib\/keva has no node.*"A node lost its data"/);
 
   for (const _ of ["stop", "mv", "install", "recover", "start", "invite"]) {
     await reader.next(page, heading);

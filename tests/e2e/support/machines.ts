@@ -27,7 +27,7 @@ const OVERLAY_OF_ROOT = machineNeed("this user to mount an overlay of /", () => 
 
 const MACHINES = [ROOT_USER, BASH, CURL, ...HOSTS, OVERLAY_OF_ROOT];
 
-const NAMES = ["host1", "host2", "host3", "host4", "host5", "laptop"];
+const NAMES = ["host1", "host2", "host3", "laptop"];
 const addressOf = (name: string) => `10.0.0.${NAMES.indexOf(name) + 1}`;
 
 /** Variables and the directory last from one command to the next, as in one terminal. */
