@@ -32,6 +32,8 @@ export type GuardedProgram = {
   setDeadline(afterMs: number): void;
   /** Sends a signal. Returns the ids of other users' processes, which refuse it. */
   signal(name: SignalName | "SIGKILL"): Promise<readonly number[]>;
+  /** Sends a signal to the program's own process only. */
+  signalMain(name: SignalName): void;
   /**
    * Sends SIGTERM, then SIGKILL after `graceMs` or at the deadline. Resolves when nothing runs but
    * processes that refuse signals.
@@ -41,7 +43,15 @@ export type GuardedProgram = {
 
 /** Prepares a program. The caller must call `stop` even if it never starts the program. */
 export type PrepareProgram = (
-  options: { readonly command: readonly string[]; readonly graceMs: number },
+  options: {
+    readonly command: readonly string[];
+    readonly graceMs: number;
+    /**
+     * The program stays in the session of this process, and so can use its terminal. A process whose
+     * parent has ended before it is looked for then escapes.
+     */
+    readonly sharesTerminal?: boolean;
+  },
 ) => Promise<Result<GuardedProgram, string>>;
 
 export type ProgramRunOptions = {

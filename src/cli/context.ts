@@ -146,6 +146,8 @@ export type Context = {
   openLog(settings: LogSettings): Log;
   /** Calls `run` for each such signal until the returned function is called. */
   onSignal(name: SignalName, run: () => void): () => void;
+  /** Whether the user wants SIGHUP to be ignored, as under `nohup`. */
+  readonly ignoresHangUp: boolean;
   /** Starts `keva` as a child process. `line` is called for each line of its output. */
   spawn(
     options: { readonly args: readonly string[]; readonly line: (text: string) => void },

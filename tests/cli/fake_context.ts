@@ -106,6 +106,7 @@ export function world(options: WorldOptions = {}): World {
       signals.set(name, listeners.add(run));
       return () => void listeners.delete(run);
     },
+    ignoresHangUp: false,
     lowerPriority: () => {},
     notifyReady: () => Promise.resolve(),
     spawn: () => assert.fail("no process was to be started"),

@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { limits } from "../../src/base/mod.ts";
 import { KevaClient } from "../../src/mod.ts";
+import { program } from "../support/needs.ts";
 import { until } from "../support/wait.ts";
 import { BINARY, type Cluster, clusterTest } from "./support/cluster.ts";
 import { textOf } from "./support/kv.ts";
@@ -14,6 +15,12 @@ function setting({ nodes, directory }: Cluster) {
   const endpoints = nodes.map(({ endpoint }) => endpoint);
   const processes: RunningProcess[] = [];
   return {
+    /** Runs keva under another program, which gets `prepare(COMMAND LINE)` as its arguments. */
+    under(name: string, prepare: (words: string[]) => string[]): RunningProcess {
+      const args = prepare([BINARY, "run", "-e", endpoints.join(), "--timeout", "120", "a/"]);
+      processes.push(new RunningProcess(name, { args, cwd: directory, env: {} }));
+      return processes.at(-1)!;
+    },
     client: new KevaClient({ endpoints, discover: false, timeoutMs: 120_000 }),
     keva(args: readonly string[], variables: Record<string, string> = {}): RunningProcess {
       const process = new RunningProcess(BINARY, {
@@ -81,9 +88,11 @@ clusterTest("keva run --restart restarts once for a batch", { nodes: 1 }, async 
   await until("the restart", () => starts(process).includes("start 2 2 2"));
   const count = starts(process).length;
 
-  // Neither an ambiguous name nor an outage ends the program.
+  // No ambiguous name, emptied prefix or outage ends the program.
   await t.client.txn({ then: ["a/X_Y", "a/x/y"].map((key) => ({ op: "put", key, value: "" })) });
   await until("a warning", () => /keeps its variables: .* X_Y/.test(process.text));
+  await t.client.delete("b/C");
+  await until("another warning", () => /keeps its variables: all keys under b/.test(process.text));
   await cluster.nodes[0]!.kill();
   await cluster.nodes[0]!.start();
   await t.client.txn({
@@ -152,3 +161,34 @@ clusterTest(
     assert.deepEqual(await Array.fromAsync(t.client.list(), ({ bytes }) => bytes), lengths);
   },
 );
+
+clusterTest("keva run sends a request to reload only to the main process", { nodes: 1 }, async (
+  { cluster },
+) => {
+  await cluster.start();
+  await using t = setting(cluster);
+  const script = `(${WAIT}; echo worker) & trap 'touch over' USR1; echo start; ${WAIT}; wait`;
+  const process = t.under("nohup", (words) => [...words, "--", "sh", "-c", script]);
+  await until("the start", () => starts(process).length === 1);
+  Deno.kill(process.pid, "SIGHUP");
+  Deno.kill(process.pid, "SIGUSR1");
+  assert.deepEqual([(await process.end()).code, process.lines.at(-1)], [0, "worker"]);
+});
+
+const SCRIPT = program("script (Debian: bsdutils)", "script", "--version");
+clusterTest("keva run lets a program use the terminal, and restarts its children too", {
+  nodes: 1,
+  needs: [SCRIPT],
+}, async ({ cluster }) => {
+  await cluster.start();
+  await using t = setting(cluster);
+  await t.client.put("a/A", "1");
+  const child = `trap 'echo child stops; exit' TERM; echo start $A > /dev/tty; ${WAIT}`;
+  await Deno.writeTextFile(`${cluster.directory}/main.sh`, `(${child}) & wait`);
+  const line = (words: string[]) => `${words.join(" ")} --restart -- sh main.sh`;
+  const process = t.under("script", (words) => ["-qefc", line(words), "/dev/null"]);
+  await until("the start", () => process.text.includes("start 1"));
+  await t.client.put("a/A", "2");
+  await until("the restart", () => process.text.includes("start 2"));
+  assert.match(process.text, /child stops[^]*start 2/);
+});

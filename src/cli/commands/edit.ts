@@ -72,11 +72,12 @@ export function editCommand(context: Context) {
           ? `${printedKey(key)} was ${error.revision === 0 ? "deleted" : "changed"} while you ` +
             "edited it, so nothing was stored"
           : describeError(error, false).text;
-        const revision = isConflict ? error.revision : item?.revision;
-        const command = `keva put ${printedKey(key)} --file ${shellPath(draft.path)} ` +
-          `--content-type ${shellWord(item?.contentType ?? TEXT_TYPE)} --if-revision ${
-            revision ?? 0
-          }`;
+        const command = [
+          `keva put ${printedKey(key)} --file ${shellPath(draft.path)}`,
+          `--content-type ${shellWord(item?.contentType ?? TEXT_TYPE)}`,
+          `--if-revision ${(isConflict ? error.revision : item?.revision) ?? 0}`,
+          ...lifetimeFlag(item, context.ports.clock.wallTime()),
+        ].join(" ");
         throw new CommandError(`${reason}\n${kept}; to store it:\n  ${command}`);
       }
     });
@@ -87,6 +88,12 @@ function putOptions(item: Item | null): PutOptions {
   const { revision, contentType, lease, expiresMs } = item;
   const lifetime = lease !== undefined ? { lease } : expiresMs !== undefined && { expiresMs };
   return { ifRevision: revision, contentType, ...lifetime };
+}
+
+function lifetimeFlag(item: Item | null, nowMs: number): string[] {
+  if (item?.lease !== undefined) return [`--lease ${item.lease}`];
+  if (item?.expiresMs === undefined) return [];
+  return [`--ttl ${Math.max(1, Math.ceil((item.expiresMs - nowMs) / 1000))}`];
 }
 
 /** Most editors end the last line, which would break a password or a URL. */

@@ -4,12 +4,14 @@ import { DiskError, printableText, shellPath } from "../../base/mod.ts";
 import { type Consistency, type KevaClient, KevaError } from "../../client/mod.ts";
 import type { Context } from "../context.ts";
 import { CommandError, usageError } from "../error.ts";
-import { connect } from "../connect/connect.ts";
+import { connect, type ConnectOptions } from "../connect/connect.ts";
 import { asFolder } from "../formats/entry.ts";
 import { type Format, formatOfFile, formatOption } from "../formats/format_option.ts";
 import { type ItemSink, openSink } from "../formats/item_sink.ts";
 import { cannotWrite } from "../formats/output.ts";
 import { itemCountText, ProgressCounter } from "../io/counter.ts";
+import { isStandardOutput } from "../io/given_path.ts";
+import { runInterruptibly } from "../io/interruption.ts";
 import { keyBase64Option, keyHexOption, parsePrefix, prefixArgument } from "../io/key_argument.ts";
 import { warn } from "../io/messages.ts";
 import { clientCommand, consistencyOption, timeoutOption } from "../io/options.ts";
@@ -56,27 +58,45 @@ export function exportCommand(context: Context) {
       if (named === "env" || named === "yaml" || named === "toml") {
         warn(context, `${file} gets lines of JSON; add --format ${named} for that format`);
       }
-      const sink = openSink(context, { file, format, prefix });
-      const counter = new ProgressCounter(context, { verb: "exported" });
-      try {
-        const consistency = options.stale ? "stale" : options.consistency;
-        const job = { context, prefix, consistency, sink, counter, format } as const;
-        const client = await connect(context, options);
-        const revision = await writeAll(client, job);
-        await sink.finish();
-        counter.clear();
-        if (counter.items === 0 && file === undefined && FILE_NAME.test(text)) {
-          warn(context, noSuchPrefix(text));
-        }
-        context.stderr.write(
-          `exported ${itemCountText(counter.items)} as of revision ${revision}\n`,
-        );
-      } catch (error) {
-        counter.clear();
-        sink.abandon();
-        throw error instanceof DiskError ? cannotWrite(file, error) : error;
-      }
+      const consistency = options.stale ? "stale" : options.consistency;
+      const job = { ...options, text, prefix, format, consistency } as const;
+      if (isStandardOutput(file)) await exportItems(context, job, new AbortController().signal);
+      else {await runInterruptibly(context, "nothing was written", (signal) =>
+          exportItems(context, job, signal));}
     });
+}
+
+type ExportOptions = ConnectOptions & {
+  /** The prefix as it was typed. */
+  readonly text: string;
+  readonly prefix: Uint8Array;
+  readonly file?: string | undefined;
+  readonly format: Format;
+  readonly consistency: Consistency;
+};
+
+async function exportItems(
+  context: Context,
+  options: ExportOptions,
+  signal: AbortSignal,
+): Promise<void> {
+  const { text, prefix, file, format } = options;
+  const sink = openSink(context, { file, format, prefix, signal });
+  const counter = new ProgressCounter(context, { verb: "exported" });
+  try {
+    const client = await connect(context, options);
+    const revision = await writeAll(client, { ...options, context, sink, counter, signal });
+    await sink.finish();
+    counter.clear();
+    if (counter.items === 0 && file === undefined && FILE_NAME.test(text)) {
+      warn(context, noSuchPrefix(text));
+    }
+    context.stderr.write(`exported ${itemCountText(counter.items)} as of revision ${revision}\n`);
+  } catch (error) {
+    counter.clear();
+    sink.abandon();
+    throw error instanceof DiskError ? cannotWrite(file, error) : error;
+  }
 }
 
 /** Matches a prefix that was probably meant as a file name, as in `keva export all.jsonl`. */
@@ -88,11 +108,9 @@ function noSuchPrefix(text: string): string {
     `run keva export --file ${shellPath(text)}`;
 }
 
-type Job = {
+type Job = ExportOptions & {
   readonly context: Context;
-  readonly prefix: Uint8Array;
-  readonly consistency: Consistency;
-  readonly format: Format;
+  readonly signal: AbortSignal;
   readonly sink: ItemSink;
   readonly counter: ProgressCounter;
 };
@@ -125,9 +143,9 @@ function leaseEnds(context: Context, keva: KevaClient): LeaseEnd {
  * are a consistent snapshot, unlike the pages of a list.
  */
 async function writeAll(keva: KevaClient, job: Job): Promise<number> {
-  const { prefix, consistency, format, sink, counter } = job;
+  const { prefix, consistency, format, sink, counter, signal } = job;
   let leaseEnd = leaseEnds(job.context, keva);
-  for await (const event of keva.watch({ prefix, initial: true, consistency })) {
+  for await (const event of keva.watch({ prefix, initial: true, consistency, signal })) {
     if (event.kind === "synced") return event.revision;
     if (event.kind === "put") {
       const end = event.lease && format === "jsonl" ? await leaseEnd(event.lease) : {};

@@ -14,6 +14,7 @@ import { ItemImporter } from "../formats/item_importer.ts";
 import { itemCountText, ProgressCounter } from "../io/counter.ts";
 import { ImportItemParser, ITEM_ENCODINGS, type ItemEncoding } from "../formats/foreign_items.ts";
 import { openInput } from "../io/input.ts";
+import { runInterruptibly } from "../io/interruption.ts";
 import { type ExportedItem, ITEM_LINE_BYTES_MAX } from "../formats/item_line.ts";
 import { readJsonValues } from "../formats/json_values.ts";
 import { parsePrefix } from "../io/key_argument.ts";
@@ -151,7 +152,11 @@ async function importChanges(
     for (const change of changes) stdout.write(changeLines(change));
     return stdout.write(`${counts} (dry run; nothing was stored)\n`);
   }
-  const revisions = await store(client, changes);
+  const revisions = await runInterruptibly(
+    context,
+    "some changes may be stored; run it again to store the rest",
+    (signal) => store(client, changes, signal),
+  );
   const parts = revisions.length > 1 ? `, in ${revisions.length} transactions` : "";
   const when = revisions.length === 0 ? "" : ` (revision ${revisions.at(-1)}${parts})`;
   stdout.write(`${counts}${when}\n`);

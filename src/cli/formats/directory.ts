@@ -5,6 +5,7 @@ import type { Context } from "../context.ts";
 import { CommandError, ignoreDiskError, readOrFail } from "../error.ts";
 import { warn } from "../io/messages.ts";
 import { cannotExport, type Entry, TEXT_TYPE } from "./entry.ts";
+import { unfinishedPath } from "./output.ts";
 
 /** Names in the usual file systems have at most this many bytes. */
 const NAME_BYTES_MAX = 255;
@@ -79,9 +80,9 @@ export function readDirectory(
 export async function writeDirectory(
   context: Context,
   given: string,
-  entries: readonly Entry[],
+  { entries, signal }: { readonly entries: readonly Entry[]; readonly signal: AbortSignal },
 ): Promise<void> {
-  const { disk, random } = context.ports;
+  const { disk } = context.ports;
   const folders = foldersOf(entries);
   const existing = resolvePath(context, given);
   if (existing && (existing.kind !== "directory" || disk.list(existing.path).length > 0)) {
@@ -90,20 +91,21 @@ export async function writeDirectory(
     );
   }
   const target = existing?.path ?? given.replace(/\/+$/, "");
-  const unfinished = `${target}.new-${random.bytes(4).toHex()}`;
+  const unfinished = unfinishedPath(context, target);
   try {
     for (const folder of ["", ...folders]) disk.makeDirectory(`${unfinished}/${folder}`);
     for (const { name, value } of entries) {
+      signal.throwIfAborted();
       const file = disk.open(`${unfinished}/${name}`, "create");
       await Promise.try(() => file.writeAt(0, value)).then(() => file.sync())
         .finally(() => file.close());
     }
     disk.rename(unfinished, target);
   } catch (error) {
-    if (!(error instanceof DiskError)) throw error;
     for (const name of [...entries.map(({ name }) => name), ...folders.toReversed(), ""]) {
       ignoreDiskError(() => disk.remove(`${unfinished}/${name}`));
     }
+    if (!(error instanceof DiskError)) throw error;
     throw new CommandError(
       `cannot write ${error.path.replace(unfinished, given)}: ${error.reason}`,
     );

@@ -64,6 +64,9 @@ function valueOf(written: string, warn: (warning: string) => void): string {
     warn("is stored with its $; variables are not expanded");
   }
   if (/^[‘“„].*[’”“]$/.test(written)) warn("is stored with its typographic quotes");
+  if (quote === '"' && /^[a-z]:\\/i.test(inner) && /(?<!\\)\\[nr]/.test(inner)) {
+    warn("has \\n or \\r, which become line ends; put a path in single quotes");
+  }
   if (quote === "" && written.includes("#")) {
     warn("is stored with its #; put a space before it if it begins a comment");
     return written;
@@ -75,7 +78,7 @@ function valueOf(written: string, warn: (warning: string) => void): string {
   return dotenv.parse(`VALUE=${written}`)["VALUE"] ?? "";
 }
 
-/** Writes a file that a shell can also `source`, without running anything in it. */
+/** Quotes values so that a shell reads them alike, and runs nothing in them. */
 export function writeEnv(entries: readonly Entry[]): string {
   const keys = new Map<string, string>();
   return entries.map((entry) => {

@@ -102,7 +102,11 @@ export function changeLines({ key, item, before }: Change): string {
 }
 
 /** Stores the changes in as few transactions as the cluster accepts. Returns their revisions. */
-export async function store(client: KevaClient, changes: readonly Change[]): Promise<number[]> {
+export async function store(
+  client: KevaClient,
+  changes: readonly Change[],
+  signal: AbortSignal,
+): Promise<number[]> {
   // The longest value goes first, so that nothing is stored if the cluster refuses it. Deletions go
   // last, so that a renamed key is never missing.
   const queue = changes.toSorted((a, b) =>
@@ -111,6 +115,7 @@ export async function store(client: KevaClient, changes: readonly Change[]): Pro
   const revisions: number[] = [];
   let bytesMax: number = limits.valueBytesCeiling;
   for (let done = 0; done < queue.length;) {
+    signal.throwIfAborted();
     const { batch, bytes } = nextBatch(queue, done, bytesMax);
     try {
       revisions.push(await storeBatch(client, batch));

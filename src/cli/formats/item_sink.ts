@@ -18,12 +18,16 @@ export type SinkOptions = {
   readonly file: string | undefined;
   readonly format: Format;
   readonly prefix: Uint8Array;
+  readonly signal: AbortSignal;
 };
 
-export function openSink(context: Context, { file, format, prefix }: SinkOptions): ItemSink {
+export function openSink(
+  context: Context,
+  { file, format, prefix, signal }: SinkOptions,
+): ItemSink {
   if (format === "dir") {
     if (isStandardOutput(file)) throw usageError("name the new directory with --file");
-    return collecting(prefix, (entries) => writeDirectory(context, file, entries));
+    return collecting(prefix, (entries) => writeDirectory(context, file, { entries, signal }));
   }
   const output = openOutput(context, file);
   if (format === "jsonl") return streaming(output);
@@ -72,7 +76,13 @@ function collecting(prefix: Uint8Array, write: (entries: Entry[]) => Promise<voi
       entries.length = bytes = 0;
       return true;
     },
-    finish: () => write(entries),
+    async finish() {
+      if (entries.length > 0) return await write(entries);
+      // A program must not be left with an empty configuration because of a typo or a permission.
+      throw new CommandError(
+        `no key that you may read and watch begins with ${printedKey(prefix)}`,
+      );
+    },
     abandon() {},
   };
 }

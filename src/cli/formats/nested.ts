@@ -115,12 +115,21 @@ export function typedValue(item: Pick<Entry, "value" | "contentType">): Tree | u
   if (!format || !text?.ok) return undefined;
   try {
     const tree = format.readValue(text.value);
-    // A value in another spelling, as with comments, would be changed by the next import.
-    const isExact = tree.kind !== "string" && !hasMembers(tree) &&
-      format.inline(tree) === text.value;
-    return isExact ? tree : undefined;
+    if (tree.kind === "string" || hasMembers(tree)) return undefined;
+    // A whole file with comments stays a string, or the next import would lose them.
+    const isFile = format === json ? !isJson(text.value) : /[\n#]/.test(text.value);
+    return !isFile || format.inline(tree) === text.value ? tree : undefined;
   } catch (error) {
     if (error instanceof FormatError || error instanceof RangeError) return undefined;
     throw error;
+  }
+}
+
+function isJson(text: string): boolean {
+  try {
+    JSON.parse(text);
+    return true;
+  } catch {
+    return false;
   }
 }

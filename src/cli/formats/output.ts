@@ -38,10 +38,16 @@ class StandardOutput implements Output {
   abandon(): void {}
 }
 
+/** The name for an export that is not complete. It is random, so that it is no file of the user. */
+export function unfinishedPath({ ports: { random } }: Context, path: string): string {
+  return `${path}.new-${random.bytes(4).toHex()}`;
+}
+
 /** Writes to a temporary file, which gets its final name when it is complete. */
 class FileOutput implements Output {
   readonly #context: Context;
   readonly #path: string;
+  readonly #unfinished: string;
   readonly #file: DiskFile;
   #offset = 0;
   #isOpen = true;
@@ -50,12 +56,8 @@ class FileOutput implements Output {
     const { disk } = context.ports;
     this.#context = context;
     this.#path = path;
-    disk.remove(this.#unfinished);
+    this.#unfinished = unfinishedPath(context, path);
     this.#file = disk.open(this.#unfinished, "create");
-  }
-
-  get #unfinished(): string {
-    return `${this.#path}.new`;
   }
 
   write(text: string): void {

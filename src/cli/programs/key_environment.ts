@@ -35,6 +35,8 @@ export class KeyEnvironment {
   readonly #options: KeyEnvironmentOptions;
   /** The warnings of the last read, which are not repeated. */
   #warnings = new Set<string>();
+  /** Whether each prefix had keys when the variables were last read. */
+  #hadKeys: readonly boolean[] = [];
   #failure: string | undefined;
   #revision = 0;
 
@@ -49,7 +51,15 @@ export class KeyEnvironment {
     const revision = this.#revision = await client.revision({ signal });
     const all: PrefixItems[] = [];
     for (const prefix of prefixes) all.push(await this.#itemsUnder(prefix, { revision, signal }));
+    // A node hides keys that may not be read, so a lost permission looks like this too.
+    const lost = all.find(({ items }, at) => items.length === 0 && this.#hadKeys[at]);
+    if (lost) {
+      throw new CommandError(
+        `all keys under ${printedKey(lost.prefix)} are gone or may not be read`,
+      );
+    }
     const { variables, warnings } = keyVariables(all, this.#options);
+    this.#hadKeys = all.map(({ items }) => items.length > 0);
     const empty = all.filter(({ items }) => items.length === 0)
       .map(({ prefix }) => `no key that you may read begins with ${printedKey(prefix)}`);
     this.#warnOnce([...empty, ...warnings]);

@@ -12,6 +12,12 @@ import type { Registration } from "./registration.ts";
 const EXIT_SIGNALLED = 128;
 const NAMES_SHOWN_MAX = 5;
 
+/** These ask a server to reload, and would end its workers. */
+const RELOAD_SIGNALS: readonly SignalName[] = ["SIGHUP", "SIGUSR1", "SIGUSR2"];
+/** A terminal sends these to the program itself. */
+const TERMINAL_SIGNALS: readonly SignalName[] = ["SIGINT", "SIGQUIT", "SIGWINCH"];
+const ENDING_SIGNALS: readonly SignalName[] = ["SIGINT", "SIGQUIT", "SIGHUP"];
+
 export type SupervisorOptions = {
   readonly command: readonly string[];
   readonly environment: KeyEnvironment;
@@ -26,6 +32,7 @@ export class Supervisor {
   /** Aborted once no program may start any more. The reason is the name of the signal. */
   readonly #ending = new AbortController();
   #running: GuardedProgram | undefined;
+  #isRestarting = false;
 
   constructor(context: Context, options: SupervisorOptions) {
     this.#context = context;
@@ -52,17 +59,22 @@ export class Supervisor {
   }
 
   #signalled(name: SignalName): void {
-    void this.#running?.signal(name);
-    // A running program may take SIGHUP as a request to reload.
-    const ends = ["SIGINT", "SIGTERM", "SIGQUIT"].includes(name) ||
-      (name === "SIGHUP" && this.#running === undefined);
-    if (ends) this.#ending.abort(name);
+    if (name === "SIGHUP" && this.#context.ignoresHangUp) return;
+    const isFromTerminal = this.#context.stdin.isTerminal && TERMINAL_SIGNALS.includes(name);
+    if (RELOAD_SIGNALS.includes(name)) this.#running?.signalMain(name);
+    else if (!isFromTerminal) void this.#running?.signal(name);
+    // A running program may handle the other signals and go on, as it does in a shell.
+    const isBetweenRuns = this.#running === undefined || this.#isRestarting;
+    if (name === "SIGTERM" || (isBetweenRuns && ENDING_SIGNALS.includes(name))) {
+      this.#ending.abort(name);
+    }
   }
 
   /** Returns the program's exit code, or the variables for which it was stopped. */
   async #runWith(variables: Variables): Promise<Variables | number> {
     const { command, graceMs } = this.#options;
-    const prepared = await this.#context.prepareProgram({ command, graceMs });
+    const sharesTerminal = this.#context.stdin.isTerminal;
+    const prepared = await this.#context.prepareProgram({ command, graceMs, sharesTerminal });
     if (!prepared.ok) throw cannotRunError(command, { isMissing: false, reason: prepared.error });
     const program = prepared.value;
     try {
@@ -70,10 +82,11 @@ export class Supervisor {
       program.setDeadline(limits.ttlMsMax);
       const started = program.start(Object.fromEntries(variables));
       if (!started.ok) throw cannotRunError(command, started.error);
-      this.#running = program;
+      [this.#running, this.#isRestarting] = [program, false];
       const outcome = await this.#untilEndOrChange(started.value, variables);
       if (typeof outcome === "number") return outcome;
       printNotice(this.#context, `restarting for ${changedNames(variables, outcome)}`);
+      this.#isRestarting = true;
       await program.stop();
       const survivors = await program.signal("SIGKILL");
       if (survivors.length > 0) {

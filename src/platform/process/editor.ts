@@ -11,10 +11,10 @@ export function editorRunner(): RunEditor {
   const editor = env["VISUAL"] || env["EDITOR"] || (isWindows ? "notepad" : "vi");
   return async (path) => {
     // The variable may have arguments, so a shell reads it. The editor stays in this session,
-    // because it needs the terminal.
+    // because it needs the terminal. The trap keeps Ctrl-C in the editor from ending the shell.
     const [shell, ...args] = isWindows
       ? ["cmd", "/c", ...editor.split(" "), path]
-      : ["/bin/sh", "-c", `${editor} "$@"`, editor, path];
+      : ["/bin/sh", "-c", `trap : INT QUIT; ${editor} "$@"`, editor, path];
     try {
       const options = { args, clearEnv: true, env, stdin: "inherit" } as const;
       const { code } = await new Deno.Command(shell as string, options).spawn().status;

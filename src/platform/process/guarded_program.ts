@@ -14,9 +14,10 @@ import {
   type SignalName,
   utf8,
 } from "../../base/mod.ts";
+import { tryOrUndefined } from "../calls.ts";
 import { commandToSpawnSelf, envBeforeLauncher } from "./launcher.ts";
 import { eachLine } from "./process.ts";
-import { ProcessTree } from "./process_family.ts";
+import { Descendants, ProcessTree } from "./process_family.ts";
 
 const GUARD_ARGUMENT = "_guard";
 const POLL_MS = 20;
@@ -35,15 +36,18 @@ type Order = {
   readonly graceMs: number;
   /** The program has got SIGTERM already. */
   readonly isStopping: boolean;
+  readonly sharesTerminal: boolean;
 };
 
 /** Returns a function that prepares programs. They get the environment as it is at this call. */
 export function createDeadlineProgramRunner(): PrepareProgram {
   const env = envBeforeLauncher();
-  return async ({ command, graceMs }) => {
+  return async ({ command, graceMs, sharesTerminal = false }) => {
     if (Deno.build.os === "windows") return err("Windows has no process groups");
     const guard = await startGuard();
-    return guard.ok ? ok(new Program(guard.value, { command, graceMs, env })) : guard;
+    return guard.ok
+      ? ok(new Program(guard.value, { command, graceMs, sharesTerminal, env }))
+      : guard;
   };
 }
 
@@ -61,6 +65,7 @@ async function startGuard(): Promise<Result<Deno.ChildProcess, string>> {
 type ProgramOptions = {
   readonly command: readonly string[];
   readonly graceMs: number;
+  readonly sharesTerminal: boolean;
   readonly env: Variables;
 };
 
@@ -69,6 +74,7 @@ class Program implements GuardedProgram {
   readonly #guard: Deno.ChildProcess;
   readonly #orders: WritableStreamDefaultWriter<Uint8Array>;
   #pid: number | undefined;
+  #child: Deno.ChildProcess | undefined;
   #deadline = new Countdown(0);
   #stopped: Promise<void> | undefined;
 
@@ -79,10 +85,15 @@ class Program implements GuardedProgram {
   }
 
   start(variables: Variables): Result<Promise<number>, ProgramFailure> {
-    const { command: [name = "", ...args], env } = this.#options;
+    const { command: [name = "", ...args], env, sharesTerminal } = this.#options;
     try {
-      const options = { args, clearEnv: true, env: { ...env, ...variables }, detached: true };
-      const child = new Deno.Command(name, { ...options, stdin: "inherit" }).spawn();
+      const options = {
+        args,
+        clearEnv: true,
+        env: { ...env, ...variables },
+        detached: !sharesTerminal,
+      };
+      const child = this.#child = new Deno.Command(name, { ...options, stdin: "inherit" }).spawn();
       this.#pid = child.pid;
       this.#tellGuard(false);
       return ok(child.status.then(({ code }) => code));
@@ -99,7 +110,11 @@ class Program implements GuardedProgram {
 
   async signal(name: SignalName | "SIGKILL"): Promise<readonly number[]> {
     if (this.#pid === undefined) return [];
-    return (await new ProcessTree(this.#pid).signal(name)).refusedBy;
+    return (await processesOf(this.#pid, this.#options).signal(name)).refusedBy;
+  }
+
+  signalMain(name: SignalName): void {
+    tryOrUndefined(() => this.#child?.kill(name)); // it may have ended
   }
 
   stop(): Promise<void> {
@@ -110,7 +125,7 @@ class Program implements GuardedProgram {
     if (this.#pid !== undefined) {
       this.#deadline = new Countdown(Math.min(this.#deadline.leftMs, this.#options.graceMs));
       this.#tellGuard(true);
-      await new ProcessTree(this.#pid).terminate(() => this.#deadline.leftMs);
+      await processesOf(this.#pid, this.#options).terminate(() => this.#deadline.leftMs);
     }
     // Kill the guard process: if its input just ended, it would signal a possibly reused pid.
     await Promise.try(() => this.#guard.kill("SIGKILL")).catch(() => {});
@@ -125,10 +140,15 @@ class Program implements GuardedProgram {
       killAtWallMs,
       graceMs: this.#options.graceMs,
       isStopping,
+      sharesTerminal: this.#options.sharesTerminal,
     };
     // A failed write is ignored: without the guard, this process still stops the program.
     this.#orders.write(utf8(`${JSON.stringify(order)}\n`)).catch(() => {});
   }
+}
+
+function processesOf(pid: number, { sharesTerminal }: Pick<Order, "sharesTerminal">): ProcessTree {
+  return sharesTerminal ? new Descendants(pid) : new ProcessTree(pid);
 }
 
 /** If this process was started as a guard, stops the guarded program at its deadline, and exits. */
@@ -149,7 +169,7 @@ export async function runGuardProcessIfRequested(): Promise<void> {
   while (!isAlone && !isDue()) await new Promise((resolve) => setTimeout(resolve, POLL_MS));
   if (last !== undefined) {
     const deadline = new Countdown(Math.min(last.deadline.leftMs, last.graceMs));
-    const family = new ProcessTree(last.pid);
+    const family = processesOf(last.pid, last);
     const leftMs = () => deadline.leftMs;
     await (last.isStopping ? family.endWithin(leftMs) : family.terminate(leftMs));
   }

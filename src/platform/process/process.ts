@@ -45,6 +45,8 @@ export type ThisProcess = {
   readonly stderr: Output;
   /** Calls `run` each time the signal `name` arrives, until the returned function is called. */
   onSignal(name: SignalName, run: () => void): () => void;
+  /** Whether SIGHUP was ignored at the start, as under `nohup`. Any signal listener ends that. */
+  readonly ignoresHangUp: boolean;
   /** Calls `report` for uncaught errors, instead of printing a stack trace. */
   onCrash(report: (error: unknown) => void): void;
   /** Lowers the CPU priority of this process. */
@@ -105,6 +107,7 @@ export function thisProcess(): ThisProcess {
     stdout,
     stderr,
     onSignal: (name, run) => onSignal(name, run, launcher),
+    ignoresHangUp: ignoresHangUp(),
     onCrash,
     // The call fails if the priority is lower already.
     lowerPriority: () => tryOrUndefined(() => setPriority(LOW_PRIORITY)),
@@ -262,6 +265,12 @@ function onSignal(name: SignalName, run: () => void, launcher?: Launcher): () =>
   if (launcher !== undefined) return launcher.onSignal(name, run);
   Deno.addSignalListener(name, run);
   return () => Deno.removeSignalListener(name, run);
+}
+
+/** Only Linux tells. SIGHUP is the lowest bit of the mask. */
+function ignoresHangUp(): boolean {
+  const status = tryOrUndefined(() => Deno.readTextFileSync("/proc/self/status")) ?? "";
+  return /^SigIgn:.*[13579bdf]$/m.test(status);
 }
 
 function onCrash(report: (error: unknown) => void): void {

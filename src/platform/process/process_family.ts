@@ -33,10 +33,7 @@ export class ProcessTree {
     }
     const results = members.filter(({ hasEnded }) => !hasEnded)
       .map(({ pid, isInGroup }) => ({ pid, result: send(pid, isInGroup ? 0 : name) }));
-    return {
-      isReceived: results.some(({ result }) => result === "sent"),
-      refusedBy: results.filter(({ result }) => result === "refused").map(({ pid }) => pid),
-    };
+    return deliveryOf(results);
   }
 
   /** Sends SIGTERM and waits for the end of all processes, with SIGKILL once `leftMs` returns 0. */
@@ -65,6 +62,36 @@ export class ProcessTree {
   }
 }
 
+/** A program that has no session of its own, and the processes below it. */
+export class Descendants extends ProcessTree {
+  /** All that were found so far, because a process loses its parent when that ends. */
+  readonly #known: Set<number>;
+
+  constructor(root: number) {
+    super(root);
+    this.#known = new Set([root]);
+  }
+
+  override async signal(name: Deno.Signal | 0): Promise<Delivery> {
+    const all = Deno.build.os === "linux" ? processesInProc() : undefined;
+    for (const parent of this.#known) {
+      const children = all?.filter((one) => one.parent === parent).map(({ pid }) => pid);
+      for (const pid of children ?? await pgrep("-P", parent)) this.#known.add(pid);
+    }
+    for (const { pid, hasEnded } of all ?? []) if (hasEnded) this.#known.delete(pid);
+    const results = [...this.#known].map((pid) => ({ pid, result: send(pid, name) }));
+    for (const { pid, result } of results) if (result === "gone") this.#known.delete(pid);
+    return deliveryOf(results);
+  }
+}
+
+function deliveryOf(results: readonly { pid: number; result: string }[]): Delivery {
+  return {
+    isReceived: results.some(({ result }) => result === "sent"),
+    refusedBy: results.filter(({ result }) => result === "refused").map(({ pid }) => pid),
+  };
+}
+
 function send(pid: number, name: Deno.Signal | 0): "sent" | "refused" | "gone" {
   try {
     Deno.kill(pid, name);
@@ -75,27 +102,31 @@ function send(pid: number, name: Deno.Signal | 0): "sent" | "refused" | "gone" {
 }
 
 async function membersOf(leader: number): Promise<Member[]> {
-  if (Deno.build.os === "linux") return membersInProc(leader);
+  if (Deno.build.os === "linux") {
+    return processesInProc().filter(({ session }) => session === leader)
+      .map(({ pid, group, hasEnded }) => ({ pid, isInGroup: group === leader, hasEnded }));
+  }
   const session = await pgrep("-s", leader);
   const group = await pgrep("-g", leader);
   return [...new Set([...session, ...group])]
     .map((pid) => ({ pid, isInGroup: group.includes(pid), hasEnded: false }));
 }
 
-/** Lists a session's processes. Zombies count as ended, since a container may never reap them. */
-function membersInProc(leader: number): Member[] {
-  const members: Member[] = [];
+type Listed = Record<"pid" | "parent" | "group" | "session", number> & { hasEnded: boolean };
+
+/** Lists all processes. Zombies count as ended, since a container may never reap them. */
+function processesInProc(): Listed[] {
+  const all: Listed[] = [];
   for (const { name } of tryOrUndefined(() => [...Deno.readDirSync("/proc")]) ?? []) {
     if (!/^\d+$/.test(name)) continue;
     const stat = tryOrUndefined(() => Deno.readTextFileSync(`/proc/${name}/stat`)) ?? "";
     // Parse after the last ")", because the program's name before it may contain anything.
     const fields = stat.slice(stat.lastIndexOf(")") + 2).split(" ");
-    const [state, group, session, threads] = [fields[0], fields[2], fields[3], fields[17]];
-    if (Number(session) !== leader) continue;
-    const hasEnded = state === "Z" && Number(threads) <= 1;
-    members.push({ pid: Number(name), isInGroup: Number(group) === leader, hasEnded });
+    const [parent = 0, group = 0, session = 0] = fields.slice(1, 4).map(Number);
+    const hasEnded = fields[0] === "Z" && Number(fields[17]) <= 1;
+    all.push({ pid: Number(name), parent, group, session, hasEnded });
   }
-  return members;
+  return all;
 }
 
 async function pgrep(flag: string, id: number): Promise<number[]> {

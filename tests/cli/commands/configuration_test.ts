@@ -138,6 +138,19 @@ test("export writes nothing if a key cannot be a file within the directory", asy
   }
 });
 
+test("export spares other files, and replaces none with an empty configuration", async (t) => {
+  await t.client.put("a/l", "[1, 3,4]", { contentType: "application/json" });
+  await Deno.writeTextFile(`${t.folder}/f.new`, "mine");
+  assert.equal((await t.keva("export a/ --format toml --file @/f")).exit, 0);
+  const { exit, stderr } = await t.keva("export b/ --format toml --file @/f");
+  assert.deepEqual([exit, stderr], [
+    1,
+    "keva: no key that you may read and watch begins with b/\n",
+  ]);
+  assert.deepEqual(nativeDisk().list(t.folder), ["f", "f.new"]);
+  assert.equal(await Deno.readTextFile(`${t.folder}/f`), "l = [1, 3, 4]\n");
+});
+
 test("import takes a list with leases, and leaves out those that have ended", async (t) => {
   const [kept, ended] = [await t.client.grantLease(600_000), await t.client.grantLease(600_000)];
   await t.client.put("s/a", "1", { lease: kept.id });
