@@ -66,6 +66,10 @@ Deno.test("output may differ from a page only in revisions, spaces and what the 
   assert.ok(!isAsShown("7 put port 81\nstored at revision 7 (new)", shown));
 });
 
+Deno.test("README.md: readme_test.ts runs all commands but those that would run it again", () => {
+  assert.deepEqual(new Page("README.md", ["console"]).left, ["npm test", "npm run test:all"]);
+});
+
 machinesTest("docs/tutorial.md: from keva dev to a secure cluster", async (machines) => {
   const page = readPage("docs/tutorial.md");
   const reader = new Reader(machines);
@@ -91,8 +95,7 @@ machinesTest("the guides, from installing to a restore", async (machines) => {
   const site = await setUp(machines, cluster);
   cluster.leaveOut("On several machines", "the test before runs it");
   cluster.leaveOut("With your own configuration", "readme_test.ts runs it");
-  // readme_test.ts runs the README's blocks of `sh`, which need a clone.
-  assertAllRun(cluster, readPage("docs/production.md"), new Page("README.md", ["console"]));
+  assertAllRun(cluster, readPage("docs/production.md"));
   const backups = readPage("docs/backup.md");
   await scheduleBackups(backups, site);
   await followConfiguration(site);

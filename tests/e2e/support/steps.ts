@@ -3,7 +3,7 @@
  *
  * - In an `sh` block, each line is a command, up to a comment after two spaces.
  * - In a `console` block, commands have a prompt that may name a machine, as in `host2$ `. The
- *   lines below a command are its output.
+ *   lines below a command are its output. Without prompts, it is read like an `sh` block.
  * - A block that begins with a file name in a comment, as in `# app.env`, is saved as that file.
  */
 
@@ -19,6 +19,7 @@ export type Step = {
   readonly shown: readonly string[];
 };
 
+const PROMPT = /^(\w*)\$ |^(\w+)# /;
 const HEADING_OR_BLOCK =
   /^#+ (?<title>.*)$|^(?<indent> *)```(?<language>\w*)\n(?<text>[^]*?)^ *```$/gm;
 
@@ -44,12 +45,13 @@ export function stepsOf({ language, lines }: Block, languages: readonly string[]
   }
   if (!languages.includes(language)) return [];
   const steps: { command: string; machine: string | undefined; shown: string[] }[] = [];
+  const hasPrompts = language === "console" && PROMPT.test(lines[0] ?? "");
   for (const line of lines) {
     const last = steps.at(-1);
-    const prompt = language === "console" ? /^(\w*)\$ |^(\w+)# /.exec(line) : null;
+    const prompt = hasPrompts ? PROMPT.exec(line) : null;
     const command = line.slice(prompt?.[0].length).replace(/ {2,}#.*$/, "").trim();
     if (last !== undefined && isUnfinished(last.command)) last.command += `\n${line}`;
-    else if (last !== undefined && language === "console" && prompt === null) last.shown.push(line);
+    else if (last !== undefined && hasPrompts && prompt === null) last.shown.push(line);
     else if (command !== "" && !command.startsWith("#")) {
       steps.push({ command, machine: prompt?.[1] || prompt?.[2], shown: [] });
     }
