@@ -61,7 +61,7 @@ testWith(
       };
 
       const page = Deno.readTextFileSync(`${ROOT}/docs/cluster.md`);
-      const lines = [...page.matchAll(/^(\w+)\$ (keva [^#\n]+)/gm)];
+      const lines = [...page.matchAll(/^(\w+)\$ (keva [^#\n]+)/gm)].slice(0, 4);
       const [init = "", join2 = "", join3 = "", login = ""] = lines.map(([, , line]) =>
         line as string
       );

@@ -62,7 +62,7 @@ clusterTest("tokens: creating and revoking one takes effect on all nodes immedia
   assert.equal(put.code, 0, put.stderr);
   const without = await cluster.keva(["get", "a", "--endpoints", endpointOf(n2)]);
   assert.equal(without.code, 1);
-  assert.match(without.stderr, /has neither a token nor a client certificate\. Send a token/);
+  assert.match(without.stderr, /has neither a token nor a client certificate\. Run "keva login"/);
 
   // After a restart each node has the token from its disk, and a new operator's token.
   for (const node of cluster.nodes) await node.stop();
