@@ -18,8 +18,13 @@ const PART = /(\d{1,15}(?:\.\d{1,9})?)\s*(ms|min|[smhdwy])\s*/g;
  */
 export function parseDuration(text: string): number | null {
   let ms: number | null = null;
-  const rest = text.trim().replace(PART, (_, count: string, unit: string) => {
-    ms = (ms ?? 0) + Number(count) * (UNITS_MS[unit] as number);
+  let lastUnitMs = Infinity;
+  const rest = text.trim().replace(PART, (part, count: string, unit: string) => {
+    const unitMs = UNITS_MS[unit] as number;
+    // `48h 30d` is a list that lacks its comma.
+    if (unitMs >= lastUnitMs) return part;
+    lastUnitMs = unitMs;
+    ms = (ms ?? 0) + Number(count) * unitMs;
     return "";
   });
   return rest === "" && ms !== null ? Math.round(ms) : null;

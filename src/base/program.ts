@@ -47,8 +47,8 @@ export type PrepareProgram = (
     readonly command: readonly string[];
     readonly graceMs: number;
     /**
-     * The program stays in the session of this process, and so can use its terminal. A process whose
-     * parent has ended before it is looked for then escapes.
+     * The program stays in the session of this process, and so can use its terminal. Only Linux then
+     * finds its processes whose parent has ended.
      */
     readonly sharesTerminal?: boolean;
   },

@@ -51,12 +51,22 @@ export function wholeNumberType(what: string, { min, max }: Range): ValueType<nu
   };
 }
 
+/** A type for whole milliseconds, which may also be written with a unit. */
+export function millisecondsType(range: Range): ValueType<number> {
+  const { read } = wholeNumberType("a whole number of milliseconds", range);
+  return {
+    read: (given) => read(typeof given === "string" ? parseDuration(given) ?? given : given),
+  };
+}
+
 /** A whole number with a default. */
 export function integerSetting(
   unit: string,
   { defaultValue, min, max }: Range & { readonly defaultValue: number },
 ): SettingType<number> {
-  const type = wholeNumberType(`a whole number of ${unit}`, { min, max });
+  const type = unit === "milliseconds"
+    ? millisecondsType({ min, max })
+    : wholeNumberType(`a whole number of ${unit}`, { min, max });
   return setting(type, defaultValue, { unit, allowed: `${min} to ${max}` });
 }
 

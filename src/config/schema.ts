@@ -18,6 +18,7 @@ import {
   hostSetting,
   hostType,
   integerSetting,
+  millisecondsType,
   nameSetting,
   nameType,
   nodeTablesType,
@@ -95,7 +96,7 @@ const tables = {
   }),
   timing: table({
     heartbeat_ms: optionalSetting(
-      wholeNumberType("a whole number of milliseconds", { min: 5, max: 20_000 }),
+      millisecondsType({ min: 5, max: 20_000 }),
       "a tenth of the shortest wait_time",
       {
         unit: "milliseconds",

@@ -176,7 +176,7 @@ clusterTest("keva run sends a request to reload only to the main process", { nod
 });
 
 const SCRIPT = program("script (Debian: bsdutils)", "script", "--version");
-clusterTest("keva run lets a program use the terminal, and restarts its children too", {
+clusterTest("keva run lets a program use the terminal, and also restarts its orphans", {
   nodes: 1,
   needs: [SCRIPT],
 }, async ({ cluster }) => {
@@ -184,7 +184,7 @@ clusterTest("keva run lets a program use the terminal, and restarts its children
   await using t = setting(cluster);
   await t.client.put("a/A", "1");
   const child = `trap 'echo child stops; exit' TERM; echo start $A > /dev/tty; ${WAIT}`;
-  await Deno.writeTextFile(`${cluster.directory}/main.sh`, `(${child}) & wait`);
+  await Deno.writeTextFile(`${cluster.directory}/main.sh`, `( (${child}) &); ${WAIT}`);
   const line = (words: string[]) => `${words.join(" ")} --restart -- sh main.sh`;
   const process = t.under("script", (words) => ["-qefc", line(words), "/dev/null"]);
   await until("the start", () => process.text.includes("start 1"));

@@ -104,8 +104,14 @@ Deno.test("checkGreeting() accepts members of this cluster that support its leve
     [greeting("n2", "n1"), null],
     [greeting("n2", "n1", { levels: { min: 1, max: 1 } }), null],
     [greeting("n2", "n1", { levels: { min: 2, max: 9 } }), null],
-    [greeting("n2", "n1", { levels: { min: 8, max: 9 } }), /Keva on n1 is too old .* level 8/],
-    [greeting("n2", "n1", { levels: { min: 0, max: 0 } }), /Keva on n2 is too old .* level 1/],
+    [
+      greeting("n2", "n1", { levels: { min: 8, max: 9 } }),
+      /Keva on n1 is too old .* format version 8/,
+    ],
+    [
+      greeting("n2", "n1", { levels: { min: 0, max: 0 } }),
+      /Keva on n2 is too old .* format version 1/,
+    ],
     [greeting("n2", "n1", { cluster: idBytes("other") }), /n2 belongs to cluster 6f74/],
     [greeting("n2", "n3"), /n2 wants to reach n3, but this is n1/],
     [greeting("n1", "n1"), /n1 claims the identity of this node/],

@@ -20,8 +20,9 @@ Under app/, the key app/PORT becomes PORT, and app/db/url becomes DB_URL. Keys o
 variables that are set already, and later prefixes override earlier ones. Variables that change what
 a program runs or trusts, such as PATH, LD_PRELOAD and NODE_OPTIONS, are left out with a warning.
 
-Signals are passed on to COMMAND, and its exit code is that of keva. Once it has started, it keeps
-running while the cluster cannot be reached. If keva is killed, COMMAND is stopped.
+Signals are passed on to COMMAND, unless it gets them from the terminal, and its exit code is that of
+keva. Once it has started, it keeps running while the cluster cannot be reached. If keva is killed,
+COMMAND is stopped.
 
 Examples:
   keva run shop/ -- ./server
@@ -37,7 +38,7 @@ export function runCommand(context: Context) {
     .option("--restart", "restart COMMAND once for each batch of changes to its variables")
     .option(
       "--grace <time>",
-      "the time between SIGTERM and SIGKILL when COMMAND is stopped",
+      "the time between SIGTERM and SIGKILL at a restart",
       parseSeconds,
       GRACE_SECONDS,
     )
@@ -70,7 +71,7 @@ export function runCommand(context: Context) {
       if (!context.findProgram(command)) {
         throw cannotRunError(command, { isMissing: true, reason: "" });
       }
-      const client = await connect(context, options);
+      const client = await connect(context, { ...options, trustsValues: true });
       const allow = options.allow.flatMap((names) => names.split(","));
       const exitCode = await new Supervisor(context, {
         command,

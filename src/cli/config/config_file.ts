@@ -28,6 +28,9 @@ import { CommandError, ignoreDiskError } from "../error.ts";
 import { pathFromFlagOrEnv } from "../io/given_path.ts";
 
 export const CONFIG_FILE = "keva.toml";
+/** The paths of `deploy/keva.service`. */
+export const SYSTEM_CONFIG_FILE = "/etc/keva/keva.toml";
+export const SYSTEM_DIRECTORY = "/var/lib/keva";
 const CONFIG_BYTES_MAX = 1024 * 1024;
 /** After this time, a node starts without an answer from the name server. */
 const RESOLVE_TIMEOUT_MS = 2_000;
@@ -72,6 +75,12 @@ export function readConfig(context: FileReadingContext, flags: ConfigFlags): Loa
     ? undefined
     : { path: flags.settingsFile, text: readText(context, flags.settingsFile) };
   return checked({ file, settingsFile, env: context.env, set: flags.set ?? [] });
+}
+
+/** Whether `path` leads to the same place as the absolute path `target`. */
+export function leadsTo({ ports: { disk } }: Context, path: string, target: string): boolean {
+  const real = (one: string) => ignoreDiskError(() => disk.resolve?.(one).path) ?? one;
+  return real(path.replace(/(?<=.)\/+$/, "")) === real(target);
 }
 
 /** The files that {@link readConfig} reads. */
@@ -133,8 +142,9 @@ export type NodeSelectionFlags = ConfigFlags & {
 /**
  * Returns flags that select the `keva.toml` in the data directory, or undefined if it is not used.
  * If `keva init` or `keva join` wrote it, it is used unless the usual configuration file lists this
- * node. Otherwise it is used only if no other file exists or is named. A usual file that lists no
- * node at all adds its settings.
+ * node. Otherwise it is used only if no other file exists or is named. A file that lists no
+ * node adds its settings if it is named or is that of the service. The `keva.toml` of the current
+ * directory never does, because anybody may have put it there.
  */
 export function flagsForDataDirectoryConfig(
   context: Context,
@@ -149,10 +159,9 @@ export function flagsForDataDirectoryConfig(
     if (!disk.exists(configFile) || dkv(context, flags) !== null) return undefined;
     const other = configPath(context, flags);
     const hasOther = other === CONFIG_FILE ? hasConfigFile(context, other) : disk.exists(other);
-    const settingsFile = hasOther && !fileListsNodes(context, other) ? other : undefined;
-    const listed = hasOther && settingsFile === undefined
-      ? readConfig(context, flags).config.nodes
-      : [];
+    const settingsFile = settingsFileFor(context, directory, flags);
+    const hasNodes = hasOther && fileListsNodes(context, other);
+    const listed = hasNodes ? readConfig(context, flags).config.nodes : [];
     if (listed.some((node) => node.identity === identity)) return undefined;
     const { cluster, nodes } = readConfig(context, { ...flags, configFile }).config;
     const isWritten = cluster.mayFound === false;
@@ -167,6 +176,17 @@ export function flagsForDataDirectoryConfig(
     if (error instanceof DiskError) return undefined; // reported when the node needs the file
     throw error;
   }
+}
+
+function settingsFileFor(
+  context: Context,
+  directory: string,
+  flags: ConfigFlags,
+): string | undefined {
+  const path = configFileFromFlagOrEnv(context, flags) ??
+    (leadsTo(context, directory, SYSTEM_DIRECTORY) ? SYSTEM_CONFIG_FILE : undefined);
+  const isThere = path !== undefined && ignoreDiskError(() => context.ports.disk.exists(path));
+  return isThere && !fileListsNodes(context, path) ? path : undefined;
 }
 
 /** The configuration of the node that this process runs. */

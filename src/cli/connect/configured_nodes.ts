@@ -18,7 +18,9 @@ import {
   fileListsNodes,
   flagsForDataDirectoryConfig,
   hasConfigFile,
+  leadsTo,
   readConfig,
+  SYSTEM_CONFIG_FILE,
 } from "../config/config_file.ts";
 import type { Context } from "../context.ts";
 import { catchCommandError } from "../error.ts";
@@ -85,19 +87,19 @@ function configFor(context: Context, first: string | undefined): ClusterConfig |
 }
 
 /**
- * Reads the named or local `keva.toml`, else that of a local `keva dev`. Null without either. A
- * file with only settings selects no cluster.
+ * Reads the named or local `keva.toml`, else that of a local `keva dev`. Null without either. Only a
+ * service's file may be missing or lack nodes. Any other is reported, or a mistake in it would send
+ * the command to another cluster.
  */
 function configHere(context: Context): ClusterConfig | null {
   const isNamed = configPath(context, {}) !== CONFIG_FILE;
-  // The service names a file that need not exist, together with the data directory.
   const hasDirectory = context.env["KEVA_WORKING_DIRECTORY"] !== undefined;
   for (const configFile of [configPath(context, {}), DEV_CONFIG_FILE]) {
     const isThere = hasConfigFile(context, configFile);
-    if (isThere ? !fileListsNodes(context, configFile) : !isNamed || hasDirectory) {
-      if (isNamed) return null;
-      continue;
-    }
+    if (!isThere && !isNamed) continue;
+    const isOfService = (isNamed && hasDirectory) ||
+      leadsTo(context, configFile, SYSTEM_CONFIG_FILE);
+    if (isOfService && !(isThere && fileListsNodes(context, configFile))) return null;
     const { config } = readConfig(context, { configFile });
     if (configFile !== DEV_CONFIG_FILE) return config;
     return { ...config, nodes: devNodes(context, { data: DEV_DIRECTORY, configFile, config }) };

@@ -32,6 +32,8 @@ export type ConnectOptions = TokenFlags & TlsFlags & {
   readonly timeout: number;
   /** Update the profile before the command runs, which may retire the CA that it trusts. */
   readonly updatesFirst?: boolean;
+  /** The command hands values to a program, so it must not take them from a stranger's node. */
+  readonly trustsValues?: boolean;
 };
 
 export type { ClusterConnectionSettings };
@@ -162,7 +164,9 @@ export async function resolveConnectionSettings(
   // Imported lazily, because only commands on the machine of a node need it.
   const local = () => import("./local_connection.ts");
   if (directory !== undefined) return (await local()).atDirectory(context, given, directory);
-  if (given.endpoints.length === 0) return (await local()).atThisMachine(context, given, first);
+  if (given.endpoints.length === 0) {
+    return (await local()).atThisMachine(context, given, { ...options, first });
+  }
   if (isOpen && others === null && profile && "KEVA_WORKING_DIRECTORY" in context.env) {
     (await local()).reportOverruledDirectory(context, profile);
   }

@@ -62,7 +62,10 @@ export async function atDirectory(
 export async function atThisMachine(
   context: Context,
   given: Settings,
-  first: string | undefined,
+  { first, trustsValues }: {
+    readonly first: string | undefined;
+    readonly trustsValues?: boolean | undefined;
+  },
 ): Promise<Settings> {
   const isPinned = given.trust?.authorities !== undefined;
   const at = (port: number) => ({
@@ -83,9 +86,14 @@ export async function atThisMachine(
     printNotice(context, NOTHING_FOUND);
     return at(PORT_STANDARD);
   }
-  if (given.token === undefined || isPinned) return at(PORT_USUAL);
+  if (isPinned) return at(PORT_USUAL);
+  if (given.token === undefined && !trustsValues) {
+    printNotice(context, `no cluster is selected; using localhost:${PORT_USUAL}`);
+    return at(PORT_USUAL);
+  }
+  const what = trustsValues ? "may configure your program" : "gets your token";
   throw new CommandError(
-    `any user may listen on localhost:${PORT_USUAL}, so it gets your token only if you name it: ` +
+    `any user may listen on localhost:${PORT_USUAL}, so it ${what} only if you name it: ` +
       `give --endpoints ${PORT_USUAL}, or --cacert if the node has TLS`,
   );
 }
@@ -139,13 +147,13 @@ export async function asLocalOperator(
 export function reportOverruledDirectory(context: Context, profile: Profile): void {
   const found = catchCommandError(() => localNodes(context)[0]);
   const node = found.ok ? found.value : undefined;
-  if (node === undefined || profile.endpoints.includes(urlOf(node, node.self.address))) return;
-  const own = caCertificatesOf(context, node);
+  if (node && profile.endpoints.includes(urlOf(node, node.self.address))) return;
+  const own = node && caCertificatesOf(context, node);
   if (own !== undefined && isCertificateSubset(own, profile.authority)) return;
   printNotice(
     context,
     `using the current profile ${profile.name}; for the node of KEVA_WORKING_DIRECTORY, give -w ` +
-      shellPath(node.workingDirectory),
+      shellPath(context.env["KEVA_WORKING_DIRECTORY"] ?? ""),
   );
 }
 

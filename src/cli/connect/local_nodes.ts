@@ -13,15 +13,16 @@ import {
   flagsForDataDirectoryConfig,
   hasLegacyEnv,
   identityFromFlagOrEnv,
+  leadsTo,
   NodeFilesDenied,
   type NodeSelectionFlags,
+  SYSTEM_CONFIG_FILE,
+  SYSTEM_DIRECTORY,
 } from "../config/config_file.ts";
 import { directoryOf } from "../io/text_file.ts";
 import { loadLocalNodeConfig } from "./own_node.ts";
 
-/** The paths of `deploy/keva.service`. In a container, the data is in a folder of the volume. */
-const SYSTEM_CONFIG_FILE = "/etc/keva/keva.toml";
-const SYSTEM_DIRECTORY = "/var/lib/keva";
+/** In a container, the data is in a folder of the volume. */
 const SYSTEM_DIRECTORIES = [SYSTEM_DIRECTORY, `${SYSTEM_DIRECTORY}/data`];
 
 /**
@@ -135,9 +136,10 @@ function localFlags(context: Context, given: NodeSelectionFlags): NodeSelectionF
 /** The flags with which the node of a directory is started. Undefined without a configuration. */
 function configFlagsFor(
   context: Context,
-  workingDirectory: string,
+  path: string,
   given: NodeSelectionFlags = {},
 ): NodeSelectionFlags & { readonly workingDirectory: string } | undefined {
+  const workingDirectory = leadsTo(context, path, SYSTEM_DIRECTORY) ? SYSTEM_DIRECTORY : path;
   const directory = workingDirectory.replace(/(?<=.)\/+$/, "");
   const hasOwn = hasOwnConfig(context, directory);
   const named = configFileFromFlagOrEnv(context, given);

@@ -31,7 +31,8 @@ export async function runInterruptibly<T>(
 ): Promise<T> {
   const controller = new AbortController();
   let timer: Timer | undefined;
-  const stopListening = onSignals(context, ["SIGINT", "SIGTERM", "SIGHUP"], () => {
+  const stopListening = onSignals(context, ["SIGINT", "SIGTERM", "SIGHUP"], (name) => {
+    if (name === "SIGHUP" && context.ignoresHangUp) return;
     if (controller.signal.aborted) context.exit(EXIT_FAILED);
     controller.abort();
     timer = context.ports.clock.after(TIMEOUT_MS, () => {

@@ -146,7 +146,10 @@ export function timeoutOption() {
 }
 
 /** Parses a duration above 0 into seconds, which is also the unit of a plain number. */
-export const parseSeconds = secondsParser({ max: limits.ttlMsMax / 1000, maxText: "10y" });
+export function parseSeconds(text: string): number {
+  if (/^\d*\.\d{4,}$/.test(text)) throw new InvalidArgumentError("It must be whole milliseconds.");
+  return secondsParser({ max: limits.ttlMsMax / 1000, maxText: "10y" })(text);
+}
 
 /** Like {@link parseSeconds}, but also for 0. */
 export function parseSecondsOrZero(text: string): number {

@@ -17,7 +17,7 @@ import {
 import { tryOrUndefined } from "../calls.ts";
 import { commandToSpawnSelf, envBeforeLauncher } from "./launcher.ts";
 import { eachLine } from "./process.ts";
-import { Descendants, ProcessTree } from "./process_family.ts";
+import { Descendants, MARK_VARIABLE, newMark, ProcessTree } from "./process_family.ts";
 
 const GUARD_ARGUMENT = "_guard";
 const POLL_MS = 20;
@@ -36,7 +36,7 @@ type Order = {
   readonly graceMs: number;
   /** The program has got SIGTERM already. */
   readonly isStopping: boolean;
-  readonly sharesTerminal: boolean;
+  readonly mark: string | undefined;
 };
 
 /** Returns a function that prepares programs. They get the environment as it is at this call. */
@@ -44,10 +44,8 @@ export function createDeadlineProgramRunner(): PrepareProgram {
   const env = envBeforeLauncher();
   return async ({ command, graceMs, sharesTerminal = false }) => {
     if (Deno.build.os === "windows") return err("Windows has no process groups");
-    const guard = await startGuard();
-    return guard.ok
-      ? ok(new Program(guard.value, { command, graceMs, sharesTerminal, env }))
-      : guard;
+    const [guard, mark] = [await startGuard(), sharesTerminal ? newMark() : undefined];
+    return guard.ok ? ok(new Program(guard.value, { command, graceMs, mark, env })) : guard;
   };
 }
 
@@ -65,7 +63,8 @@ async function startGuard(): Promise<Result<Deno.ChildProcess, string>> {
 type ProgramOptions = {
   readonly command: readonly string[];
   readonly graceMs: number;
-  readonly sharesTerminal: boolean;
+  /** Set if the program has no session of its own, by which its processes could be found. */
+  readonly mark: string | undefined;
   readonly env: Variables;
 };
 
@@ -85,13 +84,13 @@ class Program implements GuardedProgram {
   }
 
   start(variables: Variables): Result<Promise<number>, ProgramFailure> {
-    const { command: [name = "", ...args], env, sharesTerminal } = this.#options;
+    const { command: [name = "", ...args], env, mark } = this.#options;
     try {
       const options = {
         args,
         clearEnv: true,
-        env: { ...env, ...variables },
-        detached: !sharesTerminal,
+        env: { ...env, ...variables, ...mark && { [MARK_VARIABLE]: mark } },
+        detached: mark === undefined,
       };
       const child = this.#child = new Deno.Command(name, { ...options, stdin: "inherit" }).spawn();
       this.#pid = child.pid;
@@ -140,15 +139,15 @@ class Program implements GuardedProgram {
       killAtWallMs,
       graceMs: this.#options.graceMs,
       isStopping,
-      sharesTerminal: this.#options.sharesTerminal,
+      mark: this.#options.mark,
     };
     // A failed write is ignored: without the guard, this process still stops the program.
     this.#orders.write(utf8(`${JSON.stringify(order)}\n`)).catch(() => {});
   }
 }
 
-function processesOf(pid: number, { sharesTerminal }: Pick<Order, "sharesTerminal">): ProcessTree {
-  return sharesTerminal ? new Descendants(pid) : new ProcessTree(pid);
+function processesOf(pid: number, { mark }: Pick<Order, "mark">): ProcessTree {
+  return mark === undefined ? new ProcessTree(pid) : new Descendants(pid, mark);
 }
 
 /** If this process was started as a guard, stops the guarded program at its deadline, and exits. */

@@ -62,18 +62,33 @@ export class ProcessTree {
   }
 }
 
-/** A program that has no session of its own, and the processes below it. */
+/** The variable by which the processes of a program are found after their parent has ended. */
+export const MARK_VARIABLE = "_KEVA_PROGRAM";
+
+/** A value for {@link MARK_VARIABLE}. It begins with the session, which a daemon leaves. */
+export function newMark(): string {
+  return `${processInProc(String(Deno.pid)).session}-${crypto.randomUUID()}`;
+}
+
+/** A program that has no session of its own, and the processes that it has started. */
 export class Descendants extends ProcessTree {
   /** All that were found so far, because a process loses its parent when that ends. */
   readonly #known: Set<number>;
+  readonly #mark: string;
 
-  constructor(root: number) {
+  constructor(root: number, mark: string) {
     super(root);
+    this.#mark = mark;
     this.#known = new Set([root]);
   }
 
   override async signal(name: Deno.Signal | 0): Promise<Delivery> {
     const all = Deno.build.os === "linux" ? processesInProc() : undefined;
+    for (const { pid, session } of all ?? []) {
+      if (session !== parseInt(this.#mark)) continue;
+      const variables = tryOrUndefined(() => Deno.readTextFileSync(`/proc/${pid}/environ`));
+      if (variables?.includes(`${MARK_VARIABLE}=${this.#mark}`)) this.#known.add(pid);
+    }
     for (const parent of this.#known) {
       const children = all?.filter((one) => one.parent === parent).map(({ pid }) => pid);
       for (const pid of children ?? await pgrep("-P", parent)) this.#known.add(pid);
@@ -114,19 +129,19 @@ async function membersOf(leader: number): Promise<Member[]> {
 
 type Listed = Record<"pid" | "parent" | "group" | "session", number> & { hasEnded: boolean };
 
-/** Lists all processes. Zombies count as ended, since a container may never reap them. */
 function processesInProc(): Listed[] {
-  const all: Listed[] = [];
-  for (const { name } of tryOrUndefined(() => [...Deno.readDirSync("/proc")]) ?? []) {
-    if (!/^\d+$/.test(name)) continue;
-    const stat = tryOrUndefined(() => Deno.readTextFileSync(`/proc/${name}/stat`)) ?? "";
-    // Parse after the last ")", because the program's name before it may contain anything.
-    const fields = stat.slice(stat.lastIndexOf(")") + 2).split(" ");
-    const [parent = 0, group = 0, session = 0] = fields.slice(1, 4).map(Number);
-    const hasEnded = fields[0] === "Z" && Number(fields[17]) <= 1;
-    all.push({ pid: Number(name), parent, group, session, hasEnded });
-  }
-  return all;
+  const names = tryOrUndefined(() => Array.from(Deno.readDirSync("/proc"), ({ name }) => name));
+  return (names ?? []).filter((name) => /^\d+$/.test(name)).map(processInProc);
+}
+
+/** A zombie counts as ended, since a container may never reap it. */
+function processInProc(name: string): Listed {
+  const stat = tryOrUndefined(() => Deno.readTextFileSync(`/proc/${name}/stat`)) ?? "";
+  // Parse after the last ")", because the program's name before it may contain anything.
+  const fields = stat.slice(stat.lastIndexOf(")") + 2).split(" ");
+  const [parent = 0, group = 0, session = 0] = fields.slice(1, 4).map(Number);
+  const hasEnded = fields[0] === "Z" && Number(fields[17]) <= 1;
+  return { pid: Number(name), parent, group, session, hasEnded };
 }
 
 async function pgrep(flag: string, id: number): Promise<number[]> {

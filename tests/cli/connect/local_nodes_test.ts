@@ -178,6 +178,11 @@ Deno.test("without any files, a command tries port 380 and then 3801, but keeps 
   assert.equal(await asked({ listening: [380, 3801] }), "http://localhost:380 -");
   assert.equal(await asked({}), "http://localhost:3801 -");
   assert.match(await asked({ env: { KEVA_TOKEN: "t" } }), /give --endpoints 3801/);
+  assert.match(await said({}, "status"), /no cluster is selected; using localhost:3801/);
+  const { options } = setUp({});
+  const overrides = { ...options.overrides, findProgram: () => () => assert.fail() };
+  const { stderr } = await keva(["run", "a/", "--", "make"], { ...options, overrides });
+  assert.match(stderr, /may configure your program only if you name it/);
   assert.match(await said({ listening: [] }, "status"), /no cluster is selected/);
 });
 
@@ -212,4 +217,24 @@ Deno.test("check-config and inspect find a node of keva init, and restore names 
   host.disk.makeDirectory("/backup");
   const text = await site.run(host, ["check-config", "--set", "backup.to=/backup"]);
   assert.match(text, /ReadWritePaths=\/backup/);
+});
+
+Deno.test("a file without nodes in the current directory neither adds settings nor is skipped", async () => {
+  const planted = { "./keva.toml": '[log]\nlevel = "debug"\n' };
+  const text = await said({ files: { ...ALL, ...planted } }, "check-config", "-w", "/d");
+  assert.match(text, /\nlog\.level +info /);
+  assert.match(await asked({ files: { ...ALL, ...PROFILE, ...planted } }), /node is missing/);
+  const files = { ...PROFILE, "/staging.toml": "[[member]]\n" };
+  assert.match(await asked({ files, env: { KEVA_CONFIG_FILE: "/staging.toml" } }), /unknown key/);
+});
+
+Deno.test("the service's settings also apply if its node is started by hand", async () => {
+  const files = { ...node(SYSTEM, "sys"), "/etc/keva/keva.toml": "[cluster]\nnmae = 1\n" };
+  assert.match(await said({ files }, "serve", "-w", SYSTEM), /keva\.toml:2: unknown key/);
+});
+
+Deno.test("settings in milliseconds take units", async () => {
+  const set = ["--set", "limits.request_timeout_ms=30s", "--set", "timing.heartbeat_ms=50ms"];
+  const text = await said({ files: ALL }, "check-config", ...set);
+  assert.match(text, /heartbeat_ms +50 [^]*request_timeout_ms +30000 /);
 });

@@ -24,6 +24,7 @@ Deno.test("a duration has units, or is a number of seconds", () => {
   }
   assert.deepEqual(["0", "0s", "2m"].map(parseSecondsOrZero), [0, 0, 120]);
   assert.equal(parseDuration("90"), null);
+  assert.equal(parseDuration("48h 30d"), null);
 });
 
 Deno.test("every flag and argument for a duration takes units", async () => {
