@@ -218,7 +218,7 @@ async function serveClients(
   const network = new ClientPort({ ports, log, tls, connectionsMax, isMemoryShort });
   try {
     const http = await serveHttp({ ...options, network });
-    clusterTls?.start({ listener: network, counters: http.counters });
+    clusterTls?.start({ listener: network, counters: http.counters, boundHost: http.address.host });
     const certificate = nodeTls &&
       await ServerCertificate.open({
         ports,

@@ -55,6 +55,8 @@ export type ClusterTlsOptions = {
 export type TlsPort = {
   readonly listener: { use(credentials: TlsCredentials): void };
   readonly counters: TlsCounters;
+  /** The IP address on which the port listens. */
+  readonly boundHost?: string;
 };
 
 type OwnCertificate = Pick<TlsCredentials, "certificate" | "privateKey"> & {
@@ -245,7 +247,10 @@ export class ClusterTls implements NodeTlsAuthorityState {
     const listed = isWildcard(self.address)
       ? replica.memberList().members.find(({ id }) => id === self.identity)?.clientAddress
       : undefined;
-    return hostsOf(config, parseAddress(listed ?? "")?.host ?? self.address);
+    const hosts = hostsOf(config, parseAddress(listed ?? "")?.host ?? self.address);
+    // A node that has a name may replace one that clients know by the IP address of its machine.
+    const bound = normalizeHost(this.#port?.boundHost ?? self.address);
+    return isWildcard(bound) || hosts.includes(bound) ? hosts : [...hosts, bound];
   }
 
   #publish(): void {

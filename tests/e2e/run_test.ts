@@ -54,6 +54,7 @@ clusterTest("keva run passes on variables and the exit code", { nodes: 1 }, asyn
   assert.equal((await process.end()).code, 7, process.text);
   assert.match(process.text, /start a b\n\$\(c\) --ttl/);
   assert.match(process.text, /app\/PATH is left out/);
+  assert.equal((await t.keva(["run", "typo/", "--", "true"]).end()).code, 1);
   assert.equal((await t.keva(["run", "app/", "--", "no-such-program"]).end()).code, 127);
 
   const editor = t.keva(["edit", "app/PATH"], { VISUAL: "", EDITOR: "sed -i 's/no/some/'" });
@@ -167,6 +168,7 @@ clusterTest("keva run sends a request to reload only to the main process", { nod
 ) => {
   await cluster.start();
   await using t = setting(cluster);
+  await t.client.put("a/A", "1");
   const script = `(${WAIT}; echo worker) & trap 'touch over' USR1; echo start; ${WAIT}; wait`;
   const process = t.under("nohup", (words) => [...words, "--", "sh", "-c", script]);
   await until("the start", () => starts(process).length === 1);

@@ -1,10 +1,11 @@
 /** `keva inspect`: prints the files of a node as text. */
 
 import { Argument, Command } from "@commander-js/extra-typings";
-import { printableText } from "../../base/mod.ts";
+import { DiskError, printableText } from "../../base/mod.ts";
 import { describeCommand } from "../../kv/mod.ts";
 import { inspectDirectory, inspectSegment, inspectSnapshot } from "../../storage/mod.ts";
 import type { Context } from "../context.ts";
+import { NodeFilesDenied } from "../config/config_file.ts";
 import { onlyLocalDirectory } from "../connect/local_nodes.ts";
 import { CommandError, usageError } from "../error.ts";
 
@@ -49,7 +50,18 @@ export function inspectCommand(context: Context) {
       }
       const { disk, hash } = context.ports;
       if (!disk.exists(path)) throw new CommandError(`there is nothing at ${printableText(path)}`);
+      if (what === "dir") checkReadable(context, path);
       const print = (line: string): void => context.stdout.write(`${line}\n`);
       INSPECTORS[what]({ disk, hash, path, print, describe: describeCommand });
     });
+}
+
+/** Other errors are left to the report, which names them for each file. */
+function checkReadable({ ports: { disk } }: Context, directory: string): void {
+  try {
+    disk.list(directory);
+  } catch (error) {
+    if (!(error instanceof DiskError)) throw error;
+    if (error.code === "denied") throw new NodeFilesDenied(directory);
+  }
 }

@@ -7,13 +7,16 @@ import { type Config, securityWarnings, tlsFiles } from "../../config/mod.ts";
 import type { Context, NodeStartOptions, RunningNode } from "../context.ts";
 import { CommandError, EXIT_FAILED, ignoreDiskError } from "../error.ts";
 import {
+  CONFIG_FILE,
   configPath,
   dataDirectoryFromFlagOrEnv,
   fileListsNodes,
+  flagsForDataDirectoryConfig,
   hasConfigFile,
   hasLegacyEnv,
   type NodeSelectionFlags,
   openStartupLog,
+  SYSTEM_DIRECTORY,
   withReachableListenAddress,
 } from "../config/config_file.ts";
 import { loadNodeKeys, watchedKeyFiles } from "../config/node_keys.ts";
@@ -150,7 +153,19 @@ export async function runNode(
 function checkHasNode(context: Context, given: ServeFlags): void {
   const directory = dataDirectoryFromFlagOrEnv(context, given);
   const path = configPath(context, given);
-  if (directory === undefined || hasLegacyEnv(context, given)) return;
+  if (hasLegacyEnv(context, given)) return;
+  if (directory === undefined) {
+    const isUnconfigured = path === CONFIG_FILE && !hasConfigFile(context, path) &&
+      flagsForDataDirectoryConfig(context, given) === undefined;
+    if (
+      !isUnconfigured ||
+      !ignoreDiskError(() => context.ports.disk.exists(`${SYSTEM_DIRECTORY}/${CONFIG_FILE}`))
+    ) return;
+    throw new CommandError(
+      `the node of this machine is in ${SYSTEM_DIRECTORY}; start it with "systemctl start keva", ` +
+        `or give -w ${SYSTEM_DIRECTORY}`,
+    );
+  }
   const isEmpty = ignoreDiskError(() => context.ports.disk.list(directory))?.length === 0;
   if (!isEmpty || (hasConfigFile(context, path) && fileListsNodes(context, path))) return;
   throw new CommandError(

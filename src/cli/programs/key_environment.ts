@@ -58,10 +58,13 @@ export class KeyEnvironment {
         `all keys under ${printedKey(lost.prefix)} are gone or may not be read`,
       );
     }
-    const { variables, warnings } = keyVariables(all, this.#options);
-    this.#hadKeys = all.map(({ items }) => items.length > 0);
     const empty = all.filter(({ items }) => items.length === 0)
       .map(({ prefix }) => `no key that you may read begins with ${printedKey(prefix)}`);
+    if (all.length > 0 && empty.length === all.length) {
+      throw new CommandError(`${empty.join("\n")}; check the prefix and the token`);
+    }
+    const { variables, warnings } = keyVariables(all, this.#options);
+    this.#hadKeys = all.map(({ items }) => items.length > 0);
     this.#warnOnce([...empty, ...warnings]);
     return variables;
   }

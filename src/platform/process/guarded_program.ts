@@ -198,6 +198,10 @@ export function programFailureOf(error: unknown): ProgramFailure {
 }
 
 function reasonOf(error: unknown): string {
+  // The runtime enters the current directory again for each child, which fails after `sudo -u`.
+  const isShutOut = error instanceof Deno.errors.PermissionDenied &&
+    tryOrUndefined(() => Deno.statSync(`${Deno.cwd()}/.`)) === undefined;
+  if (isShutOut) return "this user may not enter the current directory; change to another";
   const message = error instanceof Error ? error.message : String(error);
   return message.replace(/^Failed to spawn '.*': /s, "").replace(/ \(os error \d+\)$/, "");
 }

@@ -172,6 +172,7 @@ Deno.test("a current directory that the user may not enter counts as empty", asy
 Deno.test("serve says what to do if the data directory has no node", async () => {
   const text = await said({}, "serve", "-c", "/etc/keva/keva.toml", "-w", SYSTEM);
   assert.match(text, /var\/lib\/keva has no node.*"keva join".*A node lost its data/);
+  assert.match(await said({ files: node(SYSTEM, "sys") }, "serve"), /"systemctl start keva"/);
 });
 
 Deno.test("without any files, a command tries port 380 and then 3801, but keeps its token", async () => {
