@@ -15,6 +15,7 @@ export const LONG_FILES: Readonly<Record<string, number>> = {
   "tests/e2e/manual_test.ts": 130,
   "tests/e2e/abuse_test.ts": 120,
   "tests/e2e/browser_test.ts": 110,
+  "tests/e2e/page_test.ts": 110,
   "tests/e2e/kill_test.ts": 100,
   "tests/e2e/release_test.ts": 100,
   "tests/e2e/upgrade_test.ts": 90,

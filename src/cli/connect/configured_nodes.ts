@@ -97,7 +97,7 @@ function configHere(context: Context): ClusterConfig | null {
   for (const configFile of [configPath(context, {}), DEV_CONFIG_FILE]) {
     const isThere = hasConfigFile(context, configFile);
     if (!isThere && !isNamed) continue;
-    const isOfService = (isNamed && hasDirectory) ||
+    const isOfService = (isNamed && hasDirectory && isThere) ||
       leadsTo(context, configFile, SYSTEM_CONFIG_FILE);
     if (isOfService && !(isThere && fileListsNodes(context, configFile))) return null;
     const { config } = readConfig(context, { configFile });

@@ -150,8 +150,11 @@ function configFlagsFor(
   const isSystem = SYSTEM_DIRECTORIES.includes(directory);
   if (hasOwn && !isSystem) return { workingDirectory };
   const ofDev = `${directoryOf(directory)}/${CONFIG_FILE}`;
+  // With -w alone, `keva serve` takes only settings from the service's file, and never its nodes.
+  const usesSystemFile = directory === SYSTEM_DIRECTORY && isThere(context, SYSTEM_CONFIG_FILE) &&
+    (given.workingDirectory === undefined || !isCluster(context, SYSTEM_CONFIG_FILE));
   const configFile = hasOwn
-    ? isThere(context, SYSTEM_CONFIG_FILE) ? SYSTEM_CONFIG_FILE : `${directory}/${CONFIG_FILE}`
+    ? usesSystemFile ? SYSTEM_CONFIG_FILE : `${directory}/${CONFIG_FILE}`
     : [
       isSystem ? SYSTEM_CONFIG_FILE : [],
       isSystem && given.workingDirectory === undefined ? [] : CONFIG_FILE,

@@ -22,6 +22,7 @@ const QUOTED_VALUES = [
 ].map(({ source }) => new RegExp(String.raw`(${source})[ \t]*(?:#[^\n]*)?(?:\n|$)`, "y"));
 const REST_OF_LINE = /([^\n]*)\n?/y;
 
+const WINDOWS_PATH = /^([a-z]:|\.\.?|%\w+%|\\)\\/i;
 const ESCAPES: Readonly<Record<string, string>> = { n: "\n", r: "\r" };
 
 /** Throws {@link FormatError}. */
@@ -64,7 +65,7 @@ function valueOf(written: string, warn: (warning: string) => void): string {
     warn("is stored with its $; variables are not expanded");
   }
   if (/^[‘“„].*[’”“]$/.test(written)) warn("is stored with its typographic quotes");
-  if (quote === '"' && /^[a-z]:\\/i.test(inner) && /(?<!\\)\\[nr]/.test(inner)) {
+  if (quote === '"' && WINDOWS_PATH.test(inner) && /(?<!\\)\\[nr]/.test(inner)) {
     warn("has \\n or \\r, which become line ends; put a path in single quotes");
   }
   if (quote === "" && written.includes("#")) {

@@ -14,8 +14,6 @@ const NAMES_SHOWN_MAX = 5;
 
 /** These ask a server to reload, and would end its workers. */
 const RELOAD_SIGNALS: readonly SignalName[] = ["SIGHUP", "SIGUSR1", "SIGUSR2"];
-/** A terminal sends these to the program itself. */
-const TERMINAL_SIGNALS: readonly SignalName[] = ["SIGINT", "SIGQUIT", "SIGWINCH"];
 const ENDING_SIGNALS: readonly SignalName[] = ["SIGINT", "SIGQUIT", "SIGHUP"];
 
 export type SupervisorOptions = {
@@ -60,9 +58,8 @@ export class Supervisor {
 
   #signalled(name: SignalName): void {
     if (name === "SIGHUP" && this.#context.ignoresHangUp) return;
-    const isFromTerminal = this.#context.stdin.isTerminal && TERMINAL_SIGNALS.includes(name);
     if (RELOAD_SIGNALS.includes(name)) this.#running?.signalMain(name);
-    else if (!isFromTerminal) void this.#running?.signal(name);
+    else void this.#running?.signal(name);
     // A running program may handle the other signals and go on, as it does in a shell.
     const isBetweenRuns = this.#running === undefined || this.#isRestarting;
     if (name === "SIGTERM" || (isBetweenRuns && ENDING_SIGNALS.includes(name))) {

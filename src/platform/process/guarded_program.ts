@@ -21,6 +21,7 @@ import { Descendants, MARK_VARIABLE, newMark, ProcessTree } from "./process_fami
 
 const GUARD_ARGUMENT = "_guard";
 const POLL_MS = 20;
+const SEARCH_MS = 500;
 /**
  * The guard delays its SIGTERM by this share of the grace period, so that the parent can send it
  * first and the program does not get two.
@@ -74,6 +75,8 @@ class Program implements GuardedProgram {
   readonly #orders: WritableStreamDefaultWriter<Uint8Array>;
   #pid: number | undefined;
   #child: Deno.ChildProcess | undefined;
+  #processes: ProcessTree | undefined;
+  #searching: ReturnType<typeof setInterval> | undefined;
   #deadline = new Countdown(0);
   #stopped: Promise<void> | undefined;
 
@@ -94,6 +97,9 @@ class Program implements GuardedProgram {
       };
       const child = this.#child = new Deno.Command(name, { ...options, stdin: "inherit" }).spawn();
       this.#pid = child.pid;
+      const processes = this.#processes = processesOf(child.pid, this.#options);
+      // A process that overwrites its variables can be found only while its parent runs.
+      if (mark) this.#searching = setInterval(() => void processes.signal(0), SEARCH_MS);
       this.#tellGuard(false);
       return ok(child.status.then(({ code }) => code));
     } catch (error) {
@@ -108,8 +114,7 @@ class Program implements GuardedProgram {
   }
 
   async signal(name: SignalName | "SIGKILL"): Promise<readonly number[]> {
-    if (this.#pid === undefined) return [];
-    return (await processesOf(this.#pid, this.#options).signal(name)).refusedBy;
+    return (await this.#processes?.signal(name))?.refusedBy ?? [];
   }
 
   signalMain(name: SignalName): void {
@@ -121,10 +126,11 @@ class Program implements GuardedProgram {
   }
 
   async #stop(): Promise<void> {
-    if (this.#pid !== undefined) {
+    clearInterval(this.#searching);
+    if (this.#processes !== undefined) {
       this.#deadline = new Countdown(Math.min(this.#deadline.leftMs, this.#options.graceMs));
       this.#tellGuard(true);
-      await processesOf(this.#pid, this.#options).terminate(() => this.#deadline.leftMs);
+      await this.#processes.terminate(() => this.#deadline.leftMs);
     }
     // Kill the guard process: if its input just ended, it would signal a possibly reused pid.
     await Promise.try(() => this.#guard.kill("SIGKILL")).catch(() => {});

@@ -163,7 +163,7 @@ const UNSHARED: Record<string, string> = {
     commonNameBytesMax adminWaitMsMax ttlMsMax leaseItemsMax leasesPerCommandMax leaseTtlMsMax
     keptItemsMax sortedItemsMax sortedBytesMax comparedBytesMax listItemsMax listBytesMax
     targetBytesMax headerBytesMax headerFieldsMax requestTimeoutMsMax
-    transactionOperationsMax revisionChangesMax passwordBytesMax`,
+    transactionOperationsMax revisionChangesMax passwordBytesMax listFoldersMax delimiterBytesMax`,
   "for each user and address": "wrongPasswordsMax",
   "for each connection or stream": `
     watchesPerStreamMax leaderlessMsMax clientChainCertificatesMax clientChainSignaturesMax
@@ -189,7 +189,8 @@ const UNSHARED: Record<string, string> = {
     fileThreadsMax copiedFileBytesMax logLengthMax`,
   "a cache, whose loss costs only time": "knownTokensMax knownCallersMax clientChainsRememberedMax",
   "in the command line, which has one user": `
-    profileEndpointsMax etcdResponseBytesMax pageSessionsMax completionsMax completionLineBytesMax`,
+    profileEndpointsMax etcdResponseBytesMax pageSessionsMax completionsMax completionLineBytesMax
+    configurationBytesMax`,
   // One writer does shorten the history for all. A watch that has kept up loses nothing by that.
   "the latest changes of all, whose loss a client is told of": `
     historyBytes extendedHistoryBytes changeBytesMin`,

@@ -255,7 +255,7 @@ Deno.test("a first node that has lost its data makes no second cluster", async (
     [/toml/, "init", /has the files of a node already/],
     [/json/, "init", /has the files of a node already/],
     [/identity|wal/, "init", /has the files of a node already/],
-    [/^$/, "serve", /there is no such file/],
+    [/^$/, "serve", /data has no node.*A node lost its data/],
   ];
   for (const [kept, command, error] of refusals) {
     assert.match(await site.run(keeping(kept), [command, "-w", "data"], 1), error);

@@ -227,11 +227,21 @@ Deno.test("a file without nodes in the current directory neither adds settings n
   assert.match(await asked({ files: { ...ALL, ...PROFILE, ...planted } }), /node is missing/);
   const files = { ...PROFILE, "/staging.toml": "[[member]]\n" };
   assert.match(await asked({ files, env: { KEVA_CONFIG_FILE: "/staging.toml" } }), /unknown key/);
+  const env = { KEVA_CONFIG_FILE: "/stagin.toml", KEVA_WORKING_DIRECTORY: "/d" };
+  assert.match(await asked({ files: { ...ALL, ...PROFILE }, env }), /there is no such file/);
 });
 
 Deno.test("the service's settings also apply if its node is started by hand", async () => {
   const files = { ...node(SYSTEM, "sys"), "/etc/keva/keva.toml": "[cluster]\nnmae = 1\n" };
   assert.match(await said({ files }, "serve", "-w", SYSTEM), /keva\.toml:2: unknown key/);
+});
+
+Deno.test("commands take from the service's file only what keva serve -w would", async () => {
+  const settings = { "/etc/keva/keva.toml": '[log]\nlevel = "debug"\n' };
+  const files = { ...node(`${SYSTEM}/data`, "sys"), ...settings };
+  assert.match(await said({ files }, "check-config"), /\nlog\.level +info /);
+  const both = { ...node(SYSTEM, "thishost"), ...node("/etc/keva", "thishost", { port: 3901 }) };
+  assert.match(await asked({ files: both }, "drain", "-w", SYSTEM), /:3801 /);
 });
 
 Deno.test("settings in milliseconds take units", async () => {

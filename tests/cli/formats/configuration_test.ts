@@ -134,6 +134,7 @@ const FILES: [TextFormat, string, Record<string, string>, RegExp?][] = [
   ["env", 'W="C:\\dir\\"\nX="y"\n__proto__=a"b', { W: "C:\\dir\\", X: "y", ["__proto__"]: 'a"b' }],
   ["env", "A=1\nB=#fff\n", { A: "1", B: "#fff" }, /f, line 2: B is stored with its #/],
   ["env", 'A="C:\\new"', { A: "C:\new" }, /f, line 1: A .* single quotes/],
+  ["env", 'A=".\\node"', { A: ".\node" }, /f, line 1: A .* single quotes/],
   ["env", "A=“b”\n", { A: "“b”" }, /f, line 1: A .* typographic quotes/],
   ["env", "A=${B}/x\n", { A: "${B}/x" }, /f, line 1: A .* not expanded/],
   ["env", "A='1\n'\nA=2\n", { A: "2" }, /f, line 3: A is in line 1 too/],
