@@ -5,7 +5,7 @@
  * be gone before the next command. The file is written only if something has changed.
  */
 
-import { bytesEqual, isLoopback, isWildcard, limits } from "../../base/mod.ts";
+import { bytesEqual, isLoopback, isWildcard, limits, unlessAborted } from "../../base/mod.ts";
 import {
   type Endpoint,
   type Fetch,
@@ -70,7 +70,7 @@ export async function updateProfile(
   options: ProfileUpdateOptions,
 ): Promise<Profile> {
   const [endpoints, authority] = await Promise.all([
-    unlessFailed(newEndpoints(profile, options), options),
+    unlessFailed(newEndpoints(context, profile, options), options),
     unlessFailed(newAuthority(profile, options), options),
   ]);
   const updated = { ...profile, ...endpoints, ...authority };
@@ -117,6 +117,7 @@ export function isCertificateSubset(some: string, all: string): boolean {
 
 /** The profile's new endpoints. The node that answered comes first, as it is known to be up. */
 async function newEndpoints(
+  context: Context,
   profile: Profile,
   options: ProfileUpdateOptions,
 ): Promise<Partial<Profile>> {
@@ -129,10 +130,26 @@ async function newEndpoints(
   const answer = await clientOf(profile, noting).endpoints(options);
   const members = memberUrls(Array.isArray(answer.endpoints) ? answer.endpoints : [], reached);
   if (members.length === 0) return {};
+  // A member may now be listed by a name that this machine cannot use. So an address that has
+  // answered stays, and so do all former ones while a name is unknown here.
+  const former = profile.members.filter((url) => !members.includes(url));
+  const keepsAll = former.length > 0 &&
+    !await unlessAborted(
+      areResolvable(context, members),
+      options.signal ?? new AbortController().signal,
+    ).catch(() => false);
+  members.push(...former.filter((url) => keepsAll || url === reached));
   const staying = [reached, ...profile.endpoints]
     .filter((url) => members.includes(url) || !profile.members.includes(url));
   const endpoints = [...new Set([...staying, ...members])].slice(0, limits.profileEndpointsMax);
   return { endpoints, members };
+}
+
+async function areResolvable(context: Context, urls: readonly string[]): Promise<boolean> {
+  const { network } = context.ports;
+  const hosts = urls.map((url) => new URL(url).hostname.replace(/^\[|\]$/g, ""));
+  const results = await Promise.allSettled(hosts.map((host) => network.resolve?.(host)));
+  return results.every(({ status }) => status === "fulfilled");
 }
 
 async function newAuthority(

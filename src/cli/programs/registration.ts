@@ -65,6 +65,7 @@ export class Registration {
       try {
         await unlessAborted(sleep(this.#context.ports.clock, intervalMs), signal);
         await this.#renew({ signal, timeoutMs: Math.ceil(2 * intervalMs) });
+        if (hasFailed) printNotice(this.#context, `${printedKey(key)} is renewed again`);
         hasFailed = false;
       } catch (error) {
         if (signal.aborted) return;
