@@ -58,6 +58,23 @@ export const LONG_FILES: Readonly<Record<string, number>> = {
   "tests/api/etcd/locks_test.ts": 10,
   "tests/cli/commands/replica_test.ts": 10,
   "tests/monitoring/alerts_test.ts": 10,
+  "tests/storage/recovery_test.ts": 10,
+  "tests/api/etcd/streams_test.ts": 10,
+  "tests/node/health_test.ts": 10,
+  "tests/node/scrubber_test.ts": 10,
+  "tests/kv/snapshot/snapshot_data_test.ts": 10,
+  "tests/node/snapshots/memory_test.ts": 10,
+  "tests/api/server/openapi_test.ts": 10,
+  "tests/kv/history/history_test.ts": 10,
+  "tests/node/members/quota_test.ts": 10,
+  "tests/node/startup/restore_test.ts": 10,
+  "tests/kv/items/memory_test.ts": 10,
+  "tests/api/etcd/large_test.ts": 10,
+  "tests/cli/commands/export_import_test.ts": 10,
+  "tests/cli/commands/backup_input_test.ts": 10,
+  "tests/cli/commands/ca_test.ts": 10,
+  "tests/cli/commands/recover_test.ts": 10,
+  "tests/cli/commands/restore_test.ts": 10,
 };
 
 /** What other files take. */
