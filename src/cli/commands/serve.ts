@@ -126,8 +126,9 @@ export async function runNode(
     .with({ node: config.self.identity });
   if (flags.configFile !== given.configFile) {
     const unused = configPath(context, given);
-    const other = flags.settingsFile === undefined ? { unused } : { settings: unused };
-    const files = { path: flags.configFile, ...hasConfigFile(context, unused) && other };
+    const { configFile: path, settingsFile: settings } = flags;
+    const isUnused = unused !== settings && hasConfigFile(context, unused);
+    const files = { path, ...settings && { settings }, ...isUnused && { unused } };
     log.info("this node uses the configuration in its data directory", files);
   }
   for (const warning of [...loaded.warnings, ...warnings, ...securityWarnings(config)]) {
@@ -154,23 +155,25 @@ function checkHasNode(context: Context, given: ServeFlags): void {
   const directory = dataDirectoryFromFlagOrEnv(context, given);
   const path = configPath(context, given);
   if (hasLegacyEnv(context, given)) return;
-  if (directory === undefined) {
-    const isUnconfigured = path === CONFIG_FILE && !hasConfigFile(context, path) &&
-      flagsForDataDirectoryConfig(context, given) === undefined;
-    if (
-      !isUnconfigured ||
-      !ignoreDiskError(() => context.ports.disk.exists(`${SYSTEM_DIRECTORY}/${CONFIG_FILE}`))
-    ) return;
-    throw new CommandError(
-      `the node of this machine is in ${SYSTEM_DIRECTORY}; start it with "systemctl start keva", ` +
-        `or give -w ${SYSTEM_DIRECTORY}`,
-    );
-  }
+  if (directory === undefined) return checkIsNoService(context, given);
   const isEmpty = ignoreDiskError(() => context.ports.disk.list(directory))?.length === 0;
   if (!isEmpty || (hasConfigFile(context, path) && fileListsNodes(context, path))) return;
   throw new CommandError(
     `${directory} has no node, and ${path} is missing or lists none; make one with "keva init" or ` +
       '"keva join", or see "A node lost its data" in docs/runbooks.md',
+  );
+}
+
+/** Without a configuration here, names the service's node instead of advising a second cluster. */
+function checkIsNoService(context: Context, given: ServeFlags): void {
+  if (configPath(context, given) !== CONFIG_FILE || hasConfigFile(context, CONFIG_FILE)) return;
+  if (flagsForDataDirectoryConfig(context, given) !== undefined) return;
+  if (!ignoreDiskError(() => context.ports.disk.exists(`${SYSTEM_DIRECTORY}/${CONFIG_FILE}`))) {
+    return;
+  }
+  throw new CommandError(
+    `the node of this machine is in ${SYSTEM_DIRECTORY}; start it with "systemctl start keva", ` +
+      `or give -w ${SYSTEM_DIRECTORY}`,
   );
 }
 
