@@ -68,7 +68,11 @@ for (const { commit, level } of RELEASES) {
         null,
         RegExp(`has format version ${level}\\.[^]*All nodes have the new version`),
       );
-      await upgrade(cluster, "finish", RegExp(`^The upgrade is finished: .* level ${LEVELS.max}`));
+      await upgrade(
+        cluster,
+        "finish",
+        RegExp(`^The upgrade is finished: .* version ${LEVELS.max}`),
+      );
       await upgrade(
         cluster,
         null,
@@ -98,7 +102,7 @@ for (const { commit, level } of RELEASES) {
       await upgrade(
         cluster,
         "finish",
-        RegExp(`n3 still has a version that cannot read [^]* level ${LEVELS.max}[^]*exit 1$`),
+        RegExp(`n3 still has a version that cannot read [^]* version ${LEVELS.max}[^]*exit 1$`),
       );
       await n3.stop();
       await upgrade(cluster, "finish", /n3 cannot be reached, and may be older[^]*exit 1$/);
