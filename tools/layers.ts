@@ -17,18 +17,19 @@ export const LAYERS: Layer[] = [
   { folder: "base", imports: [] },
   { folder: "wire", imports: [] },
   { folder: "raft", imports: ["base"] },
-  { folder: "kv", imports: ["base"] },
+  { folder: "values", imports: ["base"] },
+  { folder: "kv", imports: ["base", "values"] },
   { folder: "keys", imports: ["base"] },
   { folder: "access", imports: ["base"] },
   { folder: "diagnosis", imports: ["base"], types: ["wire"] },
   // storage and peers use only the types of raft and their encoding (`raft/codec.ts`).
-  { folder: "storage", imports: ["base", "raft"] },
+  { folder: "storage", imports: ["base", "raft", "values"] },
   { folder: "peers", imports: ["base", "raft"] },
   { folder: "backup", imports: ["base", "kv", "storage"] },
   { folder: "members", imports: ["base", "raft", "kv"], types: ["wire"] },
   {
     folder: "node",
-    imports: ["base", "raft", "kv", "storage", "peers", "backup", "members"],
+    imports: ["base", "raft", "values", "kv", "storage", "peers", "backup", "members"],
     types: ["wire"],
   },
   {

@@ -206,19 +206,44 @@ export const limits = {
   leaseGraceMs: 10_000,
 
   /**
-   * Memory for the latest changes. More: the oldest are dropped; a watch that needs them is reset,
-   * and a read is refused. `extendedHistoryBytes` applies once etcd's API is used.
-   * `storage.history_bytes` replaces both.
+   * Defaults for `storage.history`, and for `storage.history_bytes` on a disk of unknown size. Older
+   * changes are dropped; a watch that needs them is reset, and a read is refused.
    */
+  historyMs: 24 * 60 * 60 * 1000,
   historyBytes: 32 * MIB,
-  extendedHistoryBytes: 256 * MIB,
-  /** Each change in the history counts as at least this size, which bounds their number. */
-  changeBytesMin: 512,
-  /** Items that a range read examines, and changes that it indexes or counts, in one loop turn. */
+  /** The history is stored in blocks of about this size. So many bytes of them stay in memory. */
+  historyBlockBytes: 64 * KIB,
+  historyMemoryBytes: 4 * MIB,
+  /**
+   * Memory in which all reads of earlier revisions together note the keys that have changed since.
+   * More: the largest of them goes through its range in several parts, which takes longer.
+   */
+  changedKeysBytesMax: 32 * MIB,
+
+  /** The size of a value file, unless `storage.segment_bytes` is lower or there is little data. */
+  valueFileBytesMax: 64 * MIB,
+  /** Default for `storage.cache_bytes`, unless that is more than a sixteenth of the memory. */
+  valueCacheBytes: 64 * MIB,
+  /** Applied values that wait to be written to their files. More: the next entries wait. */
+  unwrittenValueBytesMax: 32 * MIB,
+  /** Value files that stay open between reads. More: the least recently used one is closed. */
+  openValueFilesMax: 32,
+  /**
+   * Requests that wait for the disk at a time: those that need one call, those that need more, and
+   * the calls that each of these has running. More: they wait for their turn.
+   */
+  shortValueReadsMax: 6,
+  longValueReadsMax: 3,
+  parallelValueReadsMax: 4,
+  /** Damaged values that are requested from other nodes at a time. More: they wait. */
+  valueRepairsMax: 16,
+
+  /** Items that a range read examines, and changes that it undoes or counts, in one loop turn. */
   rangeItemsPerTurnMax: 256,
   rangeChangesPerTurnMax: 2_048,
   /** Result items that one request keeps in memory. More: they are read again while being sent. */
   keptItemsMax: 1_000,
+  keptBytesMax: 4 * MIB,
   /** A range read that is not sorted by key is sorted in memory, up to this size. More: 400. */
   sortedItemsMax: 10_000,
   sortedBytesMax: 16 * MIB,
@@ -236,6 +261,7 @@ export const limits = {
   leaderlessMsMax: 3_000,
   /** Changes of one revision that an etcd watch can get, all at once. More: it ends as compacted. */
   revisionChangesMax: 100_000,
+  revisionBytesMax: 128 * MIB,
   /** Changes that one stream of etcd watches examines in one loop turn. */
   streamChangesPerTurnMax: 8_192,
   /** Changes and bytes that one watch reads per loop turn. A single larger value is still sent. */
@@ -349,7 +375,8 @@ export const limits = {
   connectionBufferBytesMax: 128 * MIB,
   /**
    * File descriptors kept back from clients. They are for two links per peer, unfinished handshakes
-   * between nodes, refused and just accepted connections, log, snapshots and the runtime.
+   * between nodes, refused and just accepted connections, log, snapshots, value files and the
+   * runtime.
    */
   openFilesReserved: 256,
   /**

@@ -37,6 +37,7 @@ export * from "./replace_file.ts";
 export * from "./result.ts";
 export * from "./round_robin.ts";
 export * from "./secret.ts";
+export * from "./semaphore.ts";
 export * from "./sleep.ts";
 export * from "./text.ts";
 export * from "./text_file.ts";

@@ -1,4 +1,4 @@
-/** Processes long byte strings over several event loop turns, so that other requests are served. */
+/** Work that may take several turns of the event loop, so that other requests are served. */
 
 import { limits } from "./limits.ts";
 import type { Clock } from "./ports.ts";
@@ -27,4 +27,15 @@ export async function processInChunks(
       left -= part.length;
     }
   }
+}
+
+/** A result that is usually there at once, so that the common case costs no promise. */
+export type MaybePromise<T> = T | Promise<T>;
+
+/** Calls `use` with `value` as soon as that is there. */
+export function andThen<T, U>(
+  value: MaybePromise<T>,
+  use: (value: T) => MaybePromise<U>,
+): MaybePromise<U> {
+  return value instanceof Promise ? value.then(use) : use(value);
 }

@@ -4,17 +4,20 @@
  */
 
 import { type Hash, invariant, limits } from "../base/mod.ts";
+import { type Place, ValueStore } from "../values/mod.ts";
+import type { FrozenHistory } from "./history/history.ts";
 import { ItemsDigest } from "./items/digest.ts";
 import { Expiries } from "./items/expiries.ts";
 import { BLOCK_PREFIX_BYTES, SnapshotData } from "./snapshot_data.ts";
-import { Items, type StoredItem, versionAfterRewrite } from "./items/items.ts";
+import { Items, versionAfterRewrite } from "./items/items.ts";
 import { Leases } from "./items/leases.ts";
 import { storedFormatLevel } from "./level.ts";
 import { itemQuotaBytes } from "./quota.ts";
 import { Records } from "./records.ts";
 import { IdempotencyStore } from "./requests.ts";
 import { NO_SLOT, type Slot } from "./items/slots.ts";
-import type { Item, KeyRange, LeaseId } from "./types.ts";
+import { StateFiles } from "./items/state_files.ts";
+import type { Item, KeyRange, LeaseId, StoredItem } from "./types.ts";
 import { PointInTimeViews } from "./items/views.ts";
 
 /**
@@ -52,8 +55,12 @@ export class ReplicatedData {
   /** Whether `put` increments an item's version, instead of storing the version it is given. */
   isCounting = false;
   /** Read-only access to items and expiry times. Only the methods of this class change them. */
-  readonly items: Pick<Items, "sizeBytes" | "unusedBytes" | "range" | "count" | "deferOrder">;
+  readonly items: Pick<
+    Items,
+    "sizeBytes" | "unusedBytes" | "range" | "count" | "deferOrder" | "inFile"
+  >;
   readonly expiries: Pick<Expiries, "nextMs" | "due">;
+  readonly files: StateFiles;
   readonly views: PointInTimeViews;
   readonly records: Records;
   readonly requests: IdempotencyStore;
@@ -68,8 +75,9 @@ export class ReplicatedData {
   readonly #digest: ItemsDigest;
   readonly #expiries: Expiries;
 
-  constructor(hash: Hash) {
+  constructor(hash: Hash, values = new ValueStore({ hash })) {
     this.hash = hash;
+    this.files = new StateFiles(hash, values);
     this.items = this.#items = new Items(hash);
     this.views = new PointInTimeViews(this.#items);
     this.#digest = new ItemsDigest(hash);
@@ -89,9 +97,10 @@ export class ReplicatedData {
     return this.#usedBytes;
   }
 
-  get(key: Uint8Array): StoredItem | undefined {
+  /** The item under `key`. It refers to that array, which must not change while it is in use. */
+  find(key: Uint8Array): StoredItem | undefined {
     const slot = this.#items.find(key);
-    return slot === NO_SLOT ? undefined : this.#items.at(slot);
+    return slot === NO_SLOT ? undefined : this.#items.at(slot, key);
   }
 
   /**
@@ -99,21 +108,30 @@ export class ReplicatedData {
    * later.
    */
   put(key: Uint8Array, item: Item): boolean {
-    const { value, contentType, revision, lease } = item;
+    const place = this.files.append(item.value);
+    if (place.length > limits.turnBytesMax) this.files.store.remember(place);
+    return this.putAt(key, item, place);
+  }
+
+  /** Stores an item whose value is already at `place`. */
+  putAt(key: Uint8Array, item: Omit<Item, "value">, place: Place): boolean {
+    const { contentType, revision, lease } = item;
     const keyCheck = this.hash.crc32(key);
     let slot = this.#items.find(key);
-    const previous = slot === NO_SLOT ? null : this.#beforeChange(slot, keyCheck);
-    if (previous === null) slot = this.#items.add(key, value, contentType);
-    else this.#items.rewrite(slot, key, value, contentType);
+    const previous = slot === NO_SLOT ? null : this.#beforeChange(slot, key, keyCheck);
+    if (previous === null) slot = this.#items.add(key, place, contentType);
+    else {
+      this.#items.setValue(slot, place);
+      if (contentType !== previous.contentType) this.#items.setContentType(slot, key, contentType);
+    }
     const counts = previous !== null && this.isCounting
       ? versionAfterRewrite(previous, revision)
       : item;
     this.#items.setRevision(slot, revision, counts);
     this.#setLifetime(slot, key, item.expiresMs ?? 0, lease);
-    const stored = this.#items.at(slot);
+    const stored = this.#items.at(slot, key);
     this.#digest.add(keyCheck, key.length, stored);
-    if (stored.isCounted) this.#countedItems++;
-    this.#countBytes(stored, 1);
+    this.#count(stored, 1);
     this.onChange(stored, previous);
     return previous !== null;
   }
@@ -122,7 +140,7 @@ export class ReplicatedData {
   delete(key: Uint8Array): boolean {
     const slot = this.#items.find(key);
     if (slot === NO_SLOT) return false;
-    const stored = this.#beforeChange(slot, this.hash.crc32(key));
+    const stored = this.#beforeChange(slot, key, this.hash.crc32(key));
     this.#setLifetime(slot, key, 0, undefined);
     this.#items.delete(slot, key);
     this.onChange(null, stored);
@@ -133,8 +151,8 @@ export class ReplicatedData {
   deleteRange(range: KeyRange): number {
     for (let count = 0;;) {
       // The iterator must not be used after a change, so it is read in batches.
-      const keys = this.#items.range(range, false).take(DELETED_PER_BATCH)
-        .map(({ key }) => key.slice()).toArray();
+      const keys = this.#items.range(range, false).take(DELETED_PER_BATCH).map(({ key }) => key)
+        .toArray();
       for (const key of keys) this.delete(key);
       count += keys.length;
       if (keys.length < DELETED_PER_BATCH) return count;
@@ -156,14 +174,28 @@ export class ReplicatedData {
     this.#setLifetime(slot, key, moved(this.#items.expiresMs(slot)), undefined);
   }
 
+  /** Appends the value of `stored` again, unless the item has changed since. Nothing else changes. */
+  moveValue(stored: StoredItem, value: Uint8Array): void {
+    const slot = this.#items.find(stored.key);
+    const present = slot === NO_SLOT ? undefined : this.#items.at(slot, stored.key);
+    if (present?.file !== stored.file || present.offset !== stored.offset) return;
+    const place = this.files.append(value, stored.check);
+    this.views.keep(slot, present);
+    this.files.count(present, -1);
+    this.files.count(place, 1);
+    this.#items.setValue(slot, place);
+  }
+
   /** A checksum of the state in 16 hexadecimal digits, equal on all nodes at the same index. */
   digest(): string {
     return computeStateDigest(this, this.#digest, this.#expiries);
   }
 
   /** Freezes the present state for a snapshot. Nothing is copied until an item changes. */
-  freeze(): SnapshotData {
+  freeze(history: FrozenHistory): SnapshotData {
     return new SnapshotData({
+      history,
+      files: this.files.freeze(),
       applied: this.applied,
       timeMs: this.timeMs,
       size: this.#items.size,
@@ -198,16 +230,17 @@ export class ReplicatedData {
   }
 
   /** Prepares for the item in `slot` to be replaced or deleted, and returns it. */
-  #beforeChange(slot: Slot, keyCheck: number): StoredItem {
-    const stored = this.#items.at(slot);
-    this.#digest.remove(keyCheck, stored.keyBytes, stored);
-    if (stored.isCounted) this.#countedItems--;
-    this.#countBytes(stored, -1);
+  #beforeChange(slot: Slot, key: Uint8Array, keyCheck: number): StoredItem {
+    const stored = this.#items.at(slot, key);
+    this.#digest.remove(keyCheck, key.length, stored);
+    this.#count(stored, -1);
     this.views.keep(slot, stored);
     return stored;
   }
 
-  #countBytes(stored: StoredItem, sign: 1 | -1): void {
+  #count(stored: StoredItem, sign: 1 | -1): void {
+    if (stored.version > 1 || stored.lease !== undefined) this.#countedItems += sign;
+    this.files.count(stored, sign);
     const bytes = sign * itemQuotaBytes(stored);
     this.#usedBytes += bytes;
     if (stored.lease !== undefined) this.leases.countItemBytes(stored.lease, bytes);

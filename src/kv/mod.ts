@@ -4,8 +4,9 @@
  * Duty: apply commands to an ordered map of items, and to records (the cluster's own data, such as
  * tokens). Items can expire, alone or with a lease, and requests with an idempotency key are
  * applied once. The folder also writes and loads snapshots, and keeps the history of changes for
- * watches and for reads of earlier revisions. Invariants: pure and deterministic; numbered S1… in
- * the files that maintain them. May import: base.
+ * watches and for reads of earlier revisions. Keys are in memory; values and history are in the files
+ * of `values`. Invariants: outcomes and digest are deterministic; numbered S1… in the files that
+ * maintain them. May import: base, values.
  */
 
 export { actionBytes, forEachStep, isStep } from "./commands/action_codec.ts";
@@ -23,12 +24,18 @@ export {
 export { leasesNamedBy } from "./commands/named_leases.ts";
 export { PREFIX_QUOTAS, prefixQuotaName, type PrefixUsage } from "./prefix_quotas.ts";
 export { describeCommand } from "./commands/describe.ts";
+export { mayReadValues, type NeededValues } from "./commands/needed_values.ts";
+export type { Cursor } from "./history/change_block.ts";
 export type {
   Change,
-  Cursor,
+  ChangeBatch,
   LogEntryChangesBatch,
   LogEntryChangesQuery,
-} from "./history/history.ts";
+} from "./history/change_reader.ts";
+export { checkFile, checkHistory, cleanFile } from "./file_reading.ts";
+export { withValue } from "./items/items.ts";
+export { imageBlocks, imageBlockSizes } from "./snapshot/image.ts";
+export { describeUnreadable, type Unreadable, UnreadableError } from "../values/mod.ts";
 export type { SnapshotData } from "./snapshot_data.ts";
 export {
   checkSnapshotData,
@@ -40,6 +47,7 @@ export { type SnapshotDataHead, SnapshotDataWriter } from "./snapshot/writer.ts"
 export { KvState } from "./store.ts";
 export {
   checkCommandSupported,
+  CHECKPOINT_FORMAT_LEVEL,
   ETCD_API_FORMAT_LEVEL,
   formatLevelSetByCommand,
   raiseLevelCommand,
@@ -54,7 +62,6 @@ export {
   satisfiesCheck,
   sortItems,
   valueBytesToCompare,
-  withoutValue,
 } from "./commands/query.ts";
 export { QUOTA_FORMAT_LEVEL, setQuotasCommand } from "./quota.ts";
 export { RecordTable, SettingRecord, type WithRevision } from "./record_table.ts";
@@ -66,4 +73,3 @@ export {
   type TimeJump,
 } from "./time_setting.ts";
 export type * from "./types.ts";
-export type { PointInTimeView } from "./items/views.ts";

@@ -10,10 +10,9 @@
  */
 
 import { DecodeError, latin1Text, prefixEnd } from "../base/mod.ts";
-import type { StoredItem } from "./items/items.ts";
 import { changesOf, itemQuotaBytes } from "./quota.ts";
 import { RecordTable } from "./record_table.ts";
-import type { KeyRange, Mutation, RecordSource } from "./types.ts";
+import type { KeyRange, Mutation, RecordSource, StoredItem } from "./types.ts";
 
 export type PrefixQuota = { readonly prefix: Uint8Array; readonly quotaBytes: number };
 export type PrefixUsage = PrefixQuota & { readonly usedBytes: number };
@@ -21,7 +20,7 @@ export type PrefixUsage = PrefixQuota & { readonly usedBytes: number };
 type Counted = PrefixQuota & { usedBytes: number };
 type Data = {
   readonly items: { range(range: KeyRange, reverse: boolean): Iterable<StoredItem> };
-  get(key: Uint8Array): StoredItem | undefined;
+  find(key: Uint8Array): StoredItem | undefined;
 };
 
 const BASE64 = { alphabet: "base64url", omitPadding: true } as const;

@@ -13,10 +13,9 @@
  */
 
 import { type Account, latin1Text, limits, utf8 } from "../base/mod.ts";
-import type { StoredItem } from "./items/items.ts";
 import { leaseIdOfLifetime, type Leases } from "./items/leases.ts";
 import { RecordTable, SettingRecord } from "./record_table.ts";
-import type { KeyMutation, LeaseId, Mutation, RecordSource, Write } from "./types.ts";
+import type { KeyMutation, LeaseId, Mutation, RecordSource, StoredItem, Write } from "./types.ts";
 
 export const QUOTA_FORMAT_LEVEL = 3;
 const OWN_RECORDS_LEVEL = 4;
@@ -25,7 +24,7 @@ const OWN_RECORDS_LEVEL = 4;
 export type MemberQuotas = ReadonlyMap<string, number>;
 
 type Source = RecordSource & { readonly level: number };
-type Data = { readonly usedBytes: number; get(key: Uint8Array): StoredItem | undefined };
+type Data = { readonly usedBytes: number; find(key: Uint8Array): StoredItem | undefined };
 type LeasedBytes = Pick<Leases, "ownerOf" | "itemBytesOf">;
 
 const SHARED = new SettingRecord<MemberQuotas>({
@@ -53,8 +52,8 @@ const ITEM_BYTES = 64;
 const UTF8_BYTES_PER_UNIT_MAX = 3;
 
 /** The bytes that an item counts towards the quota. */
-export function itemQuotaBytes({ keyBytes, typeBytes, length }: StoredItem): number {
-  return ITEM_BYTES + keyBytes + typeBytes + length;
+export function itemQuotaBytes({ key, typeBytes, length }: StoredItem): number {
+  return ITEM_BYTES + key.length + typeBytes + length;
 }
 
 /** The most that the puts among `mutations` can add. */
@@ -109,13 +108,13 @@ function growthOfLocks(changes: readonly SizeChange[], leases: LeasedBytes): num
 type SizeChange = { key: Uint8Array; bytes: number; lease: LeaseId | undefined };
 
 /** What `mutations` remove and add: for each key, the item before them and the one after them. */
-export function changesOf(data: Pick<Data, "get">, mutations: readonly Mutation[]): SizeChange[] {
+export function changesOf(data: Pick<Data, "find">, mutations: readonly Mutation[]): SizeChange[] {
   const last = new Map<string, KeyMutation>();
   for (const one of mutations) if ("key" in one) last.set(latin1Text(one.key), one);
   const changes: SizeChange[] = [];
   for (const one of last.values()) {
     const { key } = one;
-    const stored = data.get(key);
+    const stored = data.find(key);
     if (stored) changes.push({ key, bytes: -itemQuotaBytes(stored), lease: stored.lease });
     if (one.kind === "delete") continue;
     const bytes = ITEM_BYTES + key.length + utf8(one.contentType).length + one.value.length;

@@ -2,6 +2,9 @@
  * The content of a snapshot: the replicated state as a sequence of blocks. Every block begins with
  * its kind, so that new kinds can be added.
  *
+ * A snapshot is an image, which contains the values, or from format level 4 on a checkpoint, which
+ * has their places in the value files of its node. `snapshot/image.ts` makes one from the other.
+ *
  * ```
  * header   kind u8 (1), format u8 (1), applied u64, time u64 (ms), items u64
  * items    kind u8 (2), count u32, then key, content type (u16 length), revision u64, value
@@ -22,21 +25,39 @@
  *          owner (u16 length); in place of kind 8
  * evicted  kind u8 (11), count u32, then a caller (u16 length), and the time u64 (ms) of its last
  *          request that was forgotten for lack of room
+ *
+ * only in checkpoints:
+ * placed   kind u8 (12), count u32, then key, content type, revision u64, place and counts; in place
+ *          of kind 2, and as kind 13 in place of kind 7
+ * files    kind u8 (14), count u32, then number u32, length u64, and the last revision u64 that
+ *          refers to the file
+ * floor    kind u8 (15), revision u64 and time u64 (ms) after which the history has all changes
+ * history  kind u8 (16), count u32, then the place of a block, revision u64 and time u64 (ms) of its
+ *          last change, that change's position u32 plus 1 if its entry goes on or else 0, and the
+ *          size u64 of its changes
+ * place    file u32, offset u32, length u32, check u32
  * ```
  *
- * A lease comes before its items, and an item before its expiry time. Empty kinds are left out.
+ * Files and leases come before their items, and an item before its expiry time. Empty kinds are left out.
  * Keys, values, bodies and outcomes are preceded by their length (u32).
  *
  * Invariant S5: a snapshot can be loaded only if the result has the digest of the original state.
  */
 
 import { type Account, ByteWriter, latin1Text, lengthOf, limits } from "../base/mod.ts";
+import type { FileExtent, ValueFile } from "../values/mod.ts";
 import type { ElementBatch } from "./byte_queue.ts";
-import type { StoredItem } from "./items/items.ts";
-import { VERSION_AND_LEASE_BYTES_MAX, writeVersionAndLease } from "./items/item_codec.ts";
+import type { FrozenHistory, StoredBlock } from "./history/history.ts";
+import type { FrozenFile, FrozenFiles } from "./items/state_files.ts";
+import {
+  VERSION_AND_LEASE_BYTES_MAX,
+  writePlace,
+  writeStoredItem,
+  writeVersionAndLease,
+} from "./items/item_codec.ts";
 import { LEASE_BYTES, writeLease, writeOwnedLease } from "./items/leases.ts";
 import { writeRecordName } from "./records.ts";
-import type { Item, Lease, StateRecord } from "./types.ts";
+import type { Item, Lease, StateRecord, StoredItem } from "./types.ts";
 import type { PointInTimeView } from "./items/views.ts";
 
 export const HEADER_BLOCK_TAG = 1;
@@ -50,12 +71,33 @@ export const LEASES_BLOCK_TAG = 8;
 export const COMPACTED_REVISION_BLOCK_TAG = 9;
 export const OWNED_LEASES_BLOCK_TAG = 10;
 export const CALLER_EVICTIONS_BLOCK_TAG = 11;
+export const PLACED_ITEMS_BLOCK_TAG = 12;
+export const PLACED_VERSIONED_ITEMS_BLOCK_TAG = 13;
+export const FILES_BLOCK_TAG = 14;
+export const HISTORY_FLOOR_BLOCK_TAG = 15;
+export const HISTORY_BLOCK_TAG = 16;
+/** The blocks of a checkpoint that are about its node, and have no counterpart in an image. */
+export const LOCAL_BLOCK_TAGS: readonly number[] = [
+  FILES_BLOCK_TAG,
+  HISTORY_FLOOR_BLOCK_TAG,
+  HISTORY_BLOCK_TAG,
+];
 export const SNAPSHOT_DATA_VERSION = 1;
 
 /** The size of a block's head, which has its kind (u8) and the number of its elements (u32). */
 export const BLOCK_PREFIX_BYTES = 5;
 
+/** The most bytes of an item in a checkpoint, besides its key and content type. */
+export const PLACED_ITEM_BYTES_MAX = 30 + VERSION_AND_LEASE_BYTES_MAX;
+const FILE_BYTES = 20;
+const HISTORY_BLOCK_BYTES = 44;
+
+/** A block, in pieces, so that long values are not copied. */
+export type Block = readonly Uint8Array[];
+
 type Frozen = {
+  readonly history: FrozenHistory;
+  readonly files: FrozenFiles;
   readonly applied: number;
   readonly timeMs: number;
   readonly size: number;
@@ -74,7 +116,7 @@ type Frozen = {
 
 /**
  * A frozen state. Its blocks can be read once, while the state continues to change. Close it
- * afterwards, because until then old versions of changed items stay in memory.
+ * afterwards, because until then its value files stay on the disk.
  */
 export class SnapshotData {
   readonly applied: number;
@@ -82,6 +124,7 @@ export class SnapshotData {
   /** The format level of the cluster when the state was frozen. */
   readonly level: number;
   readonly #frozen: Frozen;
+  #isClosed = false;
 
   constructor(frozen: Frozen) {
     this.applied = frozen.applied;
@@ -90,35 +133,45 @@ export class SnapshotData {
     this.#frozen = frozen;
   }
 
-  /** The memory for old versions of the items that have changed since the state was frozen. */
-  get keptBytes(): number {
-    return this.#frozen.items.keptBytes;
+  /** The files that must be durable before the checkpoint is. */
+  get files(): readonly ValueFile[] {
+    return this.#frozen.files.held;
+  }
+
+  /** The files without which the checkpoint would lack values. */
+  get liveFiles(): readonly FileExtent[] {
+    return this.#frozen.files.live;
   }
 
   close(): void {
+    if (this.#isClosed) return;
+    this.#isClosed = true;
     this.#frozen.items.close();
+    for (const file of this.files) file.release();
   }
 
   /**
-   * Encodes the state. A block has at most `limits.snapshotBlockBytes`, unless a single item is
-   * larger. It comes in pieces, so that long values are not copied. The pieces are valid until the
-   * next block.
+   * Encodes the state as a checkpoint. A block has at most `limits.snapshotBlockBytes`, unless a
+   * single element is larger, and is valid until the next one.
    */
-  *blocks(): Generator<readonly Uint8Array[], void, undefined> {
+  *blocks(): Generator<Block, void, undefined> {
     const { timeMs, size, compacted, leases, items, hasCounts, records } = this.#frozen;
-    const { requests, requestsForgottenMs, requestsEvictedMs } = this.#frozen;
+    const { requests, requestsForgottenMs, requestsEvictedMs, files, history } = this.#frozen;
     yield headerBlock(this.applied, timeMs, size);
+    yield* section(FILES_BLOCK_TAG, files.all, () => FILE_BYTES, writeFile);
+    yield new ByteWriter().u8(HISTORY_FLOOR_BLOCK_TAG).u64(history.floor).u64(history.floorTimeMs)
+      .pieces();
+    yield* section(HISTORY_BLOCK_TAG, history.blocks, () => HISTORY_BLOCK_BYTES, writeHistoryBlock);
     yield* leaseBlocks(leases);
     const expiries = new WaitingExpiries();
     const write = (block: ByteWriter, stored: StoredItem): void => {
-      writeItem(block, stored);
-      if (hasCounts) writeVersionAndLease(block, stored);
+      writeStoredItem(block.bytes(stored.key), stored);
       if (stored.expiresMs !== 0) expiries.add(stored);
     };
-    const [kind, sizeOf] = hasCounts
-      ? [VERSIONED_ITEMS_BLOCK_TAG, countedItemBytes]
-      : [ITEMS_BLOCK_TAG, itemBytes];
-    for (const block of section(kind, items.entriesOnce(), sizeOf, write)) {
+    const kind = hasCounts ? PLACED_VERSIONED_ITEMS_BLOCK_TAG : PLACED_ITEMS_BLOCK_TAG;
+    // A backup may be given up at any time, and a closed view cannot be read.
+    const entries = takeWhile(items.entriesOnce(), () => !this.#isClosed);
+    for (const block of section(kind, entries, placedItemBytes, write)) {
       yield block;
       if (expiries.bytes > limits.snapshotBlockBytes / 2) yield* expiries.blocks();
     }
@@ -143,7 +196,6 @@ export class SnapshotData {
   }
 }
 
-type Block = readonly Uint8Array[];
 type Expiry = readonly [keyText: string, expiresMs: number];
 
 /** Collects items' expiry times, and is flushed often so as not to hold a copy of every key. */
@@ -151,8 +203,8 @@ class WaitingExpiries {
   bytes = 0;
   #expiries: Expiry[] = [];
 
-  add({ slab, offset, keyBytes, expiresMs }: StoredItem): void {
-    const expiry = [latin1Text(slab.bytes.subarray(offset, offset + keyBytes)), expiresMs] as const;
+  add({ key, expiresMs }: StoredItem): void {
+    const expiry = [latin1Text(key), expiresMs] as const;
     this.#expiries.push(expiry);
     this.bytes += expiryBytes(expiry);
   }
@@ -214,7 +266,7 @@ function* section<T>(
   write: (block: ByteWriter, part: T) => void,
 ): Generator<readonly Uint8Array[], void, undefined> {
   // All blocks share one buffer, because allocating one takes longer than filling it.
-  const block = new ByteWriter(limits.snapshotBlockBytes, limits.turnBytesMax).u8(kind).u32(0);
+  const block = new ByteWriter(undefined, limits.turnBytesMax).u8(kind).u32(0);
   let count = 0;
   for (const part of parts) {
     if (count > 0 && block.length + sizeOf(part) > limits.snapshotBlockBytes) {
@@ -228,22 +280,22 @@ function* section<T>(
   if (count > 0) yield block.patchU32(1, count).pieces();
 }
 
-function itemBytes({ keyBytes, typeBytes, length }: StoredItem): number {
-  return 18 + keyBytes + typeBytes + length;
+function* takeWhile<T>(all: Iterator<T>, goesOn: () => boolean): Generator<T> {
+  for (let next; goesOn() && !(next = all.next()).done;) yield next.value;
 }
 
-function writeItem(block: ByteWriter, stored: StoredItem): void {
-  const { slab: { bytes, isShared }, offset, keyBytes, typeBytes, length } = stored;
-  block.u32(keyBytes).part(bytes, offset, keyBytes);
-  block.u16(typeBytes).part(bytes, offset + keyBytes, typeBytes);
-  block.u64(stored.revision).u32(length);
-  // Small values are copied, because a view would keep their slab from being freed early.
-  if (isShared) block.part(bytes, stored.valueOffset, length);
-  else block.raw(stored.value);
+function placedItemBytes({ key, typeBytes }: StoredItem): number {
+  return PLACED_ITEM_BYTES_MAX + key.length + typeBytes;
 }
 
-function countedItemBytes(stored: StoredItem): number {
-  return itemBytes(stored) + VERSION_AND_LEASE_BYTES_MAX;
+function writeFile(block: ByteWriter, { number, length, neededUntil }: FrozenFile): void {
+  block.u32(number).u64(length).u64(neededUntil);
+}
+
+function writeHistoryBlock(block: ByteWriter, stored: StoredBlock): void {
+  const { revision, timeMs, position, changeBytes } = stored;
+  writePlace(block, stored);
+  block.u64(revision).u64(timeMs).u32(position === Infinity ? 0 : position + 1).u64(changeBytes);
 }
 
 function expiryBytes([text]: Expiry): number {

@@ -10,6 +10,7 @@
  */
 
 import {
+  andThen,
   assert,
   bytesEqual,
   ByteWriter,
@@ -19,11 +20,13 @@ import {
   type Hash,
   invariant,
   limits,
+  type MaybePromise,
   ok,
   type Pool,
   type Result,
   utf8,
 } from "../base/mod.ts";
+import type { Unreadable, ValueStore } from "../values/mod.ts";
 import { isStep } from "./commands/action_codec.ts";
 import {
   decodeCommand,
@@ -34,10 +37,15 @@ import {
   writeOutcome,
 } from "./commands/command.ts";
 import { ReplicatedData } from "./data.ts";
-import { TransactionDraft } from "./commands/draft.ts";
+import { type PlannedEntry, TransactionDraft } from "./commands/draft.ts";
+import { mayReadValues, NeededValues } from "./commands/needed_values.ts";
 import { expiryTimeMs } from "./items/expiries.ts";
-import { type Cursor, History } from "./history/history.ts";
-import type { SnapshotData } from "./snapshot_data.ts";
+import type { Cursor } from "./history/change_block.ts";
+import { ChangeReader } from "./history/change_reader.ts";
+import { type FrozenHistory, History } from "./history/history.ts";
+import { withValue } from "./items/items.ts";
+import type { StateFiles } from "./items/state_files.ts";
+import { PLACED_ITEM_BYTES_MAX, type SnapshotData } from "./snapshot_data.ts";
 import { leaseIdOfLifetime, type Leases } from "./items/leases.ts";
 import { ETCD_API_FORMAT_LEVEL, SHARING_FORMAT_LEVEL, storedFormatLevel } from "./level.ts";
 import { planActionStep } from "./commands/action.ts";
@@ -69,7 +77,6 @@ import type {
   Check,
   Command,
   CommandRefusalReason,
-  Item,
   KeyMutation,
   KeyRange,
   KeyValue,
@@ -82,10 +89,13 @@ import type {
   Revision,
   Sender,
   StateRecord,
+  StoredItem,
   Transaction,
   Write,
 } from "./types.ts";
-import type { PointInTimeView } from "./items/views.ts";
+
+/** Carries out a command that was planned. */
+type Plan = () => OriginalOutcome;
 
 /** In `KvState.work`, reading or writing this many bytes counts like accessing one item. */
 const BYTES_PER_WORK = 4096;
@@ -94,6 +104,7 @@ const NO_LEASES = ok({ kind: "leases", leases: [] } as const);
 
 export class KvState {
   readonly history: History;
+  readonly changes: ChangeReader;
   readonly #data: ReplicatedData;
   /** A buffer that is reused to encode outcomes, which are copied from it immediately. */
   readonly #outcomeWriter = new ByteWriter();
@@ -108,10 +119,21 @@ export class KvState {
   /** The number of changes in the history for the entry at `applied`. */
   #changesOfEntry = 0;
 
-  /** Pass `data` to start from a loaded snapshot. By default the state is empty. */
-  constructor(hash: Hash, data = new ReplicatedData(hash)) {
+  /** An empty state whose values are in `values`. */
+  static empty(hash: Hash, values: ValueStore): KvState {
+    return new KvState(hash, new ReplicatedData(hash, values));
+  }
+
+  /**
+   * Pass `data`, and `history` if there is one, to start from a loaded snapshot. By default the
+   * state is empty, and keeps its values in memory.
+   */
+  constructor(hash: Hash, data = new ReplicatedData(hash), history?: FrozenHistory) {
     this.#data = data;
-    this.history = new History(data.applied);
+    history ??= { floor: data.applied, floorTimeMs: data.timeMs, blocks: [] };
+    this.history = new History(data.files, history);
+    this.history.dropUntil(data.files.deletedUntil);
+    this.changes = new ChangeReader(this.history, data.files.store);
     this.#revisionViews = new RevisionViews(data, this.history);
     data.isCounting = this.level >= ETCD_API_FORMAT_LEVEL;
     this.#prefixQuotas = new PrefixQuotas(data);
@@ -119,10 +141,10 @@ export class KvState {
     this.#followQuota();
     this.#timeSetting = storedTimeCorrectionState(this);
     data.onChange = (item, previous) => {
-      const at = { revision: data.applied, position: this.#changesOfEntry++ };
+      const { applied: revision, timeMs } = data;
+      const [position, { key }] = [this.#changesOfEntry++, (item ?? previous) as StoredItem];
       this.#prefixQuotas.changed(item, previous);
-      this.history.add(at, item, previous);
-      this.#revisionViews.dropStaleIndex();
+      this.history.add({ revision, position, timeMs, key, item, previous });
     };
   }
 
@@ -161,14 +183,32 @@ export class KvState {
     return this.#work;
   }
 
-  /** The memory for the bytes of items, of which up to a fifth may be deleted data. */
+  /** The memory for keys and content types, of which up to a fifth may be deleted ones. */
   get sizeBytes(): number {
     return this.#data.items.sizeBytes;
   }
 
-  /** The memory for old items that snapshots, backups and watches have yet to read. */
+  /** The size of all keys, content types and values. */
+  get dataBytes(): number {
+    return this.sizeBytes - this.unusedBytes + this.files.liveBytes;
+  }
+
+  /** About the size of a checkpoint of the items. */
+  get checkpointBytes(): number {
+    return this.sizeBytes - this.unusedBytes + PLACED_ITEM_BYTES_MAX * this.size;
+  }
+
+  /** The memory for old items that snapshots, backups and reads of earlier revisions need. */
   get viewBytes(): number {
-    return this.#data.views.keptBytes;
+    return this.#data.views.keptBytes + this.#revisionViews.sizeBytes;
+  }
+
+  get values(): ValueStore {
+    return this.#data.files.store;
+  }
+
+  get files(): Pick<StateFiles, "liveBytes" | "historyBytes" | "uses" | "live" | "nextToClean"> {
+    return this.#data.files;
   }
 
   /** The part of `sizeBytes` that no present item takes. */
@@ -207,28 +247,26 @@ export class KvState {
     return leases.sizeBytes + records.sizeBytes + requests.sizeBytes;
   }
 
-  /** Trims the history to its limit, which the newest entry may have exceeded. */
-  tidyHistory(): void {
-    this.history.tidy();
-    this.#revisionViews.dropStaleIndex();
-  }
-
-  clearHistory(): void {
-    this.history.clear();
-    this.#revisionViews.dropStaleIndex();
-  }
-
   /** The position in the history after all changes. */
   get now(): Cursor {
     return { revision: this.applied, position: Infinity };
   }
 
-  get(key: Uint8Array): Item | undefined {
-    return this.#data.get(key)?.itemAlone;
+  find(key: Uint8Array): StoredItem | undefined {
+    return this.#data.find(key);
   }
 
-  /** The items as of `revision`, unless the history has dropped it or is still indexing changes. */
-  at(revision: Revision): RevisionView | "forgotten" | "indexing" {
+  /** Reads the values of `items`, which must have been found in this turn of the event loop. */
+  load(items: readonly StoredItem[]): MaybePromise<Result<KeyValue[], Unreadable>> {
+    return andThen(this.values.get(items), (read) => {
+      if (!read.ok) return read;
+      const valueAt = (at: number) => read.value[at] as Uint8Array;
+      return ok(items.map((one, at) => ({ key: one.key, item: withValue(one, valueAt(at)) })));
+    });
+  }
+
+  /** The items as of `revision`, for as long as the history reaches back that far. */
+  at(revision: Revision): RevisionView {
     assert(revision <= this.applied, "a revision of the past");
     return this.#revisionViews.at(revision);
   }
@@ -289,20 +327,15 @@ export class KvState {
 
   /** Freezes the present state for a snapshot. Nothing is copied until an item changes. */
   freeze(): SnapshotData {
-    return this.#data.freeze();
-  }
-
-  /** The items as they are now. Later changes do not affect the view, which must be closed. */
-  view(): PointInTimeView {
-    return this.#data.views.open(this.applied);
+    return this.#data.freeze(this.history.freeze());
   }
 
   /**
    * The items in `range`, in ascending or descending order of their keys. Read them without
    * awaiting, because the iterator follows later changes.
    */
-  *items(range: KeyRange, reverse: boolean): Generator<[key: Uint8Array, item: Item]> {
-    for (const { key, item } of this.#data.items.range(range, reverse)) yield [key, item];
+  range(range: KeyRange, reverse: boolean): Generator<StoredItem> {
+    return this.#data.items.range(range, reverse);
   }
 
   count(range: KeyRange): number {
@@ -320,6 +353,34 @@ export class KvState {
     return crc32(item.value, crc32(key, crc32(numbers, seed)));
   }
 
+  // --- Files, which are not replicated ----------------------------------------------------------
+
+  /** Drops old history, and releases files and memory that are no longer needed. */
+  tidy(clusterTimeMs: number): void {
+    this.history.tidy(clusterTimeMs);
+    this.#revisionViews.tidy(clusterTimeMs);
+  }
+
+  /** The items whose values are in `file`, with a null after each step of the search. */
+  itemsIn(file: number): Generator<StoredItem | null> {
+    return this.#data.items.inFile(file);
+  }
+
+  /** Moves the value of `stored` to the newest file, unless the item has changed since. */
+  moveValue(stored: StoredItem, value: Uint8Array): void {
+    this.#data.moveValue(stored, value);
+  }
+
+  get isClosed(): boolean {
+    return this.history.floor === Infinity;
+  }
+
+  /** Releases the value files, because another state has replaced this one. */
+  close(): void {
+    this.history.dropUntil(Infinity);
+    this.#data.files.close();
+  }
+
   // --- Applying ---------------------------------------------------------------------------------
 
   /** Whether this command may delete a large range. The time of all others is bounded. */
@@ -330,27 +391,49 @@ export class KvState {
       .some((range) => this.#data.items.count(range) > limits.transactionItemsMax);
   }
 
-  /** Applies the command of the entry at `index`. */
-  apply(index: number, payload: Uint8Array): Outcome {
-    const command = decodeCommand(payload);
-    // Commands are checked before they enter the log, so an undecodable one means that the log is
-    // damaged or from a newer version.
-    invariant("S1", command.ok, () => `unreadable command at ${index}`);
-    this.#advance(index);
-    const timeMs = command.value.timeMs + this.#timeSetting.correctionMs;
-    this.#data.timeMs = Math.max(this.#data.timeMs, timeMs);
-    const { named } = command.value;
-    if (named !== undefined) return this.#executeOnce(command.value, named);
-    return this.#namesUncheckedLease(command.value) ? UNCHECKED : this.#execute(command.value);
+  /** A place for the stored values that one command needs. */
+  neededValues(): NeededValues {
+    return new NeededValues(this.values);
   }
 
   /**
-   * Takes the size of the log that is still to be applied, as at a start. Entries are then applied
-   * faster, with the same result: sorting of keys is deferred, and history may be skipped.
+   * Applies the command of the entry at `index`. If it needs values that are not at hand, nothing
+   * changes and the result is null; then load `values`, and pass them again.
    */
-  expect(bytes: number): void {
-    this.#data.items.deferOrder(bytes > 0);
-    this.history.expect(bytes);
+  apply(index: number, payload: Uint8Array, values = this.neededValues()): Outcome | null {
+    const decoded = decodeCommand(payload);
+    // Commands are checked before they enter the log, so an undecodable one means that the log is
+    // damaged or from a newer version.
+    invariant("S1", decoded.ok, () => `unreadable command at ${index}`);
+    const command = decoded.value;
+    const timeMs = Math.max(this.timeMs, command.timeMs + this.#timeSetting.correctionMs);
+    const execute = this.#plan(command, { revision: index, timeMs, values: values.begin() });
+    if (values.isLacking) return null;
+    this.#advance(index);
+    this.#data.timeMs = timeMs;
+    if (command.named !== undefined) return this.#executeOnce(command, command.named, execute);
+    return this.#namesUncheckedLease(command) ? UNCHECKED : execute();
+  }
+
+  /** Reads the values that `command` would need now, so that applying it need not wait for them. */
+  async prefetch(command: Command): Promise<Result<void, Unreadable>> {
+    if (!mayReadValues(command)) return ok();
+    for (const values = this.neededValues(); !this.isClosed;) {
+      this.#plan(command, {
+        revision: this.applied + 1,
+        timeMs: this.timeMs,
+        values: values.begin(),
+      });
+      if (!values.isLacking) return ok();
+      const loaded = await values.load("client");
+      if (!loaded.ok) return loaded;
+    }
+    return ok();
+  }
+
+  /** While a long log is applied, as at a start, it is faster to sort new keys in batches. */
+  deferOrder(isDeferred: boolean): void {
+    this.#data.items.deferOrder(isDeferred);
   }
 
   /** Advances past the log entry at `index`, which is not a command. */
@@ -365,7 +448,11 @@ export class KvState {
   }
 
   /** Executes a command with an idempotency key. A repetition only gets the first outcome. */
-  #executeOnce(command: TimestampedCommand, { name, plain }: IdempotentRequest): Outcome {
+  #executeOnce(
+    command: TimestampedCommand,
+    { name, plain }: IdempotentRequest,
+    execute: Plan,
+  ): Outcome {
     const { requests } = this.#data;
     requests.forgetUntil(this.timeMs - recentClockJumpsTotalMs(this.#timeSetting, this.timeMs));
     const proof = requests.proofOf(plain);
@@ -377,7 +464,7 @@ export class KvState {
     }
     // This refusal is not remembered, because the node checks the lease and sends the command again.
     if (this.#namesUncheckedLease(command)) return UNCHECKED;
-    const result = this.#execute(command);
+    const result = execute();
     const outcome = writeOutcome(this.#outcomeWriter.reset(), result).view();
     requests.add(name, { proof, outcome, timeMs: this.timeMs });
     return result;
@@ -393,19 +480,26 @@ export class KvState {
     });
   }
 
-  #execute(command: Command): OriginalOutcome {
-    if ("mutations" in command) return this.#write(command);
-    if (!("action" in command)) return this.#transact(command);
-    const result = this.#data.isCounting
-      ? this.#act(command.action, command.sender)
-      : err("levelTooLow" as const);
-    return result.ok
-      ? { kind: "actionApplied", revision: this.applied, result: result.value }
-      : { kind: "refused", reason: result.error };
+  /** Does all that reads stored values, and changes nothing (invariants S3 and S18). */
+  #plan(command: Command, entry: PlannedEntry): Plan {
+    if ("mutations" in command) {
+      const check = this.#firstFailed(command.checks, entry.values);
+      return () => this.#write(command, check);
+    }
+    if (!("action" in command)) return this.#planTransaction(command, entry);
+    if (!this.#data.isCounting) return () => ({ kind: "refused", reason: "levelTooLow" });
+    const { action, sender } = command;
+    const act = isStep(action) ? this.#planStep(action, entry) : () => this.#act(action, sender);
+    return () => {
+      const result = act();
+      return result.ok
+        ? { kind: "actionApplied", revision: this.applied, result: result.value }
+        : { kind: "refused", reason: result.error };
+    };
   }
 
-  #write({ checks, mutations }: Write): OriginalOutcome {
-    const check = this.#firstFailed(checks);
+  /** `check` is the position of the first check that has failed, or -1. */
+  #write({ checks, mutations }: Write, check: number): OriginalOutcome {
     if (check >= 0) {
       return { kind: "checkFailed", check, revision: this.#revisionOf(checks[check] as Check) };
     }
@@ -421,23 +515,31 @@ export class KvState {
     return { kind: "writeApplied", revision: this.applied, existed };
   }
 
-  /** Plans all steps before changing anything, so that all or none apply (invariant S3). */
-  #transact({ checks, steps, elseSteps }: Transaction): OriginalOutcome {
-    const check = this.#firstFailed(checks);
+  #planTransaction({ checks, steps, elseSteps }: Transaction, entry: PlannedEntry): Plan {
+    const check = this.#firstFailed(checks, entry.values);
     const isElse = check >= 0;
-    const taken = isElse ? elseSteps : steps;
-    const draft = new TransactionDraft(this, this.applied);
-    const results = planSteps(taken, draft);
+    const draft = new TransactionDraft(this, entry);
+    const results = planSteps(isElse ? elseSteps : steps, draft);
     this.#countPlanning(draft);
-    if (!results.ok) return { kind: "stepFailed", isElse, ...results.error };
-    const reason = this.#commit(draft);
-    if (reason !== null) return { kind: "refused", reason };
-    const failedCheck = isElse ? check : null;
-    return {
-      kind: "transactionApplied",
-      revision: this.applied,
-      failedCheck,
-      results: results.value,
+    return () => {
+      if (!results.ok) return { kind: "stepFailed", isElse, ...results.error };
+      const reason = this.#commit(draft);
+      if (reason !== null) return { kind: "refused", reason };
+      const [revision, failedCheck] = [this.applied, isElse ? check : null];
+      return { kind: "transactionApplied", revision, failedCheck, results: results.value };
+    };
+  }
+
+  #planStep(
+    step: ActionStep,
+    entry: PlannedEntry,
+  ): () => Result<ActionResult, CommandRefusalReason> {
+    const draft = new TransactionDraft(this, entry);
+    const result = planActionStep(step, draft);
+    this.#countPlanning(draft);
+    return () => {
+      const reason = result.ok ? this.#commit(draft) : null;
+      return reason === null ? result : err(reason);
     };
   }
 
@@ -491,8 +593,10 @@ export class KvState {
       (exceedsQuota(this.#data, mutations, quota) ? "quotaExceeded" : null);
   }
 
-  #act(action: Action, sender?: Sender): Result<ActionResult, CommandRefusalReason> {
-    if (isStep(action)) return this.#applyStep(action);
+  #act(
+    action: Exclude<Action, ActionStep>,
+    sender?: Sender,
+  ): Result<ActionResult, CommandRefusalReason> {
     const { leases } = this.#data;
     this.#work += "ids" in action ? action.ids.length : 1;
     switch (action.kind) {
@@ -516,7 +620,7 @@ export class KvState {
       }
       case "revoke": {
         if (leases.get(action.id) === undefined) return err("leaseMissing");
-        const isNewer = (key: Uint8Array) => (this.#data.get(key)?.revision ?? 0) > action.asOf;
+        const isNewer = (key: Uint8Array) => (this.#data.find(key)?.revision ?? 0) > action.asOf;
         const isChecked = action.asOf < this.applied;
         if (isChecked && leases.keys(action.id).some(isNewer)) return err("leaseChanged");
         this.#endLease(action.id);
@@ -536,19 +640,8 @@ export class KvState {
         if (action.revision <= this.compacted) return err("compacted");
         if (action.revision >= this.applied) return err("futureRevision");
         this.#data.compacted = action.revision;
-        this.history.release(action.revision);
-        this.#revisionViews.dropStaleIndex();
         return NO_LEASES;
     }
-  }
-
-  #applyStep(step: ActionStep): Result<ActionResult, CommandRefusalReason> {
-    this.history.extend();
-    const draft = new TransactionDraft(this, this.applied);
-    const result = planActionStep(step, draft);
-    this.#countPlanning(draft);
-    const reason = result.ok ? this.#commit(draft) : null;
-    return reason === null ? result : err(reason);
   }
 
   /** Starts the time to live of a lease. The result has no owner, as outcomes do not encode one. */
@@ -582,15 +675,16 @@ export class KvState {
   }
 
   /** The position of the first check that fails, or -1. */
-  #firstFailed(checks: readonly Check[]): number {
-    return checks.findIndex((check) => !this.#holds(check));
+  #firstFailed(checks: readonly Check[], values: NeededValues): number {
+    return checks.findIndex((check) => !this.#holds(check, values));
   }
 
-  #holds(check: Check): boolean {
+  #holds(check: Check, values: NeededValues): boolean {
     this.#work++;
     if (check.kind === "value") {
-      const value = this.#data.get(check.key)?.value;
-      return value !== undefined && bytesEqual(value, check.value);
+      const stored = this.#data.find(check.key);
+      return stored?.length === check.value.length &&
+        (bytesEqual(values.get(stored), check.value) || values.isLacking);
     }
     const revision = this.#revisionOf(check);
     return check.kind === "exists" ? revision > 0 : revision === check.revision;
@@ -599,7 +693,7 @@ export class KvState {
   #revisionOf(check: Check): number {
     const found = check.kind === "record"
       ? this.#data.records.get(check.of, check.name)
-      : this.#data.get(check.key);
+      : this.#data.find(check.key);
     return found?.revision ?? 0;
   }
 

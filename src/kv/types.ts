@@ -7,6 +7,7 @@
  */
 
 import type { Account } from "../base/mod.ts";
+import type { Place } from "../values/mod.ts";
 
 /** The index of the log entry that wrote an item. 0 means that there is no item. */
 export type Revision = number;
@@ -27,6 +28,20 @@ export type Item = {
   readonly version?: number | undefined;
   /** The item is deleted when this lease ends. */
   readonly lease?: LeaseId | undefined;
+};
+
+/** An item at one moment, with the place of its value instead of the value. */
+export type StoredItem = Place & {
+  readonly key: Uint8Array;
+  readonly contentType: string;
+  /** The length of the content type in UTF-8. */
+  readonly typeBytes: number;
+  readonly revision: Revision;
+  readonly created: Revision;
+  readonly version: number;
+  readonly lease: LeaseId | undefined;
+  /** The expiry time, or 0 if the item does not expire. */
+  readonly expiresMs: number;
 };
 
 export type KeyValue = { readonly key: Uint8Array; readonly item: Item };

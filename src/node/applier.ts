@@ -5,10 +5,20 @@
  * Invariants:
  * - N4 entries are applied in order, each once; `kv.applied` is the last one.
  * - N5 while a snapshot is being loaded, nothing is applied, and reads see the old items.
+ *
+ * Applying never waits for the disk within a turn. If an entry needs a value that is not at hand,
+ * or the value files are behind, the applier stops, and asks for a turn when it can go on.
  */
 
 import { type Clock, err, type Hash, invariant, limits, ok, type Result } from "../base/mod.ts";
-import { KvState, loadSnapshotData, type Outcome } from "../kv/mod.ts";
+import {
+  decodeCommand,
+  KvState,
+  loadSnapshotData,
+  type NeededValues,
+  type Outcome,
+  type Unreadable,
+} from "../kv/mod.ts";
 import {
   type Append,
   type Entry,
@@ -20,6 +30,7 @@ import {
 } from "../raft/mod.ts";
 import {
   describeStorageError,
+  fromDiskError,
   type SnapshotStore,
   type StartupLoadProgress,
 } from "../storage/mod.ts";
@@ -29,8 +40,12 @@ export type ApplierHooks = {
   onApplied(entry: Entry, outcome: Outcome | null): void;
   /** A snapshot has replaced the state, which is now at `index`. */
   onRestored(index: Index): void;
-  /** Called when this many bytes of old state or change history are free for garbage collection. */
+  /** Called when this many bytes of old state are free for garbage collection. */
   onDropped(bytes: number): void;
+  /** The applier has waited for the disk, and needs a turn. */
+  onResumed(): void;
+  /** The next entry needs a value that cannot be read. Resolves when it is time to try again. */
+  onUnreadable(unreadable: Unreadable): Promise<void>;
   /** A verified snapshot cannot be loaded. The node must stop. */
   onFailure(reason: string): void;
 };
@@ -45,7 +60,6 @@ export type ApplierOptions = {
   readonly holdsBack?: (entry: Entry) => boolean;
   /** The highest format level that this node supports. */
   readonly levelMax: number;
-  readonly historyBytes?: number | undefined;
   /** The payload size of the committed entries that are replayed from the log after a restart. */
   readonly replayBytes?: number | undefined;
   readonly hooks: ApplierHooks;
@@ -59,6 +73,11 @@ export class Applier {
   #lastUnstored: Position = LOG_START;
   #restoring: SnapshotRef | null = null;
   #loading = false;
+  #isWaiting = false;
+  /** The values that were read for the next entry. */
+  #needed: NeededValues | undefined;
+  /** The last entry whose values were requested ahead of time. */
+  #prefetched: Index = 0;
   /** Payload bytes and entries applied since the last snapshot, to schedule the next one. */
   #bytesSince = 0;
   #entriesSince = 0;
@@ -69,7 +88,6 @@ export class Applier {
     this.#options = options;
     this.#kv = kv;
     this.#replayBytes = options.replayBytes ?? 0;
-    kv.history.bytesMax = options.historyBytes;
   }
 
   get kv(): KvState {
@@ -113,7 +131,12 @@ export class Applier {
    * Returns true if more can be applied.
    */
   advance(raft: Raft): boolean {
-    if (this.#loading || this.isDiverged) return false;
+    if (this.#loading || this.#isWaiting || this.isDiverged) return false;
+    if (this.#kv.values.isBehind) {
+      // After a failure there is no need for a turn, because the node halts.
+      this.#wait(this.#kv.values.room().then(({ ok }) => ok));
+      return false;
+    }
     const { commit } = raft;
     const entries = this.applied < commit
       ? raft.entries(this.applied + 1, commit, {
@@ -124,9 +147,9 @@ export class Applier {
     const workMax = this.#kv.work + limits.applyWorkPerTurnMax;
     let isHeldBack = false;
     for (const entry of entries) {
-      isHeldBack = this.#options.holdsBack?.(entry) ?? false;
+      isHeldBack = (this.#options.holdsBack?.(entry) ?? false) || !this.#apply(entry);
+      if (this.#isWaiting) this.#prefetch(entries);
       if (isHeldBack) break;
-      this.#apply(entry);
       if (this.#kv.work >= workMax || this.isDiverged) break;
     }
     raft.applied(Math.min(this.applied, commit));
@@ -176,16 +199,51 @@ export class Applier {
     if (!this.#loading) void this.#load();
   }
 
-  #apply(entry: Entry): void {
+  /** Returns false if the entry has to wait for values. */
+  #apply(entry: Entry): boolean {
     invariant("N4", entry.index === this.applied + 1, () => `${entry.index} after ${this.applied}`);
-    if (this.#replayBytes > 0) this.#kv.expect(this.#replayBytes -= entry.payload.length);
+    if (this.#replayBytes > 0) this.#kv.deferOrder(this.#replayBytes > entry.payload.length);
     let outcome: Outcome | null = null;
-    if (entry.kind === "command") outcome = this.#kv.apply(entry.index, entry.payload);
-    else this.#kv.applyOther(entry.index);
+    if (entry.kind !== "command") this.#kv.applyOther(entry.index);
+    else {
+      const needed = this.#needed ?? this.#kv.neededValues();
+      outcome = this.#kv.apply(entry.index, entry.payload, needed);
+      this.#needed = outcome === null ? needed : undefined;
+      if (outcome === null) {
+        this.#wait(this.#fetch(needed));
+        return false;
+      }
+    }
+    this.#replayBytes -= entry.payload.length;
     if (this.#kv.recordsVersion === entry.index) this.#checkLevel();
     this.#bytesSince += entry.payload.length;
     this.#entriesSince++;
     this.#options.hooks.onApplied(entry, outcome);
+    return true;
+  }
+
+  async #fetch(needed: NeededValues): Promise<boolean> {
+    const loaded = await needed.load("apply");
+    if (!loaded.ok && needed === this.#needed) await this.#options.hooks.onUnreadable(loaded.error);
+    return true;
+  }
+
+  /** Has the values of the entries after the next one read meanwhile, or each would wait in turn. */
+  #prefetch(entries: readonly Entry[]): void {
+    for (const { index, kind, payload } of entries) {
+      if (index <= Math.max(this.applied + 1, this.#prefetched)) continue;
+      this.#prefetched = index;
+      const command = kind === "command" ? decodeCommand(payload) : undefined;
+      if (command?.ok) void this.#kv.prefetch(command.value);
+    }
+  }
+
+  #wait(mayResume: Promise<boolean>): void {
+    this.#isWaiting = true;
+    void mayResume.then((may) => {
+      this.#isWaiting = !may;
+      if (may) this.#options.hooks.onResumed();
+    });
   }
 
   #checkLevel(): void {
@@ -202,20 +260,20 @@ export class Applier {
     this.#loading = true;
     while (this.#restoring !== null) {
       const ref: SnapshotRef = this.#restoring;
-      // The old and the new state are both in memory during the load, so this first frees the old
-      // state's history of changes.
-      const historyBytes = this.#kv.history.sizeBytes;
-      this.#kv.clearHistory();
-      hooks.onDropped(historyBytes);
-      const loaded = await loadSnapshot(snapshots, ref, { hash, pause: () => clock.yield() });
-      if (this.#restoring !== ref) continue; // a newer one came meanwhile
+      const pause = () => clock.yield();
+      const loaded = await loadSnapshot(snapshots, ref, { hash, pause, waitsForSpace: true });
+      if (this.#restoring !== ref) { // a newer one came meanwhile
+        if (loaded.ok) loaded.value.close();
+        continue;
+      }
       this.#restoring = null;
       if (!loaded.ok) return hooks.onFailure(loaded.error);
-      const { sizeBytes } = this.#kv;
+      const { checkpointBytes } = this.#kv;
+      this.#kv.close();
       this.#kv = loaded.value;
-      hooks.onDropped(sizeBytes);
+      hooks.onDropped(checkpointBytes);
       this.#replayBytes = 0;
-      this.#kv.history.bytesMax = this.#options.historyBytes;
+      this.#needed = undefined;
       this.#checkLevel();
       this.snapshotStarted();
     }
@@ -231,9 +289,15 @@ export type SnapshotLoadOptions = { readonly hash: Hash; readonly pause: () => P
 export async function loadSnapshot(
   snapshots: SnapshotStore,
   ref: SnapshotRef,
-  options: { readonly hash: Hash; readonly pause: (step: StartupLoadProgress) => Promise<void> },
+  options: {
+    readonly hash: Hash;
+    readonly pause: (step: StartupLoadProgress) => Promise<void>;
+    /** Whether to wait when the values of an image fit neither on the disk nor into memory. */
+    readonly waitsForSpace?: boolean;
+  },
 ): Promise<Result<KvState, string>> {
-  if (ref.position.index === 0) return ok(new KvState(options.hash));
+  const [{ values }, { hash, waitsForSpace = false }] = [snapshots, options];
+  if (ref.position.index === 0) return ok(KvState.empty(hash, values));
   const opened = snapshots.open(ref.position);
   if (!opened.ok) return err(describeStorageError(opened.error));
   const reader = opened.value;
@@ -244,13 +308,23 @@ export async function loadSnapshot(
       readBytes += bytes;
       return options.pause({ bytes, share: readBytes / reader.sizeBytes });
     };
-    const state = await loadSnapshotData(reader, { hash: options.hash, pause });
+    const source = {
+      next: () =>
+        !values.isBehind ? reader.next() : values.room({ waitsForSpace })
+          .then((room) => room.ok ? reader.next() : err(fromDiskError(room.error))),
+      get digest() {
+        return reader.digest;
+      },
+    };
+    const isCheckpoint = reader.head.valueFiles !== undefined;
+    const state = await loadSnapshotData(source, { hash, pause, values, isCheckpoint });
     if (!state.ok) {
       const { error } = state;
       if (typeof error !== "string") return err(describeStorageError(error));
       return err(`snapshot at ${index}: ${error}`);
     }
     if (state.value.applied !== index) {
+      state.value.close();
       return err(`snapshot at ${index} holds the state at ${state.value.applied}`);
     }
     return state;

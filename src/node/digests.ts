@@ -126,6 +126,13 @@ export class StateDigestComparer {
     for (const one of latest) this.#send(peer, one);
   }
 
+  /** Treats the state as wrong, because it lacks a value that no node can supply any more. */
+  replaceState(reason: string): void {
+    if (this.divergedAt !== null) return;
+    this.#context.log.error("the data of this node is replaced by that of the leader", { reason });
+    this.#markWrong(this.#context.state().applied, reason);
+  }
+
   /** Ends a divergence or dispute, because a snapshot from the leader has replaced the state. */
   restored(index: Index): void {
     const { self, log, outage } = this.#context;
@@ -179,11 +186,16 @@ export class StateDigestComparer {
     this.#decidedAt = index;
     this.#dispute = null;
     if (right === own) return outage.review();
+    log.error("the data of this node is wrong: a majority has other data", { index, own, right });
+    this.#markWrong(index, "a majority had other data here");
+  }
+
+  #markWrong(index: Index, reason: string): void {
+    const { clock, outage } = this.#context;
     this.#wrong = { index, at: clock.now(), isReplaced: false };
     this.#times++;
     this.#markerNeededUntil = null;
-    void writeMarkerFile(this.#place, "diverged", `${index}: a majority had other data here`);
-    log.error("the data of this node is wrong: a majority has other data", { index, own, right });
+    void writeMarkerFile(this.#place, "diverged", `${index}: ${reason}`);
     outage.review();
   }
 

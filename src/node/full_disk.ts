@@ -3,14 +3,14 @@
  *
  * A node with a full disk adds no commands to its log, but still applies committed ones, which a
  * majority has stored. For this it tells the leader which entry it has applied last, and the leader
- * sends the next ones. So reads continue, and entries that cannot be stored use no memory. When
- * there is space again, the log continues where it ended.
+ * sends the next ones. So reads continue, and entries that cannot be stored use no memory; their
+ * values do, up to a limit. When there is space again, the log continues where it ended.
  *
  * The node reports its full disk in a status reply without a request. Older versions ignore it.
  */
 
 import { type Index, majority, type NodeId, type Term } from "../raft/mod.ts";
-import { describeStorageError, type StorageError } from "../storage/mod.ts";
+import { describeStorageError, fromDiskError, type StorageError } from "../storage/mod.ts";
 import type { Applier } from "./applier.ts";
 import { decodeStatus, encodeStatus } from "./cluster_view.ts";
 import type { NodeContext } from "./context.ts";
@@ -58,19 +58,23 @@ export class FullDiskHandler {
   gotSpace(): void {
     this.#isFull = false;
     this.#snapshotBytes = 0;
+    this.#context.directory.values.retry();
     this.#context.log.info("disk has space again");
     this.#report();
   }
 
   /** With a full disk, asks the leader for committed entries, and looks for free space. */
   tick(): void {
+    const { obstacle } = this.#context.directory.values;
+    if (obstacle?.code === "full" && !this.#isFull) this.becameFull(fromDiskError(obstacle));
     if (this.#context.raft.role === "leader" && this.refusal !== null) this.#handOver();
     if (!this.#isFull) return;
     this.#report();
     const { clock, directory, raft } = this.#context;
     if (clock.now() < this.#retryAt) return;
     this.#retryAt = clock.now() + RETRY_MS;
-    directory.wal.retry(Math.max(this.#snapshotBytes, raft.unwrittenBytes));
+    const valueBytes = directory.values.isFull ? directory.values.unwrittenBytes : 0;
+    directory.wal.retry(Math.max(this.#snapshotBytes, raft.unwrittenBytes) + valueBytes);
   }
 
   /**

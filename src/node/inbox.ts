@@ -50,6 +50,10 @@ export class Inbox {
         return this.#loop.input(() => digests.received(from, message));
       case "stateRequest":
         return snapshots.provide(from, message.index);
+      case "valueRequest":
+        return void this.#loop.parts.repair.onRequest(from, message);
+      case "valueReply":
+        return this.#loop.parts.repair.onReply(from, message);
     }
   }
 

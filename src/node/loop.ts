@@ -9,10 +9,13 @@
 
 import { ChangeNotifier, err, limits, type Result, shellWord, type Timer } from "../base/mod.ts";
 import {
+  CHECKPOINT_FORMAT_LEVEL,
   type Command,
   commandBytes,
+  describeUnreadable,
   encodeCommand,
   encodeLongCommand,
+  mayReadValues,
   type Outcome,
   outcomeBytesMax,
 } from "../kv/mod.ts";
@@ -77,8 +80,20 @@ export class Loop implements LoopControl {
       const bytesMax = outcomeBytesMax(command);
       return writes.submit({ command: encoded, outcomeBytesMax: bytesMax, deadlineAt });
     };
-    if (commandBytes(command) <= limits.turnBytesMax) return submit(encodeCommand(command));
-    return encodeLongCommand(command, this.#options.ports.clock).then(submit);
+    const encode = () =>
+      commandBytes(command) <= limits.turnBytesMax
+        ? submit(encodeCommand(command))
+        : encodeLongCommand(command, this.#options.ports.clock).then(submit);
+    // An entry that waits for a value holds up all later ones, and for good if nobody has the value.
+    const { kv } = this.parts.applier;
+    const isAlone = raft.membership.voters.length === 1;
+    const mayWait = isAlone || kv.values.isBusy || this.parts.scrubber.hasUnrepaired;
+    if (!mayWait || !mayReadValues(command)) return encode();
+    return kv.prefetch(command).then((read) =>
+      read.ok || read.error.kind !== "damaged"
+        ? encode()
+        : err(failures.valueLost(describeUnreadable(read.error), raft.leader))
+    );
   }
 
   linearize(deadlineAt: number): Promise<Result<void, Failure>> {
@@ -137,7 +152,7 @@ export class Loop implements LoopControl {
     parts.members.review();
     reads.applied(applier.applied);
     this.advances.notify(applier.applied);
-    if (applier.applied >= this.#replayEnd || applier.isDiverged) {
+    if (applier.applied >= this.#replayEnd || applier.isDiverged || parts.repair.isBlocked) {
       this.#replayEnd = Infinity;
       this.#replay.resolve();
     }
@@ -199,7 +214,8 @@ export class Loop implements LoopControl {
     parts.expirer.tick();
     parts.backups?.tick();
     parts.memory.tick(parts.applier.kv, raft.status.snapshot.index);
-    parts.applier.kv.history.defaultShare = parts.memory.bufferShare;
+    parts.historyLimits.tick();
+    parts.cleaner.tick();
     // A leader whose disk has stalled makes writes wait for one more follower, so it hands over.
     // After a large delete, the sync has only waited for this thread.
     const stalled = parts.largeDeletes.isRecent ? 0 : parts.directory.wal.status().pendingSyncMs;
@@ -243,12 +259,16 @@ export class Loop implements LoopControl {
     writes.close();
     reads.failAll(failures.stopping(raft.leader));
     cluster.close();
+    this.parts.repair.close();
     const snapshotsClosed = snapshots.close();
     const backupsClosed = backups?.close();
     links.close();
     const filesClosed = [this.parts.scrubber.close(), registry.close(), starts.close()];
     try {
       await Promise.all([this.#haltMarking, snapshotsClosed, backupsClosed, ...filesClosed]);
+      // An older version may be started next, which would never delete the value files.
+      const { kv } = this.parts.applier;
+      if (kv.level < CHECKPOINT_FORMAT_LEVEL) kv.close();
       await directory.release();
     } finally {
       this.#closed.resolve();

@@ -1,7 +1,7 @@
 /**
  * Decides when the process gives memory back to the system: after the items have shrunk by a
  * quarter or were replaced by a snapshot, and when the process is near its memory limit. Near that
- * limit it also lowers the limits of the history and of unsent answers (`bufferShare`).
+ * limit it also lowers the limits of unsent answers (`bufferShare`).
  */
 
 import type { Clock, Process } from "../base/mod.ts";
@@ -25,7 +25,7 @@ const TIGHT = { leftBytes: 192 * 1024 * 1024, garbageBytes: 12 * 1024 * 1024, ga
  * the process has more than `share` of its limit, and has grown by `grownBytes` since the last time.
  */
 const FULL = { share: 1 / 2, grownBytes: 32 * 1024 * 1024, intervalMs: 2_000 };
-/** Between these shares of the limit, the history and unsent answers shrink to `shareMin`. */
+/** Between these shares of the limit, unsent answers shrink to `shareMin`. */
 const SHRINKING = { from: 0.7, to: 0.85, shareMin: 1 / 4 };
 const LOOK_MS = { tight: 100, usual: 1_000 };
 /** How long the memory limit is cached. It rarely changes, and is slow to read. */
@@ -65,7 +65,7 @@ export class MemoryReleaseScheduler {
     if (bytes >= FREED_BYTES_MIN) this.#ports.process.returnMemory?.();
   }
 
-  tick(state: Pick<KvState, "sizeBytes" | "applied" | "tidyHistory">, snapshot: Index): void {
+  tick(state: Pick<KvState, "sizeBytes" | "applied">, snapshot: Index): void {
     const { clock, process } = this.#ports;
     if (clock.now() >= this.#lookAt) this.#collectIfTight(clock.now());
     this.#peakBytes = Math.max(this.#peakBytes, state.sizeBytes);
@@ -78,7 +78,6 @@ export class MemoryReleaseScheduler {
     }
     if (clock.now() < this.#dueAt) return;
     this.#dueAt = Infinity;
-    state.tidyHistory();
     process.returnMemory?.();
   }
 

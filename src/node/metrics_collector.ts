@@ -157,7 +157,7 @@ export class NodeMetricsCollector {
       linksFrom: members.ids.filter((id) => links.canReceiveFrom(id)),
       ...linkFailures.length > 0 && { linkFailures },
       directory: node.directory,
-      dataBytes: applier.kv.sizeBytes,
+      dataBytes: applier.kv.dataBytes,
       usedBytes: applier.kv.usedBytes,
       ...quotaBytes < Infinity && { quotaBytes },
       ...ownQuotaBytes !== undefined && { ownQuotaBytes },
@@ -258,7 +258,7 @@ export class NodeMetricsCollector {
       memory: {
         items: kv.sizeBytes - kv.unusedBytes,
         unused: kv.unusedBytes,
-        history: kv.history.sizeBytes,
+        history: kv.history.memoryBytes,
         views: kv.viewBytes,
         log: raft.logBytes,
       },

@@ -36,8 +36,11 @@ export type NodeMember = { readonly id: NodeId; readonly location: NodeLocation 
 export type Seed = { readonly host: string; readonly port?: number };
 
 export type MemorySettings = {
-  /** The memory for the history of changes, which watches read. Absent: a default. */
+  /** How large and how old the history of changes may become. Absent: a default. */
   readonly historyBytes?: number | undefined;
+  readonly historyMs?: number | undefined;
+  /** The memory for values that were read. Absent: it follows from the memory. */
+  readonly cacheBytes?: number | undefined;
   /** The memory that the process may use. Absent: the limit that the system reports. */
   readonly memoryBytes?: number | undefined;
   /** How much data this node accepts. Absent: it follows from the memory. */
@@ -87,6 +90,8 @@ export type NodeOptions = {
     readonly snapshotEntries: number;
     /** How much of the log is kept in memory. Only tests set this. */
     readonly logMemoryBytes?: number | undefined;
+    /** Whether every read of a value file is made on another thread. Only tests set this. */
+    readonly neverBlocks?: boolean | undefined;
   };
   /** Absent: there are no scheduled backups. */
   readonly backup?: ScheduledBackupSettings;

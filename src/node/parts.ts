@@ -30,6 +30,9 @@ import { Reads } from "./reads.ts";
 import { Scrubber } from "./scrubber.ts";
 import { Snapshots } from "./snapshots/snapshots.ts";
 import { TimeCorrection } from "./time_correction.ts";
+import { Cleaner } from "./values/cleaner.ts";
+import { HistoryLimits } from "./values/history_limits.ts";
+import { ValueRepair } from "./values/repair.ts";
 import { Writes } from "./writes/writes.ts";
 
 /** The parts that are open before the node is created. */
@@ -64,6 +67,9 @@ export class Parts implements NodeContext {
   readonly reads = new Reads();
   readonly snapshots: Snapshots;
   readonly scrubber: Scrubber;
+  readonly cleaner: Cleaner;
+  readonly historyLimits: HistoryLimits;
+  readonly repair: ValueRepair;
   readonly fullDisk: FullDiskHandler;
   readonly cluster: ClusterView;
   readonly time: ClusterTime;
@@ -149,15 +155,17 @@ export class Parts implements NodeContext {
           this.digests.applied(this.applier.kv);
         },
         onRestored: (index) => {
+          this.historyLimits.apply();
           this.writes.skippedTo(index);
           this.digests.restored(index);
           loop.schedule();
         },
         onDropped: (bytes) => this.memory.dropped(bytes),
+        onResumed: () => loop.schedule(),
+        onUnreadable: (unreadable) => this.repair.blocked(unreadable),
         onFailure: this.halt,
       },
       levelMax: level.max,
-      historyBytes: options.storage.historyBytes,
       replayBytes: directory.recovered.evicted?.lengths.reduce((sum, bytes) => sum + bytes),
       isDiverged: this.isDiverged,
       holdsBack: (entry) => this.largeDeletes.holdsBack(entry),
@@ -172,6 +180,9 @@ export class Parts implements NodeContext {
     this.writes = new Writes(this);
     this.snapshots = new Snapshots(this);
     this.scrubber = new Scrubber(this);
+    this.cleaner = new Cleaner(this);
+    this.historyLimits = new HistoryLimits(this);
+    this.repair = new ValueRepair(this);
     this.members = new Members(this);
     this.drain = new Drain(this);
     this.outage = new OutageTracker(this);
@@ -180,6 +191,7 @@ export class Parts implements NodeContext {
     this.backups = options.backup && new Backups(this, options.backup);
     this.memory = new MemoryReleaseScheduler(options.ports, options.storage.memoryBytes);
     this.hangs = new HangDetector(clock, tickMs);
+    this.historyLimits.apply();
     for (const { file } of [registry, this.starts]) directory.scrub.keep(file);
   }
 

@@ -1,8 +1,9 @@
 /**
  * Rereads the files of the node slowly in the background, and has damage repaired. Otherwise damage
- * would be found only at the next start, when the intact data in memory is gone.
+ * would be found only when a file is needed, and the other copies may be gone by then.
  */
 
+import { checkFile, checkHistory } from "../kv/mod.ts";
 import type { Index } from "../raft/mod.ts";
 import { describeWithoutRemedy, type FileDamage, type ScrubPause } from "../storage/mod.ts";
 import type { DamageStatus } from "../wire/mod.ts";
@@ -51,6 +52,25 @@ export class Scrubber {
     };
   }
 
+  get hasUnrepaired(): boolean {
+    return this.#unrepaired.size > 0;
+  }
+
+  /** Records damage, and has it repaired. A file counts once until then. */
+  report(damage: FileDamage): void {
+    const { clock, log, directory } = this.#context;
+    // If the whole directory is gone, `checkPlace` halts the node, and no file is reported.
+    if (this.#isClosed || this.#unrepaired.has(damage.fault.path) || !directory.checkPlace()) {
+      return;
+    }
+    this.#unrepaired.set(damage.fault.path, damage);
+    this.#found++;
+    this.#last = { text: describeWithoutRemedy(damage.fault), at: clock.now() };
+    log.error("file damaged; keep the node running until it is replaced", {
+      reason: this.#last.text,
+    });
+  }
+
   tick(): void {
     const { clock, directory } = this.#context;
     if (clock.now() < this.#reviewAt) return;
@@ -91,24 +111,26 @@ export class Scrubber {
     const startedAt = clock.now();
     this.#passAt = Infinity;
     await this.#record(directory.scrub.all(this.#pauses(BETWEEN_PIECES)));
+    await this.#checkValues();
     // This keeps an earlier time if `suspectLog` asked for another pass while this one ran.
     const nextAt = clock.now() + restMs(BETWEEN_PASSES, clock.now() - startedAt);
     this.#passAt = Math.min(this.#passAt, nextAt);
   }
 
   async #record(findings: AsyncIterable<FileDamage>): Promise<void> {
-    const { clock, log, directory } = this.#context;
     for await (const damage of findings) {
-      // If the whole directory is gone, `checkPlace` halts the node, and no file is reported.
-      if (this.#isClosed || !directory.checkPlace()) return;
-      if (this.#unrepaired.has(damage.fault.path)) continue;
-      this.#unrepaired.set(damage.fault.path, damage);
-      this.#found++;
-      this.#last = { text: describeWithoutRemedy(damage.fault), at: clock.now() };
-      log.error("file damaged; keep the node running until it is replaced", {
-        reason: this.#last.text,
-      });
+      if (this.#isClosed) return;
+      this.report(damage);
     }
+  }
+
+  /** Reads all values. Damage is reported by `values/repair.ts`, as it is for every other read. */
+  async #checkValues(): Promise<void> {
+    const state = this.#context.state();
+    const rest = this.#pauses(BETWEEN_PIECES);
+    const pause = async () => await rest() && !state.isClosed;
+    for (const file of state.files.live()) await checkFile(state, file, pause);
+    await checkHistory(state, pause);
   }
 
   async #repair(): Promise<void> {

@@ -36,13 +36,13 @@ export type Backup = {
   readonly revision: number;
   /**
    * The bytes of the file, in order. Each piece is made on demand, and is valid until the next is
-   * read.
+   * read. It rejects with UnreadableError if a value is lost.
    */
-  readonly frames: Iterator<Uint8Array, void>;
+  readonly frames: AsyncIterator<Uint8Array, void>;
   /** Await this before each piece of `frames`, so that the node's clients are not delayed. */
   pause(): Promise<void>;
   /**
-   * Ends the backup. Must be called, because old versions of changed items stay in memory until
+   * Ends the backup. Must be called, because the files of its values stay on the disk until
    * then.
    */
   close(): void;

@@ -54,6 +54,8 @@ const KINDS = {
   digest: 36,
   stateRequest: 37,
   history: 38,
+  valueRequest: 39,
+  valueReply: 40,
 } as const;
 
 /** Appends `message` as one frame. */
@@ -88,6 +90,10 @@ export function messageBytes(message: PeerMessage): number {
       return 256 + message.bytes.length;
     case "statusReply":
       return 64 + message.status.length;
+    case "valueRequest":
+      return 64 + message.key.length;
+    case "valueReply":
+      return 64 + (message.value?.length ?? 0);
     case "history":
       return 256 + 40 * message.history.termStarts.length + 128 * message.history.voters.length;
     default:
@@ -207,6 +213,13 @@ function writeOther(body: ByteWriter, message: Exclude<PeerMessage, { kind: "raf
     case "stateRequest":
       body.u64(message.index);
       return;
+    case "valueRequest":
+      body.u64(message.id).bytes(message.key).u64(message.revision).u64(message.asOf);
+      return;
+    case "valueReply":
+      body.u64(message.id).u64(message.applied).u8(message.value === null ? 0 : 1);
+      if (message.value !== null) body.bytes(message.value);
+      return;
     case "history":
       writeHistory(body, message.history);
       return;
@@ -252,6 +265,14 @@ function readMessage(kind: number, reader: ByteReader, ends: LinkSenderAndReceiv
       return { kind: "digest", index: reader.u64(), digest: reader.text() };
     case KINDS.stateRequest:
       return { kind: "stateRequest", index: reader.u64() };
+    case KINDS.valueRequest: {
+      const [id, key] = [reader.u64(), reader.bytes()];
+      return { kind: "valueRequest", id, key, revision: reader.u64(), asOf: reader.u64() };
+    }
+    case KINDS.valueReply: {
+      const [id, applied] = [reader.u64(), reader.u64()];
+      return { kind: "valueReply", id, applied, value: reader.flag() ? reader.bytes() : null };
+    }
     case KINDS.history:
       return { kind: "history", history: readHistory(reader) };
     default:

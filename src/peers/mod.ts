@@ -39,4 +39,6 @@ export type {
   StateDigest,
   StatusReply,
   StatusRequest,
+  ValueReply,
+  ValueRequest,
 } from "./types.ts";

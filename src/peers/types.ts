@@ -71,6 +71,25 @@ export type StateDigest = { readonly index: Index; readonly digest: string };
 /** Asks the leader for a snapshot of at least this index. It needs format level 2. */
 export type LeaderSnapshotRequest = { readonly kind: "stateRequest"; readonly index: Index };
 
+/** Asks for a value whose copy on the sender's disk is damaged. It needs format level 4. */
+export type ValueRequest = {
+  readonly kind: "valueRequest";
+  readonly id: number;
+  readonly key: Uint8Array;
+  /** The revision that wrote the value, and one at which the key is known to have had it. */
+  readonly revision: Index;
+  readonly asOf: Index;
+};
+
+export type ValueReply = {
+  readonly kind: "valueReply";
+  readonly id: number;
+  /** The last entry that the sender has applied. */
+  readonly applied: Index;
+  /** Null if the sender does not have the value. */
+  readonly value: Uint8Array | null;
+};
+
 export type PeerMessage =
   | { readonly kind: "raft"; readonly message: Message }
   | ForwardedCommands
@@ -81,6 +100,8 @@ export type PeerMessage =
   | StatusReply
   | { readonly kind: "digest" } & StateDigest
   | LeaderSnapshotRequest
+  | ValueRequest
+  | ValueReply
   /** A summary of the sender's log, to detect diverged logs. It needs format level 4. */
   | { readonly kind: "history"; readonly history: LogHistorySummary };
 

@@ -8,7 +8,12 @@
 
 import { limits, type Result } from "../base/mod.ts";
 import type { Failure, MemberError } from "../node/mod.ts";
-import type { CommandRefusalReason, Revision } from "../kv/mod.ts";
+import {
+  type CommandRefusalReason,
+  describeUnreadable,
+  type Revision,
+  type Unreadable,
+} from "../kv/mod.ts";
 import type { Action } from "../access/mod.ts";
 
 /**
@@ -138,6 +143,12 @@ export const REFUSALS: Readonly<Record<CommandRefusalReason, ServiceError>> = {
   },
   leaseUnchecked: refusal("overloaded", "The lease was granted anew while it was being checked."),
 };
+
+/** The error for a value that this node could neither read nor get from another. */
+export function unreadableValue(unreadable: Unreadable): ServiceError {
+  const code = unreadable.kind === "damaged" ? "dataWrong" : "overloaded";
+  return refusal(code, `On this node, ${describeUnreadable(unreadable, false)}; ask another node.`);
+}
 
 function tooLarge(what: string): ServiceError {
   return refusal("stepFailed", `The write ${what}; divide it into several.`);

@@ -25,7 +25,7 @@ export type {
   StepResult,
   WithRevision,
 } from "../kv/mod.ts";
-export { itemVersionOrRevision } from "../kv/mod.ts";
+export { itemVersionOrRevision, UnreadableError } from "../kv/mod.ts";
 export type { Action } from "../access/mod.ts";
 export type { Pauser, Scheduler, Turns } from "./sharing/scheduler.ts";
 export { EndingCredentials } from "./auth/ending_credentials.ts";

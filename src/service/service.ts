@@ -24,6 +24,7 @@ import {
   type KeyValue,
   type PutRequest,
   type Revision,
+  withValue,
 } from "../kv/mod.ts";
 import {
   type Access,
@@ -55,7 +56,9 @@ import { LockService } from "./locks/lock_service.ts";
 import { linearize } from "./linearize.ts";
 import { overlaps } from "./key_ranges.ts";
 import {
+  findPage,
   type FolderListRequest,
+  isItem,
   type ListAnswer,
   type ListEntry,
   type ListRequest,
@@ -71,7 +74,8 @@ import type { PoolStatus } from "../wire/mod.ts";
 import { ActionService } from "./kv/actions.ts";
 import { RangeWatches } from "./watch/range_watches.ts";
 import { ReadinessWatch } from "./watch/readiness_watch.ts";
-import { RangeReader } from "./kv/range_reader.ts";
+import { type ItemStream, streamOf } from "./kv/range.ts";
+import { RangeReader, valueBytesOf } from "./kv/range_reader.ts";
 import {
   appendSizeLimitsToTry,
   checkTransaction,
@@ -302,24 +306,37 @@ export class Service {
       permission.recheck();
     if (refused !== null) return err(refused);
     const { consistency, revision } = options;
-    let item: Item | null | undefined = this.#replica.state.get(key);
-    if (revision !== undefined) {
-      const reader = this.#readerAt(revision, caller);
-      if (!reader.ok) return reader;
-      item = await reader.value.get(key);
-      if (item === null) return err(REFUSALS.compacted);
-    }
-    if (item !== undefined && item.value.length >= limits.longReadBytes) {
-      // The value is not kept meanwhile, or the waiting reads would hold old versions in memory.
-      item = undefined;
+    const { state } = this.#replica;
+    const present = revision === undefined ? state.find(key) : null;
+    if (present === undefined) return ok({ item: null, consistency });
+    const isShort = present !== null && present.length < limits.longReadBytes;
+    const value = isShort ? state.values.readNow(present) : undefined;
+    if (isShort && value !== undefined) return ok({ item: withValue(present, value), consistency });
+    const item = await this.#readWaiting(permission, key, revision);
+    return item.ok ? ok({ item: item.value, consistency }) : item;
+  }
+
+  /** Reads an item that is long, of an earlier revision, or only on the disk. */
+  async #readWaiting(
+    permission: PermissionCheck,
+    key: Uint8Array,
+    revision?: Revision,
+  ): Answer<Item | null> {
+    const { caller } = permission;
+    for (let hasTurn = false;; hasTurn = true) {
+      const opened = this.#readerAt(revision ?? this.#replica.state.applied, caller);
+      if (!opened.ok) return opened;
+      const reader = opened.value;
+      const stored = await reader.find(key);
+      if (stored === undefined) return ok(null);
+      if (stored === null || hasTurn || stored.length < limits.longReadBytes) {
+        const [loaded] = (stored && await reader.load([stored])) ?? [];
+        return loaded === undefined ? err(reader.failure) : ok(loaded.item);
+      }
       await this.turnsOf(caller).beginLongRead();
       const denied = permission.recheck();
       if (denied !== null) return err(denied);
-      const reader = this.#readerAt(revision ?? this.#replica.state.applied, caller);
-      item = reader.ok ? await reader.value.get(key) : null;
-      if (item === null) return err(REFUSALS.compacted);
     }
-    return ok({ item: item ?? null, consistency });
   }
 
   /** A page of items. What the caller may not read is left out, and makes no folder either. */
@@ -351,14 +368,18 @@ export class Service {
     const reader = this.#readerAt(revision, caller);
     if (!reader.ok) return reader;
     const page = await readPage(reader.value, request, { visible: readable.value.ranges() });
-    return page === null ? err(REFUSALS.compacted) : ok({ ...page, revision, consistency });
+    return page === null ? err(reader.value.failure) : ok({ ...page, revision, consistency });
   }
 
   /**
    * The items of several ranges at one revision, however long they are. Those that the caller may
-   * not read are left out, and a range in which it may read no key is refused.
+   * not read are left out, and a range in which it may read no key is refused. If the values are
+   * long, they are read only while they are sent.
    */
-  async readRanges(caller: Caller, requests: readonly ListRequest[]): Answer<KeyValue[][]> {
+  async readRanges(
+    caller: Caller,
+    requests: readonly ListRequest[],
+  ): Answer<(KeyValue[] | ItemStream)[]> {
     const failed = await linearize(this.#replica, this.#commands.deadline());
     if (failed !== null) return err(failed);
     await this.#awaitTurnIfLong(caller, requests);
@@ -371,12 +392,19 @@ export class Service {
     const { state } = this.#replica;
     const reader = new RangeReader(state, state.applied, this.turnsOf(caller));
     const pages = await Promise.all(
-      requests.map((request) => readPage(reader, request, { visible, bytesMax: Infinity })),
+      requests.map((request) => findPage(reader, request, { visible, bytesMax: Infinity })),
     );
-    return ok(pages.map((page) => {
+    const ranges = pages.map((page) => {
       assert(page !== null, "the newest revision is read at once");
-      return page.items.filter((entry) => entry.item !== null);
-    }));
+      return page.items.filter(isItem);
+    });
+    const all = ranges.flat();
+    if (valueBytesOf(all) > limits.keptBytesMax) {
+      return ok(ranges.map((items) => streamOf(() => [items], { returns: "items" }, reader)));
+    }
+    const loaded = await reader.load(all);
+    if (loaded === null) return err(reader.failure);
+    return ok(ranges.map(({ length }) => loaded.splice(0, length)));
   }
 
   async put(caller: Caller, request: PutRequest, options: WriteOptions = {}): Answer<PutAnswer> {

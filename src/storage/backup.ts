@@ -76,11 +76,16 @@ export class BackupReader {
       return err(storageError("foreign", source.path, reason));
     }
     const head = await reader.#part();
-    if (head.ok && head.value?.kind === "head") {
+    if (head.ok && head.value?.kind === "head" && head.value.head.valueFiles === undefined) {
       reader.#head = head.value.head;
       return ok(reader);
     }
     await reader.close();
+    if (head.ok && head.value?.kind === "head") {
+      const reason = 'the file is a checkpoint, whose values are in other files; "keva recover" ' +
+        "reads its whole data directory";
+      return err(storageError("foreign", source.path, reason));
+    }
     return head.ok ? err(storageError("corrupt", source.path, "it has no head", 0)) : head;
   }
 

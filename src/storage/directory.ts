@@ -16,11 +16,11 @@ import {
 } from "../base/mod.ts";
 import type { Index, RecoveredLog } from "../raft/mod.ts";
 import { DIRECTORY_RECOVERY_RULES, type DirectoryConditions, findDecisionRow } from "./decision.ts";
-import { type StorageError, storageError, tryDisk, tryDiskAsync } from "./errors.ts";
+import { fromDiskError, type StorageError, storageError, tryDisk, tryDiskAsync } from "./errors.ts";
 import { frameBytes } from "./frame.ts";
 import { deriveClusterId, identityBytes, identityPath, readIdentity } from "./identity.ts";
 import {
-  emptyLogCheckpoint,
+  emptyLogState,
   initialise,
   joiningMarkerPath,
   lockDirectory,
@@ -63,7 +63,7 @@ export async function openDataDirectory(
     lock.release();
     return opened;
   }
-  const { wal, identity, scrub } = opened.value;
+  const { wal, identity, scrub, values } = opened.value;
   const identityFile = new RepairableFile(disk, identityPath(path), identityBytes(hash, identity));
   scrub.keep(identityFile);
   scrub.keep(invitationHashFile(options));
@@ -74,6 +74,7 @@ export async function openDataDirectory(
     lock.release();
     return recorded;
   }
+  values.begin((error) => wal.fail(fromDiskError(error)));
   return ok(Object.assign(opened.value, {
     raiseLevel(formatVersion: number) {
       if (formatVersion <= wal.level) return;
@@ -98,6 +99,7 @@ export async function openDataDirectory(
     },
     async release() {
       await identityFile.idle;
+      await values.close();
       await wal.close();
       await synced.close(wal.status().state === "failed" ? undefined : wal.syncedEnd);
       lock.release();
@@ -134,9 +136,7 @@ async function openLocked(options: LockedOptions): Promise<Result<Opened, Storag
       const reason = "it has been in use, but its identity and its log are gone";
       options.log.warn("data directory starts empty", { path, reason });
     }
-    const initialised = await tryDiskAsync(() =>
-      initialise(options, emptyLogCheckpoint(bootstrap))
-    );
+    const initialised = await tryDiskAsync(() => initialise(options, emptyLogState(bootstrap)));
     if (!initialised.ok) return initialised;
   }
   const mayRun = checkNotHalted(options);
@@ -218,6 +218,9 @@ async function recover(
   if (!found.ok) return found;
   const { log, state, snapshots } = found.value;
   const identity = { ...before, boot: before.boot + 1 };
+  snapshots.startFrom(state.snapshot);
+  const held = snapshots.holdValueFiles();
+  if (!held.ok) return held;
   // The closures below must not capture `log` or `state`, which hold all recovered entries.
   const settled = await prepareWriting(options, log, identity);
   if (!settled.ok) return settled;
@@ -227,7 +230,6 @@ async function recover(
   const directory = hex(identity.directory);
   options.log.info("data directory open", { path, directory, boot: identity.boot });
 
-  snapshots.startFrom(state.snapshot);
   const wal = new SegmentedWal(
     { disk, hash, clock, path: `${path}/wal`, identity, settings, events, onDisplaced },
     {
@@ -252,6 +254,7 @@ async function recover(
     },
     wal,
     snapshots,
+    values: snapshots.values,
     scrub: new DirectoryScrub({ disk, hash, path, seed, wal, snapshots }),
     async retire(index: Index) {
       const through = await wal.retire(index);

@@ -4,6 +4,7 @@
  */
 
 import { DiskError, err, ok, type Result } from "../base/mod.ts";
+import { describeUnreadable, type Unreadable } from "../values/mod.ts";
 
 export type StorageErrorCode =
   /** Another process holds the lock of the data directory. */
@@ -89,6 +90,15 @@ export function describeStorageError(error: StorageError): string {
 /** Describes the error without its remedy, for a fault that the node handles by itself. */
 export function describeWithoutRemedy({ path, offset, reason }: StorageError): string {
   return `${offset === undefined ? path : `${path} at byte ${offset}`}: ${reason}`;
+}
+
+export function damagedValueError(damage: Unreadable): StorageError {
+  return storageError(
+    "corrupt",
+    damage.path,
+    describeUnreadable(damage, false),
+    damage.wanted.offset,
+  );
 }
 
 export function fromDiskError(error: DiskError): StorageError {

@@ -30,6 +30,7 @@ export const FRAME_KINDS = {
   block: 4,
   trailer: 5,
   identity: 6,
+  checkpoint: 7,
 } as const;
 export type FrameKind = keyof typeof FRAME_KINDS;
 const KIND_NAMES = Object.keys(FRAME_KINDS) as FrameKind[];

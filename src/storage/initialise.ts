@@ -14,7 +14,7 @@ import {
   identityPath,
   NO_EPOCH,
 } from "./identity.ts";
-import type { Checkpoint } from "./log_shape.ts";
+import type { LogState } from "./log_shape.ts";
 import { MARKER_FILES } from "./marker_files.ts";
 import { createSegment, ID_BYTES, writeDurably } from "./segment.ts";
 import { prependChecksum } from "./side_files.ts";
@@ -47,7 +47,7 @@ export function restoringMarkerPath(directory: string): string {
   return `${directory}/restoring`;
 }
 
-export const SUBFOLDERS = ["wal", "snapshots", "incoming"];
+export const SUBFOLDERS = ["wal", "snapshots", "incoming", "values"];
 
 export function makeFolders(disk: Disk, path: string): void {
   for (const folder of SUBFOLDERS) disk.makeDirectory(`${path}/${folder}`);
@@ -65,7 +65,7 @@ export type InitialiseOptions =
   };
 
 /** Creates a data directory whose log begins in the state `start`. Throws DiskError. */
-export async function initialise(options: InitialiseOptions, start: Checkpoint): Promise<void> {
+export async function initialise(options: InitialiseOptions, start: LogState): Promise<void> {
   const { disk, hash, random, path, node, joined, epoch = NO_EPOCH } = options;
   makeFolders(disk, path);
   // Removes the small files that may be left from an earlier node whose data was deleted by hand.
@@ -95,7 +95,7 @@ export async function initialise(options: InitialiseOptions, start: Checkpoint):
 }
 
 /** The state in which the log of a new cluster begins: position 0 with the given members. */
-export function emptyLogCheckpoint(membership: Membership): Checkpoint {
+export function emptyLogState(membership: Membership): LogState {
   const hard = { term: 0, vote: null, commit: 0 };
   return { hard, snapshotRef: { position: LOG_START, membership }, last: LOG_START };
 }

@@ -8,7 +8,7 @@ import { bytesEqual, err, hex, ok, type Result } from "../base/mod.ts";
 import { type StorageError, storageError, tryDisk, tryDiskAsync } from "./errors.ts";
 import { deriveClusterId, identityPath, readIdentity } from "./identity.ts";
 import {
-  emptyLogCheckpoint,
+  emptyLogState,
   initialise,
   type InitialiseOptions,
   joiningMarkerPath,
@@ -51,7 +51,7 @@ export async function openJoiningDirectory(
   }
   const { id, state } = found.value;
   // The log starts without voters, so that this node cannot elect itself before it has caught up.
-  const start = emptyLogCheckpoint({ voters: [], learners: [] });
+  const start = emptyLogState({ voters: [], learners: [] });
   return ok({
     id,
     isComplete: state === "complete",

@@ -8,7 +8,7 @@ import type { HardState, Index, Position, SnapshotRef, Term } from "../raft/mod.
 import type { LogRecord } from "./records.ts";
 
 /** The state of the log at the start of a segment, so that earlier segments can be deleted. */
-export type Checkpoint = {
+export type LogState = {
   readonly hard: HardState;
   readonly snapshotRef: SnapshotRef;
   /** The last entry of the log, or the position of its snapshot if no entry follows that. */
@@ -27,11 +27,11 @@ export class LogMetadata {
   #lastIndex: Index;
   #runs: TermRun[] = [];
 
-  constructor(checkpoint: Checkpoint) {
-    this.#hard = checkpoint.hard;
-    this.#snapshotRef = checkpoint.snapshotRef;
-    this.#startIndex = this.#lastIndex = checkpoint.last.index;
-    this.#startTerm = checkpoint.last.term;
+  constructor(state: LogState) {
+    this.#hard = state.hard;
+    this.#snapshotRef = state.snapshotRef;
+    this.#startIndex = this.#lastIndex = state.last.index;
+    this.#startTerm = state.last.term;
   }
 
   copy(): LogMetadata {
@@ -51,7 +51,7 @@ export class LogMetadata {
     return this.#lastIndex;
   }
 
-  get checkpoint(): Checkpoint {
+  get state(): LogState {
     const term = this.#termAt(this.#lastIndex);
     assert(term !== undefined, `the term at the end of the log, ${this.#lastIndex}, is known`);
     const last = { index: this.#lastIndex, term };
@@ -84,8 +84,8 @@ export class LogMetadata {
    * Compares the state in the head of a segment with the state after the earlier segments. Only the
    * snapshot reference may differ: it is lower after recovery has fallen back to an older snapshot.
    */
-  resume(checkpoint: Checkpoint): Result<void, string> {
-    const { hard, last } = checkpoint;
+  resume(state: LogState): Result<void, string> {
+    const { hard, last } = state;
     const before = this.#hard;
     if (hard.term !== before.term || hard.vote !== before.vote) {
       return err(`the hard state is of term ${hard.term}, expected ${before.term}`);
@@ -94,10 +94,10 @@ export class LogMetadata {
     if (last.index !== this.#lastIndex || last.term !== term) {
       return err(`it continues a log that ends at ${last.index}, expected ${this.#lastIndex}`);
     }
-    if (checkpoint.snapshotRef.position.index > this.#snapshotRef.position.index) {
-      return err(`its snapshot mark ${checkpoint.snapshotRef.position.index} was never set`);
+    if (state.snapshotRef.position.index > this.#snapshotRef.position.index) {
+      return err(`its snapshot mark ${state.snapshotRef.position.index} was never set`);
     }
-    this.#snapshotRef = checkpoint.snapshotRef;
+    this.#snapshotRef = state.snapshotRef;
     return ok();
   }
 

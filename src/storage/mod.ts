@@ -18,8 +18,9 @@
  * - W7 a file gets its final name only when its content is durable.
  * - W8 entries have consecutive indexes, and no truncation reaches the snapshot reference.
  * - W9 a write is reported as stored only if its segment was still at its path after the sync.
+ * - W10 a value file is held while a checkpoint that needs it exists, or is being read.
  *
- * May import: base; from raft the types and their encodings (`raft/codec.ts`).
+ * May import: base, values; from raft the types and their encodings (`raft/codec.ts`).
  */
 
 export {
@@ -32,8 +33,10 @@ export {
 export { BulkWriter, suppressUnhandledRejection } from "./bulk_writer.ts";
 export { openDataDirectory } from "./directory.ts";
 export {
+  damagedValueError,
   describeStorageError,
   describeWithoutRemedy,
+  fromDiskError,
   type StorageError,
   type StorageErrorCode,
 } from "./errors.ts";
@@ -66,6 +69,7 @@ export {
 export { readMarkerFile, removeMarkerFile, writeMarkerFile } from "./marker_files.ts";
 export {
   readTrailerDigest,
+  snapshotFileBytes,
   snapshotFrames,
   SnapshotStream,
   TRAILER_BYTES,

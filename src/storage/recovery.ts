@@ -14,6 +14,7 @@ import {
   type Result,
 } from "../base/mod.ts";
 import type { Entry, Position, RecoveredLog, SnapshotRef } from "../raft/mod.ts";
+import { ValueStore } from "../values/mod.ts";
 import {
   findDecisionRow,
   LOG_END_RECOVERY_RULES,
@@ -30,7 +31,12 @@ import { type DataFileOwner, segmentName, segmentSequence } from "./segment.ts";
 import { snapshotName } from "./snapshot_file.ts";
 import { SnapshotFiles } from "./snapshots.ts";
 import { type DurableLogEnd, readDurableLogEnd } from "./synced_end.ts";
-import type { RecoveryLoader, SnapshotStore, StartupLoadProgress } from "./types.ts";
+import type {
+  RecoveryLoader,
+  SnapshotStore,
+  StartupLoadProgress,
+  StorageSettings,
+} from "./types.ts";
 import {
   appendErrorDetail,
   type LastValidFrame,
@@ -44,6 +50,7 @@ export type DirectoryContext = {
   readonly hash: Hash;
   readonly clock: Clock;
   readonly path: string;
+  readonly settings?: Pick<StorageSettings, "values">;
 };
 
 export type RecoveredLogAndSnapshots = {
@@ -59,7 +66,9 @@ export function recoverLogAndSnapshots(
 ): Result<RecoveredLogAndSnapshots, StorageError> {
   const log = recoverLog(sourceOf(place, owner));
   if (!log.ok) return log;
-  const snapshots = createSnapshotStore(place, owner);
+  const store = createSnapshotStore(place, owner);
+  if (!store.ok) return store;
+  const snapshots = store.value;
   snapshots.startFrom(log.value.replay.shape.snapshotRef);
   const state = recoverState(log.value, snapshots, { path: `${place.path}/snapshots` });
   return state.ok ? ok({ log: log.value, state: state.value, snapshots }) : state;
@@ -74,7 +83,9 @@ export async function recoverForStartup(
   owner: DataFileOwner,
 ): Promise<Result<RecoveredLogAndSnapshots, StorageError>> {
   const { path, loader } = place;
-  const snapshots = createSnapshotStore(place, owner);
+  const store = createSnapshotStore(place, owner);
+  if (!store.ok) return store;
+  const snapshots = store.value;
   const reading = readLog(sourceOf(place, owner), loader?.needs);
   let step = reading.next();
   for (; !step.done; step = reading.next()) await loader?.segmentRead(step.value);
@@ -93,16 +104,14 @@ function sourceOf(place: DirectoryContext, owner: DataFileOwner): WalScanOptions
 }
 
 export function createSnapshotStore(
-  { path, disk, hash, clock }: DirectoryContext,
-  owner: DataFileOwner,
-): SnapshotFiles {
-  return new SnapshotFiles({
-    disk,
-    hash,
-    clock,
-    cluster: owner.cluster,
-    path: `${path}/snapshots`,
-    incomingPath: `${path}/incoming`,
+  { path, disk, hash, clock, settings }: DirectoryContext,
+  { cluster }: DataFileOwner,
+): Result<SnapshotFiles, StorageError> {
+  const folder = { disk, clock, path: `${path}/values` };
+  const paths = { path: `${path}/snapshots`, incomingPath: `${path}/incoming` };
+  return tryDisk(() => {
+    const values = new ValueStore({ hash, folder, settings: settings?.values });
+    return new SnapshotFiles({ disk, hash, clock, cluster, ...paths }, values);
   });
 }
 

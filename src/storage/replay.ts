@@ -8,13 +8,13 @@
 
 import type { Result } from "../base/mod.ts";
 import type { Entry, EvictedEntries, Index, Position, Term } from "../raft/mod.ts";
-import { type Checkpoint, LogMetadata } from "./log_shape.ts";
+import { LogMetadata, type LogState } from "./log_shape.ts";
 import { type LogRecord, readRecords } from "./records.ts";
 
 export class Replay {
   readonly shape: LogMetadata;
   /** The state at the start of the oldest segment. */
-  readonly oldest: Checkpoint;
+  readonly oldest: LogState;
   #startIndex: Index;
   /** The terms and payload lengths of the entries left on disk, from `#startIndex + 1` on. */
   readonly #terms: Term[] = [];
@@ -28,13 +28,13 @@ export class Replay {
   #segmentIndexMax: Index = 0;
 
   /**
-   * `checkpoint` is the state at the start of the oldest segment. `isNeeded` selects the committed
+   * `state` is the state at the start of the oldest segment. `isNeeded` selects the committed
    * entries that stay in memory. Without it, all entries stay.
    */
-  constructor(checkpoint: Checkpoint, isNeeded?: (entry: Entry) => boolean) {
+  constructor(state: LogState, isNeeded?: (entry: Entry) => boolean) {
     this.#isNeeded = isNeeded;
-    this.oldest = checkpoint;
-    this.shape = new LogMetadata(checkpoint);
+    this.oldest = state;
+    this.shape = new LogMetadata(state);
     this.#startIndex = this.shape.startIndex;
   }
 

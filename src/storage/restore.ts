@@ -9,7 +9,7 @@ import { encodeMembership, type Membership, type SnapshotRef } from "../raft/mod
 import { type StorageError, storageError, tryDisk, tryDiskAsync } from "./errors.ts";
 import { deriveClusterId, identityPath, readIdentity } from "./identity.ts";
 import {
-  emptyLogCheckpoint,
+  emptyLogState,
   initialise,
   type InitialiseOptions,
   lockDirectory,
@@ -123,7 +123,7 @@ export function removeUnfinishedRestore({ disk, path }: Place): Result<void, Sto
 
 function removeData({ disk, path }: Place): void {
   disk.remove(identityPath(path));
-  for (const folder of [`${path}/wal`, `${path}/snapshots`]) {
+  for (const folder of [`${path}/wal`, `${path}/snapshots`, `${path}/values`]) {
     for (const name of disk.list(folder)) disk.remove(`${folder}/${name}`);
   }
 }
@@ -163,7 +163,7 @@ async function restore<E>(
     return await tryDiskAsync(async () => {
       disk.remove(`${path}/snapshots/${snapshotName(ref.position)}`);
       await disk.syncDirectory(`${path}/snapshots`);
-      await initialise({ ...options, joined }, emptyLogCheckpoint({ voters: [], learners: [] }));
+      await initialise({ ...options, joined }, emptyLogState({ voters: [], learners: [] }));
     });
   }
   const snapshotRef = { ...ref, membership: role.value.membership };

@@ -42,7 +42,13 @@ import {
   type SegmentHead,
   segmentName,
 } from "./segment.ts";
-import { decodeHead, type SnapshotHead, snapshotName, snapshotPosition } from "./snapshot_file.ts";
+import {
+  decodeHead,
+  isHeadFrame,
+  type SnapshotHead,
+  snapshotName,
+  snapshotPosition,
+} from "./snapshot_file.ts";
 import { readDurableLogEnd } from "./synced_end.ts";
 import type { Identity, SnapshotStore } from "./types.ts";
 
@@ -91,7 +97,9 @@ export function salvageDirectory(place: DirectoryContext): Result<SalvagedDirect
   const positions = listed.value.positions.filter(({ index }) =>
     !foreign.some(({ ref }) => ref.position.index === index)
   );
-  const snapshots = createSnapshotStore(place, identity);
+  const store = createSnapshotStore(place, identity);
+  if (!store.ok) return store;
+  const snapshots = store.value;
   const logAfter = (start: SnapshotRef) => readLog(place, { segments, owner: identity, start });
   const origin = heads.find(({ snapshotRef }) => snapshotRef.position.index === 0)?.snapshotRef ??
     NO_START;
@@ -130,8 +138,8 @@ function segmentHeadOf(frame: Frame | undefined): SegmentHead | undefined {
 
 function snapshotHeadOf(place: DirectoryContext, path: string): SnapshotHead | undefined {
   const frame = firstFrame(place, path);
-  if (frame?.header.kind !== "snapshot") return undefined;
-  const head = decodeHead(frame.payload, frame.header.version);
+  if (frame === undefined || !isHeadFrame(frame.header)) return undefined;
+  const head = decodeHead(frame.payload, frame.header);
   return head.ok && head.value.kind === "head" ? head.value.head : undefined;
 }
 

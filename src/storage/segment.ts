@@ -25,7 +25,7 @@ import {
   writeSnapshotRef,
 } from "../raft/mod.ts";
 import type { FrameWriter } from "./frame.ts";
-import type { Checkpoint } from "./log_shape.ts";
+import type { LogState } from "./log_shape.ts";
 import { readHardState, writeHardState } from "./records.ts";
 
 /** The cluster, data directory and node that a file belongs to. */
@@ -35,7 +35,7 @@ export type DataFileOwner = {
   readonly node: NodeId;
 };
 
-export type SegmentHead = DataFileOwner & Checkpoint;
+export type SegmentHead = DataFileOwner & LogState;
 
 export const ID_BYTES = 16;
 /**

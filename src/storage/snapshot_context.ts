@@ -1,5 +1,5 @@
 import type { Clock, Disk, Hash } from "../base/mod.ts";
-import type { SnapshotRef } from "../raft/mod.ts";
+import type { SnapshotHead } from "./snapshot_file.ts";
 
 /** What the snapshot store passes to its writers, readers and receivers. */
 export type SnapshotContext = {
@@ -11,6 +11,8 @@ export type SnapshotContext = {
   readonly incomingPath: string;
   /** Set during `keva restore`, when no node runs, so that snapshots can be written in bulk. */
   readonly isOffline?: true;
+  /** Called before a snapshot gets its final name, under which there may be another. */
+  readonly naming: (head: SnapshotHead) => void;
   /** Called when a snapshot is durable under its final name. */
-  readonly added: (ref: SnapshotRef) => void;
+  readonly added: (head: SnapshotHead) => void;
 };

@@ -1,10 +1,12 @@
 /**
  * The format of a snapshot file: a head with cluster, position and membership, the blocks of the
- * snapshot data, and a trailer, without which the file is incomplete. The content does not depend
- * on the node that wrote it, so peers can copy the file as it is.
+ * snapshot data, and a trailer, without which the file is incomplete. An image does not depend on
+ * the node that wrote it, so peers can copy the file as it is. The head of a checkpoint also names
+ * the value files that it needs.
  */
 
 import {
+  ByteWriter,
   decode,
   type DiskFile,
   err,
@@ -15,11 +17,13 @@ import {
   type Result,
 } from "../base/mod.ts";
 import { type Position, readSnapshotRef, type SnapshotRef, writeSnapshotRef } from "../raft/mod.ts";
+import type { FileExtent } from "../values/mod.ts";
 import { type StorageError, storageError, tryDisk } from "./errors.ts";
 import {
   type Frame,
   FRAME_BYTES_MAX,
   frameBytes,
+  type FrameHeader,
   type FramePieces,
   FrameWriter,
   HEADER_BYTES,
@@ -38,6 +42,8 @@ export type SnapshotHead = {
   readonly ref: SnapshotRef;
   /** The format level of the snapshot data, which is also the version in each frame's header. */
   readonly level: number;
+  /** Set if the snapshot is a checkpoint: the files that have its values. */
+  readonly valueFiles?: readonly FileExtent[] | undefined;
 };
 export type SnapshotTrailer = {
   readonly blocks: number;
@@ -74,8 +80,7 @@ export class SnapshotEncoder {
     const writer = this.#frame.begin();
     if (part.kind === "head") {
       this.#frame.version = part.head.level;
-      writer.raw(part.head.cluster);
-      writeSnapshotRef(writer, part.head.ref);
+      writeHead(writer, part.head);
     } else if (part.kind === "block") {
       for (const piece of part.block) writer.raw(piece);
     } else {
@@ -84,7 +89,7 @@ export class SnapshotEncoder {
     }
     const offset = this.#offset;
     const sealed = this.#frame.sealPieces({
-      kind: part.kind === "head" ? "snapshot" : part.kind,
+      kind: part.kind !== "head" ? part.kind : part.head.valueFiles ? "checkpoint" : "snapshot",
       sequence: this.#sequence,
       previous: this.#previous,
       offset,
@@ -100,7 +105,7 @@ export class SnapshotEncoder {
 type Chunks = Generator<Uint8Array, void, undefined>;
 
 /**
- * Encodes a snapshot file as chunks to send elsewhere. A chunk is a frame, or a part of a long
+ * Encodes an image as chunks to send elsewhere. A chunk is a frame, or a part of a long
  * frame, and is valid until the next chunk is requested.
  */
 export class SnapshotStream {
@@ -112,9 +117,11 @@ export class SnapshotStream {
     this.#encoder = new SnapshotEncoder(new FrameWriter(hash));
   }
 
-  /** Encodes the first frame, without the terms' random ids, which prove cluster membership. */
-  head({ ref: { position, membership }, ...rest }: SnapshotHead): Chunks {
-    return this.#encode({ kind: "head", head: { ...rest, ref: { position, membership } } });
+  /** Encodes the first frame. Only a member gets the terms' random ids, which prove membership. */
+  head({ cluster, ref, level }: SnapshotHead, { isForMember = false } = {}): Chunks {
+    const { position, membership } = ref;
+    const head = { cluster, ref: isForMember ? ref : { position, membership }, level };
+    return this.#encode({ kind: "head", head });
   }
 
   *blocks(blocks: Iterable<readonly Uint8Array[]>): Chunks {
@@ -139,16 +146,28 @@ export class SnapshotStream {
   }
 }
 
-/** A whole snapshot file, as the chunks of a {@link SnapshotStream}. */
-export function* snapshotFrames(
+/** A whole image, as the chunks of a {@link SnapshotStream}. It throws what `blocks` throws. */
+export async function* snapshotFrames(
   hash: Hash,
   head: SnapshotHead,
-  snapshotData: { blocks(): Iterable<readonly Uint8Array[]>; readonly digest: string },
-): Chunks {
+  { blocks, digest }: {
+    readonly blocks: AsyncIterable<readonly Uint8Array[]>;
+    readonly digest: string;
+  },
+): AsyncGenerator<Uint8Array, void, undefined> {
   const file = new SnapshotStream(hash);
   yield* file.head(head);
-  yield* file.blocks(snapshotData.blocks());
-  yield* file.trailer(snapshotData.digest);
+  for await (const block of blocks) yield* file.blocks([block]);
+  yield* file.trailer(digest);
+}
+
+/** The size of the image for a member that has this head, and blocks of these sizes. */
+export function snapshotFileBytes(
+  { cluster, ref, level }: SnapshotHead,
+  blocks: readonly number[],
+): number {
+  const headBytes = frameBytes(writeHead(new ByteWriter(), { cluster, ref, level }).length);
+  return blocks.reduce((sum, bytes) => sum + frameBytes(bytes), headBytes + TRAILER_BYTES);
 }
 
 export type ReadableFile = Pick<DiskFile, "path" | "readAt" | "size">;
@@ -232,11 +251,11 @@ export class SnapshotDecoder {
   }
 
   #decode({ header, payload }: Frame): Result<SnapshotPart, string> {
-    const { kind, version } = header;
-    if ((kind === "snapshot") !== (this.#sequence === FIRST_SEQUENCE)) {
+    const { kind } = header;
+    if (isHeadFrame(header) !== (this.#sequence === FIRST_SEQUENCE)) {
       return err(`a frame of kind ${kind} where it cannot be`);
     }
-    if (kind === "snapshot") return decodeHead(payload, version);
+    if (isHeadFrame(header)) return decodeHead(payload, header);
     if (kind === "block") {
       this.#blocks++;
       this.#bytes += payload.length;
@@ -269,10 +288,29 @@ export class SnapshotDecoder {
   }
 }
 
-export function decodeHead(payload: Uint8Array, level: number): Result<SnapshotPart, string> {
+export function isHeadFrame({ kind }: FrameHeader): boolean {
+  return kind === "snapshot" || kind === "checkpoint";
+}
+
+function writeHead(writer: ByteWriter, { cluster, ref, valueFiles }: SnapshotHead): ByteWriter {
+  writeSnapshotRef(writer.raw(cluster), ref);
+  if (valueFiles !== undefined) writer.u32(valueFiles.length);
+  for (const { number, length } of valueFiles ?? []) writer.u32(number).u64(length);
+  return writer;
+}
+
+export function decodeHead(
+  payload: Uint8Array,
+  { kind, version: level }: FrameHeader,
+): Result<SnapshotPart, string> {
   return decode(payload, (reader) => {
-    const cluster = reader.raw(ID_BYTES).slice();
-    return { kind: "head", head: { cluster, ref: readSnapshotRef(reader), level } };
+    const head = { cluster: reader.raw(ID_BYTES).slice(), ref: readSnapshotRef(reader), level };
+    if (kind !== "checkpoint") return { kind: "head", head };
+    const valueFiles: FileExtent[] = [];
+    for (let left = reader.u32(); left > 0; left--) {
+      valueFiles.push({ number: reader.u32(), length: reader.u64() });
+    }
+    return { kind: "head", head: { ...head, valueFiles } };
   });
 }
 

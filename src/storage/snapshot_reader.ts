@@ -11,7 +11,8 @@ export class SnapshotFileReader implements SnapshotReader {
   readonly head: SnapshotHead;
   readonly sizeBytes: number;
   readonly #file: DiskFile;
-  readonly #decoder: SnapshotDecoder;
+  readonly #hash: Hash;
+  #decoder: SnapshotDecoder;
   readonly #closed: () => void;
   #digest: string | undefined;
   #ended = false;
@@ -19,13 +20,20 @@ export class SnapshotFileReader implements SnapshotReader {
 
   private constructor(
     file: DiskFile,
-    parts: { head: SnapshotHead; sizeBytes: number; decoder: SnapshotDecoder; closed: () => void },
+    parts: {
+      head: SnapshotHead;
+      sizeBytes: number;
+      decoder: SnapshotDecoder;
+      closed: () => void;
+      hash: Hash;
+    },
   ) {
     this.#file = file;
     this.head = parts.head;
     this.sizeBytes = parts.sizeBytes;
     this.#decoder = parts.decoder;
     this.#closed = parts.closed;
+    this.#hash = parts.hash;
   }
 
   /**
@@ -43,7 +51,13 @@ export class SnapshotFileReader implements SnapshotReader {
       tryDisk(() => file.close());
       return head.ok ? size as Result<never, StorageError> : head;
     }
-    const parts = { head: head.value, sizeBytes: size.value, decoder, closed: expected.closed };
+    const parts = {
+      head: head.value,
+      sizeBytes: size.value,
+      decoder,
+      closed: expected.closed,
+      hash: expected.hash,
+    };
     return ok(new SnapshotFileReader(file, parts));
   }
 
@@ -56,15 +70,22 @@ export class SnapshotFileReader implements SnapshotReader {
   }
 
   next(): Result<Uint8Array | undefined, StorageError> {
+    if (!this.#open) return err(storageError("io", this.#file.path, "it was closed"));
     if (this.#ended) return ok(undefined);
     const part = this.#decoder.next();
     if (!part.ok) return part;
+    if (part.value?.kind === "head") return this.next();
     if (part.value?.kind === "block") return ok(part.value.block);
     if (part.value?.kind === "trailer") this.#digest = part.value.trailer.digest;
     const end = this.#decoder.next();
     if (!end.ok) return end;
     this.#ended = true;
     return ok(undefined);
+  }
+
+  rewind(): void {
+    this.#decoder = new SnapshotDecoder(this.#file, this.#hash);
+    this.#ended = false;
   }
 
   readRaw(offset: number, lengthBytes: number): Result<Uint8Array, StorageError> {
@@ -111,6 +132,10 @@ export async function verifyReceived(
   const opened = SnapshotFileReader.open(file, { hash, cluster, position, closed: () => {} });
   if (!opened.ok) return opened;
   const reader = opened.value;
+  if (reader.head.valueFiles !== undefined) {
+    reader.close();
+    return err(storageError("foreign", file.path, "it is a checkpoint of another node", 0));
+  }
   let block = reader.next();
   for (let bytes = 0; block.ok && block.value !== undefined; block = reader.next()) {
     bytes += block.value.length;

@@ -94,7 +94,7 @@ export class SnapshotFileReceiver implements SnapshotReceiver {
       await disk.syncDirectory(incomingPath);
     });
     if (!placed.ok) return placed;
-    this.#context.added(verified.value.ref);
+    this.#context.added(verified.value);
     return verified;
   }
 

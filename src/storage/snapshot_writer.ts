@@ -1,7 +1,6 @@
 /**
  * Writes a snapshot under a temporary name, until `finish` renames it. A node syncs the file after
- * every MiB, or every few if it is urgent, so that a sync of its log never waits for a whole
- * snapshot.
+ * every MiB, so that a sync of its log never waits for a whole snapshot.
  */
 
 import {
@@ -13,24 +12,26 @@ import {
   processInChunks,
   type Result,
 } from "../base/mod.ts";
-import type { SnapshotRef } from "../raft/mod.ts";
 import { appendOnlyFile, BulkWriter } from "./bulk_writer.ts";
 import { type StorageError, tryDisk, tryDiskAsync } from "./errors.ts";
 import { FrameWriter } from "./frame.ts";
 import { TEMP_SUFFIX } from "./segment.ts";
 import type { SnapshotContext } from "./snapshot_context.ts";
-import { SnapshotEncoder, snapshotName, type SnapshotPart } from "./snapshot_file.ts";
+import {
+  SnapshotEncoder,
+  type SnapshotHead,
+  snapshotName,
+  type SnapshotPart,
+} from "./snapshot_file.ts";
 import type { SnapshotWriter } from "./types.ts";
 
-const MIB = 1024 * 1024;
 /** How many bytes are written between two syncs. */
-const SYNC_BYTES = { usual: 1 * MIB, urgent: 8 * MIB };
+const SYNC_BYTES = 1024 * 1024;
 const DIGEST_BYTES_MAX = 255;
 
 export class SnapshotFileWriter implements SnapshotWriter {
-  isUrgent = false;
   readonly #context: SnapshotContext;
-  readonly #ref: SnapshotRef;
+  readonly #head: SnapshotHead;
   readonly #path: string;
   readonly #encoder: SnapshotEncoder;
   #file: DiskFile | undefined;
@@ -42,14 +43,13 @@ export class SnapshotFileWriter implements SnapshotWriter {
   #bytes = 0;
 
   /** Creates the temporary file and writes its first frame. Throws DiskError. */
-  constructor(context: SnapshotContext, ref: SnapshotRef, level: number) {
+  constructor(context: SnapshotContext, head: SnapshotHead) {
     this.#context = context;
-    this.#ref = ref;
-    this.#path = `${context.path}/${snapshotName(ref.position)}`;
+    this.#head = head;
+    this.#path = `${context.path}/${snapshotName(head.ref.position)}`;
     this.#encoder = new SnapshotEncoder(new FrameWriter(context.hash));
     context.disk.remove(this.#path + TEMP_SUFFIX);
     this.#file = context.disk.open(this.#path + TEMP_SUFFIX, "create");
-    const head = { cluster: context.cluster, ref, level };
     const { offset, pieces } = this.#encoder.encode({ kind: "head", head });
     try {
       this.#file.writeAt(offset, concat(pieces));
@@ -69,8 +69,7 @@ export class SnapshotFileWriter implements SnapshotWriter {
     if (!written.ok) return written;
     this.#blocks++;
     this.#bytes += lengthBytes;
-    const syncBytes = this.isUrgent ? SYNC_BYTES.urgent : SYNC_BYTES.usual;
-    return this.#dirtyBytes < syncBytes ? ok() : await tryDiskAsync(() => this.#sync());
+    return this.#dirtyBytes < SYNC_BYTES ? ok() : await tryDiskAsync(() => this.#sync());
   }
 
   async finish(digest: string): Promise<Result<void, StorageError>> {
@@ -83,10 +82,11 @@ export class SnapshotFileWriter implements SnapshotWriter {
       this.#syncHandle?.close();
       this.#open().close();
       this.#file = undefined;
+      this.#context.naming(this.#head);
       disk.rename(this.#path + TEMP_SUFFIX, this.#path);
       await disk.syncDirectory(path);
     });
-    if (finished.ok) this.#context.added(this.#ref);
+    if (finished.ok) this.#context.added(this.#head);
     else this.abort();
     return finished;
   }

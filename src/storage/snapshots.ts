@@ -1,13 +1,15 @@
 /**
  * The snapshots of a data directory. A file with its final name is durable. At a start, the
  * snapshot reference in the log decides which one is loaded, not the newest file.
+ * Each checkpoint holds its value files (invariant W10).
  */
 
 import { assert, type DiskFile, err, ok, type Result } from "../base/mod.ts";
 import { type Index, isSnapshotOfForkedLog, type Position, type SnapshotRef } from "../raft/mod.ts";
+import { type FileExtent, type ValueFile, ValueStore } from "../values/mod.ts";
 import { type StorageError, storageError, tryDisk, tryDiskAsync } from "./errors.ts";
 import type { SnapshotContext } from "./snapshot_context.ts";
-import { snapshotName, snapshotPosition } from "./snapshot_file.ts";
+import { type SnapshotHead, snapshotName, snapshotPosition } from "./snapshot_file.ts";
 import { MemorySnapshotReceiver } from "./memory_receiver.ts";
 import { SnapshotFileReader } from "./snapshot_reader.ts";
 import { SnapshotFileReceiver } from "./snapshot_receiver.ts";
@@ -15,7 +17,10 @@ import { SnapshotFileWriter } from "./snapshot_writer.ts";
 import type { SnapshotReader, SnapshotReceiver, SnapshotStore, SnapshotWriter } from "./types.ts";
 
 export class SnapshotFiles implements SnapshotStore {
+  readonly values: ValueStore;
   readonly #context: SnapshotContext;
+  /** The value files of each checkpoint, by its name. */
+  readonly #held = new Map<string, readonly ValueFile[]>();
   #latest: SnapshotRef | undefined;
   /** A snapshot that was received into memory. It is dropped after it has been read once. */
   #inMemory: { readonly position: Position; readonly file: DiskFile } | null = null;
@@ -26,8 +31,39 @@ export class SnapshotFiles implements SnapshotStore {
   /** The names of files that are known to be damaged or missing. */
   readonly #damaged = new Set<string>();
 
-  constructor(context: Omit<SnapshotContext, "added">) {
-    this.#context = { ...context, added: (ref) => this.#added(ref) };
+  constructor(
+    context: Omit<SnapshotContext, "naming" | "added">,
+    values = new ValueStore({ hash: context.hash }),
+  ) {
+    this.values = values;
+    this.#context = {
+      ...context,
+      naming: (head) => this.#naming(head),
+      added: (head) => this.#added(head),
+    };
+  }
+
+  /**
+   * Holds the value files of all checkpoints, before the others are deleted at a start. A
+   * checkpoint whose head cannot be read is of no use, unless the node starts from it.
+   */
+  holdValueFiles(): Result<void, StorageError> {
+    const positions = this.positions();
+    if (!positions.ok) return positions;
+    for (const position of positions.value) {
+      const reader = this.open(position);
+      if (reader.ok) {
+        this.#hold(snapshotName(position), reader.value.head.valueFiles);
+        reader.value.close();
+      } else if (snapshotName(position) === (this.#latest && snapshotName(this.#latest.position))) {
+        return reader;
+      }
+    }
+    return ok();
+  }
+
+  valueFiles(): Set<number> {
+    return new Set(this.#held.values().flatMap((files) => files.map(({ number }) => number)));
   }
 
   latest(): SnapshotRef | undefined {
@@ -45,10 +81,7 @@ export class SnapshotFiles implements SnapshotStore {
 
   /** Removes a damaged file that nothing needs. */
   discard(position: Position): Promise<Result<void, StorageError>> {
-    return tryDiskAsync(() => {
-      this.#remove(snapshotName(position));
-      return this.#context.disk.syncDirectory(this.#context.path);
-    });
+    return this.#removeDurably([position]);
   }
 
   /** Sets the snapshot at which the log starts. `open` refuses files that contradict it. */
@@ -56,9 +89,14 @@ export class SnapshotFiles implements SnapshotStore {
     this.#latest = ref;
   }
 
-  create(ref: SnapshotRef, level: number): Result<SnapshotWriter, StorageError> {
+  create(
+    ref: SnapshotRef,
+    level: number,
+    valueFiles?: readonly FileExtent[],
+  ): Result<SnapshotWriter, StorageError> {
     assert(ref.position.index > 0, "the origin needs no snapshot");
-    return tryDisk(() => new SnapshotFileWriter(this.#context, ref, level));
+    const head = { cluster: this.#context.cluster, ref, level, ...valueFiles && { valueFiles } };
+    return tryDisk(() => new SnapshotFileWriter(this.#context, head));
   }
 
   open(position: Position): Result<SnapshotReader, StorageError> {
@@ -73,7 +111,12 @@ export class SnapshotFiles implements SnapshotStore {
     const file = tryDisk(() => disk.open(`${path}/${name}`, "read"));
     if (!file.ok) return file;
     this.#readers.set(name, (this.#readers.get(name) ?? 0) + 1);
-    const closed = (): void => this.#closed(name);
+    // The file may be replaced while it is read, so the reader holds the value files itself.
+    const held = (this.#held.get(name) ?? []).map((one) => one.hold());
+    const closed = (): void => {
+      for (const one of held) one.release();
+      this.#closed(name);
+    };
     const reader = SnapshotFileReader.open(file.value, { hash, cluster, position, closed });
     if (!reader.ok) closed();
     else if (this.#latest && isSnapshotOfForkedLog(reader.value.ref, this.#latest)) {
@@ -111,15 +154,32 @@ export class SnapshotFiles implements SnapshotStore {
   async retire(index: Index): Promise<Result<void, StorageError>> {
     const positions = this.positions();
     if (!positions.ok) return positions;
-    const { disk, path } = this.#context;
     const old = positions.value.filter((position) =>
       position.index < index && position.index !== this.#latest?.position.index
     );
-    if (old.length === 0) return ok();
-    return await tryDiskAsync(async () => {
-      for (const position of old) this.#remove(snapshotName(position));
+    return old.length === 0 ? ok() : await this.#removeDurably(old);
+  }
+
+  #removeDurably(positions: readonly Position[]): Promise<Result<void, StorageError>> {
+    const { disk, path } = this.#context;
+    const names = positions.map(snapshotName);
+    return tryDiskAsync(async () => {
+      const before = names.map((name) => this.#held.get(name));
+      for (const name of names) this.#remove(name);
       await disk.syncDirectory(path);
+      // A file that is still being read stays for a while, but no start will choose it.
+      for (const [at, name] of names.entries()) {
+        if (this.#held.get(name) === before[at]) this.#hold(name, undefined);
+      }
     });
+  }
+
+  /** Replaces the value files that the snapshot `name` holds. */
+  #hold(name: string, files: readonly FileExtent[] | undefined): void {
+    const before = this.#held.get(name) ?? [];
+    if (files === undefined) this.#held.delete(name);
+    else this.#held.set(name, files.map((file) => this.values.open(file)));
+    for (const file of before) file.release();
   }
 
   #remove(name: string): void {
@@ -136,7 +196,14 @@ export class SnapshotFiles implements SnapshotStore {
     if (this.#removeOnClose.delete(name)) tryDisk(() => this.#remove(name));
   }
 
-  #added(ref: SnapshotRef): void {
+  /** Until the new name is durable, a start may find either file under it. */
+  #naming({ ref, valueFiles = [] }: SnapshotHead): void {
+    const name = snapshotName(ref.position);
+    this.#hold(name, [...this.#held.get(name) ?? [], ...valueFiles]);
+  }
+
+  #added({ ref, valueFiles }: SnapshotHead): void {
+    this.#hold(snapshotName(ref.position), valueFiles);
     this.#removeOnClose.delete(snapshotName(ref.position));
     this.#damaged.delete(snapshotName(ref.position));
     if (ref.position.index >= (this.#latest?.position.index ?? 0)) this.#latest = ref;

@@ -13,6 +13,7 @@ import type {
   SnapshotRef,
   Term,
 } from "../raft/mod.ts";
+import type { FileExtent, ValueSettings, ValueStore } from "../values/mod.ts";
 import type { StorageError } from "./errors.ts";
 import type { RepairableFile } from "./repairable_file.ts";
 import type { SnapshotHead } from "./snapshot_file.ts";
@@ -20,6 +21,7 @@ import type { SnapshotHead } from "./snapshot_file.ts";
 export type StorageSettings = {
   /** A new WAL segment is started when the current one has reached this size. */
   readonly segmentBytes: number;
+  readonly values?: ValueSettings;
 };
 
 /** The identity of a data directory. `directory` is a random id that never changes. */
@@ -73,7 +75,7 @@ export type RecoveryLoader = {
   /**
    * Loads the snapshot at which the log starts, so that recovery need not read it too. True only if
    * it was read to its end without an error. After false, recovery checks it, and may choose
-   * another one.
+   * another one. Value files cannot be written yet.
    */
   load(snapshots: SnapshotStore, ref: SnapshotRef): Promise<boolean>;
 };
@@ -86,6 +88,7 @@ export type DataDirectory = {
   forgetRecovered(): void;
   readonly wal: Wal;
   readonly snapshots: SnapshotStore;
+  readonly values: ValueStore;
   readonly scrub: Scrub;
   /**
    * Returns false, and calls `onFailure`, if the directory or its log was moved or deleted. An idle
@@ -193,12 +196,23 @@ export type WalStatus = {
 };
 
 export interface SnapshotStore {
+  /** The files that have the values of checkpoints. */
+  readonly values: ValueStore;
+  /** The numbers of those that the stored checkpoints need. */
+  valueFiles(): Set<number>;
   /** The newest snapshot that is durable and verified. The node starts from it and sends it. */
   latest(): SnapshotRef | undefined;
   /** Whether a background check has found this snapshot damaged, and it is not replaced yet. */
   isDamaged(position: Position): boolean;
-  /** Begins a new snapshot file. `level` is the format version of the data that it will contain. */
-  create(ref: SnapshotRef, level: number): Result<SnapshotWriter, StorageError>;
+  /**
+   * Begins a new snapshot file. `level` is the format version of the data that it will contain. With
+   * `valueFiles` it is a checkpoint, and these must be durable before it is finished.
+   */
+  create(
+    ref: SnapshotRef,
+    level: number,
+    valueFiles?: readonly FileExtent[],
+  ): Result<SnapshotWriter, StorageError>;
   /** Opens a snapshot. Its file is not deleted before the reader is closed. */
   open(position: Position): Result<SnapshotReader, StorageError>;
   /** Starts or continues a transfer of this snapshot, also after a restart. */
@@ -213,8 +227,6 @@ export interface SnapshotWriter {
    * larger item. Waits for a sync after every MiB.
    */
   append(...block: readonly Uint8Array[]): Promise<Result<void, StorageError>>;
-  /** While this is true, `append` waits for a sync only after several MiB. */
-  isUrgent: boolean;
   /**
    * Makes the snapshot durable. Only then may a reference to it be appended to the log. Aborts on
    * failure.
@@ -235,6 +247,8 @@ export interface SnapshotReader {
   next(): Result<Uint8Array | undefined, StorageError>;
   /** The hash of the state, from the file's last frame. Set once `next` has returned undefined. */
   readonly digest: string | undefined;
+  /** Makes `next` begin with the first block again. */
+  rewind(): void;
   /** Reads raw bytes for a peer, which verifies them. Returns fewer only at the file's end. */
   readRaw(offset: number, lengthBytes: number): Result<Uint8Array, StorageError>;
   close(): void;

@@ -504,7 +504,7 @@ export class SegmentedWal implements Wal {
   get #nextSegment(): CreateSegmentOptions {
     const { path: walPath, identity } = this.#options;
     const { sequence, check: previous } = this.#end;
-    const head = { ...identity, ...this.#shape.checkpoint };
+    const head = { ...identity, ...this.#shape.state };
     return { walPath, sequence: sequence + 1, previous, head };
   }
 

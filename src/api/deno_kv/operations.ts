@@ -12,10 +12,15 @@ import {
   setU32At,
   versionstampOf,
 } from "../../base/mod.ts";
-import type { Caller, Service } from "../../service/mod.ts";
+import type { Caller, ItemStream, KeyValue, Service } from "../../service/mod.ts";
 import { type HttpError, refusal } from "../http/errors.ts";
-import { NO_PROXY_BUFFERING, type Response, type ResponseStream } from "../http/response.ts";
-import { decodeMessage, encodeMessage } from "../protobuf/codec.ts";
+import {
+  allOrNothingStream,
+  NO_PROXY_BUFFERING,
+  type Response,
+  type ResponseStream,
+} from "../http/response.ts";
+import { decodeMessage, encodeMessage, MessageEncoder } from "../protobuf/codec.ts";
 import type { Decoded, Schema } from "../protobuf/schema.ts";
 import type { Database } from "./database.ts";
 import {
@@ -56,11 +61,27 @@ async function read(body: Uint8Array, { service, caller, database }: Call): Answ
   const wanted = parse(READ_INPUT, body, (read) => database.rangesOf(read));
   const found = wanted.ok ? await service.readRanges(caller, wanted.value) : wanted;
   if (!found.ok) return found;
+  const entriesOf = (items: readonly KeyValue[]) =>
+    items.map(({ key, item }) => database.entryOf(key, item));
   const ranges = found.value.map((items) => ({
-    entries: items.map(({ key, item }) => database.entryOf(key, item)),
+    entries: typeof items !== "function"
+      ? entriesOf(items)
+      : async function* (use?: Parameters<ItemStream>[0]) {
+        for await (const page of items(use)) {
+          if (page === null) throw new NetworkError("reset", "the values can no longer be read");
+          yield entriesOf(page);
+        }
+      },
   }));
   const output = { ranges, isStronglyConsistent: true, status: Status.success };
-  return ok(responseOf(encodeMessage(READ_OUTPUT, output)));
+  if (found.value.every(Array.isArray)) return ok(responseOf(encodeMessage(READ_OUTPUT, output)));
+  const encoder = new MessageEncoder(READ_OUTPUT, output);
+  await encoder.measure();
+  const stream = {
+    ...allOrNothingStream(encoder.pieces(EMPTY)),
+    heldBytes: () => limits.turnBytesMax,
+  };
+  return ok({ status: 200, headers: HEADERS, body: null, stream });
 }
 
 async function write(body: Uint8Array, { service, caller, database }: Call): Answer {
@@ -123,8 +144,7 @@ function responseOf(pieces: Uint8Array[]): Response {
 function streamOf(pieces: readonly Uint8Array[]): ResponseStream {
   let at = 0;
   let isEnded = false;
-  // Most of the bytes are values that the store has anyway.
-  const heldBytes = Math.min(lengthOf(pieces), limits.commandBytesMax);
+  const heldBytes = lengthOf(pieces);
   return {
     heldBytes: () => heldBytes,
     next() {

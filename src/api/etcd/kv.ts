@@ -231,8 +231,8 @@ function keyValuesOf(
   turns: Pauser,
 ): KeyValueMessage[] | StreamedList<KeyValueMessage> {
   if (typeof items !== "function") return mapInBatches(items, keyValue, turns);
-  return async function* () {
-    for await (const page of items()) {
+  return async function* (use) {
+    for await (const page of items(use)) {
       if (page === null) throw revisionDroppedError();
       yield page.map(keyValue);
     }

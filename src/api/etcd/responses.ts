@@ -84,6 +84,6 @@ export function mapInBatches<T, U>(
 export function revisionDroppedError(): NetworkError {
   return new NetworkError(
     "reset",
-    "more was written meanwhile than storage.history_bytes can keep",
+    "the revision has left the history meanwhile, or a value cannot be read",
   );
 }

@@ -233,11 +233,11 @@ function sharedEvents(changes: readonly Change[], watch: Watch): Event[] | undef
 
 /** As in etcd, a change in the `compacted` revision has no `prev_kv`, since that is older. */
 function eventOf(change: Change, { wantsPrevious }: Watch, compacted = 0): Event {
-  const { key, revision, deleted } = change;
+  const { key, revision, item } = change;
   const previous = wantsPrevious && revision > compacted ? change.previous : null;
   return {
-    type: deleted ? DELETE : PUT,
-    kv: deleted ? { key, mod_revision: revision } : keyValueOf(key, change.item),
+    type: item === null ? DELETE : PUT,
+    kv: item === null ? { key, mod_revision: revision } : keyValueOf(key, item),
     prev_kv: previous === null ? undefined : keyValueOf(key, previous),
   };
 }
@@ -245,7 +245,7 @@ function eventOf(change: Change, { wantsPrevious }: Watch, compacted = 0): Event
 /** Builds a filter that drops the event types in `unwanted`. */
 function filterOf(unwanted: readonly number[]): Watch["wants"] {
   if (unwanted.length === 0) return undefined;
-  return ({ deleted }) => !unwanted.includes(deleted ? DELETE : PUT);
+  return ({ item }) => !unwanted.includes(item === null ? DELETE : PUT);
 }
 
 function fragmentsOf(changes: readonly Change[], { wantsPrevious }: Watch): Change[][] {
@@ -253,7 +253,7 @@ function fragmentsOf(changes: readonly Change[], { wantsPrevious }: Watch): Chan
   let bytes = Infinity;
   for (const change of changes) {
     const size = EVENT_BYTES + 2 * change.key.length +
-      (change.deleted ? 0 : change.item.value.length) +
+      (change.item?.value.length ?? 0) +
       (wantsPrevious ? change.previous?.value.length ?? 0 : 0);
     if (bytes + size > FRAGMENT_BYTES) {
       parts.push([]);

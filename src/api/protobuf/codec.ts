@@ -275,7 +275,9 @@ export class MessageEncoder<S extends Schema> {
     for (const part of this.#parts.all) {
       if (typeof part === "number" || part instanceof Uint8Array) continue;
       let length = 0;
-      for await (const values of part.list()) length += new Parts().addEach(part.field, values);
+      for await (const values of part.list({ onlyMeasures: true })) {
+        length += new Parts().addEach(part.field, values);
+      }
       listBytes.set(part.list, length);
     }
     this.length = measured.addFields(this.#table, this.#message);

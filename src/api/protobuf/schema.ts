@@ -51,8 +51,13 @@ export type Encodable<S> = S extends keyof Scalars ? Scalars[S]
       : never;
   };
 
-/** A repeated field whose values are produced in batches. Every call must yield the same values. */
-export type StreamedList<T = unknown> = () => AsyncIterable<readonly T[]>;
+/**
+ * A repeated field whose values are produced in batches. Every call must yield the same values; one
+ * that only measures them, values of the same encoded length.
+ */
+export type StreamedList<T = unknown> = (
+  use?: { readonly onlyMeasures: boolean },
+) => AsyncIterable<readonly T[]>;
 
 export type FieldValues = Record<string, unknown>;
 

@@ -175,14 +175,15 @@ async function pageResponse(
   return { status: 200, headers, body: await writer.finish() };
 }
 
-function fieldsOf({ key, item }: ListEntry, detail: Detail): Record<string, unknown> {
-  if (item === null) return { key, folder: true };
+function fieldsOf(entry: ListEntry, detail: Detail): Record<string, unknown> {
+  if (entry.item === null) return { key: entry.key, folder: true };
+  const { key, item, unreadBytes } = entry;
   if (detail.keysOnly) return { key };
   return {
     key,
     ...itemFields(item),
     ...detail.versions && versionFields(item),
-    bytes: item.value.length,
+    bytes: unreadBytes ?? item.value.length,
     ...detail.values && { value: item.value },
   };
 }

@@ -159,10 +159,6 @@ class EventStream implements ResponseStream {
     return this.#ended ? null : bytes;
   }
 
-  heldBytes(): number {
-    return this.#watch?.keptBytes ?? 0;
-  }
-
   end(): void {
     this.#ended = true;
     this.#waited.resolve(null);

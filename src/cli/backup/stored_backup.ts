@@ -31,6 +31,7 @@ import {
 } from "../../base/mod.ts";
 import type { BackupConfig, Config } from "../../config/mod.ts";
 import { type RestoredNode, restoreNode, type RestoreOptions } from "../../node/mod.ts";
+import { imageBlocks } from "../../kv/mod.ts";
 import { checkRestorable, describeStorageError, snapshotFrames } from "../../storage/mod.ts";
 import { warn } from "../io/messages.ts";
 import type { Context } from "../context.ts";
@@ -226,8 +227,8 @@ export function encodeStateAsBackup(
   { state, head }: Pick<LoadedBackup, "state" | "head">,
 ): RestorableBackup {
   const snapshotData = state.freeze();
-  const chunks = ReadableStream.from(snapshotFrames(hash, head, snapshotData));
-  return { path: "the backup", chunks, digest: snapshotData.digest };
+  const [{ digest }, blocks] = [snapshotData, imageBlocks(snapshotData.blocks(), state.values)];
+  return { path: "the backup", chunks: snapshotFrames(hash, head, { blocks, digest }), digest };
 }
 
 /**

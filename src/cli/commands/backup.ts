@@ -4,7 +4,8 @@
 
 import { Command } from "@commander-js/extra-typings";
 import { BACKUP_SUFFIX, backupName, type LoadedBackup, pathInStore } from "../../backup/mod.ts";
-import { OutputError, printableText } from "../../base/mod.ts";
+import { OutputError, prefixEnd, printableText } from "../../base/mod.ts";
+import { withValue } from "../../kv/mod.ts";
 import type { BackupStream, KevaClient } from "../../client/mod.ts";
 import type { Context } from "../context.ts";
 import { usageError } from "../error.ts";
@@ -121,7 +122,10 @@ function printCommand(context: Context) {
       const { state } = await loadBackupFrom(context, { argument: path });
       let lines = "";
       let isFirst = true;
-      for (const [key, { expiresMs: own, lease, ...item }] of state.view().items(prefix)) {
+      for (const stored of state.range({ start: prefix, end: prefixEnd(prefix) }, false)) {
+        const { key } = stored;
+        const value = state.values.readNow(stored) as Uint8Array; // all values are in memory
+        const { expiresMs: own, lease, ...item } = withValue(stored, value);
         const expiresMs = lease === undefined ? own : state.leases.get(lease)?.expiresMs;
         lines += formatItem({ key, ...item, ...expiresMs !== undefined && { expiresMs } }, isFirst);
         isFirst = false;

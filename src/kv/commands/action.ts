@@ -1,21 +1,20 @@
 /** Plans an action (a transaction of etcd's API) on a draft, before the state is changed. */
 
-import { err, ok, type Result } from "../../base/mod.ts";
+import { EMPTY, err, ok, type Result } from "../../base/mod.ts";
 import { RESULT_ITEM_OVERHEAD_BYTES } from "./action_codec.ts";
-import { preservedLifetime, type TransactionDraft } from "./draft.ts";
 import {
-  matchesRevisionFilters,
-  satisfiesCheck,
-  sortItems,
-  valueBytesToCompare,
-  withoutValue,
-} from "./query.ts";
+  type DraftItem,
+  type KeyAndDraftItem,
+  preservedLifetime,
+  type TransactionDraft,
+  valueBytesOf,
+} from "./draft.ts";
+import { matchesRevisionFilters, satisfiesCheck, sortItems, valueBytesToCompare } from "./query.ts";
 import type {
   ActionCheck,
   ActionStep,
   ActionStepResult,
   CommandRefusalReason,
-  Item,
   KeyValue,
   RangeQuery,
 } from "../types.ts";
@@ -55,7 +54,7 @@ function plan(step: ActionStep, draft: TransactionDraft): Planned {
       return ok({ kind: "items", items, count: deleted.length, more: false });
     }
     case "if": {
-      const succeeded = step.checks.every((check) => heldBefore(check, draft));
+      const succeeded = step.checks.every((check) => heldBefore(check, draft) || draft.isLacking);
       const results: ActionStepResult[] = [];
       for (const one of succeeded ? step.steps : step.elseSteps) {
         const planned = planWithinLimits(one, draft);
@@ -70,15 +69,21 @@ function plan(step: ActionStep, draft: TransactionDraft): Planned {
 function heldBefore(check: ActionCheck, draft: TransactionDraft): boolean {
   const { keys } = check;
   draft.countItem();
-  if (keys instanceof Uint8Array) return satisfiesCheck(check, draft.before.get(keys) ?? null);
+  // One byte more than the operand has decides the order.
+  const holdsFor = (item: DraftItem | null) =>
+    satisfiesCheck(
+      check,
+      item && check.target === "value" ? draft.load(item, check.operand.length + 1) : item,
+    );
+  if (keys instanceof Uint8Array) return holdsFor(draft.before.find(keys) ?? null);
   let isEmpty = true;
-  for (const [, item] of draft.before.items(keys, false)) {
+  for (const item of draft.before.range(keys, false)) {
     isEmpty = false;
     draft.countItem();
-    draft.countCompared(valueBytesToCompare(check, item));
-    if (draft.exceededLimit !== null || !satisfiesCheck(check, item)) return false;
+    draft.countCompared(valueBytesToCompare(check, item.length));
+    if (draft.exceededLimit !== null || !(holdsFor(item) || draft.isLacking)) return false;
   }
-  return !isEmpty || satisfiesCheck(check, null);
+  return !isEmpty || holdsFor(null);
 }
 
 function range(query: RangeQuery, draft: TransactionDraft): ActionStepResult {
@@ -88,10 +93,15 @@ function range(query: RangeQuery, draft: TransactionDraft): ActionStepResult {
   const matching = query.returns === "count"
     ? []
     : all.filter(({ item }) => matchesRevisionFilters(query, item));
-  for (const { item } of matching) draft.countCompared(valueBytesToCompare(query, item));
-  const sorted = draft.exceededLimit === null ? sortItems(query, matching) : [];
+  for (const { item } of matching) {
+    draft.countCompared(valueBytesToCompare(query, valueBytesOf(item)));
+  }
+  const comparable = query.sortBy === "value" && matching.length > 1
+    ? matching.map(({ key, item }) => ({ key, item: draft.loadResult(item) }))
+    : matching;
+  const sorted = draft.exceededLimit === null ? sortItems(query, comparable) : [];
   const taken = sorted.slice(0, query.limit || count);
-  const items = returned(query.returns === "keys" ? taken.map(withoutValue) : taken, draft);
+  const items = returned(taken, draft, query.returns !== "keys");
   return { kind: "items", items, count, more: taken.length < matching.length };
 }
 
@@ -103,11 +113,11 @@ function put(step: Put, draft: TransactionDraft): Planned {
   const mutation = {
     kind: "put",
     key,
-    value: value ?? (present as Item).value,
-    contentType: value === null ? (present as Item).contentType : "",
+    value: value ?? draft.load(present as DraftItem).value,
+    contentType: value === null ? (present as DraftItem).contentType : "",
   } as const;
   const lifetime = lease === null
-    ? preservedLifetime(present as Item)
+    ? preservedLifetime(present as DraftItem)
     : lease && { lifetime: { lease } };
   const previous = draft.put(lifetime ? { ...mutation, ...lifetime } : mutation);
   const isReturned = previous !== null && step.returnsPrevious;
@@ -119,15 +129,28 @@ function lacksLease({ lease }: Put, { before }: TransactionDraft): boolean {
   return !!lease && before.leases.get(lease) === undefined;
 }
 
-function oneOrNone(key: Uint8Array, item: Item | null): KeyValue[] {
+function oneOrNone(key: Uint8Array, item: DraftItem | null): KeyAndDraftItem[] {
   return item === null ? [] : [{ key, item }];
 }
 
 /** Keeps only the fields that results encode, and counts the items towards their size limit. */
-function returned(items: readonly KeyValue[], draft: TransactionDraft): KeyValue[] {
-  return items.map(({ key, item: { value, revision, created, version, lease } }) => {
-    draft.countReturned(RESULT_ITEM_OVERHEAD_BYTES + key.length + value.length);
+function returned(
+  items: readonly KeyAndDraftItem[],
+  draft: TransactionDraft,
+  hasValues = true,
+): KeyValue[] {
+  for (const { key, item } of items) {
+    const valueBytes = hasValues ? valueBytesOf(item) : 0;
+    draft.countReturned(RESULT_ITEM_OVERHEAD_BYTES + key.length + valueBytes);
+  }
+  return items.map(({ key, item }) => {
+    const { value, revision, created, version, lease } = hasValues
+      ? draft.loadResult(item)
+      : draft.load(item, 0);
     const counts = { ...version !== undefined && { created, version }, ...lease && { lease } };
-    return { key, item: { value, contentType: "", revision, ...counts } };
+    return {
+      key,
+      item: { value: hasValues ? value : EMPTY, contentType: "", revision, ...counts },
+    };
   });
 }

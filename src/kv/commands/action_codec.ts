@@ -302,6 +302,6 @@ function readKeyValue(reader: ByteReader): KeyValue {
   const [key, revision] = [readKey(reader), reader.u64()];
   return {
     key,
-    item: readVersionAndLease(reader, { value: readValue(reader), contentType: "", revision }),
+    item: { value: readValue(reader), contentType: "", revision, ...readVersionAndLease(reader) },
   };
 }

@@ -27,7 +27,7 @@ const VERSION_TAG = 0xff;
 const VERSION = 15;
 const [INT32, UINT32, DOUBLE, BIGINT] = [0x49, 0x55, 0x4e, 0x5a];
 /** The size limit for a number. With longer bigints, a thousand sums would block the node. */
-const NUMBER_BYTES_MAX = 1_024;
+export const BINARY_NUMBER_BYTES_MAX = 1_024;
 /** Every NaN is stored with these bits, because processors differ in the NaN that they compute. */
 const NAN_BITS = 0x7ff8n << 48n;
 
@@ -53,7 +53,7 @@ export function combineDenoKvNumbers(
   }
   if (contentType === U64_CONTENT_TYPE) return err("otherType");
   const sum = bigintValue(present + operand);
-  return sum.length > NUMBER_BYTES_MAX
+  return sum.length > BINARY_NUMBER_BYTES_MAX
     ? err("otherType")
     : ok({ value: sum, contentType: V8_CONTENT_TYPE });
 }
@@ -70,7 +70,7 @@ export function combineIntegers(
 
 function numberIn({ value, contentType }: Typed): number | bigint | null {
   if (contentType === U64_CONTENT_TYPE) return value.length === 8 ? magnitudeOf(value) : null;
-  if (contentType !== V8_CONTENT_TYPE || value.length > NUMBER_BYTES_MAX) return null;
+  if (contentType !== V8_CONTENT_TYPE || value.length > BINARY_NUMBER_BYTES_MAX) return null;
   const number = decode(value, readNumber);
   return number.ok ? number.value : null;
 }

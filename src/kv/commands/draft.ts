@@ -7,7 +7,7 @@
  */
 
 import { compareBytes, latin1Bytes, latin1Text, limits } from "../../base/mod.ts";
-import { versionAfterRewrite } from "../items/items.ts";
+import { versionAfterRewrite, withValue } from "../items/items.ts";
 import { expiryTimeMs } from "../items/expiries.ts";
 import { leaseIdOfLifetime, type Leases } from "../items/leases.ts";
 import type {
@@ -15,17 +15,28 @@ import type {
   Item,
   KeyMutation,
   KeyRange,
-  KeyValue,
   Lifetime,
   Revision,
+  StoredItem,
 } from "../types.ts";
+import type { NeededValues } from "./needed_values.ts";
+
+/** An item from before the transaction, or one that the transaction has written. */
+export type DraftItem = StoredItem | Item;
+export type KeyAndDraftItem = { readonly key: Uint8Array; readonly item: DraftItem };
+
+/** The log entry that is planned. */
+export type PlannedEntry = {
+  readonly revision: Revision;
+  readonly timeMs: number;
+  readonly values: NeededValues;
+};
 
 /** The state before the transaction. */
 type StateBefore = {
-  readonly timeMs: number;
   readonly leases: Pick<Leases, "get">;
-  get(key: Uint8Array): Item | undefined;
-  items(range: KeyRange, reverse: boolean): Iterable<[key: Uint8Array, item: Item]>;
+  find(key: Uint8Array): StoredItem | undefined;
+  range(range: KeyRange, reverse: boolean): Iterable<StoredItem>;
   count(range: KeyRange): number;
   /** Whether the format level allows deleting a range of any size. */
   readonly clearsRanges: boolean;
@@ -42,6 +53,7 @@ export class TransactionDraft {
   readonly revision: Revision;
   /** A range with too many items to list. It is deleted before the mutations are applied. */
   cleared: KeyRange | null = null;
+  readonly #entry: PlannedEntry;
   #items = 0;
   #bytesRead = 0;
   #bytesWritten = 0;
@@ -49,11 +61,27 @@ export class TransactionDraft {
   /** The changed items by their key as Latin-1 text. A deleted item is null. */
   readonly #changed = new Map<string, Item | null>();
   /** The items of the last `deleteRange`. To save time, they enter `#changed` at the next read. */
-  #deleted: readonly KeyValue[] = [];
+  #deleted: readonly KeyAndDraftItem[] = [];
 
-  constructor(before: StateBefore, revision: Revision) {
+  constructor(before: StateBefore, entry: PlannedEntry) {
     this.before = before;
-    this.revision = revision;
+    this.revision = entry.revision;
+    this.#entry = entry;
+  }
+
+  /** Whether a value was not at hand, so that planning goes on only to find the other values. */
+  get isLacking(): boolean {
+    return this.#entry.values.isLacking;
+  }
+
+  /** The item with its value, which may be cut off after `bytesMax`. */
+  load(item: DraftItem, bytesMax = Infinity): Item {
+    return "value" in item ? item : withValue(item, this.#entry.values.get(item, bytesMax));
+  }
+
+  /** Loads an item whose value was counted. Beyond a limit there is no result, so none is read. */
+  loadResult(item: DraftItem): Item {
+    return this.load(item, this.exceededLimit === null ? Infinity : 0);
   }
 
   /** The cost of planning so far: the items accessed, and the bytes read, written or compared. */
@@ -87,16 +115,16 @@ export class TransactionDraft {
     this.#bytesRead += bytes;
   }
 
-  get(key: Uint8Array): Item | null {
+  get(key: Uint8Array): DraftItem | null {
     this.#items++;
     this.#flushDeleted();
     const changed = this.#changed.size === 0 ? undefined : this.#changed.get(latin1Text(key));
     if (changed !== undefined) return changed;
-    return this.cleared && isInRange(key, this.cleared) ? null : this.before.get(key) ?? null;
+    return this.cleared && isInRange(key, this.cleared) ? null : this.before.find(key) ?? null;
   }
 
   /** The items in `range`, in order. It stops once the transaction's item limit is exceeded. */
-  range(range: KeyRange): KeyValue[] {
+  range(range: KeyRange): KeyAndDraftItem[] {
     this.#flushDeleted();
     const texts = new Set<string>();
     const [low, high] = [latin1Text(range.start), range.end && latin1Text(range.end)];
@@ -104,16 +132,16 @@ export class TransactionDraft {
       if (text >= low && (high === null || text < high)) texts.add(text);
     }
     const room = limits.transactionItemsMax - this.#items;
-    const items: KeyValue[] = [];
+    const items: KeyAndDraftItem[] = [];
     if (texts.size === 0) {
-      for (const [key, item] of this.#storedItems(range)) {
+      for (const item of this.#storedItems(range)) {
         if (items.length > room) break;
-        items.push({ key, item });
+        items.push({ key: item.key, item });
       }
       this.#items += items.length;
       return items;
     }
-    for (const [key] of this.#storedItems(range)) {
+    for (const { key } of this.#storedItems(range)) {
       if (texts.size > room) break;
       texts.add(latin1Text(key));
     }
@@ -125,7 +153,7 @@ export class TransactionDraft {
   }
 
   /** Plans a put, and returns the item that it replaces. */
-  put(put: Extract<KeyMutation, { kind: "put" }>): Item | null {
+  put(put: Extract<KeyMutation, { kind: "put" }>): DraftItem | null {
     const { key, value, contentType, lifetime } = put;
     const { revision } = this;
     const previous = this.get(key);
@@ -135,7 +163,7 @@ export class TransactionDraft {
       value,
       contentType,
       revision,
-      expiresMs: expiryTimeMs(lifetime, this.before.timeMs) || undefined,
+      expiresMs: expiryTimeMs(lifetime, this.#entry.timeMs) || undefined,
       created: isRewritten ? counts.created : undefined,
       version: isRewritten ? counts.version : undefined,
       lease: leaseIdOfLifetime(lifetime),
@@ -146,7 +174,7 @@ export class TransactionDraft {
   }
 
   /** Plans to delete the item under `key`, and returns it. */
-  delete(key: Uint8Array): Item | null {
+  delete(key: Uint8Array): DraftItem | null {
     const previous = this.get(key);
     if (previous === null) return null;
     this.#changed.set(latin1Text(key), null);
@@ -167,24 +195,24 @@ export class TransactionDraft {
   }
 
   /** Plans to delete all items in `range`, and returns them. */
-  deleteRange(range: KeyRange): readonly KeyValue[] {
+  deleteRange(range: KeyRange): readonly KeyAndDraftItem[] {
     this.#deleted = this.range(range);
     for (const { key } of this.#deleted) this.mutations.push({ kind: "delete", key });
     return this.#deleted;
   }
 
   /** The items from before the transaction, without those of the cleared range. */
-  *#storedItems(range: KeyRange): Iterable<[key: Uint8Array, item: Item]> {
+  *#storedItems(range: KeyRange): Iterable<StoredItem> {
     const { cleared, before } = this;
-    if (cleared === null) return yield* before.items(range, false);
+    if (cleared === null) return yield* before.range(range, false);
     const { start, end } = range;
     if (compareBytes(start, cleared.start) < 0) {
       const isBelow = end !== null && compareBytes(end, cleared.start) < 0;
-      yield* before.items({ start, end: isBelow ? end : cleared.start }, false);
+      yield* before.range({ start, end: isBelow ? end : cleared.start }, false);
     }
     if (cleared.end === null) return;
     const isAbove = compareBytes(start, cleared.end) > 0;
-    yield* before.items({ start: isAbove ? start : cleared.end, end }, false);
+    yield* before.range({ start: isAbove ? start : cleared.end, end }, false);
   }
 
   #flushDeleted(): void {
@@ -199,7 +227,11 @@ function isInRange(key: Uint8Array, { start, end }: KeyRange): boolean {
 }
 
 /** The lifetime with which a put keeps the expiry time or lease of `item`. */
-export function preservedLifetime(item: Item | null): { readonly lifetime?: Lifetime } {
+export function preservedLifetime(item: DraftItem | null): { readonly lifetime?: Lifetime } {
   if (item?.lease !== undefined) return { lifetime: { lease: item.lease } };
-  return item?.expiresMs === undefined ? {} : { lifetime: { atMs: item.expiresMs } };
+  return item?.expiresMs ? { lifetime: { atMs: item.expiresMs } } : {};
+}
+
+export function valueBytesOf(item: DraftItem): number {
+  return "value" in item ? item.value.length : item.length;
 }

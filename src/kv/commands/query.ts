@@ -1,18 +1,23 @@
 /** Evaluates the checks and range queries of etcd's API, for reads and for transactions alike. */
 
-import { compareBytes, EMPTY, successor } from "../../base/mod.ts";
-import type { ActionCheck, Item, KeyOrRange, KeyRange, KeyValue, RangeQuery } from "../types.ts";
+import { compareBytes, successor } from "../../base/mod.ts";
+import type { ActionCheck, Item, KeyOrRange, KeyRange, RangeQuery } from "../types.ts";
+
+/** An item, which needs its value only where that is compared. */
+type Compared =
+  & Pick<Item, "revision" | "created" | "version" | "lease">
+  & { readonly value?: Uint8Array };
 
 export function rangeOfKeys(keys: KeyOrRange): KeyRange {
   return keys instanceof Uint8Array ? { start: keys, end: successor(keys) } : keys;
 }
 
 /** Whether `item` meets the check. Pass null if no item exists under the keys of the check. */
-export function satisfiesCheck(check: ActionCheck, item: Item | null): boolean {
+export function satisfiesCheck(check: ActionCheck, item: Compared | null): boolean {
   let order: number;
   if (check.target === "value") {
     if (item === null) return false;
-    order = compareBytes(item.value, check.operand);
+    order = compareBytes(item.value as Uint8Array, check.operand);
   } else {
     const { target, operand } = check;
     const own = item === null
@@ -34,15 +39,15 @@ export function satisfiesCheck(check: ActionCheck, item: Item | null): boolean {
   }
 }
 
-/** How many bytes of `item` a request compares or sorts. Requests for a single key count as 0. */
-export function valueBytesToCompare(of: ActionCheck | RangeQuery, { value }: Item): number {
+/** How many bytes of a value a request compares or sorts. Requests for a single key count as 0. */
+export function valueBytesToCompare(of: ActionCheck | RangeQuery, valueBytes: number): number {
   if (of.keys instanceof Uint8Array) return 0;
-  if ("sortBy" in of) return of.sortBy === "value" ? value.length : 0;
-  return of.target === "value" ? Math.min(value.length, of.operand.length) : 0;
+  if ("sortBy" in of) return of.sortBy === "value" ? valueBytes : 0;
+  return of.target === "value" ? Math.min(valueBytes, of.operand.length) : 0;
 }
 
 export function itemVersionOrRevision(
-  item: Item,
+  item: Compared,
   name: "version" | "created" | "revision",
 ): number {
   if (name === "version") return item.version ?? 1;
@@ -50,24 +55,26 @@ export function itemVersionOrRevision(
 }
 
 /** Whether the item passes the query's filters on its last and its creation revision. */
-export function matchesRevisionFilters({ revisions, created }: RangeQuery, item: Item): boolean {
+export function matchesRevisionFilters(
+  { revisions, created }: RangeQuery,
+  item: Compared,
+): boolean {
   const first = itemVersionOrRevision(item, "created");
   return item.revision >= revisions[0] && item.revision <= revisions[1] &&
     first >= created[0] && first <= created[1];
 }
 
 /** Sorts `items` in place, in the order that the query asks for. Ties are ordered by key. */
-export function sortItems({ sortBy, descending }: RangeQuery, items: KeyValue[]): KeyValue[] {
+export function sortItems<T extends { readonly key: Uint8Array; readonly item: Compared }>(
+  { sortBy, descending }: RangeQuery,
+  items: T[],
+): T[] {
   const sign = descending ? -1 : 1;
   return items.sort((a, b) => {
     if (sortBy === "key") return sign * compareBytes(a.key, b.key);
     const order = sortBy === "value"
-      ? compareBytes(a.item.value, b.item.value)
+      ? compareBytes(a.item.value as Uint8Array, b.item.value as Uint8Array)
       : itemVersionOrRevision(a.item, sortBy) - itemVersionOrRevision(b.item, sortBy);
     return sign * order || compareBytes(a.key, b.key);
   });
-}
-
-export function withoutValue({ key, item }: KeyValue): KeyValue {
-  return { key, item: { ...item, value: EMPTY } };
 }

@@ -13,8 +13,12 @@ import {
   utf8,
   versionstampOf,
 } from "../../base/mod.ts";
-import { combineDenoKvNumbers, combineIntegers } from "./binary_numbers.ts";
-import { preservedLifetime, type TransactionDraft } from "./draft.ts";
+import {
+  BINARY_NUMBER_BYTES_MAX,
+  combineDenoKvNumbers,
+  combineIntegers,
+} from "./binary_numbers.ts";
+import { preservedLifetime, type TransactionDraft, valueBytesOf } from "./draft.ts";
 import type { Item, Step, StepFailure, StepResult } from "../types.ts";
 
 type FailedStep = { readonly step: number; readonly reason: StepFailure };
@@ -35,7 +39,7 @@ export function planSteps(
   const results: StepResult[] = [];
   for (const [step, one] of steps.entries()) {
     const result = planStep(one, draft);
-    const reason = result.ok ? draft.exceededLimit : result.error;
+    const reason = result.ok || draft.isLacking ? draft.exceededLimit : result.error;
     if (reason !== null) return err({ step, reason });
     if (result.ok) results.push(result.value);
   }
@@ -55,7 +59,11 @@ function planStep(step: Step, draft: TransactionDraft): Planned {
     case "append":
       return append(step, draft);
     case "combine": {
-      const result = combineDenoKvNumbers(draft.get(step.key), step);
+      const item = draft.get(step.key);
+      const result = combineDenoKvNumbers(
+        item && draft.load(item, BINARY_NUMBER_BYTES_MAX + 1),
+        step,
+      );
       return result.ok ? planStep({ kind: "put", key: step.key, ...result.value }, draft) : result;
     }
     case "putStamped": {
@@ -71,8 +79,8 @@ function planStep(step: Step, draft: TransactionDraft): Planned {
 function read(key: Uint8Array, draft: TransactionDraft): Item | null {
   const item = draft.get(key);
   if (item === null) return null;
-  const { value, contentType, revision, expiresMs } = item;
-  draft.countReturned(value.length + contentType.length);
+  draft.countReturned(valueBytesOf(item) + item.contentType.length);
+  const { value, contentType, revision, expiresMs } = draft.loadResult(item);
   return { value, contentType, revision, ...expiresMs !== undefined && { expiresMs } };
 }
 
@@ -81,8 +89,10 @@ function append(
   draft: TransactionDraft,
 ): Planned {
   const item = draft.get(key);
-  const whole = item === null ? value : concat([item.value, value]);
-  if (whole.length > bytesMax) return err("valueTooLong");
+  if ((item === null ? 0 : valueBytesOf(item)) + value.length > bytesMax) {
+    return err("valueTooLong");
+  }
+  const whole = item === null ? value : concat([draft.load(item).value, value]);
   const contentType = item?.contentType ?? "";
   draft.put({ kind: "put", key, value: whole, contentType, ...preservedLifetime(item) });
   return ok({ kind: "appended", bytes: whole.length });
@@ -90,7 +100,7 @@ function append(
 
 function calculate({ kind, key, operand }: NumberStep, draft: TransactionDraft): Planned {
   const item = draft.get(key);
-  const present = item === null ? null : numberOf(item.value);
+  const present = item === null ? null : numberOf(draft.load(item, NUMBER_BYTES_MAX + 1).value);
   if (item !== null && present === null) return err("notANumber");
   const value = present === null ? operand : combineIntegers(kind, present, operand);
   if (!isInt64(value)) return err("overflow");

@@ -1,188 +1,287 @@
 /**
  * The items as of an earlier revision: the present items, with the changes since then undone.
  *
- * The changes are indexed by key when somebody reads the past, so that writes need not do it. Every
- * call does a bounded amount of work, and says which keys are left for the next one.
+ * A view goes through the history after its revision, and notes the first change of each key in the
+ * range that is read. So writes keep no index for the past. If too many keys have changed, the view
+ * covers only a part of the range, and goes through the history again for the next part.
+ *
+ * Every call does a bounded amount of work, and says which keys are left for the next one.
  */
 
-import {
-  compareBytes,
-  latin1Bytes,
-  latin1Text,
-  limits,
-  partitionPoint,
-  successor,
-} from "../../base/mod.ts";
-import type { ChangeLog } from "./change_log.ts";
+import { compareBytes, EMPTY, latin1Bytes, latin1Text, limits, successor } from "../../base/mod.ts";
 import type { ReplicatedData } from "../data.ts";
-import type { History } from "./history.ts";
 import { newTree, type Tree } from "../items/tree.ts";
-import type { Item, KeyRange, KeyValue, Revision } from "../types.ts";
+import type { KeyRange, Revision, StoredItem } from "../types.ts";
+import type { Cursor } from "./change_block.ts";
+import type { FoundBlock, History } from "./history.ts";
 
-/** Maps each key to the numbers of its changes, for the changes from `from` to before `end`. */
-type Index = { readonly byKey: Tree<number[]>; readonly from: number; end: number };
+/** A key that has changed: its item at the view's revision, and whether it has one now. */
+type Changed = { readonly before: StoredItem | null; existsNow: boolean };
 
 /** A partial result. `rest` is the range that is left to examine, or null if nothing is left. */
 type Part<T> = T & { readonly rest: KeyRange | null };
 
+/**
+ * `ready`: the view can be read until the next entry is applied. `behind`: ask again in a later
+ * turn of the event loop. `forgotten`: the history no longer reaches back that far. After a
+ * promise, which waits for the disk, ask again.
+ */
+export type Readiness = "ready" | "behind" | "forgotten" | Promise<void>;
+
+/** The memory for a changed key, besides the key itself. */
+const CHANGED_BYTES = 240;
+/** A view may use this much memory without counting towards `limits.changedKeysBytesMax`. */
+const UNCOUNTED_BYTES = 64 * 1024;
+/** Nobody closes a view, so its memory is freed when it was not read for this long. */
+const UNUSED_MS = 10_000;
+
+/** Keeps the memory of all views of one state within a limit. */
 export class RevisionViews {
   readonly #data: ReplicatedData;
   readonly #history: History;
-  #index: Index | null = null;
+  /** The views whose memory counts, and when each was last seen to be in use. */
+  readonly #large = new Map<RevisionView, number | null>();
+  #sizeBytes = 0;
 
   constructor(data: ReplicatedData, history: History) {
     this.#data = data;
     this.#history = history;
   }
 
-  /**
-   * Returns the items as of `revision`, valid until the next entry is applied. "forgotten" means
-   * that the history no longer reaches back that far. "indexing" means that the changes are still
-   * being indexed, so ask again in a later turn of the event loop.
-   */
-  at(revision: Revision): RevisionView | "forgotten" | "indexing" {
-    const { log, pastFloor } = this.#history;
-    if (revision < pastFloor) return "forgotten";
-    const isPresent = log.end === log.head || log.revision(log.end - 1) <= revision;
-    const first = isPresent ? log.end : this.#history.firstAfter({ revision, position: Infinity });
-    const index = isPresent ? null : this.#indexFrom(first);
-    if (index !== null && !catchUp(index, log)) return "indexing";
-    return new RevisionView(this.#data, revision, { log, first, byKey: index?.byKey });
+  get sizeBytes(): number {
+    return this.#sizeBytes;
   }
 
-  /** Frees the index of changes by key once the history has dropped most of those changes. */
-  dropStaleIndex(): void {
-    const index = this.#index;
-    if (index !== null && 2 * this.#history.log.head > index.from + index.end) this.#index = null;
+  at(revision: Revision): RevisionView {
+    const onUsed = (view: RevisionView) => this.#used(view);
+    return new RevisionView(revision, { data: this.#data, history: this.#history, onUsed });
   }
 
-  /**
-   * Returns an index of changes by key that starts at change `first` or earlier. A new index
-   * reaches back at least twice as far as the last, if it can, so rebuilds are rare.
-   */
-  #indexFrom(first: number): Index {
-    const { head, end } = this.#history.log;
-    const last = this.#index;
-    if (last !== null && last.from <= first) return last;
-    const from = last === null ? first : Math.max(head, Math.min(first, 2 * last.from - end));
-    return this.#index = { byKey: newTree(), from, end: from };
+  tidy(nowMs: number): void {
+    for (const [view, usedMs] of this.#large) {
+      if (usedMs === null) this.#large.set(view, nowMs);
+      else if (Math.abs(nowMs - usedMs) > UNUSED_MS && this.#large.delete(view)) view.clear();
+    }
+    this.#measure();
+  }
+
+  #used(view: RevisionView): void {
+    if (view.sizeBytes <= Math.min(UNCOUNTED_BYTES, limits.changedKeysBytesMax)) return;
+    this.#large.set(view, null);
+    for (this.#measure(); this.#sizeBytes > limits.changedKeysBytesMax; this.#measure()) {
+      const largest = this.#large.keys().reduce((a, b) => a.sizeBytes >= b.sizeBytes ? a : b);
+      if (!largest.narrow() || largest.sizeBytes <= UNCOUNTED_BYTES) this.#large.delete(largest);
+    }
+  }
+
+  #measure(): void {
+    this.#sizeBytes = this.#large.keys().reduce((sum, { sizeBytes }) => sum + sizeBytes, 0);
   }
 }
 
-/** Indexes a bounded number of further changes. Returns whether the index is complete. */
-function catchUp(index: Index, log: ChangeLog): boolean {
-  const end = Math.min(log.end, index.end + limits.rangeChangesPerTurnMax);
-  for (let bytes = 0; index.end < end && bytes < limits.turnBytesMax; index.end++) {
-    const key = latin1Text(log.key(index.end));
-    const changes = index.byKey.get(key);
-    if (changes === undefined) index.byKey.set(key, [index.end]);
-    else changes.push(index.end);
-    bytes += key.length;
-  }
-  return index.end === log.end;
-}
-
-/** The changes that a view undoes: those in `log` from `first` on, or none without `byKey`. */
-type Undone = {
-  readonly log: ChangeLog;
-  readonly first: number;
-  readonly byKey: Index["byKey"] | undefined;
+type Sources = {
+  readonly data: ReplicatedData;
+  readonly history: History;
+  readonly onUsed: (view: RevisionView) => void;
 };
 
+/** Call `prepare` with the same keys before each of `get`, `count` and `page`. */
 export class RevisionView {
-  readonly #data: ReplicatedData;
-  readonly #revision: Revision;
-  readonly #undone: Undone;
+  readonly revision: Revision;
+  /** The memory for the keys that have changed. */
+  sizeBytes = 0;
+  readonly #sources: Sources;
+  /** The keys whose changes up to `#cursor` are in `#changed`. Null if there are none yet. */
+  #covered: KeyRange | null = null;
+  #changed: Tree<Changed> | undefined;
+  #cursor: Cursor;
+  #isReverse = false;
+  #isLost = false;
 
-  constructor(data: ReplicatedData, revision: Revision, undone: Undone) {
-    this.#data = data;
-    this.#revision = revision;
-    this.#undone = undone;
+  constructor(revision: Revision, sources: Sources) {
+    this.revision = revision;
+    this.#sources = sources;
+    this.#cursor = { revision, position: Infinity };
   }
 
-  get(key: Uint8Array): Item | undefined {
-    const stored = this.#data.get(key);
-    if (stored !== undefined && stored.revision <= this.#revision) return stored.itemAlone;
-    const at = this.#firstUndone(this.#undone.byKey?.get(latin1Text(key)) ?? []);
-    return at === undefined ? undefined : this.#undone.log.previous(at)?.item;
+  /** Gets ready to read one key, or the beginning of a range in the given direction. */
+  prepare(keys: Uint8Array | KeyRange, reverse = false): Readiness {
+    const { history, data, onUsed } = this.#sources;
+    if (this.#isLost || this.revision < history.floor) return "forgotten";
+    if (!history.hasAnyAfter({ revision: this.revision, position: Infinity })) return "ready";
+    const isOne = keys instanceof Uint8Array;
+    if (isOne && (data.find(keys)?.revision ?? Infinity) <= this.revision) return "ready";
+    const range = isOne ? { start: keys, end: successor(keys) } : keys;
+    if (isEmpty(range)) return "ready";
+    this.#isReverse = reverse;
+    onUsed(this);
+    for (let examined = 0; examined < limits.rangeChangesPerTurnMax;) {
+      if (!this.#covers(range)) this.#cover(range);
+      if (isOne && this.#changed?.has(latin1Text(keys))) return "ready";
+      if (!history.hasAnyAfter(this.#cursor)) return "ready";
+      const cursor = this.#cursor;
+      const found = history.blockAfter(cursor);
+      if (found instanceof Promise) {
+        return found.then((later) => void (this.#cursor === cursor && this.#undo(later)));
+      }
+      examined += 1 + this.#undo(found);
+      if (this.#isLost) return "forgotten";
+    }
+    return "behind";
+  }
+
+  get(key: Uint8Array): StoredItem | undefined {
+    const stored = this.#sources.data.find(key);
+    if (stored !== undefined && stored.revision <= this.revision) return stored;
+    const before = this.#changed?.get(latin1Text(key))?.before;
+    return before ? { ...before, key } : undefined;
   }
 
   /** Counts the items in a bounded first part of `range`, and returns the rest of the range. */
   count(range: KeyRange): Part<{ readonly count: number }> {
-    const { log } = this.#undone;
-    const { changed, next } = this.#changedIn(range, false, limits.rangeChangesPerTurnMax);
-    const [part, rest] = cut(range, next, false);
-    let count = this.#data.items.count(part);
-    for (const changes of changed) {
-      const at = this.#firstUndone(changes);
-      if (at === undefined) continue;
-      count += Number(log.isDeletion(changes.at(-1) as number)) - Number(log.isCreation(at));
+    const { changed, part, rest } = this.#changedIn(range, false, limits.rangeChangesPerTurnMax);
+    let count = this.#sources.data.items.count(part);
+    for (const [, { before, existsNow }] of changed) {
+      count += Number(before !== null) - Number(existsNow);
     }
     return { count, rest };
   }
 
   /** The first items of `range`, or the last ones. About `countMax` keys are examined. */
-  page(range: KeyRange, reverse: boolean, countMax: number): Part<{ readonly items: KeyValue[] }> {
-    const { changed, next } = this.#changedIn(range, reverse, countMax);
-    let [part, rest] = cut(range, next, reverse);
-    const items: KeyValue[] = [];
+  page(
+    range: KeyRange,
+    reverse: boolean,
+    countMax: number,
+  ): Part<{ readonly items: StoredItem[] }> {
+    let { changed, part, rest } = this.#changedIn(range, reverse, countMax);
+    const items: StoredItem[] = [];
     let examined = 0;
-    for (const stored of this.#data.items.range(part, reverse)) {
+    for (const stored of this.#sources.data.items.range(part, reverse)) {
       if (examined++ === countMax) {
-        [part, rest] = cut(range, stored.key, reverse);
+        [part, rest] = cutBefore(range, stored.key, reverse);
         break;
       }
-      if (stored.revision <= this.#revision) items.push(stored.keyValue);
+      if (stored.revision <= this.revision) items.push(stored);
     }
     const { length: unchanged } = items;
-    const { log } = this.#undone;
-    for (const changes of changed) {
-      const at = this.#firstUndone(changes);
-      const previous = at !== undefined && log.isIn(at, part) ? log.previous(at) : null;
-      if (previous !== null) items.push(previous.keyValue);
+    for (const [text, { before }] of changed) {
+      const key = latin1Bytes(text);
+      if (before !== null && contains(part, key)) items.push({ ...before, key });
     }
     const sign = reverse ? -1 : 1;
     if (items.length > unchanged) items.sort((a, b) => sign * compareBytes(a.key, b.key));
     return { items, rest };
   }
 
-  /** The changes of the first `countMax` indexed keys in `range`, and the key after these. */
-  #changedIn(
-    { start, end }: KeyRange,
-    reverse: boolean,
-    countMax: number,
-  ): { readonly changed: (readonly number[])[]; readonly next: Uint8Array | null } {
-    const { byKey } = this.#undone;
-    const changed: number[][] = [];
-    if (byKey === undefined) return { changed, next: null };
-    const [low, high] = [latin1Text(start), end === null ? undefined : latin1Text(end)];
-    const entries = reverse ? byKey.entriesReversed(high, undefined, true) : byKey.entries(low);
-    for (const [key, changes] of entries) {
-      if (reverse ? key < low : high !== undefined && key >= high) break;
-      if (changed.length === countMax) return { changed, next: latin1Bytes(key) };
-      changed.push(changes);
+  /** Forgets the half of the changed keys that is read last. False if there is only one. */
+  narrow(): boolean {
+    const [changed, reverse] = [this.#changed, this.#isReverse];
+    if (changed === undefined || changed.size < 2) return false;
+    const entries = reverse ? changed.entriesReversed() : changed.entries();
+    const kept = this.#changed = newTree();
+    this.sizeBytes = 0;
+    for (const [text, one] of entries) {
+      if (2 * kept.size >= changed.size) {
+        [this.#covered] = cutBefore(this.#covered as KeyRange, latin1Bytes(text), reverse);
+        break;
+      }
+      kept.set(text, one);
+      this.sizeBytes += CHANGED_BYTES + text.length;
     }
-    return { changed, next: null };
+    return true;
   }
 
-  /**
-   * Finds the first change of a key after the view's revision. The item that it replaced is the one
-   * that the view shows.
-   */
-  #firstUndone(changes: readonly number[]): number | undefined {
-    const { first } = this.#undone;
-    return changes[partitionPoint(0, changes.length, (at) => (changes[at] as number) < first)];
+  /** Frees the memory. The next read goes through the history again. */
+  clear(): void {
+    [this.#covered, this.#changed, this.sizeBytes] = [null, undefined, 0];
+    this.#cursor = { revision: this.revision, position: Infinity };
+  }
+
+  #covers({ start, end }: KeyRange): boolean {
+    const covered = this.#covered;
+    if (covered === null) return false;
+    if (!this.#isReverse) return contains(covered, start);
+    if (end === null) return covered.end === null;
+    return compareBytes(covered.start, end) < 0 &&
+      (covered.end === null || compareBytes(end, covered.end) <= 0);
+  }
+
+  /** Begins anew. A view that has left one range will probably be asked for those after it too. */
+  #cover(range: KeyRange): void {
+    const onward = this.#isReverse ? { ...range, start: EMPTY } : { ...range, end: null };
+    const covered = this.#covered === null ? range : onward;
+    this.clear();
+    this.#covered = covered;
+  }
+
+  /** Notes the changes in a block, and returns how many it has examined. */
+  #undo(found: FoundBlock | null): number {
+    if (found === null) this.#isLost = true;
+    if (found === null || this.#covered === null) return 0;
+    const { block, end } = found;
+    const first = block.firstAfter(this.#cursor);
+    for (let at = first; at < block.length; at++) {
+      if (!block.isIn(at, this.#covered)) continue;
+      const { key, item, previous } = block.change(at);
+      const [text, existsNow] = [latin1Text(key), item !== null];
+      const known = (this.#changed ??= newTree()).get(text);
+      if (known !== undefined) known.existsNow = existsNow;
+      else {
+        // The key is a part of the block, which must not stay in memory.
+        this.#changed.set(text, { before: previous && { ...previous, key: EMPTY }, existsNow });
+        this.sizeBytes += CHANGED_BYTES + text.length;
+      }
+    }
+    const last = block.length - 1;
+    this.#cursor = end ?? { revision: block.revision(last), position: Infinity };
+    this.#sources.onUsed(this);
+    return block.length - first;
+  }
+
+  /** The first changed keys in `range`, and the part of it in which there are no others. */
+  #changedIn(
+    range: KeyRange,
+    reverse: boolean,
+    countMax: number,
+  ): Part<{ readonly changed: [string, Changed][]; readonly part: KeyRange }> {
+    const changed: [string, Changed][] = [];
+    const covered = this.#covered;
+    if (covered === null || isEmpty(range)) return { changed, part: range, rest: null };
+    const bound = reverse ? covered.start : covered.end;
+    const isWhole = bound === null || !contains(range, bound) ||
+      (reverse && compareBytes(bound, range.start) === 0);
+    const [part, rest] = isWhole ? [range, null] : cutAt(range, bound, reverse);
+    const [low, high] = [latin1Text(part.start), part.end ? latin1Text(part.end) : undefined];
+    const tree = this.#changed ?? newTree<Changed>();
+    const entries = reverse ? tree.entriesReversed(high, undefined, true) : tree.entries(low);
+    for (const [text, one] of entries) {
+      if (reverse ? text < low : high !== undefined && text >= high) break;
+      if (changed.length === countMax) {
+        const [part, rest] = cutBefore(range, latin1Bytes(text), reverse);
+        return { changed, part, rest };
+      }
+      changed.push([text, one]);
+    }
+    return { changed, part, rest };
   }
 }
 
-/** Splits `range` at `key`, into the part before it in the direction of reading, and the rest. */
-function cut(
-  range: KeyRange,
-  key: Uint8Array | null,
-  reverse: boolean,
-): [part: KeyRange, rest: KeyRange | null] {
-  if (key === null) return [range, null];
-  const middle = reverse ? successor(key) : key;
+function isEmpty({ start, end }: KeyRange): boolean {
+  return end !== null && compareBytes(start, end) >= 0;
+}
+
+function contains({ start, end }: KeyRange, key: Uint8Array): boolean {
+  return compareBytes(start, key) <= 0 && (end === null || compareBytes(key, end) < 0);
+}
+
+type Cut = [part: KeyRange, rest: KeyRange | null];
+
+/** Splits `range` into the part before `key` in the direction of reading, and the rest. */
+function cutBefore(range: KeyRange, key: Uint8Array, reverse: boolean): Cut {
+  return cutAt(range, reverse ? successor(key) : key, reverse);
+}
+
+function cutAt(range: KeyRange, middle: Uint8Array, reverse: boolean): Cut {
   const [low, high] = [{ start: range.start, end: middle }, { start: middle, end: range.end }];
   return reverse ? [high, low] : [low, high];
 }

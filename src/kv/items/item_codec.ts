@@ -1,13 +1,19 @@
 /** The binary encoding of the parts of items, and of lists, in commands, outcomes and snapshots. */
 
 import { type ByteReader, type ByteWriter, DecodeError, limits } from "../../base/mod.ts";
+import type { Place } from "../../values/mod.ts";
 import { readLeaseId } from "./leases.ts";
-import type { Item, KeyRange } from "../types.ts";
+import type { Item, KeyRange, StoredItem } from "../types.ts";
 
 const TEXT_LENGTH_BYTES = 2;
 /** Flags for the optional fields after an item: creation revision and version, and lease. */
 const REWRITTEN = 1;
 const LEASED = 2;
+const COUNT_FLAGS = [0, REWRITTEN, LEASED, REWRITTEN | LEASED];
+
+type Counts = Pick<Item, "created" | "version" | "lease">;
+
+const NO_COUNTS: Counts = {};
 
 export const VERSION_AND_LEASE_BYTES_MAX = 25;
 
@@ -52,22 +58,65 @@ export function readRange(reader: ByteReader, boundBytesMax: number): KeyRange {
 /** Writes an item's "counts": creation revision, version and lease (from format level 3 on). */
 export function writeVersionAndLease(
   writer: ByteWriter,
-  { created = 0, version = 1, lease }: Pick<Item, "created" | "version" | "lease">,
+  { created = 0, version = 1, lease }: Counts,
 ): void {
   writer.u8((version > 1 ? REWRITTEN : 0) | (lease === undefined ? 0 : LEASED));
   if (version > 1) writer.u64(created).u64(version);
   if (lease !== undefined) writer.i64(lease);
 }
 
-/** Reads what `writeVersionAndLease` has written, and adds it to `item`. */
-export function readVersionAndLease(reader: ByteReader, item: Item): Item {
-  const flags = reader.tag([0, REWRITTEN, LEASED, REWRITTEN | LEASED], "flags of an item");
+export function versionAndLeaseBytes({ version, lease }: StoredItem): number {
+  return 1 + (version > 1 ? 16 : 0) + (lease === undefined ? 0 : 8);
+}
+
+/** Reads what `writeVersionAndLease` has written. The result has only the fields that it found. */
+export function readVersionAndLease(reader: ByteReader): Counts {
+  const flags = reader.tag(COUNT_FLAGS, "flags of an item");
+  let counts = NO_COUNTS;
   if (flags & REWRITTEN) {
     const [created, version] = [reader.u64(), reader.u64()];
     if (created === 0 || version < 2) throw new DecodeError("impossible counts of an item");
-    item = { ...item, created, version };
+    counts = { created, version };
   }
-  return flags & LEASED ? { ...item, lease: readLeaseId(reader) } : item;
+  return flags & LEASED ? { ...counts, lease: readLeaseId(reader) } : counts;
+}
+
+export function writePlace(writer: ByteWriter, { file, offset, length, check }: Place): void {
+  writer.u32(file).u32(offset).u32(length).u32(check);
+}
+
+export function readPlace(reader: ByteReader): Place {
+  return { file: reader.u32(), offset: reader.u32(), length: reader.u32(), check: reader.u32() };
+}
+
+/** Writes an item for a checkpoint or the history, without its key and its expiry time. */
+export function writeStoredItem(writer: ByteWriter, stored: StoredItem): void {
+  writePlace(writer.text(stored.contentType).u64(stored.revision), stored);
+  writeVersionAndLease(writer, stored);
+}
+
+export function readStoredItem(reader: ByteReader, key: Uint8Array, expiresMs = 0): StoredItem {
+  const typeAt = reader.offset;
+  const contentType = reader.text();
+  const typeBytes = reader.offset - typeAt - TEXT_LENGTH_BYTES;
+  const revision = reader.u64();
+  const { file, offset, length, check } = readPlace(reader);
+  if (length > limits.valueBytesCeiling) throw new DecodeError("value too long");
+  const { created = revision, version = 1, lease } = readVersionAndLease(reader);
+  return {
+    key,
+    contentType,
+    typeBytes,
+    revision,
+    file,
+    offset,
+    length,
+    check,
+    created,
+    version,
+    lease,
+    expiresMs,
+  };
 }
 
 export function writeBoolean(writer: ByteWriter, value: boolean): void {

@@ -2,25 +2,22 @@
  * All items, accessible by key and in the order of keys. They are stored in a few large buffers
  * instead of one object per item, which makes garbage collection fast.
  *
- * The bytes of an item are in `slabs.ts`, and its number (slot), revision and lifetime in
- * `slots.ts`. `key_index.ts` finds the slot of a key, and `key_order.ts` sorts slots by key, expiry
+ * The key and content type of an item are in `slabs.ts`. Its number (slot), revision, lifetime and
+ * the place of its value are in `slots.ts`. `key_index.ts` finds the slot of a key, and `key_order.ts` sorts slots by key, expiry
  * time or lease.
  */
 
-import { fromUtf8, type Hash, pooledBytes, utf8 } from "../../base/mod.ts";
-import type { ItemDigestInput } from "./digest.ts";
+import { fromUtf8, type Hash, isAscii, latin1Text, ok, utf8 } from "../../base/mod.ts";
+import type { Place } from "../../values/mod.ts";
 import { KeyIndex } from "./key_index.ts";
-import {
-  ascendingSlots,
-  countBetween,
-  descendingSlots,
-  KeyOrder,
-  type SortedSlotRuns,
-} from "./key_order.ts";
+import { ascendingSlots, countBetween, descendingSlots, KeyOrder } from "./key_order.ts";
 import { SLOTS_PER_SORT_MAX, sortByKey } from "./key_sort.ts";
-import { type ItemCopyAllocator, type Slab, SlabAllocator } from "./slabs.ts";
+import { SlabAllocator } from "./slabs.ts";
 import { ItemSlotTable, type Slot } from "./slots.ts";
-import type { Item, KeyRange, KeyValue, LeaseId } from "../types.ts";
+import type { Item, KeyRange, LeaseId, StoredItem } from "../types.ts";
+
+/** How many slots one step of `inFile` examines. */
+const SLOTS_PER_STEP = 65_536;
 
 export class Items {
   readonly #hash: Hash;
@@ -31,8 +28,6 @@ export class Items {
   /** New items that have yet to be sorted into `#order`. Null unless `deferOrder` is on. */
   #unordered: Set<Slot> | null = null;
   readonly #types = new ContentTypeCodec();
-  /** `fetch` stores its result here, only so that V8 does not optimise its reads away. */
-  fetched = 0;
 
   constructor(hash: Hash) {
     this.#hash = hash;
@@ -42,7 +37,7 @@ export class Items {
     return this.#index.size;
   }
 
-  /** The memory for the bytes of items. Up to a fifth of it may be overwritten or deleted items. */
+  /** The memory for keys and content types. Up to a fifth of it may be those of deleted items. */
   get sizeBytes(): number {
     return this.#slabs.sizeBytes;
   }
@@ -72,20 +67,25 @@ export class Items {
   }
 
   /** Adds an item for `key`, which must not have one. It has no revision and no lifetime yet. */
-  add(key: Uint8Array, value: Uint8Array, contentType: string): Slot {
+  add(key: Uint8Array, value: Place, contentType: string): Slot {
     const slot = this.#slots.take();
     this.#slots.setLifetime(slot, 0, undefined);
-    this.#put(slot, key, value, contentType);
+    this.#slabs.put(slot, key, this.#types.bytes(contentType));
+    this.#slots.setValue(slot, value);
     this.#index.add(this.#hash.keyed(key), slot);
     if (this.#unordered === null) this.#order.add(slot, this.comparison(key));
     else if (this.#unordered.add(slot).size === SLOTS_PER_SORT_MAX) this.#completeOrder();
     return slot;
   }
 
-  /** Replaces value and content type of the item in `slot`, whose key is `key`. */
-  rewrite(slot: Slot, key: Uint8Array, value: Uint8Array, contentType: string): void {
+  setValue(slot: Slot, value: Place): void {
+    this.#slots.setValue(slot, value);
+  }
+
+  /** Replaces the content type of the item in `slot`, whose key is `key`. */
+  setContentType(slot: Slot, key: Uint8Array, contentType: string): void {
     this.#slabs.release(slot);
-    this.#put(slot, key, value, contentType);
+    this.#slabs.put(slot, key, this.#types.bytes(contentType));
   }
 
   /** Deletes the item in `slot`, whose key is `key`. */
@@ -119,31 +119,52 @@ export class Items {
     this.#slots.setLifetime(slot, expiresMs, lease);
   }
 
-  /** A copy of the key in `slot`. Unlike a view, it does not keep the item's buffer in memory. */
   keyAt(slot: Slot): Uint8Array {
-    const start = this.#slots.offset(slot);
-    const key = pooledBytes(this.#slots.keyBytes(slot));
-    key.set(this.#slabs.of(slot).bytes.subarray(start, start + key.length));
-    return key;
+    return this.#slabs.of(slot).part(this.#slots.offset(slot), this.#slots.keyBytes(slot));
   }
 
-  /** Prefetches the scattered bytes of all items of `run`, which halves the time to read them. */
-  fetch(run: SortedSlotRuns[number]): void {
-    this.fetched = this.#slabs.fetch(run.slots.subarray(0, run.length));
+  /** The item in `slot` as it is now. A caller that has its key saves the lookup by passing it. */
+  at(slot: Slot, key = this.keyAt(slot)): StoredItem {
+    const slots = this.#slots;
+    const [typeAt, typeBytes] = [slots.offset(slot) + key.length, slots.typeBytes(slot)];
+    return {
+      key,
+      contentType: typeBytes === 0
+        ? ""
+        : this.#types.text(this.#slabs.of(slot).bytes, typeAt, typeAt + typeBytes),
+      typeBytes,
+      revision: slots.revision(slot),
+      file: slots.file(slot),
+      offset: slots.valueOffset(slot),
+      length: slots.valueBytes(slot),
+      check: slots.check(slot),
+      created: slots.created(slot),
+      version: slots.version(slot),
+      lease: slots.lease(slot),
+      expiresMs: slots.expiresMs(slot),
+    };
   }
 
-  /** The item in `slot`. The next write may free its bytes, unless `slab.hold()` was called. */
-  at(slot: Slot): StoredItem {
-    return new StoredItem(this.#slots, this.#slabs.of(slot), slot, this.#types);
-  }
-
-  /** A copy of the item in `slot`, which stays valid and keeps no other items in memory. */
-  copyAt(slot: Slot, copies: ItemCopyAllocator): StoredItem {
-    const stored = this.at(slot);
-    if (!stored.slab.isShared) return stored.lent();
-    const length = this.#slots.bytes(slot);
-    const slab = copies.add(stored, length);
-    return new StoredItem(this.#slots, slab, slot, this.#types, slab.used - length).lent();
+  /**
+   * The items whose values are in `file`, mostly in the order of their offsets. Items may change
+   * between two results. Null stands for a step that has found nothing yet, so that the caller can
+   * pause.
+   */
+  *inFile(file: number): Generator<StoredItem | null> {
+    const slots = this.#slots;
+    let found: Slot[] = [];
+    for (let from = 0; from < slots.end; from += SLOTS_PER_STEP) {
+      const end = Math.min(slots.end, from + SLOTS_PER_STEP);
+      for (let slot = from; slot < end; slot++) if (slots.file(slot) === file) found.push(slot);
+      const isLast = end === slots.end;
+      if (found.length >= SLOTS_PER_STEP / 2 || isLast) {
+        found.sort((a, b) => slots.valueOffset(a) - slots.valueOffset(b));
+        for (const slot of found) if (slots.file(slot) === file) yield this.at(slot);
+        found = [];
+      }
+      if (isLast) return;
+      yield null;
+    }
   }
 
   /**
@@ -179,15 +200,7 @@ export class Items {
     const list = Uint32Array.from(this.#unordered);
     this.#unordered.clear();
     sortByKey(list, this.#slots, this.#slabs);
-    for (const slot of list) {
-      const { slab, offset, keyBytes } = this.at(slot);
-      this.#order.add(slot, this.comparison(slab.bytes.subarray(offset, offset + keyBytes)));
-    }
-  }
-
-  #put(slot: Slot, key: Uint8Array, value: Uint8Array, contentType: string): void {
-    this.#slabs.put(slot, key, this.#types.bytes(contentType), value);
-    this.#slots.setCheck(slot, this.#hash.crc32(value));
+    for (const slot of list) this.#order.add(slot, this.comparison(this.keyAt(slot)));
   }
 
   #holds(slot: Slot, key: Uint8Array): boolean {
@@ -199,105 +212,21 @@ export class Items {
   }
 }
 
-/** An item at one moment: a reference to its bytes, and its other properties. */
-export class StoredItem implements ItemDigestInput {
-  readonly slab: Slab;
-  readonly offset: number;
-  readonly keyBytes: number;
-  readonly typeBytes: number;
-  /** The length of the value. */
-  readonly length: number;
-  /** CRC-32 of the value. */
-  readonly check: number;
-  readonly revision: number;
-  /** The expiry time, or 0 if the item does not expire. */
-  readonly expiresMs: number;
-  readonly created: number;
-  readonly version: number;
-  readonly lease: LeaseId | undefined;
-  readonly #types: ContentTypeCodec;
-
-  constructor(
-    slots: ItemSlotTable,
-    slab: Slab,
-    slot: Slot,
-    types: ContentTypeCodec,
-    offset = slots.offset(slot),
-  ) {
-    this.slab = slab;
-    this.offset = offset;
-    this.keyBytes = slots.keyBytes(slot);
-    this.typeBytes = slots.typeBytes(slot);
-    this.length = slots.valueBytes(slot);
-    this.check = slots.check(slot);
-    this.revision = slots.revision(slot);
-    this.expiresMs = slots.expiresMs(slot);
-    this.created = slots.created(slot);
-    this.version = slots.version(slot);
-    this.lease = slots.lease(slot);
-    this.#types = types;
+/** The item as clients see it. */
+export function withValue(stored: StoredItem, value: Uint8Array): Item {
+  const { contentType, revision, expiresMs, version, lease } = stored;
+  const item: { -readonly [Name in keyof Item]: Item[Name] } = { value, contentType, revision };
+  if (version > 1) {
+    item.created = stored.created;
+    item.version = version;
   }
-
-  /** Whether the item has a version above 1 or a lease, which only format level 3 can store. */
-  get isCounted(): boolean {
-    return this.version > 1 || this.lease !== undefined;
-  }
-
-  /** Keeps this item's bytes valid: only the garbage collector may then free its buffer. */
-  lent(): this {
-    this.slab.lend();
-    return this;
-  }
-
-  get key(): Uint8Array {
-    return this.slab.part(this.offset, this.keyBytes);
-  }
-
-  get contentType(): string {
-    const start = this.offset + this.keyBytes;
-    return this.#types.text(this.slab.bytes, start, start + this.typeBytes);
-  }
-
-  get value(): Uint8Array {
-    return this.slab.value(this.valueOffset, this.length);
-  }
-
-  get valueOffset(): number {
-    return this.offset + this.keyBytes + this.typeBytes;
-  }
-
-  /** The item with a view of its value. Reads of many items use it, because it copies nothing. */
-  get item(): Item {
-    return this.#withValue(this.value);
-  }
-
-  /**
-   * The item with a copy of its value, unless that is long. Single reads use this, as a view would
-   * keep the whole shared buffer in memory until garbage collection (invariant S6).
-   */
-  get itemAlone(): Item {
-    return this.#withValue(this.slab.valueCopy(this.valueOffset, this.length));
-  }
-
-  get keyValue(): KeyValue {
-    return { key: this.key, item: this.item };
-  }
-
-  #withValue(value: Uint8Array): Item {
-    const { contentType, revision, expiresMs, version, lease } = this;
-    const item: { -readonly [Name in keyof Item]: Item[Name] } = { value, contentType, revision };
-    if (version > 1) {
-      item.created = this.created;
-      item.version = version;
-    }
-    if (expiresMs !== 0) item.expiresMs = expiresMs;
-    if (lease !== undefined) item.lease = lease;
-    return item;
-  }
+  if (expiresMs !== 0) item.expiresMs = expiresMs;
+  if (lease !== undefined) item.lease = lease;
+  return item;
 }
 
 /** Converts content types to and from UTF-8. It caches the last, as most items have the same. */
-export class ContentTypeCodec {
+class ContentTypeCodec {
   #text = "";
   #bytes: Uint8Array = new Uint8Array();
 
@@ -307,10 +236,9 @@ export class ContentTypeCodec {
   }
 
   text(bytes: Uint8Array, from: number, to: number): string {
-    if (from === to) return "";
     if (!this.#isLast(bytes, from, to)) {
       const own = bytes.slice(from, to);
-      const text = fromUtf8(own);
+      const text = isAscii(own) ? ok(latin1Text(own)) : fromUtf8(own);
       this.#keep(text.ok ? text.value : "", own);
     }
     return this.#text;

@@ -1,14 +1,15 @@
 /**
- * The table of items. The number of an item in it is called its slot. A slot has 40 bytes, for the
- * location of the item's bytes, its revision, and its expiry time or lease. Objects would take five
+ * The table of items. The number of an item in it is called its slot. A slot has 48 bytes, for the
+ * places of the item's key and value, its revision, and its expiry time or lease. Objects would take five
  * times as much memory, and make garbage collection slower. Creation revision and version take 16
  * more bytes, only in pages with rewritten items. The table never shrinks.
  */
 
+import type { Place } from "../../values/mod.ts";
 import type { LeaseId } from "../types.ts";
 
-const WORDS = 10;
-export const PAGE_SLOTS = 4096;
+const WORDS = 12;
+const PAGE_SLOTS = 4096;
 const PAGE_SHIFT = 12;
 const HIGH = 2 ** 32;
 
@@ -16,7 +17,7 @@ const HIGH = 2 ** 32;
 export type Slot = number;
 
 export const NO_SLOT: Slot = -1;
-/** The number stored in place of a slab (buffer of items) in a slot that has no bytes. */
+/** The number stored in place of a slab (buffer of keys) in a slot that has no key. */
 export const NO_SLAB = 0;
 
 /** The position of each field in a slot. Revision and lifetime take two words. */
@@ -30,6 +31,9 @@ const CHECK = 5;
 const REVISION = 6;
 /** The id of the lease if the item is `LEASED`, and otherwise its expiry time. No item has both. */
 const LIFETIME = 8;
+/** The number of the value's file, or 0 in a free slot and for an empty value. */
+const FILE = 10;
+const VALUE_OFFSET = 11;
 
 const LEASED = 1 << 16;
 
@@ -42,7 +46,12 @@ export class ItemSlotTable {
   /** The first free slot. Free slots form a list: each has the next one in its second word. */
   #firstFree: Slot = NO_SLOT;
 
-  /** Allocates a slot. It has no bytes yet. */
+  /** All slots so far are below this one. */
+  get end(): Slot {
+    return this.#end;
+  }
+
+  /** Allocates a slot. It has no key yet. */
   take(): Slot {
     const slot = this.#firstFree;
     if (slot !== NO_SLOT) {
@@ -58,21 +67,28 @@ export class ItemSlotTable {
 
   free(slot: Slot): void {
     this.#set(slot, SLAB, NO_SLAB);
+    this.#set(slot, FILE, 0);
     this.#set(slot, OFFSET, this.#firstFree + 1);
     this.#firstFree = slot;
   }
 
-  /** Sets the slab (buffer) and the offset at which the item in `slot` is stored. */
+  /** Sets the slab (buffer) and the offset at which the key in `slot` is stored. */
   place(slot: Slot, slab: number, offset: number): void {
     this.#set(slot, SLAB, slab);
     this.#set(slot, OFFSET, offset);
   }
 
-  /** Sets the lengths of an item's key, content type and value, which are stored in this order. */
-  measure(slot: Slot, keyBytes: number, typeBytes: number, valueBytes: number): void {
+  /** Sets the lengths of an item's key and content type, which are stored in this order. */
+  measure(slot: Slot, keyBytes: number, typeBytes: number): void {
     this.#set(slot, KEY_BYTES, keyBytes);
     this.#set(slot, TYPE_BYTES, typeBytes | this.#get(slot, TYPE_BYTES) & LEASED);
-    this.#set(slot, VALUE_BYTES, valueBytes);
+  }
+
+  setValue(slot: Slot, { file, offset, length, check }: Place): void {
+    this.#set(slot, FILE, file);
+    this.#set(slot, VALUE_OFFSET, offset);
+    this.#set(slot, VALUE_BYTES, length);
+    this.#set(slot, CHECK, check);
   }
 
   slab(slot: Slot): number {
@@ -95,17 +111,17 @@ export class ItemSlotTable {
     return this.#get(slot, VALUE_BYTES);
   }
 
-  bytes(slot: Slot): number {
-    return this.keyBytes(slot) + this.typeBytes(slot) + this.valueBytes(slot);
+  file(slot: Slot): number {
+    return this.#get(slot, FILE);
+  }
+
+  valueOffset(slot: Slot): number {
+    return this.#get(slot, VALUE_OFFSET);
   }
 
   /** CRC-32 of the value. */
   check(slot: Slot): number {
     return this.#get(slot, CHECK);
-  }
-
-  setCheck(slot: Slot, check: number): void {
-    this.#set(slot, CHECK, check);
   }
 
   revision(slot: Slot): number {

@@ -1,26 +1,27 @@
 /**
  * Views show all items as they were at one moment, while the state continues to change.
  *
- * A view has a frozen copy of the order of keys. When an item is overwritten or deleted, its old
- * version is copied to the newest open view. When that view is closed, the next older view takes
+ * A view has a frozen copy of the order of keys. When an item is overwritten or deleted, the newest
+ * open view keeps its old version, which has only the place of the value. When that view is closed, the next older view takes
  * over the versions that it needs. While no view is open, writes have no extra cost.
  *
  * Invariant S13: if a slot has changed since a view was opened, the old version is in that view or
  * in a newer one, unless the view has read it for the last time.
  */
 
-import { assert, compareBytes, hasPrefix, invariant } from "../../base/mod.ts";
-import type { Items, StoredItem } from "./items.ts";
-import { ascendingSlots, type SlotKeyComparator, type SortedSlotRuns } from "./key_order.ts";
-import { ItemCopyAllocator } from "./slabs.ts";
+import { assert, compareBytes, invariant } from "../../base/mod.ts";
+import type { Items } from "./items.ts";
+import { ascendingSlots, type SortedSlotRuns } from "./key_order.ts";
 import type { Slot } from "./slots.ts";
-import type { Item } from "../types.ts";
+import type { StoredItem } from "../types.ts";
+
+/** The memory that an old version takes, besides its key. */
+const KEPT_BYTES = 300;
 
 export class PointInTimeViews {
   readonly #items: Items;
   /** The views that are open, oldest first. */
   readonly #open: PointInTimeView[] = [];
-  readonly #copies = new ItemCopyAllocator();
 
   constructor(items: Items) {
     this.#items = items;
@@ -37,15 +38,15 @@ export class PointInTimeViews {
   keep(slot: Slot, stored: StoredItem): void {
     const newest = this.#open.at(-1);
     if (newest === undefined || stored.revision > newest.revision) return;
-    if (newest.kept.has(slot)) return; // saved already, when its expiry time was shifted
-    // A single open view needs no copy of an item that it has already read (invariant S13).
+    if (newest.kept.has(slot)) return; // saved already, when its value or expiry time was moved
+    // A single open view need not keep an item that it has already read (invariant S13).
     if (this.#open.length === 1 && newest.hasPassed(stored)) return;
-    newest.kept.set(slot, this.#items.copyAt(slot, this.#copies));
-    newest.keptBytes += bytesOf(stored);
+    // The key of `stored` may be a part of a long command, which must not stay in memory.
+    newest.kept.set(slot, this.#items.at(slot));
   }
 
   get keptBytes(): number {
-    return this.#open.reduce((sum, view) => sum + view.keptBytes, 0);
+    return this.#open.reduce((sum, view) => sum + KEPT_BYTES * view.kept.size, 0);
   }
 }
 
@@ -54,12 +55,11 @@ export class PointInTimeView {
   readonly revision: number;
   /** The old versions of items that changed while this was the newest view. */
   readonly kept = new Map<Slot, StoredItem>();
-  keptBytes = 0;
   readonly #items: Items;
   readonly #runs: SortedSlotRuns;
   readonly #open: PointInTimeView[];
-  /** The last item that `entriesOnce` has returned. The view holds a reference to its slab. */
-  #passed: StoredItem | undefined;
+  /** The key of the last item that `entriesOnce` has returned. */
+  #passed: Uint8Array | undefined;
 
   constructor(revision: number, items: Items, open: PointInTimeView[]) {
     this.revision = revision;
@@ -68,39 +68,18 @@ export class PointInTimeView {
     this.#open = open;
   }
 
-  /** All items in the order of their keys, from the first key that is not below `from`. */
-  *#entries(from?: Uint8Array): Generator<StoredItem> {
-    const compare: SlotKeyComparator | undefined = from &&
-      ((slot) => compareBytes(from, this.#at(slot).key));
-    const prepare = from === undefined
-      ? (run: SortedSlotRuns[number]) => this.#items.fetch(run)
-      : undefined;
-    for (const slot of ascendingSlots(this.#runs, compare, prepare)) yield this.#at(slot);
-  }
-
   /** All items in key order. Call it only once: items that were read are not preserved any more. */
   *entriesOnce(): Generator<StoredItem> {
     assert(this.#passed === undefined, "a view is read once");
-    for (const stored of this.#entries()) {
-      stored.slab.hold();
-      this.#passed?.slab.drop();
-      yield this.#passed = stored;
+    for (const slot of ascendingSlots(this.#runs)) {
+      const stored = this.#at(slot);
+      this.#passed = stored.key;
+      yield stored;
     }
   }
 
-  hasPassed({ slab, offset, keyBytes }: StoredItem): boolean {
-    const last = this.#passed;
-    if (last === undefined) return false;
-    const key = slab.bytes.subarray(offset, offset + keyBytes);
-    return last.slab.compare(key, last.offset, last.keyBytes) <= 0;
-  }
-
-  /** The items whose keys begin with `prefix`, in order. */
-  *items(prefix: Uint8Array): Generator<[key: Uint8Array, item: Item]> {
-    for (const stored of this.#entries(prefix)) {
-      if (!hasPrefix(stored.key, prefix)) return;
-      yield [stored.key, stored.item];
-    }
+  hasPassed({ key }: StoredItem): boolean {
+    return this.#passed !== undefined && compareBytes(key, this.#passed) <= 0;
   }
 
   /** Frees the old versions. The view cannot be read any more. */
@@ -110,11 +89,7 @@ export class PointInTimeView {
     this.#open.splice(at, 1);
     const older = this.#open[at - 1];
     if (older === undefined) return;
-    for (const [slot, stored] of this.kept) {
-      if (older.kept.has(slot)) continue;
-      older.kept.set(slot, stored);
-      older.keptBytes += bytesOf(stored);
-    }
+    for (const [slot, stored] of this.kept) if (!older.kept.has(slot)) older.kept.set(slot, stored);
   }
 
   #at(slot: Slot): StoredItem {
@@ -129,8 +104,4 @@ export class PointInTimeView {
     invariant("S13", stored.revision <= this.revision, () => `a slot is of ${stored.revision}`);
     return stored;
   }
-}
-
-function bytesOf({ keyBytes, typeBytes, length }: StoredItem): number {
-  return keyBytes + typeBytes + length;
 }

@@ -11,6 +11,7 @@ import {
   type Result,
   withReserve,
 } from "../../base/mod.ts";
+import type { ValueStore } from "../../values/mod.ts";
 import { decodeOriginalOutcome } from "../commands/command.ts";
 import { ReplicatedData } from "../data.ts";
 import {
@@ -22,17 +23,20 @@ import {
   ITEMS_BLOCK_TAG,
   LEASES_BLOCK_TAG,
   OWNED_LEASES_BLOCK_TAG,
+  PLACED_ITEMS_BLOCK_TAG,
+  PLACED_VERSIONED_ITEMS_BLOCK_TAG,
   RECORDS_BLOCK_TAG,
   REQUEST_EVICTION_BLOCK_TAG,
   REQUESTS_BLOCK_TAG,
   SNAPSHOT_DATA_VERSION,
   VERSIONED_ITEMS_BLOCK_TAG,
 } from "../snapshot_data.ts";
-import { readVersionAndLease } from "../items/item_codec.ts";
+import { readStoredItem, readVersionAndLease } from "../items/item_codec.ts";
 import { readLease, readOwnedLease } from "../items/leases.ts";
 import { levelRecord, SHARING_FORMAT_LEVEL, storedFormatLevel } from "../level.ts";
 import { readRecordBody, readRecordName } from "../records.ts";
 import { readRequestName } from "../requests.ts";
+import { CheckpointReader } from "./checkpoint_reader.ts";
 import { SnapshotSummary } from "./summary.ts";
 import { KvState } from "../store.ts";
 import type { Item, RecordSource } from "../types.ts";
@@ -49,8 +53,19 @@ class SnapshotDataReader<T extends SnapshotDataTarget> {
   /** The number of items that are still expected, or null until the header has been read. */
   #itemsLeft: number | null = null;
 
-  constructor(data: T) {
+  /** Without `checkpoint`, only the blocks of an image are accepted. */
+  constructor(data: T, checkpoint?: CheckpointReader) {
     this.#data = data;
+    if (checkpoint === undefined) return;
+    const readPlaced = (reader: ByteReader) =>
+      this.#readItems(reader, () => {
+        const stored = readStoredItem(reader, reader.bytes());
+        if (this.#admits(stored)) checkpoint.put(stored, this.hasGaps);
+      });
+    Object.assign(this.#read, checkpoint.decoders, {
+      [PLACED_ITEMS_BLOCK_TAG]: readPlaced,
+      [PLACED_VERSIONED_ITEMS_BLOCK_TAG]: readPlaced,
+    });
   }
 
   /**
@@ -73,10 +88,11 @@ class SnapshotDataReader<T extends SnapshotDataTarget> {
   }
 
   /** The decoder for each kind of block. */
-  readonly #read: Readonly<Record<number, (reader: ByteReader) => void>> = {
+  readonly #read: Record<number, (reader: ByteReader) => void> = {
     [HEADER_BLOCK_TAG]: (reader) => this.#readHeader(reader),
-    [ITEMS_BLOCK_TAG]: (reader) => this.#readItems(reader, false),
-    [VERSIONED_ITEMS_BLOCK_TAG]: (reader) => this.#readItems(reader, true),
+    [ITEMS_BLOCK_TAG]: (reader) => this.#readItems(reader, () => this.#readItem(reader, false)),
+    [VERSIONED_ITEMS_BLOCK_TAG]: (reader) =>
+      this.#readItems(reader, () => this.#readItem(reader, true)),
     [LEASES_BLOCK_TAG]: (reader) => this.#readLeases(reader, readLease),
     [OWNED_LEASES_BLOCK_TAG]: (reader) => this.#readLeases(reader, readOwnedLease),
     [CALLER_EVICTIONS_BLOCK_TAG]: (reader) => this.#readEvictions(reader),
@@ -105,26 +121,29 @@ class SnapshotDataReader<T extends SnapshotDataTarget> {
     this.#itemsLeft = this.size = reader.u64();
   }
 
-  #readItems(reader: ByteReader, hasCounts: boolean): void {
+  #readItems(reader: ByteReader, readOne: () => void): void {
     const count = reader.u32();
     const left = this.#itemsLeft ?? 0;
     if (count > left) throw new DecodeError(`${count} items where ${left} are expected`);
-    for (let read = 0; read < count; read++) {
-      const key = reader.bytes();
-      const contentType = reader.text();
-      const revision = reader.u64();
-      if (revision > this.#data.applied) {
-        throw new DecodeError(`an item of ${revision} in an image at ${this.#data.applied}`);
-      }
-      const plain = { contentType, revision, value: reader.bytes() };
-      const item = hasCounts ? readVersionAndLease(reader, plain) : plain as Item;
-      if (item.lease !== undefined && this.#data.leases.get(item.lease) === undefined) {
-        if (this.hasGaps) continue;
-        throw new DecodeError("an item whose lease is missing");
-      }
-      this.#data.put(key, item);
-    }
+    for (let read = 0; read < count; read++) readOne();
     this.#itemsLeft = left - count;
+  }
+
+  #readItem(reader: ByteReader, hasCounts: boolean): void {
+    const key = reader.bytes();
+    const plain = { contentType: reader.text(), revision: reader.u64(), value: reader.bytes() };
+    const item: Item = hasCounts ? Object.assign(plain, readVersionAndLease(reader)) : plain;
+    if (this.#admits(item)) this.#data.put(key, item);
+  }
+
+  /** Whether to store an item. Throws if no sound snapshot can have it. */
+  #admits({ revision, lease }: Pick<Item, "revision" | "lease">): boolean {
+    if (revision > this.#data.applied) {
+      throw new DecodeError(`an item of ${revision} in an image at ${this.#data.applied}`);
+    }
+    if (lease === undefined || this.#data.leases.get(lease) !== undefined) return true;
+    if (this.hasGaps) return false;
+    throw new DecodeError("an item whose lease is missing");
   }
 
   #readLeases(reader: ByteReader, readOne: typeof readLease): void {
@@ -192,22 +211,31 @@ type SalvagedSnapshotData = {
   readonly areRecordsLost: boolean;
 };
 
+/** Where a snapshot is loaded to. By default it is an image, whose values stay in memory. */
+export type LoadTarget = {
+  readonly values?: ValueStore | undefined;
+  /** Whether the snapshot may be a checkpoint, which names files of `values`. */
+  readonly isCheckpoint?: boolean | undefined;
+};
+
 export class SnapshotLoader {
-  readonly #hash: Hash;
+  readonly #data: ReplicatedData;
+  readonly #checkpoint: CheckpointReader | undefined;
   readonly #reader: SnapshotDataReader<ReplicatedData>;
 
-  constructor(hash: Hash) {
-    this.#hash = hash;
-    this.#reader = new SnapshotDataReader(new ReplicatedData(hash));
+  constructor(hash: Hash, { values, isCheckpoint }: LoadTarget = {}) {
+    this.#data = new ReplicatedData(hash, values);
+    this.#checkpoint = isCheckpoint ? new CheckpointReader(this.#data) : undefined;
+    this.#reader = new SnapshotDataReader(this.#data, this.#checkpoint);
   }
 
   /** Loads the intact blocks of a damaged snapshot. Returns undefined if its header is lost. */
   static async salvage(
     snapshotData: { readonly level: number; blocks(): Iterable<Uint8Array> },
-    { hash, pause }: ReadOptions,
+    { hash, pause, values }: ReadOptions & Pick<LoadTarget, "values">,
   ): Promise<SalvagedSnapshotData | undefined> {
-    const data = new ReplicatedData(hash);
-    const reader = new SnapshotDataReader(data);
+    const loader = new SnapshotLoader(hash, { values, isCheckpoint: true });
+    const [data, reader] = [loader.#data, loader.#reader];
     reader.hasGaps = true;
     for (const block of snapshotData.blocks()) {
       reader.block(block);
@@ -229,7 +257,12 @@ export class SnapshotLoader {
   /** The loaded state, or an error when it is incomplete or does not have `digest`. */
   finish(digest: string): Result<KvState, string> {
     const data = this.#reader.finish(digest);
-    return data.ok ? ok(new KvState(this.#hash, data.value)) : data;
+    return data.ok ? ok(new KvState(data.value.hash, data.value, this.#checkpoint?.history)) : data;
+  }
+
+  /** Releases the value files after a failure. */
+  abort(): void {
+    this.#data.files.close();
   }
 }
 
@@ -288,9 +321,12 @@ export type ReadOptions = {
 /** Loads a state from all blocks of `source`, and verifies its digest. */
 export async function loadSnapshotData<E>(
   source: SnapshotDataSource<E>,
-  options: ReadOptions,
+  options: ReadOptions & LoadTarget,
 ): Promise<Result<KvState, E | string>> {
-  return await readAll(source, new SnapshotLoader(options.hash), options);
+  const loader = new SnapshotLoader(options.hash, options);
+  const state = await readAll(source, loader, options);
+  if (!state.ok) loader.abort();
+  return state;
 }
 
 /** Verifies a snapshot as far as is possible without keeping its items in memory. */

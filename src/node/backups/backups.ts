@@ -14,11 +14,11 @@ import {
   type StoredBackup,
   StoreError,
 } from "../../backup/mod.ts";
-import { err, type Hash, hex, limits, type Result } from "../../base/mod.ts";
+import { err, hex, limits, type Result } from "../../base/mod.ts";
 import { recentClockJumpsTotalMs } from "../../kv/mod.ts";
 import { storedRegistry } from "../../members/mod.ts";
 import { memberIds, type NodeId } from "../../raft/mod.ts";
-import { describeStorageError, type SnapshotReader, SnapshotStream } from "../../storage/mod.ts";
+import type { SnapshotReader } from "../../storage/mod.ts";
 import type { BackupStatus, LastBackup, NodeStatus } from "../../wire/mod.ts";
 import type { NodeContext } from "../context.ts";
 import type { ClusterTime } from "../cluster_time.ts";
@@ -30,6 +30,7 @@ import {
   recordedBackup,
   SETTINGS_FORMAT_LEVEL,
 } from "./last_backup.ts";
+import { imageChunks } from "../snapshots/images.ts";
 import { Pacer } from "../snapshots/pace.ts";
 import type { Snapshots } from "../snapshots/snapshots.ts";
 
@@ -315,7 +316,7 @@ export class Backups {
   }
 
   /**
-   * Copies an up-to-date snapshot file to the backup store. Streaming the live state instead would
+   * Copies the image of an up-to-date snapshot to the backup store. Streaming the live state instead would
    * keep old versions of items in memory for as long as a slow store takes.
    */
   async #save(): Promise<Result<StoredBackup, string>> {
@@ -335,20 +336,11 @@ export class Backups {
   }
 
   async *#bytesOf(reader: SnapshotReader): AsyncGenerator<Uint8Array, void, void> {
-    for (const chunk of chunksOf(reader, this.#context.node.ports.hash)) {
-      yield chunk.slice(); // the stream reuses its buffer
+    const { node: { ports: { hash } }, directory: { values } } = this.#context;
+    for await (const chunk of imageChunks(reader, { hash, values, isForMember: false })) {
+      if (!chunk.ok) throw new StoreError(chunk.error);
+      yield chunk.value.slice(); // the stream reuses its buffer
       await this.#pause();
     }
-  }
-}
-
-function* chunksOf(reader: SnapshotReader, hash: Hash): Generator<Uint8Array, void, undefined> {
-  const file = new SnapshotStream(hash);
-  yield* file.head(reader.head);
-  while (true) {
-    const block = reader.next();
-    if (!block.ok) throw new StoreError(describeStorageError(block.error));
-    if (block.value === undefined) return yield* file.trailer(reader.digest as string);
-    yield* file.blocks([[block.value]]);
   }
 }

@@ -1,6 +1,6 @@
 /** How much data this node can hold, and its entry in the cluster's quota (`kv/quota.ts`). */
 
-import { limits, type Process } from "../../base/mod.ts";
+import type { Process } from "../../base/mod.ts";
 import { QUOTA_FORMAT_LEVEL, setQuotasCommand, type Write } from "../../kv/mod.ts";
 import { hasMember } from "../../members/mod.ts";
 import type { MemorySettings } from "../options.ts";
@@ -17,8 +17,8 @@ const BASE_BYTES = 128 * MIB;
 const MEMORY_PER_BYTE = 2.3;
 /** At least this share of the memory is for items, so that a small node can store something. */
 const MEMORY_SHARE_MIN = 0.2;
-/** The change history for watches gets at most half of the memory beyond `spareBytes`. */
-const HISTORY = { spareBytes: 384 * MIB, bytesMin: 16 * MIB };
+/** The memory in which the releases of format level 3 keep their history by default. */
+const HISTORY_BYTES = 256 * MIB;
 /**
  * Memory use that is not counted as data lowers the node's quota in steps of this size, because
  * each change of the quota costs a log entry.
@@ -44,7 +44,7 @@ export function ownQuotaBytes(
   const memoryBytes = memoryOf(settings, process);
   if (memoryBytes === undefined) return undefined;
   const freeBytes = memoryBytes - BASE_BYTES -
-    (settings.historyBytes ?? limits.extendedHistoryBytes);
+    (settings.historyBytes ?? HISTORY_BYTES);
   const roomBytes = Math.max(freeBytes / MEMORY_PER_BYTE, memoryBytes * MEMORY_SHARE_MIN);
   // State that is not counted as data, such as remembered requests, lowers the quota by at most
   // half, because users cannot delete it.
@@ -53,12 +53,7 @@ export function ownQuotaBytes(
   return Math.min(Math.ceil(bytes / MIB) * MIB, QUOTA_BYTES_MAX);
 }
 
-function historyBytesIn(memoryBytes: number): number {
-  const bytes = Math.max(HISTORY.bytesMin, (memoryBytes - HISTORY.spareBytes) / 2);
-  return Math.min(bytes, limits.extendedHistoryBytes);
-}
-
-function memoryOf(settings: MemorySettings, process: Process): number | undefined {
+export function memoryOf(settings: MemorySettings, process: Process): number | undefined {
   return settings.memoryBytes ?? process.memoryLimitBytes?.();
 }
 
@@ -66,7 +61,6 @@ export class NodeQuotaUpdater {
   readonly #parts: MemberParts;
   readonly #update: () => void;
   #bytes: number | undefined;
-  #historyBytesMax = Infinity;
   #measureAt = 0;
 
   constructor(parts: MemberParts) {
@@ -81,7 +75,6 @@ export class NodeQuotaUpdater {
 
   tick(): void {
     this.#measure();
-    this.#parts.state().history.defaultBytesMax = this.#historyBytesMax; // a snapshot replaces the state
     this.#update();
   }
 
@@ -91,7 +84,6 @@ export class NodeQuotaUpdater {
     if (clock.now() < this.#measureAt) return;
     this.#measureAt = clock.now() + MEASURE_MS;
     this.#bytes = ownQuotaBytes(storage, process, state().uncountedBytes);
-    this.#historyBytesMax = historyBytesIn(memoryOf(storage, process) ?? Infinity);
   }
 
   /** The command that records this node's quota and drops those of former members, or null. */

@@ -60,6 +60,9 @@ export class SnapshotIntake {
       return this.#deliver(from, chunk);
     }
     if (fullDisk.isFull && !isOfUse) return this.#refuse(from, chunk, NOT_STORED);
+    // In memory, the values would be there twice: in the file, and in the state that loads it.
+    const fitsInMemory = 2 * chunk.sizeBytes <= this.#context.directory.values.fullDiskBytesMax;
+    if (fullDisk.isFull && !fitsInMemory) return this.#refuse(from, chunk, NOT_STORED);
     const transfer = this.#transferFor(from, chunk);
     if (transfer === null || transfer.finishing) return;
     const { receiver } = transfer;

@@ -18,11 +18,6 @@ export class Pacer {
   /** Sleeps in proportion to the time of the step that has just ended. */
   async pause(): Promise<void> {
     await rest(this.#clock, this.#clock.now() - this.#startedAt);
-    this.restart();
-  }
-
-  /** Starts timing the next step without a pause. */
-  restart(): void {
     this.#startedAt = this.#clock.now();
   }
 }

@@ -9,11 +9,8 @@ const FREE_TO_DATA_MIN = 3;
 
 export type LogGrowth = {
   readonly settings: { readonly snapshotBytes: number; readonly snapshotEntries: number };
-  readonly state: {
-    readonly applied: number;
-    readonly sizeBytes: number;
-    readonly unusedBytes: number;
-  };
+  /** `sizeBytes` is what a snapshot costs, and so how much log is worth keeping to avoid one. */
+  readonly state: { readonly applied: number; readonly sizeBytes: number };
   /** The bytes and entries that were applied since the last snapshot. */
   readonly log: { readonly bytes: number; readonly entries: number };
   /** This node's rank among the voters as a fraction in [0, 1), used to stagger their snapshots. */
@@ -50,14 +47,13 @@ function hasEnoughEntries({ state, log, phase }: LogGrowth, interval: number): b
 
 /**
  * Whether the log has enough bytes for a snapshot. If the disk has room, the log may become as
- * large as the data, so that snapshots write no more bytes than clients have sent.
+ * large as a snapshot, so that snapshots write no more bytes than clients have sent.
  */
 function hasEnoughBytes(
   { state, log, phase, diskFreeBytes }: LogGrowth,
   bytesMin: number,
 ): boolean {
   if (log.bytes < bytesMin) return false;
-  const dataBytes = state.sizeBytes - state.unusedBytes;
-  return log.bytes >= (1 + phase * STAGGER_SHARE) * dataBytes ||
-    diskFreeBytes() < FREE_TO_DATA_MIN * dataBytes;
+  return log.bytes >= (1 + phase * STAGGER_SHARE) * state.sizeBytes ||
+    diskFreeBytes() < FREE_TO_DATA_MIN * state.sizeBytes;
 }

@@ -3,7 +3,15 @@
  * the follower acknowledges. Each acknowledgement also says where to continue.
  */
 
-import { type Clock, limits, type Log, type Timer } from "../../base/mod.ts";
+import {
+  andThen,
+  type Clock,
+  type Hash,
+  limits,
+  type Log,
+  type Result,
+  type Timer,
+} from "../../base/mod.ts";
 import type { InstallSnapshotMessage, NodeId } from "../../raft/mod.ts";
 import type { SnapshotAck, SnapshotChunk } from "../../peers/mod.ts";
 import {
@@ -11,11 +19,16 @@ import {
   type SnapshotReader,
   type SnapshotStore,
 } from "../../storage/mod.ts";
+import { type Image, openImage } from "./images.ts";
 
 type Transfer = {
   readonly attempt: number;
   readonly install: InstallSnapshotMessage;
   readonly reader: SnapshotReader;
+  /** Null until the size of the image is known. */
+  image: Image | null;
+  /** Whether this node is preparing the next chunk, so that the follower cannot answer yet. */
+  isReading: boolean;
   /** Bytes that the follower has. */
   acknowledged: number;
   /** Bytes that were sent. */
@@ -28,6 +41,7 @@ type Transfer = {
 
 export type SnapshotSenderOptions = {
   readonly clock: Clock;
+  readonly hash: Hash;
   readonly log: Log;
   readonly store: SnapshotStore;
   readonly send: (to: NodeId, chunk: SnapshotChunk) => boolean;
@@ -73,14 +87,14 @@ export class SnapshotSender {
       onSuspect();
       return onFailure(to);
     }
-    const bytes = reader.value.sizeBytes;
-    log.info("snapshot transfer started", { to, index: position.index, bytes });
     const now = clock.now();
     const isRepeated = now < (this.#deliveredAt.get(to) ?? -Infinity) + SOON_MS;
     const transfer: Transfer = {
       attempt: ++this.#attempt,
       install,
       reader: reader.value,
+      image: null,
+      isReading: true,
       acknowledged: 0,
       sent: 0,
       heardAt: now,
@@ -88,7 +102,17 @@ export class SnapshotSender {
       pause: null,
     };
     this.#transfers.set(to, transfer);
-    this.#pump(to, transfer);
+    const ports = { ...this.#options, values: store.values };
+    andThen(openImage(reader.value, ports), (image) => {
+      if (!this.#goesOn(to, transfer, image)) return;
+      transfer.image = image.value;
+      log.info("snapshot transfer started", {
+        to,
+        index: position.index,
+        bytes: image.value.sizeBytes,
+      });
+      this.#pump(to, transfer);
+    });
   }
 
   acknowledged(from: NodeId, ack: SnapshotAck): void {
@@ -98,7 +122,7 @@ export class SnapshotSender {
     if (ack.refused !== undefined) {
       this.#options.log.warn("snapshot refused", { by: from, reason: ack.refused });
       // A refusal after the last chunk may mean that our file is damaged, so it is checked.
-      if (transfer.sent === transfer.reader.sizeBytes) this.#options.onSuspect();
+      if (transfer.sent === transfer.image?.sizeBytes) this.#options.onSuspect();
       return this.#fail(from);
     }
     if (ack.done) {
@@ -133,7 +157,7 @@ export class SnapshotSender {
   tick(reading: readonly NodeId[]): void {
     const { clock, timeoutMs } = this.#options;
     for (const [to, transfer] of this.#transfers) {
-      if (reading.includes(to)) transfer.heardAt = clock.now();
+      if (transfer.isReading || reading.includes(to)) transfer.heardAt = clock.now();
       if (clock.now() - transfer.heardAt >= timeoutMs) this.#fail(to);
     }
   }
@@ -143,33 +167,50 @@ export class SnapshotSender {
     this.#options.onFailure(to);
   }
 
+  /** Ends a read for `transfer`. Returns false if that has failed, or was cancelled meanwhile. */
+  #goesOn<T>(
+    to: NodeId,
+    transfer: Transfer,
+    read: Result<T, string>,
+  ): read is Extract<Result<T, string>, { ok: true }> {
+    const { log, onSuspect } = this.#options;
+    transfer.isReading = false;
+    if (this.#transfers.get(to) !== transfer) return false;
+    if (read.ok) return true;
+    log.warn("snapshot cannot be sent", { to, reason: read.error });
+    onSuspect();
+    this.#fail(to);
+    return false;
+  }
+
   #pump(to: NodeId, transfer: Transfer): void {
-    const { reader, install, attempt } = transfer;
-    while (
-      transfer.pause === null && transfer.sent < reader.sizeBytes &&
-      transfer.sent - transfer.acknowledged < WINDOW_BYTES
-    ) {
-      const bytes = reader.readRaw(transfer.sent, limits.snapshotChunkBytes);
-      if (!bytes.ok || bytes.value.length === 0) {
-        this.#options.onSuspect();
-        return this.#fail(to);
-      }
-      const left = this.#options.send(to, {
+    const { image, install: { term, snapshot }, attempt, sent: offset } = transfer;
+    if (image === null || transfer.isReading || transfer.pause !== null) return;
+    const { sizeBytes } = image;
+    if (offset >= sizeBytes || offset - transfer.acknowledged >= WINDOW_BYTES) return;
+    transfer.isReading = true;
+    andThen(image.read(offset), (read) => {
+      if (!this.#goesOn(to, transfer, read)) return;
+      if (transfer.sent !== offset) return this.#pump(to, transfer); // the follower wants other bytes
+      const bytes = read.value;
+      const chunk = {
         kind: "snapshotChunk",
-        term: install.term,
-        snapshot: install.snapshot,
-        sizeBytes: reader.sizeBytes,
-        offset: transfer.sent,
-        bytes: bytes.value,
+        term,
+        snapshot,
+        sizeBytes,
+        offset,
+        bytes,
         attempt,
-      });
-      if (!left) return; // the link is full or down; the next acknowledgement or timeout continues
-      transfer.sent += bytes.value.length;
-      if (!transfer.isPaced) continue;
-      transfer.pause = this.#options.clock.after(LEARNER_PAUSE_MS, () => {
+      } as const;
+      // If the link is full or down, the next acknowledgement or the timeout continues.
+      if (!this.#options.send(to, chunk)) return;
+      transfer.sent += bytes.length;
+      if (!transfer.isPaced) return this.#pump(to, transfer);
+      const pauseMs = LEARNER_PAUSE_MS * bytes.length / limits.snapshotChunkBytes;
+      transfer.pause = this.#options.clock.after(Math.min(pauseMs, LEARNER_PAUSE_MS), () => {
         transfer.pause = null;
         this.#pump(to, transfer);
       });
-    }
+    });
   }
 }

@@ -3,10 +3,10 @@
  * replace, and sending and receiving them.
  */
 
-import { assert, DiskError, err, hex, type Result, sleep } from "../../base/mod.ts";
+import { assert, DiskError, err, hex, limits, type Result, sleep } from "../../base/mod.ts";
+import { CHECKPOINT_FORMAT_LEVEL, imageBlocks } from "../../kv/mod.ts";
 import { type Index, type InstallSnapshotMessage, isVoter, type NodeId } from "../../raft/mod.ts";
 import {
-  type DataDirectory,
   describeStorageError,
   describeWithoutRemedy,
   snapshotFrames,
@@ -31,6 +31,14 @@ type Context = SnapshotIntakeContext & { readonly scrubber: Scrubber };
 const KEPT_TO_STATE_MAX = 4;
 const KEPT_PART_MIN = 1 / 4;
 const EARLY_INTERVAL_MS = 60_000;
+/**
+ * A checkpoint also keeps value files that the state no longer needs, and an image has a second copy
+ * of all values. These are freed sooner, if they exceed this share of the data as well.
+ */
+const UNUSED_SHARE_MAX = 1 / 4;
+const UNUSED_INTERVAL_MS = 5_000;
+/** For a follower that is down, the log may grow to this share of the size of a transfer. */
+const ABSENT_FOLLOWER_SHARE = 1 / 4;
 
 /** How long the free space of the disk is remembered, because every turn may ask for it. */
 const FREE_BYTES_KEPT_MS = 1_000;
@@ -47,10 +55,12 @@ export class Snapshots {
   /** The index of the newest snapshot that the log refers to. */
   #newest: Index;
   /** Size of the newest snapshot that the log refers to. */
-  #bytes: number;
+  #bytes = 0;
   /** The size of the log between the newest snapshot and the one that is being taken. */
   #logBytes = 0;
   #earlyAt = -Infinity;
+  /** Whether the newest snapshot is an image. */
+  #isImage = false;
   #free = { at: -Infinity, bytes: 0 };
   /** The last entry that a follower needed, and that could not be read from disk. */
   #unreadable: Index = 0;
@@ -60,10 +70,11 @@ export class Snapshots {
     const store = directory.snapshots;
     this.#context = context;
     this.#newest = directory.recovered.snapshot.position.index;
-    this.#bytes = snapshotBytes(directory);
+    this.#measure();
     this.#snapshotter = new Snapshotter({ clock, log, store });
     this.sender = new SnapshotSender({
       clock,
+      hash: node.ports.hash,
       log,
       store,
       send: (to, chunk) => links.send(to, chunk),
@@ -84,14 +95,39 @@ export class Snapshots {
     const { applier, node, raft } = this.#context;
     const { voters } = raft.membership;
     const rank = voters.findIndex(({ id }) => id === node.self);
-    const due = this.#lacksEntry || isSnapshotDue({
-      settings: node.storage,
-      state: applier.kv,
-      log: applier.sinceSnapshot,
-      phase: rank < 0 ? 0 : rank / voters.length,
-      diskFreeBytes: this.#diskFreeBytes,
-    });
+    const isDue = (sizeBytes: number) =>
+      isSnapshotDue({
+        settings: node.storage,
+        state: { applied: applier.applied, sizeBytes },
+        log: applier.sinceSnapshot,
+        phase: rank < 0 ? 0 : rank / voters.length,
+        diskFreeBytes: this.#diskFreeBytes,
+      });
+    const due = this.#lacksEntry ||
+      (isDue(this.#nextBytes) && this.#snapshotter.idle && isDue(this.#transferBytes));
     if (due && this.#mayTake()) void this.#take();
+  }
+
+  /** About the size of the next snapshot. */
+  get #nextBytes(): number {
+    const { kv } = this.#context.applier;
+    return kv.level >= CHECKPOINT_FORMAT_LEVEL ? kv.checkpointBytes : kv.dataBytes;
+  }
+
+  /**
+   * What a snapshot would cost followers that still need the log before it. Without this wait, one
+   * that has just received an image would need the next one at once, and never catch up.
+   */
+  get #transferBytes(): number {
+    const { raft, links, self, applier: { kv } } = this.#context;
+    const neededFrom = Math.max(raft.status.snapshot.index, kv.applied - limits.logTailEntries);
+    let share = 0;
+    for (const [id, matched] of raft.matched) {
+      if (id === self || matched >= neededFrom) continue;
+      const hasLog = matched + 1 >= raft.status.first;
+      share = Math.max(share, links.isUp(id) ? 1 : hasLog ? ABSENT_FOLLOWER_SHARE : 0);
+    }
+    return share * kv.dataBytes;
   }
 
   readonly #diskFreeBytes = (): number => {
@@ -132,16 +168,28 @@ export class Snapshots {
     return this.#unreadable > 0 && this.#unreadable > this.#context.raft.status.snapshot.index;
   }
 
-  /** Starts a snapshot early if log and snapshot are much larger than the state. */
+  /** Starts a snapshot early if that frees much of the disk. */
   #takeEarly(): void {
-    const { applier, clock } = this.#context;
+    const { applier, clock, raft, directory } = this.#context;
     const { bytes, entries } = applier.sinceSnapshot;
-    const now = clock.now();
-    if (entries === 0 || now < this.#earlyAt + EARLY_INTERVAL_MS) return;
-    if (!this.#isMostlyWaste(this.#bytes + bytes, applier.kv.sizeBytes)) return;
-    if (!this.#mayTake()) return;
-    this.#earlyAt = now;
-    void this.#take();
+    const sinceMs = clock.now() - this.#earlyAt;
+    if (sinceMs < UNUSED_INTERVAL_MS || !this.#mayTake()) return;
+    if (raft.status.snapshot.index > directory.wal.status().snapshotRef.index) return;
+    const hasLongLog = entries > 0 && sinceMs >= EARLY_INTERVAL_MS &&
+      this.#isMostlyWaste(this.#bytes + bytes, applier.kv.dataBytes);
+    if (!hasLongLog && !this.#keepsUnusedValues) return;
+    this.#earlyAt = clock.now();
+    const isInPlace = applier.applied === this.#newest;
+    // A snapshot at the position of the last one replaces its file, and the log gets no reference.
+    void this.#take().then((durable) => void (durable && isInPlace && this.#retire(this.#newest)));
+  }
+
+  get #keepsUnusedValues(): boolean {
+    const { applier: { kv }, directory: { snapshots, values }, node } = this.#context;
+    if (kv.level < CHECKPOINT_FORMAT_LEVEL) return false;
+    const unused = snapshots.valueFiles().values().filter((file) => !kv.files.uses(file));
+    const bytes = values.sizeBytes(unused) + (this.#isImage ? this.#bytes : 0);
+    return bytes > UNUSED_SHARE_MAX * kv.dataBytes + KEPT_PART_MIN * node.storage.snapshotBytes;
   }
 
   /**
@@ -167,11 +215,12 @@ export class Snapshots {
     const ref = raft.snapshotAt(applier.applied);
     const snapshotData = applier.kv.freeze();
     const head = { cluster: directory.identity.cluster, ref, level: snapshotData.level };
+    const blocks = imageBlocks(snapshotData.blocks(), directory.values);
     return {
       cluster: node.clusterName,
       clusterId: hex(head.cluster),
       revision: snapshotData.applied,
-      frames: snapshotFrames(node.ports.hash, head, snapshotData),
+      frames: snapshotFrames(node.ports.hash, head, { blocks, digest: snapshotData.digest }),
       pause: pauseWhenBusy(clock, () => applier.applied),
       close: () => snapshotData.close(),
     };
@@ -211,14 +260,33 @@ export class Snapshots {
     assert(index >= this.#newest, "snapshots are marked in order");
     const previous = this.#newest;
     this.#newest = index;
+    await this.#retire(previous);
+  }
+
+  /** Deletes what is older than the snapshot at `previous`, and that too if it takes much space. */
+  async #retire(previous: Index): Promise<void> {
+    const index = this.#newest;
     // Deleting the previous snapshot frees its file and the log between the two.
     const freedBytes = this.#bytes + this.#logBytes;
-    this.#bytes = snapshotBytes(this.#context.directory);
+    this.#measure();
     this.#logBytes = 0;
-    const isWaste = this.#isMostlyWaste(freedBytes, this.#bytes) && await this.#isReadable(index);
+    const isWaste = previous === index || this.#keepsUnusedValues ||
+      this.#isMostlyWaste(freedBytes, this.#bytes);
+    const mayGo = isWaste && await this.#isReadable(index);
     if (this.#context.isStopped()) return; // another process may have the directory by now
-    const retired = await this.#context.directory.retire(isWaste ? index : previous);
+    if (!mayGo && previous === index) return;
+    const retired = await this.#context.directory.retire(mayGo ? index : previous);
     if (!retired.ok) this.#context.halt(describeStorageError(retired.error));
+  }
+
+  /** Notes size and kind of the newest snapshot. */
+  #measure(): void {
+    const { snapshots } = this.#context.directory;
+    const newest = snapshots.latest();
+    const opened = newest && snapshots.open(newest.position);
+    this.#bytes = opened?.ok ? opened.value.sizeBytes : 0;
+    this.#isImage = opened?.ok === true && opened.value.head.valueFiles === undefined;
+    if (opened?.ok) opened.value.close();
   }
 
   /**
@@ -289,14 +357,4 @@ export class Snapshots {
     if (durable) input(() => raft.compact(ref));
     return durable;
   }
-}
-
-/** Size of the newest snapshot file, or 0 if there is none. */
-function snapshotBytes({ snapshots }: DataDirectory): number {
-  const newest = snapshots.latest();
-  const opened = newest && snapshots.open(newest.position);
-  if (!opened?.ok) return 0;
-  const { sizeBytes } = opened.value;
-  opened.value.close();
-  return sizeBytes;
 }

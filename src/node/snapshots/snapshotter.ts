@@ -1,13 +1,30 @@
 /**
  * Takes snapshots of this node's own state. A frozen view of the state machine is written block by
- * block while the node continues to work.
+ * block while the node continues to work. From format level 4 on a snapshot is a checkpoint. Before
+ * that it is an image, so that the node can return to an older version.
  */
 
-import { type Clock, err, Histogram, lengthOf, type Log, ok, type Result } from "../../base/mod.ts";
-import type { SnapshotData } from "../../kv/mod.ts";
+import {
+  type Clock,
+  err,
+  Histogram,
+  lengthOf,
+  limits,
+  type Log,
+  ok,
+  type Result,
+} from "../../base/mod.ts";
+import {
+  CHECKPOINT_FORMAT_LEVEL,
+  imageBlocks,
+  type SnapshotData,
+  UnreadableError,
+} from "../../kv/mod.ts";
 import type { SnapshotRef } from "../../raft/mod.ts";
 import {
+  damagedValueError,
   describeWithoutRemedy,
+  fromDiskError,
   type SnapshotStore,
   type SnapshotWriter,
   type StorageError,
@@ -15,15 +32,6 @@ import {
 import type { SnapshotMetrics } from "../types.ts";
 import { Pacer } from "./pace.ts";
 
-/**
- * Items that are overwritten during a snapshot stay in memory until it has written them. If they
- * exceed this share of the bytes written, the snapshot speeds up, which slows clients down.
- */
-const KEPT_SHARE = 1 / 32;
-/** A snapshot stops pausing once it holds this many excess bytes of overwritten items. */
-const NO_PAUSES_FROM_BYTES = 16 * 1024 * 1024;
-/** A snapshot writes larger batches once it holds this many excess bytes of overwritten items. */
-const URGENT_FROM_BYTES = 32 * 1024 * 1024;
 /** The pause after a snapshot has failed. */
 const RETRY_MS = 10_000;
 
@@ -92,35 +100,46 @@ export class Snapshotter {
     ref: SnapshotRef,
     snapshotData: SnapshotData,
   ): Promise<Result<number, StorageError> | null> {
-    const created = this.#store.create(ref, snapshotData.level);
+    const { values } = this.#store;
+    const { level, files, liveFiles, digest } = snapshotData;
+    const isCheckpoint = level >= CHECKPOINT_FORMAT_LEVEL;
+    const created = this.#store.create(ref, level, isCheckpoint ? liveFiles : undefined);
     if (!created.ok) return created;
-    const bytes = await this.#writeBlocks(created.value, snapshotData);
-    if (!bytes?.ok) {
-      created.value.abort();
-      return bytes;
+    const writer = created.value;
+    try {
+      const syncing = values.sync(isCheckpoint ? files : []);
+      const blocks = snapshotData.blocks();
+      const bytes = await this.#writeBlocks(
+        writer,
+        isCheckpoint ? blocks : imageBlocks(blocks, values),
+      );
+      if (!bytes?.ok) return bytes;
+      const synced = await syncing;
+      if (!synced.ok) return err(fromDiskError(synced.error));
+      const finished = await writer.finish(digest);
+      return finished.ok ? bytes : finished;
+    } catch (error) {
+      if (!(error instanceof UnreadableError)) throw error;
+      return err(damagedValueError(error.unreadable));
+    } finally {
+      writer.abort();
     }
-    const finished = await created.value.finish(snapshotData.digest);
-    return finished.ok ? bytes : err(finished.error);
   }
 
   async #writeBlocks(
     writer: SnapshotWriter,
-    snapshotData: SnapshotData,
+    blocks: Iterable<readonly Uint8Array[]> | AsyncIterable<readonly Uint8Array[]>,
   ): Promise<Result<number, StorageError> | null> {
-    let bytes = 0;
+    let [bytes, pausedAtBytes] = [0, 0];
     const pace = new Pacer(this.#clock);
-    for (const block of snapshotData.blocks()) {
+    for await (const block of blocks) {
       if (this.#isClosed) return null;
       const appended = await writer.append(...block);
       if (!appended.ok) return appended;
       bytes += lengthOf(block);
-      const excessBytes = snapshotData.keptBytes - KEPT_SHARE * bytes;
-      writer.isUrgent = excessBytes >= URGENT_FROM_BYTES;
-      if (excessBytes < NO_PAUSES_FROM_BYTES) await pace.pause();
-      else {
-        if (!writer.isUrgent) await this.#clock.yield();
-        pace.restart();
-      }
+      if (bytes - pausedAtBytes < limits.snapshotBlockBytes / 2) continue;
+      pausedAtBytes = bytes;
+      await pace.pause();
     }
     return ok(bytes);
   }

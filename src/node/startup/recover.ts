@@ -10,7 +10,7 @@
  */
 
 import { bytesEqual, err, hex, limits, ok, type Result } from "../../base/mod.ts";
-import { type KvState, SnapshotLoader } from "../../kv/mod.ts";
+import { describeUnreadable, type KvState, SnapshotLoader } from "../../kv/mod.ts";
 import { decodeRegistry, hasChangedMembers, storedRegistry } from "../../members/mod.ts";
 import type { PeerBootRecord } from "../../peers/mod.ts";
 import { majority, type NodeId, type Position } from "../../raft/mod.ts";
@@ -327,8 +327,13 @@ async function load(
   const { state } = start.value;
   const { entries } = directory.recovered;
   for (const [count, { kind, index, payload }] of entries.entries()) {
-    if (kind === "command") state.apply(index, payload);
-    else state.applyOther(index);
+    if (kind !== "command") state.applyOther(index);
+    else {
+      for (const needed = state.neededValues(); state.apply(index, payload, needed) === null;) {
+        const loaded = await needed.load("apply");
+        if (!loaded.ok) return err({ reason: describeUnreadable(loaded.error) });
+      }
+    }
     if (count % limits.applyEntriesPerTurnMax === 0) await options.pause();
   }
   const ref = { position: lastOf(directory), membership: latestMembership(directory) };
@@ -345,7 +350,10 @@ async function loadStart(
     const state = await loadSnapshot(snapshots, snapshot, options);
     return state.ok ? ok({ state: state.value }) : state;
   }
-  const saved = await SnapshotLoader.salvage(salvage.partial, options);
+  const saved = await SnapshotLoader.salvage(salvage.partial, {
+    ...options,
+    values: snapshots.values,
+  });
   return saved !== undefined ? ok(saved) : err(
     `${
       describeWithoutRemedy(salvage.fault)

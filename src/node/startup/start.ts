@@ -4,6 +4,7 @@ import {
   EMPTY,
   err,
   LEVELS,
+  limits,
   listenFailureText,
   type Log,
   NetworkError,
@@ -30,6 +31,7 @@ import {
   type DataDirectory,
   describeStorageError,
   openDataDirectory,
+  type StorageError,
   writeMarkerFile,
 } from "../../storage/mod.ts";
 import { checkFormatLevelSupported, ClusterFormatLevel } from "../cluster_level.ts";
@@ -37,9 +39,14 @@ import { LocalRegistry } from "../members/local_registry.ts";
 import { Node } from "../node.ts";
 import type { OpenedNodeResources } from "../parts.ts";
 import { clusterId, type NodeHaltOptions, type NodeOptions, ownLocation } from "../options.ts";
+import { memoryOf } from "../members/own_quota.ts";
 import { PeerBootRecordFile } from "../members/peer_starts.ts";
 import { checkBootstrap, checkOldClusterStopped } from "../members/second_cluster.ts";
 import { StateLoader } from "./state_loader.ts";
+
+/** The shares of the memory for cached values, and for those that a full disk cannot take. */
+const CACHE_SHARE_MAX = 1 / 16;
+const FULL_DISK_SHARE = 0.45;
 
 /** Why a node did not start, and what to do. */
 export type StartError = { readonly reason: string } & NodeHaltOptions;
@@ -49,18 +56,26 @@ export async function startNode(options: NodeOptions): Promise<Result<Node, Star
   const { ports } = options;
   // Storage and links are opened before the node exists. Their events are ignored until then.
   let node: Node | null = null;
+  let failure: StorageError | undefined;
   const loader = new StateLoader(options);
+  const { segmentBytes, cacheBytes, neverBlocks } = options.storage;
+  const memoryBytes = memoryOf(options.storage, ports.process) ?? Infinity;
+  const values = {
+    fileBytes: Math.min(segmentBytes, limits.valueFileBytesMax),
+    cacheBytes: cacheBytes ?? Math.min(limits.valueCacheBytes, CACHE_SHARE_MAX * memoryBytes),
+    neverBlocks,
+  };
   const opened = await openDataDirectory({
     ...ports,
     path: options.directory,
     cluster: clusterId(ports.hash, options.clusterName),
     node: options.self,
     bootstrap: checkBootstrap(options) ?? bootstrapMembership(options.members),
-    settings: { segmentBytes: options.storage.segmentBytes },
+    settings: { segmentBytes, values },
     loader,
     events: {
       onStored: (writes) => node?.inbox.onStored(writes),
-      onFailure: (error) => node?.inbox.onStorageFailure(error),
+      onFailure: (error) => node === null ? failure = error : node.inbox.onStorageFailure(error),
       onFull: (error) => node?.inbox.onDiskFull(error),
       onSpace: () => node?.inbox.onDiskSpace(),
     },
@@ -70,6 +85,7 @@ export async function startNode(options: NodeOptions): Promise<Result<Node, Star
     return err({ reason: describeStorageError(opened.error), ...isPermanent && { isPermanent } });
   }
   const directory = opened.value;
+  directory.values.fullDiskBytesMax = FULL_DISK_SHARE * memoryBytes;
   logRecovery(ports.log, directory);
   const found = await initialState(directory, loader, options);
   if (!found.ok) {
@@ -114,6 +130,11 @@ export async function startNode(options: NodeOptions): Promise<Result<Node, Star
     if (!(error instanceof NetworkError)) throw error;
     await directory.release();
     return err({ reason: `cannot listen for the other nodes: ${listenFailureText(error)}` });
+  }
+  if (failure !== undefined) {
+    links.close();
+    await directory.release();
+    return err({ reason: describeStorageError(failure) });
   }
   node = new Node(options, { directory, links, starts, registry, kv, level });
   return ok(node);

@@ -31,7 +31,11 @@ export class StateLoader implements RecoveryLoader {
    */
   readonly needs = (entry: Entry): boolean => formatLevelOfEntry(entry) > 0;
 
+  /** Loads only a checkpoint. An image has to wait for `take`, because its values are written. */
   async load(snapshots: SnapshotStore, ref: SnapshotRef): Promise<boolean> {
+    const opened = snapshots.open(ref.position);
+    if (opened.ok) opened.value.close();
+    if (!opened.ok || opened.value.head.valueFiles === undefined) return false;
     const loaded = await this.#read(snapshots, ref);
     if (loaded.ok) this.#loaded = loaded.value;
     return loaded.ok;
@@ -41,7 +45,9 @@ export class StateLoader implements RecoveryLoader {
   async take(snapshots: SnapshotStore, ref: SnapshotRef): Promise<Result<KvState, string>> {
     const loaded = this.#loaded;
     this.#loaded = undefined; // the node may replace its state later
-    return loaded?.applied === ref.position.index ? ok(loaded) : await this.#read(snapshots, ref);
+    if (loaded?.applied === ref.position.index) return ok(loaded);
+    loaded?.close();
+    return await this.#read(snapshots, ref);
   }
 
   #read(snapshots: SnapshotStore, ref: SnapshotRef): Promise<Result<KvState, string>> {

@@ -29,6 +29,7 @@ export const failures = {
     rejected("overloaded", `too many ${what} are waiting`, leader),
   invalid: (problem: string, leader: NodeId | null) =>
     rejected("parameterInvalid", `the cluster cannot store this change: ${problem}`, leader),
+  valueLost: (problem: string, leader: NodeId | null) => rejected("dataWrong", problem, leader),
   unreadable: (problem: string) =>
     rejected("leaderChanged", `the leader cannot read the forwarded command: ${problem}`, null),
   timedOut: fixed("timeout", "unknown", "the command was sent but not answered in time"),

@@ -129,15 +129,13 @@ export class ActionService {
     const { state } = replica;
     if (revision > state.applied) return err(REFUSALS.futureRevision);
     if (revision > 0 && revision < state.compacted) return err(REFUSALS.compacted);
-    state.history.extend();
     const newest = state.applied;
     const reader = new RangeReader(state, revision || newest, commands.turnsOf(caller));
     let checksum = 0;
     for await (const page of reader.pages([ALL_KEYS])) {
-      if (page === null) return err(REFUSALS.compacted);
-      for (const found of page) {
-        checksum = state.itemChecksum(found, checksum);
-        if (found.item.value.length > limits.longReadBytes) await commands.turnsOf(caller).pause();
+      for await (const part of page === null ? [null] : reader.loadParts(page)) {
+        if (part === null) return err(reader.failure);
+        for (const found of part) checksum = state.itemChecksum(found, checksum);
       }
     }
     return ok({ checksum, newest });
@@ -293,8 +291,6 @@ export class ActionService {
     if (revision > 0 && revision < state.compacted) return err(REFUSALS.compacted);
     const ranges = keys instanceof Uint8Array ? NO_RANGES : this.#visible(caller, keys);
     if (!ranges.ok) return ranges;
-    // A long read needs the history to see its revision during later writes, so that is enlarged.
-    state.history.extend();
     const reader = revision === 0 ? present : present.at(revision);
     const result = await executeRangeQuery(query, { reader, ranges: ranges.value, budget });
     return !result.ok && revision === 0 && result.error === REFUSALS.compacted ? OVERTAKEN : result;

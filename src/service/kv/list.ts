@@ -1,8 +1,9 @@
 /** One page of the items in a range of keys, or of the items and folders at one level of it. */
 
 import { folderOf, limits, successor } from "../../base/mod.ts";
-import type { KeyRange, KeyValue, Revision } from "../../kv/mod.ts";
+import type { KeyRange, KeyValue, Revision, StoredItem } from "../../kv/mod.ts";
 import { prefixRange, rangeBeyond } from "../key_ranges.ts";
+import { keyOnly } from "./range.ts";
 import type { RangeReader } from "./range_reader.ts";
 import type { Consistency } from "../types.ts";
 
@@ -18,7 +19,7 @@ export type ListRequest = {
   readonly reverse: boolean;
   /** The most items on the page, from 1 to `limits.listItemsMax`. */
   readonly limit: number;
-  /** Whether values count towards the bytes of a page. */
+  /** Whether values are read, and count towards the bytes of a page. Otherwise they are empty. */
   readonly values: boolean;
 };
 
@@ -30,8 +31,13 @@ export type FolderListRequest = ListRequest & {
   readonly delimiter?: Uint8Array | undefined;
 };
 
-/** An item, or a folder: the common prefix of keys, which ends with the delimiter. */
-export type ListEntry = KeyValue | { readonly key: Uint8Array; readonly item: null };
+/**
+ * An item, or a folder: the common prefix of keys, which ends with the delimiter. `unreadBytes` is
+ * the length of a value that was not asked for.
+ */
+export type ListEntry = KeyValue & { readonly unreadBytes?: number } | Folder;
+
+type Folder = { readonly key: Uint8Array; readonly item: null };
 
 /** A page of items. `next` is the `after` for the following page, or null on the last page. */
 type Page<Entry> = { readonly items: Entry[]; readonly next: Uint8Array | null };
@@ -49,21 +55,42 @@ type PageOptions = {
   readonly bytesMax?: number;
 };
 
-/** Reads one page. Returns null if the revision of `reader` is no longer in the history. */
+/** Reads one page. Returns null if `reader` has failed. */
 export async function readPage(
   reader: RangeReader,
   request: FolderListRequest,
-  { visible, bytesMax = limits.listBytesMax }: PageOptions,
+  options: PageOptions,
 ): Promise<Page<ListEntry> | null> {
+  const page = await findPage(reader, request, options);
+  const loaded = page && request.values ? await reader.load(page.items.filter(isItem)) : undefined;
+  if (page === null || loaded === null) return null;
+  let at = 0;
+  const items = page.items.map((entry): ListEntry => {
+    if (!isItem(entry)) return entry;
+    return loaded?.[at++] ?? { ...keyOnly(entry), unreadBytes: entry.length };
+  });
+  return { items, next: page.next };
+}
+
+export function isItem(entry: StoredItem | Folder): entry is StoredItem {
+  return !("item" in entry);
+}
+
+/** Like `readPage`, but reads no values. */
+export async function findPage(
+  reader: RangeReader,
+  request: FolderListRequest,
+  { visible, bytesMax = limits.listBytesMax }: PageOptions,
+): Promise<Page<StoredItem | Folder> | null> {
   const { prefix, delimiter, reverse, limit, values } = request;
   const level = delimiter && { prefix, delimiter };
-  const items: ListEntry[] = [];
+  const items: (StoredItem | Folder)[] = [];
   let [bytes, folders] = [0, 0];
   let next: Uint8Array | null = null;
   const scan = { range: rangeOfPage(request), visible, reverse, expected: limit + 1 };
   const isKept = await reader.scan(scan, (found) => {
     const folder = level && folderOf(found.key, level);
-    bytes += folder ? folder.length : found.key.length + (values ? found.item.value.length : 0);
+    bytes += folder ? folder.length : found.key.length + (values ? found.length : 0);
     if (folder) folders++;
     const last = items.at(-1);
     const isFull = items.length === limit || bytes > bytesMax || folders > limits.listFoldersMax;

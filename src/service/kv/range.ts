@@ -2,11 +2,11 @@
  * Answers a range query, or the check of an action, from the items of one revision.
  *
  * A long range is read twice, a page at a time: once for the length of the answer, which gRPC needs
- * first, and again while the client reads it. So a slow client keeps neither items nor a view in
+ * first, and again with its values while the client reads it. So a slow client keeps neither items nor a view in
  * memory.
  */
 
-import { err, limits, ok, type Result } from "../../base/mod.ts";
+import { EMPTY, err, limits, ok, type Result } from "../../base/mod.ts";
 import {
   type ActionCheck,
   type ActionStepResult,
@@ -16,17 +16,23 @@ import {
   type RangeQuery,
   satisfiesCheck,
   sortItems,
+  type StoredItem,
   valueBytesToCompare,
-  withoutValue,
+  withValue,
 } from "../../kv/mod.ts";
-import { refusal, REFUSALS, type ServiceError } from "../errors.ts";
-import type { RangeReader } from "./range_reader.ts";
+import { refusal, type ServiceError } from "../errors.ts";
+import { type RangeReader, valueBytesOf } from "./range_reader.ts";
 
 /**
  * Streams a result that is too large to keep in memory. Each call reads the same items again. If
- * their revision is no longer in the history, the stream ends with null.
+ * their revision is no longer in the history, or a value is lost, the stream ends with null. To
+ * measure the result, values of the right length will do, so these are not read.
  */
-export type ItemStream = () => AsyncGenerator<readonly KeyValue[] | null, void>;
+export type ItemStream = (
+  use?: { readonly onlyMeasures: boolean },
+) => AsyncGenerator<readonly KeyValue[] | null, void>;
+
+type Pages = () => AsyncIterable<readonly StoredItem[] | null> | Iterable<readonly StoredItem[]>;
 
 export type ReadResult = ActionStepResult<readonly KeyValue[] | ItemStream>;
 
@@ -42,12 +48,12 @@ type Source = {
 /** What one request may still keep in memory, sort and compare. */
 export type ReadBudget = {
   items: number;
+  bytes: number;
   sortedItems: number;
   sortedBytes: number;
   comparedBytes: number;
 };
 
-const COMPACTED = err(REFUSALS.compacted);
 const TOO_MANY_TO_SORT = err(refusal(
   "parameterInvalid",
   `At most ${limits.sortedItemsMax} items with ${limits.sortedBytesMax} bytes can be sorted by ` +
@@ -62,6 +68,7 @@ const TOO_MUCH_TO_COMPARE = err(refusal(
 export function newReadBudget(): ReadBudget {
   return {
     items: limits.keptItemsMax,
+    bytes: limits.keptBytesMax,
     sortedItems: limits.sortedItemsMax,
     sortedBytes: limits.sortedBytesMax,
     comparedBytes: limits.comparedBytesMax,
@@ -70,16 +77,21 @@ export function newReadBudget(): ReadBudget {
 
 export async function executeRangeQuery(query: RangeQuery, source: Source): Promise<Read> {
   const { keys, returns } = query;
+  const { reader } = source;
   if (keys instanceof Uint8Array) {
-    const item = await source.reader.get(keys);
-    if (item === null) return COMPACTED;
+    const item = await reader.find(keys);
+    if (item === null) return err(reader.failure);
     const isReturned = item !== undefined && returns !== "count" &&
       matchesRevisionFilters(query, item);
-    const items = isReturned ? returned(query, [{ key: keys, item }]) : [];
-    return ok({ kind: "items", items, count: Number(item !== undefined), more: false });
+    const found = {
+      items: isReturned ? [item] : [],
+      count: Number(item !== undefined),
+      more: false,
+    };
+    return await resultOf(found, query, source);
   }
-  const count = await source.reader.count(source.ranges);
-  if (count === null) return COMPACTED;
+  const count = await reader.count(source.ranges);
+  if (count === null) return err(reader.failure);
   if (returns === "count" || count === 0) {
     return ok({ kind: "items", items: [], count, more: false });
   }
@@ -91,18 +103,21 @@ export async function evaluateActionCheck(
   { reader, budget }: Omit<Source, "ranges">,
 ): Promise<Result<boolean, ServiceError>> {
   const { keys } = check;
-  if (keys instanceof Uint8Array) {
-    const item = await reader.get(keys);
-    return item === null ? COMPACTED : ok(satisfiesCheck(check, item ?? null));
-  }
+  const one = keys instanceof Uint8Array ? await reader.find(keys) : undefined;
+  if (one === null) return err(reader.failure);
+  const pages = keys instanceof Uint8Array
+    ? one ? [[one]] : []
+    : reader.pages([keys], { expected: 1 });
   let isEmpty = true;
-  for await (const page of reader.pages([keys], { expected: 1 })) {
-    if (page === null) return COMPACTED;
-    for (const { item } of page) {
-      if ((budget.comparedBytes -= valueBytesToCompare(check, item)) < 0) {
+  for await (const page of pages) {
+    if (page === null) return err(reader.failure);
+    for (const stored of page) {
+      if ((budget.comparedBytes -= valueBytesToCompare(check, stored.length)) < 0) {
         return TOO_MUCH_TO_COMPARE;
       }
-      if (!satisfiesCheck(check, item)) return ok(false);
+      const loaded = check.target === "value" ? await reader.load([stored]) : [{ item: stored }];
+      if (loaded === null) return err(reader.failure);
+      if (!satisfiesCheck(check, loaded[0]?.item ?? null)) return ok(false);
     }
     isEmpty = false;
   }
@@ -111,7 +126,7 @@ export async function evaluateActionCheck(
 
 async function inKeyOrder(query: RangeQuery, source: Source, count: number): Promise<Read> {
   const limit = query.limit || Infinity;
-  const many: ItemStream = () => matching(query, source, limit);
+  const many = streamOf(() => matching(query, source, limit), query, source.reader);
   const isFiltered = [query.revisions, query.created].some(([min, max]) =>
     min > 0 || max < Number.MAX_SAFE_INTEGER
   );
@@ -119,10 +134,10 @@ async function inKeyOrder(query: RangeQuery, source: Source, count: number): Pro
     return ok({ kind: "items", items: many, count, more: count > limit });
   }
   // With a filter, `count` may be too high, so one extra item is read to see if there are more.
-  const items: KeyValue[] = [];
+  const items: StoredItem[] = [];
   let found = 0;
   for await (const page of matching(query, source, isFiltered ? limit + 1 : limit)) {
-    if (page === null) return COMPACTED;
+    if (page === null) return err(source.reader.failure);
     found += page.length;
     if (items.length <= source.budget.items) items.push(...page);
   }
@@ -130,7 +145,7 @@ async function inKeyOrder(query: RangeQuery, source: Source, count: number): Pro
   const length = Math.min(found, limit);
   if (length > source.budget.items) return ok({ kind: "items", items: many, count, more });
   source.budget.items -= length;
-  return ok({ kind: "items", items: items.slice(0, length), count, more });
+  return await resultOf({ items: items.slice(0, length), count, more }, query, source);
 }
 
 /** The first `countMax` items that the query returns in the order of keys. */
@@ -138,16 +153,18 @@ async function* matching(
   query: RangeQuery,
   { reader, ranges }: Source,
   countMax: number,
-): ReturnType<ItemStream> {
+): AsyncGenerator<StoredItem[] | null, void> {
   let left = countMax;
   for await (const page of reader.pages(ranges, { reverse: query.descending, expected: left })) {
     if (page === null) return yield null;
-    const items = page.filter(({ item }) => matchesRevisionFilters(query, item)).slice(0, left);
-    yield returned(query, items);
+    const items = page.filter((item) => matchesRevisionFilters(query, item)).slice(0, left);
+    yield items;
     left -= items.length;
     if (left === 0) return;
   }
 }
+
+type Sorted = { readonly key: Uint8Array; readonly item: StoredItem & { value?: Uint8Array } };
 
 /**
  * Answers a query that sorts by a field other than the key. It keeps only `limit` items, so the
@@ -156,9 +173,9 @@ async function* matching(
 async function sorted(query: RangeQuery, source: Source, count: number): Promise<Read> {
   const { reader, ranges, budget } = source;
   const limit = query.limit || Infinity;
-  let items: KeyValue[] = [];
+  let items: Sorted[] = [];
   let found = 0;
-  let unsorted: KeyValue[] = [];
+  let unsorted: Sorted[] = [];
   const merge = (): void => {
     // `items` is sorted already, and the sort of the runtime is fast on sorted runs.
     items = sortItems(query, items.concat(unsorted)).slice(0, limit);
@@ -166,22 +183,77 @@ async function sorted(query: RangeQuery, source: Source, count: number): Promise
     reader.worked(items.length);
   };
   for await (const page of reader.pages(ranges)) {
-    if (page === null) return COMPACTED;
-    const matched = page.filter(({ item }) => matchesRevisionFilters(query, item));
+    if (page === null) return err(reader.failure);
+    const matched = page.filter((item) => matchesRevisionFilters(query, item));
     found += matched.length;
-    for (const { item } of matched) budget.comparedBytes -= valueBytesToCompare(query, item);
+    for (const { length } of matched) budget.comparedBytes -= valueBytesToCompare(query, length);
     if (budget.comparedBytes < 0) return TOO_MUCH_TO_COMPARE;
     if (Math.min(found, limit) > budget.sortedItems) return TOO_MANY_TO_SORT;
-    if (unsorted.push(...matched) >= limits.keptItemsMax) merge();
+    const loaded = query.sortBy === "value" ? await reader.load(matched) : undefined;
+    if (loaded === null) return err(reader.failure);
+    for (const [at, stored] of matched.entries()) {
+      const value = loaded?.[at]?.item.value;
+      unsorted.push({ key: stored.key, item: value ? { ...stored, value } : stored });
+    }
+    if (unsorted.length >= limits.keptItemsMax) merge();
   }
   merge();
-  items = returned(query, items);
   budget.sortedItems -= items.length;
-  for (const { key, item } of items) budget.sortedBytes -= key.length + item.value.length;
+  for (const { key, item } of items) {
+    budget.sortedBytes -= key.length + (query.returns === "keys" ? 0 : item.length);
+  }
   if (budget.sortedBytes < 0) return TOO_MANY_TO_SORT;
-  return ok({ kind: "items", items, count, more: found > limit });
+  const stored = items.map(({ item: { value: _, ...item } }) => item);
+  return await resultOf({ items: stored, count, more: found > limit }, query, source);
 }
 
-function returned({ returns }: RangeQuery, items: KeyValue[]): KeyValue[] {
-  return returns === "keys" ? items.map(withoutValue) : items;
+/** Reads the values of `found` now, or while they are sent if the request has read enough. */
+async function resultOf(
+  found: { readonly items: readonly StoredItem[]; readonly count: number; readonly more: boolean },
+  query: RangeQuery,
+  { reader, budget }: Source,
+): Promise<Read> {
+  const { items, count, more } = found;
+  if (query.returns === "keys") {
+    return ok({ kind: "items", items: items.map(keyOnly), count, more });
+  }
+  const bytes = valueBytesOf(items);
+  if (items.length === 1 ? budget.bytes <= 0 : items.length > 0 && bytes > budget.bytes) {
+    return ok({ kind: "items", items: streamOf(() => [items], query, reader), count, more });
+  }
+  budget.bytes -= bytes;
+  const loaded = await reader.load(items);
+  return loaded === null ? err(reader.failure) : ok({ kind: "items", items: loaded, count, more });
+}
+
+export function streamOf(
+  pages: Pages,
+  { returns }: Pick<RangeQuery, "returns">,
+  reader: RangeReader,
+): ItemStream {
+  return async function* ({ onlyMeasures } = { onlyMeasures: false }) {
+    for await (const page of pages()) {
+      if (page === null) return yield null;
+      if (returns === "keys" || onlyMeasures) {
+        yield page.map(returns === "keys" ? keyOnly : withZeros);
+      } else {
+        for await (const part of reader.loadParts(page)) {
+          yield part;
+          if (part === null) return;
+        }
+      }
+    }
+  };
+}
+
+export function keyOnly(stored: StoredItem): KeyValue {
+  return { key: stored.key, item: withValue(stored, EMPTY) };
+}
+
+/** Nothing writes to this array, so the system gives it no memory. */
+let zeros = EMPTY;
+
+function withZeros(stored: StoredItem): KeyValue {
+  if (zeros.length < stored.length) zeros = new Uint8Array(2 * stored.length);
+  return { key: stored.key, item: withValue(stored, zeros.subarray(0, stored.length)) };
 }

@@ -1,11 +1,21 @@
 /**
  * Reads the items of one revision, over as many turns of the event loop as it takes. It holds no
- * items between its calls, so a client that reads slowly needs no memory. If the history drops the
- * revision meanwhile, a method returns null.
+ * items between its calls, so a client that reads slowly needs no memory. Items come without their
+ * values, which `load` reads. If the history drops the revision meanwhile, or a value is lost, a
+ * method returns null, and `failure` says why.
  */
 
-import { limits } from "../../base/mod.ts";
-import type { Item, KeyRange, KeyValue, KvState, Revision, RevisionView } from "../../kv/mod.ts";
+import { limits, type MaybePromise } from "../../base/mod.ts";
+import type {
+  KeyOrRange,
+  KeyRange,
+  KeyValue,
+  KvState,
+  Revision,
+  RevisionView,
+  StoredItem,
+} from "../../kv/mod.ts";
+import { REFUSALS, type ServiceError, unreadableValue } from "../errors.ts";
 import {
   firstRangeAtOrAfter,
   intersection,
@@ -24,15 +34,20 @@ export type ScanRequest = {
 };
 
 /** Returns whether the scan goes on, or a range around the item, beyond which it goes on. */
-type Visit = (found: KeyValue) => boolean | KeyRange;
+type Visit = (found: StoredItem) => boolean | KeyRange;
 
 /** The fixed cost of one read from the state, measured in items examined. */
 const CALL_WORK = 4;
 const PAGE_ITEMS_MIN = 16;
+/** Reading this many bytes of values costs as much as examining one item. */
+const BYTES_PER_WORK = 4096;
 
 export class RangeReader {
   readonly revision: Revision;
+  /** Why a method has returned null. */
+  failure: ServiceError = REFUSALS.compacted;
   readonly #state: KvState;
+  readonly #view: RevisionView;
   readonly #turns: Pauser;
   /** The items examined since the last pause. The readers of one request share this count. */
   #work = { items: 0 };
@@ -40,6 +55,7 @@ export class RangeReader {
   constructor(state: KvState, revision: Revision, turns: Pauser) {
     this.#state = state;
     this.revision = revision;
+    this.#view = state.at(revision);
     this.#turns = turns;
   }
 
@@ -51,8 +67,43 @@ export class RangeReader {
   }
 
   /** The item under `key`: undefined if there was none, null if the revision is not kept. */
-  async get(key: Uint8Array): Promise<Item | undefined | null> {
-    return await this.#use((view) => view.get(key));
+  find(key: Uint8Array): Promise<StoredItem | undefined | null> {
+    return this.#use(key, false, (view) => view.get(key));
+  }
+
+  /** Reads the values of items of this revision. The caller limits their size. */
+  load(items: readonly StoredItem[]): MaybePromise<KeyValue[] | null> {
+    this.#work.items += valueBytesOf(items) / BYTES_PER_WORK;
+    const read = this.#state.load(items);
+    if (!(read instanceof Promise) && read.ok) return read.value;
+    return Promise.resolve(read).then(async (first) => {
+      let loaded = first;
+      // Cleaning has moved a value since its item was found, and deleted the old file.
+      if (!loaded.ok && loaded.error.kind === "deleted") {
+        const moved: StoredItem[] = [];
+        for (const { key } of items) {
+          const found = await this.find(key);
+          if (!found) return null;
+          moved.push(found);
+        }
+        loaded = await this.#state.load(moved);
+      }
+      if (!loaded.ok) this.failure = unreadableValue(loaded.error);
+      return loaded.ok ? loaded.value : null;
+    });
+  }
+
+  /** Reads the values of `items` in parts of a bounded size. After a failure, the last is null. */
+  async *loadParts(items: readonly StoredItem[]): AsyncGenerator<KeyValue[] | null, void> {
+    for (let from = 0, to = 0; from < items.length; from = to) {
+      for (let bytes = 0; to < items.length && bytes < limits.turnBytesMax; to++) {
+        bytes += (items[to] as StoredItem).length;
+      }
+      if (from > 0) await this.#pauseIfDue();
+      const part = await this.load(items.slice(from, to));
+      yield part;
+      if (part === null) return;
+    }
   }
 
   async count(ranges: readonly KeyRange[]): Promise<number | null> {
@@ -60,7 +111,7 @@ export class RangeReader {
     for (const range of ranges) {
       for (let rest: KeyRange | null = range; rest !== null;) {
         const next: KeyRange = rest;
-        const part = await this.#use((view) => view.count(next));
+        const part = await this.#use(next, false, (view) => view.count(next));
         if (part === null) return null;
         count += part.count;
         rest = part.rest;
@@ -77,13 +128,13 @@ export class RangeReader {
   async *pages(
     ranges: readonly KeyRange[],
     { reverse = false, expected = Infinity } = {},
-  ): AsyncGenerator<KeyValue[] | null, void> {
+  ): AsyncGenerator<StoredItem[] | null, void> {
     let countMax: number = Math.max(PAGE_ITEMS_MIN, expected);
     for (const range of reverse ? ranges.toReversed() : ranges) {
       for (let rest: KeyRange | null = range; rest !== null;) {
         const next: KeyRange = rest;
         const count: number = Math.min(countMax, limits.rangeItemsPerTurnMax);
-        const page = await this.#use((view) => view.page(next, reverse, count));
+        const page = await this.#use(next, reverse, (view) => view.page(next, reverse, count));
         if (page === null) return yield null;
         rest = page.rest;
         this.#work.items += rest === null ? page.items.length : count;
@@ -117,14 +168,14 @@ export class RangeReader {
   #scanNewest({ range, visible, reverse }: ScanRequest, visit: Visit): void {
     const ordered = reverse ? visible.toReversed() : visible;
     for (let rest = range;;) {
-      const [next] = this.#state.items(rest, reverse);
-      const part = next && firstRangeAtOrAfter(next[0], ordered, reverse);
+      const [next] = this.#state.range(rest, reverse);
+      const part = next && firstRangeAtOrAfter(next.key, ordered, reverse);
       if (part === undefined) return;
       let skipped: ReturnType<Visit>;
       do {
         skipped = true;
-        for (const [key, item] of this.#state.items(intersectTwoRanges(part, rest), reverse)) {
-          if ((skipped = visit({ key, item })) !== true) break;
+        for (const found of this.#state.range(intersectTwoRanges(part, rest), reverse)) {
+          if ((skipped = visit(found)) !== true) break;
         }
         if (skipped === false) return;
         rest = rangeBeyond(rest, skipped === true ? part : skipped, reverse);
@@ -156,22 +207,35 @@ export class RangeReader {
     return true;
   }
 
-  async #use<T>(read: (view: RevisionView) => T): Promise<T | null> {
+  async #use<T>(
+    keys: KeyOrRange,
+    reverse: boolean,
+    read: (view: RevisionView) => T,
+  ): Promise<T | null> {
     while (true) {
-      if (this.#work.items >= limits.rangeItemsPerTurnMax) {
-        this.#work.items = 0;
-        await this.#turns.pause();
-      }
-      const view = this.#state.at(this.revision);
-      if (view === "forgotten") return null;
-      this.#work.items += view === "indexing" ? Infinity : CALL_WORK;
-      if (view !== "indexing") return read(view);
+      const pause = this.#pauseIfDue();
+      if (pause !== null) await pause;
+      const readiness = this.#view.prepare(keys, reverse);
+      if (readiness === "forgotten") return null;
+      this.#work.items += readiness === "ready" ? CALL_WORK : Infinity;
+      if (readiness === "ready") return read(this.#view);
+      if (readiness !== "behind") await readiness;
     }
+  }
+
+  #pauseIfDue(): Promise<void> | null {
+    if (this.#work.items < limits.rangeItemsPerTurnMax) return null;
+    this.#work.items = 0;
+    return this.#turns.pause();
   }
 }
 
+export function valueBytesOf(items: readonly StoredItem[]): number {
+  return items.reduce((sum, { length }) => sum + length, 0);
+}
+
 /** Visits the items until `visit` returns anything but true, and returns that. */
-function visitEach(items: readonly KeyValue[], visit: Visit): ReturnType<Visit> {
+function visitEach(items: readonly StoredItem[], visit: Visit): ReturnType<Visit> {
   for (const found of items) {
     const next = visit(found);
     if (next !== true) return next;

@@ -80,14 +80,18 @@ export class HolderWatch {
 }
 
 /** The changes of the holder's key until it is deleted, or replaced by a later one. */
-function valuesOf(created: Revision | undefined, changes: readonly Change[]): Change[] {
-  const end = changes.findIndex(({ deleted, item }) => deleted || createdOf(item) !== created);
-  return changes.slice(0, end < 0 ? Infinity : end);
+function valuesOf(created: Revision | undefined, changes: readonly Change[]): Observed[] {
+  const end = changes.findIndex(({ item }) => item === null || createdOf(item) !== created);
+  return changes.slice(0, end < 0 ? Infinity : end).filter(isPut);
 }
 
 /** The key that takes the lock of an empty queue. Among several of one revision, a read decides. */
-function firstOf([first, second]: readonly Change[]): Change[] {
-  return first && !first.deleted && first.revision !== second?.revision ? [first] : [];
+function firstOf([first, second]: readonly Change[]): Observed[] {
+  return first && isPut(first) && first.revision !== second?.revision ? [first] : [];
+}
+
+function isPut(change: Change): change is Change & Observed {
+  return change.item !== null;
 }
 
 type Taken = { readonly changes: readonly Change[]; readonly isLost: boolean };

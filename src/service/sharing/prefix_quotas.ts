@@ -51,7 +51,7 @@ export function prefixQuotaRefusal(command: Command, state: KvState): ServiceErr
 /** The refusal of a command beyond the cluster's quota. It explains the room for locks if need be. */
 export function clusterQuotaRefusal(command: Command, state: KvState): ServiceError {
   const isAboutLeases = leasesNamedBy(command).length > 0 ||
-    writtenKeys(command).some((key) => state.get(key)?.lease !== undefined);
+    writtenKeys(command).some((key) => state.find(key)?.lease !== undefined);
   if (!isAboutLeases || state.level < SHARING_FORMAT_LEVEL) return REFUSALS.quotaExceeded;
   const detail = "The cluster's quota is full. Each caller may still have " +
     `${bytesText(limits.lockBytesMax)} in its leases, and those items must keep their leases.`;

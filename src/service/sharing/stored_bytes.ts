@@ -17,11 +17,11 @@ export function storedBytesIn(
   state: KvState,
   { limit, reverse } = WHOLE,
 ): number {
-  if (keys instanceof Uint8Array) return state.get(keys)?.value.length ?? 0;
+  if (keys instanceof Uint8Array) return state.find(keys)?.length ?? 0;
   let [count, bytes] = [0, 0];
-  for (const [key, { value }] of state.items(keys, reverse)) {
+  for (const { key, length } of state.range(keys, reverse)) {
     if (++count > EXAMINED_ITEMS_MAX) return limits.transactionResultBytesMax;
-    bytes += key.length + value.length;
+    bytes += key.length + length;
     if (count === limit) break;
   }
   return bytes;

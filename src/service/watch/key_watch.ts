@@ -4,7 +4,7 @@
  */
 
 import { type Clock, limits } from "../../base/mod.ts";
-import type { Item, Revision } from "../../kv/mod.ts";
+import type { Item, Revision, StoredItem } from "../../kv/mod.ts";
 import type { Replica } from "../../node/mod.ts";
 import type { Turns } from "../sharing/scheduler.ts";
 import { Waiter, type Waker } from "./waker.ts";
@@ -42,10 +42,11 @@ export class KeyWatch {
 
   /**
    * Waits some seconds for a change, and returns the items. Returns null after `end`, when the
-   * caller has lost its permission, or when this node is cut off and would see no changes.
+   * caller has lost its permission, when a value cannot be read, or when this node is cut off and
+   * would see no changes.
    */
   async next(): Promise<readonly KeyState[] | null> {
-    const { clock, isAllowed, isCurrent } = this.#options;
+    const { clock, keys, replica, isAllowed, isCurrent } = this.#options;
     const quietAt = clock.now() + limits.keyWatchQuietMs;
     // A watch whose keys always have changed would otherwise never let others in.
     await this.#waiter.yield();
@@ -54,11 +55,11 @@ export class KeyWatch {
         await this.#waiter.yield(true);
         if (this.#isEnded || !isAllowed()) break;
       }
-      const states = this.#look();
-      if (states.some(({ changed }) => changed)) return states;
+      const found = keys.map((key) => replica.state.find(key));
+      if (found.some((item, at) => this.#isChanged(item, at))) return await this.#load(found);
       if (clock.now() >= quietAt) {
         void isCurrent().then((is) => is || this.end());
-        return states;
+        return await this.#load(found);
       }
       await this.#wait(quietAt - clock.now());
     }
@@ -73,22 +74,24 @@ export class KeyWatch {
 
   #hasLongChange(): boolean {
     const { keys, replica: { state } } = this.#options;
-    const items = keys.map((key) => state.get(key));
+    const items = keys.map((key) => state.find(key));
     return items.some((item, at) => this.#isChanged(item, at)) &&
-      items.reduce((sum, item) => sum + (item?.value.length ?? 0), 0) >= limits.longReadBytes;
+      items.reduce((sum, item) => sum + (item?.length ?? 0), 0) >= limits.longReadBytes;
   }
 
-  #isChanged(item: Item | undefined, at: number): boolean {
+  #isChanged(item: StoredItem | undefined, at: number): boolean {
     return (item?.revision ?? 0) !== this.#revisions[at];
   }
 
-  #look(): KeyState[] {
+  async #load(found: readonly (StoredItem | undefined)[]): Promise<KeyState[] | null> {
     const { keys, replica: { state } } = this.#options;
+    const loaded = await state.load(found.filter((stored) => stored !== undefined));
+    if (!loaded.ok || this.#isEnded) return null;
     const states = keys.map((key, at) => {
-      const item = state.get(key);
-      return { key, item, changed: this.#isChanged(item, at) };
+      const item = found[at] && loaded.value.shift()?.item;
+      return { key, item, changed: this.#isChanged(found[at], at) };
     });
-    this.#revisions = states.map(({ item }) => item?.revision ?? 0);
+    this.#revisions = found.map((stored) => stored?.revision ?? 0);
     return states;
   }
 

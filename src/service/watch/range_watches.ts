@@ -26,6 +26,8 @@ import {
   ETCD_API_FORMAT_LEVEL,
   type KeyOrRange,
   type KeyRange,
+  type LogEntryChangesBatch,
+  type LogEntryChangesQuery,
   rangeOfKeys,
   type Revision,
 } from "../../kv/mod.ts";
@@ -56,6 +58,8 @@ export type RangeWatchRequest = {
   readonly from: Revision;
   /** Whether the watch gets a `progress` event when it has had no changes for a while. */
   readonly wantsProgress: boolean;
+  /** Whether changes come with the items that they replaced. */
+  readonly wantsPrevious?: boolean | undefined;
   /** Selects the changes to report. By default, all are reported. */
   readonly wants?: ((change: Change) => boolean) | undefined;
 };
@@ -110,7 +114,6 @@ export class RangeWatches {
     if (refused !== null) return err(refused);
     const permissions = WatchPermissions.of(access, caller);
     if (!permissions.ok) return permissions;
-    replica.state.history.extend();
     const options = {
       ...this.#options,
       needsLeader,
@@ -154,6 +157,12 @@ export class WatchStream<W extends RangeWatchRequest> {
   #takenBytes = 0;
   /** Whether the next events may be long, and so need a long turn. */
   #isLong = false;
+  /**
+   * The read of the first due watch, if it had to wait for the disk. `batch` is undefined until it
+   * has ended. The other watches wait too, so that a stream has only one batch in memory.
+   */
+  #slowRead: { watch: Watch<W>; after: Revision; batch?: LogEntryChangesBatch | null } | null =
+    null;
   #failure: ServiceError | null = null;
 
   constructor(options: StreamOptions, permissions: WatchPermissions) {
@@ -177,7 +186,7 @@ export class WatchStream<W extends RangeWatchRequest> {
     const watch: Watch<W> = {
       request,
       range,
-      rangeId: rangeIdOf(range),
+      rangeId: rangeIdOf(range, request.wantsPrevious),
       cursor: new WatchCursor(
         waker,
         prefix,
@@ -202,6 +211,10 @@ export class WatchStream<W extends RangeWatchRequest> {
     this.#watches.delete(request);
     this.#due.delete(watch);
     this.#quiet.delete(watch);
+    if (this.#slowRead?.watch === watch) {
+      this.#slowRead = null;
+      this.wake();
+    }
     this.#options.pool.add(this.#options.account, -weightOf(request));
   }
 
@@ -247,8 +260,8 @@ export class WatchStream<W extends RangeWatchRequest> {
   async wait(): Promise<void> {
     const { replica } = this.#options;
     const isBehind = (this.#requestedProgress ?? 0) > replica.state.applied;
-    const hasWork = this.#due.size > 0 ||
-      (!isBehind && (this.#requestedProgress !== null || this.#quiet.size > 0));
+    const hasWork = !this.#isReading && (this.#due.size > 0 ||
+      (!isBehind && (this.#requestedProgress !== null || this.#quiet.size > 0)));
     if (hasWork || this.#failure !== null) return await this.yield();
     this.#takenBytes = 0;
     this.#isLong = false;
@@ -265,7 +278,8 @@ export class WatchStream<W extends RangeWatchRequest> {
 
   /** The memory of long events from the last `take`, until the stream waits for more. */
   get takenBytes(): number {
-    return this.#takenBytes > limits.longReadBytes ? this.#takenBytes : 0;
+    const bytes = this.#takenBytes + (this.#slowRead?.batch?.bytes ?? 0);
+    return bytes > limits.longReadBytes ? bytes : 0;
   }
 
   /** Resolves a pending call of `wait`. */
@@ -306,7 +320,7 @@ export class WatchStream<W extends RangeWatchRequest> {
   }
 
   #takeChanges(events: StreamEvent<W>[], upTo: Revision): void {
-    const { replica: { state }, batches } = this.#options;
+    const { state } = this.#options.replica;
     let countMax: number = limits.streamChangesPerTurnMax;
     const isShort = !this.#isLong;
     const turnBytesMax = isShort ? limits.longReadBytes : limits.watchBytesPerTurnMax;
@@ -317,13 +331,14 @@ export class WatchStream<W extends RangeWatchRequest> {
       const bytesMax = turnBytesMax - this.#takenBytes;
       this.#isLong ||= bytesMax <= 0;
       if (countMax <= 0 || this.#isLong) return;
+      const { request, range, cursor } = watch;
+      const { wantsPrevious } = request;
+      const batch = this.#read(watch, { range, upTo, countMax, bytesMax, isShort, wantsPrevious });
+      if (batch === undefined) return;
       this.#due.delete(watch);
-      const { request, range, rangeId, cursor } = watch;
-      const query = { range, rangeId, upTo, countMax, bytesMax, isShort };
-      const batch = batches.read(state, cursor.revision, query);
       if (batch === null || batch.isTooLong) {
-        const resumesAt = batch === null ? watch.resumesAt : batch.upTo + 1;
-        const revision = Math.max(state.compacted, state.history.pastFloor + 1, resumesAt);
+        const resumesAt = Math.max(watch.resumesAt, (batch?.upTo ?? cursor.revision + 1) + 1);
+        const revision = Math.max(state.compacted, state.history.floor + 1, resumesAt);
         events.push({ kind: "compacted", watch: request, revision });
         this.remove(request);
         countMax -= WATCH_WORK;
@@ -344,6 +359,27 @@ export class WatchStream<W extends RangeWatchRequest> {
       if (cursor.revision < state.applied) this.#due.add(watch);
       else cursor.listen(() => this.#makeDue(watch));
     }
+  }
+
+  get #isReading(): boolean {
+    return this.#slowRead !== null && this.#slowRead.batch === undefined;
+  }
+
+  /** The next changes of `watch`, or undefined if the stream will be woken when they are there. */
+  #read(watch: Watch<W>, query: LogEntryChangesQuery): LogEntryChangesBatch | null | undefined {
+    const { replica: { state }, batches } = this.#options;
+    if (this.#isReading) return undefined;
+    const [earlier, after] = [this.#slowRead, watch.cursor.revision];
+    this.#slowRead = null;
+    if (earlier?.watch === watch && earlier.after === after) return earlier.batch;
+    const batch = batches.read(state, after, { ...query, rangeId: watch.rangeId });
+    if (!(batch instanceof Promise)) return batch;
+    const read: typeof earlier = this.#slowRead = { watch, after };
+    void batch.then((later) => {
+      read.batch = later;
+      this.wake();
+    });
+    return undefined;
   }
 
   /**

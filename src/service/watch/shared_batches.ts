@@ -4,7 +4,7 @@
  * encoded once.
  */
 
-import { latin1Text } from "../../base/mod.ts";
+import { andThen, latin1Text, type MaybePromise } from "../../base/mod.ts";
 import type {
   KeyRange,
   KvState,
@@ -15,16 +15,18 @@ import type {
 
 const BATCHES_MAX = 16;
 
-/** A cache key for a range: equal ranges, and only those, have the same one. */
-export function rangeIdOf({ start, end }: KeyRange): string {
-  return `${start.length} ${latin1Text(start)}${end === null ? "" : ` ${latin1Text(end)}`}`;
+type Batch = LogEntryChangesBatch | null;
+type Known = { readonly after: Revision; readonly batch: MaybePromise<Batch> };
+
+/** A cache key for what a watch reads: equal requests, and only those, have the same one. */
+export function rangeIdOf({ start, end }: KeyRange, wantsPrevious = false): string {
+  return `${wantsPrevious} ${start.length} ${latin1Text(start)}${
+    end === null ? "" : ` ${latin1Text(end)}`
+  }`;
 }
 
 export class ChangeBatchCache {
-  readonly #batches = new Map<
-    string,
-    { readonly after: Revision; readonly batch: LogEntryChangesBatch }
-  >();
+  readonly #batches = new Map<string, Known>();
   #history: unknown;
   #upTo: Revision = 0;
 
@@ -33,31 +35,47 @@ export class ChangeBatchCache {
    * batch from the cache, `examined` is only the number of changes returned.
    */
   read(
-    { history }: KvState,
+    { history, changes }: KvState,
     after: Revision,
     query: LogEntryChangesQuery & { readonly rangeId: string },
-  ): LogEntryChangesBatch | null {
+  ): MaybePromise<Batch> {
     const { upTo, rangeId } = query;
     if (history !== this.#history || upTo !== this.#upTo) this.clear();
     [this.#history, this.#upTo] = [history, upTo];
     const known = this.#batches.get(rangeId);
     if (known?.after === after) {
-      const isTooLong = query.isShort && known.batch.bytes > query.bytesMax;
-      return isTooLong
-        ? { changes: [], upTo: after, examined: 0, bytes: 0, isFull: true }
-        : known.batch;
+      return andThen(known.batch, (batch) => {
+        const isTooLong = query.isShort && (batch?.bytes ?? 0) > query.bytesMax;
+        return isTooLong
+          ? { changes: [], upTo: after, examined: 0, bytes: 0, isFull: true }
+          : batch;
+      });
     }
-    const batch = history.entriesSince(after, query);
-    if (batch !== null && batch.changes.length > 0) {
-      if (this.#batches.size >= BATCHES_MAX) this.#batches.clear();
-      this.#batches.set(rangeId, { after, batch: { ...batch, examined: batch.changes.length } });
+    const read = changes.entriesSince(after, query);
+    const isWorthKeeping = (batch: Batch): batch is LogEntryChangesBatch =>
+      (batch?.changes.length ?? 0) > 0;
+    if (read instanceof Promise) {
+      // The watches that come meanwhile wait for the same read.
+      this.#keep(rangeId, { after, batch: read });
+      void read.then((batch) => {
+        if (this.#batches.get(rangeId)?.batch !== read) return;
+        if (isWorthKeeping(batch)) this.#keep(rangeId, { after, batch });
+        else this.#batches.delete(rangeId);
+      });
+    } else if (isWorthKeeping(read)) {
+      this.#keep(rangeId, { after, batch: { ...read, examined: read.changes.length } });
     }
-    return batch;
+    return read;
   }
 
   /** Empties the cache. Call it regularly, as it can keep changes that the history has dropped. */
   clear(): void {
     this.#batches.clear();
     this.#history = undefined;
+  }
+
+  #keep(rangeId: string, known: Known): void {
+    if (this.#batches.size >= BATCHES_MAX) this.#batches.clear();
+    this.#batches.set(rangeId, known);
   }
 }

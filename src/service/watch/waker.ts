@@ -65,7 +65,7 @@ export class Waker {
     if (before.revision === state.applied) return;
     this.#seen = state.now;
     if (this.#asleep.size === 0) return;
-    const isWhole = state.history.keysSince(before, (key) => this.#wakeFor(key, before));
+    const isWhole = state.changes.keysSince(before, (key) => this.#wakeFor(key, before));
     if (!isWhole) this.#wakeAll(before);
   }
 

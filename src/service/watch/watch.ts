@@ -8,11 +8,13 @@
  * Invariant: `next` gives every change under the prefix once and in order, or a `reset`.
  */
 
-import { type Clock, limits, ok, type Result } from "../../base/mod.ts";
-import type { Change, Cursor, Item, PointInTimeView, Revision } from "../../kv/mod.ts";
+import { type Clock, limits, type MaybePromise, ok, type Result } from "../../base/mod.ts";
+import type { Change, ChangeBatch, Cursor, Item, KeyValue, Revision } from "../../kv/mod.ts";
 import type { Replica } from "../../node/mod.ts";
 import type { Access, Caller } from "../access.ts";
-import type { ServiceError } from "../errors.ts";
+import { REFUSALS, type ServiceError } from "../errors.ts";
+import { prefixRange } from "../key_ranges.ts";
+import { RangeReader } from "../kv/range_reader.ts";
 import type { Consistency } from "../types.ts";
 import { CURSOR_BEFORE_HISTORY, WatchCursor } from "./cursor.ts";
 import { WatchPermissions } from "./permissions.ts";
@@ -59,6 +61,8 @@ export type WatchOptions = {
   readonly caller: Caller;
 };
 
+type InitialItems = AsyncGenerator<readonly KeyValue[], ServiceError | null>;
+
 export class Watch {
   readonly #options: WatchOptions;
   readonly #permissions: WatchPermissions;
@@ -69,9 +73,8 @@ export class Watch {
   #more = false;
   /** Whether they may be long, and so need a long turn. */
   #isLong = false;
-  /** The initial items that have not been sent yet, and the view that they are read from. */
-  #items: Iterator<[key: Uint8Array, item: Item]> | null = null;
-  #view: PointInTimeView | null = null;
+  /** The initial items that have not been sent yet. */
+  #items: InitialItems | null = null;
   #ended = false;
 
   /** Starts a watch. Fails if the caller may watch nothing, or the policy is still loading. */
@@ -98,19 +101,18 @@ export class Watch {
     return this.#cursor.revision;
   }
 
-  /** The memory for old versions of initial items that have not been sent yet. */
-  get keptBytes(): number {
-    return this.#items === null ? 0 : this.#view?.keptBytes ?? 0;
-  }
-
   /** Waits for the next events; null after `end`, or after a reset without initial items. */
   async next(): Promise<readonly WatchEvent[] | null> {
     // A watch that is behind waits for its turn, or one that always is would never let others in.
     const isBehind = this.#more || this.revision < this.#options.replica.state.applied;
     if (isBehind) await this.#waiter.yield(this.#isLong);
     while (!this.#ended) {
-      const events = this.#take();
+      const taken = this.#take();
+      const events = taken instanceof Promise ? await taken : taken;
       if (events.length > 0) return this.#returned(events);
+      // Entries may have been applied since the read ended, which no listener would be told of.
+      this.#more ||= taken instanceof Promise;
+      if (this.#ended) break;
       const waitMs = this.#lastEventsAtMs + limits.watchProgressIntervalMs -
         this.#options.clock.now();
       if (this.#more) await this.#waiter.yield(this.#isLong);
@@ -120,64 +122,81 @@ export class Watch {
     return null;
   }
 
-  /** Ends the watch, and frees the view of its initial items. Repeated calls are harmless. */
+  /** Ends the watch. Repeated calls are harmless. */
   end(): void {
     this.#ended = true;
-    this.#view?.close();
     this.#options.onEnd();
     this.#waiter.end();
   }
 
-  #take(): WatchEvent[] {
-    const difference = this.#permissions.update();
-    if (!difference.ok) {
-      this.#ended = true;
-      return [{ kind: "closed", error: difference.error }];
+  #take(): MaybePromise<WatchEvent[]> {
+    const interruption = this.#followRules();
+    if (interruption !== null) return interruption;
+    if (this.#items !== null) {
+      return this.#items.next().then((next) => this.#afterWait() ?? this.#initial(next));
     }
-    // If the rules have changed which keys the caller may see, it must read the items again.
-    if (difference.value !== null) return [this.#reset()];
-    return this.#items === null ? this.#changes() : this.#initial(this.#items);
-  }
-
-  #beginInitial(): void {
-    const { replica, request } = this.#options;
-    this.#cursor.moveTo(replica.state.now);
-    this.#view?.close();
-    this.#view = replica.state.view();
-    this.#items = this.#view.items(request.prefix)[Symbol.iterator]();
-    this.#more = this.#isLong = true;
-  }
-
-  #initial(items: Iterator<[Uint8Array, Item]>): WatchEvent[] {
-    const events: WatchEvent[] = [];
-    let bytes = 0;
-    const { watchChangesPerTurnMax: countMax, watchBytesPerTurnMax: bytesMax } = limits;
-    for (let left = countMax; left > 0 && bytes < bytesMax; left--) {
-      const next = items.next();
-      if (next.done === true) {
-        this.#items = null;
-        this.#view?.close();
-        this.#more = this.#isLong = false;
-        events.push({ kind: "synced", revision: this.#cursor.revision });
-        break;
-      }
-      const [key, item] = next.value;
-      if (this.#permissions.includes(key)) events.push({ kind: "put", key, item });
-      bytes += key.length + item.value.length;
-    }
-    return events;
-  }
-
-  #changes(): WatchEvent[] {
     const { replica: { state }, request: { prefix } } = this.#options;
     const isShort = !this.#isLong;
     const bytesMax = isShort ? limits.longReadBytes : limits.watchBytesPerTurnMax;
     const query = { countMax: limits.watchChangesPerTurnMax, bytesMax, isShort, prefix };
-    const batch = state.history.since(this.#cursor.position, query);
+    const batch = state.changes.since(this.#cursor.position, query);
+    if (!(batch instanceof Promise)) return this.#changes(batch);
+    return batch.then((later) => this.#afterWait() ?? this.#changes(later));
+  }
+
+  /** The events to send instead of what was read, if something has changed during the read. */
+  #afterWait(): WatchEvent[] | null {
+    return this.#ended ? [] : this.#followRules();
+  }
+
+  #followRules(): WatchEvent[] | null {
+    const difference = this.#permissions.update();
+    if (!difference.ok) return this.#close(difference.error);
+    // If the rules have changed which keys the caller may see, it must read the items again.
+    return difference.value === null ? null : [this.#reset()];
+  }
+
+  #close(error: ServiceError): WatchEvent[] {
+    this.#ended = true;
+    return [{ kind: "closed", error }];
+  }
+
+  #beginInitial(): void {
+    const { replica: { state }, turns } = this.#options;
+    this.#cursor.moveTo(state.now);
+    this.#items = this.#readInitial(new RangeReader(state, state.applied, turns));
+    this.#more = this.#isLong = true;
+  }
+
+  /** Yields the items that the caller may see, and returns why some are missing, or null. */
+  async *#readInitial(reader: RangeReader): InitialItems {
+    for await (const page of reader.pages([prefixRange(this.#options.request.prefix)])) {
+      if (page === null) return reader.failure;
+      const visible = page.filter(({ key }) => this.#permissions.includes(key));
+      if (visible.length === 0) yield [];
+      for await (const part of reader.loadParts(visible)) {
+        if (part === null) return reader.failure;
+        yield part;
+      }
+    }
+    return null;
+  }
+
+  #initial({ done, value }: Awaited<ReturnType<InitialItems["next"]>>): WatchEvent[] {
+    if (!done) return value.map(({ key, item }) => ({ kind: "put", key, item }));
+    if (value !== null) return value === REFUSALS.compacted ? [this.#reset()] : this.#close(value);
+    this.#items = null;
+    this.#more = this.#isLong = false;
+    return [{ kind: "synced", revision: this.#cursor.revision }];
+  }
+
+  #changes(batch: ChangeBatch | null): WatchEvent[] {
     if (batch === null) return [this.#reset()];
+    const { history } = this.#options.replica.state;
     this.#cursor.moveTo(batch.upTo);
-    this.#more = batch.more;
-    this.#isLong = batch.more && (batch.isFull ?? !isShort);
+    // The state may have been replaced during the read. The next read then ends in a reset.
+    this.#more = history.hasAnyAfter(batch.upTo) || !history.hasAllAfter(batch.upTo);
+    this.#isLong = this.#more && (batch.isFull ?? this.#isLong);
     return this.#permissions.filter(batch.changes).map(eventOf);
   }
 
@@ -208,9 +227,7 @@ export class Watch {
   }
 }
 
-function eventOf(change: Change): WatchEvent {
-  const { key, revision, position } = change;
+function eventOf({ key, revision, position, item }: Change): WatchEvent {
   const at = { revision, position };
-  if (change.deleted) return { kind: "delete", key, at };
-  return { kind: "put", key, item: change.item, at };
+  return item === null ? { kind: "delete", key, at } : { kind: "put", key, item, at };
 }

@@ -1,0 +1,148 @@
+/**
+ * A block of the history: consecutive changes, each with the item that it wrote and the one that it
+ * replaced. Items have the places of their values, so going through the history reads no values.
+ *
+ * ```
+ * change   length u32 of all of it, revision u64, position u32, time u64, flags u8,
+ *          key (u16 length), then the written item and the replaced item, if there is one
+ * item     with flag 4 (written) or 8 (replaced) its expiry time u64, then as in a checkpoint
+ * flags    1 there is a written item, 2 there is a replaced item
+ * ```
+ */
+
+import { ByteReader, ByteWriter, partitionPoint, u32At } from "../../base/mod.ts";
+import { readStoredItem, writeStoredItem } from "../items/item_codec.ts";
+import type { KeyRange, Revision, StoredItem } from "../types.ts";
+
+/**
+ * A position in the history, just after the change with number `position` of the log entry
+ * `revision`. The position Infinity is after all changes of that entry.
+ */
+export type Cursor = { readonly revision: Revision; readonly position: number };
+
+/** One change of one key. `item` is null for a deletion, and `previous` for a new key. */
+export type StoredChange = Cursor & {
+  readonly timeMs: number;
+  readonly key: Uint8Array;
+  readonly item: StoredItem | null;
+  readonly previous: StoredItem | null;
+};
+
+const [REVISION_AT, POSITION_AT, TIME_AT, KEY_LENGTH_AT, KEY_AT] = [4, 12, 16, 25, 27];
+const WRITTEN = { exists: 1, expires: 4 };
+const REPLACED = { exists: 2, expires: 8 };
+
+export function isAfter(a: Cursor, b: Cursor): boolean {
+  return a.revision === b.revision ? a.position > b.position : a.revision > b.revision;
+}
+
+/** Written bytes never change, so the keys that a block returns stay valid. */
+export class ChangeBlock {
+  /** Only a block that was not read from a file takes changes. */
+  readonly #writer: ByteWriter | undefined;
+  /** Null if changes were added since the bytes were last read. */
+  #bytes: Uint8Array | null;
+  readonly #offsets: number[] = [];
+
+  /** An empty block, or the one with these verified bytes. */
+  constructor(bytes?: Uint8Array) {
+    this.#bytes = bytes ?? null;
+    if (bytes === undefined) this.#writer = new ByteWriter();
+    else for (let at = 0; at < bytes.length; at += u32At(bytes, at)) this.#offsets.push(at);
+  }
+
+  get bytes(): Uint8Array {
+    return this.#bytes ??= (this.#writer as ByteWriter).view();
+  }
+
+  get sizeBytes(): number {
+    return this.#writer?.length ?? this.bytes.length;
+  }
+
+  /** The number of changes. */
+  get length(): number {
+    return this.#offsets.length;
+  }
+
+  /** Appends a change, and returns its size. */
+  push({ revision, position, timeMs, key, item, previous }: StoredChange): number {
+    const writer = this.#writer as ByteWriter;
+    const start = writer.length;
+    this.#offsets.push(start);
+    this.#bytes = null;
+    writer.u32(0).u64(revision).u32(position).u64(timeMs)
+      .u8(flagsOf(item, WRITTEN) | flagsOf(previous, REPLACED))
+      .u16(key.length).raw(key);
+    if (item !== null) writeItem(writer, item);
+    if (previous !== null) writeItem(writer, previous);
+    writer.patchU32(start, writer.length - start);
+    return writer.length - start;
+  }
+
+  /** The number of the first change after `cursor`, or `length`. */
+  firstAfter({ revision, position }: Cursor): number {
+    return partitionPoint(0, this.length, (at) => {
+      const own = this.revision(at);
+      return own === revision ? this.position(at) <= position : own < revision;
+    });
+  }
+
+  revision(at: number): Revision {
+    const start = this.#start(at) + REVISION_AT;
+    return u32At(this.bytes, start) + u32At(this.bytes, start + 4) * 2 ** 32;
+  }
+
+  position(at: number): number {
+    return u32At(this.bytes, this.#start(at) + POSITION_AT);
+  }
+
+  key(at: number): Uint8Array {
+    const start = this.#start(at) + KEY_AT;
+    return this.bytes.subarray(start, start + this.#keyBytes(at));
+  }
+
+  /** Whether the key of change `at` is in the range. Unlike `key()`, this allocates nothing. */
+  isIn(at: number, { start, end }: KeyRange): boolean {
+    return this.#compare(start, at) <= 0 && (end === null || this.#compare(end, at) > 0);
+  }
+
+  change(at: number): StoredChange {
+    const reader = new ByteReader(
+      this.bytes.subarray(this.#start(at) + TIME_AT, this.#offsets[at + 1]),
+    );
+    const [timeMs, flags] = [reader.u64(), reader.u8()];
+    const key = reader.raw(reader.u16());
+    const read = ({ exists, expires }: typeof WRITTEN) =>
+      flags & exists ? readStoredItem(reader, key, flags & expires ? reader.u64() : 0) : null;
+    const [revision, position] = [this.revision(at), this.position(at)];
+    return { revision, position, timeMs, key, item: read(WRITTEN), previous: read(REPLACED) };
+  }
+
+  #start(at: number): number {
+    return this.#offsets[at] as number;
+  }
+
+  #keyBytes(at: number): number {
+    const [{ bytes }, start] = [this, this.#start(at) + KEY_LENGTH_AT];
+    return (bytes[start] as number) | (bytes[start + 1] as number) << 8;
+  }
+
+  #compare(key: Uint8Array, at: number): number {
+    const [{ bytes }, start, length] = [this, this.#start(at) + KEY_AT, this.#keyBytes(at)];
+    for (let i = 0; i < key.length && i < length; i++) {
+      const difference = (key[i] as number) - (bytes[start + i] as number);
+      if (difference !== 0) return difference;
+    }
+    return key.length - length;
+  }
+}
+
+function flagsOf(item: StoredItem | null, { exists, expires }: typeof WRITTEN): number {
+  if (item === null) return 0;
+  return item.expiresMs === 0 ? exists : exists | expires;
+}
+
+function writeItem(writer: ByteWriter, item: StoredItem): void {
+  if (item.expiresMs !== 0) writer.u64(item.expiresMs);
+  writeStoredItem(writer, item);
+}

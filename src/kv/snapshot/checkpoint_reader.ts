@@ -1,0 +1,70 @@
+/** Decodes what only a checkpoint has: its value files, the places of its values, its history. */
+
+import { type ByteReader, DecodeError } from "../../base/mod.ts";
+import type { Place } from "../../values/mod.ts";
+import type { ReplicatedData } from "../data.ts";
+import type { FrozenHistory, StoredBlock } from "../history/history.ts";
+import { readPlace } from "../items/item_codec.ts";
+import { FILES_BLOCK_TAG, HISTORY_BLOCK_TAG, HISTORY_FLOOR_BLOCK_TAG } from "../snapshot_data.ts";
+import type { StoredItem } from "../types.ts";
+
+export class CheckpointReader {
+  readonly #data: ReplicatedData;
+  readonly #blocks: StoredBlock[] = [];
+  #floor: Omit<FrozenHistory, "blocks"> | undefined;
+
+  readonly decoders: Readonly<Record<number, (reader: ByteReader) => void>> = {
+    [FILES_BLOCK_TAG]: (reader) => this.#readFiles(reader),
+    [HISTORY_FLOOR_BLOCK_TAG]: (reader) => this.#readFloor(reader),
+    [HISTORY_BLOCK_TAG]: (reader) => this.#readBlocks(reader),
+  };
+
+  constructor(data: ReplicatedData) {
+    this.#data = data;
+  }
+
+  get history(): FrozenHistory | undefined {
+    return this.#floor && { ...this.#floor, blocks: this.#blocks };
+  }
+
+  /** Stores an item. With `hasGaps`, the list of files may be among the lost blocks. */
+  put(stored: StoredItem, hasGaps: boolean): void {
+    const { files } = this.#data;
+    if (hasGaps && stored.length > 0 && !files.uses(stored.file)) {
+      files.restore({ number: stored.file, length: 0, neededUntil: 0 });
+    }
+    this.#checkPlace(stored);
+    this.#data.putAt(stored.key, stored, stored);
+  }
+
+  #readFiles(reader: ByteReader): void {
+    const { files, applied } = this.#data;
+    for (let left = reader.u32(); left > 0; left--) {
+      const file = { number: reader.u32(), length: reader.u64(), neededUntil: reader.u64() };
+      if (file.number === 0 || files.uses(file.number) || file.neededUntil > applied) {
+        throw new DecodeError("a file that is repeated or impossible");
+      }
+      files.restore(file);
+    }
+  }
+
+  #readFloor(reader: ByteReader): void {
+    this.#floor = { floor: reader.u64(), floorTimeMs: reader.u64() };
+    if (this.#floor.floor > this.#data.applied) throw new DecodeError("a history of the future");
+  }
+
+  #readBlocks(reader: ByteReader): void {
+    for (let left = reader.u32(); left > 0; left--) {
+      const { file, offset, length, check } = readPlace(reader);
+      const [revision, timeMs, next] = [reader.u64(), reader.u64(), reader.u32()];
+      const [position, changeBytes] = [next === 0 ? Infinity : next - 1, reader.u64()];
+      const block = { file, offset, length, check, revision, position, timeMs, changeBytes };
+      this.#checkPlace(block);
+      this.#blocks.push(block);
+    }
+  }
+
+  #checkPlace({ file, length }: Place): void {
+    if (length > 0 && !this.#data.files.uses(file)) throw new DecodeError(`unknown file ${file}`);
+  }
+}

@@ -1,0 +1,56 @@
+/** Frees the space of dead values, by moving the live ones out of files that are mostly dead. */
+
+import { cleanFile, type KvState } from "../../kv/mod.ts";
+import type { ValueFile } from "../../values/mod.ts";
+import type { NodeContext } from "../context.ts";
+
+/** A file with a value that cannot be read is left alone for this long. */
+const RETRY_MS = 60_000;
+
+export class Cleaner {
+  /** The number of files that were cleaned since the start. */
+  cleanedFiles = 0;
+  readonly #context: NodeContext;
+  readonly #retryAt = new Map<number, number>();
+  #isRunning = false;
+
+  constructor(context: NodeContext) {
+    this.#context = context;
+  }
+
+  tick(): void {
+    if (this.#isRunning) return;
+    const state = this.#context.state();
+    const file = state.files.nextToClean(this.#mayClean);
+    if (file === undefined) return;
+    this.#isRunning = true;
+    void this.#clean(state, file).then(() => this.#isRunning = false);
+  }
+
+  async #clean(state: KvState, first: number): Promise<void> {
+    const { clock, isStopped } = this.#context;
+    const pause = async () => {
+      await clock.yield();
+      await state.values.room();
+      return !isStopped() && !state.isClosed;
+    };
+    for (let file: number | undefined = first; file !== undefined;) {
+      const unreadable = await cleanFile(state, file, pause);
+      if (unreadable === undefined) return;
+      if (unreadable === null) this.cleanedFiles++;
+      else this.#retryAt.set(file, clock.now() + RETRY_MS);
+      file = state.files.nextToClean(this.#mayClean);
+    }
+  }
+
+  /**
+   * On a full disk, moved values stay in memory. That only helps for a file which is itself in
+   * memory, because one on the disk stays there until the next checkpoint.
+   */
+  readonly #mayClean = ({ number, writtenBytes, length }: ValueFile): boolean => {
+    const { clock, directory: { values } } = this.#context;
+    if (clock.now() < (this.#retryAt.get(number) ?? 0)) return false;
+    this.#retryAt.delete(number);
+    return !values.isFull || writtenBytes < length;
+  };
+}

@@ -1,0 +1,133 @@
+/**
+ * The values that were read last, in a bounded amount of memory.
+ *
+ * Short values are copied into a ring buffer, because an object for each would slow the garbage
+ * collector down. A value that is read again is copied to the front, so a scan does not push out
+ * what is in constant use. Long values are kept as they are, and all their readers share them.
+ */
+
+import { pooledBytes } from "../base/mod.ts";
+import type { Place } from "./types.ts";
+
+const SHORT_BYTES_MAX = 32 * 1024;
+/** Each value in the ring follows the number of its file and its offset. */
+const HEAD_BYTES = 8;
+const RING_BYTES_PER_BUCKET = 64;
+
+export class ValueCache {
+  readonly #ringBytes: number;
+  readonly #longBytesMax: number;
+  #ring: Ring | undefined;
+  /** The long values, from the least to the most recently used. */
+  readonly #long = new Map<string, Uint8Array>();
+  #longBytes = 0;
+
+  constructor(sizeBytes: number) {
+    this.#ringBytes = Math.floor(sizeBytes / 16) * 8;
+    this.#longBytesMax = sizeBytes - this.#ringBytes;
+  }
+
+  /** The memory that is in use. */
+  get sizeBytes(): number {
+    return (this.#ring?.usedBytes ?? 0) + this.#longBytes;
+  }
+
+  get(place: Place): Uint8Array | undefined {
+    if (this.#isShort(place)) return this.#ring?.get(place);
+    const name = placeName(place);
+    const value = this.#long.get(name);
+    if (value !== undefined && this.#long.delete(name)) this.#long.set(name, value);
+    return value;
+  }
+
+  /** A long `value` is not copied, so it must not change. */
+  put(place: Place, value: Uint8Array): void {
+    if (this.#isShort(place)) return (this.#ring ??= new Ring(this.#ringBytes)).put(place, value);
+    const name = placeName(place);
+    if (this.#long.has(name)) return;
+    this.#long.set(name, value);
+    this.#longBytes += value.buffer.byteLength;
+    for (const [oldest, { buffer }] of this.#long) {
+      if (this.#longBytes <= this.#longBytesMax) break;
+      this.#long.delete(oldest);
+      this.#longBytes -= buffer.byteLength;
+    }
+  }
+
+  #isShort({ length }: Place): boolean {
+    return length + HEAD_BYTES <= Math.min(SHORT_BYTES_MAX, this.#ringBytes / 8);
+  }
+}
+
+export function placeName({ file, offset }: Place): string {
+  return `${file} ${offset}`;
+}
+
+/**
+ * A position counts all bytes that were ever added, so it also tells whether its value has been
+ * overwritten. A value has two buckets in the table of positions, and takes the older one.
+ */
+class Ring {
+  readonly #bytes: Uint8Array;
+  readonly #words: Uint32Array;
+  readonly #positions: Float64Array;
+  /** The next position. It begins after one round, so that an empty bucket is outdated. */
+  #end: number;
+
+  constructor(sizeBytes: number) {
+    this.#bytes = new Uint8Array(sizeBytes);
+    this.#words = new Uint32Array(this.#bytes.buffer);
+    const bits = Math.max(1, Math.floor(Math.log2(sizeBytes / RING_BYTES_PER_BUCKET)));
+    this.#positions = new Float64Array(2 ** bits);
+    this.#end = 2 * sizeBytes;
+  }
+
+  get usedBytes(): number {
+    const { length } = this.#bytes;
+    return Math.min(length, this.#end - 2 * length) + this.#positions.byteLength;
+  }
+
+  get(place: Place): Uint8Array | undefined {
+    const first = this.#bucketOf(place);
+    const bucket = this.#holds(first, place) ? first : first ^ 1;
+    if (bucket !== first && !this.#holds(bucket, place)) return undefined;
+    const position = this.#positions[bucket] as number;
+    const start = position % this.#bytes.length + HEAD_BYTES;
+    const value = pooledBytes(place.length);
+    value.set(this.#bytes.subarray(start, start + place.length));
+    if (this.#end - position > this.#bytes.length / 2) this.#add(bucket, place, value);
+    return value;
+  }
+
+  put(place: Place, value: Uint8Array): void {
+    const first = this.#bucketOf(place);
+    if (this.#holds(first, place) || this.#holds(first ^ 1, place)) return;
+    const isOlder = (this.#positions[first] as number) <= (this.#positions[first ^ 1] as number);
+    this.#add(isOlder ? first : first ^ 1, place, value);
+  }
+
+  #add(bucket: number, { file, offset }: Place, value: Uint8Array): void {
+    const { length } = this.#bytes;
+    const sizeBytes = (HEAD_BYTES + value.length + 3) & ~3;
+    const leftBytes = length - this.#end % length;
+    if (sizeBytes > leftBytes) this.#end += leftBytes;
+    const at = this.#end % length;
+    this.#words[at / 4] = file;
+    this.#words[at / 4 + 1] = offset;
+    this.#bytes.set(value, at + HEAD_BYTES);
+    this.#positions[bucket] = this.#end;
+    this.#end += sizeBytes;
+  }
+
+  #holds(bucket: number, { file, offset }: Place): boolean {
+    const position = this.#positions[bucket] as number;
+    if (position < this.#end - this.#bytes.length) return false;
+    const word = position % this.#bytes.length / 4;
+    return this.#words[word] === file && this.#words[word + 1] === offset;
+  }
+
+  #bucketOf({ file, offset }: Place): number {
+    const mixed = Math.imul(offset ^ Math.imul(file, 0x85ebca6b), 0x9e3779b1);
+    return (mixed ^ (mixed >>> 15)) & (this.#positions.length - 1);
+  }
+}

@@ -1,0 +1,129 @@
+/**
+ * Reads from the files on the disk, without verifying anything.
+ *
+ * A read from the page cache takes about 2 µs on this thread, and twenty times as long on another.
+ * A read from a slow device may take many milliseconds, and nobody can tell beforehand which kind
+ * it is. So reads block only while they have been quick, and for a bounded share of the time.
+ */
+
+import { DiskError, type DiskFile, limits, pooledBytes } from "../base/mod.ts";
+import { valueFileName } from "./file.ts";
+import type { ValueFolder } from "./types.ts";
+
+/** Quick reads may block for half of the time, and for about `burstMs` in a row. */
+const QUICK = { msMax: 1, costFactor: 2, burstMs: 4 };
+/** A slow read is followed by this many times its duration without blocking reads. */
+const SLOW_COST_FACTOR = 20;
+/** A read on another thread also waits for the event loop, so only a long one shows a slow disk. */
+const SLOW_BACKGROUND_MS = 50;
+
+export class FileReader {
+  readonly #folder: ValueFolder;
+  /** Open files that no read uses, from the least to the most recently used. */
+  readonly #idle = new Map<number, DiskFile>();
+  /** The time until which the cost of earlier reads lasts. */
+  #paidAt: number;
+  /** Changes whenever a file is forgotten, so that a running read does not keep it open. */
+  #epoch = 0;
+
+  constructor(folder: ValueFolder, { neverBlocks }: { readonly neverBlocks: boolean }) {
+    this.#folder = folder;
+    this.#paidAt = neverBlocks ? Infinity : -Infinity;
+  }
+
+  /** Whether reads have lately been too slow or too many to block the event loop. */
+  get isBusy(): boolean {
+    return this.#paidAt > this.#folder.clock.now() + QUICK.burstMs;
+  }
+
+  pathOf(file: number): string {
+    return `${this.#folder.path}/${valueFileName(file)}`;
+  }
+
+  /** Reads at once, or returns undefined if that may take too long or has failed. */
+  readNow(file: number, offset: number, length: number): Uint8Array | undefined {
+    const { clock } = this.#folder;
+    const startedAt = clock.now();
+    if (length > limits.turnBytesMax || this.#paidAt > startedAt + QUICK.burstMs) return undefined;
+    let handle: DiskFile | undefined;
+    try {
+      handle = this.#take(file);
+      const bytes = pooledBytes(length);
+      const count = handle.readAt(offset, bytes);
+      this.#keep(file, handle);
+      return count === length ? bytes : undefined;
+    } catch (error) {
+      if (!(error instanceof DiskError)) throw error;
+      close(handle);
+      return undefined;
+    } finally {
+      const ms = clock.now() - startedAt;
+      const factor = ms > QUICK.msMax ? SLOW_COST_FACTOR : QUICK.costFactor;
+      this.#paidAt = Math.max(this.#paidAt, startedAt) + factor * ms;
+    }
+  }
+
+  /**
+   * Reads on another thread, and returns fewer bytes if the file ends early. With `reopens`, it
+   * reads the file that has the name now. Throws DiskError.
+   */
+  async read(
+    file: number,
+    { offset, length, reopens }: { offset: number; length: number; reopens: boolean },
+  ): Promise<Uint8Array> {
+    const { clock, disk } = this.#folder;
+    const [startedAt, epoch] = [clock.now(), this.#epoch];
+    const handle = reopens ? disk.open(this.pathOf(file), "read") : this.#take(file);
+    const bytes = new Uint8Array(length);
+    let isReusable = false;
+    try {
+      const count = await (handle.readInBackground?.(offset, bytes) ??
+        handle.readAt(offset, bytes));
+      isReusable = !reopens && epoch === this.#epoch;
+      return bytes.subarray(0, count);
+    } finally {
+      if (isReusable) this.#keep(file, handle);
+      else close(handle);
+      const ms = clock.now() - startedAt;
+      if (ms > SLOW_BACKGROUND_MS) {
+        this.#paidAt = Math.max(this.#paidAt, startedAt + SLOW_COST_FACTOR * ms);
+      }
+    }
+  }
+
+  /** Closes `file`, because it is deleted or may have been replaced. */
+  forget(file: number): void {
+    this.#epoch++;
+    close(this.#idle.get(file));
+    this.#idle.delete(file);
+  }
+
+  close(): void {
+    this.#epoch++;
+    for (const file of [...this.#idle.keys()]) this.forget(file);
+  }
+
+  #take(file: number): DiskFile {
+    const handle = this.#idle.get(file);
+    this.#idle.delete(file);
+    return handle ?? this.#folder.disk.open(this.pathOf(file), "read");
+  }
+
+  #keep(file: number, handle: DiskFile): void {
+    if (this.#idle.has(file)) return close(handle);
+    this.#idle.set(file, handle);
+    if (this.#idle.size <= limits.openValueFilesMax) return;
+    const [oldest, oldestHandle] = this.#idle.entries().next().value as [number, DiskFile];
+    this.#idle.delete(oldest);
+    close(oldestHandle);
+  }
+}
+
+/** Closes a file in which nothing is left to store, so that a failure loses nothing. */
+export function close(handle: DiskFile | undefined): void {
+  try {
+    handle?.close();
+  } catch (error) {
+    if (!(error instanceof DiskError)) throw error;
+  }
+}

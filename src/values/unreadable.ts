@@ -1,0 +1,21 @@
+/** The messages about bytes that cannot be read. */
+
+import { printable } from "../base/mod.ts";
+import type { Unreadable } from "./types.ts";
+
+/** One clause that names the key, and unless the caller does that, the file. */
+export function describeUnreadable(
+  { wanted: { key, offset }, path, reason }: Unreadable,
+  namesFile = true,
+): string {
+  const what = key === undefined ? "a part of the history" : `the value of "${printable(key)}"`;
+  return `${what} cannot be read${namesFile ? ` from ${path} at byte ${offset}` : ""}: ${reason}`;
+}
+
+/** Ends a stream of values, which could otherwise be taken for complete. */
+export class UnreadableError extends Error {
+  override readonly name = "UnreadableError";
+  constructor(readonly unreadable: Unreadable) {
+    super(describeUnreadable(unreadable));
+  }
+}
