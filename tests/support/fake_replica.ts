@@ -4,6 +4,7 @@ import { ChangeNotifier, err, ok, type Result, Secret } from "../../src/base/mod
 import {
   type Command,
   encodeCommand,
+  imageBlocks,
   KvState,
   type Mutation,
   type Outcome,
@@ -21,6 +22,7 @@ import { nativeHash } from "../../src/platform/mod.ts";
 import { snapshotFrames } from "../../src/storage/mod.ts";
 import type { MemberList, NodeStatus } from "../../src/wire/mod.ts";
 import { fakeMetrics } from "./fake_metrics.ts";
+import { applyTo } from "./state.ts";
 
 const INVITED = { invitation: new Secret("keva1_0000"), expiresMs: 1 };
 const REMOVED = { isComplete: true, voters: ["n1"] };
@@ -133,7 +135,10 @@ export class FakeReplica implements Replica {
       clusterId: "00".repeat(16),
       origin: "00".repeat(16),
       revision: snapshotData.applied,
-      frames: snapshotFrames(nativeHash(), head, snapshotData),
+      frames: snapshotFrames(nativeHash(), head, {
+        blocks: imageBlocks(snapshotData.blocks(), this.state.values),
+        digest: snapshotData.digest,
+      }),
       pause: () => Promise.resolve(),
       close: () => {
         this.openBackups--;
@@ -231,7 +236,7 @@ export class FakeReplica implements Replica {
     const adds = "mutations" in command &&
       command.mutations.some(({ kind }) => kind === "setRecord");
     if (this.recordsFull && adds) return { kind: "recordsFull" };
-    const outcome = this.state.apply(this.state.applied + 1, encodeCommand(command));
+    const outcome = applyTo(this.state, this.state.applied + 1, encodeCommand(command));
     this.advances.notify(this.state.applied);
     return outcome;
   }

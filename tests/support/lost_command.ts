@@ -7,11 +7,11 @@ import type { Node } from "../../src/node/mod.ts";
 export function loseRecord(node: Node): void {
   const { state } = node;
   const apply = state.apply;
-  state.apply = (index: number, payload: Uint8Array): Outcome => {
+  state.apply = (index: number, payload: Uint8Array, values): Outcome | null => {
     const command = decodeCommand(payload);
     const isRecord = command.ok && "mutations" in command.value &&
       command.value.mutations.some(({ kind }) => kind === "setRecord");
-    if (!isRecord) return apply.call(state, index, payload);
+    if (!isRecord) return apply.call(state, index, payload, values);
     state.apply = apply;
     state.applyOther(index);
     return { kind: "writeApplied", revision: index, existed: [false] };

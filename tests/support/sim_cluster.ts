@@ -35,6 +35,7 @@ import { SimNetwork } from "./sim_network.ts";
 import { simEndpoint } from "./sim_secure_network.ts";
 import type { Conditions } from "./sim_socket.ts";
 import { VirtualClock } from "./virtual_clock.ts";
+import { itemIn } from "./state.ts";
 
 export type SimClusterOptions = {
   readonly nodes: number;
@@ -385,7 +386,7 @@ export class SimCluster {
 
   /** The value in the node's memory, which may be stale. */
   peek(id: string, key: string): string | undefined {
-    const item = this.node(id).state.get(utf8(key));
+    const item = itemIn(this.node(id).state, utf8(key));
     return item && new TextDecoder().decode(item.value);
   }
 

@@ -17,13 +17,11 @@ export class StoredBackup {
   }
 
   /** The present state of a node. */
-  static of(cluster: SimCluster, id: string): StoredBackup {
+  static async of(cluster: SimCluster, id: string): Promise<StoredBackup> {
     const backup = cluster.node(id).backup();
     assert.ok(backup.ok);
-    const frames: Uint8Array[] = [];
-    for (let next = backup.value.frames.next(); !next.done; next = backup.value.frames.next()) {
-      frames.push(next.value.slice());
-    }
+    const chunks = { [Symbol.asyncIterator]: () => backup.value.frames };
+    const frames = await cluster.wait(Array.fromAsync(chunks, (chunk) => chunk.slice()));
     backup.value.close();
     return new StoredBackup(frames);
   }

@@ -106,7 +106,7 @@ Deno.test("nodes agree on every write while they crash and change their quotas",
 Deno.test("a restored cluster does not keep the quota of the old members", async () => {
   const cluster = await started([10_000, 10_000, 10_000]);
   await fill(cluster);
-  const backup = StoredBackup.of(cluster, "n1");
+  const backup = await StoredBackup.of(cluster, "n1");
   for (const id of cluster.ids) cluster.crash(id);
   cluster.quotaBytes.clear();
   for (const id of cluster.ids) {

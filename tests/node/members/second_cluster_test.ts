@@ -27,7 +27,7 @@ async function restore(cluster: SimCluster, backup: StoredBackup, id: string) {
 
 /** Restores each node with its own configuration, and starts the founders last. */
 async function restoreAll(cluster: SimCluster): Promise<string[]> {
-  const backup = StoredBackup.of(cluster, cluster.running[0] as string);
+  const backup = await StoredBackup.of(cluster, cluster.running[0] as string);
   for (const id of cluster.running) cluster.crash(id);
   const said = new Set<string>();
   for (const id of cluster.ids) {
@@ -81,7 +81,7 @@ for (const isKeyed of [false, true]) {
     cluster.scrap("n3");
     await cluster.clock.advance(limits.linkSilenceMsMax);
     await cluster.grow("n3", "n1", "replace");
-    const backup = StoredBackup.of(cluster, "n1");
+    const backup = await StoredBackup.of(cluster, "n1");
     for (const id of cluster.ids) cluster.crash(id);
     for (const id of cluster.ids) await restore(cluster, backup, id);
     for (const id of ["n3", "n1"]) await cluster.start(id);
@@ -102,7 +102,7 @@ for (const isKeyed of [false, true]) {
 
   Deno.test(`old nodes that reach the restored cluster stop for good, ${kind}`, async () => {
     const cluster = await grown({ nodes: 3, isKeyed }, []);
-    const backup = StoredBackup.of(cluster, "n1");
+    const backup = await StoredBackup.of(cluster, "n1");
     for (const id of cluster.ids) cluster.crash(id);
     cluster.listed.set("n1", ["n1"]);
     assert.deepEqual((await restore(cluster, backup, "n1")).leftOut, ["n2", "n3"]);
@@ -119,7 +119,7 @@ for (const isKeyed of [false, true]) {
 
   Deno.test(`a node that is restored beside its running cluster does not start, ${kind}`, async () => {
     const cluster = await grown({ nodes: 1, isKeyed }, ["n2", "n3"]);
-    await restore(cluster, StoredBackup.of(cluster, "n1"), "n1");
+    await restore(cluster, await StoredBackup.of(cluster, "n1"), "n1");
     assert.match(await refusal(cluster, "n1"), /still runs on n2 and n3.*member replace n1/);
     for (const id of ["n2", "n3"]) cluster.kill(id);
     assert.match(await refusal(cluster, "n1"), /stopped for good/);
@@ -133,7 +133,7 @@ Deno.test("a copy that is restored elsewhere leaves the running cluster alone", 
   const cluster = await grown({ nodes: 3 }, []);
   cluster.names.set("copy", "n1");
   cluster.listed.set("n1", ["n1"]);
-  await restore(cluster, StoredBackup.of(cluster, "n1"), "copy");
+  await restore(cluster, await StoredBackup.of(cluster, "n1"), "copy");
   assert.ok((await cluster.start("copy")).ok);
   await cluster.clock.advance(LONG_MS);
   assert.deepEqual([...cluster.halted], []);
@@ -143,7 +143,7 @@ Deno.test("a copy that is restored elsewhere leaves the running cluster alone", 
 
 Deno.test("a node that joined after the backup founds a cluster only on request", async () => {
   const cluster = await grown({ nodes: 1 }, []);
-  const backup = StoredBackup.of(cluster, "n1");
+  const backup = await StoredBackup.of(cluster, "n1");
   await cluster.grow("n2", "n1");
   for (const id of cluster.ids) cluster.crash(id);
   cluster.wipe("n2");
@@ -213,7 +213,7 @@ Deno.test("a founder that is restored beside its replaced co-founders does not s
     await cluster.clock.advance(limits.linkSilenceMsMax);
     await cluster.grow(id, "n1", "replace");
   }
-  await restore(cluster, StoredBackup.of(cluster, "n1"), "n1");
+  await restore(cluster, await StoredBackup.of(cluster, "n1"), "n1");
   assert.match(await refusal(cluster, "n1"), /still runs on n2 and n3/);
 });
 
@@ -237,14 +237,14 @@ for (const isKeyed of [false, true]) {
     Deno.test(name, async () => {
       const founders = ["n1", "n2", "n3"];
       const cluster = await grown({ nodes: 3, isKeyed }, []);
-      let backup = StoredBackup.of(cluster, "n1");
+      let backup = await StoredBackup.of(cluster, "n1");
       await cluster.grow("n4", "n1");
       await cluster.clock.advance(1_000);
       cluster.crash("n4");
       if (when === "was removed before") {
         assert.ok((await cluster.wait(remove(cluster, "n4"))).ok);
         await cluster.clock.advance(1_000);
-        backup = StoredBackup.of(cluster, "n1");
+        backup = await StoredBackup.of(cluster, "n1");
       }
       for (const id of founders) cluster.crash(id);
       for (const id of founders) await restore(cluster, backup, id);
@@ -257,7 +257,7 @@ for (const isKeyed of [false, true]) {
 
 Deno.test("a node that is restored from before its cluster grew gives way to that cluster", async () => {
   const cluster = await grown({ nodes: 1 }, []);
-  const backup = StoredBackup.of(cluster, "n1");
+  const backup = await StoredBackup.of(cluster, "n1");
   for (const id of ["n2", "n3"]) await cluster.grow(id, "n1");
   assert.ok((await cluster.put("n1", "key", "later")).ok);
   await restore(cluster, backup, "n1");
@@ -270,7 +270,7 @@ Deno.test("a node that is restored from before its cluster grew gives way to tha
 for (const isKeyed of [false, true]) {
   Deno.test(`one node that joined after the backup stops itself, keys: ${isKeyed}`, async () => {
     const cluster = await grown({ nodes: 1, isKeyed }, []);
-    const backup = StoredBackup.of(cluster, "n1");
+    const backup = await StoredBackup.of(cluster, "n1");
     for (const id of ["n2", "n3"]) await cluster.grow(id, "n1");
     await cluster.clock.advance(1_000);
     for (const id of cluster.ids) cluster.crash(id);
@@ -315,9 +315,9 @@ for (const isKeyed of [false, true]) {
     const name = `a backup from before restore ${restores} gives way to the running cluster`;
     Deno.test(`${name}, keys: ${isKeyed}`, async () => {
       const cluster = await grown({ nodes: 1, isKeyed }, []);
-      let backup = StoredBackup.of(cluster, "n1");
+      let backup = await StoredBackup.of(cluster, "n1");
       for (let round = 0; round < restores; round++) {
-        backup = StoredBackup.of(cluster, "n1");
+        backup = await StoredBackup.of(cluster, "n1");
         assert.ok((await cluster.put("n1", "key", "later")).ok);
         await restoreAll(cluster);
         await cluster.ready();
@@ -357,7 +357,7 @@ for (const isKeyed of [false, true]) {
 
   Deno.test(`two restores of a cluster do not both go on serving, keys: ${isKeyed}`, async () => {
     const cluster = await grown({ nodes: 1, isKeyed }, []);
-    const backup = StoredBackup.of(cluster, "n1");
+    const backup = await StoredBackup.of(cluster, "n1");
     assert.ok((await cluster.put("n1", "key", "later")).ok);
     await restoredAndGrown(cluster);
     await restore(cluster, backup, "n1");
@@ -373,7 +373,7 @@ for (const isKeyed of [false, true]) {
 
 Deno.test("one node of an earlier restore of the same backup stops nobody later", async () => {
   const cluster = await grown({ nodes: 1 }, []);
-  const backup = StoredBackup.of(cluster, "n1");
+  const backup = await StoredBackup.of(cluster, "n1");
   await restore(cluster, backup, "n1");
   await cluster.start("n1");
   await cluster.ready();

@@ -12,7 +12,7 @@ async function withBackup(): Promise<{ cluster: SimCluster; backup: StoredBackup
   const cluster = await SimCluster.started({ nodes: 3 });
   assert.ok((await cluster.put("n1", "key", "saved")).ok);
   await cluster.converged();
-  return { cluster, backup: StoredBackup.of(cluster, "n1") };
+  return { cluster, backup: await StoredBackup.of(cluster, "n1") };
 }
 
 /** Replaces the data of stopped nodes by that of the backup. */
@@ -41,7 +41,7 @@ async function assertLeaderless(cluster: SimCluster): Promise<void> {
 Deno.test("restored nodes work only with nodes that were restored from the same backup", async () => {
   const { cluster, backup } = await withBackup();
   assert.ok((await cluster.put("n1", "key", "later")).ok);
-  const other = StoredBackup.of(cluster, "n1");
+  const other = await StoredBackup.of(cluster, "n1");
   crashAll(cluster);
   await restore(cluster, backup, ["n1", "n2"]);
   await startAll(cluster); // n3 has its old data.
@@ -95,7 +95,7 @@ Deno.test("a restored cluster has the policy and requests of the old one, and re
   const first = await cluster.wait(cluster.node("n1").execute(named, deadlineAt));
   assert.ok(first.ok && first.value.kind === "writeApplied");
   const cursor = cluster.node("n1").state.now;
-  const backup = StoredBackup.of(cluster, "n1");
+  const backup = await StoredBackup.of(cluster, "n1");
   crashAll(cluster);
   await restore(cluster, backup, cluster.ids);
   await startAll(cluster);

@@ -284,7 +284,7 @@ class Operator {
     const id = site.pick(site.members);
     const saved = [...site.acknowledged];
     await site.until("a backup", async () => await cluster.get(id, "none") === undefined);
-    const backup = StoredBackup.of(cluster, id);
+    const backup = await StoredBackup.of(cluster, id);
     for (const one of cluster.running) cluster.crash(one);
     site.replaceCluster(survivors, saved);
     return backup;
