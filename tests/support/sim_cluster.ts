@@ -35,7 +35,7 @@ import { SimNetwork } from "./sim_network.ts";
 import { simEndpoint } from "./sim_secure_network.ts";
 import type { Conditions } from "./sim_socket.ts";
 import { VirtualClock } from "./virtual_clock.ts";
-import { itemIn } from "./state.ts";
+import { itemIn, readDirectly } from "./state.ts";
 
 export type SimClusterOptions = {
   readonly nodes: number;
@@ -44,6 +44,10 @@ export type SimClusterOptions = {
   readonly snapshotEntries?: number;
   readonly snapshotBytes?: number;
   readonly historyBytes?: number;
+  readonly historyMs?: number;
+  readonly cacheBytes?: number;
+  /** Whether every read of a value file waits for `SimDisk.schedule`, or for `releaseReads`. */
+  readonly neverBlocks?: boolean;
   readonly logMemoryBytes?: number;
   readonly segmentBytes?: number;
   readonly replaceAfterMs?: number;
@@ -68,6 +72,9 @@ export type SimClusterOptions = {
 
 /** The directory for backups on each disk. */
 export const BACKUPS = "backup";
+
+/** The directory of the value files on each disk. */
+export const VALUES = "data/values";
 
 export const ELECTION_TIMEOUT_MS = 1_000;
 
@@ -213,6 +220,9 @@ export class SimCluster {
         snapshotBytes: this.#options.snapshotBytes ?? 64 * 1024 * 1024,
         snapshotEntries: this.#options.snapshotEntries ?? 1_000_000,
         historyBytes: this.#options.historyBytes,
+        historyMs: this.#options.historyMs,
+        cacheBytes: this.#options.cacheBytes,
+        neverBlocks: this.#options.neverBlocks,
         logMemoryBytes: this.#options.logMemoryBytes,
         quotaBytes: this.quotaBytes.get(id),
       },
@@ -223,8 +233,10 @@ export class SimCluster {
         this.#options.onHalt?.(id, reason);
       },
     });
-    if (node.ok) this.#nodes.set(id, node.value);
-    else host.end();
+    if (node.ok) {
+      this.#nodes.set(id, node.value);
+      readDirectly(node.value.state.values, disk, VALUES);
+    } else host.end();
     return node;
   }
 
@@ -384,7 +396,7 @@ export class SimCluster {
     return confirmed.ok ? this.peek(id, key) : confirmed.error;
   }
 
-  /** The value in the node's memory, which may be stale. */
+  /** The value in the node's state, which may be stale. */
   peek(id: string, key: string): string | undefined {
     const item = itemIn(this.node(id).state, utf8(key));
     return item && new TextDecoder().decode(item.value);

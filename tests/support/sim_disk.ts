@@ -66,7 +66,9 @@ export class SimDisk implements Disk {
   recording = false;
   /** Called before each operation. */
   onOperation: (() => void) | undefined;
-  /** Reports a completed sync to its caller. The simulator replaces this to add delays. */
+  /**
+   * Completes a sync, or a background call on a value file. The simulator replaces this to add delays.
+   */
   schedule: (complete: () => void) => void = (complete) => complete();
   readonly background = asBackground(this, async (path) => {
     for (let hang; (hang = this.#hangAt(path)) !== undefined;) {
@@ -86,6 +88,7 @@ export class SimDisk implements Disk {
   readonly #locks = new Set<string>();
   #holding = false;
   #held: (() => void)[] = [];
+  #heldReads: (() => void)[] | undefined;
 
   /** The number of operations that change or sync something; see `powerOffAt`. */
   get operationCount(): number {
@@ -134,6 +137,22 @@ export class SimDisk implements Disk {
 
   get heldSyncs(): number {
     return this.#held.length;
+  }
+
+  /** Delays the background reads of value files until `releaseReads`. */
+  holdReads(): void {
+    this.#heldReads ??= [];
+  }
+
+  /** Completes the delayed reads, and ends the delay. */
+  releaseReads(): void {
+    const held = this.#heldReads ?? [];
+    this.#heldReads = undefined;
+    for (const complete of held) complete();
+  }
+
+  get heldReads(): number {
+    return this.#heldReads?.length ?? 0;
   }
 
   /**
@@ -301,6 +320,20 @@ export class SimDisk implements Disk {
       isAtPath: () => this.#nodes.get(normal(path)) === inode,
       close: () => {
         open = false;
+      },
+      ...path.endsWith(".values") && {
+        readInBackground: async (offset, buffer) => {
+          use("read");
+          await new Promise<void>((resolve) => {
+            if (this.#heldReads === undefined) this.schedule(resolve);
+            else this.#heldReads.push(resolve);
+          });
+          return use("read").read(offset, buffer);
+        },
+        writeInBackground: async (offset, bytes) => {
+          this.#write(path, use("write"), { offset, bytes });
+          await new Promise<void>((resolve) => this.schedule(resolve));
+        },
       },
     };
   }

@@ -156,7 +156,11 @@ export class SimHost {
   }
 
   #fileOver(file: DiskFile): DiskFile {
+    const read = file.readInBackground?.bind(file);
+    const write = file.writeInBackground?.bind(file);
     return {
+      ...read && { readInBackground: (offset, buffer) => this.#gated(read(offset, buffer)) },
+      ...write && { writeInBackground: (offset, bytes) => this.#gated(write(offset, bytes)) },
       path: file.path,
       readAt: (offset, buffer) => file.readAt(offset, buffer),
       writeAt: (offset, bytes) => file.writeAt(offset, bytes),

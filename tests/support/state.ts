@@ -1,28 +1,55 @@
-/** Reads and changes a state without waiting. Its values must be in memory or on a quick disk. */
+/**
+ * Reads and changes a state without waiting. Its values must be in memory, on a quick disk, or in a
+ * folder that was given to `readDirectly`.
+ */
 
 import assert from "node:assert/strict";
-import { ByteWriter, EMPTY } from "../../src/base/mod.ts";
+import { ByteWriter, type Disk, EMPTY } from "../../src/base/mod.ts";
 import {
   type Item,
   type KeyRange,
   type KvState,
   type Outcome,
   type SnapshotData,
-  type StoredItem,
   withValue,
 } from "../../src/kv/mod.ts";
 import { imagePartsOf, writeImagePart } from "../../src/kv/snapshot/image.ts";
+import { nativeHash } from "../../src/platform/mod.ts";
+import { valueFileName } from "../../src/values/file.ts";
+import type { Place, ValueStore } from "../../src/values/mod.ts";
 
 type State = Pick<KvState, "values" | "find" | "range">;
 
 /** A quick disk is read only for a share of the time, so a test that reads much has to repeat. */
 const ATTEMPTS_MAX = 1_000_000;
 
-export function valueIn({ values }: Pick<KvState, "values">, stored: StoredItem): Uint8Array {
+const hash = nativeHash();
+const folders = new WeakMap<ValueStore, { disk: Disk; folder: string }>();
+
+/** Lets the functions here read the files of `values` themselves, if the store would have to wait. */
+export function readDirectly(values: ValueStore, disk: Disk, folder: string): void {
+  folders.set(values, { disk, folder });
+}
+
+/** The bytes at `place` in the value files in `folder`, or undefined if they are not right. */
+export function bytesOnDisk(disk: Disk, folder: string, place: Place): Uint8Array | undefined {
+  if (place.length === 0) return EMPTY;
+  const path = `${folder}/${valueFileName(place.file)}`;
+  if (!disk.exists(path)) return undefined;
+  const file = disk.open(path, "read");
+  const bytes = new Uint8Array(place.length);
+  const count = file.readAt(place.offset, bytes);
+  file.close();
+  return count === place.length && hash.crc32(bytes) === place.check ? bytes : undefined;
+}
+
+export function valueIn({ values }: Pick<KvState, "values">, stored: Place): Uint8Array {
+  const direct = folders.get(values);
   for (let left = ATTEMPTS_MAX; left > 0; left--) {
-    const value = values.readNow(stored, "bulk");
+    const value = values.readNow(stored, "bulk") ??
+      (direct && bytesOnDisk(direct.disk, direct.folder, stored));
     if (value !== undefined) return value;
-    if (!values.isBusy) break;
+    if (direct !== undefined || !values.isBusy) break;
   }
   assert.fail("a value is not at hand");
 }
