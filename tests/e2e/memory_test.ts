@@ -1,32 +1,47 @@
 import assert from "node:assert/strict";
 import { until } from "../support/wait.ts";
-import { clusterTest } from "./support/cluster.ts";
+import { clusterTest, type Node } from "./support/cluster.ts";
 import { textOf } from "./support/kv.ts";
+import { ManyItems } from "./support/many_items.ts";
+
+const MIB = 1024 * 1024;
+
+async function residentBytes({ client }: Node): Promise<number> {
+  const metrics = textOf((await client.request("GET", "/metrics")).body);
+  return Number(/^\w*resident_memory_bytes (\d+)/m.exec(metrics)?.[1]);
+}
+
+clusterTest(
+  "a node serves more values than it has memory, also after it was killed",
+  { nodes: 1, settings: `[storage]\nmemory_bytes = ${384 * MIB}\n` },
+  async ({ cluster }) => {
+    await cluster.start();
+    const node = cluster.node("n1");
+    const items = new ManyItems(5_000, { valueBytes: 100_000 });
+    await items.write(node);
+    assert.ok(await residentBytes(node) < 384 * MIB);
+    await node.kill();
+    await cluster.start();
+    await cluster.settled();
+    await items.check(node);
+    assert.ok(await residentBytes(node) < 384 * MIB);
+  },
+);
 
 clusterTest(
   "memory goes back to the system after a mass delete",
   { nodes: 1 },
-  async ({ cluster, random }) => {
+  async ({ cluster }) => {
     await cluster.start();
-    const { client } = cluster.node("n1");
-    const residentBytes = async (): Promise<number> => {
-      const metrics = textOf((await client.request("GET", "/metrics")).body);
-      return Number(/^\w*resident_memory_bytes (\d+)/m.exec(metrics)?.[1]);
-    };
-    const [count, body] = [2_000, random.bytes(100_000)];
-    const emptyBytes = await residentBytes();
-    for (let number = 0; number < count; number++) {
-      assert.equal(
-        (await client.request("PUT", `/v1/storage/key/k${number}`, { body })).status,
-        200,
-      );
-    }
-    assert.ok(await residentBytes() > emptyBytes + 0.9 * count * body.length);
+    const node = cluster.node("n1");
+    const prefix = "k".repeat(4_000);
+    const items = new ManyItems(25_000, { valueBytes: 1, prefix });
+    await items.write(node);
+    const fullBytes = await residentBytes(node);
     assert.equal((await cluster.keva(["delete", "--prefix", "k"])).code, 0);
-    // The history for watches and the end of the log keep the latest values.
     await until(
       "less memory",
-      async () => await residentBytes() < emptyBytes + 0.5 * count * body.length,
+      async () => await residentBytes(node) < fullBytes - 0.5 * items.count * prefix.length,
     );
   },
 );

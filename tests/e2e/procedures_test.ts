@@ -324,7 +324,7 @@ clusterTest("docs/runbooks.md: a node has wrong data", {
   await writeMuch(n1);
   await until("a late snapshot", async () => ((await n3.status())?.snapshotIndex ?? 0) > 1_024);
   await n3.stop();
-  forgeSnapshot(n3.data, "right", "wrong");
+  await forgeSnapshot(n3.data, "right", "wrong");
   n3.start();
   await n3.ready();
   assert.equal(textOf(await get(n3.client, bytesOf("k")) as Uint8Array), "wrong");

@@ -1,8 +1,10 @@
 /** Files that are damaged or taken away under a running node, and the salvage of a stopped one. */
 
 import assert from "node:assert/strict";
+import { until } from "../support/wait.ts";
 import { type ClusterTest, clusterTest, type Node } from "./support/cluster.ts";
 import { bytesOf, get, put } from "./support/kv.ts";
+import { ManyItems } from "./support/many_items.ts";
 
 const KEY = bytesOf("key");
 
@@ -60,6 +62,25 @@ clusterTest("a running node repairs its log, and tells of it", { nodes: 1 }, asy
   await cluster.start();
   assert.deepEqual(await get(node.client, bytesOf("last")), bytesOf("the last value"));
 });
+
+clusterTest(
+  "a node that has lost its value files gets every value from the others",
+  { settings: "[storage]\nsnapshot_entries = 100\n" },
+  async ({ cluster }) => {
+    await cluster.start();
+    const [n1, n2, n3] = cluster.nodes as [Node, Node, Node];
+    const items = new ManyItems(500);
+    await items.write(n1);
+    await until("a checkpoint", async () => ((await n3.status())?.snapshotIndex ?? 0) > 100);
+    await n3.stop();
+    Deno.removeSync(`${n3.data}/values`, { recursive: true });
+    n3.start();
+    await n3.running.line(/damaged file replaced/);
+    await cluster.settled();
+    await Promise.all([n1.stop(), n2.stop()]);
+    await items.check(n3);
+  },
+);
 
 clusterTest(
   "recover saves the writes before a damaged one on request",

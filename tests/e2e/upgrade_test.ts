@@ -10,10 +10,14 @@ import { Ledger } from "../support/ledger.ts";
 import { BINARY, type Cluster, clusterTest } from "./support/cluster.ts";
 import { get, textOf } from "./support/kv.ts";
 import { Load } from "./support/load.ts";
+import { ManyItems } from "./support/many_items.ts";
 import { releasedBinary, releaseNeeds, RELEASES } from "./support/release.ts";
 
 /** How a request may fail at a node that stops: it was refused, or could not be sent. */
 const AT_A_STOPPING_NODE = /^503 stopping$|^port \d+: .*refused/;
+
+/** The data that a cluster has before its upgrade. */
+const DATA_MIB = Number(Deno.env.get("E2E_UPGRADE_MIB") ?? 1);
 
 /** Restarts all nodes with another binary, one after the other. */
 async function moveTo(binary: string, cluster: Cluster, load: Load): Promise<void> {
@@ -50,6 +54,8 @@ for (const { commit, level } of RELEASES) {
       const release = await releasedBinary(commit);
       for (const node of nodes) node.binary = release;
       await cluster.start();
+      const items = new ManyItems(256 * DATA_MIB);
+      await items.write(await cluster.leader());
       const ledger = new Ledger();
       for (const binary of [BINARY, release, BINARY]) {
         const load = new Load({ nodes, ledger, random, perSecond: 200 });
@@ -87,6 +93,7 @@ for (const { commit, level } of RELEASES) {
       assert.equal(new Set(statuses.map(({ digest }) => digest)).size, 1);
       for (const node of nodes) {
         assert.deepEqual(await ledger.contradictions((key) => get(node.client, key)), []);
+        await items.check(node);
       }
     },
   );

@@ -1,37 +1,53 @@
 /** Changes the data of a stopped node in such a way that its files stay valid. */
 
 import assert from "node:assert/strict";
-import { latin1Bytes, latin1Text } from "../../../src/base/mod.ts";
+import { concat, latin1Bytes, latin1Text } from "../../../src/base/mod.ts";
+import { imageBlocks } from "../../../src/kv/mod.ts";
 import { SnapshotLoader } from "../../../src/kv/snapshot/loader.ts";
-import { nativeDisk, nativeHash } from "../../../src/platform/mod.ts";
-import { snapshotFrames } from "../../../src/storage/mod.ts";
-import { SnapshotFileReader } from "../../../src/storage/snapshot_reader.ts";
+import { Clock, nativeDisk, nativeHash } from "../../../src/platform/mod.ts";
+import {
+  openStoppedDirectory,
+  snapshotFrames,
+  type SnapshotReader,
+} from "../../../src/storage/mod.ts";
+import { snapshotName } from "../../../src/storage/snapshot_file.ts";
 
 /**
- * Replaces the text `from` by `to` in the snapshots of the data directory. In all of them, because a
- * node that stops may finish one that its log never names, and then starts from the one before.
+ * Replaces the snapshot from which the node starts by an image, in which the text `from` has become
+ * `to`.
  */
-export function forgeSnapshot(data: string, from: string, to: string): void {
+export async function forgeSnapshot(data: string, from: string, to: string): Promise<void> {
   assert.equal(from.length, to.length);
-  for (const { name } of Deno.readDirSync(`${data}/snapshots`)) {
-    forgeFile(`${data}/snapshots/${name}`, from, to);
-  }
+  const hash = nativeHash();
+  const stopped = openStoppedDirectory({
+    disk: nativeDisk(),
+    hash,
+    clock: Clock(),
+    path: data,
+  });
+  assert.ok(stopped.ok);
+  const { snapshots, recovered: { snapshot: { position } }, release } = stopped.value;
+  const opened = snapshots.open(position);
+  assert.ok(opened.ok);
+  const { head } = opened.value;
+  for (const file of head.valueFiles ?? []) snapshots.values.open(file);
+  const forged = await Array.fromAsync(
+    imageBlocks(blocksOf(opened.value), snapshots.values),
+    (block) => latin1Bytes(latin1Text(concat(block)).replaceAll(from, to)),
+  );
+  opened.value.close();
+  await snapshots.values.close();
+  release();
+  const blocks = ReadableStream.from(forged.map((block) => [block]));
+  const frames = snapshotFrames(hash, head, { blocks, digest: digestOf(forged) });
+  const bytes = concat(await Array.fromAsync(frames, (frame) => frame.slice()));
+  Deno.writeFileSync(`${data}/snapshots/${snapshotName(position)}`, bytes);
 }
 
-function forgeFile(path: string, from: string, to: string): void {
-  const hash = nativeHash();
-  const file = nativeDisk().open(path, "read");
-  const opened = SnapshotFileReader.open(file, { hash, closed: () => {} });
-  assert.ok(opened.ok);
-  const reader = opened.value;
-  const blocks: Uint8Array[] = [];
+function* blocksOf(reader: SnapshotReader): Generator<[Uint8Array]> {
   for (let next = reader.next(); next.ok && next.value !== undefined; next = reader.next()) {
-    blocks.push(latin1Bytes(latin1Text(next.value).replaceAll(from, to)));
+    yield [next.value];
   }
-  reader.close();
-  const image = { blocks: () => blocks.map((block) => [block]), digest: digestOf(blocks) };
-  const bytes = [...snapshotFrames(hash, reader.head, image).flatMap((frame) => frame)];
-  Deno.writeFileSync(path, Uint8Array.from(bytes));
 }
 
 /** Only the error for a wrong digest says what the right one is. */
