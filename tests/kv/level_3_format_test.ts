@@ -105,7 +105,7 @@ Deno.test("an image keeps its leases and counts while the state changes", async 
     twins.raise().run(30);
     const [blocks, snapshotData] = [blocksOf(twins.state), twins.state.freeze()];
     twins.run(30);
-    assert.deepEqual([...snapshotData.blocks().map((pieces) => concat(pieces).slice())], blocks);
+    assert.deepEqual(blocksOf(twins.state, snapshotData), blocks);
   });
 });
 

@@ -11,6 +11,7 @@ import {
   setCommandTimestamp,
 } from "../../src/kv/mod.ts";
 import { nativeHash } from "../../src/platform/mod.ts";
+import { applyTo } from "../support/state.ts";
 
 const hash = nativeHash();
 const [a, b, value] = [utf8("a"), utf8("b"), utf8("secret")];
@@ -57,7 +58,7 @@ export function level3Run(): { readonly state: KvState; readonly outcomes: Outco
   const outcomes = LEVEL_3_COMMANDS.map((command) => {
     const bytes = encodeCommand(command);
     setCommandTimestamp(bytes, 1_000 + state.applied);
-    return state.apply(state.applied + 1, bytes);
+    return applyTo(state, state.applied + 1, bytes);
   });
   return { state, outcomes };
 }

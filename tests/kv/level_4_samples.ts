@@ -14,6 +14,7 @@ import {
   setCommandTimestamp,
 } from "../../src/kv/mod.ts";
 import { nativeHash } from "../../src/platform/mod.ts";
+import { applyTo } from "../support/state.ts";
 
 /** A state whose clock advances by a millisecond with each entry. */
 export class SharedState {
@@ -31,7 +32,7 @@ export class SharedState {
   apply(command: Command): Outcome {
     const bytes = encodeCommand(command);
     setCommandTimestamp(bytes, this.timeMs++);
-    return this.state.apply(this.state.applied + 1, bytes);
+    return applyTo(this.state, this.state.applied + 1, bytes);
   }
 
   /** The reason of the refusal, "done" if the command was applied, or else the kind of outcome. */

@@ -12,6 +12,7 @@ import {
   type Step,
 } from "../../src/kv/mod.ts";
 import { fc } from "../support/property.ts";
+import { itemsIn } from "../support/state.ts";
 import { withLimits } from "../support/with_limits.ts";
 import { by, grant, put, setQuota, SharedState, write } from "./level_4_samples.ts";
 import { reloaded } from "./twins.ts";
@@ -188,7 +189,7 @@ Deno.test("no sequence of writes uses the room for locks to grow any further", a
         );
         shared.apply(write(...mutations));
         const bytesOf = (...leases: (bigint | undefined)[]) =>
-          shared.state.items({ start: utf8(""), end: null }, false)
+          itemsIn(shared.state)
             .filter(([, { lease }]) => leases.includes(lease))
             .reduce((sum, [, { value }]) => sum + 65 + value.length, 0);
         const beyondRoom = [bytesOf(1n, 2n), bytesOf(3n)].map((bytes) => Math.max(0, bytes - 200));

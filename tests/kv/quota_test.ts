@@ -14,12 +14,13 @@ import {
 } from "../../src/kv/mod.ts";
 import { nativeHash } from "../../src/platform/mod.ts";
 import { fc } from "../support/property.ts";
+import { applyTo } from "../support/state.ts";
 import { reloaded } from "./twins.ts";
 
 const REFUSED = { kind: "refused", reason: "quotaExceeded" };
 
 function apply(state: KvState, command: Command): Outcome {
-  return state.apply(state.applied + 1, encodeCommand(command));
+  return applyTo(state, state.applied + 1, encodeCommand(command));
 }
 
 function setQuota(state: KvState, bytes: number): void {

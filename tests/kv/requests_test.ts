@@ -1,7 +1,7 @@
 /** Requests with an idempotency key: their outcomes, their retention, and equality on all nodes. */
 
 import assert from "node:assert/strict";
-import { concat, limits, utf8 } from "../../src/base/mod.ts";
+import { limits, utf8 } from "../../src/base/mod.ts";
 import {
   type Command,
   encodeCommand,
@@ -12,7 +12,9 @@ import {
 } from "../../src/kv/mod.ts";
 import { IdempotencyStore } from "../../src/kv/requests.ts";
 import { nativeHash } from "../../src/platform/mod.ts";
+import { applyTo, itemIn } from "../support/state.ts";
 import { withLimits } from "../support/with_limits.ts";
+import { blocksOf } from "./twins.ts";
 
 const hash = nativeHash();
 const NO_CHANGE: Command = { checks: [], mutations: [] };
@@ -24,7 +26,7 @@ class World {
   apply(command: Command): Outcome {
     const bytes = encodeCommand(command);
     setCommandTimestamp(bytes, this.timeMs);
-    return this.state.apply(this.state.applied + 1, bytes);
+    return applyTo(this.state, this.state.applied + 1, bytes);
   }
 
   put(request: string, value: string): Outcome {
@@ -33,7 +35,7 @@ class World {
   }
 
   get value(): string {
-    return new TextDecoder().decode(this.state.get(utf8("k"))?.value);
+    return new TextDecoder().decode(itemIn(this.state, utf8("k"))?.value);
   }
 }
 
@@ -107,7 +109,7 @@ Deno.test("the digest and the image hold what is remembered, and that something 
   world.put("r2", "two");
   const snapshotData = world.state.freeze();
   const loader = new SnapshotLoader(hash);
-  const blocks = [...snapshotData.blocks().map(concat)];
+  const blocks = blocksOf(world.state, snapshotData);
   for (const block of blocks) assert.ok(loader.block(block).ok);
   const loaded = loader.finish(snapshotData.digest);
   assert.ok(loaded.ok);

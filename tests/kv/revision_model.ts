@@ -24,6 +24,7 @@ import type {
   RangeQuery,
   Step,
 } from "../../src/kv/mod.ts";
+import { itemsIn } from "../support/state.ts";
 
 export type Row = {
   readonly key: string;
@@ -336,8 +337,8 @@ export function expectedOf(outcome: Outcome): Expected {
 }
 
 export function eventOf(change: Change): Event {
-  const { revision, key, deleted, previous } = change;
-  const row = deleted ? null : rowOf(key, change.item);
+  const { revision, key, item, previous } = change;
+  const row = item && rowOf(key, item);
   return { revision, key: latin1Text(key), row, previous: previous && rowOf(key, previous) };
 }
 
@@ -355,7 +356,7 @@ export function byKey(events: readonly Event[]): Event[] {
 export function assertSame(state: KvState, model: RevisionModel, range: KeyRange): void {
   const where = `after entry ${model.applied}`;
   const rows = model.rowsAt(model.applied, range);
-  const own = Array.from(state.items(range, false), ([key, item]) => rowOf(key, item));
+  const own = Array.from(itemsIn(state, range), ([key, item]) => rowOf(key, item));
   assert.deepEqual(own, rows, `the items ${where} differ from the model`);
   assert.equal(state.compacted, model.compacted, `the compacted revision ${where} is wrong`);
   assert.equal(state.leases.size, model.leases.size, `the number of leases ${where} is wrong`);

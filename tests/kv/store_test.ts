@@ -12,6 +12,7 @@ import {
 } from "../../src/kv/mod.ts";
 import { nativeHash } from "../../src/platform/mod.ts";
 import { fc } from "../support/property.ts";
+import { applyTo, itemIn } from "../support/state.ts";
 import { command, key, unnamedCommand } from "./arbitraries.ts";
 import { Model } from "./model.ts";
 
@@ -58,7 +59,7 @@ Deno.test("KvState does what a plain map does, for any commands (S1, S2, S3)", (
           model.records.size,
         );
       }
-      for (const { key, item } of model.items.values()) assert.deepEqual(state.get(key), item);
+      for (const { key, item } of model.items.values()) assert.deepEqual(itemIn(state, key), item);
       assert.equal(state.applied, commands.length);
     }),
     { numRuns: 300 },
@@ -154,7 +155,8 @@ Deno.test("KvState digest() and size fit the items after any commands", () => {
 
 Deno.test("KvState apply() checks all before it changes anything (S3)", () => {
   const state = stateOf(put("a", "1"));
-  const outcome = state.apply(
+  const outcome = applyTo(
+    state,
     2,
     stamped({
       checks: [
@@ -166,7 +168,7 @@ Deno.test("KvState apply() checks all before it changes anything (S3)", () => {
   );
   assert.deepEqual(outcome, { kind: "checkFailed", check: 1, revision: 1 });
   assert.equal(state.size, 1);
-  assert.equal(state.get(utf8("a"))?.revision, 1);
+  assert.equal(itemIn(state, utf8("a"))?.revision, 1);
   assert.equal(state.applied, 2);
 });
 
@@ -174,10 +176,10 @@ Deno.test("KvState apply() takes the mutations of one command in their order", (
   const state = new KvState(hash);
   const remove: Mutation = { kind: "delete", key: utf8("a") };
   const mutations = [remove, put("a", "1"), put("a", "2"), remove, put("a", "3")];
-  const outcome = state.apply(1, stamped({ checks: [], mutations }));
+  const outcome = applyTo(state, 1, stamped({ checks: [], mutations }));
   const existed = [false, false, true, true, false];
   assert.deepEqual(outcome, { kind: "writeApplied", revision: 1, existed });
-  assert.deepEqual(state.get(utf8("a"))?.value, utf8("3"));
+  assert.deepEqual(itemIn(state, utf8("a"))?.value, utf8("3"));
 });
 
 Deno.test("KvState time never decreases, whatever the leaders' clocks do (S4)", () => {
@@ -197,7 +199,7 @@ Deno.test("KvState does not keep the frame that a value came in", () => {
   const state = new KvState(hash);
   state.apply(1, frame.subarray(1_000, 1_000 + bytes.length));
   frame.fill(0);
-  const value = state.get(utf8("a"))?.value;
+  const value = itemIn(state, utf8("a"))?.value;
   assert.deepEqual(value, utf8("value"));
   assert.notEqual(value?.buffer, frame.buffer);
 });
@@ -205,7 +207,7 @@ Deno.test("KvState does not keep the frame that a value came in", () => {
 Deno.test("KvState get() gives items that later writes leave alone", () => {
   const state = new KvState(hash);
   state.apply(1, stamped({ checks: [], mutations: [put("a", "before")] }));
-  const item = state.get(utf8("a"));
+  const item = itemIn(state, utf8("a"));
   state.apply(2, stamped({ checks: [], mutations: [put("a", "behind")] }));
   assert.deepEqual(item, { value: utf8("before"), contentType: "", revision: 1 });
 });
@@ -250,7 +252,8 @@ Deno.test("KvState recordsVersion changes with every change of a record, and wit
 Deno.test("KvState apply() checks the revision of a record, 0 for none", () => {
   const state = stateOf(setRecord("token", "a", "1"));
   const check = (name: string, revision: number) =>
-    state.apply(
+    applyTo(
+      state,
       state.applied + 1,
       stamped({ checks: [{ kind: "record", of: "token", name, revision }], mutations: [] }),
     );
@@ -272,7 +275,7 @@ Deno.test("KvState apply() does nothing of a command that would bring too many r
   }
   assert.equal(state.records("policy").length, limits.recordsMax);
   const run = (...mutations: Mutation[]) =>
-    state.apply(state.applied + 1, stamped({ checks: [], mutations }));
+    applyTo(state, state.applied + 1, stamped({ checks: [], mutations }));
   assert.deepEqual(run(put("a", "1"), setRecord("token", "0", "1")), { kind: "recordsFull" });
   assert.equal(state.size, 0);
   assert.equal(run(setRecord("policy", "0", "2")).kind, "writeApplied");

@@ -14,6 +14,7 @@ import {
 import { nativeHash } from "../../src/platform/mod.ts";
 import { fc } from "../support/property.ts";
 import { SeededRandom } from "../support/seeded_random.ts";
+import { applyTo, imageOf } from "../support/state.ts";
 import { valueOf } from "../support/value_of.ts";
 import { RandomActions } from "./random_actions.ts";
 import { assertSame, expectedOf, RevisionModel } from "./revision_model.ts";
@@ -40,7 +41,7 @@ export class Twins {
   apply(command: Command, timeMs = this.model.timeMs + this.random.between(0, 4) - 1): Outcome {
     const bytes = encodeCommand(command);
     setCommandTimestamp(bytes, Math.max(0, timeMs));
-    const outcome = this.state.apply(this.log.push(bytes), bytes);
+    const outcome = applyTo(this.state, this.log.push(bytes), bytes);
     assert.deepEqual(expectedOf(outcome), this.model.apply(command, timeMs));
     assertSame(this.state, this.model, this.actions.all);
     return outcome;
@@ -52,14 +53,14 @@ export class Twins {
   }
 }
 
-export function blocksOf(state: KvState): Uint8Array[] {
-  const snapshotData = state.freeze();
-  const blocks = [...snapshotData.blocks().map((pieces) => concat(pieces).slice())];
-  snapshotData.close();
+/** The blocks of an image of `state`, now or when it was frozen. */
+export function blocksOf(state: KvState, frozen = state.freeze()): Uint8Array[] {
+  const blocks = [...imageOf(state, frozen).map((pieces) => concat(pieces).slice())];
+  frozen.close();
   return blocks;
 }
 
-/** The state of a node that has loaded snapshot data of `state`. */
+/** The state of a node that has loaded an image of `state`. */
 export function reloaded(state: KvState): KvState {
   const loader = new SnapshotLoader(nativeHash());
   for (const block of blocksOf(state)) valueOf(loader.block(block));

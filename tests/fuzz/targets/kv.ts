@@ -1,13 +1,6 @@
 /** Commands, outcomes, snapshot data, and replies of the leader. */
 
-import {
-  ByteWriter,
-  concat,
-  hex,
-  type Result,
-  utf8,
-  V8_CONTENT_TYPE,
-} from "../../../src/base/mod.ts";
+import { ByteWriter, hex, type Result, utf8, V8_CONTENT_TYPE } from "../../../src/base/mod.ts";
 import {
   type Command,
   decodeCommand,
@@ -28,6 +21,8 @@ import { decodeMembership, encodeMembership } from "../../../src/raft/codec.ts";
 import { level3Run, LEVEL_3_COMMANDS } from "../../kv/level_3_samples.ts";
 import { level4Run, LEVEL_4_COMMANDS } from "../../kv/level_4_samples.ts";
 import { encodeOutcome } from "../../kv/outcome_bytes.ts";
+import { blocksOf } from "../../kv/twins.ts";
+import { applyTo } from "../../support/state.ts";
 import type { Target } from "../target.ts";
 import { expect, expectPrintable, expectSame } from "./check.ts";
 
@@ -116,7 +111,7 @@ export const commands: Target = {
     setCommandTimestamp(again, decoded.value.timeMs);
     expectSame(again, input, "written again");
     const state = new KvState(hash);
-    const outcome = state.apply(1, input);
+    const outcome = applyTo(state, 1, input);
     const count = state.size + state.records("token").length + state.records("policy").length;
     const { value } = decoded;
     const most = "mutations" in value
@@ -140,7 +135,7 @@ export const actions: Target = {
     if (!decoded.ok) return decoded.error;
     expectPrintable(describeCommand(input), "the description");
     const { state } = decoded.value.sender ? level4Run() : level3Run();
-    const outcome = state.apply(state.applied + 1, input);
+    const outcome = applyTo(state, state.applied + 1, input);
     expect(decodeOutcome(encodeOutcome(outcome)).ok, () => "the outcome cannot be decoded");
     const again = loadSnapshotData(packed(state), state.digest());
     expect(again.ok, () => `the image cannot be loaded: ${again.ok || again.error}`);
@@ -270,7 +265,7 @@ function stateOf(keys: readonly string[]): KvState {
 
 function packed(state: KvState): Uint8Array {
   const writer = new ByteWriter();
-  for (const block of state.freeze().blocks().map(concat)) writer.bytes(block);
+  for (const block of blocksOf(state)) writer.bytes(block);
   return writer.finish();
 }
 

@@ -9,6 +9,7 @@ import {
   encodeCommand,
   type KvState,
 } from "../../../src/kv/mod.ts";
+import { applyTo, itemIn, itemsIn } from "../../support/state.ts";
 import { withLimits } from "../../support/with_limits.ts";
 import { forTwins, reloaded, Twins } from "../twins.ts";
 
@@ -62,7 +63,7 @@ Deno.test("KvState goes on in the same way from an image of any entry, also arou
     for (const copy of copies) {
       for (const entry of twins.log.slice(copy.applied)) copy.apply(copy.applied + 1, entry);
       assert.equal(copy.digest(), twins.state.digest());
-      assert.deepEqual([...copy.items(ALL, false)], [...twins.state.items(ALL, false)]);
+      assert.deepEqual([...itemsIn(copy, ALL)], [...itemsIn(twins.state, ALL)]);
     }
   });
 });
@@ -70,7 +71,7 @@ Deno.test("KvState goes on in the same way from an image of any entry, also arou
 Deno.test("KvState counts writes from the entry that raises the level, and compacts to it", () => {
   const twins = new Twins().raise(2);
   const counts = () => {
-    const { created, revision, version } = twins.state.get(utf8("a")) ?? {};
+    const { created, revision, version } = itemIn(twins.state, utf8("a")) ?? {};
     return { created, revision, version };
   };
   twins.apply(put("a"));
@@ -90,10 +91,10 @@ Deno.test("KvState applies a repeated action once, and remembers its result in i
     const action = twins.actions.pick<Action>([twins.actions.write(), twins.actions.leaseAction()]);
     const first = twins.apply({ action, request: "\nonce" });
     for (const state of [reloaded(twins.state), twins.state]) {
-      const before = [...state.items(ALL, false)];
+      const before = [...itemsIn(state, ALL)];
       const again = state.apply(state.applied + 1, twins.log.at(-1) as Uint8Array);
       assert.deepEqual(again, { kind: "repeated", first });
-      assert.deepEqual([...state.items(ALL, false)], before);
+      assert.deepEqual([...itemsIn(state, ALL)], before);
     }
   });
 });
@@ -127,12 +128,12 @@ Deno.test("KvState refuses an operation above a limit, and changes nothing", asy
     const twins = new Twins().raise();
     for (const key of "abcde") twins.apply(put(key));
     const { state } = twins;
-    const before = [...state.items(ALL, false)];
+    const before = [...itemsIn(state, ALL)];
     for (const [reason, action] of cases) {
       const copy = reloaded(state);
-      const outcome = copy.apply(copy.applied + 1, encodeCommand({ action }));
+      const outcome = applyTo(copy, copy.applied + 1, encodeCommand({ action }));
       assert.deepEqual(outcome, { kind: "refused", reason });
-      assert.deepEqual([...copy.items(ALL, false)], before);
+      assert.deepEqual([...itemsIn(copy, ALL)], before);
     }
     twins.apply({ action: set("f", { value: "x".repeat(limits.transactionBytesMax) }) });
     twins.apply({ action: remove });

@@ -13,6 +13,7 @@ import {
   type Transaction,
 } from "../../../src/kv/mod.ts";
 import { nativeHash } from "../../../src/platform/mod.ts";
+import { applyTo, itemIn } from "../../support/state.ts";
 
 const ALL = { start: utf8(""), end: null };
 
@@ -26,11 +27,11 @@ class World {
 
   apply(transaction: Partial<Transaction>): Outcome {
     const whole = { checks: [], steps: [], elseSteps: [], ...transaction };
-    return this.state.apply(this.state.applied + 1, encodeCommand(whole));
+    return applyTo(this.state, this.state.applied + 1, encodeCommand(whole));
   }
 
   text(key: string): string | null {
-    const item = this.state.get(utf8(key));
+    const item = itemIn(this.state, utf8(key));
     const text = item && fromUtf8(item.value);
     return text?.ok ? text.value : null;
   }
@@ -48,7 +49,7 @@ function reasonOf(outcome: Outcome): string {
   return outcome.kind === "stepFailed" ? `${outcome.step} ${outcome.reason}` : outcome.kind;
 }
 
-Deno.test("a transaction's steps see each other, and those who watch each of its changes", () => {
+Deno.test("a transaction's steps see each other, and those who watch each of its changes", async () => {
   const world = new World();
   world.put("a", "1");
   const outcome = world.apply({
@@ -75,13 +76,13 @@ Deno.test("a transaction's steps see each other, and those who watch each of its
     ],
   });
   assert.equal(world.state.size, 0);
-  const told = world.state.history.since({ revision: 1, position: Infinity }, {
+  const told = await world.state.changes.since({ revision: 1, position: Infinity }, {
     countMax: 10,
     bytesMax: 1_000,
   });
   assert.deepEqual(
-    told?.changes.map(({ revision, position, key, deleted }) =>
-      `${revision}.${position} ${deleted ? "-" : "+"}${latin1Text(key)}`
+    told?.changes.map(({ revision, position, key, item }) =>
+      `${revision}.${position} ${item ? "+" : "-"}${latin1Text(key)}`
     ),
     ["2.0 +b", "2.1 +b", "2.2 -a", "2.3 -b"],
   );

@@ -11,6 +11,7 @@ import {
   setCommandTimestamp,
 } from "../../../src/kv/mod.ts";
 import { nativeHash } from "../../../src/platform/mod.ts";
+import { applyTo, itemIn, itemsIn } from "../../support/state.ts";
 import { reloaded } from "../twins.ts";
 
 class World {
@@ -20,7 +21,7 @@ class World {
   apply(command: Command): Outcome {
     const bytes = encodeCommand(command);
     setCommandTimestamp(bytes, this.timeMs);
-    return this.state.apply(this.state.applied + 1, bytes);
+    return applyTo(this.state, this.state.applied + 1, bytes);
   }
 
   put(key: string, lifetime?: Lifetime): void {
@@ -34,7 +35,7 @@ class World {
   }
 
   get keys(): string {
-    const items = [...this.state.view().items(utf8(""))];
+    const items = [...itemsIn(this.state)];
     return items.map(([key]) => {
       const text = fromUtf8(key);
       return text.ok ? text.value : "?";
@@ -66,7 +67,7 @@ Deno.test("what is due goes by the cluster's time, which a leader's clock cannot
   world.put("b", { afterMs: 500 });
   world.timeMs = 3_000; // another leader
   world.put("c", { afterMs: 500 });
-  assert.equal(world.state.get(utf8("c"))?.expiresMs, 11_000);
+  assert.equal(itemIn(world.state, utf8("c"))?.expiresMs, 11_000);
   world.expire();
   assert.equal(world.keys, "b c");
 });
@@ -79,7 +80,7 @@ Deno.test("an item that is written again has the lifetime of its last write", ()
   world.put("longer", { afterMs: 900 });
   world.timeMs = 1_800;
   assert.equal(world.expire(), false);
-  assert.equal(world.state.get(utf8("kept"))?.expiresMs, undefined);
+  assert.equal(itemIn(world.state, utf8("kept"))?.expiresMs, undefined);
   world.timeMs = 1_900;
   world.expire();
   assert.equal(world.keys, "kept");
@@ -110,19 +111,19 @@ Deno.test("numbers and appended values keep the time at which their item expires
   world.put("n", { afterMs: 100 });
   const step = { kind: "sum", key: utf8("n"), operand: 1n } as const;
   world.apply({ checks: [], steps: [step], elseSteps: [] });
-  assert.equal(world.state.get(utf8("n"))?.expiresMs, 1_100);
+  assert.equal(itemIn(world.state, utf8("n"))?.expiresMs, 1_100);
 });
 
-Deno.test("an expiry is told to those who watch as a deletion, at the revision of its command", () => {
+Deno.test("an expiry is told to those who watch as a deletion, at the revision of its command", async () => {
   const world = new World();
   world.put("a", { afterMs: 100 });
   world.put("b", { afterMs: 100 });
   const before = world.state.now;
   world.timeMs = 1_100;
   world.expire();
-  const batch = world.state.history.since(before, { countMax: 10, bytesMax: 1_000 });
+  const batch = await world.state.changes.since(before, { countMax: 10, bytesMax: 1_000 });
   assert.deepEqual(
-    batch?.changes.map(({ key, deleted, revision }) => [latin1Text(key), deleted, revision]),
+    batch?.changes.map(({ key, item, revision }) => [latin1Text(key), item === null, revision]),
     [["a", true, 3], ["b", true, 3]],
   );
 });

@@ -1,7 +1,7 @@
-/** Items in slabs: lookup, order, valid views after changes, and bounded memory. */
+/** The table of items: lookup, order, valid views after changes, and bounded memory. */
 
 import assert from "node:assert/strict";
-import { compareBytes, EMPTY, type Hash, hex, limits, utf8 } from "../../../src/base/mod.ts";
+import { compareBytes, EMPTY, type Hash, hex, utf8 } from "../../../src/base/mod.ts";
 import { Items } from "../../../src/kv/items/items.ts";
 import { KeyIndex } from "../../../src/kv/items/key_index.ts";
 import { ascendingSlots, descendingSlots, KeyOrder } from "../../../src/kv/items/key_order.ts";
@@ -10,6 +10,7 @@ import { SlabAllocator } from "../../../src/kv/items/slabs.ts";
 import { ItemSlotTable, NO_SLOT, type Slot } from "../../../src/kv/items/slots.ts";
 import { PointInTimeViews } from "../../../src/kv/items/views.ts";
 import { nativeHash } from "../../../src/platform/mod.ts";
+import type { Place } from "../../../src/values/mod.ts";
 import { fc } from "../../support/property.ts";
 
 const hash = nativeHash();
@@ -21,11 +22,11 @@ const RECORD_HEAD_BYTES = 8;
 
 type Step = { readonly key: Uint8Array; readonly length: number; readonly act: "put" | "delete" };
 
-const lengths = fc.oneof(
-  fc.nat(300),
-  fc.nat(9_000),
-  fc.constantFrom(0, 8_180, 8_192, 65_536, 70_000),
-);
+const lengths = fc.oneof(fc.nat(300), fc.nat(9_000), fc.constantFrom(0, 8_180, 8_192));
+
+function placeOf(number: number): Place {
+  return { file: 1 + number % 3, offset: 2 ** 32 - 1 - number, length: number, check: 7 * number };
+}
 
 function steps(keys: fc.Arbitrary<Uint8Array>, countMax: number): fc.Arbitrary<Step[]> {
   const act = fc.constantFrom<Step["act"][]>("put", "put", "delete");
@@ -37,7 +38,7 @@ const anyKeys = fc.uint8Array({ maxLength: 4 });
 
 class World {
   readonly items: Items;
-  readonly expected = new Map<string, { key: Uint8Array; value: Uint8Array; type: string }>();
+  readonly expected = new Map<string, { key: Uint8Array; value: Place; type: string }>();
 
   constructor(hash: Hash) {
     this.items = new Items(hash);
@@ -51,10 +52,13 @@ class World {
       this.expected.delete(hex(key));
       return;
     }
-    const value = new Uint8Array(length).fill(number);
-    const type = ["", "text/plain", "ä"][number % 3] as string;
+    const value = placeOf(number);
+    const type = ["", "t".repeat(length), "ä"][number % 3] as string;
     if (slot === NO_SLOT) this.items.setRevision(this.items.add(key, value, type), number, {});
-    else this.items.rewrite(slot, key, value, type);
+    else {
+      this.items.setValue(slot, value);
+      this.items.setContentType(slot, key, type);
+    }
     this.expected.set(hex(key), { key, value, type });
   }
 
@@ -66,14 +70,22 @@ class World {
     for (const reverse of [false, true]) {
       const found = [...items.range({ start, end: null }, reverse)];
       assert.deepEqual(
-        (reverse ? found.reverse() : found).map(({ key, value, contentType }) => (
-          { key, value, type: contentType }
+        (reverse ? found.reverse() : found).map((
+          { key, file, offset, length, check, contentType },
+        ) => (
+          { key, value: { file, offset, length, check }, type: contentType }
         )),
         inOrder,
       );
     }
     for (const { key, value } of inOrder) {
-      assert.deepEqual(items.at(items.find(key)).value, value);
+      assert.equal(items.at(items.find(key)).offset, value.offset);
+    }
+    for (const file of [1, 2, 3]) {
+      const wanted = inOrder.filter(({ value }) => value.file === file)
+        .sort((a, b) => a.value.offset - b.value.offset).map(({ key }) => hex(key));
+      const found = [...items.inFile(file)].flatMap((one) => one ? [hex(one.key)] : []);
+      assert.deepEqual(found, wanted);
     }
   }
 }
@@ -93,7 +105,7 @@ for (
         world.step(step, number);
         const slot = world.items.find(step.key);
         if (slot === NO_SLOT) return;
-        const view = world.items.at(slot).value;
+        const view = world.items.at(slot).key;
         views.push({ view, expected: view.slice() });
       });
       world.check();
@@ -123,32 +135,12 @@ Deno.test("Items are in order if more of them were deferred than one sort takes"
   items.deferOrder(true);
   const count = SLOTS_PER_SORT_MAX + 1_000;
   const keyOf = (number: number) => utf8(`${number}`.padStart(6, "0"));
-  for (let at = 0; at < count; at++) items.add(keyOf(at * 7919 % count), EMPTY, "");
+  for (let at = 0; at < count; at++) items.add(keyOf(at * 7919 % count), placeOf(0), "");
   let next = 0;
   for (const { key } of items.range({ start: EMPTY, end: null }, false)) {
     assert.equal(compareBytes(key, keyOf(next++)), 0);
   }
   assert.equal(next, count);
-});
-
-Deno.test("Items keep a long value without copying it, unless it is a small part of its buffer", () => {
-  const items = new Items(hash);
-  const buffer = new Uint8Array(3 * limits.turnBytesMax).map((_, at) => at % 251);
-  const values = [buffer.subarray(100), buffer.subarray(-limits.turnBytesMax - 1)];
-  for (const [number, value] of values.entries()) {
-    const key = utf8(`${number}`);
-    items.add(key, value, "text/plain");
-    const stored = items.at(items.find(key));
-    assert.deepEqual(
-      { key: stored.key, value: stored.value, type: stored.contentType },
-      { key, value, type: "text/plain" },
-    );
-    assert.equal(stored.value.buffer === buffer.buffer, number === 0);
-    items.rewrite(items.find(key), key, utf8("short"), "");
-    assert.deepEqual(items.at(items.find(key)).value, utf8("short"));
-    assert.deepEqual(stored.value, value);
-  }
-  assert.ok(items.sizeBytes <= 2 * SLAB_BYTES);
 });
 
 Deno.test("Items by the thousand, in and against their order, and gone again", () => {
@@ -255,11 +247,11 @@ Deno.test("At most a fifth of the full slabs is unused (S7)", () => {
         stored[at] = undefined;
       } else {
         slot ??= slots.take();
-        slabs.put(slot, utf8("key"), utf8("t"), new Uint8Array(length));
+        slabs.put(slot, new Uint8Array(length), utf8("t"));
         stored[at] = slot;
       }
       const live = stored.reduce<number>(
-        (sum, one) => sum + (one === undefined ? 0 : RECORD_HEAD_BYTES + slots.bytes(one)),
+        (sum, one) => sum + (one === undefined ? 0 : RECORD_HEAD_BYTES + slots.keyBytes(one) + 1),
         0,
       );
       assert.ok(slabs.sizeBytes <= 5 / 4 * live + 2 * SLAB_BYTES, `${slabs.sizeBytes} for ${live}`);
@@ -269,41 +261,21 @@ Deno.test("At most a fifth of the full slabs is unused (S7)", () => {
   }));
 });
 
-/** 2,000 items of 4 KiB, and a function that overwrites one of them at random and returns its slot. */
+/** 2,000 items, and a function that overwrites one of them at random and returns its slot. */
 function overwritable(): { items: Items; overwrite: (before?: (slot: Slot) => void) => Slot } {
   const items = new Items(hash);
-  const value = new Uint8Array(4_096);
+  const value = placeOf(1);
   for (let i = 0; i < 2_000; i++) items.add(utf8(`${i}`), value, "");
   let count = 0;
   const overwrite = (before?: (slot: Slot) => void) => {
     const key = utf8(`${hash.crc32(utf8(`${count++}`)) % 2_000}`);
     const slot = items.find(key);
     before?.(slot);
-    items.rewrite(slot, key, value, "");
+    items.setValue(slot, value);
     return slot;
   };
   return { items, overwrite };
 }
-
-Deno.test("Items that are overwritten at random take little more than their size", () => {
-  const { items, overwrite } = overwritable();
-  const slabsOfNew = new Set(Array.from({ length: 6_000 }, () => items.at(overwrite()).slab));
-  assert.ok(items.sizeBytes < 1.25 * 2_000 * 4_096, `${items.sizeBytes}`);
-  // The history keeps these slabs, so moved items must not be in them.
-  assert.ok(slabsOfNew.size <= 6_000 / 15 + 1, `${slabsOfNew.size}`);
-});
-
-Deno.test("A view keeps the old items in memory, but not their slabs", () => {
-  const { items, overwrite } = overwritable();
-  const views = new PointInTimeViews(items);
-  const view = views.open(Infinity);
-  for (let i = 0; i < 300; i++) overwrite((slot) => views.keep(slot, items.at(slot)));
-  const slabs = new Set([...view.kept.values()].map(({ slab }) => slab));
-  assert.ok(slabs.size <= 300 / 15, `${slabs.size}`);
-  assert.ok(views.keptBytes > view.kept.size * 4_096);
-  view.close();
-  assert.equal(views.keptBytes, 0);
-});
 
 Deno.test("A view that is read once keeps only what it or an older view has yet to read", () => {
   for (const hasOlder of [false, true]) {
@@ -317,5 +289,7 @@ Deno.test("A view that is read once keeps only what it or an older view has yet 
     for (let i = 0; i < 2_000; i++) changed.add(overwrite((at) => views.keep(at, items.at(at))));
     const unread = [...reading].map(({ key }) => items.find(key)).filter((at) => changed.has(at));
     assert.deepEqual(new Set(view.kept.keys()), hasOlder ? changed : new Set(unread));
+    view.close();
+    assert.equal(views.keptBytes > 0, hasOlder);
   }
 });

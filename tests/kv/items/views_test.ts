@@ -1,26 +1,26 @@
 /** Each view shows the items of its own moment, whichever other views are opened or closed. */
 
 import assert from "node:assert/strict";
-import { utf8 } from "../../../src/base/mod.ts";
-import {
-  encodeCommand,
-  KvState,
-  type Mutation,
-  type PointInTimeView,
-} from "../../../src/kv/mod.ts";
+import { EMPTY, latin1Text, utf8 } from "../../../src/base/mod.ts";
+import { ReplicatedData } from "../../../src/kv/data.ts";
+import type { PointInTimeView } from "../../../src/kv/items/views.ts";
+import type { StoredItem } from "../../../src/kv/mod.ts";
 import { nativeHash } from "../../../src/platform/mod.ts";
 import { fc } from "../../support/property.ts";
+import { valueIn } from "../../support/state.ts";
 
 const hash = nativeHash();
 
+type Act = "put" | "delete" | "move";
 type Step =
-  | { readonly act: "put" | "delete"; readonly key: number }
+  | { readonly act: Act; readonly key: number }
   | { readonly act: "open" }
   | { readonly act: "close"; readonly which: number };
 
 const step: fc.Arbitrary<Step> = fc.oneof(
   { weight: 6, arbitrary: fc.record({ act: fc.constant("put" as const), key: fc.nat(5) }) },
   { weight: 2, arbitrary: fc.record({ act: fc.constant("delete" as const), key: fc.nat(5) }) },
+  { weight: 2, arbitrary: fc.record({ act: fc.constant("move" as const), key: fc.nat(5) }) },
   { weight: 2, arbitrary: fc.record({ act: fc.constant("open" as const) }) },
   { weight: 1, arbitrary: fc.record({ act: fc.constant("close" as const), which: fc.nat(9) }) },
 );
@@ -28,23 +28,24 @@ const step: fc.Arbitrary<Step> = fc.oneof(
 Deno.test("Views show what there was when they were opened, until they are closed (S13)", () => {
   fc.assert(
     fc.property(fc.array(step, { maxLength: 60 }), (steps) => {
-      const state = new KvState(hash);
+      const state = new ReplicatedData(hash);
       const open: { readonly view: PointInTimeView; readonly expected: string[] }[] = [];
       for (const one of steps) {
-        if (one.act === "open") open.push({ view: state.view(), expected: shown(state.view()) });
-        else if (one.act === "close") open.splice(one.which, 1)[0]?.view.close();
+        if (one.act === "open") {
+          open.push({ view: state.views.open(state.applied), expected: present(state) });
+        } else if (one.act === "close") open.splice(one.which, 1)[0]?.view.close();
         else apply(state, one.act, `k${one.key}`);
       }
-      for (const { view, expected } of open) assert.deepEqual(shown(view, false), expected);
+      for (const { view, expected } of open) assert.deepEqual(shown(view), expected);
     }),
     { numRuns: 500 },
   );
 });
 
 Deno.test("Views that are closed are not read", () => {
-  const state = new KvState(hash);
+  const state = new ReplicatedData(hash);
   apply(state, "put", "k");
-  const view = state.view();
+  const view = state.views.open(state.applied);
   apply(state, "put", "k");
   view.close();
   view.close();
@@ -52,37 +53,39 @@ Deno.test("Views that are closed are not read", () => {
 });
 
 Deno.test("Views read half may be read on while the state moves on", () => {
-  const state = new KvState(hash);
+  const state = new ReplicatedData(hash);
   for (let key = 0; key < 500; key++) apply(state, "put", `k${key}`);
-  const expected = shown(state.view());
-  const view = state.view();
+  const expected = present(state);
+  const view = state.views.open(state.applied);
   const seen: string[] = [];
-  for (const [key, { revision, value }] of view.items(utf8(""))) {
-    seen.push(textOf(key, revision, value));
-    apply(state, seen.length % 3 === 0 ? "delete" : "put", `k${(seen.length * 7) % 500}`);
+  for (const stored of view.entriesOnce()) {
+    seen.push(textOf(stored));
+    apply(
+      state,
+      (["delete", "put", "move"] as const)[seen.length % 3] as Act,
+      `k${(seen.length * 7) % 500}`,
+    );
   }
   assert.deepEqual(seen, expected);
 });
 
-function apply(state: KvState, act: "put" | "delete", name: string): void {
-  const key = utf8(name);
-  const value = utf8(`${name} at ${state.applied + 1}`);
-  const mutation: Mutation = act === "put"
-    ? { kind: "put", key, value, contentType: "" }
-    : { kind: "delete", key };
-  state.apply(state.applied + 1, encodeCommand({ checks: [], mutations: [mutation] }));
+function apply(state: ReplicatedData, act: Act, name: string): void {
+  const [key, revision] = [utf8(name), ++state.applied];
+  const stored = state.find(key);
+  if (act === "put") state.put(key, { value: utf8(`at ${revision}`), contentType: "", revision });
+  else if (act === "delete") state.delete(key);
+  else if (stored) state.moveValue(stored, valueIn({ values: state.files.store }, stored));
 }
 
-function shown(view: PointInTimeView, close = true): string[] {
-  const items = Array.from(
-    view.items(utf8("")),
-    ([key, { revision, value }]) => textOf(key, revision, value),
-  );
-  if (close) view.close();
-  return items;
+function present(state: ReplicatedData): string[] {
+  return Array.from(state.items.range({ start: EMPTY, end: null }, false), textOf);
 }
 
-function textOf(key: Uint8Array, revision: number, value: Uint8Array): string {
-  const text = new TextDecoder();
-  return `${text.decode(key)} ${revision} ${text.decode(value)}`;
+function shown(view: PointInTimeView): string[] {
+  return Array.from(view.entriesOnce(), textOf);
+}
+
+/** A view must keep the old place of a moved value, because its checkpoint lacks newer files. */
+function textOf({ key, revision, file, offset }: StoredItem): string {
+  return `${latin1Text(key)} ${revision} ${file} ${offset}`;
 }

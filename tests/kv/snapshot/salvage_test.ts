@@ -1,14 +1,14 @@
 /** The state from what is left of snapshot data. */
 
 import assert from "node:assert/strict";
-import { concat, LEVELS } from "../../../src/base/mod.ts";
+import { LEVELS } from "../../../src/base/mod.ts";
 import { KvState, SnapshotLoader } from "../../../src/kv/mod.ts";
 import { nativeHash } from "../../../src/platform/mod.ts";
+import { blocksOf } from "../twins.ts";
 
 Deno.test("an image that has lost its records keeps its level, and the loss is reported", async () => {
   const hash = nativeHash();
-  const frozen = new KvState(hash).freeze();
-  const blocks = Array.from(frozen.blocks(), (pieces) => concat(pieces));
+  const blocks = blocksOf(new KvState(hash));
   const snapshotData = { level: LEVELS.max, blocks: () => blocks };
   const saved = await SnapshotLoader.salvage(snapshotData, {
     hash,

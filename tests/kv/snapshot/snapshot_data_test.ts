@@ -17,7 +17,10 @@ import {
 import { nativeHash } from "../../../src/platform/mod.ts";
 import { golden, hexDump } from "../../support/golden.ts";
 import { fc } from "../../support/property.ts";
+import { imageOf, itemIn } from "../../support/state.ts";
+import { valueOf } from "../../support/value_of.ts";
 import { command } from "../arbitraries.ts";
+import { blocksOf } from "../twins.ts";
 
 const hash = nativeHash();
 
@@ -52,8 +55,8 @@ function load(blocks: Iterable<Uint8Array>, digest: string): Result<KvState, str
   return loader.finish(digest);
 }
 
-function loaded(snapshotData: SnapshotData): KvState {
-  const result = load(snapshotData.blocks().map(concat), snapshotData.digest);
+function loaded(state: KvState, snapshotData: SnapshotData = state.freeze()): KvState {
+  const result = load(blocksOf(state, snapshotData), snapshotData.digest);
   assert.ok(result.ok, result.ok ? "" : result.error);
   return result.value;
 }
@@ -63,7 +66,7 @@ Deno.test("ImageLoader gives back the frozen state, and it goes on like the orig
   fc.assert(fc.property(commands, commands, (before, after) => {
     const state = new KvState(hash);
     applyAll(state, before);
-    const copy = loaded(state.freeze());
+    const copy = loaded(state);
     assert.equal(copy.digest(), state.digest());
     assert.deepEqual(copy.records("token"), state.records("token"));
     assert.deepEqual(copy.records("policy"), state.records("policy"));
@@ -78,9 +81,7 @@ Deno.test("ImageLoader gives back the frozen state, and it goes on like the orig
     applyAll(state, after);
     applyAll(copy, after);
     assert.equal(copy.digest(), state.digest());
-    assert.deepEqual([...copy.freeze().blocks().map(concat)], [
-      ...state.freeze().blocks().map(concat),
-    ]);
+    assert.deepEqual(blocksOf(copy), blocksOf(state));
   }));
 });
 
@@ -91,7 +92,7 @@ Deno.test("ImageCopy gives the same state at another revision, without loading i
     applyAll(state, commands);
     const snapshotData = state.freeze();
     const copy = new SnapshotDataCopy(hash, revision);
-    const blocks = [...snapshotData.blocks().map(concat)].map((block) => {
+    const blocks = blocksOf(state, snapshotData).map((block) => {
       const copied = copy.block(block);
       assert.ok(copied.ok);
       return copied.value;
@@ -103,8 +104,8 @@ Deno.test("ImageCopy gives the same state at another revision, without loading i
     const later = load(blocks, digest);
     assert.ok(later.ok, later.ok ? "" : later.error);
     assert.deepEqual([later.value.applied, later.value.timeMs], [revision, state.timeMs]);
-    const [, ...items] = later.value.freeze().blocks().map(concat);
-    assert.deepEqual(items, [...state.freeze().blocks().map(concat)].slice(1));
+    const [, ...items] = blocksOf(later.value);
+    assert.deepEqual(items, blocksOf(state).slice(1));
     assert.deepEqual(copy.finish("wrong").ok, false);
   }));
 });
@@ -115,7 +116,7 @@ Deno.test("checkImage() finds the digest without loading the items, and a digest
     const state = new KvState(hash);
     applyAll(state, before);
     const check = (digest: string) => {
-      const blocks = state.freeze().blocks();
+      const blocks = imageOf(state, state.freeze());
       const next = () => {
         const block = blocks.next();
         return ok(block.done ? undefined : concat(block.value));
@@ -139,10 +140,8 @@ Deno.test("Image blocks() do not depend on what was forgotten before the state w
   const later = encodeCommand({ ...putCommand("key", utf8("later")), request: "later" });
   setCommandTimestamp(later, limits.requestRetentionMs + 2_000);
   state.apply(state.applied + 1, later);
-  const copy = loaded(state.freeze());
-  assert.deepEqual([...copy.freeze().blocks().map(concat)], [
-    ...state.freeze().blocks().map(concat),
-  ]);
+  const copy = loaded(state);
+  assert.deepEqual(blocksOf(copy), blocksOf(state));
 });
 
 Deno.test("Image blocks() stay as they were frozen while the state is written", () => {
@@ -152,7 +151,7 @@ Deno.test("Image blocks() stay as they were frozen while the state is written", 
   const snapshotData = state.freeze();
   const blocks: Uint8Array[] = [];
   let round = 0;
-  for (const block of snapshotData.blocks().map(concat)) {
+  for (const block of imageOf(state, snapshotData).map(concat)) {
     blocks.push(block.slice());
     // Between two blocks: overwrite, delete and add items before and after the position of the
     // snapshot data.
@@ -173,7 +172,7 @@ Deno.test("Image blocks() stay as they were frozen while the state is written", 
   assert.equal(copy.value.size, 1_000);
   assert.equal(copy.value.applied, snapshotData.applied);
   assert.notEqual(state.digest(), snapshotData.digest);
-  assert.equal(loaded(state.freeze()).digest(), state.digest());
+  assert.equal(loaded(state).digest(), state.digest());
 });
 
 Deno.test("Image of several freezes: each keeps its own moment", () => {
@@ -184,7 +183,7 @@ Deno.test("Image of several freezes: each keeps its own moment", () => {
     if (i % 20 === 0) snapshots.push(state.freeze());
   }
   for (const snapshotData of snapshots) {
-    assert.equal(loaded(snapshotData).applied, snapshotData.applied);
+    assert.equal(loaded(state, snapshotData).applied, snapshotData.applied);
   }
 });
 
@@ -194,7 +193,7 @@ Deno.test("Image blocks are about as large as the limit; only a larger item exce
   for (let i = 0; i < 300; i++) {
     applyAll(state, [putCommand(`k${i}`, new Uint8Array(i === 150 ? large : 3_000))]);
   }
-  const sizes = [...state.freeze().blocks().map(concat)].map((block) => block.length);
+  const sizes = blocksOf(state).map((block) => block.length);
   assert.equal(sizes.filter((size) => size > limits.snapshotBlockBytes).length, 1);
   const small = sizes.slice(1, -1).filter((size) => size < limits.snapshotBlockBytes / 2);
   assert.ok(small.length <= 1, `${sizes}`);
@@ -204,7 +203,7 @@ Deno.test("ImageLoader refuses an image that is incomplete, disordered or damage
   const state = new KvState(hash);
   for (let i = 0; i < 100; i++) applyAll(state, [putCommand(`k${i}`, new Uint8Array(4_000))]);
   const snapshotData = state.freeze();
-  const blocks = [...snapshotData.blocks().map(concat)];
+  const blocks = blocksOf(state, snapshotData);
   const { digest } = snapshotData;
   const [header, first] = blocks as [Uint8Array, Uint8Array];
   const refused: Record<string, Result<KvState, string>> = {
@@ -228,7 +227,7 @@ Deno.test("ImageLoader finds every flipped bit, and never throws", () => {
   applyAll(state, [recordCommand("token", "ci"), recordCommand("policy", "role:a")]);
   applyAll(state, [putCommand("c", utf8("three"), "", { afterMs: 1_000 })]);
   const snapshotData = state.freeze();
-  const blocks = [...snapshotData.blocks().map(concat)];
+  const blocks = blocksOf(state, snapshotData);
   for (const [at, block] of blocks.entries()) {
     for (let bit = 0; bit < block.length * 8; bit++) {
       const broken = block.slice();
@@ -248,7 +247,7 @@ Deno.test("Image blocks() write the bytes of format 1, with keys in byte order",
     recordCommand("token", "ci"),
     recordCommand("policy", "ci"),
   ]);
-  const blocks = [...state.freeze().blocks().map(concat)];
+  const blocks = blocksOf(state);
   const items = new ByteReader(blocks[1] as Uint8Array);
   items.raw(5);
   assert.deepEqual(items.bytes(), utf8("colour"));
@@ -265,13 +264,13 @@ Deno.test("Image blocks() tell behind the items when they expire, and nothing wh
   ]);
   const snapshotData = state.freeze();
   applyAll(state, [putCommand("a", utf8("4")), putCommand("b", utf8("4"), "", { afterMs: 1 })]);
-  const blocks = [...snapshotData.blocks().map(concat)];
+  const blocks = blocksOf(state, snapshotData);
   assert.deepEqual(blocks.map((block) => block[0]), [1, 2, 6]);
   const dump = `${blocks.map(hexDump).join("\n")}\ndigest ${snapshotData.digest}\n`;
   golden(import.meta.url, "image_expiring.txt", dump);
   const copy = load(blocks, snapshotData.digest);
   assert.ok(copy.ok);
-  assert.equal(copy.value.get(utf8("a"))?.expiresMs, 61_001);
+  assert.equal(itemIn(copy.value, utf8("a"))?.expiresMs, 61_001);
   assert.equal(copy.value.nextExpiryMs, 6_000);
   const [header, items, expiries] = blocks as [Uint8Array, Uint8Array, Uint8Array];
   const refused = [[header, expiries, items], [...blocks, expiries], [header, items]];
@@ -281,7 +280,7 @@ Deno.test("Image blocks() tell behind the items when they expire, and nothing wh
 Deno.test("Image without records is what it was before there were any", () => {
   const state = new KvState(hash);
   applyAll(state, [putCommand("a", utf8("1"))]);
-  const kinds = [...state.freeze().blocks().map(concat)].map((block) => block[0]);
+  const kinds = blocksOf(state).map((block) => block[0]);
   assert.deepEqual(kinds, [1, 2]);
 });
 
@@ -294,10 +293,10 @@ Deno.test("Image blocks() of records stay as they were frozen, in blocks of thei
     { checks: [], mutations: [{ kind: "deleteRecord", of: "policy", name: "role 7" }] },
     recordCommand("policy", "role 8", utf8("new")),
   ]);
-  const blocks = [...snapshotData.blocks().map(concat)];
+  const blocks = blocksOf(state, snapshotData);
   assert.ok(blocks.length >= 4, `${blocks.length} blocks`);
   assert.ok(blocks.every((block) => block.length <= limits.snapshotBlockBytes));
-  const copy = loaded(snapshotData);
+  const copy = valueOf(load(blocks, snapshotData.digest));
   assert.equal(copy.records("policy").length, 100);
   assert.equal(copy.recordsVersion, snapshotData.applied);
   const [header, records] = blocks as [Uint8Array, Uint8Array];
@@ -318,6 +317,5 @@ Deno.test("an image that is read late has items that were deleted since", () => 
     })),
   );
   assert.equal(state.size, 0);
-  assert.equal(loaded(snapshotData).size, keys.length);
-  snapshotData.close();
+  assert.equal(loaded(state, snapshotData).size, keys.length);
 });
