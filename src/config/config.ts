@@ -129,7 +129,7 @@ export function nodeConfig(
 function sharedSettings({ value, origin }: LoadedConfig): Record<string, string> {
   const shared = settings().filter(({ path }) =>
     origin(path).kind !== "default" && path[0] !== "network" && path[0] !== "keys" &&
-    path[1] !== "client_threads" && path[1] !== "memory_bytes"
+    path[1] !== "client_threads" && path[1] !== "memory_bytes" && path[1] !== "cache_bytes"
   );
   return Object.fromEntries(shared.map(({ name, path }) => [name, String(value(path))]));
 }
@@ -320,7 +320,9 @@ function clusterConfig(raw: RawConfig): ClusterConfig {
       segmentBytes: raw.storage.segment_bytes,
       snapshotBytes: raw.storage.snapshot_bytes,
       snapshotEntries: raw.storage.snapshot_entries,
+      historyMs: parseDurationMs(raw.storage.history) as number,
       ...raw.storage.history_bytes !== undefined && { historyBytes: raw.storage.history_bytes },
+      ...raw.storage.cache_bytes !== undefined && { cacheBytes: raw.storage.cache_bytes },
       ...raw.storage.memory_bytes !== undefined && { memoryBytes: raw.storage.memory_bytes },
       ...raw.storage.quota_bytes !== undefined && { quotaBytes: raw.storage.quota_bytes },
     },

@@ -116,15 +116,17 @@ const tables = {
       min: 100,
       max: 100_000_000,
     }),
-    history_bytes: optionalByteSizeSetting("32 MiB, and 256 MiB once etcd's API is used", {
-      min: MIB,
-      max: 4 * GIB,
+    history: intervalSetting("24h"),
+    history_bytes: optionalByteSizeSetting("a tenth of the disk", { min: MIB, max: 65_536 * GIB }),
+    cache_bytes: optionalByteSizeSetting("64 MiB, or a sixteenth of the memory if that is less", {
+      min: 0,
+      max: 64 * GIB,
     }),
     memory_bytes: optionalByteSizeSetting("the limit of the control group, or of the machine", {
       min: 64 * MIB,
       max: 65_536 * GIB,
     }),
-    quota_bytes: optionalByteSizeSetting("what fits into the memory", {
+    quota_bytes: optionalByteSizeSetting("about a quarter of the disk", {
       min: MIB,
       max: 65_536 * GIB,
     }),

@@ -55,16 +55,20 @@ export type ClusterConfig = {
   };
   readonly timing: { readonly heartbeatIntervalMs: number };
   readonly storage: {
-    /** The size at which a WAL segment is closed. */
+    /** The size at which a WAL segment or a value file is closed. */
     readonly segmentBytes: number;
     /** A snapshot is taken when the log since the last one has this many bytes or entries. */
     readonly snapshotBytes: number;
     readonly snapshotEntries: number;
-    /** Memory for the history of changes. Absent: it depends on whether etcd's API is used. */
+    /** How long changes stay in the history. Absent: a day. */
+    readonly historyMs?: number;
+    /** Disk space for the history. Absent: a tenth of the disk. */
     readonly historyBytes?: number;
+    /** Memory for values that were read. Absent: it follows from the memory. */
+    readonly cacheBytes?: number;
     /** The memory that the process may use. Absent: the limit of the cgroup or machine. */
     readonly memoryBytes?: number;
-    /** How much data this node accepts. Absent: it follows from the memory. */
+    /** How much data this node accepts. Absent: it follows from the disk. */
     readonly quotaBytes?: number;
   };
   /** Absent: there are no scheduled backups. */

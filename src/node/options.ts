@@ -43,7 +43,7 @@ export type MemorySettings = {
   readonly cacheBytes?: number | undefined;
   /** The memory that the process may use. Absent: the limit that the system reports. */
   readonly memoryBytes?: number | undefined;
-  /** How much data this node accepts. Absent: it follows from the memory. */
+  /** How much data this node accepts. Absent: it follows from the disk. */
   readonly quotaBytes?: number | undefined;
 };
 

@@ -85,7 +85,12 @@ Deno.test("loadConfig() fills in every default", () => {
     keys: {},
     access: { clients: "open", policy: [] },
     timing: { heartbeatIntervalMs: 100 },
-    storage: { segmentBytes: 67108864, snapshotBytes: 67108864, snapshotEntries: 100000 },
+    storage: {
+      segmentBytes: 67108864,
+      snapshotBytes: 67108864,
+      snapshotEntries: 100000,
+      historyMs: 86_400_000,
+    },
     backup: {
       everyMs: 3_600_000,
       keep: { allMs: 48 * 3_600_000, daysMs: 30 * 24 * 3_600_000, monthsMs: 0 },

@@ -21,6 +21,7 @@ for (const setting of settings()) {
       "timing.heartbeat_ms",
       "cluster.replace_after",
       "storage.history_bytes",
+      "storage.cache_bytes",
       "storage.memory_bytes",
       "storage.quota_bytes",
     ].includes(
@@ -46,7 +47,13 @@ Deno.test("keva.toml.example contains the defaults, except where there is none",
   assert.deepEqual({ ...config, keys: {} }, {
     ...rest,
     cluster: { ...rest.cluster, replaceAfterMs: 600_000 },
-    storage: { ...rest.storage, historyBytes: 2 ** 30, memoryBytes: 2 ** 33, quotaBytes: 2 ** 31 },
+    storage: {
+      ...rest.storage,
+      historyBytes: 2 ** 30,
+      cacheBytes: 2 ** 28,
+      memoryBytes: 2 ** 33,
+      quotaBytes: 2 ** 31,
+    },
   });
 });
 
@@ -58,7 +65,7 @@ Deno.test("keva.toml.example has three nodes that can run on one machine", () =>
 });
 
 Deno.test("invitations pass on the quota, but not the memory of this machine", () => {
-  const text = example.replaceAll(/^# ((?:memory|quota)_bytes = \d+)$/gm, "$1");
+  const text = example.replaceAll(/^# ((?:memory|cache|quota)_bytes = \d+)$/gm, "$1");
   const config = nodeConfig(load(text), { identity: "host1" });
   assert.deepEqual(config.ok && config.value.sharedSettings, {
     "storage.quota_bytes": "2147483648",

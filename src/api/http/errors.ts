@@ -146,7 +146,7 @@ const TABLE = {
   revisionCompacted: row(
     410,
     "The revision is too old",
-    "Read the newest revision; storage.history_bytes says how much a node keeps.",
+    "Read the newest revision; storage.history and history_bytes say how much a node keeps.",
   ),
   revisionFuture: row(400, "The revision is in the future", FIX),
   nodeElsewhere: row(
