@@ -10,7 +10,7 @@
  */
 
 import assert from "node:assert/strict";
-import { utf8 } from "../../src/base/mod.ts";
+import { sleep } from "../../src/base/mod.ts";
 import type { KvState } from "../../src/kv/mod.ts";
 import { type Backup, openRecovery } from "../../src/node/mod.ts";
 import { nativeHash } from "../../src/platform/mod.ts";
@@ -20,6 +20,8 @@ import { disksOf } from "../support/disks_of.ts";
 import type { SeededRandom } from "../support/seeded_random.ts";
 import { SimCluster } from "../support/sim_cluster.ts";
 import { StoredBackup } from "../support/stored_backup.ts";
+import { itemsIn } from "../support/state.ts";
+import { UnreadableError } from "../../src/values/mod.ts";
 import { Asking } from "./asking.ts";
 import type { Swarm } from "./swarm.ts";
 import type { Trace } from "./trace.ts";
@@ -53,6 +55,7 @@ export class Backups {
   /** The highest revision that a client was told. */
   #acknowledged = 0;
   #last: StoredBackup | null = null;
+  #reading: { readonly id: string; abort(): void } | undefined;
   #active = true;
 
   constructor(options: BackupsOptions) {
@@ -75,6 +78,7 @@ export class Backups {
 
   nodeEnded(id: string): void {
     this.#asking.nodeEnded(id);
+    if (this.#reading?.id === id) this.#reading.abort();
   }
 
   acknowledged(index: number): void {
@@ -99,23 +103,39 @@ export class Backups {
     const { revision } = answer.value;
     assert.ok(revision >= acknowledged, `a backup at ${revision} lacks write ${acknowledged}`);
     onAcknowledged(revision); // Everything in a backup is committed.
-    const frames = await this.#read(answer.value);
-    if (!cluster.isRunning(id) || cluster.node(id) !== node) return; // The connection is broken.
+    if (!cluster.isRunning(id) || cluster.node(id) !== node) return;
+    const frames = await this.#read(id, answer.value);
+    if (frames === null) return;
     const stored = new StoredBackup(frames);
     this.#check("a backup", (await stored.load()).state);
     this.#last = stored;
     trace.add(id, `backup at ${revision}`);
   }
 
-  async #read({ frames, close }: Backup): Promise<Uint8Array[]> {
-    const { random } = this.#options;
-    const parts: Uint8Array[] = [];
-    for (let next = frames.next(); !next.done; next = frames.next()) {
-      parts.push(next.value.slice());
-      if (random.chance(1, 4)) await this.#sleep(random.below(PART_MS_MAX));
-    }
-    close();
-    return parts;
+  /** Null if the process of `id` ends first, or if it lacks a value for a good reason. */
+  #read(id: string, { frames, close }: Backup): Promise<Uint8Array[] | null> {
+    const { cluster, random, isDamaged } = this.#options;
+    const { clock } = cluster.host(id);
+    const { isStopped } = cluster.node(id).parts;
+    const readAll = async () => {
+      const parts: Uint8Array[] = [];
+      try {
+        for (let next; !(next = await frames.next()).done;) {
+          parts.push(next.value.slice());
+          if (random.chance(1, 4)) await sleep(clock, random.below(PART_MS_MAX));
+        }
+        return parts;
+      } catch (error) {
+        if (error instanceof UnreadableError && (isStopped() || isDamaged(id))) return null;
+        throw error;
+      } finally {
+        close();
+      }
+    };
+    return new Promise((resolve, reject) => {
+      this.#reading = { id, abort: () => resolve(null) };
+      readAll().then(resolve, reject);
+    });
   }
 
   async #recover(): Promise<void> {
@@ -200,9 +220,7 @@ export class Backups {
 
 /** The items that do not expire. */
 function lastingItems(state: KvState): string[] {
-  return Array.from(state.items({ start: utf8(""), end: null }, false)).filter(([, item]) =>
-    !item.expiresMs
-  )
+  return Array.from(itemsIn(state)).filter(([, item]) => !item.expiresMs)
     .map(([key, { revision, value }]) =>
       `${new TextDecoder().decode(key)} ${itemText(revision, value)}`
     );

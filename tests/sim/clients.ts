@@ -86,7 +86,7 @@ export class Clients {
     const value = `${++this.#values}`;
     if (dice % 10 > 3) return await this.#put(client, id, key, { kind: "put", value });
     // Expects the revision that this node has, which may be outdated.
-    const expected = cluster.node(id).state.get(utf8(key))?.revision ?? 0;
+    const expected = cluster.node(id).state.find(utf8(key))?.revision ?? 0;
     return await this.#put(client, id, key, { kind: "cas", value, expected });
   }
 

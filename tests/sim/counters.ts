@@ -9,6 +9,7 @@ import { utf8 } from "../../src/base/mod.ts";
 import { nobody, Service, type TransactRequest } from "../../src/service/mod.ts";
 import type { SeededRandom } from "../support/seeded_random.ts";
 import type { SimCluster } from "../support/sim_cluster.ts";
+import { itemIn } from "../support/state.ts";
 import type { Swarm } from "./swarm.ts";
 import type { Trace } from "./trace.ts";
 
@@ -61,7 +62,7 @@ export class Counters {
 
   /** Call this when no increment is open and `id` has applied everything. */
   assertExact(id: string): void {
-    const item = this.#options.cluster.node(id).state.get(COUNTER);
+    const item = itemIn(this.#options.cluster.node(id).state, COUNTER);
     const value = item === undefined ? "0" : new TextDecoder().decode(item.value);
     assert.equal(
       value,

@@ -102,7 +102,13 @@ export class DenoKvClient {
     const known = this.#revision;
     const read = await service.readRanges(nobody, RANGES);
     if (!read.ok) return;
-    const revision = checkedRevision(read.value);
+    const ranges: KeyValue[][] = [];
+    for (const items of read.value) {
+      const pages = typeof items === "function" ? await Array.fromAsync(items()) : [items];
+      if (pages.includes(null)) return; // The history has ended, so the client gets an error.
+      ranges.push(pages.flatMap((page) => page ?? []));
+    }
+    const revision = checkedRevision(ranges);
     assert.ok(revision >= known, `a read of ranges has revision ${revision} after ${known}`);
     const watch = await service.watchKeys(nobody, [COUNTER]);
     if (!watch.ok || !this.#active) return;

@@ -15,10 +15,12 @@
 
 import assert from "node:assert/strict";
 import { fromUtf8, latin1Text, utf8 } from "../../src/base/mod.ts";
-import type { Change, Cursor } from "../../src/kv/mod.ts";
+import type { StoredChange } from "../../src/kv/history/change_block.ts";
+import type { Cursor, KvState, StoredItem } from "../../src/kv/mod.ts";
 import type { Node } from "../../src/node/mod.ts";
 import type { SeededRandom } from "../support/seeded_random.ts";
 import type { SimCluster } from "../support/sim_cluster.ts";
+import { itemsIn, valueIn } from "../support/state.ts";
 import type { Swarm } from "./swarm.ts";
 import { nameOf, paddedValue } from "./values.ts";
 
@@ -45,7 +47,6 @@ const THINK_MS_MAX = 500;
 const TIMEOUT_MS = 5_000;
 /** Times in commands are whole milliseconds. */
 const ROUNDING_MS = 1;
-const UNBOUNDED = { countMax: Infinity, bytesMax: Infinity };
 
 export class Expiries {
   readonly #options: ExpiriesOptions;
@@ -147,16 +148,16 @@ export class Expiries {
     const { state } = node;
     const seen = this.#seen.get(id);
     if (seen?.node === node && state.applied === seen.cursor.revision) return;
-    // Null after a restart or a snapshot, or if the history is too short. Then only the items
+    // Null after a restart or a snapshot, or if the history is not at hand. Then only the items
     // remain.
-    const stretch = seen?.node === node ? state.history.since(seen.cursor, UNBOUNDED) : null;
+    const stretch = seen?.node === node ? changesSince(state, seen.cursor) : null;
     const [items, fromMs] = seen === undefined || stretch === null
       ? [this.#itemsOf(node), 0]
       : [seen.items, seen.timeMs];
-    for (const change of stretch?.changes ?? []) {
+    for (const change of stretch ?? []) {
       if (!latin1Text(change.key).startsWith(PREFIX)) continue;
-      if (change.deleted) this.#went(change, items, state.timeMs);
-      else this.#written(change, items, { fromMs, toMs: state.timeMs });
+      if (change.item === null) this.#went(change, items, state.timeMs);
+      else this.#written(change.item, items, { state, fromMs });
     }
     this.#seen.set(id, { node, cursor: state.now, timeMs: state.timeMs, items });
   }
@@ -164,20 +165,23 @@ export class Expiries {
   #itemsOf({ state }: Node): Items {
     const range = { start: utf8(PREFIX), end: utf8("u") };
     const items: Items = new Map();
-    for (const [key, { revision, expiresMs = 0, value }] of state.items(range, false)) {
+    for (const [key, { revision, expiresMs = 0, value }] of itemsIn(state, range)) {
       this.#learn(revision, expiresMs);
       items.set(textOf(key), { expiresMs, value });
     }
     return items;
   }
 
-  /** The entry was applied at a cluster time between `fromMs` and `toMs`. */
-  #written(change: Change, items: Items, { fromMs, toMs }: { fromMs: number; toMs: number }): void {
-    const { revision, item: { expiresMs = 0 } } = change;
-    const key = latin1Text(change.key);
-    const { value } = change.item;
+  /** The entry was applied at a cluster time between `fromMs` and that of `state`. */
+  #written(
+    item: StoredItem,
+    items: Items,
+    { state, fromMs }: { state: KvState; fromMs: number },
+  ): void {
+    const { revision, expiresMs } = item;
+    const [key, value] = [latin1Text(item.key), valueIn(state, item)];
     const [, afterMs] = writtenIn(value);
-    const [low, high] = afterMs === 0 ? [0, 0] : [fromMs + afterMs, toMs + afterMs];
+    const [low, high] = afterMs === 0 ? [0, 0] : [fromMs + afterMs, state.timeMs + afterMs];
     assert.ok(
       expiresMs >= low && expiresMs <= high,
       `${key} of revision ${revision} is due at ${expiresMs}, not between ${low} and ${high}`,
@@ -192,7 +196,7 @@ export class Expiries {
     this.#due.set(revision, expiresMs);
   }
 
-  #went(change: Change, items: Items, timeMs: number): void {
+  #went(change: StoredChange, items: Items, timeMs: number): void {
     const { revision } = change;
     const key = latin1Text(change.key);
     const item = items.get(key);
@@ -213,6 +217,19 @@ export class Expiries {
     items.delete(key);
     this.expired++;
   }
+}
+
+/** The changes after `cursor`, or null unless all of them are at hand. */
+function changesSince({ history }: KvState, cursor: Cursor): StoredChange[] | null {
+  const changes: StoredChange[] = [];
+  for (let after: Cursor | null = cursor; after !== null;) {
+    const found = history.blockAtHand(after);
+    if (!found) return null;
+    const { block, end } = found;
+    for (let at = block.firstAfter(after); at < block.length; at++) changes.push(block.change(at));
+    after = end;
+  }
+  return changes;
 }
 
 /** The number of a value, and the lifetime that its writer requested. */

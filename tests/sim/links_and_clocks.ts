@@ -65,7 +65,7 @@ export async function bearWrongClocks(options: TrialOptions): Promise<void> {
       })));
     await cluster.converged();
     for (const key of ["before", "meanwhile"]) {
-      const { expiresMs = NaN } = cluster.node(anyNode()).state.get(utf8(key)) ?? {};
+      const { expiresMs = NaN } = cluster.node(anyNode()).state.find(utf8(key)) ?? {};
       assert.ok(isNear(expiresMs - HOUR_MS), `the item "${key}" has not kept its lifetime`);
     }
   };
@@ -97,7 +97,7 @@ export async function bearWrongClocks(options: TrialOptions): Promise<void> {
   await restart(running, rightMs);
   await served("the outage has ended all lifetimes", () =>
     Promise.resolve(
-      running.every((id) => cluster.node(id).state.get(utf8("meanwhile")) === undefined),
+      running.every((id) => cluster.node(id).state.find(utf8("meanwhile")) === undefined),
     ));
   await store("before", { afterMs: HOUR_MS });
   await cluster.converged();

@@ -194,10 +194,8 @@ class Restores {
   }
 
   #keysAt(id: string): string[] {
-    const view = this.#cluster.node(id).state.view();
-    const keys = Array.from(view.items(utf8("")), ([key]) => new TextDecoder().decode(key));
-    view.close();
-    return keys;
+    const items = this.#cluster.node(id).state.range({ start: utf8(""), end: null }, false);
+    return Array.from(items, ({ key }) => new TextDecoder().decode(key));
   }
 
   #note(line: string): void {

@@ -5,12 +5,13 @@
  */
 
 import assert from "node:assert/strict";
-import { limits, utf8 } from "../../src/base/mod.ts";
+import { limits } from "../../src/base/mod.ts";
 import { Audit } from "./audit.ts";
 import { Backups } from "./backups.ts";
 import { assertLinearizable } from "../lin/checker.ts";
 import { SeededRandom } from "../support/seeded_random.ts";
 import { SimCluster } from "../support/sim_cluster.ts";
+import { itemsIn } from "../support/state.ts";
 import { Clients } from "./clients.ts";
 import { Counters } from "./counters.ts";
 import { DamagedFiles } from "./damaged_files.ts";
@@ -139,6 +140,9 @@ class Run {
       electionTimeoutMs: swarm.electionTimeoutMs,
       snapshotEntries: swarm.snapshotEntries,
       segmentBytes: swarm.segmentBytes,
+      cacheBytes: swarm.cacheBytes,
+      neverBlocks: swarm.neverBlocks,
+      historyMs: swarm.historyMs,
       // So that leaders read entries back from their disks.
       ...swarm.seed % 2 === 1 && { logMemoryBytes: 0 },
       ...swarm.backupEveryMs > 0 && { backup: { everyMs: swarm.backupEveryMs, keep: KEEP } },
@@ -422,13 +426,11 @@ class Run {
     const cluster = this.#cluster;
     const { state } = cluster.node(cluster.running[0] as string);
     await this.#until("watchers catch up", endMs, () => {
-      const view = state.view();
       const items = new Map(
-        Array.from(view.items(utf8("")), ([key, { revision, value }]) => {
+        Array.from(itemsIn(state), ([key, { revision, value }]) => {
           return [new TextDecoder().decode(key), itemText(revision, value)];
         }),
       );
-      view.close();
       return this.#watchers.behind(items).length === 0;
     });
   }

@@ -43,7 +43,6 @@ export type SwarmLimits = Pick<
   | "expiriesPerCommandMax"
   | "applyWorkPerTurnMax"
   | "historyBytes"
-  | "extendedHistoryBytes"
   | "snapshotBlockBytes"
   | "inflightAppendsMax"
   | "logTailEntries"
@@ -56,6 +55,7 @@ export type SwarmLimits = Pick<
   | "walRoomFrameBytesMax"
   | "watchChangesPerTurnMax"
   | EtcdLimit
+  | ValueLimit
 >;
 
 /** Limits that only clients of etcd's API reach. */
@@ -68,6 +68,16 @@ type EtcdLimit =
   | "keptItemsMax"
   | "rangeWatchProgressMs"
   | "streamChangesPerTurnMax";
+
+/** Limits of the value files and the history. */
+type ValueLimit =
+  | "changedKeysBytesMax"
+  | "historyBlockBytes"
+  | "historyMemoryBytes"
+  | "keptBytesMax"
+  | "openValueFilesMax"
+  | "shortValueReadsMax"
+  | "unwrittenValueBytesMax";
 
 export type Swarm = {
   readonly seed: number;
@@ -127,6 +137,12 @@ export type Swarm = {
   readonly sharedLevel: number;
   readonly sharedLeasesMax: number;
   readonly sharedRequestsMax: number;
+  readonly cacheBytes: number;
+  /** Whether every read of a value file takes as long as a sync. */
+  readonly neverBlocks: boolean;
+  readonly historyMs: number;
+  /** Whether value files are damaged while there are other faults. */
+  readonly damagesValues: boolean;
   readonly limits: { readonly [name in keyof SwarmLimits]: number };
 };
 
@@ -191,7 +207,23 @@ export function drawSwarm(seed: number): Swarm {
     sharedLevel: pick([3, 4]),
     sharedLeasesMax: pick([32, 64]),
     sharedRequestsMax: pick([4, 12]),
-    limits: all,
+    cacheBytes: pick([0, 0, 2_048, 1_048_576]),
+    neverBlocks: random.chance(1, 2),
+    historyMs: pick([5_000, 86_400_000, 86_400_000]),
+    damagesValues: random.chance(1, 2),
+    limits: { ...all, ...drawValueLimits(pick) },
+  };
+}
+
+function drawValueLimits(pick: (choices: readonly number[]) => number): Record<ValueLimit, number> {
+  return {
+    changedKeysBytesMax: pick([600, 33_554_432]),
+    historyBlockBytes: pick([100, 1_000, 65_536]),
+    historyMemoryBytes: pick([0, 2_000, 4_194_304]),
+    keptBytesMax: pick([10, 4_194_304]),
+    openValueFilesMax: pick([1, 32]),
+    shortValueReadsMax: pick([1, 6]),
+    unwrittenValueBytesMax: pick([1_048_576, 33_554_432]),
   };
 }
 
@@ -209,7 +241,7 @@ function drawEtcdLimits(pick: (choices: readonly number[]) => number): Record<Et
 
 function drawLimits(
   pick: (choices: readonly number[]) => number,
-): Omit<Swarm["limits"], "turnBytesMax" | EtcdLimit> {
+): Omit<Swarm["limits"], "turnBytesMax" | EtcdLimit | ValueLimit> {
   return {
     appendEntriesMax: pick([1, 3, 4_096]),
     digestIntervalEntries: 32,
@@ -223,7 +255,7 @@ function drawLimits(
     walFrameBytesMax: pick([500, 16 * 1024 * 1024]),
     walRoomBytes: pick([512, 4_096, 262_144]),
     walRoomFrameBytesMax: pick([0, 1_000, 16 * 1024]),
-    ...historyOf(pick([5, 100, 65_536])),
+    historyBytes: pick([1_000, 50_000, 33_554_432]),
     watchChangesPerTurnMax: pick([1, 1_024]),
     expiriesPerCommandMax: pick([1, 3, 1_000]),
     applyWorkPerTurnMax: pick([1, 20, 4_096]),
@@ -232,11 +264,6 @@ function drawLimits(
 
 function rangesOf(items: number): Record<"rangeItemsPerTurnMax" | "keptItemsMax", number> {
   return { rangeItemsPerTurnMax: items, keptItemsMax: 2 * items };
-}
-
-function historyOf(changes: number): Pick<SwarmLimits, "historyBytes" | "extendedHistoryBytes"> {
-  const historyBytes = changes * limits.changeBytesMin;
-  return { historyBytes, extendedHistoryBytes: 8 * historyBytes };
 }
 
 /** Sets the limits of the product for all later runs in this process. */

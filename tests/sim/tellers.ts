@@ -13,6 +13,7 @@ import type { KvState } from "../../src/kv/mod.ts";
 import { type ListRequest, nobody, type StepRequest } from "../../src/service/mod.ts";
 import type { SeededRandom } from "../support/seeded_random.ts";
 import type { SimCluster } from "../support/sim_cluster.ts";
+import { itemIn } from "../support/state.ts";
 import { Asking } from "./asking.ts";
 import type { Swarm } from "./swarm.ts";
 import type { Trace } from "./trace.ts";
@@ -70,7 +71,7 @@ export class Tellers {
 
   /** Checks the final state of a node. */
   assertBalanced(state: KvState): void {
-    const looks = ALL.map((key) => ({ key, value: textOf(state.get(utf8(key))?.value) }));
+    const looks = ALL.map((key) => ({ key, value: textOf(itemIn(state, utf8(key))?.value) }));
     this.#judge("the end", looks, this.#counts.size, this.#possible);
   }
 
@@ -96,7 +97,7 @@ export class Tellers {
     const amount = BigInt(1 + random.below(AMOUNT_MAX));
     // Half of the transfers expect the balance that this node has, which may be outdated.
     const key = utf8(from);
-    const seen = cluster.node(id).state.get(key);
+    const seen = itemIn(cluster.node(id).state, key);
     const check = seen === undefined
       ? { kind: "revision", key, revision: 0 } as const
       : { kind: "value", key, value: seen.value.slice() } as const;

@@ -170,7 +170,7 @@ export class EtcdClients {
   }
 
   #assertGone({ id, state }: Node, revision: number, compacted: number): void {
-    const oldest = Math.max(compacted, state.history.pastFloor);
+    const oldest = Math.max(compacted, state.history.floor);
     assert.ok(
       revision < oldest,
       `${id} calls ${revision} compacted, but has all from ${oldest} on`,

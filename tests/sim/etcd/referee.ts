@@ -49,9 +49,9 @@ export class Referee {
     if (this.#followed.has(state)) return;
     this.#followed.add(state);
     const [apply, applyOther] = [state.apply.bind(state), state.applyOther.bind(state)];
-    state.apply = (index, payload) => {
-      const outcome = apply(index, payload);
-      this.#ifNew(index, () => this.#compare(state, payload, outcome));
+    state.apply = (index, payload, values) => {
+      const outcome = apply(index, payload, values);
+      if (outcome !== null) this.#ifNew(index, () => this.#compare(state, payload, outcome));
       return outcome;
     };
     state.applyOther = (index) => {

@@ -213,7 +213,7 @@ export class EtcdWatcher {
         "etcd",
         `${session.node.id}: watch ${watch_id} is compacted to ${compact_revision}`,
       );
-      watch.compacted(compact_revision, session.node.state.history.pastFloor);
+      watch.compacted(compact_revision, session.node.state.history.floor);
       tally["compacted watches"]++;
     }
     const next = compact_revision > 0 || random.chance(1, 3) ? watch : this.#newWatch();

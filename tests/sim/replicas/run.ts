@@ -215,7 +215,7 @@ class Run {
     const keys = [...this.#acknowledged];
     await this.#until(
       "all replicas have all acknowledged writes",
-      () => this.#wanted.every(({ node }) => keys.every((key) => node?.state.get(utf8(key)))),
+      () => this.#wanted.every(({ node }) => keys.every((key) => node?.state.find(utf8(key)))),
     );
   }
 

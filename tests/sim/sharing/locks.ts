@@ -10,6 +10,7 @@ import { type Command, itemVersionOrRevision, type KvState } from "../../../src/
 import type { Service } from "../../../src/service/mod.ts";
 import type { Tenant } from "../../service/kv/tenants.ts";
 import type { CallersOptions } from "./callers.ts";
+import { itemsIn } from "../../support/state.ts";
 
 const NAME = "app/lock";
 const PATIENT_MS = 2_000;
@@ -25,7 +26,7 @@ export class LockReferee {
 
   /** Call it for each entry when it is first applied. Returns whether a waiter has left by it. */
   applied(state: KvState, command: Command): boolean {
-    const queue = state.items(QUEUE, false)
+    const queue = itemsIn(state, QUEUE)
       .map(([, item]) => itemVersionOrRevision(item, "created")).toArray();
     const isNext = this.#firstAt.has(state.applied - 1);
     const gone = isNext ? this.#queue.filter((one) => !queue.includes(one)) : [];

@@ -26,6 +26,7 @@ import {
 import { blocksOf } from "../../kv/twins.ts";
 import { APP_1, APP_2, GREEDY, SOLO } from "../../service/kv/tenants.ts";
 import { valueOf } from "../../support/value_of.ts";
+import { itemsIn } from "../../support/state.ts";
 import { LockReferee } from "./locks.ts";
 
 /** How often each situation that the checks are about has occurred. */
@@ -82,7 +83,7 @@ export class Referee {
     if (counted === undefined) this.#follow(state);
     this.#counted.set(state, state.applied);
     for (const { prefix, usedBytes } of state.prefixQuotas.all()) {
-      const bytes = state.items({ start: prefix, end: prefixEnd(prefix) }, false).reduce(
+      const bytes = itemsIn(state, { start: prefix, end: prefixEnd(prefix) }).reduce(
         (sum, [key, item]) =>
           sum + ITEM_BYTES + key.length + item.contentType.length + item.value.length,
         0,
@@ -94,12 +95,13 @@ export class Referee {
 
   #follow(state: KvState): void {
     const apply = state.apply.bind(state);
-    state.apply = (index, payload) => {
-      if (index <= this.#applied) return apply(index, payload);
-      this.#applied = index;
+    state.apply = (index, payload, values) => {
+      if (index <= this.#applied) return apply(index, payload, values);
       const { level } = state;
       const [leases, quotas] = [[...state.leases.frozen()], state.prefixQuotas.all()];
-      const outcome = apply(index, payload);
+      const outcome = apply(index, payload, values);
+      if (outcome === null) return null;
+      this.#applied = index;
       try {
         const entry = { command: valueOf(decodeCommand(payload)), outcome };
         if (level < SHARING_FORMAT_LEVEL) this.#checkOldLevel(state, entry);
