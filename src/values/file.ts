@@ -45,6 +45,8 @@ export class ValueFile {
   syncedBytes = 0;
   /** The writer syncs the file as soon as it has written this much. */
   syncWantedBytes = 0;
+  /** The size at the start. After a crash it includes dead bytes that no checkpoint counts. */
+  foundBytes = 0;
   /** Whether the file has been created on the disk. */
   exists: boolean;
   /** Repaired bytes by their offsets, until they are durable. */
@@ -61,6 +63,11 @@ export class ValueFile {
     this.number = number;
     this.#owner = owner;
     this.exists = this.#isSealed = !isNew;
+  }
+
+  /** The space that the file takes on the disk once it is written. */
+  get sizeBytes(): number {
+    return Math.max(this.length, this.foundBytes);
   }
 
   get isSealed(): boolean {
@@ -109,10 +116,10 @@ export class ValueFile {
   requestSync(): void {
     this.syncWantedBytes = this.length;
     this.#open = null;
-    if (this.syncedBytes < this.length) this.#owner.onWritable(this);
+    this.#owner.onWritable(this);
   }
 
-  /** Ends the appending, and has the rest written and synced. */
+  /** Ends the appending, and has the rest written and synced, and the file closed. */
   seal(): void {
     this.#isSealed = true;
     this.requestSync();

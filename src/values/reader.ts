@@ -40,6 +40,20 @@ export class FileReader {
     return `${this.#folder.path}/${valueFileName(file)}`;
   }
 
+  /** The size of `file`, or 0 if it cannot be opened; a later read reports why. */
+  sizeOf(file: number): number {
+    let handle: DiskFile | undefined;
+    try {
+      handle = this.#folder.disk.open(this.pathOf(file), "read");
+      return handle.size();
+    } catch (error) {
+      if (!(error instanceof DiskError)) throw error;
+      return 0;
+    } finally {
+      close(handle);
+    }
+  }
+
   /** Reads at once, or returns undefined if that may take too long or has failed. */
   readNow(file: number, offset: number, length: number): Uint8Array | undefined {
     const { clock } = this.#folder;

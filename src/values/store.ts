@@ -52,8 +52,8 @@ export class ValueStore {
   readonly #files = new Map<number, ValueFile>();
   /** The files that are not completely written. */
   readonly #unwritten = new Set<ValueFile>();
-  /** The files that the folder had at first. */
-  readonly #found: ReadonlySet<number>;
+  /** The files that the folder had at first, and that were not deleted since. */
+  readonly #found: Set<number>;
   readonly #cache: ValueCache;
   readonly #reader: FileReader | undefined;
   readonly #loader: ValueLoader;
@@ -116,13 +116,16 @@ export class ValueStore {
   /** Holds a file that a checkpoint names, with at least `length` bytes. It may be missing. */
   open({ number, length }: FileExtent): ValueFile {
     this.#nextNumber = Math.max(this.#nextNumber, number + 1);
-    const file = this.#files.get(number) ?? new ValueFile(number, this.#owner, { isNew: false });
-    this.#files.set(number, file);
+    let file = this.#files.get(number);
+    if (file === undefined) {
+      this.#files.set(number, file = new ValueFile(number, this.#owner, { isNew: false }));
+      if (this.#found.has(number)) file.foundBytes = this.#reader?.sizeOf(number) ?? 0;
+    }
     if (length > file.length) file.length = file.writtenBytes = file.syncedBytes = length;
     return file.hold();
   }
 
-  /** Whether the folder had this file when the store was opened. */
+  /** Whether this file is from before the store was opened, and still there. */
   wasFound(number: number): boolean {
     return this.#found.has(number);
   }
@@ -130,7 +133,7 @@ export class ValueStore {
   /** The size of all files, or of those with the given numbers. */
   sizeBytes(numbers: Iterable<number> = this.#files.keys()): number {
     let bytes = 0;
-    for (const number of numbers) bytes += this.#files.get(number)?.length ?? 0;
+    for (const number of numbers) bytes += this.#files.get(number)?.sizeBytes ?? 0;
     return bytes;
   }
 
@@ -183,19 +186,24 @@ export class ValueStore {
     return (this.#files.get(file)?.repairs.size ?? 0) > 0;
   }
 
-  /** Resolves when all that `files` have now is durable. The caller must hold them. */
+  /** Resolves when all that `files` have now is durable. */
   async sync(files: readonly ValueFile[]): Promise<Result<void, DiskError>> {
     const lengths = files.map(({ length }) => length);
-    for (const file of files) file.requestSync();
-    for (const [at, file] of files.entries()) {
-      while (true) {
-        const isDurable = (this.#writer as FileWriter).isDurable(file, lengths[at] as number);
-        if (!isDurable.ok) return isDurable;
-        if (isDurable.value) break;
-        await this.#nextProgress();
+    // The caller may give up meanwhile, and a deleted file would never become durable.
+    for (const file of files) file.hold().requestSync();
+    try {
+      for (const [at, file] of files.entries()) {
+        while (true) {
+          const isDurable = (this.#writer as FileWriter).isDurable(file, lengths[at] as number);
+          if (!isDurable.ok) return isDurable;
+          if (isDurable.value) break;
+          await this.#nextProgress();
+        }
       }
+      return ok();
+    } finally {
+      for (const file of files) file.release();
     }
-    return ok();
   }
 
   /** Goes on writing after the disk was full. */
@@ -274,6 +282,7 @@ export class ValueStore {
   }
 
   #delete(number: number): void {
+    this.#found.delete(number);
     try {
       this.#folder?.disk.remove((this.#reader as FileReader).pathOf(number));
     } catch (error) {

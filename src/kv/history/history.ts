@@ -243,7 +243,8 @@ export class History {
   #dropWhile(isDue: (oldest: StoredBlock) => boolean): void {
     let count = 0;
     for (const oldest of this.#blocks) {
-      if (!isDue(oldest)) break;
+      // The rest of a dropped entry goes too, because its file is released with the new floor.
+      if (oldest.revision > this.#floor && !isDue(oldest)) break;
       count++;
       this.#forget(oldest);
       this.#sizeBytes -= oldest.changeBytes;

@@ -65,7 +65,7 @@ export class StateFiles {
   get historyBytes(): number {
     let bytes = 0;
     for (const { file, liveBytes } of this.#uses.values()) {
-      if (liveBytes === 0 && file.isSealed) bytes += file.length;
+      if (liveBytes === 0 && file.isSealed) bytes += file.sizeBytes;
     }
     return bytes;
   }
@@ -136,7 +136,7 @@ export class StateFiles {
     let emptiest: Use | undefined;
     for (const use of this.#uses.values()) {
       if (use.liveBytes === 0 || !use.file.isSealed || !mayClean(use.file)) continue;
-      sizeBytes += use.file.length;
+      sizeBytes += use.file.sizeBytes;
       liveBytes += use.liveBytes;
       if (emptiest === undefined || liveShare(use) < liveShare(emptiest)) emptiest = use;
     }
@@ -202,5 +202,5 @@ export class StateFiles {
 type HistoryEnd = { readonly revision: Revision; readonly historyBytes: number };
 
 function liveShare({ file, liveBytes }: Use): number {
-  return liveBytes / file.length;
+  return liveBytes / file.sizeBytes;
 }
