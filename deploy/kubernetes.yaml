@@ -119,7 +119,7 @@ spec:
             preStop:
               exec:
                 command: [keva, drain, --working-directory=/var/lib/keva/data, --timeout=8]
-          # All items are in memory, and their quota follows from this limit: 1 GiB holds 279 MiB.
+          # All keys are in memory, and their quota follows from this limit: 1 GiB holds 390 MiB.
           # Without a limit, a replica would count on all the memory of its machine.
           resources:
             requests: { cpu: 250m, memory: 1Gi }

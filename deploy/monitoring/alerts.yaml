@@ -214,7 +214,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} of {{ $labels.cluster }} uses {{ $value | humanizePercentage }} of the memory that it may use."
-          action: Give all nodes more memory, or delete items. Every node holds all of them.
+          action: Give all nodes more memory, or delete items. Every node keeps all keys in memory.
           runbook: docs/production.md#memory
 
       - alert: KevaQuotaNear
@@ -223,7 +223,16 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "The data of {{ $labels.cluster }} takes {{ $value | humanizePercentage }} of its quota."
-          action: Delete items, or give the smallest nodes more memory. At the quota, writes that add data are refused.
+          action: Delete items, or raise the quota; "keva doctor" says how. At the quota, writes that add data are refused.
+          runbook: docs/operations.md#the-quota
+
+      - alert: KevaKeyQuotaNear
+        expr: max by (cluster) (keva_key_quota_used_bytes{job="keva"} / keva_key_quota_bytes{job="keva"}) >= 0.8
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "The keys of {{ $labels.cluster }} take {{ $value | humanizePercentage }} of their quota."
+          action: Delete items, or give the smallest nodes more memory. At the quota, writes that add keys are refused.
           runbook: docs/operations.md#the-quota
 
       # A node lowers its limit of connections to fit that of open files, so this covers both.

@@ -154,8 +154,8 @@ function fileDamaged({ id, status }: Member): Found | undefined {
       kind: "fileDamaged",
       severity: "critical",
       problem: `${id} has a damaged file, and may be unable to start again`,
-      cause: `${reason}. The node replaces it from its memory, for which it needs free space, ` +
-        "and perhaps a leader.",
+      cause: `${reason}. The node repairs it from its own data or from other nodes, for which ` +
+        "it needs free space, and perhaps a leader.",
       fix: 'Keep the node running until it logs "damaged file replaced". If that takes long, ' +
         'save the data with "keva backup".',
       brief: `${id} is replacing a damaged file; keep it running.`,

@@ -31,23 +31,62 @@ export function resourceFindings({ id, status }: Member): Finding[] {
     .map((found) => ({ severity: "warning", nodes: [id], ...found }));
 }
 
-/** Reports data near the storage quota. All nodes share one quota, so there is one finding. */
+/** The fields of a status for each of the two quotas. */
+const QUOTAS = [
+  { used: "usedBytes", quota: "quotaBytes", own: "ownQuotaBytes", isOfKeys: false },
+  { used: "usedKeyBytes", quota: "keyQuotaBytes", own: "ownKeyQuotaBytes", isOfKeys: true },
+] as const;
+/** From this format version on, the quota follows from the disk. */
+const VALUES_ON_DISK_LEVEL = 4;
+
+/** Reports data near a quota. All nodes share the quotas, so each has one finding. */
 export function quotaFindings(members: readonly Member[], leader: Member | undefined): Finding[] {
-  const { usedBytes: used, quotaBytes: quota } = leader?.status ?? {};
-  if (used === undefined || quota === undefined || used < quota * thresholds.quotaShare) return [];
-  const isFull = used >= quota * thresholds.quotaFullShare;
-  const nodes = members.filter(({ status }) => status?.ownQuotaBytes === quota).map(({ id }) => id);
-  const smallest = nodes.length === 0 ? "a member that does not answer" : listText(nodes);
-  return [{
-    kind: "quota",
-    severity: isFull ? "critical" : "warning",
-    nodes,
-    problem: `the data takes ${bytesText(used)} of its quota of ${bytesText(quota)}` +
-      (isFull ? ", and writes that add more are refused" : ""),
-    cause: `Every node keeps all items in memory. The quota is that of ${smallest}.`,
-    fix: "Delete items, or give these nodes more memory or a higher storage.quota_bytes and " +
-      "restart them. Writes resume by themselves.",
-  }];
+  const status = leader?.status;
+  return QUOTAS.flatMap((fields): Finding[] => {
+    const [used, quota] = [status?.[fields.used], status?.[fields.quota]];
+    if (used === undefined || quota === undefined || used < quota * thresholds.quotaShare) {
+      return [];
+    }
+    const isFull = used >= quota * thresholds.quotaFullShare;
+    const nodes = members.filter((one) => one.status?.[fields.own] === quota).map(({ id }) => id);
+    const smallest = nodes.length === 0 ? "a member that does not answer" : listText(nodes);
+    const { share, why, remedy } = quotaWords(fields.isOfKeys, status?.level);
+    return [{
+      kind: "quota",
+      severity: isFull ? "critical" : "warning",
+      nodes,
+      problem: share(bytesText(used), bytesText(quota)) +
+        (isFull ? ", and writes that add more are refused" : ""),
+      cause: `${why} The quota is that of ${smallest}.`,
+      fix: `Delete items, or ${remedy}. Writes resume by themselves.`,
+    }];
+  });
+}
+
+type QuotaWords = { share(used: string, quota: string): string; why: string; remedy: string };
+
+function quotaWords(isOfKeys: boolean, level = 1): QuotaWords {
+  if (isOfKeys) {
+    return {
+      share: (used, quota) => `the keys take ${used} of their quota of ${quota}`,
+      why: "Every node keeps all keys in memory.",
+      remedy: "give these nodes more memory, raise storage.memory_bytes if it is set, and " +
+        "restart them",
+    };
+  }
+  const share = (used: string, quota: string) => `the data takes ${used} of its quota of ${quota}`;
+  const setting = "or a higher storage.quota_bytes and restart them";
+  return level >= VALUES_ON_DISK_LEVEL
+    ? {
+      share,
+      why: "Every node stores all items, and needs room for them several times on its disk.",
+      remedy: `give these nodes larger disks, ${setting}`,
+    }
+    : {
+      share,
+      why: `Below format version ${VALUES_ON_DISK_LEVEL}, all items must fit into the memory.`,
+      remedy: `finish the upgrade, or give these nodes more memory ${setting}`,
+    };
 }
 
 /** A command that runs `program` on a node's data directory, if the node reports that path. */
@@ -112,13 +151,17 @@ function diskLow(id: string, status: Status): Found | undefined {
 }
 
 function memory(id: string, status: Status): Found | undefined {
-  const { residentBytes: used, memoryLimitBytes: limit, dataBytes = 0 } = status;
+  const { residentBytes: used, memoryLimitBytes: limit, dataBytes = 0, usedKeyBytes } = status;
   if (used === undefined || limit === undefined || used < limit * thresholds.memoryShare) return;
+  // Older versions, which keep values in memory too, do not report their keys.
+  const held = usedKeyBytes === undefined
+    ? `all items in memory, now ${bytesText(dataBytes)}`
+    : `all keys in memory, now about ${bytesText(usedKeyBytes)}, and a cache of values`;
   const wanted = `${Math.ceil(2 * used / 2 ** 20)}M`;
   return {
     kind: "memory",
     problem: `${id} uses ${bytesText(used)} of its ${bytesText(limit)} of memory`,
-    cause: `A node keeps all items in memory, now ${bytesText(dataBytes)}. The system ends or ` +
+    cause: `A node keeps ${held}. The system ends or ` +
       "throttles a process that exceeds its limit.",
     fix: "Delete items, or give the machine or container more memory, and raise " +
       "storage.memory_bytes if it is set. If systemd sets the limit:",

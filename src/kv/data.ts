@@ -92,6 +92,11 @@ export class ReplicatedData {
     return this.#items.size;
   }
 
+  /** The part of `usedBytes` that is not values. */
+  get usedKeyBytes(): number {
+    return this.#usedBytes - this.files.liveBytes;
+  }
+
   /** The bytes that count towards the quota. All nodes agree on this, unlike on memory use. */
   get usedBytes(): number {
     return this.#usedBytes;

@@ -63,7 +63,7 @@ export {
   sortItems,
   valueBytesToCompare,
 } from "./commands/query.ts";
-export { QUOTA_FORMAT_LEVEL, setQuotasCommand } from "./quota.ts";
+export { type Quota, QUOTA_FORMAT_LEVEL, setQuotasCommand } from "./quota.ts";
 export { RecordTable, SettingRecord, type WithRevision } from "./record_table.ts";
 export {
   correctTimeCommand,

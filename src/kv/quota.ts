@@ -5,11 +5,12 @@
  * ```
  * quota            level 3: count u8, and for each member its data directory (text, in hexadecimal)
  *                  and its quota u64 (bytes)
- * quota/DIRECTORY  level 4: the quota u64 (bytes) of one member
+ * quota/DIRECTORY  level 4: the quota u64 (bytes) of one member, and perhaps its quota for keys u64
  * ```
  *
- * The smallest quota applies. The quotas and the count of used bytes are part of the state, so all
- * nodes refuse the same commands, however much memory they really use.
+ * The quota bounds whole items, which need disk space. The quota for keys bounds items without their
+ * values, which need memory. The smallest of each applies. The quotas and the counts of used bytes
+ * are part of the state, so all nodes refuse the same commands, however much they really use.
  */
 
 import { type Account, latin1Text, limits, utf8 } from "../base/mod.ts";
@@ -20,30 +21,43 @@ import type { KeyMutation, LeaseId, Mutation, RecordSource, StoredItem, Write } 
 export const QUOTA_FORMAT_LEVEL = 3;
 const OWN_RECORDS_LEVEL = 4;
 
-/** The quota of each member in bytes, by the id of its data directory. */
-export type MemberQuotas = ReadonlyMap<string, number>;
+/** How much a member can hold. Without `keyBytes`, keys have no quota of their own. */
+export type Quota = { readonly bytes: number; readonly keyBytes?: number };
+
+/** The quota of each member, by the id of its data directory. */
+export type MemberQuotas = ReadonlyMap<string, Quota>;
 
 type Source = RecordSource & { readonly level: number };
-type Data = { readonly usedBytes: number; find(key: Uint8Array): StoredItem | undefined };
+type Data = {
+  readonly usedBytes: number;
+  readonly usedKeyBytes: number;
+  find(key: Uint8Array): StoredItem | undefined;
+};
 type LeasedBytes = Pick<Leases, "ownerOf" | "itemBytesOf">;
 
 const SHARED = new SettingRecord<MemberQuotas>({
   name: "quota",
   read: (reader) =>
-    new Map(Array.from({ length: reader.u8() }, () => [reader.text(), reader.u64()])),
+    new Map(Array.from({ length: reader.u8() }, () => [reader.text(), { bytes: reader.u64() }])),
   write: (writer, quotas) => {
     writer.u8(quotas.size);
-    for (const [directory, bytes] of quotas) writer.text(directory).u64(bytes);
+    for (const [directory, { bytes }] of quotas) writer.text(directory).u64(bytes);
   },
   ignoresMalformed: true,
 });
 
-const OWN = new RecordTable<{ readonly directory: string; readonly bytes: number }>({
+const OWN = new RecordTable<{ readonly directory: string; readonly quota: Quota }>({
   kind: "setting",
   prefix: "quota/",
   nameOf: ({ directory }) => directory,
-  read: (reader, directory) => ({ directory, bytes: reader.u64() }),
-  write: (writer, { bytes }) => writer.u64(bytes),
+  read: (reader, directory) => ({
+    directory,
+    quota: { bytes: reader.u64(), ...reader.remaining > 0 && { keyBytes: reader.u64() } },
+  }),
+  write: (writer, { quota: { bytes, keyBytes } }) => {
+    writer.u64(bytes);
+    if (keyBytes !== undefined) writer.u64(keyBytes);
+  },
   ignoresMalformed: true,
 });
 
@@ -85,27 +99,52 @@ export function exceedsQuota(
   return growth > (leases === null ? 0 : growthOfLocks(changes, leases));
 }
 
+/** Like `exceedsQuota`, but for items without their values. */
+export function exceedsKeyQuota(
+  data: Data,
+  mutations: readonly Mutation[],
+  { quotaBytes, leases }: { readonly quotaBytes: number; readonly leases: LeasedBytes },
+): boolean {
+  if (quotaBytes === Infinity) return false;
+  const bytesMax = data.usedKeyBytes + putBytesMax(mutations);
+  if (bytesMax <= quotaBytes || bytesMax === data.usedKeyBytes) return false;
+  const changes = changesOf(data, mutations);
+  const growth = changes.reduce((sum, { keyBytes }) => sum + keyBytes, 0);
+  if (data.usedKeyBytes + growth <= quotaBytes) return false;
+  // New keys are locks if their owner stays within the room. As above, keys that leave it count.
+  return growth > changesByOwner(changes, leases).entries().reduce((sum, [owner, change]) => {
+    const isInRoom = leases.itemBytesOf(owner) + change.bytes <= limits.lockBytesMax;
+    return sum + (isInRoom ? change.keyBytes : Math.min(0, change.keyBytes));
+  }, 0);
+}
+
 /**
  * By how much the changes fill the room for locks, which is the first `lockBytesMax` in the leases of
  * each owner. Only the data outside of it must not grow when the quota is full. An item that leaves
  * the room therefore counts as growth, or a caller could refill the room without end.
  */
 function growthOfLocks(changes: readonly SizeChange[], leases: LeasedBytes): number {
-  const byOwner = new Map<Account, number>();
-  for (const { lease, bytes } of changes) {
-    if (lease === undefined) continue;
-    const owner = leases.ownerOf(lease);
-    byOwner.set(owner, (byOwner.get(owner) ?? 0) + bytes);
-  }
   const inRoom = (bytes: number) => Math.min(bytes, limits.lockBytesMax);
-  return byOwner.entries().reduce((sum, [owner, bytes]) => {
+  return changesByOwner(changes, leases).entries().reduce((sum, [owner, { bytes }]) => {
     const before = leases.itemBytesOf(owner);
     return sum + inRoom(before + bytes) - inRoom(before);
   }, 0);
 }
 
-/** The bytes that a write adds under a key, or with a negative number removes. */
-type SizeChange = { key: Uint8Array; bytes: number; lease: LeaseId | undefined };
+function changesByOwner(changes: readonly SizeChange[], leases: LeasedBytes): Map<Account, Growth> {
+  const byOwner = new Map<Account, Growth>();
+  for (const { lease, bytes, keyBytes } of changes) {
+    if (lease === undefined) continue;
+    const owner = leases.ownerOf(lease);
+    const sum = byOwner.get(owner) ?? { bytes: 0, keyBytes: 0 };
+    byOwner.set(owner, { bytes: sum.bytes + bytes, keyBytes: sum.keyBytes + keyBytes });
+  }
+  return byOwner;
+}
+
+/** The bytes that a write adds, with and without values. Negative numbers are removed bytes. */
+type Growth = { bytes: number; keyBytes: number };
+type SizeChange = Growth & { key: Uint8Array; lease: LeaseId | undefined };
 
 /** What `mutations` remove and add: for each key, the item before them and the one after them. */
 export function changesOf(data: Pick<Data, "find">, mutations: readonly Mutation[]): SizeChange[] {
@@ -115,10 +154,14 @@ export function changesOf(data: Pick<Data, "find">, mutations: readonly Mutation
   for (const one of last.values()) {
     const { key } = one;
     const stored = data.find(key);
-    if (stored) changes.push({ key, bytes: -itemQuotaBytes(stored), lease: stored.lease });
+    if (stored) {
+      const bytes = -itemQuotaBytes(stored);
+      changes.push({ key, bytes, keyBytes: bytes + stored.length, lease: stored.lease });
+    }
     if (one.kind === "delete") continue;
-    const bytes = ITEM_BYTES + key.length + utf8(one.contentType).length + one.value.length;
-    changes.push({ key, bytes, lease: leaseIdOfLifetime(one.lifetime) });
+    const keyBytes = ITEM_BYTES + key.length + utf8(one.contentType).length;
+    const bytes = keyBytes + one.value.length;
+    changes.push({ key, bytes, keyBytes, lease: leaseIdOfLifetime(one.lifetime) });
   }
   return changes;
 }
@@ -140,8 +183,8 @@ export function setQuotasCommand(source: Source, quotas: MemberQuotas): Write | 
   const changed = differences(ownQuotas(source), quotas);
   const checks = changed.map((directory) => OWN.unchanged(source, directory));
   const mutations = changed.map((directory) => {
-    const bytes = quotas.get(directory);
-    return bytes === undefined ? OWN.delete(directory) : OWN.set({ directory, bytes });
+    const quota = quotas.get(directory);
+    return quota === undefined ? OWN.delete(directory) : OWN.set({ directory, quota });
   });
   const sharedRevision = SHARED.revision(source);
   if (sharedRevision > 0) {
@@ -152,7 +195,7 @@ export function setQuotasCommand(source: Source, quotas: MemberQuotas): Write | 
 }
 
 function ownQuotas(source: Source): MemberQuotas {
-  return new Map(OWN.all(source).map(({ directory, bytes }) => [directory, bytes]));
+  return new Map(OWN.all(source).map(({ directory, quota }) => [directory, quota]));
 }
 
 /**
@@ -160,7 +203,8 @@ function ownQuotas(source: Source): MemberQuotas {
  * applies anyway. All members must drop the same ones, or they would rewrite the record forever.
  */
 function smallestThatFit(quotas: MemberQuotas): MemberQuotas {
-  const kept = [...quotas].sort(([a, aBytes], [b, bBytes]) => aBytes - bBytes || (a < b ? -1 : 1));
+  const kept = [...quotas].map(([directory, { bytes }]) => [directory, { bytes }] as const)
+    .sort(([a, one], [b, other]) => one.bytes - other.bytes || (a < b ? -1 : 1));
   const bodyBytes = () => SHARED.toRecord(new Map(kept), 0).body.length;
   while (bodyBytes() > limits.recordBodyBytesMax) kept.pop();
   return new Map(kept);
@@ -168,5 +212,7 @@ function smallestThatFit(quotas: MemberQuotas): MemberQuotas {
 
 /** The members (by the id of their data directory) whose quotas differ between `a` and `b`. */
 function differences(a: MemberQuotas, b: MemberQuotas): string[] {
-  return [...new Set([...a.keys(), ...b.keys()])].filter((one) => a.get(one) !== b.get(one));
+  return [...new Set([...a.keys(), ...b.keys()])].filter((one) =>
+    a.get(one)?.bytes !== b.get(one)?.bytes || a.get(one)?.keyBytes !== b.get(one)?.keyBytes
+  );
 }

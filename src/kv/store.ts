@@ -51,6 +51,7 @@ import { ETCD_API_FORMAT_LEVEL, SHARING_FORMAT_LEVEL, storedFormatLevel } from "
 import { planActionStep } from "./commands/action.ts";
 import { type RevisionView, RevisionViews } from "./history/revision_view.ts";
 import {
+  exceedsKeyQuota,
   exceedsQuota,
   itemQuotaBytes,
   type MemberQuotas,
@@ -77,7 +78,6 @@ import type {
   Check,
   Command,
   CommandRefusalReason,
-  KeyMutation,
   KeyRange,
   KeyValue,
   Lease,
@@ -113,6 +113,7 @@ export class KvState {
   #work = 0;
   #quotas: MemberQuotas = new Map();
   #quotaBytes = Infinity;
+  #keyQuotaBytes = Infinity;
   /** Whether the format level has owners of leases, and room for locks beyond the quota. */
   #hasOwners = false;
   #timeSetting: TimeCorrectionState;
@@ -224,6 +225,15 @@ export class KvState {
   /** The quota in bytes, or Infinity. Commands that would exceed it are refused. */
   get quotaBytes(): number {
     return this.#quotaBytes;
+  }
+
+  /** The bytes that the items count towards the quota for keys, and that quota or Infinity. */
+  get usedKeyBytes(): number {
+    return this.#data.usedKeyBytes;
+  }
+
+  get keyQuotaBytes(): number {
+    return this.#keyQuotaBytes;
   }
 
   /** The quota that each member has announced. `quotaBytes` is the smallest of them. */
@@ -565,7 +575,10 @@ export class KvState {
    */
   *#deletesToOffset(mutations: readonly Mutation[], cleared: KeyRange): Iterable<Mutation> {
     const needed = new Map<Uint8Array, number>();
-    for (const put of mutations.filter(({ kind }) => kind === "put") as KeyMutation[]) {
+    let keyBytes = 0;
+    for (const put of mutations) {
+      if (put.kind !== "put") continue;
+      keyBytes += putBytesMax([put]) - put.value.length;
       for (
         const prefix of [
           EMPTY,
@@ -578,8 +591,10 @@ export class KvState {
     for (let [prefix, bytes] of needed) {
       const start = compareBytes(prefix, cleared.start) > 0 ? prefix : cleared.start;
       for (const item of this.#data.items.range({ start, end: cleared.end }, false)) {
-        if (bytes <= 0 || !bytesEqual(item.key.subarray(0, prefix.length), prefix)) break;
+        const isOffset = bytes <= 0 && (prefix !== EMPTY || keyBytes <= 0);
+        if (isOffset || !bytesEqual(item.key.subarray(0, prefix.length), prefix)) break;
         bytes -= itemQuotaBytes(item);
+        keyBytes -= itemQuotaBytes(item) - item.length;
         yield { kind: "delete", key: item.key };
       }
     }
@@ -588,9 +603,11 @@ export class KvState {
   #checkLimits(mutations: readonly Mutation[]): CommandRefusalReason | null {
     const { leases } = this.#data;
     const quota = { quotaBytes: this.#quotaBytes, leases: this.#hasOwners ? leases : null };
+    const keyQuota = { quotaBytes: this.#keyQuotaBytes, leases };
     return leases.checkPuts(mutations) ??
       (this.#prefixQuotas.areExceededBy(mutations) ? "prefixQuotaExceeded" : null) ??
-      (exceedsQuota(this.#data, mutations, quota) ? "quotaExceeded" : null);
+      (exceedsQuota(this.#data, mutations, quota) ? "quotaExceeded" : null) ??
+      (exceedsKeyQuota(this.#data, mutations, keyQuota) ? "keyQuotaExceeded" : null);
   }
 
   #act(
@@ -670,7 +687,9 @@ export class KvState {
 
   #followQuota(): void {
     this.#quotas = this.level < QUOTA_FORMAT_LEVEL ? new Map() : memberQuotas(this);
-    this.#quotaBytes = Math.min(...this.#quotas.values());
+    const all = [...this.#quotas.values()];
+    this.#quotaBytes = Math.min(...all.map(({ bytes }) => bytes));
+    this.#keyQuotaBytes = Math.min(...all.map(({ keyBytes = Infinity }) => keyBytes));
     this.#prefixQuotas.follow(this);
   }
 

@@ -285,6 +285,7 @@ export type CommandRefusalReason =
   /** The command would add data beyond the quota. */
   | "quotaExceeded"
   | "prefixQuotaExceeded"
+  | "keyQuotaExceeded"
   /** The command names another caller's lease that is newer than `Sender.asOf`. */
   | "leaseUnchecked";
 

@@ -28,6 +28,8 @@ import type { Reads } from "./reads.ts";
 import type { Scrubber } from "./scrubber.ts";
 import type { Snapshots } from "./snapshots/snapshots.ts";
 import type { ClientsStatus, Failure, NodeMetrics } from "./types.ts";
+import type { Cleaner } from "./values/cleaner.ts";
+import type { ValueRepair } from "./values/repair.ts";
 import { failures } from "./writes/submission.ts";
 import type { Writes } from "./writes/writes.ts";
 
@@ -45,6 +47,8 @@ type Context = NodeContext & {
   readonly digests: StateDigestComparer;
   readonly forks: LogForkDetector;
   readonly fullDisk: FullDiskHandler;
+  readonly cleaner: Cleaner;
+  readonly repair: ValueRepair;
   readonly backups: Backups | undefined;
 };
 
@@ -54,6 +58,7 @@ const PERIOD_MS = 60_000;
 const SYNCS_MIN = 5;
 /** The reasons for refusing clients that an operator has caused. All other reasons are faults. */
 const PLANNED = [failures.drained(null), failures.leaving(null), failures.joining(null, null)];
+const BLOCKED = { reason: "its next write needs a damaged value that no other node has supplied" };
 
 export class NodeMetricsCollector {
   /** Returns statistics about clients. The HTTP server sets this function once it has started. */
@@ -143,8 +148,8 @@ export class NodeMetricsCollector {
     const { node, links, members, applier, outage } = this.#context;
     const location = ownLocation(node);
     const fsyncP50Ms = this.#recentSyncMs.quantile(0.5, SYNCS_MIN);
-    const ownQuotaBytes = members.ownQuota.bytes;
-    const { quotaBytes } = applier.kv;
+    const { bytes: ownQuotaBytes, keyBytes: ownKeyQuotaBytes } = members.ownQuota.quota ?? {};
+    const { quotaBytes, keyQuotaBytes, usedKeyBytes, history, values } = applier.kv;
     const linkFailures = members.ids.flatMap((to) => {
       const reason = links.problemOf(to);
       return reason === null ? [] : [{ to, reason }];
@@ -161,6 +166,17 @@ export class NodeMetricsCollector {
       usedBytes: applier.kv.usedBytes,
       ...quotaBytes < Infinity && { quotaBytes },
       ...ownQuotaBytes !== undefined && { ownQuotaBytes },
+      usedKeyBytes,
+      ...keyQuotaBytes < Infinity && { keyQuotaBytes },
+      ...ownKeyQuotaBytes !== undefined && { ownKeyQuotaBytes },
+      valueFileBytes: values.sizeBytes(),
+      ...!applier.kv.isClosed && {
+        history: {
+          oldestRevision: history.floor,
+          ...history.floorTimeMs > 0 && { sinceMs: history.floorTimeMs },
+          sizeBytes: history.sizeBytes,
+        },
+      },
       ...this.#resources.status,
       ...this.clients?.(),
     };
@@ -172,7 +188,8 @@ export class NodeMetricsCollector {
     const { registry, links, writes, reads } = this.#context;
     const backup = this.#context.backups?.status;
     const damage = this.#context.scrubber.status;
-    const outage = this.#context.outage.failure;
+    const outage = this.#context.outage.failure ??
+      (this.#context.repair.isBlocked ? BLOCKED : null);
     const { pendingSyncMs } = this.#context.directory.wal.status();
     const { unheard } = raft;
     const { clock } = node.ports;
@@ -225,7 +242,7 @@ export class NodeMetricsCollector {
     const { node, directory: { wal }, links, raft, writes, reads, snapshots, time, digests } =
       this.#context;
     const { ignored, elections, readRounds } = raft.status;
-    const { members, applier: { kv } } = this.#context;
+    const { members, cleaner, repair, applier: { kv } } = this.#context;
     const peers = members.ids.filter((id) => id !== node.self);
     return {
       status: { ...this.status(), ...this.#details() },
@@ -254,6 +271,13 @@ export class NodeMetricsCollector {
       reads: { pending: reads.count, batchReads: reads.batchReads.snapshot() },
       links: { ...links.counters, up: new Map(peers.map((peer) => [peer, links.isUp(peer)])) },
       snapshots: snapshots.metrics,
+      values: {
+        historyFileBytes: kv.files.historyBytes,
+        cachedReads: kv.values.readCounts.cached,
+        fileReads: kv.values.readCounts.read,
+        cleanedFiles: cleaner.cleanedFiles,
+        repaired: repair.repairedValues,
+      },
       loopDelayMs: this.#loopDelayMs.snapshot(),
       memory: {
         items: kv.sizeBytes - kv.unusedBytes,
@@ -261,13 +285,15 @@ export class NodeMetricsCollector {
         history: kv.history.memoryBytes,
         views: kv.viewBytes,
         log: raft.logBytes,
+        cache: kv.values.cacheBytes,
+        unwritten: kv.values.unwrittenBytes,
       },
       process: node.ports.process.usage(),
     };
   }
 }
 
-function isPlanned(outage: Failure): boolean {
+function isPlanned(outage: Pick<Failure, "reason">): boolean {
   return PLANNED.some(({ reason }) => reason === outage.reason);
 }
 

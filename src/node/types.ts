@@ -271,9 +271,22 @@ export type NodeMetrics = {
   readonly links: Links["counters"] & { readonly up: ReadonlyMap<NodeId, boolean> };
   readonly snapshots: SnapshotMetrics;
   readonly loopDelayMs: HistogramSnapshot;
-  /** Bytes in memory. `unused` is the space between items. */
-  readonly memory: Readonly<Record<"items" | "unused" | "history" | "views" | "log", number>>;
+  readonly values: ValueMetrics;
+  /** Bytes in memory. `items` are without their values, and `unused` is the space between them. */
+  readonly memory: Readonly<
+    Record<"items" | "unused" | "history" | "views" | "log" | "cache" | "unwritten", number>
+  >;
   readonly process: ProcessUsage;
+};
+
+export type ValueMetrics = {
+  /** The size of the files that only the history needs. */
+  readonly historyFileBytes: number;
+  /** Counts since the start. */
+  readonly cachedReads: number;
+  readonly fileReads: number;
+  readonly cleanedFiles: number;
+  readonly repaired: number;
 };
 
 export type SnapshotMetrics = {

@@ -137,6 +137,11 @@ export const REFUSALS: Readonly<Record<CommandRefusalReason, ServiceError>> = {
     "quotaExceeded",
     "The write would add data beyond the quota of the cluster.",
   ),
+  keyQuotaExceeded: refusal(
+    "quotaExceeded",
+    "The write would add keys beyond the cluster's quota for keys, which follows from the memory " +
+      "of its nodes.",
+  ),
   prefixQuotaExceeded: {
     ...refusal("quotaExceeded", "The write would add data beyond the quota of its prefix."),
     isOfPrefix: true,

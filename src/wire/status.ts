@@ -90,7 +90,7 @@ export type NodeStatus = {
   /** The data directory, and the size of its file system. */
   readonly directory?: string;
   readonly diskSizeBytes?: number;
-  /** The memory for keys and values. A snapshot is at most about as large. */
+  /** The size of all keys and values. A backup is at most about as large. */
   readonly dataBytes?: number;
   /** The bytes that the items count towards the quota. */
   readonly usedBytes?: number;
@@ -99,7 +99,7 @@ export type NodeStatus = {
    * and while there is little data.
    */
   readonly quotaBytes?: number;
-  /** How much data this node accepts, by its settings and its memory. */
+  /** How much data this node accepts, by its settings and its disk or memory. */
   readonly ownQuotaBytes?: number;
   /** The resident memory of the process. Like the next two fields, it may be some seconds old. */
   readonly residentBytes?: number;
@@ -122,12 +122,29 @@ export type NodeStatus = {
 
   // Version 0.2.0 reports none of the following.
 
+  /** Like `usedBytes` and the two quotas, for items without their values. Quotas need level 4. */
+  readonly usedKeyBytes?: number;
+  readonly keyQuotaBytes?: number;
+  readonly ownKeyQuotaBytes?: number;
+  /** The size of the value files, which have the values and the history. */
+  readonly valueFileBytes?: number;
+  readonly history?: HistoryStatus;
   /** Who uses what callers share. The pools of the replicated state are equal on all nodes. */
   readonly pools?: readonly PoolStatus[];
   /** The few prefixes that use most of their quotas, fullest first. Absent if none has a quota. */
   readonly fullPrefixes?: readonly PrefixQuotaView[];
   /** The few tokens and client certificates that end first or have ended lately, in that order. */
   readonly endingCredentials?: readonly EndingCredential[];
+};
+
+/** How far back this node's history reaches. Nodes may differ in this. */
+export type HistoryStatus = {
+  /** The oldest revision that can be read, and after which a watch can continue. */
+  readonly oldestRevision: number;
+  /** The cluster time from which the history has all changes. Absent if it has them from the start. */
+  readonly sinceMs?: number;
+  /** The size of the changes, with the values that they wrote. */
+  readonly sizeBytes: number;
 };
 
 export type PoolStatus = {

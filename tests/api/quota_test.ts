@@ -18,7 +18,10 @@ etcdTest(
     const { replica } = harness;
     const pair = { key: bytes("b"), value: bytes("1") };
     await etcd.call("KV/Put", { ...pair, key: bytes("a") });
-    await replica.execute(setQuotasCommand(replica.state, new Map([["0a", 100]]))!, Infinity);
+    await replica.execute(
+      setQuotasCommand(replica.state, new Map([["0a", { bytes: 100 }]]))!,
+      Infinity,
+    );
     const ask = async (line: string, body: string, headers = {}) => {
       const answer = await http2.ask(line, { body, headers });
       return `${answer.fields["grpc-status"] ?? answer.fields[":status"]} ${answer.body}`;

@@ -97,6 +97,16 @@ Deno.test("diagnose: the quota is a warning, then critical, and names the smalle
   );
 });
 
+Deno.test("diagnose: a full quota names what limits it, the disk or the memory", () => {
+  const findingOf = (n1: object, n2: object) => diagnose(clusterOf({ n1, n2 })).findings[0];
+  const data = { usedBytes: 900, quotaBytes: 1_000 };
+  assert.match(findingOf({ ...data, level: 4 }, {})?.fix ?? "", /larger disks/);
+  assert.match(findingOf({ ...data, level: 3 }, {})?.fix ?? "", /more memory/);
+  const keys = findingOf({ usedKeyBytes: 995, keyQuotaBytes: 1_000 }, { ownKeyQuotaBytes: 1_000 });
+  assert.deepEqual([keys?.kind, keys?.severity, keys?.nodes], ["quota", "critical", ["n2"]]);
+  assert.match(`${keys?.problem} ${keys?.fix}`, /^the keys take .* more memory/);
+});
+
 Deno.test("diagnose: lag is a hint, and then a warning", () => {
   const lagging = (lag: number) => found(withMember(clusterOf(), "n2", { lag }));
   assert.deepEqual(

@@ -35,7 +35,7 @@ function remove(key: string): KeyMutation {
 /** A state whose quota is used up by two items. Ann has the leases 1 and 2, and Bob has 3. */
 function fullCluster(level = 4): SharedState {
   const shared = new SharedState(level);
-  shared.apply(setQuotasCommand(shared.state, new Map([["0a", 200]])) as Command);
+  shared.apply(setQuotasCommand(shared.state, new Map([["0a", { bytes: 200 }]])) as Command);
   shared.apply(write(put("a"), put("b")));
   for (const [id, owner] of [[1n, "ann"], [2n, "ann"], [3n, "bob"]] as const) {
     shared.apply(level < 4 ? grant(id) : by(owner, grant(id)));
@@ -159,7 +159,7 @@ Deno.test("under a full quota, each owner has room for locks in all its leases t
 Deno.test("beyond the quota, items that do not grow may join a lease, however large they are", async () => {
   await withLimits({ lockBytesMax: 70 }, () => {
     const shared = fullCluster();
-    shared.apply(setQuotasCommand(shared.state, new Map([["0a", 100]])) as Command);
+    shared.apply(setQuotasCommand(shared.state, new Map([["0a", { bytes: 100 }]])) as Command);
     const move = (key: string, bytes: number, lease?: bigint) =>
       shared.try(write(put(key, bytes, lease === undefined ? undefined : { lease })));
     assert.deepEqual([move("a", 90, 1n), move("b", 100, 1n)], ["done", "done"]);

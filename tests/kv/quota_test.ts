@@ -24,7 +24,10 @@ function apply(state: KvState, command: Command): Outcome {
 }
 
 function setQuota(state: KvState, bytes: number): void {
-  const command = setQuotasCommand(state, new Map([["0a", bytes + 1], ["0b", bytes]]));
+  const command = setQuotasCommand(
+    state,
+    new Map([["0a", { bytes: bytes + 1 }], ["0b", { bytes }]]),
+  );
   if (command !== null) apply(state, command);
 }
 
@@ -123,7 +126,7 @@ for (const level of [3, 4]) {
     const round = (): number =>
       [...members].filter(([directory, bytes]) => {
         const present = [...state.quotas].filter(([one]) => members.has(one));
-        const command = setQuotasCommand(state, new Map([...present, [directory, bytes]]));
+        const command = setQuotasCommand(state, new Map([...present, [directory, { bytes }]]));
         return command !== null && apply(state, command);
       }).length;
     assert.deepEqual([round(), round()], [limits.nodesMax, 0]);
@@ -137,7 +140,7 @@ for (const level of [3, 4]) {
 Deno.test("at level 4, members that announce their quotas at once do not get in each other's way", () => {
   const state = stateOf(4, 100);
   const commands = ["0c", "0d"].map((one) =>
-    setQuotasCommand(state, new Map([...state.quotas, [one, 50]])) as Command
+    setQuotasCommand(state, new Map([...state.quotas, [one, { bytes: 50 }]])) as Command
   );
   assert.deepEqual(commands.map((one) => apply(state, one).kind), ["writeApplied", "writeApplied"]);
   assert.deepEqual([state.quotas.size, state.quotaBytes], [4, 50]);

@@ -238,6 +238,11 @@ const SCENARIOS: Record<string, Omit<Scenario, "name">> = {
     onN2((share) => ({ keva_quota_used_bytes: share * GIB, keva_quota_bytes: GIB })),
   ),
   ...threshold(
+    "KevaKeyQuotaNear",
+    { minutes: 5, values: [thresholds.quotaShare, thresholds.quotaShare - 0.001] },
+    onN2((share) => ({ keva_key_quota_used_bytes: share * GIB, keva_key_quota_bytes: GIB })),
+  ),
+  ...threshold(
     `KevaConnectionLimitNear ${N2}`,
     { minutes: 10, values: [thresholds.filesShare * 1_000, thresholds.filesShare * 1_000 - 1] },
     onN2((open) => ({ keva_http_connections: open, keva_http_connections_max: 1_000 })),

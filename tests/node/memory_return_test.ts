@@ -20,7 +20,7 @@ Deno.test("MemoryReturn acts once after many deletes, and again after the next s
   const returnsAfter = (sizes: number[], snapshot = 0): number => {
     for (const mib of sizes) {
       clock.stall(1_000);
-      memory.tick({ sizeBytes: mib * 2 ** 20, applied: ++applied, tidyHistory() {} }, snapshot);
+      memory.tick({ sizeBytes: mib * 2 ** 20, applied: ++applied }, snapshot);
     }
     return returns;
   };
@@ -44,7 +44,7 @@ Deno.test("MemoryReturn has garbage collected early, but only when little memory
     for (const heapMib of heaps) {
       usage = usageOf(residentMib, heapMib);
       clock.stall(1_000);
-      memory.tick({ sizeBytes: 0, applied: 0, tidyHistory() {} }, 0);
+      memory.tick({ sizeBytes: 0, applied: 0 }, 0);
     }
     return collections;
   };
@@ -61,7 +61,7 @@ Deno.test("Near the memory limit, buffers shrink, and freed memory is returned a
   const seen = [200, 450, 600, 610, 775, 900, 600].map((residentMib) => {
     usage = usageOf(residentMib, 0);
     clock.stall(2_000);
-    memory.tick({ sizeBytes: 0, applied: 1, tidyHistory() {} }, 0);
+    memory.tick({ sizeBytes: 0, applied: 1 }, 0);
     return `${returns} ${memory.bufferShare.toFixed(3)}`;
   });
   assert.equal(seen.join(), "0 1.000,0 1.000,1 1.000,1 1.000,2 0.625,3 0.250,3 1.000");

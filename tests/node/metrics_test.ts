@@ -1,7 +1,7 @@
 /** The metrics and the status of a node. */
 
 import assert from "node:assert/strict";
-import { totalCount } from "../../src/base/mod.ts";
+import { totalCount, utf8 } from "../../src/base/mod.ts";
 import { SimCluster } from "../support/sim_cluster.ts";
 
 Deno.test("Node.metrics() of the leader contains the position of each follower", async () => {
@@ -94,4 +94,42 @@ Deno.test("Node.status() shows recent delays of the disk and of the event loop",
   assert.ok(status().loopDelayP99Ms as number < 1);
   await clock.advance(150_000);
   assert.equal(status().fsyncP99Ms, undefined, "nothing was written for two minutes");
+});
+
+Deno.test("the status says how far the history reaches, and the metrics count cleaned files", async () => {
+  const cluster = await SimCluster.started({
+    nodes: 1,
+    segmentBytes: 65_536,
+    historyBytes: 50_000,
+  });
+  const node = cluster.node("n1");
+  for (let i = 0; i < 100; i++) {
+    await cluster.put("n1", i % 5 === 0 ? `key ${i}` : "key", "v".repeat(10_000));
+  }
+  await cluster.clock.advance(1_000);
+  const { status, values } = node.metrics();
+  const { oldestRevision = 0, sinceMs = 0, sizeBytes = 0 } = status.history ?? {};
+  assert.equal(oldestRevision, status.applied - 4);
+  assert.ok(sizeBytes > 40_000 && sizeBytes <= 50_000, `${sizeBytes}`);
+  assert.ok(Math.abs((status.clusterTimeMs as number) - 1_000 - sinceMs) < 200);
+  assert.ok(status.valueFileBytes as number >= 210_000);
+  assert.equal(status.usedBytes as number - (status.usedKeyBytes as number), 210_000);
+  assert.ok(values.cleanedFiles > 0);
+});
+
+Deno.test("a node whose next entry needs a lost value says so in its status", async () => {
+  const cluster = await SimCluster.started({ nodes: 1, snapshotEntries: 20 });
+  await cluster.put("n1", "key", "value");
+  while (cluster.node("n1").status().snapshotIndex === 0) await cluster.put("n1", "other", "");
+  const checks = [{ kind: "value", key: utf8("key"), value: utf8("value") }] as const;
+  const mutations = [{ kind: "delete", key: utf8("other") }] as const;
+  await cluster.wait(cluster.node("n1").execute({ checks, mutations }, Infinity));
+  await cluster.stop("n1");
+  const disk = cluster.disk("n1");
+  disk.corrupt(`data/values/${disk.list("data/values")[0]}`, 0, 1);
+  await cluster.start("n1");
+  await cluster.clock.until(() => cluster.node("n1").status().outage !== undefined);
+  const { outage, damage } = cluster.node("n1").status();
+  assert.match(outage?.reason ?? "", /needs a damaged value/);
+  assert.deepEqual([outage?.isPlanned, damage?.unrepaired], [false, 1]);
 });

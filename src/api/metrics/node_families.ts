@@ -14,6 +14,7 @@ export function nodeFamilies(metrics: NodeMetrics): Family[] {
     ...requestFamilies(metrics),
     ...sharingFamilies(metrics),
     ...walFamilies(metrics),
+    ...valueFamilies(metrics),
     ...snapshotFamilies(metrics),
     ...backupFamilies(metrics),
     ...linkFamilies(metrics),
@@ -42,7 +43,7 @@ function stateFamilies({ status, timesDiverged }: NodeMetrics): Family[] {
     ),
     gauge(
       "keva_in_service",
-      "0 while this node is drained, joining or leaving, or its data is wrong.",
+      "0 while this node is drained, joining or leaving, or its data is wrong or lacks a needed value.",
       flag(outage === undefined),
     ),
     gauge(
@@ -65,7 +66,7 @@ function stateFamilies({ status, timesDiverged }: NodeMetrics): Family[] {
     gauge("keva_items", "Items in the state machine.", status.items),
     gauge(
       "keva_data_bytes",
-      "Memory for keys and values; a snapshot is at most about as large.",
+      "Size of all keys and values; a backup is at most about as large.",
       status.dataBytes,
     ),
     gauge("keva_quota_used_bytes", "What the items count towards the quota.", status.usedBytes),
@@ -73,6 +74,16 @@ function stateFamilies({ status, timesDiverged }: NodeMetrics): Family[] {
       "keva_quota_bytes",
       "Writes that add data beyond it are refused. Until the cluster has a quota, that of this node.",
       status.quotaBytes ?? status.ownQuotaBytes,
+    ),
+    gauge(
+      "keva_key_quota_used_bytes",
+      "What the items count without their values.",
+      status.usedKeyBytes,
+    ),
+    gauge(
+      "keva_key_quota_bytes",
+      "The quota for keys, which follows from the memory. From format version 4 on.",
+      status.keyQuotaBytes ?? status.ownKeyQuotaBytes,
     ),
     gauge(
       "keva_disk_size_bytes",
@@ -204,6 +215,52 @@ function walFamilies({ wal }: NodeMetrics): Family[] {
   ];
 }
 
+function valueFamilies({ status, values }: NodeMetrics): Family[] {
+  const { history, clusterTimeMs } = status;
+  const sinceMs = history?.sinceMs;
+  return [
+    gauge(
+      "keva_value_files_bytes",
+      "Size of the files with the values and the history.",
+      status.valueFileBytes,
+    ),
+    counter("keva_value_reads_total", "Values that were read, by where they were found.", [
+      { labels: { source: "cache" }, value: values.cachedReads },
+      { labels: { source: "file" }, value: values.fileReads },
+    ]),
+    counter(
+      "keva_value_files_cleaned_total",
+      "Files whose live values were moved, to free the space of the others.",
+      values.cleanedFiles,
+    ),
+    counter(
+      "keva_values_repaired_total",
+      "Damaged values that other nodes have supplied.",
+      values.repaired,
+    ),
+    gauge(
+      "keva_history_oldest_revision",
+      "The oldest revision from which this node can continue a watch.",
+      history?.oldestRevision,
+    ),
+    gauge(
+      "keva_history_age_seconds",
+      "How far back the history reaches. Absent while it has all changes of the cluster.",
+      sinceMs && clusterTimeMs && Math.max(0, clusterTimeMs - sinceMs) / 1000,
+    ),
+    gauge(
+      "keva_history_bytes",
+      "The part of the value files that only the history needs.",
+      values.historyFileBytes,
+    ),
+    gauge(
+      "keva_history_changes_bytes",
+      "Size of the changes in the history, with their values.",
+      history?.sizeBytes,
+    ),
+  ];
+}
+
 function snapshotFamilies({ status, snapshots }: NodeMetrics): Family[] {
   return [
     gauge("keva_snapshot_index", "The last entry in the newest snapshot.", status.snapshotIndex),
@@ -317,7 +374,7 @@ function processFamilies(metrics: NodeMetrics): Family[] {
     ),
     gauge(
       "keva_memory_bytes",
-      "Memory by use. `unused`: between items; `views`: old items, as for a snapshot.",
+      "Memory by use. `items`: keys; `unused`: between them; `views`: old ones, as for a snapshot; `cache`, `unwritten`: values.",
       Object.entries(memory).map(([part, value]) => ({ labels: { part }, value })),
     ),
     gauge("process_heap_bytes", "Memory that JavaScript objects take.", process.heapBytes),

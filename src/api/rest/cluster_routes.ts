@@ -81,6 +81,12 @@ const statusFields = () => ({
   certificate: z.looseObject({ expiresMs: ms, isRenewed: z.boolean() }).optional(),
   reads: requestCounts().optional(),
   writes: requestCounts().optional(),
+  usedKeyBytes: count.optional(),
+  keyQuotaBytes: count.optional(),
+  ownKeyQuotaBytes: count.optional(),
+  valueFileBytes: count.optional(),
+  history: z.looseObject({ oldestRevision: count, sinceMs: ms.optional(), sizeBytes: count })
+    .optional(),
   pools: z.array(z.looseObject({
     name: z.string(),
     used: count,

@@ -54,10 +54,17 @@ export function usageCommand(context: Context) {
       ];
       const head = ["NODE", "POOL", "USED", "LIMIT", "WAITING", "REFUSED", "LARGEST USERS"];
       context.stdout.write(table([head, ...rows]));
-      const { usedBytes = 0, quotaBytes } = members.find(({ status }) => status)?.status ?? {};
+      const { usedBytes = 0, quotaBytes, usedKeyBytes = 0, keyQuotaBytes } =
+        members.find(({ status }) => status)?.status ?? {};
       if (quotaBytes !== undefined) {
         const share = `${bytesText(usedBytes)} of the cluster's quota of ${bytesText(quotaBytes)}`;
         context.stdout.write(`\nAll items take ${share}.\n`);
+      }
+      if (keyQuotaBytes !== undefined) {
+        const share = `${bytesText(usedKeyBytes)} of its quota for keys of ${
+          bytesText(keyQuotaBytes)
+        }`;
+        context.stdout.write(`Their keys take ${share}.\n`);
       }
       if (quotas.length > 0) context.stdout.write(`\n${quotaTable(quotas)}`);
     });

@@ -154,6 +154,7 @@ const REFUSALS: readonly CommandRefusalReason[] = [
   "quotaExceeded",
   "prefixQuotaExceeded",
   "leaseUnchecked",
+  "keyQuotaExceeded",
 ];
 /** The kinds of outcome that a command can have when it is applied for the first time. */
 const FIRST_OUTCOMES = [1, 2, 3, 4, 5, 6, 32];

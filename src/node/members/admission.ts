@@ -9,7 +9,7 @@ import {
   type NodeLocation,
   shellWord,
 } from "../../base/mod.ts";
-import { type KvState, QUOTA_FORMAT_LEVEL } from "../../kv/mod.ts";
+import { CHECKPOINT_FORMAT_LEVEL, type KvState, QUOTA_FORMAT_LEVEL } from "../../kv/mod.ts";
 import {
   ANY_NODE_NAME,
   type Application,
@@ -78,14 +78,22 @@ export function checkNewMember(
  * smallest member is always admitted, so that a full cluster can replace members.
  */
 export function checkQuota(
-  { level, usedBytes, quotaBytes }: KvState,
+  { level, usedBytes, quotaBytes, usedKeyBytes, keyQuotaBytes }: KvState,
   name: NodeId,
-  ownQuotaBytes = Infinity,
+  application: Pick<Application, "quotaBytes" | "quotas">,
 ): string | null {
-  const neededBytes = Math.min(usedBytes, quotaBytes) * SIZE_TOLERANCE;
-  if (level < QUOTA_FORMAT_LEVEL || ownQuotaBytes >= neededBytes) return null;
-  return `${name} has room for ${bytesText(ownQuotaBytes)} of data, but the cluster has ` +
-    `${bytesText(usedBytes)}; give it more memory or a higher storage.quota_bytes, and try again`;
+  if (level < QUOTA_FORMAT_LEVEL) return null;
+  const isOnDisk = level >= CHECKPOINT_FORMAT_LEVEL;
+  const { bytes = application.quotaBytes ?? Infinity, keyBytes = Infinity } =
+    (isOnDisk ? application.quotas : undefined) ?? {};
+  if (bytes < Math.min(usedBytes, quotaBytes) * SIZE_TOLERANCE) {
+    return `${name} has room for ${bytesText(bytes)} of data, but the cluster has ` +
+      `${bytesText(usedBytes)}; give it ${isOnDisk ? "a larger disk" : "more memory"} or a ` +
+      "higher storage.quota_bytes, and try again";
+  }
+  if (keyBytes >= Math.min(usedKeyBytes, keyQuotaBytes) * SIZE_TOLERANCE) return null;
+  return `${name} has room for ${bytesText(keyBytes)} of keys, but the cluster has ` +
+    `${bytesText(usedKeyBytes)}; give it more memory, and try again`;
 }
 
 /**

@@ -231,7 +231,7 @@ export class MemberChanges implements MemberOperations {
       if (isRepeated) return ok(null); // the first answer was lost
       const refusal = checkInvitation(invitation, steadyTimeMs()) ??
         checkNewMember(registry, caller) ??
-        checkQuota(this.#parts.state(), id, application.quotaBytes);
+        checkQuota(this.#parts.state(), id, application);
       if (refusal !== null) return refused(refusal);
       const conflict = findNameOrAddressConflict(registry, id, location);
       if (conflict !== null) {

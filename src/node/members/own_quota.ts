@@ -1,7 +1,13 @@
 /** How much data this node can hold, and its entry in the cluster's quota (`kv/quota.ts`). */
 
-import type { Process } from "../../base/mod.ts";
-import { QUOTA_FORMAT_LEVEL, setQuotasCommand, type Write } from "../../kv/mod.ts";
+import { type Disk, DiskError, type Process } from "../../base/mod.ts";
+import {
+  CHECKPOINT_FORMAT_LEVEL,
+  type Quota,
+  QUOTA_FORMAT_LEVEL,
+  setQuotasCommand,
+  type Write,
+} from "../../kv/mod.ts";
 import { hasMember } from "../../members/mod.ts";
 import type { MemorySettings } from "../options.ts";
 import type { MemberParts } from "./parts.ts";
@@ -24,33 +30,83 @@ const HISTORY_BYTES = 256 * MIB;
  * each change of the quota costs a log entry.
  */
 const UNCOUNTED_STEP_BYTES = 16 * MIB;
-/** The highest quota. Items need up to 4 % of their size on V8's heap, which ends at 4 GiB. */
-const QUOTA_BYTES_MAX = 64 * 1024 * MIB;
+/** The most in memory. Items need up to 4 % of their size on V8's heap, which ends at 4 GiB. */
+const MEMORY_QUOTA_BYTES_MAX = 64 * 1024 * MIB;
+/** A node that receives a snapshot needs room for its old files, the image and the new files. */
+const DISK_SHARE = 1 / 4;
+const DISK_STEP_BITS = 5;
 /** A node writes its quota to the log only once the data exceeds this size or half the quota. */
 const ANNOUNCED_FROM_BYTES = 16 * MIB;
 const RETRY_MS = 100;
 const MEASURE_MS = 10_000;
 
+type Machine = {
+  readonly storage?: MemorySettings | undefined;
+  readonly directory: string;
+  readonly ports: { readonly disk: Disk; readonly process: Process };
+};
+
+/** What a node has. A size is undefined if the system does not report it. */
+export type Capacity = {
+  readonly memoryBytes: number | undefined;
+  readonly diskBytes: number | undefined;
+  /** State that older versions do not count as data. All must count alike, so it lowers the quota. */
+  readonly uncountedBytes?: number;
+};
+
+export function capacityOf({ storage = {}, directory, ports }: Machine): Capacity {
+  const memoryBytes = memoryOf(storage, ports.process);
+  try {
+    return { memoryBytes, diskBytes: ports.disk.sizeBytes?.(directory) };
+  } catch (error) {
+    // Storage reports what is wrong with the disk.
+    if (error instanceof DiskError) return { memoryBytes, diskBytes: undefined };
+    throw error;
+  }
+}
+
 /**
- * How much data this node can hold, or undefined if its memory is not known. All versions must
- * count data alike, so state that older ones do not count (`uncountedBytes`) lowers the quota.
+ * How much this node can hold at a format level, or undefined if that is not known. Below the level
+ * of checkpoints it may go back to a version that keeps all values in memory.
  */
-export function ownQuotaBytes(
+export function ownQuota(
   settings: MemorySettings,
-  process: Process,
-  uncountedBytes = 0,
-): number | undefined {
-  if (settings.quotaBytes !== undefined) return settings.quotaBytes;
-  const memoryBytes = memoryOf(settings, process);
+  capacity: Capacity,
+  level: number,
+): Quota | undefined {
+  const { quotaBytes, historyBytes = HISTORY_BYTES, cacheBytes = 0 } = settings;
+  if (level < CHECKPOINT_FORMAT_LEVEL) {
+    const bytes = quotaBytes ?? roomInMemory(capacity, historyBytes);
+    return bytes === undefined ? undefined : { bytes };
+  }
+  const inMemory = roomInMemory(capacity, cacheBytes);
+  const bytes = quotaBytes ?? roomOnDisk(capacity) ?? inMemory;
+  if (bytes === undefined) return undefined;
+  if (inMemory === undefined) return { bytes };
+  // A configured quota that fits into the memory has admitted that many keys in earlier versions.
+  const promisedBytes = bytes === quotaBytes && bytes <= (capacity.memoryBytes ?? 0) ? bytes : 0;
+  return { bytes, keyBytes: Math.max(inMemory, promisedBytes) };
+}
+
+function roomInMemory(capacity: Capacity, otherBytes: number): number | undefined {
+  const { memoryBytes, uncountedBytes = 0 } = capacity;
   if (memoryBytes === undefined) return undefined;
-  const freeBytes = memoryBytes - BASE_BYTES -
-    (settings.historyBytes ?? HISTORY_BYTES);
+  const freeBytes = memoryBytes - BASE_BYTES - otherBytes;
   const roomBytes = Math.max(freeBytes / MEMORY_PER_BYTE, memoryBytes * MEMORY_SHARE_MIN);
   // State that is not counted as data, such as remembered requests, lowers the quota by at most
   // half, because users cannot delete it.
   const takenBytes = uncountedBytes - uncountedBytes % UNCOUNTED_STEP_BYTES;
   const bytes = Math.max(roomBytes - takenBytes, roomBytes / 2);
-  return Math.min(Math.ceil(bytes / MIB) * MIB, QUOTA_BYTES_MAX);
+  return Math.min(Math.ceil(bytes / MIB) * MIB, MEMORY_QUOTA_BYTES_MAX);
+}
+
+function roomOnDisk({ diskBytes, memoryBytes = Infinity }: Capacity): number | undefined {
+  if (!diskBytes) return undefined;
+  // Earlier versions stored what fitted into the memory, and into the disk as two snapshots.
+  const bytes = Math.max(DISK_SHARE * diskBytes, Math.min(memoryBytes, diskBytes / 2));
+  // The size of some file systems changes all the time, and each new quota costs a log entry.
+  const stepBytes = 2 ** Math.max(0, Math.floor(Math.log2(bytes)) - DISK_STEP_BITS);
+  return Math.ceil(bytes / stepBytes) * stepBytes;
 }
 
 export function memoryOf(settings: MemorySettings, process: Process): number | undefined {
@@ -60,7 +116,8 @@ export function memoryOf(settings: MemorySettings, process: Process): number | u
 export class NodeQuotaUpdater {
   readonly #parts: MemberParts;
   readonly #update: () => void;
-  #bytes: number | undefined;
+  #quota: Quota | undefined;
+  #level = 0;
   #measureAt = 0;
 
   constructor(parts: MemberParts) {
@@ -68,9 +125,9 @@ export class NodeQuotaUpdater {
     this.#update = recordUpdater(parts, { intervalMs: RETRY_MS, plan: () => this.#correction() });
   }
 
-  get bytes(): number | undefined {
+  get quota(): Quota | undefined {
     this.#measure();
-    return this.#bytes;
+    return this.#quota;
   }
 
   tick(): void {
@@ -78,12 +135,14 @@ export class NodeQuotaUpdater {
     this.#update();
   }
 
-  /** Recomputes the quota periodically, because a container's memory limit can change. */
+  /** Recomputes the quota periodically, because the memory limit and the disk can change. */
   #measure(): void {
-    const { node: { storage, ports: { clock, process } }, state } = this.#parts;
-    if (clock.now() < this.#measureAt) return;
-    this.#measureAt = clock.now() + MEASURE_MS;
-    this.#bytes = ownQuotaBytes(storage, process, state().uncountedBytes);
+    const { node, state } = this.#parts;
+    const [now, { level }] = [node.ports.clock.now(), state()];
+    if (now < this.#measureAt && level === this.#level) return;
+    [this.#measureAt, this.#level] = [now + MEASURE_MS, level];
+    const { uncountedBytes } = state();
+    this.#quota = ownQuota(node.storage, { ...capacityOf(node), uncountedBytes }, level);
   }
 
   /** The command that records this node's quota and drops those of former members, or null. */
@@ -95,11 +154,15 @@ export class NodeQuotaUpdater {
     const quotas = new Map(
       [...stored].filter(([one]) => applied.entries.some(({ directory }) => directory === one)),
     );
-    const { bytes } = this;
-    if (bytes === undefined) quotas.delete(self.directory);
-    else if (stored.size > 0 || state().usedBytes > Math.min(ANNOUNCED_FROM_BYTES, bytes / 2)) {
-      quotas.set(self.directory, bytes);
+    const { quota } = this;
+    if (quota === undefined) quotas.delete(self.directory);
+    else if (stored.size > 0 || state().usedBytes > announcedFromBytes(quota)) {
+      quotas.set(self.directory, quota);
     }
     return setQuotasCommand(state(), quotas);
   }
+}
+
+function announcedFromBytes({ bytes, keyBytes = Infinity }: Quota): number {
+  return Math.min(ANNOUNCED_FROM_BYTES, bytes / 2, keyBytes / 2);
 }

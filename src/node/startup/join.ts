@@ -22,8 +22,9 @@ import {
   type SecureEndpoint,
   sleep,
 } from "../../base/mod.ts";
-import { QUOTA_FORMAT_LEVEL } from "../../kv/mod.ts";
+import { CHECKPOINT_FORMAT_LEVEL, QUOTA_FORMAT_LEVEL } from "../../kv/mod.ts";
 import {
+  type Application,
   decodeMemberRpc,
   encodeMemberRpc,
   encodeRegistry,
@@ -50,7 +51,7 @@ import {
 import { clusterId, type MemorySettings, type Ports, type Seed } from "../options.ts";
 import type { StartError } from "./start.ts";
 import { nameTakenText } from "../members/admission.ts";
-import { ownQuotaBytes } from "../members/own_quota.ts";
+import { capacityOf, ownQuota } from "../members/own_quota.ts";
 import { answerProbes } from "../members/probe.ts";
 import { resolveSeed, SEED_WARNING, seedText } from "../members/seeds.ts";
 
@@ -242,9 +243,8 @@ async function ask(
   }
   const keys = options.keys === undefined ? [] : [options.keys.own];
   const application = { kind: "application", secret, location, keys, version, isSpare } as const;
-  const quotaBytes = ownQuotaBytes(options.storage ?? {}, ports.process);
   const request = (levelMax: number) =>
-    encodeMemberRpc(levelMax < QUOTA_FORMAT_LEVEL ? application : { ...application, quotaBytes });
+    encodeMemberRpc({ ...application, ...quotasToTell(options, levelMax) });
   const answer = await call({ ports, self }, dialed.value, request);
   if (!answer.ok) {
     const { reason, isRefused } = answer.error;
@@ -284,4 +284,19 @@ async function dial(
     if (error instanceof NetworkError) return err(error);
     throw error;
   }
+}
+
+/** The quotas of this node at each format level that a member supports, as it may use any of them. */
+function quotasToTell(
+  options: JoinOptions,
+  levelMax: number,
+): Pick<Application, "quotaBytes" | "quotas"> {
+  const capacity = capacityOf(options);
+  const quotaAt = (level: number) =>
+    level > levelMax ? undefined : ownQuota(options.storage ?? {}, capacity, level);
+  const { bytes, keyBytes } = quotaAt(CHECKPOINT_FORMAT_LEVEL) ?? {};
+  return {
+    quotaBytes: quotaAt(QUOTA_FORMAT_LEVEL)?.bytes,
+    quotas: bytes === undefined || keyBytes === undefined ? undefined : { bytes, keyBytes },
+  };
 }

@@ -3,8 +3,9 @@
 import assert from "node:assert/strict";
 import { ByteWriter, latin1Text, utf8 } from "../../../src/base/mod.ts";
 import type { Command } from "../../../src/kv/mod.ts";
-import { ownQuotaBytes } from "../../../src/node/members/own_quota.ts";
-import { systemProcess } from "../../../src/platform/mod.ts";
+import { type Application, decodeMemberRpc, encodeMemberRpc } from "../../../src/members/mod.ts";
+import { checkQuota } from "../../../src/node/members/admission.ts";
+import { ownQuota } from "../../../src/node/members/own_quota.ts";
 import { SeededRandom } from "../../support/seeded_random.ts";
 import { SimCluster } from "../../support/sim_cluster.ts";
 import { StoredBackup } from "../../support/stored_backup.ts";
@@ -13,6 +14,14 @@ import { valueOf } from "../../support/value_of.ts";
 const MIB = 2 ** 20;
 /** With a key of three bytes, an item counts as 1,000 bytes. */
 const VALUE = "x".repeat(933);
+const APPLICATION: Application = {
+  kind: "application",
+  secret: new Uint8Array(32),
+  isSpare: false,
+  location: { host: "n2", peerPort: 1, userPort: 2 },
+  keys: [],
+  version: "0.3.0",
+};
 
 async function started(quotas: readonly number[], { levelMax = 3, seed = 1 } = {}) {
   const cluster = new SimCluster({ nodes: quotas.length, snapshotEntries: 20, seed });
@@ -161,44 +170,73 @@ Deno.test("a new node tells its quota only to members that can decode it", async
   }
 });
 
-Deno.test("the quota of a node follows from its settings, or else from its memory", () => {
-  const mibOf = (limitMib: number, settings = {}) =>
-    Number(ownQuotaBytes(settings, { ...systemProcess, memoryLimitBytes: () => limitMib * MIB })) /
-    MIB;
-  assert.deepEqual([128, 1_024, 8_192].map((limit) => mibOf(limit)), [26, 279, 3_395]);
-  assert.equal(mibOf(8_192, { memoryBytes: 1_024 * MIB }), 279);
-  assert.equal(mibOf(1_024, { historyBytes: 32 * MIB }), 376);
-  assert.equal(mibOf(1_024, { quotaBytes: 2_000 * MIB }), 2_000);
-  assert.equal(mibOf(384, { historyBytes: 16 * MIB }), 105, "as in released versions");
-  assert.equal(mibOf(1_024 * 1_024), 64 * 1_024, "the heap has no room for more");
+/** The quota and the quota for keys of a machine, all in MiB. */
+function quotasOf(level: number, [memory, disk]: (number | undefined)[], settings = {}): number[] {
+  const capacity = { memoryBytes: memory && memory * MIB, diskBytes: disk && disk * MIB };
+  return Object.values(ownQuota(settings, capacity, level) ?? {}).map((bytes) => bytes / MIB);
+}
+
+Deno.test("below level 4, the quota follows from the settings or the memory, as in released versions", () => {
+  const mibOf = (memory: number, settings = {}) => quotasOf(3, [memory, 65_536], settings);
+  assert.deepEqual([128, 1_024, 8_192].flatMap((limit) => mibOf(limit)), [26, 279, 3_395]);
+  assert.deepEqual(mibOf(1_024, { historyBytes: 32 * MIB }), [376]);
+  assert.deepEqual(mibOf(1_024, { quotaBytes: 2_000 * MIB }), [2_000]);
+  assert.deepEqual(mibOf(384, { historyBytes: 16 * MIB }), [105]);
+  assert.deepEqual(mibOf(1_024 * 1_024), [64 * 1_024], "the heap has no room for more");
 });
 
-Deno.test("remembered requests lower the quota, and the history fits into a small memory", async () => {
-  const cluster = new SimCluster({ nodes: 1 });
-  await cluster.start("n1");
-  await cluster.ready();
-  const setMemory = async (bytes: number): Promise<void> => {
-    cluster.host("n1").process.memoryLimitBytes = () => bytes;
-    await cluster.clock.advance(11_000);
-  };
-  await setMemory(768 * MIB);
+Deno.test("from level 4 on, the quota follows from the disk, and that for keys from the memory", () => {
+  const [bytes = 0, keyBytes = 0] = quotasOf(4, [1_024, 40_960]);
+  assert.deepEqual([bytes, keyBytes], [10_240, 390]);
+  const items = 8 * 2 ** 30 / 4_096;
+  assert.ok(items * (64 + 30 + 4_096) < bytes * MIB && items * (64 + 30) < keyBytes * MIB);
+  assert.deepEqual(quotasOf(4, [1_024, 40_950]), [10_240, 390], "a size that varies");
+  assert.deepEqual(quotasOf(4, [1_024, 3_072]), [1_024, 390], "what fitted into the memory");
+  assert.deepEqual(quotasOf(4, [1_024, 1_024]), [512, 390], "what fitted as two snapshots");
+  assert.deepEqual(quotasOf(4, [1_024, undefined]), [390, 390]);
+  assert.deepEqual(quotasOf(4, [undefined, 1_024]), [512]);
+  assert.deepEqual(quotasOf(4, [undefined, undefined]), []);
+  const machine = [1_024, 40_960];
+  assert.deepEqual(quotasOf(4, machine, { historyBytes: 4_096 * MIB }), [10_240, 390]);
+  assert.deepEqual(quotasOf(4, machine, { cacheBytes: 256 * MIB }), [10_240, 279]);
+  assert.deepEqual(quotasOf(4, machine, { quotaBytes: 20_000 * MIB }), [20_000, 390]);
+  assert.deepEqual(quotasOf(4, machine, { quotaBytes: 500 * MIB }), [500, 500]);
+});
+
+Deno.test("remembered requests lower the quota for keys", async () => {
+  const cluster = await SimCluster.started({ nodes: 1 });
+  cluster.host("n1").process.memoryLimitBytes = () => 512 * MIB;
+  await cluster.clock.advance(11_000);
   const node = cluster.node("n1");
   const run = async (command: Command) =>
     valueOf(await cluster.wait(node.execute(command, cluster.clock.now() + 5_000)));
   const key = utf8("k");
   const value = new Uint8Array(MIB);
   await run({ checks: [], mutations: [{ kind: "put", key, value, contentType: "" }] });
-  assert.equal(node.metrics().status.ownQuotaBytes, 167 * MIB);
+  assert.equal(node.metrics().status.ownKeyQuotaBytes, 167 * MIB);
   for (let count = 0; count < 33; count++) {
     await run({ request: `r${count}`, checks: [], steps: [{ kind: "get", key }], elseSteps: [] });
   }
-  await cluster.clock.until(() => node.metrics().status.ownQuotaBytes === 135 * MIB);
+  await cluster.clock.until(() => node.metrics().status.ownKeyQuotaBytes === 135 * MIB);
+});
 
-  await setMemory(256 * MIB);
-  for (let count = 0; count < 24; count++) {
-    await run({ action: { kind: "put", key, value, lease: 0n, returnsPrevious: false } });
-  }
-  assert.ok(node.state.history.sizeBytes <= 16 * MIB, `${node.state.history.sizeBytes}`);
+Deno.test("at level 4, a member announces both quotas, and a new one needs room for data and keys", async () => {
+  const cluster = await started([10_000], { levelMax: 4 });
+  cluster.host("n1").process.memoryLimitBytes = () => 512 * MIB;
+  await fill(cluster);
+  const { state } = cluster.node("n1");
+  await cluster.clock.until(() => state.keyQuotaBytes === 167 * MIB);
+  const refusalOf = (bytes: number, keyBytes: number) => {
+    const application = { ...APPLICATION, quotaBytes: 1, quotas: { bytes, keyBytes } };
+    return checkQuota(
+      state,
+      "n2",
+      valueOf(decodeMemberRpc(encodeMemberRpc(application))) as Application,
+    );
+  };
+  assert.equal(refusalOf(10_000, 670), null);
+  assert.match(refusalOf(5_000, 670) ?? "", /of data, .* give it a larger disk/);
+  assert.match(refusalOf(10_000, 600) ?? "", /of keys, but the cluster has 670 .* more memory/);
 });
 
 Deno.test("the quota stays when the level is raised, and then has a record for each member", async () => {
