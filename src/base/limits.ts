@@ -164,6 +164,8 @@ export const limits = {
   /** Reads of one caller that touch at least `longReadBytes`, and run side by side. More wait. */
   longReadsMax: 8,
   longReadBytes: 32 * KIB,
+  /** Values that the reads of one caller await from the disk. More: its next long reads wait. */
+  awaitedValueBytesMax: 16 * MIB,
   /** How long queued work runs before sockets are polled, and how much of it resumes at once. */
   timeSliceMs: 2,
   resumedPerStepMax: 32,
@@ -241,7 +243,10 @@ export const limits = {
   /** Items that a range read examines, and changes that it undoes or counts, in one loop turn. */
   rangeItemsPerTurnMax: 256,
   rangeChangesPerTurnMax: 2_048,
-  /** Result items that one request keeps in memory. More: they are read again while being sent. */
+  /**
+   * Result items that one request keeps in memory, and their values, of which a single longer one is
+   * kept too. More: they are read while being sent.
+   */
   keptItemsMax: 1_000,
   keptBytesMax: 4 * MIB,
   /** A range read that is not sorted by key is sorted in memory, up to this size. More: 400. */

@@ -213,7 +213,7 @@ export class Commands {
         turns.forget(resume);
         resolve(false);
       });
-      turns.wake(resume, true);
+      turns.beginLongWrite(resume);
     });
   }
 

@@ -149,6 +149,12 @@ export const REFUSALS: Readonly<Record<CommandRefusalReason, ServiceError>> = {
   leaseUnchecked: refusal("overloaded", "The lease was granted anew while it was being checked."),
 };
 
+/** The error for a read of the newest revision that took longer than the history reaches back. */
+export const OVERTAKEN = refusal(
+  "timeout",
+  "More was written during the read than the history can keep; see storage.history_bytes.",
+);
+
 /** The error for a value that this node could neither read nor get from another. */
 export function unreadableValue(unreadable: Unreadable): ServiceError {
   const code = unreadable.kind === "damaged" ? "dataWrong" : "overloaded";

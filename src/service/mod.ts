@@ -34,6 +34,7 @@ export { type Access, accountOf, type Caller, type Credentials, nobody } from ".
 export { Administration } from "./admin/administration.ts";
 export {
   type ErrorCode,
+  OVERTAKEN,
   refusal,
   REFUSALS,
   retryAfterSeconds,
@@ -71,7 +72,8 @@ export { type ActionStepRequest, actionStepsMax } from "./kv/actions.ts";
 export { type Contender, PLACE_LOST } from "./locks/contender.ts";
 export { type LockRequest, NOT_HOLDER } from "./locks/lock_service.ts";
 export type { Place } from "./locks/queue.ts";
-export type { ItemStream, ReadResult } from "./kv/range.ts";
+export type { ItemStream } from "./kv/item_stream.ts";
+export type { ReadResult } from "./kv/range.ts";
 export type { RangeWatchRequest, StreamEvent, WatchStream } from "./watch/range_watches.ts";
 export type { PolicyQuestion } from "./auth/policies.ts";
 export { type PolicyFilesLoader, PolicyInForce } from "./auth/policy_in_force.ts";

@@ -74,7 +74,7 @@ import type { PoolStatus } from "../wire/mod.ts";
 import { ActionService } from "./kv/actions.ts";
 import { RangeWatches } from "./watch/range_watches.ts";
 import { ReadinessWatch } from "./watch/readiness_watch.ts";
-import { type ItemStream, streamOf } from "./kv/range.ts";
+import { type ItemStream, streamOf } from "./kv/item_stream.ts";
 import { RangeReader, valueBytesOf } from "./kv/range_reader.ts";
 import {
   appendSizeLimitsToTry,
@@ -313,6 +313,8 @@ export class Service {
     const value = isShort ? state.values.readNow(present) : undefined;
     if (isShort && value !== undefined) return ok({ item: withValue(present, value), consistency });
     const item = await this.#readWaiting(permission, key, revision);
+    const denied = permission.recheck();
+    if (denied !== null) return err(denied);
     return item.ok ? ok({ item: item.value, consistency }) : item;
   }
 
@@ -400,7 +402,7 @@ export class Service {
     });
     const all = ranges.flat();
     if (valueBytesOf(all) > limits.keptBytesMax) {
-      return ok(ranges.map((items) => streamOf(() => [items], { returns: "items" }, reader)));
+      return ok(ranges.map((items) => streamOf(items, reader)));
     }
     const loaded = await reader.load(all);
     if (loaded === null) return err(reader.failure);

@@ -84,7 +84,7 @@ Deno.test("checkRemoval() allows a second removal only for a voter that has fail
 
 Deno.test("records: removed members are bounded, and a restored cluster replaces the registry", () => {
   const state = new KvState(nativeHash());
-  const apply = (write: Write) => state.apply(state.applied + 1, encodeCommand(write)).kind;
+  const apply = (write: Write) => state.apply(state.applied + 1, encodeCommand(write))?.kind;
   const registry = () => storedRegistry(state, "old") as StoredRegistry;
   apply(
     firstRegistryCommand(state, {

@@ -22,7 +22,14 @@ function worldOf(payloads: readonly Uint8Array[]) {
     applied: () => {},
   } as unknown as Raft;
   const ignore = () => {};
-  const hooks = { onApplied: ignore, onRestored: ignore, onDropped: ignore, onFailure: ignore };
+  const hooks = {
+    onApplied: ignore,
+    onRestored: ignore,
+    onDropped: ignore,
+    onFailure: ignore,
+    onResumed: ignore,
+    onUnreadable: () => Promise.resolve(),
+  };
   const hash = nativeHash();
   const snapshots = {} as SnapshotStore;
   const isDiverged = () => false;

@@ -224,7 +224,7 @@ Deno.test("cluster: nodes take their snapshots in turn", async () => {
 
 Deno.test("cluster: after many deletions, a snapshot frees log and disk without more writes", async () => {
   const settings = { nodes: 3, snapshotBytes: 64 * 1024, segmentBytes: 16 * 1024 };
-  const cluster = await SimCluster.started(settings);
+  const cluster = await SimCluster.started({ ...settings, historyMs: 10_000 });
   const value = "x".repeat(20_000);
   for (let i = 0; i < 100; i++) await cluster.put("n1", `k${i}`, value);
   await cluster.converged();
@@ -250,13 +250,12 @@ Deno.test("cluster: after many deletions, a snapshot frees log and disk without 
   assert.equal(cluster.peek("n2", "one"), "more");
 });
 
-Deno.test("cluster: a larger state is written to snapshots less often", async () => {
+Deno.test("cluster: a state with more keys is written to snapshots less often", async () => {
   const cluster = await SimCluster.started({ nodes: 1, snapshotBytes: 64 * 1024 });
-  const value = "x".repeat(4096);
   const snapshotsDuring = async (keys: number, writes: number): Promise<number> => {
     const taken = new Set<number>();
     for (let n = 0; n < writes; n++) {
-      await cluster.put("n1", `key ${n % keys}`, value);
+      await cluster.put("n1", `key ${n % keys}`.padEnd(limits.keyBytesMax), "");
       await cluster.clock.advance(50); // enough to write one
       taken.add(cluster.node("n1").status().snapshotIndex);
     }
@@ -302,7 +301,7 @@ Deno.test("cluster: a reply to a frame from before a restart settles no later wr
   const outcome = await cluster.wait(after);
   assert.ok(outcome.ok && outcome.value.kind === "writeApplied");
   await cluster.converged();
-  const item = cluster.node(origin).state.get(utf8("after"));
+  const item = cluster.node(origin).state.find(utf8("after"));
   assert.equal(outcome.value.revision, item?.revision, "the answer is of the very write");
   assert.equal(cluster.peek(origin, "before"), "1");
 });

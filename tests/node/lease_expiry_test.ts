@@ -169,7 +169,7 @@ Deno.test("leases: many that expire at once end in several entries, each with al
     const { state } = cluster.node("n1");
     const before = state.now;
     await cluster.clock.until(() => state.leases.size === 0);
-    const { changes = [] } = state.history.since(before, { countMax: 9, bytesMax: 99 }) ?? {};
+    const { changes = [] } = await state.changes.since(before, { countMax: 9, bytesMax: 99 }) ?? {};
     assert.deepEqual(changes.map(({ revision }) => revision - before.revision), [1, 1, 1, 2, 2]);
     assert.equal(state.applied - before.revision, 4);
   });

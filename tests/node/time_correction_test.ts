@@ -1,10 +1,12 @@
 /** Wrong clocks at a start, and the ways back. */
 
 import assert from "node:assert/strict";
-import { limits, utf8 } from "../../src/base/mod.ts";
-import type { Command, Lifetime } from "../../src/kv/mod.ts";
+import { concat, limits, utf8 } from "../../src/base/mod.ts";
+import { type Command, type Lifetime, SnapshotLoader } from "../../src/kv/mod.ts";
 import { SimCluster } from "../support/sim_cluster.ts";
 import { valueOf } from "../support/value_of.ts";
+import { imageOf } from "../support/state.ts";
+import { nativeHash } from "../../src/platform/mod.ts";
 
 const HOUR_MS = 3_600_000;
 const WRONG_MS = 10 * HOUR_MS;
@@ -49,7 +51,7 @@ function assertLeft(cluster: SimCluster, expiresMs: number | undefined, leftMs: 
 }
 
 function endOf(cluster: SimCluster, key: string): number | undefined {
-  return cluster.node("n1").state.get(utf8(key))?.expiresMs;
+  return cluster.node("n1").state.find(utf8(key))?.expiresMs;
 }
 
 function sync(cluster: SimCluster, id = "n1") {
@@ -264,13 +266,17 @@ Deno.test("time: it is not set by clocks that disagree", async () => {
 Deno.test("time: an image keeps the expiry times that two corrections move meanwhile", async () => {
   const cluster = await SimCluster.started({ nodes: 1 });
   await store(cluster, "a", { afterMs: HOUR_MS });
-  const view = cluster.node("n1").state.view();
+  const { state } = cluster.node("n1");
+  const frozen = state.freeze();
   const expiresMs = endOf(cluster, "a");
   for (const aheadMs of [HOUR_MS, 2 * HOUR_MS]) {
     setClocks(cluster, aheadMs);
     valueOf(await sync(cluster));
   }
-  assert.deepEqual([...view.items(utf8("a"))].map(([, item]) => item.expiresMs), [expiresMs]);
+  const loader = new SnapshotLoader(nativeHash());
+  for (const block of imageOf(state, frozen)) valueOf(loader.block(concat(block).slice()));
+  assert.equal(valueOf(loader.finish(frozen.digest)).find(utf8("a"))?.expiresMs, expiresMs);
+  assert.notEqual(endOf(cluster, "a"), expiresMs);
 });
 
 for (const isBehindFirst of [true, false]) {

@@ -7,6 +7,7 @@ import {
   type Action,
   Administration,
   type Caller,
+  type KeyValue,
   nobody,
   refusal,
   Service,
@@ -410,7 +411,7 @@ Deno.test("readRanges() leaves out what the caller may not read, and refuses a h
       values: true,
     }]);
     return found.ok
-      ? found.value.flat().map(({ key }) => latin1Text(key)).join()
+      ? (found.value as KeyValue[][]).flat().map(({ key }) => latin1Text(key)).join()
       : found.error.code;
   };
   assert.deepEqual(

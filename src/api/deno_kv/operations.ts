@@ -12,7 +12,7 @@ import {
   setU32At,
   versionstampOf,
 } from "../../base/mod.ts";
-import type { Caller, ItemStream, KeyValue, Service } from "../../service/mod.ts";
+import type { Caller, KeyValue, Service } from "../../service/mod.ts";
 import { type HttpError, refusal } from "../http/errors.ts";
 import {
   allOrNothingStream,
@@ -22,6 +22,7 @@ import {
 } from "../http/response.ts";
 import { decodeMessage, encodeMessage, MessageEncoder } from "../protobuf/codec.ts";
 import type { Decoded, Schema } from "../protobuf/schema.ts";
+import { streamedListOf } from "../protobuf/streamed_items.ts";
 import type { Database } from "./database.ts";
 import {
   READ_INPUT,
@@ -61,25 +62,18 @@ async function read(body: Uint8Array, { service, caller, database }: Call): Answ
   const wanted = parse(READ_INPUT, body, (read) => database.rangesOf(read));
   const found = wanted.ok ? await service.readRanges(caller, wanted.value) : wanted;
   if (!found.ok) return found;
-  const entriesOf = (items: readonly KeyValue[]) =>
-    items.map(({ key, item }) => database.entryOf(key, item));
+  const entryOf = ({ key, item }: KeyValue) => database.entryOf(key, item);
   const ranges = found.value.map((items) => ({
-    entries: typeof items !== "function"
-      ? entriesOf(items)
-      : async function* (use?: Parameters<ItemStream>[0]) {
-        for await (const page of items(use)) {
-          if (page === null) throw new NetworkError("reset", "the values can no longer be read");
-          yield entriesOf(page);
-        }
-      },
+    entries: typeof items === "function" ? streamedListOf(items, entryOf) : items.map(entryOf),
   }));
   const output = { ranges, isStronglyConsistent: true, status: Status.success };
   if (found.value.every(Array.isArray)) return ok(responseOf(encodeMessage(READ_OUTPUT, output)));
+  // A read of up to 64 MiB cannot be split, because clients take a short page for the last one.
   const encoder = new MessageEncoder(READ_OUTPUT, output);
   await encoder.measure();
   const stream = {
     ...allOrNothingStream(encoder.pieces(EMPTY)),
-    heldBytes: () => limits.turnBytesMax,
+    heldBytes: () => encoder.heldBytes,
   };
   return ok({ status: 200, headers: HEADERS, body: null, stream });
 }
@@ -103,7 +97,7 @@ async function watch(body: Uint8Array, { service, caller, database }: Call): Ans
   const next = async (): Promise<Uint8Array | null> => {
     const states = await begun.value.next();
     if (states === null) return null;
-    if (!states.some(({ changed }) => changed)) return KEEPALIVE;
+    if (states.length === 0) return KEEPALIVE;
     // Every key is marked as changed, because Deno would show null for an unchanged one. Clients
     // find the real changes by comparing versionstamps.
     const keys = states.map(({ key, item }) => ({
@@ -137,10 +131,7 @@ function responseOf(pieces: Uint8Array[]): Response {
   return { status: 200, headers: HEADERS, ...content };
 }
 
-/**
- * Streams a long response without copying it whole. A read of up to 64 MiB cannot be split into
- * pages, because clients would treat a short page as the last one.
- */
+/** Streams a long response without copying it whole. */
 function streamOf(pieces: readonly Uint8Array[]): ResponseStream {
   let at = 0;
   let isEnded = false;

@@ -6,8 +6,8 @@ import {
   type CallError,
   type GrpcCallContext,
   type MessageStream,
-  networkErrorToTimeout,
   type Reply,
+  replyForMissingItems,
   type ServerStreamHandler,
   shortageField,
   type StreamHandler,
@@ -27,6 +27,7 @@ import type { Endpoint } from "../http/route.ts";
 import { encodeJsonChunks, exactNumberReviver, messageFromJson } from "../protobuf/json.ts";
 import type { Decoded, Encodable, Schema } from "../protobuf/schema.ts";
 import { etcdError } from "./errors.ts";
+import { MessageEncoder } from "../protobuf/codec.ts";
 
 type Route<In, Out> = Pick<Endpoint, "path" | "permission" | "authorization" | "wrapsValues"> & {
   readonly input: In;
@@ -84,8 +85,8 @@ async function unaryResponse<Out extends Schema>(
   reply: Reply<Encodable<Out>>,
 ): Promise<Response> {
   if (!reply.ok) return gatewayProblem(reply.error);
-  const response = await bodyOf(encodeJsonChunks(output, [reply.value])).catch(
-    networkErrorToTimeout,
+  const response = await bodyOf(output, reply.value).catch(
+    replyForMissingItems,
   );
   return response.ok ? response.value : gatewayProblem(response.error);
 }
@@ -106,11 +107,20 @@ function streamOf<Out extends Schema>(
   output: Out,
   messages: MessageStream<Encodable<Out>>,
 ): Response {
-  const pieces = linesOf(output, messages);
+  let lastBytes = 0;
+  const measured = async () => {
+    lastBytes = 0;
+    const reply = await messages.next();
+    for (const message of reply.ok && reply.value || []) {
+      lastBytes += new MessageEncoder(output, message).heldBytes;
+    }
+    return reply;
+  };
+  const pieces = linesOf(output, messages.heldBytes ? messages : { next: measured });
   const stream = {
     next: async () => (await pieces.next()).value ?? null,
     end: () => messages.end?.(),
-    heldBytes: () => messages.heldBytes?.() ?? 0,
+    heldBytes: () => messages.heldBytes?.() ?? lastBytes,
   };
   return { status: 200, headers: { ...JSON_HEADERS, ...NO_PROXY_BUFFERING }, body: null, stream };
 }
@@ -226,7 +236,11 @@ function endpointOf(
   return { method: "POST", path, permission, authorization, ...flags, handle, problem };
 }
 
-async function bodyOf(pieces: AsyncGenerator<Uint8Array, void>): Promise<Reply<Response>> {
+async function bodyOf<S extends Schema>(
+  schema: S,
+  message: Encodable<S>,
+): Promise<Reply<Response>> {
+  const pieces = encodeJsonChunks(schema, [message]);
   const first = await firstPieces(pieces);
   if (lengthOf(first) <= WHOLE_BYTES_MAX) {
     return ok({ status: 200, headers: JSON_HEADERS, body: concat(first) });
@@ -235,7 +249,9 @@ async function bodyOf(pieces: AsyncGenerator<Uint8Array, void>): Promise<Reply<R
     while (first.length > 0) yield first.shift() as Uint8Array;
     yield* pieces;
   };
-  const stream = { ...allOrNothingStream(all()), heldBytes: () => lengthOf(first) };
+  const source = new MessageEncoder(schema, message);
+  const heldBytes = () => lengthOf(first) + source.heldBytes;
+  const stream = { ...allOrNothingStream(all()), heldBytes };
   return ok({ status: 200, headers: JSON_HEADERS, body: null, stream });
 }
 

@@ -11,10 +11,10 @@ import {
   type KeyValue,
   type Pauser,
   type ReadResult,
-  REFUSALS,
 } from "../../service/mod.ts";
 import type { GrpcCallContext, Reply, ServerStreamHandler, UnaryHandler } from "../grpc/method.ts";
 import type { Decoded, Encodable, StreamedList } from "../protobuf/schema.ts";
+import { streamedListOf } from "../protobuf/streamed_items.ts";
 import { errors } from "./errors.ts";
 import type * as messages from "./messages.ts";
 import {
@@ -30,7 +30,6 @@ import {
   type KeyValueMessage,
   keyValueOf,
   mapInBatches,
-  revisionDroppedError,
 } from "./responses.ts";
 
 type Items = Extract<ReadResult, { kind: "items" }>;
@@ -58,24 +57,25 @@ export const rangeStream: ServerStreamHandler<
     ({ result, header, turns }) => {
       const { items, more, count } = result as Items;
       const chunks = chunksOf(items, turns);
-      let heldBytes = typeof items === "function"
-        ? 0
-        : Math.min(bytesOf(items), limits.commandBytesMax);
+      const keptBytes = typeof items === "function" ? 0 : bytesOf(items);
+      let chunkBytes = 0;
       let isComplete = false;
       const next = async () => {
         if (isComplete) return ok(null);
         const { done, value } = await chunks.next();
-        if (value === null) return err(REFUSALS.compacted);
+        if (value === null) return err((items as ItemStream).failure());
         isComplete = done === true;
-        heldBytes = Math.max(0, heldBytes - bytesOf(value));
+        chunkBytes = bytesOf(value);
         const last = done && { header, more, count };
         return ok([{ range_response: { kvs: value.map(keyValue), ...last } }]);
       };
-      return { next, heldBytes: () => heldBytes };
+      const heldBytes = () =>
+        typeof items === "function" ? items.heldBytes() + chunkBytes : keptBytes;
+      return { next, heldBytes };
     },
   );
 
-/** Yields chunks of a limited size, and returns the last one, or null if the revision has gone. */
+/** Yields chunks of a limited size, and returns the last one, or null if `items` has failed. */
 async function* chunksOf(
   items: readonly KeyValue[] | ItemStream,
   turns: Pauser,
@@ -230,13 +230,11 @@ function keyValuesOf(
   items: readonly KeyValue[] | ItemStream,
   turns: Pauser,
 ): KeyValueMessage[] | StreamedList<KeyValueMessage> {
-  if (typeof items !== "function") return mapInBatches(items, keyValue, turns);
-  return async function* (use) {
-    for await (const page of items(use)) {
-      if (page === null) throw revisionDroppedError();
-      yield page.map(keyValue);
-    }
-  };
+  if (typeof items === "function") return streamedListOf(items, keyValue);
+  const list = mapInBatches(items, keyValue, turns);
+  if (Array.isArray(list)) return list;
+  const bytes = bytesOf(items);
+  return Object.assign(list, { heldBytes: () => bytes });
 }
 
 function keyValue({ key, item }: KeyValue): KeyValueMessage {

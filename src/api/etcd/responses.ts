@@ -1,6 +1,6 @@
 /** Builds the parts that several etcd responses share: headers, key-values and long lists. */
 
-import { limits, NetworkError, utf8 } from "../../base/mod.ts";
+import { limits, utf8 } from "../../base/mod.ts";
 import {
   type Item,
   itemVersionOrRevision,
@@ -75,15 +75,4 @@ export function mapInBatches<T, U>(
       yield values.slice(at, at + countMax).map(convert);
     }
   };
-}
-
-/**
- * The error that aborts a streamed range response when the revision being read is compacted away
- * meanwhile. Just ending the response would make it look complete.
- */
-export function revisionDroppedError(): NetworkError {
-  return new NetworkError(
-    "reset",
-    "the revision has left the history meanwhile, or a value cannot be read",
-  );
 }

@@ -197,7 +197,8 @@ class WatchSession implements MessageStream<Response> {
     const header = buildResponseHeader(service, event.revision);
     if (event.kind === "progress") return void responses.push({ header, watch_id });
     const { watch, changes } = event;
-    const { compacted } = service;
+    // A watch that a compaction has overtaken still gets `prev_kv`, or a change would look like a new key.
+    const compacted = Math.min(service.compacted, watch.from);
     const parts = watch.allowsFragments ? fragmentsOf(changes, watch) : [changes];
     for (const part of parts) {
       const events = ((part[0] as Change).revision > compacted && sharedEvents(part, watch)) ||

@@ -1,7 +1,13 @@
 /** Makes HTTP routes from gRPC methods: decodes requests, and encodes responses and trailers. */
 
-import { err, limits, NetworkError, ok, type Result } from "../../base/mod.ts";
-import type { Caller, RequestOptions, Service } from "../../service/mod.ts";
+import { err, NetworkError, ok, type Result } from "../../base/mod.ts";
+import {
+  type Caller,
+  OVERTAKEN,
+  REFUSALS,
+  type RequestOptions,
+  type Service,
+} from "../../service/mod.ts";
 import { describeError, type HttpError, refusal } from "../http/errors.ts";
 import type { Request } from "../http/request.ts";
 import {
@@ -12,6 +18,7 @@ import {
 } from "../http/response.ts";
 import type { Endpoint } from "../http/route.ts";
 import type { Decoded, Encodable, Schema } from "../protobuf/schema.ts";
+import { ItemsMissingError } from "../protobuf/streamed_items.ts";
 import { decodeFrame, frameDecoder, frameMessages, prepareChunkedMessage } from "./frames.ts";
 import { GrpcCode, grpcStatus } from "./status.ts";
 
@@ -36,7 +43,7 @@ export interface MessageStream<T> {
    * If true, `next` is still called after `end`, and returns the final messages without waiting.
    */
   readonly hasLastMessages?: boolean;
-  /** The memory that the stream keeps in use for messages that are not sent yet. */
+  /** The memory for the last messages and for later ones. By default it is the length of the last. */
   heldBytes?(): number;
 }
 
@@ -88,8 +95,6 @@ const UNIT_MS: Readonly<Record<string, number>> = {
 };
 /** Cuts `grpc-message` to fit clients' 8 KiB trailer limit, at 9 bytes per escaped character. */
 const MESSAGE_LENGTH_MAX = 600;
-/** The most bytes that one long response counts towards the limit on unsent responses. */
-const HELD_BYTES_MAX = limits.commandBytesMax;
 const CUT_OFF = new NetworkError("reset", "the message is not complete");
 const STOPPED = refusal("stopping", "The stream is not complete; call another node.");
 
@@ -118,12 +123,14 @@ function unaryResponse<Out extends Schema>(
     return { status: 200, headers: HEADERS, body, trailers: () => SUCCESS };
   }
   const encoder = body[0] as typeof body[number];
-  return prepareChunkedMessage(encoder).catch(networkErrorToTimeout).then((long) => {
+  return prepareChunkedMessage(encoder).catch(replyForMissingItems).then((long) => {
     if (!long.ok) return failure(method, request, long.error);
     const { length, pieces } = long.value;
-    // A response holds one batch in memory if its lists are streamed, and otherwise all values.
-    const heldBytes = Math.min(length, encoder.hasLongLists ? limits.turnBytesMax : HELD_BYTES_MAX);
-    const longBody = { length, heldBytes, pieces: allOrNothingStream(pieces) };
+    const longBody = {
+      length,
+      heldBytes: () => encoder.heldBytes,
+      pieces: allOrNothingStream(pieces),
+    };
     return { status: 200, headers: HEADERS, body: null, longBody, trailers: () => SUCCESS };
   });
 }
@@ -174,12 +181,13 @@ function streamOf<Out extends Schema>(
 ): Response {
   let error: CallError | null = null;
   let long: AsyncGenerator<Uint8Array, void> | null = null;
+  let longBytes = 0;
   /** Ends a pending wait for messages, which could otherwise last until the client sends again. */
   let interrupt = (): void => {};
   const next = async (): Promise<Uint8Array | null> => {
     const piece = long && (await long.next()).value;
     if (piece) return error === null ? piece : Promise.reject(CUT_OFF);
-    long = null;
+    [long, longBytes] = [null, 0];
     if (error !== null && !messages.hasLastMessages) return null;
     const reply = await new Promise<Batch<Out>>((resolve, reject) => {
       interrupt = () => resolve(ok(null));
@@ -189,6 +197,7 @@ function streamOf<Out extends Schema>(
     if (!reply.ok || reply.value === null) return null;
     const bytes = frameMessages(output, reply.value);
     if (bytes instanceof Uint8Array) return bytes;
+    longBytes = bytes.reduce((sum, { heldBytes }) => sum + heldBytes, 0);
     long = (async function* () {
       for (const encoder of bytes) {
         const message = await prepareChunkedMessage(encoder);
@@ -204,7 +213,7 @@ function streamOf<Out extends Schema>(
     messages.end?.();
   };
   const trailers = () => error === null ? SUCCESS : statusFields(error, translate);
-  const stream = { next, end, heldBytes: () => messages.heldBytes?.() ?? 0 };
+  const stream = { next, end, heldBytes: () => messages.heldBytes?.() ?? longBytes };
   return { status: 200, headers: HEADERS, body: null, stream, trailers };
 }
 
@@ -236,12 +245,11 @@ function endpointOf(
   };
 }
 
-/**
- * Turns the NetworkError of a streamed list that broke off into an error reply; rethrows others.
- */
-export function networkErrorToTimeout(error: unknown): Reply<never> {
-  if (error instanceof NetworkError) return err(refusal("timeout", error.reason));
-  throw error;
+/** The reply for a streamed list that broke off before anything was sent. Rethrows other errors. */
+export function replyForMissingItems(error: unknown): Reply<never> {
+  if (!(error instanceof ItemsMissingError)) throw error;
+  // The client may not have named a revision, and then would not understand "compacted".
+  return err(error.failure === REFUSALS.compacted ? OVERTAKEN : error.failure);
 }
 
 function optionsOf(request: Request): Reply<RequestOptions> {

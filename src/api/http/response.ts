@@ -18,8 +18,8 @@ export type Response = {
   /** Replaces `body` for a body of known length that is produced as the client reads it. */
   readonly longBody?: {
     readonly length: number;
-    /** The bytes of memory that the response keeps in use until it is sent. */
-    readonly heldBytes: number;
+    /** The bytes of memory that the response keeps in use at present. */
+    heldBytes(): number;
     readonly pieces: ResponseStream;
   };
   /** Replaces `body` for a body of unknown length. HTTP/1.1 closes the connection after it. */
@@ -132,7 +132,7 @@ export function discardResponse({ stream, longBody, deferred }: Response): void 
 
 /** The memory that a response keeps in use until it is sent. */
 export function heldBytesOf({ body, longBody, stream }: Response): number {
-  return longBody?.heldBytes ?? stream?.heldBytes?.() ?? body?.length ?? 0;
+  return longBody?.heldBytes() ?? stream?.heldBytes?.() ?? body?.length ?? 0;
 }
 
 export function withConnectionClose(response: Response): Response {

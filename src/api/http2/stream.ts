@@ -505,7 +505,7 @@ export class Stream implements SendingStream, UnsentAnswer {
 
   #countSending(): void {
     const { longBody, stream } = this.#response ?? {};
-    this.#countUnsent(longBody?.heldBytes ?? this.#sendingBytes + (stream?.heldBytes?.() ?? 0));
+    this.#countUnsent(longBody?.heldBytes() ?? this.#sendingBytes + (stream?.heldBytes?.() ?? 0));
   }
 
   #countUnsent(bytes: number): void {

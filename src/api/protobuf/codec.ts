@@ -11,6 +11,7 @@ import {
   DecodeError,
   err,
   fromUtf8,
+  limits,
   ok,
   pooledBytes,
   type Result,
@@ -238,6 +239,8 @@ type Part = number | Uint8Array | { readonly field: FieldInfo; readonly list: St
 export class MessageEncoder<S extends Schema> {
   /** The encoded length. With `StreamedList` fields, it is only correct after `measure`. */
   length: number;
+  /** The length without those fields. */
+  readonly #fixedLength: number;
   readonly #table: FieldTable;
   readonly #message: FieldValues;
   #parts = new Parts();
@@ -245,11 +248,20 @@ export class MessageEncoder<S extends Schema> {
   constructor(schema: S, message: Encodable<S>) {
     this.#table = compileFieldTable(schema);
     this.#message = message as FieldValues;
-    this.length = this.#parts.addFields(this.#table, this.#message);
+    this.length = this.#fixedLength = this.#parts.addFields(this.#table, this.#message);
   }
 
   get hasLongLists(): boolean {
     return this.#parts.listBytes !== undefined;
+  }
+
+  /** About the memory that the message keeps in use at present, also for what is already sent. */
+  get heldBytes(): number {
+    const lists = this.#parts.listBytes?.keys() ?? [];
+    let bytes = this.#fixedLength;
+    for (const list of lists) bytes += list.heldBytes?.() ?? 0;
+    // A list that has not begun yet is about to read its first batch.
+    return Math.max(bytes, Math.min(this.length, limits.turnBytesMax));
   }
 
   /** Writes the message, which must have no `StreamedList`, and returns the offset after it. */
@@ -320,8 +332,11 @@ class Parts {
         length += shouldEncodeField(field, value) ? this.#add(field, value) : 0;
       } else if (Array.isArray(value)) length += this.addEach(field, value);
       else {
-        this.all.push({ field, list: value as StreamedList });
-        length += (this.listBytes ??= new Map()).get(value as StreamedList) ?? 0;
+        const list = value as StreamedList;
+        this.all.push({ field, list });
+        const bytes = this.listBytes?.get(list) ?? 0;
+        (this.listBytes ??= new Map()).set(list, bytes);
+        length += bytes;
       }
     }
     return length;

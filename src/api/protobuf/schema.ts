@@ -55,9 +55,11 @@ export type Encodable<S> = S extends keyof Scalars ? Scalars[S]
  * A repeated field whose values are produced in batches. Every call must yield the same values; one
  * that only measures them, values of the same encoded length.
  */
-export type StreamedList<T = unknown> = (
-  use?: { readonly onlyMeasures: boolean },
-) => AsyncIterable<readonly T[]>;
+export type StreamedList<T = unknown> = {
+  (use?: { readonly onlyMeasures: boolean }): AsyncIterable<readonly T[]>;
+  /** The memory that the list keeps in use at present. */
+  readonly heldBytes?: () => number;
+};
 
 export type FieldValues = Record<string, unknown>;
 

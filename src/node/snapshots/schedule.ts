@@ -5,7 +5,7 @@ const STATE_TO_LOG_MAX = 4;
 /** Voters stagger their snapshots: their log size limits differ by up to this share of the data. */
 const STAGGER_SHARE = 1 / 4;
 /** With less free disk space than this multiple of the data, snapshots are not postponed. */
-const FREE_TO_DATA_MIN = 3;
+export const FREE_TO_DATA_MIN = 3;
 
 export type LogGrowth = {
   readonly settings: { readonly snapshotBytes: number; readonly snapshotEntries: number };

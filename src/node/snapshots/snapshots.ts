@@ -17,7 +17,7 @@ import type { Scrubber } from "../scrubber.ts";
 import type { Backup, SnapshotMetrics } from "../types.ts";
 import { pauseWhenBusy } from "./pace.ts";
 import { SnapshotIntake, type SnapshotIntakeContext } from "./intake.ts";
-import { isSnapshotDue } from "./schedule.ts";
+import { FREE_TO_DATA_MIN, isSnapshotDue } from "./schedule.ts";
 import { SnapshotSender } from "./sender.ts";
 import { Snapshotter } from "./snapshotter.ts";
 
@@ -119,15 +119,30 @@ export class Snapshots {
    * that has just received an image would need the next one at once, and never catch up.
    */
   get #transferBytes(): number {
-    const { raft, links, self, applier: { kv } } = this.#context;
-    const neededFrom = Math.max(raft.status.snapshot.index, kv.applied - limits.logTailEntries);
+    const { raft, links, applier: { kv } } = this.#context;
     let share = 0;
-    for (const [id, matched] of raft.matched) {
-      if (id === self || matched >= neededFrom) continue;
+    for (const [id, matched] of this.#followersBehind()) {
       const hasLog = matched + 1 >= raft.status.first;
       share = Math.max(share, links.isUp(id) ? 1 : hasLog ? ABSENT_FOLLOWER_SHARE : 0);
     }
     return share * kv.dataBytes;
+  }
+
+  /** The followers that need more than the end of the log, which Raft keeps after a snapshot. */
+  #followersBehind(): [id: NodeId, matched: Index][] {
+    const { raft, self, applier: { applied, sinceSnapshot: { bytes, entries } } } = this.#context;
+    const fitting = bytes > 0 ? Math.floor(limits.logTailBytesMax * entries / bytes) : Infinity;
+    const tailEntries = Math.min(limits.logTailEntries, fitting);
+    const neededFrom = Math.max(raft.status.snapshot.index, applied - tailEntries);
+    return [...raft.matched].filter(([id, matched]) => id !== self && matched < neededFrom);
+  }
+
+  /** Whether a follower is catching up, and the log for it still costs less than a transfer. */
+  get #isLogAwaited(): boolean {
+    const { links, applier: { kv, sinceSnapshot: { bytes, entries } } } = this.#context;
+    return entries > 0 && bytes < kv.dataBytes &&
+      this.#followersBehind().some(([id]) => links.isUp(id)) &&
+      this.#diskFreeBytes() >= FREE_TO_DATA_MIN * kv.dataBytes;
   }
 
   readonly #diskFreeBytes = (): number => {
@@ -177,7 +192,7 @@ export class Snapshots {
     if (raft.status.snapshot.index > directory.wal.status().snapshotRef.index) return;
     const hasLongLog = entries > 0 && sinceMs >= EARLY_INTERVAL_MS &&
       this.#isMostlyWaste(this.#bytes + bytes, applier.kv.dataBytes);
-    if (!hasLongLog && !this.#keepsUnusedValues) return;
+    if ((!hasLongLog && !this.#keepsUnusedValues) || this.#isLogAwaited) return;
     this.#earlyAt = clock.now();
     const isInPlace = applier.applied === this.#newest;
     // A snapshot at the position of the last one replaces its file, and the log gets no reference.

@@ -24,7 +24,14 @@ import {
 import type { Replica } from "../../node/mod.ts";
 import { type Access, ALL_KEYS, type Caller, checkIdentity, PermissionCheck } from "../access.ts";
 import type { Commands } from "../commands.ts";
-import { type Answer, readFailure, refusal, REFUSALS, type ServiceError } from "../errors.ts";
+import {
+  type Answer,
+  OVERTAKEN,
+  readFailure,
+  refusal,
+  REFUSALS,
+  type ServiceError,
+} from "../errors.ts";
 import type { LeaseService } from "./leases.ts";
 import { linearize } from "../linearize.ts";
 import { intersection } from "../key_ranges.ts";
@@ -269,7 +276,7 @@ export class ActionService {
         reader: context.present,
         budget: context.budget,
       });
-      if (!held.ok) return held.error === REFUSALS.compacted ? OVERTAKEN : held;
+      if (!held.ok) return held.error === REFUSALS.compacted ? err(OVERTAKEN) : held;
       if (!(succeeded = held.value)) break;
     }
     const results: ReadResult[] = [];
@@ -293,15 +300,13 @@ export class ActionService {
     if (!ranges.ok) return ranges;
     const reader = revision === 0 ? present : present.at(revision);
     const result = await executeRangeQuery(query, { reader, ranges: ranges.value, budget });
-    return !result.ok && revision === 0 && result.error === REFUSALS.compacted ? OVERTAKEN : result;
+    return !result.ok && revision === 0 && result.error === REFUSALS.compacted
+      ? err(OVERTAKEN)
+      : result;
   }
 }
 
 const NO_RANGES = ok([]);
-const OVERTAKEN = err(refusal(
-  "timeout",
-  "More was written during the read than storage.history_bytes can keep.",
-));
 
 function checkCondition({ keys, target, operand }: ActionCheck): ServiceError | null {
   return checkKeys(keys) ??

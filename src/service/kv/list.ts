@@ -3,7 +3,7 @@
 import { folderOf, limits, successor } from "../../base/mod.ts";
 import type { KeyRange, KeyValue, Revision, StoredItem } from "../../kv/mod.ts";
 import { prefixRange, rangeBeyond } from "../key_ranges.ts";
-import { keyOnly } from "./range.ts";
+import { keyOnly } from "./item_stream.ts";
 import type { RangeReader } from "./range_reader.ts";
 import type { Consistency } from "../types.ts";
 

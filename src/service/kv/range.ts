@@ -2,11 +2,11 @@
  * Answers a range query, or the check of an action, from the items of one revision.
  *
  * A long range is read twice, a page at a time: once for the length of the answer, which gRPC needs
- * first, and again with its values while the client reads it. So a slow client keeps neither items nor a view in
- * memory.
+ * first, and again with its values while the client reads it. So a slow client keeps only a
+ * few items in memory.
  */
 
-import { EMPTY, err, limits, ok, type Result } from "../../base/mod.ts";
+import { err, limits, ok, type Result } from "../../base/mod.ts";
 import {
   type ActionCheck,
   type ActionStepResult,
@@ -18,21 +18,10 @@ import {
   sortItems,
   type StoredItem,
   valueBytesToCompare,
-  withValue,
 } from "../../kv/mod.ts";
 import { refusal, type ServiceError } from "../errors.ts";
+import { type ItemStream, keyOnly, streamOf } from "./item_stream.ts";
 import { type RangeReader, valueBytesOf } from "./range_reader.ts";
-
-/**
- * Streams a result that is too large to keep in memory. Each call reads the same items again. If
- * their revision is no longer in the history, or a value is lost, the stream ends with null. To
- * measure the result, values of the right length will do, so these are not read.
- */
-export type ItemStream = (
-  use?: { readonly onlyMeasures: boolean },
-) => AsyncGenerator<readonly KeyValue[] | null, void>;
-
-type Pages = () => AsyncIterable<readonly StoredItem[] | null> | Iterable<readonly StoredItem[]>;
 
 export type ReadResult = ActionStepResult<readonly KeyValue[] | ItemStream>;
 
@@ -126,7 +115,11 @@ export async function evaluateActionCheck(
 
 async function inKeyOrder(query: RangeQuery, source: Source, count: number): Promise<Read> {
   const limit = query.limit || Infinity;
-  const many = streamOf(() => matching(query, source, limit), query, source.reader);
+  const many = streamOf(
+    () => matching(query, source, limit),
+    source.reader,
+    query.returns !== "keys",
+  );
   const isFiltered = [query.revisions, query.created].some(([min, max]) =>
     min > 0 || max < Number.MAX_SAFE_INTEGER
   );
@@ -219,41 +212,9 @@ async function resultOf(
   }
   const bytes = valueBytesOf(items);
   if (items.length === 1 ? budget.bytes <= 0 : items.length > 0 && bytes > budget.bytes) {
-    return ok({ kind: "items", items: streamOf(() => [items], query, reader), count, more });
+    return ok({ kind: "items", items: streamOf(items, reader), count, more });
   }
   budget.bytes -= bytes;
   const loaded = await reader.load(items);
   return loaded === null ? err(reader.failure) : ok({ kind: "items", items: loaded, count, more });
-}
-
-export function streamOf(
-  pages: Pages,
-  { returns }: Pick<RangeQuery, "returns">,
-  reader: RangeReader,
-): ItemStream {
-  return async function* ({ onlyMeasures } = { onlyMeasures: false }) {
-    for await (const page of pages()) {
-      if (page === null) return yield null;
-      if (returns === "keys" || onlyMeasures) {
-        yield page.map(returns === "keys" ? keyOnly : withZeros);
-      } else {
-        for await (const part of reader.loadParts(page)) {
-          yield part;
-          if (part === null) return;
-        }
-      }
-    }
-  };
-}
-
-export function keyOnly(stored: StoredItem): KeyValue {
-  return { key: stored.key, item: withValue(stored, EMPTY) };
-}
-
-/** Nothing writes to this array, so the system gives it no memory. */
-let zeros = EMPTY;
-
-function withZeros(stored: StoredItem): KeyValue {
-  if (zeros.length < stored.length) zeros = new Uint8Array(2 * stored.length);
-  return { key: stored.key, item: withValue(stored, zeros.subarray(0, stored.length)) };
 }

@@ -22,7 +22,7 @@ import {
   intersectTwoRanges,
   rangeBeyond,
 } from "../key_ranges.ts";
-import type { Pauser } from "../sharing/scheduler.ts";
+import type { Turns } from "../sharing/scheduler.ts";
 
 export type ScanRequest = {
   readonly range: KeyRange;
@@ -48,11 +48,11 @@ export class RangeReader {
   failure: ServiceError = REFUSALS.compacted;
   readonly #state: KvState;
   readonly #view: RevisionView;
-  readonly #turns: Pauser;
+  readonly #turns: Turns;
   /** The items examined since the last pause. The readers of one request share this count. */
   #work = { items: 0 };
 
-  constructor(state: KvState, revision: Revision, turns: Pauser) {
+  constructor(state: KvState, revision: Revision, turns: Turns) {
     this.#state = state;
     this.revision = revision;
     this.#view = state.at(revision);
@@ -73,10 +73,11 @@ export class RangeReader {
 
   /** Reads the values of items of this revision. The caller limits their size. */
   load(items: readonly StoredItem[]): MaybePromise<KeyValue[] | null> {
-    this.#work.items += valueBytesOf(items) / BYTES_PER_WORK;
+    const bytes = valueBytesOf(items);
+    this.#work.items += bytes / BYTES_PER_WORK;
     const read = this.#state.load(items);
     if (!(read instanceof Promise) && read.ok) return read.value;
-    return Promise.resolve(read).then(async (first) => {
+    return this.#turns.awaitDisk(Promise.resolve(read), bytes).then(async (first) => {
       let loaded = first;
       // Cleaning has moved a value since its item was found, and deleted the old file.
       if (!loaded.ok && loaded.error.kind === "deleted") {
@@ -219,7 +220,7 @@ export class RangeReader {
       if (readiness === "forgotten") return null;
       this.#work.items += readiness === "ready" ? CALL_WORK : Infinity;
       if (readiness === "ready") return read(this.#view);
-      if (readiness !== "behind") await readiness;
+      if (readiness !== "behind") await this.#turns.awaitDisk(readiness, 0);
     }
   }
 

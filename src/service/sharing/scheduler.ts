@@ -19,7 +19,11 @@ export type Turns = {
   readonly beginLongRead: () => Promise<void>;
   /** Calls `resume` when a watch has its turn. With `isLong`, it waits like a long read. */
   readonly wake: (resume: () => void, isLong?: boolean) => void;
-  /** Takes a function that was passed to `wake` out of its queue. */
+  /** Calls `resume` when a write whose result may be long has its turn. */
+  readonly beginLongWrite: (resume: () => void) => void;
+  /** Waits for `read`, which will bring about `bytes` of an answer into memory. */
+  readonly awaitDisk: <T>(read: Promise<T>, bytes: number) => Promise<T>;
+  /** Takes a function that was passed to `wake` or `beginLongWrite` out of its queue. */
   readonly forget: (resume: () => void) => void;
 };
 
@@ -52,7 +56,7 @@ const SLICE_STEPS_MAX = 16;
 const STEP_MS = 0.5;
 /** Each step counts as this long at least, so that accounts take turns on a simulated clock too. */
 const STEP_MS_MIN = 0.01;
-const QUEUES = 5;
+const QUEUES = 6;
 const IDLE_QUEUES_MIN = 256;
 
 /** Waiters in the order of their arrival, any of which may leave. */
@@ -91,8 +95,11 @@ class AccountQueues {
   readonly longReads = new Waiters();
   readonly paused = new Waiters();
   readonly watches = new Waiters();
-  /** Long work that does not count as a waiting read: events of watches, and writes. */
-  readonly longWork = new Waiters();
+  /** Long work that does not count as a waiting read. */
+  readonly longEvents = new Waiters();
+  readonly longWrites = new Waiters();
+  /** The reads that wait for the disk, and the size of what they will return. */
+  readonly onDisk = { count: 0, bytes: 0 };
   readonly burst: Burst = { size: 0, lastAt: -Infinity };
   readonly demand: Demand = { average: 0, lastAt: -Infinity };
   running = 0;
@@ -106,7 +113,7 @@ class AccountQueues {
 
   get isEmpty(): boolean {
     return this.starts.length + this.longReads.length + this.paused.length +
-        this.watches.length + this.longWork.length === 0;
+        this.watches.length + this.longEvents.length + this.longWrites.length === 0;
   }
 }
 
@@ -154,11 +161,14 @@ export class Scheduler {
     return {
       pause: () => wait("paused"),
       beginLongRead: () => wait("longReads"),
-      wake: (resume, isLong) => this.#enqueue(account, isLong ? "longWork" : "watches", resume),
+      wake: (resume, isLong) => this.#enqueue(account, isLong ? "longEvents" : "watches", resume),
+      beginLongWrite: (resume) => this.#enqueue(account, "longWrites", resume),
+      awaitDisk: (read, bytes) => this.#awaitDisk(account, read, bytes),
       forget: (resume) => {
         const queues = this.#ofCallers.get(account);
         queues?.watches.delete(resume);
-        queues?.longWork.delete(resume);
+        queues?.longEvents.delete(resume);
+        queues?.longWrites.delete(resume);
       },
     };
   }
@@ -197,11 +207,26 @@ export class Scheduler {
     if (queues.starts.length > 0) void this.#run();
   }
 
+  async #awaitDisk<T>(account: Account, read: Promise<T>, bytes: number): Promise<T> {
+    const queues = this.#queuesOf(account);
+    const { onDisk } = queues;
+    onDisk.count++;
+    onDisk.bytes += bytes;
+    if (queues.starts.length > 0) void this.#run();
+    try {
+      return await read;
+    } finally {
+      onDisk.count--;
+      onDisk.bytes -= bytes;
+      if (!queues.isEmpty) void this.#run();
+    }
+  }
+
   #hasRoom(queues: AccountQueues, now: number): boolean {
-    const { isStranger, demand, running, longReads, paused } = queues;
+    const { isStranger, demand, running, longReads, paused, onDisk } = queues;
     if (isStranger) return running < limits.publicRequestsMax;
     // Long work takes turns anyway, and must not keep its caller's short requests from starting.
-    const short = running - longReads.length - paused.length;
+    const short = running - longReads.length - paused.length - onDisk.count;
     return running < limits.runningRequestsMax && short < this.#throttle.runningMax(demand, now);
   }
 
@@ -228,7 +253,8 @@ export class Scheduler {
   #forgetIdle(): void {
     for (const byAccount of [this.#ofCallers, this.#ofStrangers]) {
       for (const one of byAccount.values()) {
-        if (one.running === 0 && !this.#waiting.has(one)) byAccount.delete(one.account);
+        const isIdle = one.running + one.onDisk.count === 0 && !this.#waiting.has(one);
+        if (isIdle) byAccount.delete(one.account);
       }
     }
     this.#sweepAtSize = Math.max(
@@ -239,7 +265,7 @@ export class Scheduler {
 
   #enqueue(
     account: Account,
-    queue: "paused" | "longReads" | "watches" | "longWork",
+    queue: "paused" | "longReads" | "watches" | "longEvents" | "longWrites",
     resume: () => void,
   ): void {
     const queues = this.#queuesOf(account);
@@ -308,7 +334,9 @@ export class Scheduler {
       case 2:
         return this.#beginLong(queues, queues.longReads, now);
       case 3:
-        return this.#beginLong(queues, queues.longWork, now);
+        return this.#beginLong(queues, queues.longEvents, now);
+      case 4:
+        return this.#beginLong(queues, queues.longWrites, now);
       default:
         return this.#startSome(queues, now);
     }
@@ -318,12 +346,16 @@ export class Scheduler {
     return watches.length === 0 || this.hasUnsentBacklog(account) ? 0 : watches.resume(stepSize);
   }
 
-  /** Begins only one, so that its answer counts as unsent before the next one begins. */
+  /**
+   * Begins only one, so that its answer counts as unsent before the next one begins. Answers that
+   * wait for the disk do not count yet, so they have a limit of their own.
+   */
   #beginLong(queues: AccountQueues, waiters: Waiters, now: number): number {
-    const { account, paused, longReadAt } = queues;
+    const { account, paused, longReadAt, onDisk } = queues;
     const isOverdue = now >= longReadAt + LONG_READ_INTERVAL_MS;
     const hasRoom = paused.length < limits.longReadsMax * (isOverdue ? OVERDUE_FACTOR : 1);
     if (waiters.length === 0 || !hasRoom || this.hasUnsentBacklog(account)) return 0;
+    if (waiters !== queues.longWrites && onDisk.bytes >= limits.awaitedValueBytesMax) return 0;
     queues.longReadAt = now;
     return waiters.resume(1);
   }

@@ -41,9 +41,9 @@ export class KeyWatch {
   }
 
   /**
-   * Waits some seconds for a change, and returns the items. Returns null after `end`, when the
-   * caller has lost its permission, when a value cannot be read, or when this node is cut off and
-   * would see no changes.
+   * Waits some seconds for a change, and returns the items, or nothing if there was none. Returns
+   * null after `end`, when the caller has lost its permission, when a value cannot be read, or when
+   * this node is cut off and would see no changes.
    */
   async next(): Promise<readonly KeyState[] | null> {
     const { clock, keys, replica, isAllowed, isCurrent } = this.#options;
@@ -59,7 +59,7 @@ export class KeyWatch {
       if (found.some((item, at) => this.#isChanged(item, at))) return await this.#load(found);
       if (clock.now() >= quietAt) {
         void isCurrent().then((is) => is || this.end());
-        return await this.#load(found);
+        return [];
       }
       await this.#wait(quietAt - clock.now());
     }
@@ -84,9 +84,10 @@ export class KeyWatch {
   }
 
   async #load(found: readonly (StoredItem | undefined)[]): Promise<KeyState[] | null> {
-    const { keys, replica: { state } } = this.#options;
-    const loaded = await state.load(found.filter((stored) => stored !== undefined));
-    if (!loaded.ok || this.#isEnded) return null;
+    const { keys, replica: { state }, isAllowed } = this.#options;
+    const read = state.load(found.filter((stored) => stored !== undefined));
+    const loaded = read instanceof Promise ? await this.#waiter.awaitDisk(read) : read;
+    if (!loaded.ok || this.#isEnded || !isAllowed()) return null;
     const states = keys.map((key, at) => {
       const item = found[at] && loaded.value.shift()?.item;
       return { key, item, changed: this.#isChanged(found[at], at) };

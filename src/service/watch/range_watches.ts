@@ -375,7 +375,7 @@ export class WatchStream<W extends RangeWatchRequest> {
     const batch = batches.read(state, after, { ...query, rangeId: watch.rangeId });
     if (!(batch instanceof Promise)) return batch;
     const read: typeof earlier = this.#slowRead = { watch, after };
-    void batch.then((later) => {
+    void this.#waiter.awaitDisk(batch).then((later) => {
       read.batch = later;
       this.wake();
     });

@@ -11,6 +11,9 @@ import type { Cursor } from "../../kv/mod.ts";
 import type { Replica } from "../../node/mod.ts";
 import type { Turns } from "../sharing/scheduler.ts";
 
+/** The assumed size of long events, because the real one is known only when they have been read. */
+const LONG_EVENTS_BYTES = 1024 * 1024;
+
 export type WakerOptions = {
   readonly replica: Pick<Replica, "state" | "advances">;
   /** Notifies its listeners when callers may be allowed to see other keys. */
@@ -127,6 +130,7 @@ export class Waiter {
   #queued: (() => void) | null = null;
   #timer: Timer | undefined;
   #isEnded = false;
+  #hasLongTurn = false;
 
   constructor({ turns, clock }: { readonly turns: Turns; readonly clock: Clock }) {
     this.#turns = turns;
@@ -135,6 +139,7 @@ export class Waiter {
 
   wait(timeoutMs?: number): Promise<void> {
     if (this.#isEnded) return Promise.resolve();
+    this.#hasLongTurn = false;
     this.#timer = timeoutMs === undefined ? undefined : this.#clock.after(timeoutMs, this.wake);
     return new Promise((resolve) => this.#resume = resolve);
   }
@@ -145,7 +150,13 @@ export class Waiter {
    */
   yield(isLong = false): Promise<void> {
     if (this.#isEnded) return Promise.resolve();
+    this.#hasLongTurn = isLong;
     return new Promise((resolve) => this.#turns.wake(this.#queued = resolve, isLong));
+  }
+
+  /** Waits for events that this turn has begun to read. */
+  awaitDisk<T>(read: Promise<T>): Promise<T> {
+    return this.#turns.awaitDisk(read, this.#hasLongTurn ? LONG_EVENTS_BYTES : 0);
   }
 
   /** Schedules the pending `wait` to resolve. It does nothing if no `wait` is pending. */

@@ -141,7 +141,7 @@ export class Watch {
     const query = { countMax: limits.watchChangesPerTurnMax, bytesMax, isShort, prefix };
     const batch = state.changes.since(this.#cursor.position, query);
     if (!(batch instanceof Promise)) return this.#changes(batch);
-    return batch.then((later) => this.#afterWait() ?? this.#changes(later));
+    return this.#waiter.awaitDisk(batch).then((later) => this.#afterWait() ?? this.#changes(later));
   }
 
   /** The events to send instead of what was read, if something has changed during the read. */

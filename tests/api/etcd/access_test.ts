@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { parsePolicy } from "../../../src/access/mod.ts";
 import { gate, type Harness, request } from "../support.ts";
 import { ALL, bytes, type EtcdClient, etcdTest, type Input, text } from "./support.ts";
+import { itemIn } from "../../support/state.ts";
 
 const POLICY = `p, ann, app/, consume
 p, ann, app/, produce
@@ -124,7 +125,7 @@ accessTest(
     assert.equal(await ann.statusOf("KV/Compact", { revision: applied }), DENIED);
     assert.equal(replica.state.applied, applied);
     assert.equal((await ann.call("KV/DeleteRange", { key: INBOX })).deleted, 0);
-    assert.equal(replica.state.get(INBOX), undefined);
+    assert.equal(replica.state.find(INBOX), undefined);
     assert.equal((await ann.call("KV/DeleteRange", { key: OWN })).deleted, 1);
   },
 );
@@ -141,7 +142,7 @@ accessTest("a lease gives no way to hidden items", async ({ ann, root, nobody },
   assert.equal(await ann.statusOf("Lease/LeaseRevoke", { ID }), DENIED);
   await root.call("KV/Put", { key: SECRET });
   await ann.call("Lease/LeaseRevoke", { ID });
-  assert.deepEqual([OWN, SECRET].map((key) => harness.replica.state.get(key) !== undefined), [
+  assert.deepEqual([OWN, SECRET].map((key) => harness.replica.state.find(key) !== undefined), [
     false,
     true,
   ]);
@@ -166,7 +167,7 @@ accessTest(
       return execute(command, deadlineMs);
     };
     assert.equal(await ann.statusOf("Lease/LeaseRevoke", { ID }), DENIED);
-    assert.equal(replica.state.get(SECRET)?.lease, ID);
+    assert.equal(replica.state.find(SECRET)?.lease, ID);
   },
 );
 
@@ -180,7 +181,7 @@ accessTest(
     open();
     await call.take();
     assert.match(call.status ?? "", /^16 /);
-    assert.equal(text(harness.replica.state.get(OWN)?.value as Uint8Array), "41");
+    assert.equal(text(itemIn(harness.replica.state, OWN)?.value as Uint8Array), "41");
   },
 );
 

@@ -19,7 +19,7 @@ async function lock(etcd: EtcdClient, lease: bigint) {
 
 function queueOf({ replica }: Harness): string[] {
   const range = { start: bytes("job/"), end: bytes("job0") };
-  return replica.state.items(range, false).map(([key]) => text(key)).toArray();
+  return replica.state.range(range, false).map(({ key }) => text(key)).toArray();
 }
 
 etcdTest("a waiter whose lease ends is told at once, and never gets the lock", {}, async (etcd) => {

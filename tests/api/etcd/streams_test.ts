@@ -91,7 +91,7 @@ etcdTest(
     const responses = await tooSlow.allow(MUCH).take(1_000);
     const got = responses.flatMap(({ events }) => events).map(({ kv }) => text(kv.key));
     assert.deepEqual(got, keys.slice(0, got.length));
-    assert.equal(responses.at(-1)?.compact_revision, replica.state.history.pastFloor + 1);
+    assert.equal(responses.at(-1)?.compact_revision, replica.state.history.floor + 1);
     assert.ok(responses.at(-1)?.canceled);
   },
 );

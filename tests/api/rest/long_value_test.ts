@@ -10,6 +10,7 @@ import { Service } from "../../../src/service/mod.ts";
 import { FakeReplica } from "../../support/fake_replica.ts";
 import { VirtualClock } from "../../support/virtual_clock.ts";
 import { Harness, request, statuses } from "../support.ts";
+import { itemIn } from "../../support/state.ts";
 
 /** The steps of a request: `pause` lets others run, `write` gives the command to the node. */
 async function stepsOf(method: string, target: string, body: string): Promise<string[]> {
@@ -43,7 +44,7 @@ Deno.test("PUT lets others run while a long value arrives", async () => {
     client.send(request("PUT /v1/storage/key/a", [], value));
     await clock.advance(100);
     assert.deepEqual(statuses(client.take()), [200]);
-    assert.deepEqual(replica.state.get(utf8("a"))?.value, utf8(value));
+    assert.deepEqual(itemIn(replica.state, utf8("a"))?.value, utf8(value));
     // Bytes count across requests, or many connections with shorter values would never pause.
     sentBytes += length;
     assert.equal(pauses, Math.floor(sentBytes / limits.turnBytesMax));

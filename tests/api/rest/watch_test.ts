@@ -1,7 +1,7 @@
 /** Watches by an `EventSource` lose no change when the connection breaks. */
 
 import assert from "node:assert/strict";
-import { limits, utf8 } from "../../../src/base/mod.ts";
+import { utf8 } from "../../../src/base/mod.ts";
 import { Harness } from "../support.ts";
 
 const HEAD = "Host: n1\r\nAccept: text/event-stream\r\n";
@@ -72,9 +72,8 @@ Deno.test(
 Deno.test("a watch that breaks during the items after a reset starts again", async () => {
   const harness = await Harness.start();
   change(harness, "put", "old");
-  for (let left = limits.historyBytes / limits.changeBytesMin + 1; left > 0; left--) {
-    change(harness, "put", "new");
-  }
+  harness.replica.state.history.bytesMax = 0;
+  for (let left = 3; left > 0; left--) change(harness, "put", "new");
   for (const [parameters, id] of [["?initial=true", ""], ["?initial=true&from=1", "0"]] as const) {
     const client = await harness.connect();
     const text = await client.exchange(get(parameters, id === "" ? "Last-Event-ID: 1\r\n" : ""));

@@ -161,15 +161,16 @@ const UNSHARED: Record<string, string> = {
     operationsPerLargeCommandMax jsonValuesMax commandBytesMax transactionItemsMax
     transactionBytesMax transactionResultBytesMax requestNameBytesMax idempotencyKeyBytesMax
     commonNameBytesMax adminWaitMsMax ttlMsMax leaseItemsMax leasesPerCommandMax leaseTtlMsMax
-    keptItemsMax sortedItemsMax sortedBytesMax comparedBytesMax listItemsMax listBytesMax
+    keptItemsMax keptBytesMax sortedItemsMax sortedBytesMax comparedBytesMax listItemsMax listBytesMax
     targetBytesMax headerBytesMax headerFieldsMax requestTimeoutMsMax
-    transactionOperationsMax revisionChangesMax passwordBytesMax listFoldersMax delimiterBytesMax`,
+    transactionOperationsMax revisionChangesMax revisionBytesMax passwordBytesMax listFoldersMax
+    delimiterBytesMax`,
   "for each user and address": "wrongPasswordsMax",
   "for each connection or stream": `
     watchesPerStreamMax leaderlessMsMax clientChainCertificatesMax clientChainSignaturesMax
     pipelinedRequestsMax responseBatchBytes streamsPerConnectionMax headerBlockBytesMax
     headerBlockFramesMax controlFramesPerSecondMax`,
-  "for each caller": "lockBytesMax",
+  "for each caller": "lockBytesMax awaitedValueBytesMax",
   "the size of a step, after which the work goes on": `
     longReadBytes resumedPerStepMax forwardGatherMsMax applyEntriesPerTurnMax applyBytesPerTurnMax
     applyWorkPerTurnMax expiriesPerCommandMax rangeItemsPerTurnMax rangeChangesPerTurnMax
@@ -186,14 +187,18 @@ const UNSHARED: Record<string, string> = {
     handshakeBytesMax linkSilenceMsMax reconnectDelayMsMax snapshotChunkBytes`,
   "the node's own files and output": `
     snapshotBlockBytes walFrameBytesMax walRoomBytes walRoomFrameBytesMax walReserveBytes
-    fileThreadsMax copiedFileBytesMax logLengthMax`,
-  "a cache, whose loss costs only time": "knownTokensMax knownCallersMax clientChainsRememberedMax",
+    fileThreadsMax copiedFileBytesMax logLengthMax historyBlockBytes valueFileBytesMax
+    unwrittenValueBytesMax`,
+  "a cache, whose loss costs only time": `
+    knownTokensMax knownCallersMax clientChainsRememberedMax valueCacheBytes openValueFilesMax
+    historyMemoryBytes changedKeysBytesMax`,
+  "a queue for the disk or another node, which serves all in the order of their arrival": `
+    shortValueReadsMax longValueReadsMax parallelValueReadsMax valueRepairsMax`,
   "in the command line, which has one user": `
     profileEndpointsMax etcdResponseBytesMax pageSessionsMax completionsMax completionLineBytesMax
     configurationBytesMax`,
   // One writer does shorten the history for all. A watch that has kept up loses nothing by that.
-  "the latest changes of all, whose loss a client is told of": `
-    historyBytes extendedHistoryBytes changeBytesMin`,
+  "the latest changes of all, whose loss a client is told of": "historyBytes",
 };
 
 Deno.test("every pool has a row, and every bound has a pool or a reason to have none", () => {

@@ -335,7 +335,7 @@ Deno.test(
   },
 );
 
-function* endless(): Generator<Uint8Array> {
+async function* endless(): AsyncGenerator<Uint8Array, void> {
   while (true) yield latin1Bytes("frame");
 }
 

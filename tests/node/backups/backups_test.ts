@@ -57,7 +57,8 @@ Deno.test("backups: none has the id of a term, with which its reader could pose 
   for (
     const bytes of [
       scheduled,
-      Iterator.from(requested.frames).map((one) => hex(one)).toArray().join(""),
+      (await cluster.wait(Array.fromAsync({ [Symbol.asyncIterator]: () => requested.frames }, hex)))
+        .join(""),
     ]
   ) {
     assert.deepEqual(ids.filter((id) => bytes.includes(id)), []);

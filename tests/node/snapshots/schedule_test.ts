@@ -13,7 +13,7 @@ function firstLog({ dataMib, entryBytes, phase = 0, freeMib = Infinity }: Case) 
   for (let entries = 1;; entries++) {
     const isDue = isSnapshotDue({
       settings,
-      state: { applied: entries, sizeBytes: 1.2 * dataMib * MIB, unusedBytes: 0.2 * dataMib * MIB },
+      state: { applied: entries, sizeBytes: dataMib * MIB },
       log: { entries, bytes: entries * entryBytes },
       phase,
       diskFreeBytes: () => freeMib * MIB,

@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { type Log, ok } from "../../../src/base/mod.ts";
 import { SnapshotSender } from "../../../src/node/snapshots/sender.ts";
+import { nativeHash } from "../../../src/platform/mod.ts";
 import type { InstallSnapshotMessage } from "../../../src/raft/mod.ts";
 import type { SnapshotStore } from "../../../src/storage/mod.ts";
 import { VirtualClock } from "../../support/virtual_clock.ts";
@@ -14,9 +15,10 @@ Deno.test("SnapshotSender limits the rate for a learner, unless it cannot catch 
   const position = { index: 9, term: 1 };
   const readRaw = (_: number, length: number) => ok(new Uint8Array(length));
   let isOpen = false;
-  const reader = { sizeBytes: SIZE_BYTES, readRaw, close: () => isOpen = false };
+  const reader = { head: {}, sizeBytes: SIZE_BYTES, readRaw, close: () => isOpen = false };
   const sender: SnapshotSender = new SnapshotSender({
     clock,
+    hash: nativeHash(),
     log: { info: () => {} } as unknown as Log,
     store: { open: () => ok(reader), isDamaged: () => false } as unknown as SnapshotStore,
     send: (to, { term, attempt, offset: from, bytes }) => {

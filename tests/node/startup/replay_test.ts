@@ -4,6 +4,8 @@ import assert from "node:assert/strict";
 import { bytesEqual, EMPTY, latin1Text, utf8 } from "../../../src/base/mod.ts";
 import { failure, overwrite, value } from "../../storage/support.ts";
 import { SimCluster } from "../../support/sim_cluster.ts";
+import { itemIn } from "../../support/state.ts";
+import type { Cursor } from "../../../src/kv/mod.ts";
 
 Deno.test("A node takes the snapshot that is due at the end of its replay, not within it", async () => {
   const options = { nodes: 1, snapshotEntries: 100_000 };
@@ -43,7 +45,7 @@ Deno.test("A node starts without its committed log in memory, and applies all of
   await cluster.ready();
   for (const [at, text] of values.entries()) {
     assert.ok(
-      bytesEqual(cluster.node(id).state.get(utf8(`${at}`))?.value ?? EMPTY, utf8(text)),
+      bytesEqual(itemIn(cluster.node(id).state, utf8(`${at}`))?.value ?? EMPTY, utf8(text)),
       `${at}`,
     );
   }
@@ -53,13 +55,23 @@ Deno.test("After a replay, the history has the latest changes up to its limit", 
   const { cluster, id, values } = await withLongLog(2_000_000);
   await cluster.start(id);
   await cluster.ready();
-  const { history } = cluster.node(id).state;
-  const since = (revision: number) =>
-    history.since({ revision, position: Infinity }, { countMax: Infinity, bytesMax: Infinity });
-  const keys = since(history.floor)?.changes.map(({ key }) => latin1Text(key)) ?? [];
+  const { history, changes } = cluster.node(id).state;
+  const since = (cursor: Cursor) =>
+    cluster.wait(
+      Promise.resolve(changes.since(cursor, { countMax: Infinity, bytesMax: Infinity })),
+    );
+  const keys: string[] = [];
+  for (
+    let cursor: Cursor = { revision: history.floor, position: Infinity };
+    history.hasAnyAfter(cursor);
+  ) {
+    const batch = await since(cursor) ?? assert.fail("the history has a gap");
+    keys.push(...batch.changes.map(({ key }) => latin1Text(key)));
+    cursor = batch.upTo;
+  }
   assert.ok(keys.length > 250, `${keys.length}`);
   assert.deepEqual(keys, values.map((_, at) => `${at}`).slice(-keys.length));
-  assert.equal(since(history.floor - 1), null);
+  assert.equal(await since({ revision: history.floor - 1, position: Infinity }), null);
 });
 
 Deno.test("A node halts if its log is damaged between recovery and applying", async () => {

@@ -102,7 +102,7 @@ Deno.test("a restored cluster has the policy and requests of the old one, and re
   await cluster.ready();
   const { state } = cluster.node("n2");
   assert.deepEqual(state.records("policy").map(({ name }) => name), ["rule"]);
-  assert.equal(state.history.since(cursor, { countMax: 10, bytesMax: 1_000 }), null);
+  assert.equal(state.changes.since(cursor, { countMax: 10, bytesMax: 1_000 }), null);
   const again = await cluster.wait(cluster.node("n2").execute(named, cluster.clock.now() + 5_000));
   assert.ok(again.ok && again.value.kind === "repeated");
   assert.deepEqual(again.value.first, first.value);

@@ -5,6 +5,7 @@
 import assert from "node:assert/strict";
 import { limits, utf8 } from "../../../src/base/mod.ts";
 import { SimCluster } from "../../support/sim_cluster.ts";
+import { itemIn } from "../../support/state.ts";
 
 Deno.test("node: the largest values go through snapshots, restarts and transfers", async () => {
   const cluster = await SimCluster.started({ nodes: 3, snapshotEntries: 4 });
@@ -28,7 +29,7 @@ Deno.test("node: the largest values go through snapshots, restarts and transfers
   await cluster.start(writer);
   await cluster.ready();
   for (const id of cluster.ids) {
-    const item = cluster.node(id).state.get(utf8("key 1"));
+    const item = itemIn(cluster.node(id).state, utf8("key 1"));
     assert.equal(item?.value.length, limits.valueBytesCeiling);
   }
 });

@@ -90,8 +90,8 @@ Deno.test("Service.list() does not scan the keys of a folder, readable or not", 
   const past = state.applied;
   put([utf8("d/new")]);
   let examined = 0;
-  const [items, at] = [state.items.bind(state), state.at.bind(state)];
-  state.items = function* (range, reverse) {
+  const [items, at] = [state.range.bind(state), state.at.bind(state)];
+  state.range = function* (range, reverse) {
     for (const found of items(range, reverse)) {
       examined++;
       yield found;
@@ -99,7 +99,6 @@ Deno.test("Service.list() does not scan the keys of a folder, readable or not", 
   };
   state.at = (revision) => {
     const view = at(revision);
-    if (typeof view === "string") return view;
     const page = view.page.bind(view);
     view.page = (...args) => {
       const read = page(...args);

@@ -18,6 +18,8 @@ import { valueOf } from "../../support/value_of.ts";
 import { VirtualClock } from "../../support/virtual_clock.ts";
 import { withLimits } from "../../support/with_limits.ts";
 
+/** About the size of a short change in the history. */
+const CHANGE_BYTES = 64;
 const ALL = { start: utf8(""), end: null };
 
 class World {
@@ -82,8 +84,7 @@ type Checked = RangeWatchRequest & { readonly model: WatchModel };
 for (const [changes, perTurn] of [[8, 1], [8, 1_000], [1_000, 1], [1_000, 40]] as const) {
   const name = `a history of ${changes} changes, and ${perTurn} in a turn`;
   Deno.test(`WatchStream keeps etcd's guarantees with ${name}`, async () => {
-    const bytes = changes * limits.changeBytesMin;
-    const small = { historyBytes: bytes, extendedHistoryBytes: bytes };
+    const small = { historyBytes: changes * CHANGE_BYTES };
     const seen = new Set<string>();
     await withLimits(
       { ...small, streamChangesPerTurnMax: perTurn },
@@ -100,7 +101,11 @@ async function watchAtRandom(world: World, seen: Set<string>): Promise<void> {
   const ended: RangeWatchRequest[] = [];
   const add = (keys: KeyOrRange, from: number) => {
     const checked = new WatchModel(model, keys, from === 0 ? model.applied : from - 1);
-    const watch = { ...request(from, keys, random.chance(1, 2)), model: checked };
+    const watch = {
+      ...request(from, keys, random.chance(1, 2)),
+      wantsPrevious: true,
+      model: checked,
+    };
     assert.equal(valueOf(stream.add(watch)), model.applied);
     watches.add(watch);
   };
@@ -111,7 +116,7 @@ async function watchAtRandom(world: World, seen: Set<string>): Promise<void> {
       if (event.kind === "changes") watch.model.events(event.changes.map(eventOf));
       else if (event.kind === "progress") watch.model.progress(event.revision);
       else {
-        watch.model.compacted(event.revision, twins.state.history.pastFloor);
+        watch.model.compacted(event.revision, twins.state.history.floor);
         watches.delete(watch);
         ended.push(request(event.revision, watch.keys));
       }
@@ -181,13 +186,13 @@ Deno.test("WatchStream gives a watch from the future nothing before its revision
 });
 
 Deno.test("WatchStream keeps a quiet watch current while the history moves past it", async () => {
-  const bytes = 2 * limits.changeBytesMin;
-  await withLimits({ historyBytes: bytes, extendedHistoryBytes: bytes }, async () => {
+  await withLimits({ historyBytes: 2 * CHANGE_BYTES }, async () => {
     const world = new World();
     const stream = await world.open();
     stream.add(request(0, utf8("quiet"), true));
     assert.deepEqual(await world.lines(stream), []);
     for (const key of "abcdefgh") world.put(key);
+    assert.ok(world.replica.state.history.floor > 2);
     await world.clock.advance(limits.rangeWatchProgressMs);
     assert.deepEqual(await world.lines(stream), ["progress 9"]);
     world.put("quiet");

@@ -16,9 +16,9 @@ class World {
   looks = 0;
 
   constructor() {
-    const { history } = this.replica.state;
-    const since = history.since.bind(history);
-    history.since = (...wanted) => {
+    const { changes } = this.replica.state;
+    const since = changes.since.bind(changes);
+    changes.since = (...wanted) => {
       this.looks++;
       return since(...wanted);
     };
@@ -107,7 +107,8 @@ Deno.test("Waker does not wake watches of other prefixes", async () => {
   assert.equal(told.length, 50);
   assert.ok(world.looks - before <= 100, `${world.looks - before} looks for 50 writes`);
   // A watch can continue even if history no longer has all changes since it began to wait.
-  for (let i = 0; i <= limits.historyBytes / limits.changeBytesMin; i++) world.put("elsewhere");
+  world.replica.state.history.bytesMax = 1_000;
+  for (let i = 0; i < 100; i++) world.put("elsewhere");
   world.put("idle/all/a");
   await world.clock.settle();
   assert.deepEqual(slept, [`${world.replica.state.applied}.0 idle/all/a`]);

@@ -60,6 +60,13 @@ async function next(watch: Watch): Promise<string[] | null> {
   return (await watch.next())?.map(text) ?? null;
 }
 
+/** The events up to `synced`, which may come in any number of parts. */
+async function initial(watch: Watch): Promise<string[]> {
+  const all: string[] = [];
+  while (!all.at(-1)?.startsWith("synced")) all.push(...await next(watch) ?? assert.fail("ended"));
+  return all;
+}
+
 Deno.test("Watch returns the changes under its prefix since it began", async () => {
   const world = new World();
   world.put("a/1");
@@ -78,7 +85,7 @@ Deno.test("Watch begins with the items as of one revision", async () => {
   const first = await next(watch) as string[];
   world.put("k1299", "new");
   world.replica.change({ kind: "delete", key: utf8("k1298") });
-  const second = await next(watch) as string[];
+  const second = await initial(watch);
   assert.equal(first.length + second.length, 1_301);
   assert.deepEqual(second.slice(-3), ["initial +k1298", "initial +k1299", "synced 1300"]);
   assert.deepEqual(await next(watch), ["1301 +k1299", "1302 -k1298"]);
@@ -112,7 +119,7 @@ Deno.test("Watch begins with a reset if its cursor is newer than the state", asy
     initial: true,
   });
   assert.deepEqual(await next(renewing), ["reset 1"]);
-  assert.deepEqual(await next(renewing), ["initial +a", "synced 1"]);
+  assert.deepEqual(await initial(renewing), ["initial +a", "synced 1"]);
   world.put("b");
   assert.deepEqual(await next(renewing), ["2 +b"]);
 });
@@ -122,13 +129,14 @@ Deno.test("Watch is reset if history no longer has its next change", async () =>
   world.put("a");
   const plain = await world.watch({ after: { revision: 0, position: Infinity } });
   const renewing = await world.watch({ initial: true });
-  assert.deepEqual(await next(renewing), ["initial +a", "synced 1"]);
-  for (let left = limits.historyBytes / limits.changeBytesMin + 1; left > 0; left--) world.put("b");
+  assert.deepEqual(await initial(renewing), ["initial +a", "synced 1"]);
+  world.replica.state.history.bytesMax = 0;
+  for (let left = 3; left > 0; left--) world.put("b");
   const { applied } = world.replica.state;
   assert.deepEqual(await next(plain), [`reset ${applied}`]);
   assert.equal(await next(plain), null);
   assert.deepEqual(await next(renewing), [`reset ${applied}`]);
-  assert.deepEqual(await next(renewing), ["initial +a", "initial +b", `synced ${applied}`]);
+  assert.deepEqual(await initial(renewing), ["initial +a", "initial +b", `synced ${applied}`]);
 });
 
 Deno.test("Watch is reset when a snapshot replaces the state", async () => {
@@ -194,7 +202,7 @@ Deno.test("Watch leaves out keys that the caller may not see", async () => {
   world.put("s1");
   world.put("t1");
   const watch = await world.watch({ initial: true });
-  assert.deepEqual(await next(watch), ["initial +t1", "synced 2"]);
+  assert.deepEqual(await initial(watch), ["initial +t1", "synced 2"]);
   world.put("s2");
   world.put("t2");
   assert.deepEqual(await next(watch), ["4 +t2"]);
@@ -205,12 +213,12 @@ Deno.test("Watch leaves out keys that the caller may watch but not read", async 
   const world = new World(access);
   world.put("s1");
   const watch = await world.watch({ initial: true });
-  assert.deepEqual(await next(watch), ["initial +s1", "synced 1"]);
+  assert.deepEqual(await initial(watch), ["initial +s1", "synced 1"]);
   const told = next(watch);
   access.read = ok(seeing("t"));
   access.change("s");
   assert.deepEqual(await told, ["reset 1"], "although he may watch what he did");
-  assert.deepEqual(await next(watch), ["synced 1"]);
+  assert.deepEqual(await initial(watch), ["synced 1"]);
   const resumed = await world.watch({ after: { revision: 0, position: Infinity } });
   const changes = next(resumed);
   world.put("s2");
@@ -226,14 +234,14 @@ Deno.test("Watch starts again when the caller may see other keys", async () => {
   world.put("s1");
   world.put("t1");
   const watch = await world.watch({ initial: true });
-  assert.deepEqual(await next(watch), ["initial +s1", "synced 2"]);
+  assert.deepEqual(await initial(watch), ["initial +s1", "synced 2"]);
   const told = next(watch);
   access.change("s"); // of somebody else
   await world.clock.settle();
   world.put("s2"); // while that of this one is on its way
   access.change("t");
   assert.deepEqual(await told, ["reset 3"]);
-  assert.deepEqual(await next(watch), ["initial +t1", "synced 3"]);
+  assert.deepEqual(await initial(watch), ["initial +t1", "synced 3"]);
 });
 
 Deno.test("Watch without items ends when the caller may see other keys", async () => {
