@@ -1,10 +1,11 @@
 /** A running node finds damage in its files and repairs it, so that its next start works. */
 
 import assert from "node:assert/strict";
-import { DiskError, EMPTY } from "../../src/base/mod.ts";
+import { DiskError } from "../../src/base/mod.ts";
 import { cutTo, overwrite } from "../storage/support.ts";
 import { SimCluster } from "../support/sim_cluster.ts";
 import type { SimDisk } from "../support/sim_disk.ts";
+import { itemsIn } from "../support/state.ts";
 import { withLimits } from "../support/with_limits.ts";
 
 const REPAIR_MS = 30_000;
@@ -48,10 +49,8 @@ const PLACES: Record<string, (disk: SimDisk) => string[]> = {
 };
 
 function itemsOf(cluster: SimCluster, id: string): string[] {
-  const view = cluster.node(id).state.view();
-  const items = Array.from(view.items(EMPTY), ([key, { revision }]) => `${key}@${revision}`);
-  view.close();
-  return items;
+  const items = itemsIn(cluster.node(id).state);
+  return Array.from(items, ([key, { revision, value }]) => `${key}@${revision} ${value}`);
 }
 
 async function assertRepairedAndStarts(cluster: SimCluster, id: string): Promise<void> {

@@ -104,6 +104,8 @@ export class SimCluster {
   readonly quotaBytes = new Map<string, number>();
   /** The reasons of nodes that stopped by themselves. */
   readonly halted = new Map<string, string>();
+  /** Copies of a node's disk from before a test damaged its value files, so that `peek` works. */
+  readonly soundCopies = new Map<string, SimDisk[]>();
   readonly #options: SimClusterOptions;
   readonly #founders: readonly string[];
   /** The names of founders whose machines were replaced, and of all later nodes. */
@@ -235,7 +237,8 @@ export class SimCluster {
     });
     if (node.ok) {
       this.#nodes.set(id, node.value);
-      readDirectly(node.value.state.values, disk, VALUES);
+      const disks = () => [this.disk(id), ...this.soundCopies.get(id) ?? []];
+      readDirectly(node.value.state.values, disks, VALUES);
     } else host.end();
     return node;
   }

@@ -24,11 +24,15 @@ type State = Pick<KvState, "values" | "find" | "range">;
 const ATTEMPTS_MAX = 1_000_000;
 
 const hash = nativeHash();
-const folders = new WeakMap<ValueStore, { disk: Disk; folder: string }>();
+const folders = new WeakMap<ValueStore, { disks: () => readonly Disk[]; folder: string }>();
 
-/** Lets the functions here read the files of `values` themselves, if the store would have to wait. */
-export function readDirectly(values: ValueStore, disk: Disk, folder: string): void {
-  folders.set(values, { disk, folder });
+/** If the store would have to wait, the functions here read its files from any of `disks`. */
+export function readDirectly(
+  values: ValueStore,
+  disks: () => readonly Disk[],
+  folder: string,
+): void {
+  folders.set(values, { disks, folder });
 }
 
 /** The bytes at `place` in the value files in `folder`, or undefined if they are not right. */
@@ -47,7 +51,9 @@ export function valueIn({ values }: Pick<KvState, "values">, stored: Place): Uin
   const direct = folders.get(values);
   for (let left = ATTEMPTS_MAX; left > 0; left--) {
     const value = values.readNow(stored, "bulk") ??
-      (direct && bytesOnDisk(direct.disk, direct.folder, stored));
+      direct?.disks().values().map((disk) => bytesOnDisk(disk, direct.folder, stored)).find(
+        Boolean,
+      );
     if (value !== undefined) return value;
     if (direct !== undefined || !values.isBusy) break;
   }

@@ -1,26 +1,29 @@
 /**
  * Gets damaged values from other nodes, and gives them theirs. A value is named by its key and its
  * revision, because each node has its own files. The store accepts an answer only if it matches the
- * checksum in its index, and writes it back to the damaged place.
+ * checksum in its index, and writes it back to the damaged place. A recent value is also in the log.
  */
 
 import { sleep } from "../../base/mod.ts";
 import {
   checkFile,
   CHECKPOINT_FORMAT_LEVEL,
+  decodeCommand,
   describeUnreadable,
   type StoredItem,
   type Unreadable,
 } from "../../kv/mod.ts";
 import type { ValueReply, ValueRequest } from "../../peers/mod.ts";
-import { type Index, memberIds, type NodeId } from "../../raft/mod.ts";
-import { damagedValueError, type FileDamage } from "../../storage/mod.ts";
+import { type Entry, type Index, memberIds, type NodeId } from "../../raft/mod.ts";
+import { damagedValueError, type FileDamage, type ScrubPause } from "../../storage/mod.ts";
 import type { NodeContext } from "../context.ts";
 
 type Context = NodeContext & {
   readonly scrubber: { report(damage: FileDamage): void };
   readonly digests: { replaceState(reason: string): void };
 };
+
+type NamedValue = Pick<StoredItem, "key" | "revision" | "length" | "check">;
 
 /** How long a node waits for a value, and how long another searches its history for it. */
 const ANSWER_MS = 4_000;
@@ -30,7 +33,7 @@ const RETRY_MS = 1_000;
 const RECHECK_MS = 5_000;
 
 export class ValueRepair {
-  /** The number of values that other nodes have supplied since the start. */
+  /** The number of values that other nodes or the log have supplied since the start. */
   repairedValues = 0;
   readonly #context: Context;
   readonly #asked = new Map<number, { to: NodeId; settle(reply: ValueReply | null): void }>();
@@ -38,6 +41,8 @@ export class ValueRepair {
   /** The highest index of a node that lacked a value, since the last entry that had to wait. */
   #lackingAt: Index = 0;
   #blockedAt: Index | null = null;
+  /** The node that had the last value. It is asked first, so that a silent one delays few values. */
+  #supplier: NodeId | undefined;
 
   constructor(context: Context) {
     this.#context = context;
@@ -88,40 +93,86 @@ export class ValueRepair {
   }
 
   async #repair(damage: Unreadable, cached?: Uint8Array): Promise<Uint8Array | null> {
-    const { self, raft, links, state, halt, isStopped } = this.#context;
-    const { key, revision, length } = damage.wanted;
+    const { state, halt, isStopped } = this.#context;
+    const { key, revision } = damage.wanted;
     if (isStopped()) return null;
     this.#report(damage);
     if (cached !== undefined || key === undefined || revision === undefined) return cached ?? null;
-    const isLive = () => state().find(key)?.revision === revision;
-    const asOf = isLive() ? state().applied : revision;
-    for (const peer of memberIds(raft.membership)) {
-      if (peer === self || (links.levelOf(peer) ?? 0) < CHECKPOINT_FORMAT_LEVEL) continue;
-      const reply = await this.#ask(peer, { key, revision, asOf });
-      if (reply?.value?.length === length) {
-        this.repairedValues++;
-        return reply.value.slice();
-      }
-      this.#lackingAt = Math.max(this.#lackingAt, reply?.applied ?? 0);
+    const wanted = { ...damage.wanted, key, revision };
+    const value = await this.#fromPeers(wanted) ?? await this.#fromLog(wanted);
+    if (value !== undefined) {
+      this.repairedValues++;
+      return value.slice();
     }
     // Until the upgrade is finished, snapshot and log have every value.
-    if (state().level < CHECKPOINT_FORMAT_LEVEL && isLive()) {
+    if (state().level < CHECKPOINT_FORMAT_LEVEL && this.#isLive(wanted) && !isStopped()) {
       halt(`${describeUnreadable(damage)}; start the node again, which writes this file anew`);
     }
     return null;
   }
 
+  async #fromPeers(wanted: NamedValue): Promise<Uint8Array | undefined> {
+    const { self, raft, links, state } = this.#context;
+    const { key, revision } = wanted;
+    const asOf = this.#isLive(wanted) ? state().applied : revision;
+    const peers = memberIds(raft.membership).filter((peer) =>
+      peer !== self && (links.levelOf(peer) ?? 0) >= CHECKPOINT_FORMAT_LEVEL
+    ).sort((a, b) => Number(b === this.#supplier) - Number(a === this.#supplier));
+    for (const peer of peers) {
+      const reply = await this.#ask(peer, { key, revision, asOf });
+      if (reply?.value && this.#matches(reply.value, wanted)) {
+        this.#supplier = peer;
+        return reply.value;
+      }
+      this.#lackingAt = Math.max(this.#lackingAt, reply?.applied ?? 0);
+    }
+    return undefined;
+  }
+
+  /** Takes the value from the command that wrote it, unless a snapshot has replaced that. */
+  async #fromLog(wanted: NamedValue): Promise<Uint8Array | undefined> {
+    const { clock, raft, directory, isStopped } = this.#context;
+    await clock.yield(); // because reading the log blocks
+    const { snapshot, stable, applied } = raft.status;
+    const { revision } = wanted;
+    if (isStopped() || revision <= snapshot.index || revision > Math.min(stable, applied)) return;
+    const read = directory.wal.read(revision, [raft.snapshotAt(revision).position.term], "send");
+    const command = read.ok ? decodeCommand((read.value[0] as Entry).payload) : read;
+    if (!command.ok) return undefined;
+    return bytesIn(command.value).find((bytes) => this.#matches(bytes, wanted));
+  }
+
+  #matches(bytes: Uint8Array, { length, check }: NamedValue): boolean {
+    return bytes.length === length && this.#context.node.ports.hash.crc32(bytes) === check;
+  }
+
+  #isLive({ key, revision }: NamedValue): boolean {
+    return this.#context.state().find(key)?.revision === revision;
+  }
+
   /** Shows the damage in the status, and has the rest of its file checked. */
   #report(damage: Unreadable): void {
-    const { clock, state, scrubber } = this.#context;
+    const { clock, raft, state, scrubber, directory: { snapshots, values } } = this.#context;
+    const [{ file }, { applied }] = [damage.wanted, state()];
     let checkAt = 0;
+    let lostKey: Uint8Array | undefined;
+    // As long as one value stays lost, it would be a waste to read all the others again.
+    const check = async (pause: ScrubPause) => {
+      const stored = lostKey && state().find(lostKey);
+      const read = stored?.file === file ? await values.readAll([stored], "check") : undefined;
+      return read?.ok === false ? read.error : await checkFile(state(), file, pause);
+    };
     scrubber.report({
       fault: damagedValueError(damage),
-      repair: async ({ pause }) => {
+      repair: async ({ pause, needSnapshot }) => {
         if (clock.now() < checkAt) return false;
-        const unreadable = await checkFile(state(), damage.wanted.file, pause);
+        const unreadable = await check(pause);
+        lostKey = unreadable?.wanted.key?.slice();
         checkAt = unreadable === null ? 0 : clock.now() + RECHECK_MS;
-        return unreadable === null && !state().values.isRepairing(damage.wanted.file);
+        // A start applies the entries after the checkpoint again, and they may need a lost value.
+        const isOutdated = raft.status.snapshot.index < applied && snapshots.valueFiles().has(file);
+        if (isOutdated) needSnapshot(applied);
+        return unreadable === null && !isOutdated && !values.isRepairing(file);
       },
     });
   }
@@ -160,5 +211,13 @@ export class ValueRepair {
       await (readiness === "behind" ? clock.yield() : readiness);
     }
     return undefined;
+  }
+}
+
+/** All byte strings in a command. The values that it writes as they are must be among them. */
+function* bytesIn(part: unknown): Generator<Uint8Array> {
+  if (part instanceof Uint8Array) yield part;
+  else if (typeof part === "object" && part !== null) {
+    for (const one of Object.values(part)) yield* bytesIn(one);
   }
 }

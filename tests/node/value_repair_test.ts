@@ -1,0 +1,270 @@
+/** A damaged value is never served and never changes an outcome, and is repaired if a copy is left. */
+
+import assert from "node:assert/strict";
+import { utf8 } from "../../src/base/mod.ts";
+import type { Command, StoredItem } from "../../src/kv/mod.ts";
+import { nobody, Service } from "../../src/service/mod.ts";
+import { valueFileName } from "../../src/values/mod.ts";
+import { cutTo, overwrite } from "../storage/support.ts";
+import { SimCluster, type SimClusterOptions, VALUES } from "../support/sim_cluster.ts";
+import type { SimDisk } from "../support/sim_disk.ts";
+import { bytesOnDisk } from "../support/state.ts";
+import { valueOf } from "../support/value_of.ts";
+
+const KEYS = 60;
+/** The first pass of the background check begins after ten seconds. */
+const PASS_MS = 30_000;
+
+const textOf = (key: string) => `${key} `.repeat(40);
+
+/** The last 25 writes are of other keys, so that only the checkpoint has the values. */
+async function withData(options: SimClusterOptions, levelMax?: number): Promise<SimCluster> {
+  const small = { snapshotEntries: 25, segmentBytes: 2_048, cacheBytes: 0 };
+  const cluster = new SimCluster({ ...small, ...options });
+  for (const id of cluster.ids) {
+    if (levelMax !== undefined) cluster.levelMax.set(id, levelMax);
+    await cluster.start(id);
+  }
+  await cluster.ready();
+  for (let at = 0; at < KEYS; at++) await put(cluster, `k${at}`, textOf(`k${at}`));
+  for (let at = 0; at < 30; at++) await put(cluster, "filler", textOf("filler"));
+  await cluster.converged();
+  await cluster.clock.advance(500);
+  return cluster;
+}
+
+async function put(cluster: SimCluster, key: string, value: string): Promise<void> {
+  assert.ok((await cluster.put(await cluster.leader(), key, value)).ok);
+  await cluster.clock.advance(5);
+}
+
+function placeOf(cluster: SimCluster, id: string, key: string): StoredItem {
+  return cluster.node(id).state.find(utf8(key)) as StoredItem;
+}
+
+type Harm = (disk: SimDisk, path: string, offset: number) => void;
+
+const flip: Harm = (disk, path, offset) => disk.corrupt(path, offset, 1);
+const HARMS: Record<string, Harm> = {
+  flip,
+  zero: (disk, path, offset) => overwrite(disk, path, offset, new Uint8Array(512)),
+  truncate: (disk, path, offset) => cutTo(disk, path, offset + 1),
+  remove: (disk, path) => disk.remove(path),
+};
+
+function damage(cluster: SimCluster, id: string, key: string, harm = flip): void {
+  const { file, offset } = placeOf(cluster, id, key);
+  harm(cluster.disk(id), `${VALUES}/${valueFileName(file)}`, offset);
+  assert.ok(!isDurable(cluster, id, key) || harm !== flip);
+}
+
+function isDurable(cluster: SimCluster, id: string, key: string): boolean {
+  const disk = cluster.disk(id).afterCrash("drop", 0, "keep");
+  return bytesOnDisk(disk, VALUES, placeOf(cluster, id, key)) !== undefined;
+}
+
+/** The value, or the code of the error. */
+async function read(cluster: SimCluster, id: string, key: string): Promise<string | undefined> {
+  const [replica, { clock }] = [cluster.node(id), cluster.host(id)];
+  const service = new Service({ replica, clock, requestTimeoutMs: 5_000 });
+  const answer = await cluster.wait(
+    service.read(nobody, utf8(key), { consistency: "linearizable" }),
+  );
+  if (!answer.ok) return answer.error.code;
+  return answer.value.item ? new TextDecoder().decode(answer.value.item.value) : undefined;
+}
+
+/** Overwrites `key` if it has its first value. */
+function swap(key: string): Command {
+  return {
+    checks: [{ kind: "value", key: utf8(key), value: utf8(textOf(key)) }],
+    mutations: [{ kind: "put", key: utf8(key), value: utf8("swapped"), contentType: "" }],
+  };
+}
+
+async function execute(cluster: SimCluster, id: string, command: Command): Promise<string> {
+  const done = await cluster.wait(cluster.node(id).execute(command, cluster.clock.now() + 5_000));
+  return done.ok ? done.value.kind : `${done.error.code} ${done.error.effect}`;
+}
+
+function hasLogged(cluster: SimCluster, id: string, start: string): boolean {
+  return cluster.logged.get(id)!.some((line) => line.startsWith(start));
+}
+
+async function untilRepaired(cluster: SimCluster, id: string): Promise<void> {
+  await cluster.clock.until(() => cluster.node(id).status().damage?.unrepaired === 0);
+}
+
+for (const neverBlocks of [false, true]) {
+  const disk = neverBlocks ? "slow" : "quick";
+
+  Deno.test(`a read on a ${disk} disk gets a damaged value from another node, and repairs it`, async () => {
+    const cluster = await withData({ nodes: 3, neverBlocks });
+    const id = await cluster.follower();
+    damage(cluster, id, "k3");
+    assert.equal(await read(cluster, id, "k3"), textOf("k3"));
+    assert.match(
+      cluster.node(id).status().damage!.reason,
+      /\.values at byte \d+: the value of "k3"/,
+    );
+    await untilRepaired(cluster, id);
+    assert.ok(isDurable(cluster, id, "k3"));
+  });
+
+  Deno.test(`an entry that compares a damaged value on a ${disk} disk has the right outcome`, async () => {
+    const cluster = await withData({ nodes: 3, neverBlocks });
+    const [leader, follower] = [await cluster.leader(), await cluster.follower()];
+    damage(cluster, leader, "k3");
+    damage(cluster, follower, "k40");
+    for (const key of ["k3", "k40"]) {
+      assert.equal(await execute(cluster, leader, swap(key)), "writeApplied");
+    }
+    await cluster.converged();
+    assert.equal(new Set(cluster.digests()).size, 1);
+    for (const id of cluster.ids) assert.equal(cluster.node(id).metrics().timesDiverged, 0);
+  });
+}
+
+Deno.test("the background check repairs every kind of damage, on all nodes at once", async () => {
+  for (const [name, harm] of Object.entries(HARMS)) {
+    const cluster = await withData({ nodes: 3 });
+    for (const [at, id] of cluster.ids.entries()) damage(cluster, id, `k${2 + 20 * at}`, harm);
+    await cluster.clock.advance(PASS_MS);
+    for (const id of cluster.ids) {
+      assert.equal(cluster.node(id).status().damage?.unrepaired, 0, name);
+      for (let at = 0; at < KEYS; at++) assert.ok(isDurable(cluster, id, `k${at}`), name);
+    }
+  }
+});
+
+Deno.test("a node that does not answer delays only the first repair", async () => {
+  const cluster = await withData({ nodes: 5, electionTimeoutMs: 5_000 });
+  const id = await cluster.leader();
+  cluster.host(cluster.ids.find((other) => other !== id)!).pause();
+  damage(cluster, id, "k3");
+  assert.equal(await read(cluster, id, "k3"), textOf("k3"));
+  damage(cluster, id, "k40");
+  const startedAt = cluster.clock.now();
+  assert.equal(await read(cluster, id, "k40"), textOf("k40"));
+  assert.ok(cluster.clock.now() - startedAt < 1_000);
+});
+
+Deno.test("a node gets a snapshot if an entry needs a value that the others have dropped", async () => {
+  const cluster = await withData({ nodes: 3 });
+  const [leader, id] = [await cluster.leader(), await cluster.follower()];
+  damage(cluster, id, "k3");
+  cluster.kill(id);
+  assert.equal(await execute(cluster, leader, swap("k3")), "writeApplied");
+  await cluster.converged();
+  for (const other of cluster.running) {
+    const { history, applied } = cluster.node(other).state;
+    history.dropUntil(applied);
+  }
+  await cluster.start(id);
+  await cluster.clock.until(() => hasLogged(cluster, id, "data replaced by that of the leader"));
+  assert.equal(await read(cluster, id, "k3"), "swapped");
+  await untilRepaired(cluster, id);
+  cluster.crash(id);
+  await cluster.start(id);
+  await cluster.ready();
+  assert.equal(await read(cluster, id, "k3"), "swapped");
+});
+
+Deno.test("a leader that needs a value which the others have dropped gives way, and gets a snapshot", async () => {
+  const cluster = await withData({ nodes: 3 });
+  const id = await cluster.leader();
+  damage(cluster, id, "k3");
+  for (const other of cluster.ids.filter((other) => other !== id)) {
+    const node = cluster.node(other);
+    node.advances.listen(() => node.state.history.dropUntil(node.state.applied));
+  }
+  assert.match(await execute(cluster, id, swap("k3")), / unknown$/);
+  await cluster.clock.until(() => hasLogged(cluster, id, "data replaced by that of the leader"));
+  await cluster.ready();
+  assert.equal(await read(cluster, id, "k3"), "swapped");
+});
+
+Deno.test("a single node fails only the requests that need a lost value, until its key is written", async () => {
+  const cluster = await withData({ nodes: 1 });
+  for (const key of ["k3", "k4"]) damage(cluster, "n1", key);
+  assert.equal(await read(cluster, "n1", "k3"), "dataWrong");
+  assert.equal(await execute(cluster, "n1", swap("k4")), "dataWrong none");
+  assert.equal(await execute(cluster, "n1", swap("k5")), "writeApplied");
+  assert.equal(await read(cluster, "n1", "k2"), textOf("k2"));
+  await cluster.clock.advance(PASS_MS);
+  assert.equal(cluster.node("n1").status().damage?.unrepaired, 1);
+  await put(cluster, "k3", "new");
+  const deletion = { checks: [], mutations: [{ kind: "delete", key: utf8("k4") }] } as const;
+  assert.equal(await execute(cluster, "n1", deletion), "writeApplied");
+  await untilRepaired(cluster, "n1");
+  assert.equal(await read(cluster, "n1", "k3"), "new");
+  assert.equal(await read(cluster, "n1", "k4"), undefined);
+});
+
+Deno.test("a single node takes a recent value from its log", async () => {
+  const cluster = await withData({ nodes: 1, snapshotEntries: 1_000 });
+  damage(cluster, "n1", "k3");
+  assert.equal(await read(cluster, "n1", "k3"), textOf("k3"));
+  await untilRepaired(cluster, "n1");
+  assert.ok(isDurable(cluster, "n1", "k3"));
+});
+
+Deno.test("a single node starts again although its log has an entry that compared a lost value", async () => {
+  const cluster = await withData({ nodes: 1 });
+  const { file, offset } = placeOf(cluster, "n1", "k3");
+  assert.equal(await execute(cluster, "n1", swap("k3")), "writeApplied");
+  const { snapshotIndex, applied } = cluster.node("n1").status();
+  assert.ok(snapshotIndex < applied);
+  flip(cluster.disk("n1"), `${VALUES}/${valueFileName(file)}`, offset);
+  await untilRepaired(cluster, "n1");
+  cluster.crash("n1");
+  await cluster.start("n1");
+  assert.equal(await read(cluster, "n1", "k3"), "swapped");
+});
+
+Deno.test("a damaged block only shortens the history", async () => {
+  const cluster = await withData({ nodes: 1 });
+  const { history, changes } = cluster.node("n1").state;
+  const { file, offset, revision } = history.blocks[1]!;
+  flip(cluster.disk("n1"), `${VALUES}/${valueFileName(file)}`, offset);
+  await untilRepaired(cluster, "n1");
+  assert.equal(history.floor, revision);
+  const query = { countMax: 1, bytesMax: Infinity };
+  assert.equal(await changes.since({ revision: revision - 1, position: Infinity }, query), null);
+  const later = await changes.since({ revision, position: Infinity }, query);
+  assert.equal(later?.changes[0]?.revision, revision + 1);
+  for (let at = 0; at < KEYS; at++) {
+    assert.equal(await read(cluster, "n1", `k${at}`), textOf(`k${at}`));
+  }
+});
+
+Deno.test("a replaced value is repaired from the history of another node", async () => {
+  const cluster = await withData({ nodes: 3 });
+  const old = placeOf(cluster, "n1", "k3");
+  damage(cluster, "n1", "k3");
+  await put(cluster, "k3", "new");
+  await untilRepaired(cluster, "n1");
+  await cluster.clock.advance(1_000);
+  assert.ok(cluster.node("n1").state.history.floor < old.revision);
+  assert.deepEqual(bytesOnDisk(cluster.disk("n1"), VALUES, old), utf8(textOf("k3")));
+});
+
+Deno.test("below format version 4, a node halts at a lost value, and has it again after a start", async () => {
+  const cluster = await withData({ nodes: 1 }, 3);
+  damage(cluster, "n1", "k3");
+  await cluster.clock.until(() => cluster.halted.has("n1"));
+  assert.match(cluster.halted.get("n1")!, /the value of "k3" cannot be read.*start the node again/);
+  valueOf(await cluster.start("n1"));
+  assert.equal(await read(cluster, "n1", "k3"), textOf("k3"));
+});
+
+Deno.test("a node halts if the file that it appends to is deleted, and then gets its values back", async () => {
+  const cluster = await withData({ nodes: 3, segmentBytes: 1_048_576 });
+  const id = await cluster.follower();
+  damage(cluster, id, "k3", HARMS.remove);
+  for (let at = 0; at < 30; at++) await put(cluster, "filler", "x");
+  assert.match(cluster.halted.get(id)!, /\.values.*deleted or replaced/);
+  valueOf(await cluster.start(id));
+  await untilRepaired(cluster, id);
+  for (let at = 0; at < KEYS; at++) assert.ok(isDurable(cluster, id, `k${at}`));
+});
