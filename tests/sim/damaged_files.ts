@@ -28,7 +28,7 @@ export type DamagedFilesOptions = {
 
 const REPAIR_MS = 60_000;
 const LOOK_MS = 2_000;
-const HARMS = ["flip", "flip", "zero", "truncate", "extend", "remove"] as const;
+export const HARMS = ["flip", "flip", "zero", "truncate", "extend", "remove"] as const;
 const SIDE_FILES = ["members", "peers"] as const;
 const hash = nativeHash();
 
@@ -100,15 +100,8 @@ export class DamagedFiles {
     const harm = pick(HARMS);
     // Without its open segment, a node stops.
     if (harm === "remove" && path === segments.at(-1)) return;
-    const file = disk.open(path, "write");
-    const size = file.size();
-    if (size === 0) return;
-    const offset = random.below(random.chance(1, 2) ? size : Math.min(size, 2_000));
-    if (harm === "flip") disk.corrupt(path, offset, 1 << random.below(8));
-    if (harm === "zero") file.writeAt(offset, new Uint8Array(Math.min(512, size - offset)));
-    if (harm === "truncate") file.truncate(offset);
-    if (harm === "extend") file.writeAt(size, random.bytes(100));
-    if (harm === "remove") disk.remove(path);
+    const offset = damage(disk, path, { harm, random });
+    if (offset === undefined) return;
     nemesis.injected++;
     this.#hit.set(id, [...this.#hit.get(id) ?? [], path]);
     trace.add("fault", `${harm} ${path} of ${id} at ${offset}`);
@@ -144,4 +137,22 @@ export class DamagedFiles {
     );
     return lost === undefined ? null : `data/${lost} cannot be read`;
   }
+}
+
+/** Returns the offset of the damage, or undefined if the file is empty. */
+export function damage(
+  disk: SimDisk,
+  path: string,
+  { harm, random }: { readonly harm: typeof HARMS[number]; readonly random: SeededRandom },
+): number | undefined {
+  const file = disk.open(path, "write");
+  const size = file.size();
+  if (size === 0) return undefined;
+  const offset = random.below(random.chance(1, 2) ? size : Math.min(size, 2_000));
+  if (harm === "flip") disk.corrupt(path, offset, 1 << random.below(8));
+  if (harm === "zero") file.writeAt(offset, new Uint8Array(Math.min(512, size - offset)));
+  if (harm === "truncate") file.truncate(offset);
+  if (harm === "extend") file.writeAt(size, random.bytes(100));
+  if (harm === "remove") disk.remove(path);
+  return offset;
 }

@@ -145,7 +145,8 @@ export class Expiries {
   }
 
   #look(id: string, node: Node): void {
-    const { state } = node;
+    const { state, parts } = node;
+    if (parts.isStopped()) return; // Its value files are closed.
     const seen = this.#seen.get(id);
     if (seen?.node === node && state.applied === seen.cursor.revision) return;
     // Null after a restart or a snapshot, or if the history is not at hand. Then only the items

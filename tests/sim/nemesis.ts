@@ -27,6 +27,8 @@ export type NemesisOptions = {
   readonly onEnded: (id: string) => void;
   /** A node says that it was removed from the cluster. */
   readonly onRemoved: (id: string) => void;
+  /** Whether a fault that was injected elsewhere is the reason why a node has stopped. */
+  readonly isExpected?: (id: string, reason: string) => boolean;
   /** The last index in the log on the disk of a node. */
   readonly lastDurable: (id: string) => number;
   /** There was an error that no injected fault explains. */
@@ -124,6 +126,13 @@ export class Nemesis {
     this.restart(id);
   }
 
+  /** The power of `id` fails, and returns at once. */
+  reboot(id: string): void {
+    if (this.#isFelt("crash", id)) this.injected++;
+    this.#end(id, "crash");
+    this.restart(id);
+  }
+
   /** The machine of `id` is gone for good. */
   scrap(id: string): void {
     for (const ids of [this.#starting, this.#stopping, this.damaged, this.lost]) ids.delete(id);
@@ -150,7 +159,7 @@ export class Nemesis {
 
   /** A node may stop only because of a fault that was injected into its disk. */
   #expectInjected(id: string, reason: string): void {
-    if (/injected|no space left/.test(reason)) return;
+    if (/injected|no space left/.test(reason) || this.#options.isExpected?.(id, reason)) return;
     this.#options.onWrong(new Error(`${id} gives up although nothing was done to it: ${reason}`));
   }
 

@@ -9,7 +9,7 @@
 import assert from "node:assert/strict";
 import { ok, type Result, utf8 } from "../../src/base/mod.ts";
 import { itemsOf, rangeStep } from "../../src/service/locks/queue.ts";
-import { nobody, type Service, type ServiceError } from "../../src/service/mod.ts";
+import { type KeyValue, nobody, type Service, type ServiceError } from "../../src/service/mod.ts";
 import { SeededRandom } from "../support/seeded_random.ts";
 import { SimCluster } from "../support/sim_cluster.ts";
 import { Asking } from "./asking.ts";
@@ -26,7 +26,7 @@ const READS: Record<string, (service: Service) => Answer<number>> = {
   "a get": (service) => shown(service.read(nobody, utf8(KEY), FRESH), ({ item }) => item),
   "a list": (service) => shown(service.list(nobody, PAGE, FRESH), ({ items }) => items[0]?.item),
   "a read of Deno KV": (service) =>
-    shown(service.readRanges(nobody, [PAGE]), ([items]) => items?.[0]?.item),
+    shown(service.readRanges(nobody, [PAGE]), ([items]) => (items as KeyValue[])[0]?.item),
   "a range of etcd": (service) =>
     shown(
       service.actions.run(nobody, rangeStep(utf8(KEY)), FRESH),

@@ -15,6 +15,7 @@ import { itemsIn } from "../support/state.ts";
 import { Clients } from "./clients.ts";
 import { Counters } from "./counters.ts";
 import { DamagedFiles } from "./damaged_files.ts";
+import { DamagedValues } from "./damaged_values.ts";
 import { DenoKvClient } from "./deno_kv.ts";
 import { Drains } from "./drains.ts";
 import { Etcd } from "./etcd/etcd.ts";
@@ -33,6 +34,7 @@ import { applyLimits, drawSwarm, type Swarm } from "./swarm.ts";
 import { Tellers } from "./tellers.ts";
 import { Trace } from "./trace.ts";
 import { Upgrades } from "./upgrades.ts";
+import { ValueFiles } from "./value_files.ts";
 import { itemText, Watchers } from "./watchers.ts";
 import { runWorstDay } from "./worst_day/day.ts";
 import { loseAndReplaceData } from "./wrong_data.ts";
@@ -123,6 +125,8 @@ class Run {
   readonly #backups: Backups;
   readonly #nemesis: Nemesis;
   readonly #damagedFiles: DamagedFiles;
+  readonly #damagedValues: DamagedValues;
+  readonly #valueFiles: ValueFiles;
   readonly #upgrades: Upgrades;
   readonly #members: MemberChanges;
   readonly #random: SeededRandom;
@@ -151,7 +155,10 @@ class Run {
       prepareDisk: (disk, clock) => ordinarySyncs(clock, disk, disks, swarm),
       onLog: (id, line) => {
         this.#trace.add(id, line);
-        this.#guard(() => this.#damagedFiles.logged(id, line));
+        if (!this.#damagedValues.explains(id, line)) {
+          this.#guard(() => this.#damagedFiles.logged(id, line));
+        }
+        if (line.startsWith("snapshot taken")) this.#valueFiles.checkDisk(id);
         if (line.startsWith("cluster time taken from clocks")) this.#expiries.timeLost();
         if (WRONG_DATA.test(line) && id !== this.#invariants.wrongNode) {
           this.wrong(new Error(`${id}, whose data is right, says: ${line}`));
@@ -184,10 +191,20 @@ class Run {
         this.#etcd?.nodeEnded(id);
       },
       onRemoved: (id) => this.#guard(() => this.#members.removed(id)),
+      isExpected: (id, reason) => this.#damagedValues.explains(id, reason),
       lastDurable: (id) => this.#audit.lastDurable(id),
       onWrong: (error) => this.wrong(error),
     });
     this.#damagedFiles = new DamagedFiles({ ...parts, nemesis: this.#nemesis });
+    this.#damagedValues = new DamagedValues({ ...parts, nemesis: this.#nemesis });
+    const hasDamage = (id: string) =>
+      this.#nemesis.damaged.has(id) || this.#damagedValues.isHit(id);
+    this.#valueFiles = new ValueFiles({
+      ...parts,
+      nemesis: this.#nemesis,
+      isDamaged: (id) => hasDamage(id) || this.#damagedFiles.isDamaged(id),
+      onWrong: (error) => this.wrong(error),
+    });
     this.#watchers = new Watchers({
       ...parts,
       random: random.fork(),
@@ -223,7 +240,7 @@ class Run {
       random: random.fork(),
       digestAt: (index) => this.#invariants.digestAt(index),
       committedTerm: () => this.#invariants.committedTerm,
-      isDamaged: (id) => this.#nemesis.damaged.has(id),
+      isDamaged: hasDamage,
       onAcknowledged,
       onWrong: (error) => this.wrong(error),
     });
@@ -277,6 +294,8 @@ class Run {
     this.#drains.start();
     this.#backups.start();
     this.#nemesis.start();
+    this.#damagedValues.start();
+    this.#valueFiles.start();
     this.#upgrades.start();
     this.#members.start();
     this.#denoKv.start();
@@ -289,6 +308,7 @@ class Run {
     this.#cluster.network.set({ bytesPerMs: Infinity });
     this.#upgrades.finish();
     this.#nemesis.calm();
+    this.#damagedValues.finish();
     this.#clients.finish();
     this.#expiries.finish();
     this.#tellers.finish();
@@ -323,6 +343,7 @@ class Run {
         });
       }
     }
+    await this.#valuesRepaired();
     await this.#fullDisks();
     await this.#damageFiles();
     endMs = cluster.clock.now() + LIVENESS_MS;
@@ -344,6 +365,7 @@ class Run {
     this.#counters.assertExact(cluster.running[0] as string);
     this.#tellers.assertBalanced(cluster.node(cluster.running[0] as string).state);
     await this.#watched(endMs);
+    await this.#valuesAtRest();
     if (isComplete) await this.#linksAndClocks();
     await this.#wrongData();
     this.#throwBroken();
@@ -405,6 +427,21 @@ class Run {
     await this.#damagedFiles.run((ms) => this.#advance(ms));
     const endMs = this.#cluster.clock.now() + LIVENESS_MS;
     await this.#until("a healthy cluster after repairs", endMs, () => this.#healthy());
+  }
+
+  async #valuesRepaired(): Promise<void> {
+    if (await this.#damagedValues.awaitRepairs((ms) => this.#advance(ms))) {
+      const endMs = this.#cluster.clock.now() + LIVENESS_MS;
+      await this.#until("a healthy cluster with sound values", endMs, () => this.#healthy());
+    }
+  }
+
+  async #valuesAtRest(): Promise<void> {
+    const endMs = () => this.#cluster.clock.now() + LIVENESS_MS;
+    await this.#valueFiles.awaitFreedSpace((ms) => this.#advance(ms));
+    await this.#valueFiles.checkRestart(() =>
+      this.#until("a healthy cluster after a restart", endMs(), () => this.#healthy())
+    );
   }
 
   async #fullDisks(): Promise<void> {
@@ -475,7 +512,7 @@ class Run {
       failure,
       virtualMs: this.#cluster.clock.now(),
       events: this.#cluster.clock.events,
-      checks: this.#invariants.checks + this.#audit.looks,
+      checks: this.#invariants.checks + this.#audit.looks + this.#valueFiles.looks,
       voterChanges: this.#members.count,
       faults: this.#nemesis.injected,
       expired: this.#expiries.expired,

@@ -97,7 +97,8 @@ export class Tellers {
     const amount = BigInt(1 + random.below(AMOUNT_MAX));
     // Half of the transfers expect the balance that this node has, which may be outdated.
     const key = utf8(from);
-    const seen = itemIn(cluster.node(id).state, key);
+    const { state, parts } = cluster.node(id);
+    const seen = parts.isStopped() ? undefined : itemIn(state, key);
     const check = seen === undefined
       ? { kind: "revision", key, revision: 0 } as const
       : { kind: "value", key, value: seen.value.slice() } as const;

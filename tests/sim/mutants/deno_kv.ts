@@ -11,8 +11,8 @@ export const DENO_KV_MUTANTS: readonly Mutant[] = [
     name: "deno-sum-forgets-value",
     story: "A sum stores its operand.",
     ...of("kv/commands/transaction.ts"),
-    find: "combineDenoKvNumbers(draft.get(step.key), step)",
-    replace: "combineDenoKvNumbers(null, step)",
+    find: "item && draft.load(item, BINARY_NUMBER_BYTES_MAX + 1)",
+    replace: "null",
     expects: /sums and keys differ/,
   },
   {

@@ -50,17 +50,17 @@ export const ETCD_MUTANTS: readonly Mutant[] = [
       WATCHES,
       ({ limits, watcherRestMsMax }) => watcherRestMsMax > 0 && limits.historyBytes < 1e5,
     ),
-    find: "const query = {",
+    find: "const { wantsPrevious } = request;",
     replace:
-      "if (cursor.position !== CURSOR_BEFORE_HISTORY) cursor.skipTo(state.history.pastFloor);\nconst query = {",
+      "if (cursor.position !== CURSOR_BEFORE_HISTORY) cursor.skipTo(state.history.floor);\nconst { wantsPrevious } = request;",
     expects: /events up to .* of the model/,
   },
   {
     name: "etcd-event-twice",
     story: "A transaction that changes a key twice causes two events.",
-    ...of("kv/history/history.ts"),
-    find: "const key = latin1Text(log.key(at));",
-    replace: "const key = String(at);",
+    ...of("kv/history/change_reader.ts"),
+    find: "const key = latin1Text(change.key);",
+    replace: "const key = String(change.position);",
     expects: /events up to .* of the model/,
   },
   {
@@ -69,7 +69,7 @@ export const ETCD_MUTANTS: readonly Mutant[] = [
     ...of(WATCHES),
     find: "changes = this.#permissions.filter(batch.changes);",
     replace:
-      "changes = batch.changes.filter((one) => !one.deleted || one.revision !== state.compacted);",
+      "changes = batch.changes.filter((one) => one.item !== null || one.revision !== state.compacted);",
     expects: /events up to .* of the model/,
   },
   {
@@ -77,16 +77,16 @@ export const ETCD_MUTANTS: readonly Mutant[] = [
     story: "After a restart, a node takes its snapshot for the state of all earlier revisions.",
     // Other clients would notice it first.
     ...of("kv/store.ts", (swarm) => restarts(swarm) && swarm.expiring + swarm.watchers === 0),
-    find: "new History(data.applied)",
-    replace: "new History(0)",
+    find: "new History(data.files, history)",
+    replace: "new History(data.files, { ...history, floor: 0, blocks: [] })",
     expects: /has wrong items/,
   },
   {
     name: "etcd-revision-goes-back-after-crash",
-    story: "A read names the revision of the last change in the history, which a restart empties.",
+    story: "A read names the revision of the last change, which a restart forgets.",
     ...of("service/kv/actions.ts", restarts),
     find: "ok({ revision: present.revision, result: result.value })",
-    replace: "ok({ revision: state.history.log.end && present.revision, result: result.value })",
+    replace: "ok({ revision: state.work && present.revision, result: result.value })",
     expects: /is answered at .* was applied/,
   },
   {
@@ -111,7 +111,7 @@ export const ETCD_MUTANTS: readonly Mutant[] = [
     name: "etcd-old-count-is-present",
     story: "A read of an earlier revision counts the items that have been created since.",
     ...of("kv/history/revision_view.ts"),
-    find: " - Number(log.isCreation(at));",
+    find: " - Number(existsNow);",
     replace: ";",
     expects: /has wrong items/,
   },

@@ -10,10 +10,12 @@ import { PROTOCOL_MUTANTS } from "./protocol.ts";
 import { REPLICA_MUTANTS } from "./replica.ts";
 import { SHARING_MUTANTS } from "./sharing.ts";
 import { STORAGE_MUTANTS } from "./storage.ts";
+import { VALUE_MUTANTS } from "./values.ts";
 import { WORST_DAY_MUTANTS } from "./worst_day.ts";
 
 export const MUTANTS: readonly Mutant[] = [
   ...STORAGE_MUTANTS,
+  ...VALUE_MUTANTS,
   ...PROTOCOL_MUTANTS,
   ...CORE_MUTANTS,
   ...REPLICA_MUTANTS,

@@ -167,13 +167,13 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     story:
       "The condition of a write is checked by the node that accepts it, not when it is applied.",
     ...of("node/loop.ts"),
-    find: "submit(encodeCommand(command));",
+    find: "submit(encodeCommand(command))",
     replace: "submit(encodeCommand(\n" +
       "      command.checks?.every((check) => check.kind === 'revision' &&\n" +
-      "          (this.parts.applier.kv.get(check.key)?.revision ?? 0) === check.revision)\n" +
+      "          (this.parts.applier.kv.find(check.key)?.revision ?? 0) === check.revision)\n" +
       "        ? { ...command, checks: [] }\n" +
       "        : command,\n" +
-      "    ));",
+      "    ))",
     expects: /not linearizable/,
   },
   {
@@ -195,8 +195,8 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     name: "applied-while-restoring",
     story: "Entries are applied to the old state while a snapshot is loaded.",
     ...of("node/applier.ts"),
-    find: "    if (this.#loading || this.isDiverged) return false;\n",
-    replace: "    if (this.isDiverged) return false;\n",
+    find: "    if (this.#loading || this.#isWaiting || this.isDiverged) return false;\n",
+    replace: "    if (this.#isWaiting || this.isDiverged) return false;\n",
     expects: /invariant R1 broken/,
   },
   {
@@ -244,8 +244,9 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     name: "clock-in-apply",
     story: "Each node applies a command with the time of its own clock.",
     ...of("kv/store.ts"),
-    find: "const timeMs = command.value.timeMs +",
-    replace: "const timeMs = Math.floor(performance.now() % 100) + command.value.timeMs +",
+    find: "command.timeMs + this.#timeSetting.correctionMs",
+    replace:
+      "command.timeMs + this.#timeSetting.correctionMs + Math.floor(performance.now() % 100)",
     expects: /has the state .* but/,
   },
   {
@@ -253,7 +254,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     story: "Revisions count the writes of a key, so that they repeat after it was deleted.",
     ...of("kv/store.ts"),
     find: "[this.applied, leaseIdOfLifetime(lifetime)]",
-    replace: "[(this.get(key)?.revision ?? 0) + 1, leaseIdOfLifetime(lifetime)]",
+    replace: "[(this.find(key)?.revision ?? 0) + 1, leaseIdOfLifetime(lifetime)]",
     expects: /differ from the model/,
   },
   {
@@ -278,7 +279,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     name: "watch-passes-over-a-gap",
     story: "A watch continues although the history no longer contains its position.",
     ...of("kv/history/history.ts"),
-    find: "    if (!this.#hasAllAfter(cursor)) return null;\n",
+    find: "    if (!this.hasAllAfter(cursor)) return null;\n",
     replace: "",
     scenario: "faults",
     // Expiring items and etcd's clients are checked through the history, and would fail first.
@@ -297,10 +298,10 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "history-older-than-the-snapshot",
-    story: "After loading a snapshot, a node reports a complete history.",
+    story: "After loading an image, a node reports a complete history.",
     ...of("kv/store.ts"),
-    find: "    this.history = new History(data.applied);",
-    replace: "    this.history = new History(0);",
+    find: "{ floor: data.applied,",
+    replace: "{ floor: 0,",
     expects: /w\d+ from \S+ to /,
   },
   {
