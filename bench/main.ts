@@ -17,7 +17,7 @@ import type { TargetKind } from "./target.ts";
 
 /** How long each target may take to start, fill and stop, in addition to the rounds. */
 const PATIENCE_MS = 300_000;
-/** The limit for each experiment and target. Writing five million keys takes 15 minutes. */
+/** The limit for each experiment and target. That with 8 GiB takes etcd a quarter of an hour. */
 const EXPERIMENT_MS_MAX = 40 * 60_000;
 const LAUNCHER = "Keva is a launcher here: it starts later and takes more memory than a binary.";
 
@@ -30,7 +30,7 @@ async function main(options: Options): Promise<number> {
   await Deno.mkdir(options.dir, { recursive: true });
   const kinds = await kindsOf(options);
   const directory = await Deno.makeTempDir({ dir: options.dir, prefix: "bench-" });
-  const stage = new RealStage(kinds, directory, options.scale);
+  const stage = new RealStage(kinds, directory, options);
   let cleaned: Promise<void> | undefined;
   const cleanUp = (): Promise<void> =>
     cleaned ??= stage.stop().then(() => Deno.remove(directory, { recursive: true }));

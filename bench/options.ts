@@ -22,10 +22,10 @@ export const USAGE =
   --against FILE  another binary of Keva instead of etcd; the effect of a change shows best
                   in many short rounds, --rounds 15 --seconds 1.5
   --json FILE     also writes all figures and rounds as JSON, after the rows and each experiment
-  --rounds N      the rounds of each row
+  --rounds N      the rounds of each row, and of the experiments with much data or restarts
   --seconds S     the measured time of each round
   --keys N        the number of keys with values of 256 bytes
-  --scale X       multiplies the sizes and durations of the experiments with overwrites or floods
+  --scale X       multiplies the sizes and durations of the experiments with much data or floods
   --dir DIR       the directory for the data during the run (default dist/, not the system's
                   temporary directory, which may be memory)
 
@@ -48,6 +48,8 @@ export type Options = {
   /** Whether the file keeps the rows that this run does not measure. */
   readonly addsToJson: boolean;
   readonly scale: number;
+  /** Undefined if the user has not chosen them. */
+  readonly rounds: number | undefined;
   readonly dir: string;
 };
 
@@ -110,6 +112,7 @@ export function optionsOf(args: string[]): Options | undefined {
     json: json ?? (page ? PAGE_REPORT : undefined),
     addsToJson: page,
     scale: flags.scale ?? 1,
+    rounds,
     dir,
   };
 }

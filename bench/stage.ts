@@ -9,17 +9,25 @@ import {
   type TargetName,
 } from "./target.ts";
 
+type Extent = { readonly scale?: number; readonly rounds?: number | undefined };
+
 export class RealStage implements Stage {
   readonly kinds: readonly TargetKind[];
   readonly scale: number;
+  readonly rounds: number;
   readonly #directory: string;
   readonly #made = new Set<Target>();
   #count = 0;
   #isStopped = false;
 
   /** All targets store their data in `directory`. */
-  constructor(kinds: readonly TargetKind[], directory: string, scale = 1) {
+  constructor(
+    kinds: readonly TargetKind[],
+    directory: string,
+    { scale = 1, rounds = 3 }: Extent = {},
+  ) {
     this.scale = scale;
+    this.rounds = rounds;
     this.kinds = kinds;
     this.#directory = directory;
   }

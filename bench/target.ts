@@ -68,6 +68,8 @@ export type Shape = {
   readonly batched?: true;
   /** Whether the clients use etcd's API. For Keva only. */
   readonly isGrpc?: boolean;
+  /** Whether every read from a value file takes 10 ms longer. For Keva only. */
+  readonly hasSlowReads?: true;
 };
 
 /** A program of which clusters can be created. */

@@ -77,8 +77,11 @@ export function keysOf({ keys, valueBytes, grouped }: Data): Uint8Array {
   const inGroup = (i: number) =>
     hash(Math.floor(i / GROUP_KEYS)).slice(0, PREFIX_BYTES) +
     String(i % GROUP_KEYS).padStart(2, "0");
-  const text = Array.from({ length: keys }, (_, i) => grouped ? inGroup(i) : hash(i));
-  return new TextEncoder().encode(text.join(""));
+  const [bytes, encoder] = [new Uint8Array(keys * KEY_BYTES), new TextEncoder()];
+  for (let i = 0; i < keys; i++) {
+    encoder.encodeInto(grouped ? inGroup(i) : hash(i), bytes.subarray(i * KEY_BYTES));
+  }
+  return bytes;
 }
 
 /** The finaliser of SplitMix64, a bijection, so that different numbers give different keys. */

@@ -12,8 +12,10 @@ import { type Data, VALUE_BYTES, type Workload } from "../workload.ts";
 
 export interface Stage {
   readonly targets: readonly TargetName[];
-  /** Multiplies the sizes and durations of the experiments with overwrites or floods. */
+  /** Multiplies the sizes and durations of the experiments with much data or with floods. */
   readonly scale: number;
+  /** How often the experiments with much data or with restarts measure each figure. */
+  readonly rounds: number;
   /** Starts a new cluster, and stops it after `run`. */
   with<T>(name: TargetName, run: (target: Target) => Promise<T>, shape?: Shape): Promise<T>;
   say(progress: string): void;

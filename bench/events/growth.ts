@@ -2,15 +2,15 @@
 
 import type { Goal, Series } from "../comparison.ts";
 import { fill } from "../measure.ts";
-import type { Target } from "../target.ts";
-import { VALUE_BYTES, type Workload } from "../workload.ts";
+import type { Shape, Target } from "../target.ts";
+import { usageOf } from "../usage.ts";
+import { BATCH_KEYS, VALUE_BYTES, type Workload } from "../workload.ts";
 import {
   type Experiment,
   onEach,
   p99sOf,
   pacedWrites,
   pause,
-  rssBytes,
   seriesOf,
   type Stage,
 } from "./experiment.ts";
@@ -20,78 +20,84 @@ import { restarts } from "./restart.ts";
 const REST_MS = 10_000;
 const PER_SECOND = 1_000;
 const CLIENTS = 128;
-const ROUNDS = 3;
-const BYTES_PER_ENTRY: Goal = { of: "keva", relation: "≤", bound: 600 };
+const BYTES_PER_KEY: Goal = { of: "ratio", relation: "≤", bound: 1 };
 
-export const million: Experiment = growth("a million keys", [1_000, 100_000, 1_000_000]);
-/** Needs 10 GB of memory for Keva, and as much for etcd. */
-export const fiveMillion: Experiment = growth("five million keys", [1_000, 5_000_000]);
+export const million: Experiment = growth("a million keys", [1_000, 100_000, 1_000_000], {});
+/** Without batches, filling would take too long. */
+export const tenMillion: Experiment = growth("ten million keys", [1_000_000, 10_000_000], {
+  alone: true,
+  isGrpc: true,
+  batched: true,
+});
 
-/** Measurements with a number of keys: memory of each node, and latencies of each round. */
+/** Measurements with a number of keys: memory of each node, and times of each round. */
 type Size = {
-  readonly keys: number;
-  readonly rss: readonly number[];
+  readonly anonymousBytes: readonly number[];
   readonly writes: readonly number[];
   readonly reads: readonly number[];
+  readonly restartMs: readonly number[];
 };
-type Grown = { readonly sizes: readonly Size[]; readonly restartMs: readonly number[] };
 
-/** The first of `sizes` is small. Memory per entry is the difference to it. */
-function growth(name: string, sizes: readonly number[]): Experiment {
+/** The memory for each key is the difference between the last and the first of the sizes. */
+function growth(name: string, nominal: readonly number[], shape: Shape): Experiment {
   return {
     name,
     run: async (stage) => {
-      const grown = await onEach(stage, async (target): Promise<Grown> => {
-        const seen: Size[] = [];
-        for (const keys of sizes) seen.push(await grow(target, keys, stage));
-        return { sizes: seen, restartMs: await restarts(target, stage) };
-      });
-      const last = sizes.length - 1;
+      const counts = nominal.map((keys) => Math.ceil(keys * stage.scale / BATCH_KEYS) * BATCH_KEYS);
+      const grown = await onEach(stage, async (target) => {
+        const sizes: Size[] = [];
+        for (const keys of counts) sizes.push(await grow(target, { keys, shape }, stage));
+        return sizes;
+      }, shape);
+      const added = counts.at(-1)! - counts[0]!;
+      const title = (keys: number) => `${count(keys)}${shape.alone ? ", one node" : ""}`;
       return [
-        ...sizes.flatMap((keys, at): Series[] => {
-          const after = `at ${PER_SECOND.toLocaleString("en")}/s, ${count(keys)}: p99 ms`;
+        ...counts.flatMap((keys, at): Series[] => {
+          const row = (what: string, figure: (size: Size) => readonly number[]) =>
+            seriesOf(`${title(keys)}: ${what}`, null, grown, (sizes) => figure(sizes[at]!));
+          const paced = `at ${PER_SECOND.toLocaleString("en")}/s, p99 ms`;
           return [
-            seriesOf(`writes ${after}`, null, grown, ({ sizes }) => sizes[at]!.writes),
-            seriesOf(`reads ${after}`, null, grown, ({ sizes }) => sizes[at]!.reads),
+            row(`writes ${paced}`, ({ writes }) => writes),
+            row(`reads ${paced}`, ({ reads }) => reads),
+            row("restart, ms", ({ restartMs }) => restartMs),
+            row("RSS MiB without file pages", (size) => size.anonymousBytes.map(inMib)),
           ];
         }),
         seriesOf(
-          `kill -9 of all, to first write, ${count(sizes[last]!)}: ms`,
-          null,
+          `${title(counts.at(-1)!)}: bytes of memory for each key`,
+          BYTES_PER_KEY,
           grown,
-          ({ restartMs }) => restartMs,
-        ),
-        seriesOf(
-          `memory per entry of 256 bytes, ${count(sizes[last]!)}: RSS bytes`,
-          BYTES_PER_ENTRY,
-          grown,
-          ({ sizes }) => bytesPerEntry(sizes[0]!, sizes[last]!),
+          (sizes) =>
+            sizes.at(-1)!.anonymousBytes
+              .map((bytes, node) => (bytes - sizes[0]!.anonymousBytes[node]!) / added),
         ),
       ];
     },
   };
 }
 
-async function grow(target: Target, keys: number, stage: Stage): Promise<Size> {
+async function grow(
+  target: Target,
+  { keys, shape: { batched } }: { keys: number; shape: Shape },
+  stage: Stage,
+): Promise<Size> {
   const data = { keys, valueBytes: VALUE_BYTES };
-  await fill(target, data);
-  await pause(REST_MS);
-  const rss = rssBytes(target);
+  await fill(target, { ...data, ...batched && { batched } });
+  await pause(REST_MS * stage.scale);
+  const anonymousBytes = target.nodes.map(({ pid }) => usageOf(pid).anonymousBytes);
   const writes: Workload = { ...pacedWrites(PER_SECOND, CLIENTS), data };
-  const mib = rss.map((bytes) => Math.round(bytes / 1024 ** 2));
+  const mib = anonymousBytes.map(inMib).map(Math.round);
   stage.say(`${target.name}: ${count(keys)} in ${mib.join(", ")} MiB of each node's memory`);
   return {
-    keys,
-    rss,
-    writes: await p99sOf(target, writes, ROUNDS),
-    reads: await p99sOf(target, { ...writes, readShare: 1 }, ROUNDS),
+    anonymousBytes,
+    writes: await p99sOf(target, writes, stage.rounds),
+    reads: await p99sOf(target, { ...writes, readShare: 1 }, stage.rounds),
+    restartMs: await restarts(target, stage),
   };
 }
 
-function bytesPerEntry(few: Size, many: Size): number[] {
-  const added = many.keys - few.keys;
-  return many.rss.map((bytes, node) => (bytes - (few.rss[node] ?? 0)) / added)
-    .sort((a, b) => a - b);
+function inMib(bytes: number): number {
+  return bytes / 1024 ** 2;
 }
 
 function count(keys: number): string {

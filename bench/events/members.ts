@@ -15,7 +15,7 @@ import {
 
 const ROUNDS = 3;
 /** etcd refuses changes until its members have been connected for five seconds. */
-const REST_MS = 6_000;
+export const CONNECTED_MS = 6_000;
 const TWICE: Goal = { of: "keva", relation: "≤", bound: 2 };
 const MOMENTS = ["after the loss", "before the new node starts", "at the end"];
 
@@ -50,7 +50,7 @@ export const replacement: Experiment = {
 };
 
 async function replaceOne(target: Target): Promise<Replacement> {
-  await pause(REST_MS);
+  await pause(CONNECTED_MS);
   const members = target.members as MemberCommands;
   const leader = await target.leader();
   const { name } = target.nodes.find(({ name }) => name !== leader)!;
@@ -93,7 +93,7 @@ function growToFive(stage: Stage, priority: "normal" | "idle"): Promise<Series[]
     const rounds: { before: number; during: number; ms: number }[] = [];
     let lastMs = FIRST_JOIN_MS;
     for (const name of ["n2", "n3", "n4", "n5"]) {
-      await pause(REST_MS);
+      await pause(CONNECTED_MS);
       const before = await p99Ms(target, BEFORE_MS);
       // The load generator needs the duration in advance, so it gets that of the last join.
       const during = await p99Ms(target, lastMs, async () => {

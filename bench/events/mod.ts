@@ -12,7 +12,7 @@ import { extremes } from "./extremes.ts";
 import { failover } from "./failover.ts";
 import { besideFlood } from "./flood.ts";
 import { floodMemory } from "./flood_memory.ts";
-import { fiveMillion, million } from "./growth.ts";
+import { million, tenMillion } from "./growth.ts";
 import { idle } from "./idle.ts";
 import { keys, trust } from "./keys.ts";
 import { long } from "./long.ts";
@@ -22,6 +22,7 @@ import { once } from "./once.ts";
 import { OVERWRITES } from "./overwrites.ts";
 import { denoKv, http2 } from "./protocols.ts";
 import { restart } from "./restart.ts";
+import { slowDisk } from "./slow_disk.ts";
 import { snapshots } from "./snapshots.ts";
 import { watching } from "./watching.ts";
 
@@ -37,8 +38,9 @@ export const PAGE_EXPERIMENTS: readonly Experiment[] = [
 export const EXPERIMENTS: readonly Experiment[] = [
   restart,
   million,
-  fiveMillion,
+  tenMillion,
   ...OVERWRITES,
+  slowDisk,
   failover,
   snapshots,
   backups,

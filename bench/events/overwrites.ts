@@ -1,44 +1,48 @@
 /** Measures data like that of Kubernetes: values of 4 KiB, which are overwritten at random. */
 
 import type { Goal, Series } from "../comparison.ts";
-import { checksumsMs } from "../keva/checksums.ts";
+import { evict, spaceBytesOf, writtenBytesOf } from "../files.ts";
 import { untilIdle } from "../measure.ts";
-import type { Shape, Target, TargetName } from "../target.ts";
-import { peakBytesOf } from "../usage.ts";
-import { bytesPerWrite, Cycles, marksOf } from "./cycles.ts";
-import { type Experiment, onEach, seriesOf, type Stage } from "./experiment.ts";
+import type { Load, Shape, Target, TargetName } from "../target.ts";
+import { peakBytesOf, resetPeak } from "../usage.ts";
+import { type Experiment, onEach, pause, seriesOf, type Stage } from "./experiment.ts";
+import { CONNECTED_MS } from "./members.ts";
+import { withPeaks } from "./peaks.ts";
 import { restarts } from "./restart.ts";
 import { type Amount, ITEM_BYTES, Writer } from "./writer.ts";
 
 const MIB = 1024 ** 2;
-/** Overwriting at full speed takes at least so long. */
-const FULL_SPEED_MS = 25_000;
-
-/** For the runtime, and for the default history with Keva's own API and with etcd's. */
-const FIXED_MIB = { cluster: 150 + 32, alone: 150 + 256 };
-const CLUSTER: Shape = { compacts: true, settings: `storage.quota_bytes = ${2 ** 40}\n` };
-/** Without batches, gigabytes would take too long. */
-const ALONE: Shape = { ...CLUSTER, alone: true, isGrpc: true, batched: true };
+/**
+ * The overwrites for each key in which Keva cleans every value file once. Cleaning begins after
+ * 0.75, and has its usual cost after about one such cycle.
+ */
+const CYCLE = 1.25;
+/** So many writes precede each restart, so that it has to apply a log of varying length. */
+const WRITES_BEFORE_RESTART = 25_000;
+const HISTORY_BYTES = "keva_history_bytes";
 
 type Size = Amount & {
-  readonly trials: number;
-  /** The goal for a restart, in times etcd's. */
-  readonly restart: number;
+  /** The overwrites for each key before the first round, and in each round. */
+  readonly warmup: number;
+  readonly round: number;
+  /** `storage.memory_bytes`. */
+  readonly memoryMib?: number;
 };
 
+/** Whole cycles in each round would take too long for the larger size of each kind. */
 const SIZES: readonly Size[] = [
-  { mib: 100, perSecond: 1_000, trials: 3, restart: 1 },
-  { mib: 1024, perSecond: 500, trials: 2, restart: 0.5 },
-  { mib: 1024, alone: true, perSecond: 1_000, trials: 1, restart: 0.5 },
-  { mib: 8192, alone: true, perSecond: 1_000, trials: 1, restart: 0.5 },
+  { mib: 100, perSecond: 1_000, warmup: CYCLE, round: CYCLE },
+  { mib: 1024, perSecond: 500, warmup: 0.9, round: 0.2 },
+  { mib: 1024, alone: true, perSecond: 1_000, warmup: CYCLE, round: CYCLE },
+  { mib: 8192, alone: true, perSecond: 1_000, warmup: 0.8, round: 0.05, memoryMib: 1024 },
 ];
 
 export const OVERWRITES: readonly Experiment[] = SIZES.map((nominal) => ({
   name: nameOf(nominal),
   run: async (stage) => {
     const size = { ...nominal, mib: Math.ceil(nominal.mib * stage.scale) };
-    const shape = size.alone ? ALONE : CLUSTER;
-    return rowsOf(size, await onEach(stage, (target) => measure(target, size, stage), shape));
+    const seen = await onEach(stage, (target) => measure(target, size, stage), shapeOf(size));
+    return rowsOf(size, seen);
   },
 }));
 
@@ -47,122 +51,154 @@ function nameOf({ mib, alone }: Size): string {
   return `overwrites in ${size}, ${alone ? "one node" : "three nodes"}`;
 }
 
-/** The values of each figure. Those that a system does not have are absent. */
-type Seen = Readonly<Partial<Record<keyof ReturnType<typeof goalsOf>, readonly number[]>>>;
+function shapeOf({ alone, memoryMib }: Size): Shape {
+  const memory = memoryMib === undefined ? "" : `storage.memory_bytes = ${memoryMib * MIB}\n`;
+  return {
+    compacts: true,
+    settings: `storage.quota_bytes = ${2 ** 40}\n${memory}`,
+    // Without batches, gigabytes would take too long.
+    ...alone && { alone, isGrpc: true, batched: true },
+  };
+}
 
-function goalsOf({ mib, alone, restart }: Size) {
+/** The figures of one round. Those that a system does not have are absent. */
+type Figures = Readonly<Partial<Record<keyof ReturnType<typeof goalsOf>, number>>>;
+
+function goalsOf({ mib, memoryMib }: Size) {
   const own = (bound: number): Goal => ({ of: "keva", relation: "≤", bound });
   const toEtcd = (bound: number): Goal => ({ of: "ratio", relation: "≤", bound });
-  const memory = own(Math.round(1.3 * mib + FIXED_MIB[alone ? "alone" : "cluster"]));
+  const memory = memoryMib === undefined ? toEtcd(0.5) : own(memoryMib);
   return {
     "fill, s": null,
     "full speed, writes/s": null,
     "full speed, longest pause ms": null,
     "fixed rate, planned writes/s": null,
     "fixed rate, writes/s": null,
-    "fixed rate, p99 ms": toEtcd(0.7),
-    "fixed rate, % of the time with a snapshot": null,
+    "fixed rate, p99 ms": toEtcd(0.5),
     "failed writes": null,
-    "peak RSS MiB": memory,
-    "peak RSS MiB without file pages": null,
-    "peak RSS MiB of a new follower": memory,
+    "peak RSS MiB": null,
+    "peak RSS MiB without file pages": memory,
+    "sending a snapshot, peak MiB": memory,
+    "receiving a snapshot, peak MiB": memory,
+    "from the first write to the last read, peak MiB": memory,
     "bytes on disk for each byte": toEtcd(1),
-    "restart, s": toEtcd(restart),
+    "disk MiB": null,
+    "disk MiB, values": own(2 * mib),
+    "disk MiB, history": null,
+    "disk MiB, log and checkpoints": null,
+    "restart, s": toEtcd(mib < 1024 ? 1 : 0.25),
     "restart without data, s": null,
-    "reading and checksums of all files, s": null,
-    "restart to twice the reading plus a restart without data": own(1),
+    "reads/s": null,
+    "reads, p99 ms": null,
+    "cold page cache, reads/s": null,
+    "cold page cache, p99 ms": null,
   };
 }
 
-function rowsOf(size: Size, seen: Partial<Record<TargetName, Seen>>): Series[] {
+function rowsOf(size: Size, seen: Partial<Record<TargetName, readonly Figures[]>>): Series[] {
   return Object.entries(goalsOf(size)).flatMap(([what, goal]) => {
-    const having = Object.entries(seen).filter(([, figures]) => what in figures);
+    const valuesIn = (all: readonly Figures[]) =>
+      all.flatMap((one) => one[what as keyof Figures] ?? []);
+    const having = Object.entries(seen).filter(([, all]) => valuesIn(all).length > 0);
     if (having.length === 0) return [];
-    const name = `${nameOf(size)}: ${what}`;
-    return seriesOf(name, goal, Object.fromEntries(having), (of: Seen) => of[what as keyof Seen]!);
+    return seriesOf(`${nameOf(size)}: ${what}`, goal, Object.fromEntries(having), valuesIn);
   });
 }
 
-async function measure(target: Target, size: Size, stage: Stage): Promise<Seen> {
-  const seconds = async (trials: number) =>
-    (await restarts(target, stage, trials)).map((ms) => ms / 1000);
-  const empty = await seconds(1);
-  const cycles = await Cycles.follow(target);
-  const loaded = await underLoad(new Writer(target, size, stage), cycles, stage)
-    .finally(() => cycles.stop());
-  const restart = await seconds(size.trials);
-  const seen = { ...loaded, "restart, s": restart, "restart without data, s": empty };
-  if (target.name === "etcd") return seen;
-  await untilIdle([target]);
-  const floor = await checksumsMs(target.nodes.map(({ name }) => `${target.directory}/${name}`)) /
-    1000;
+/** Restarts come late, because they would keep etcd from compacting, and hide growing memory. */
+async function measure(target: Target, size: Size, stage: Stage): Promise<Figures[]> {
+  const writer = new Writer(target, size, stage);
+  const restartSeconds = async () => (await restarts(target, stage, 1))[0]! / 1000;
+  const all: Figures[] = [{ "restart without data, s": await restartSeconds() }];
+  const repeat = async (round: () => Promise<Figures>) => {
+    for (let left = stage.rounds; left > 0; left--) all.push(await round());
+  };
+  const [, peaks] = await withPeaks(target, async () => {
+    all.push({ "fill, s": (await writer.fill()).elapsedMs / 1000 });
+    // A run without cleaning would flatter Keva. etcd has nothing like it.
+    if (target.name !== "etcd") await writer.overwrite(size.warmup);
+    await repeat(() => underLoad(writer, size));
+    if (!size.alone) await repeat(() => transfer(target));
+    await repeat(async () => {
+      await writer.overwrite(Math.min(1, WRITES_BEFORE_RESTART * stage.scale / writer.keys));
+      return { "restart, s": await restartSeconds() };
+    });
+    await untilIdle([target]);
+    await repeat(async () => {
+      const load = await writer.read(500);
+      return { "reads/s": rateOf(load), "reads, p99 ms": load.p99Ms };
+    });
+    await repeat(async () => {
+      if (!await evict(target)) return {};
+      const load = await writer.read(50);
+      return { "cold page cache, reads/s": rateOf(load), "cold page cache, p99 ms": load.p99Ms };
+    });
+  });
+  return [...all, {
+    "failed writes": writer.failed,
+    "from the first write to the last read, peak MiB": Math.max(...peaks.values()),
+  }];
+}
+
+async function underLoad(writer: Writer, size: Size): Promise<Figures> {
+  const { target } = writer;
+  const pids = target.nodes.map(({ pid }) => pid);
+  pids.forEach(resetPeak);
+  const [figures, peaks] = await withPeaks(target, async (): Promise<Figures> => {
+    const before = await writtenBytesOf(target);
+    const { writes, perSecond, longestGapMs } = await writer.overwrite(size.round);
+    const space = await spaceOf(target);
+    await untilIdle([target]);
+    const bytes = (await writtenBytesOf(target) - before) / pids.length;
+    const paced = await writer.paced();
+    return {
+      "full speed, writes/s": perSecond,
+      "full speed, longest pause ms": longestGapMs,
+      "fixed rate, planned writes/s": size.perSecond,
+      "fixed rate, writes/s": rateOf(paced),
+      "fixed rate, p99 ms": paced.p99Ms,
+      ...size.round >= CYCLE && { "bytes on disk for each byte": bytes / writes / ITEM_BYTES },
+      ...space,
+    };
+  });
   return {
-    ...seen,
-    "reading and checksums of all files, s": [floor],
-    "restart to twice the reading plus a restart without data": restart.map((one) =>
-      one / (2 * floor + empty[0]!)
-    ),
-    ...!size.alone && { "peak RSS MiB of a new follower": [await newFollowerMib(target)] },
+    ...figures,
+    "peak RSS MiB": Math.max(...pids.map(peakBytesOf)) / MIB,
+    "peak RSS MiB without file pages": Math.max(...peaks.values()),
   };
 }
 
-/** A run without snapshots would flatter Keva, and so would a restart directly after one. */
-async function underLoad(writer: Writer, cycles: Cycles, stage: Stage): Promise<Seen> {
-  const { target, size } = writer;
-  const { nodes, looks } = cycles;
-  const hasCycles = target.name !== "etcd";
-  const fill = await writer.fill();
-  const filled = await marksOf(target);
-  const endAt = performance.now() + FULL_SPEED_MS * stage.scale;
-  await writer.overwriteUntil(() => performance.now() >= endAt);
-  if (hasCycles) {
-    await writer.overwriteUntil(() =>
-      nodes.every(({ ends }, at) => ends.at(-1)!.entries > filled[at]!.entries)
-    );
-    const begun = () => nodes.flatMap(({ begun }) => begun).length;
-    const earlier = begun();
-    // On one node, this would take another cycle of many gigabytes.
-    if (!size.alone) await writer.overwriteUntil(() => begun() > earlier);
-  }
-  const overwritten = await marksOf(target);
-  const edges: typeof looks[] = [];
-  const paced = await writer.paced(() => edges.push({ ...looks }));
-  const during = (count: keyof typeof looks) => edges[1]![count] - edges[0]![count];
-  if (hasCycles) {
-    const [before = 0, last = 0] = nodes[0]!.begun.slice(-2);
-    const halfWay = last + (last - before) / 2;
-    await writer.overwriteUntil(async () => (await marksOf(target))[0]!.entries >= halfWay);
-  }
-  const writesIn = writer.writesIn.bind(writer);
-  const bytes = overwritten.map((to, at) => {
-    const from = filled[at]!;
-    const perWrite = hasCycles
-      ? bytesPerWrite(nodes[at]!.ends, from, writesIn)
-      : (to.diskBytes - from.diskBytes) / writesIn(from.entries, to.entries);
-    return perWrite / ITEM_BYTES;
-  });
-  const mib = (bytes: number[]) => bytes.map((one) => one / MIB).sort((a, b) => a - b);
+/** The mean of the nodes. */
+async function spaceOf(target: Target): Promise<Figures> {
+  const { directory, nodes } = target;
+  const mib = (bytes: number[]) => bytes.reduce((sum, one) => sum + one) / nodes.length / MIB;
+  const metrics = await target.metrics();
+  const all = mib([spaceBytesOf(directory)]);
+  if (!metrics[0]!.has(HISTORY_BYTES)) return { "disk MiB": all };
+  const history = mib(metrics.map((node) => node.get(HISTORY_BYTES)!));
+  const files = mib(nodes.map(({ name }) => spaceBytesOf(`${directory}/${name}/values`)));
   return {
-    "fill, s": [fill.elapsedMs / 1000],
-    "full speed, writes/s": [writer.perSecond],
-    "full speed, longest pause ms": [writer.longestGapMs],
-    "fixed rate, planned writes/s": [size.perSecond],
-    "fixed rate, writes/s": [paced.operations / paced.elapsedMs * 1000],
-    "fixed rate, p99 ms": [paced.p99Ms],
-    ...hasCycles &&
-      { "fixed rate, % of the time with a snapshot": [100 * during("writing") / during("all")] },
-    "failed writes": [writer.failed],
-    "peak RSS MiB": mib(target.nodes.map(({ pid }) => peakBytesOf(pid))),
-    "peak RSS MiB without file pages": mib(nodes.map((node) => node.anonymousBytesMax)),
-    "bytes on disk for each byte": bytes,
+    "disk MiB": all,
+    "disk MiB, values": files - history,
+    "disk MiB, history": history,
+    "disk MiB, log and checkpoints": all - files,
   };
 }
 
 /** Replaces a follower by an empty node, which receives a snapshot. */
-async function newFollowerMib(target: Target): Promise<number> {
+async function transfer(target: Target): Promise<Figures> {
+  if (target.name === "etcd") await pause(CONNECTED_MS);
   const leader = await target.leader();
   const { name } = target.nodes.find(({ name }) => name !== leader)!;
   await target.kill(name);
-  await (await target.members!.replace(name, leader)).start();
-  return peakBytesOf(target.nodes.find((node) => node.name === name)!.pid) / MIB;
+  const { start } = await target.members!.replace(name, leader);
+  const [, peaks] = await withPeaks(target, start);
+  return {
+    "sending a snapshot, peak MiB": peaks.get(leader)!,
+    "receiving a snapshot, peak MiB": peaks.get(name)!,
+  };
+}
+
+function rateOf({ operations, elapsedMs }: Load): number {
+  return operations / elapsedMs * 1000;
 }

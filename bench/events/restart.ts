@@ -6,7 +6,6 @@ import type { Target } from "../target.ts";
 import { type Data, VALUE_BYTES } from "../workload.ts";
 import { type Experiment, onEach, rssBytes, seriesOf, type Stage, USUAL } from "./experiment.ts";
 
-const TRIALS = 3;
 const FEW: Data = { keys: 1_000, valueBytes: VALUE_BYTES };
 const NO_LONGER: Goal = { of: "ratio", relation: "≤", bound: 1 };
 
@@ -29,7 +28,11 @@ export const restart: Experiment = {
   },
 };
 
-export async function restarts(target: Target, stage: Stage, trials = TRIALS): Promise<number[]> {
+export async function restarts(
+  target: Target,
+  stage: Stage,
+  trials = stage.rounds,
+): Promise<number[]> {
   const times: number[] = [];
   for (let trial = 0; trial < trials; trial++) {
     await Promise.all(target.nodes.map(({ name }) => target.kill(name)));

@@ -5,6 +5,7 @@ import type { HttpClient } from "../../tests/e2e/support/http.ts";
 import { KEYED, keysFor } from "../../tests/e2e/support/keys.ts";
 import { addNode, member } from "../../tests/e2e/support/members.ts";
 import { output, printed } from "../../tests/e2e/support/process.ts";
+import { delayValueReads } from "../../tests/e2e/support/slow_reads.ts";
 import { GUARDED, SECURED, tokenFor, writeCertificates, writePolicy } from "./guarded.ts";
 import { LoadProcess } from "../load/process.ts";
 import { metricsOf } from "../metrics.ts";
@@ -56,7 +57,9 @@ class KevaTarget implements Target {
   readonly #generator: LoadProcess;
   readonly greeting = new TextEncoder().encode("GET /livez HTTP/1.1\r\nHost: localhost\r\n\r\n");
 
-  constructor({ name, binary, directory, settings = "", alone, isGrpc }: KevaOptions) {
+  constructor(
+    { name, binary, directory, settings = "", alone, isGrpc, hasSlowReads }: KevaOptions,
+  ) {
     this.name = name;
     this.directory = directory;
     if (settings.includes(SECURED)) this.#caCerts = [];
@@ -66,6 +69,7 @@ class KevaTarget implements Target {
       settings: settings.includes("connections_") ? settings : `${MANY_CLIENTS}${settings}`,
       ...this.#caCerts && { tls: { caCerts: this.#caCerts } },
     });
+    if (hasSlowReads) this.#cluster.nodes.forEach(delayValueReads);
     const script = isGrpc ? "../etcd/load.ts" : "./load.ts";
     this.#generator = new LoadProcess(new URL(script, import.meta.url).href);
     this.#lacksKeys = settings.includes(KEYED);

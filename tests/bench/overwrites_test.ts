@@ -1,8 +1,7 @@
-/** Batched writes reach the right keys, and bytes on disk are counted over whole cycles. */
+/** Batched writes reach the right keys. */
 
 import assert from "node:assert/strict";
 import { KvCall } from "../../bench/etcd/kv.ts";
-import { bytesPerWrite, type End } from "../../bench/events/cycles.ts";
 import { eachKey, type Endless, requestsOf } from "../../bench/load/sources.ts";
 import type { Request } from "../../bench/load/clients.ts";
 import { BATCH_KEYS, type Data, keysOf } from "../../bench/workload.ts";
@@ -50,18 +49,4 @@ Deno.test("a batch has each key in its put and its value, also across the end of
     assert.deepEqual(concat(puts.map(({ key }) => key)), keys);
     assert.deepEqual(concat(puts.map(({ value }) => value.subarray(0, 16))), keys);
   }
-});
-
-Deno.test("bytesPerWrite() charges each snapshot to the writes that it contains", () => {
-  // 10 bytes of log for each write, and a snapshot of 1,000 bytes for 100 writes.
-  const end = (count: number, lateBy: number): End => {
-    const entries = 100 * count + lateBy;
-    return { index: 100 * count, bytes: 1_000, entries, diskBytes: 10 * entries + 1_000 * count };
-  };
-  const writesIn = (from: number, to: number) => to - from;
-  const filled = { entries: 90, diskBytes: 900 };
-  assert.equal(bytesPerWrite([end(0, 0), end(1, 60)], filled, writesIn), 20);
-  const cheapFill = { ...end(0, 0), diskBytes: 500 };
-  assert.equal(bytesPerWrite([cheapFill, end(1, 60), end(2, 5), end(3, 30)], filled, writesIn), 20);
-  assert.throws(() => bytesPerWrite([end(0, 0)], filled, writesIn), /no snapshot/);
 });

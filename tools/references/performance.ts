@@ -47,10 +47,6 @@ const LARGE: readonly Line[] = [
   { label: "fixed rate: writes/s asked", row: "fixed rate, planned writes/s", better: "neither" },
   { label: "fixed rate: writes/s reached", row: "fixed rate, writes/s", better: "neither" },
   { label: "fixed rate: p99, ms", row: "fixed rate, p99 ms", inChart: true },
-  {
-    label: "fixed rate: % of time in a snapshot",
-    row: "fixed rate, % of the time with a snapshot",
-  },
   { label: "failed writes", row: "failed writes" },
   { label: "peak memory, MiB", row: "peak RSS MiB", inChart: true },
   {
@@ -58,10 +54,17 @@ const LARGE: readonly Line[] = [
     row: "peak RSS MiB without file pages",
     inChart: true,
   },
-  { label: "peak of a new follower, MiB", row: "peak RSS MiB of a new follower" },
+  { label: "the same while a snapshot is sent", row: "sending a snapshot, peak MiB" },
+  { label: "the same while one is received", row: "receiving a snapshot, peak MiB" },
   { label: "bytes to disk for each byte", row: "bytes on disk for each byte", inChart: true },
+  { label: "disk space, MiB", row: "disk MiB" },
+  { label: "of this: values", row: "disk MiB, values" },
+  { label: "of this: history", row: "disk MiB, history" },
+  { label: "of this: log and checkpoints", row: "disk MiB, log and checkpoints" },
   { label: "restart, s", row: "restart, s", inChart: true },
-  { label: "only reading and checking all files, s", row: "reading and checksums of all files, s" },
+  { label: "reads/s", row: "reads/s", better: "more" },
+  { label: "reads/s, cold page cache", row: "cold page cache, reads/s", better: "more" },
+  { label: "p99 of these, ms", row: "cold page cache, p99 ms" },
 ];
 
 /** The rows of the README's table, by their labels there. */
