@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { concat, latin1Bytes, latin1Text } from "../../../src/base/mod.ts";
 import { imageBlocks } from "../../../src/kv/mod.ts";
 import { SnapshotLoader } from "../../../src/kv/snapshot/loader.ts";
-import { Clock, nativeDisk, nativeHash } from "../../../src/platform/mod.ts";
+import { nativeDisk, nativeHash, systemClock } from "../../../src/platform/mod.ts";
 import {
   openStoppedDirectory,
   snapshotFrames,
@@ -22,7 +22,7 @@ export async function forgeSnapshot(data: string, from: string, to: string): Pro
   const stopped = openStoppedDirectory({
     disk: nativeDisk(),
     hash,
-    clock: Clock(),
+    clock: systemClock(),
     path: data,
   });
   assert.ok(stopped.ok);
