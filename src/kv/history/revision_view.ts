@@ -9,11 +9,16 @@
  */
 
 import { compareBytes, EMPTY, latin1Bytes, latin1Text, limits, successor } from "../../base/mod.ts";
-import type { ReplicatedData } from "../data.ts";
+import type { Items } from "../items/items.ts";
 import { newTree, type Tree } from "../items/tree.ts";
 import type { KeyRange, Revision, StoredItem } from "../types.ts";
 import type { Cursor } from "./change_block.ts";
 import type { FoundBlock, History } from "./history.ts";
+
+type PresentItems = {
+  readonly items: Pick<Items, "range" | "count">;
+  find(key: Uint8Array): StoredItem | undefined;
+};
 
 /** A key that has changed: its item at the view's revision, and whether it has one now. */
 type Changed = { readonly before: StoredItem | null; existsNow: boolean };
@@ -37,13 +42,13 @@ const UNUSED_MS = 10_000;
 
 /** Keeps the memory of all views of one state within a limit. */
 export class RevisionViews {
-  readonly #data: ReplicatedData;
+  readonly #data: PresentItems;
   readonly #history: History;
   /** The views whose memory counts, and when each was last seen to be in use. */
   readonly #large = new Map<RevisionView, number | null>();
   #sizeBytes = 0;
 
-  constructor(data: ReplicatedData, history: History) {
+  constructor(data: PresentItems, history: History) {
     this.#data = data;
     this.#history = history;
   }
@@ -80,7 +85,7 @@ export class RevisionViews {
 }
 
 type Sources = {
-  readonly data: ReplicatedData;
+  readonly data: PresentItems;
   readonly history: History;
   readonly onUsed: (view: RevisionView) => void;
 };
