@@ -67,6 +67,7 @@ const GROUPS: Readonly<Record<string, Loaders>> = {
     drain: async () => (await import("./commands/drain.ts")).drainCommand,
     upgrade: async () => (await import("./commands/upgrade.ts")).upgradeCommand,
     clock: async () => (await import("./commands/clock.ts")).clockCommand,
+    "erase-history": async () => (await import("./commands/erase_history.ts")).eraseHistoryCommand,
     inspect: async () => (await import("./commands/inspect.ts")).inspectCommand,
   },
   "Back up and restore:": {

@@ -396,6 +396,17 @@ export class KevaClient {
   }
 
   /**
+   * Has all nodes remove overwritten and deleted data from their files, and returns the revision up
+   * to which they do. It does not wait: a node has finished when `erasure.doneRevision` in its
+   * status has reached that revision. Backups still have the data. Safe to repeat.
+   */
+  async eraseHistory(options: CallOptions = {}): Promise<{ readonly revision: number }> {
+    const about = { target: "/v1/history/erase", isRepeatable: true };
+    const request = { method: "POST", ...about, asOf: new AsOfRevisionHeader() } as const;
+    return { revision: Number((await this.#json(request, options))["revision"]) };
+  }
+
+  /**
    * Prepares a node for being stopped: it hands leadership over, finishes open requests and sends
    * clients to other nodes. Fails without an effect if writes would stop without this node. The
    * timeout includes the time for other nodes to catch up.

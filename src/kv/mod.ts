@@ -32,6 +32,7 @@ export type {
   LogEntryChangesBatch,
   LogEntryChangesQuery,
 } from "./history/change_reader.ts";
+export { ERASURE, ERASURE_FORMAT_LEVEL } from "./erasure.ts";
 export { checkFile, checkHistory, cleanFile } from "./file_reading.ts";
 export { withValue } from "./items/items.ts";
 export { imageBlocks, imageBlockSizes } from "./snapshot/image.ts";

@@ -164,6 +164,17 @@ export class IdempotencyStore {
     });
   }
 
+  /** Changes the encoded outcomes of all requests. */
+  replaceOutcomes(replace: (outcome: Uint8Array) => Uint8Array): void {
+    this.#rewriteAll((request) => {
+      const kept = decodeStoredRequest(request);
+      const outcome = replace(kept.outcome);
+      if (outcome === kept.outcome) return request;
+      const name = storedRequestName(request);
+      return writeStoredRequest(this.#writer.reset(), name, { ...kept, outcome }).view();
+    });
+  }
+
   /** Appends an encoded request, such as one from a snapshot. Returns whom it is counted for. */
   restore(request: Uint8Array): Account {
     const account = this.#accountOf(storedRequestName(request));

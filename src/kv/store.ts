@@ -39,6 +39,7 @@ import {
 import { ReplicatedData } from "./data.ts";
 import { type PlannedEntry, TransactionDraft } from "./commands/draft.ts";
 import { mayReadValues, NeededValues } from "./commands/needed_values.ts";
+import { applyErasure, ERASURE } from "./erasure.ts";
 import { expiryTimeMs } from "./items/expiries.ts";
 import type { Cursor } from "./history/change_block.ts";
 import { ChangeReader } from "./history/change_reader.ts";
@@ -208,7 +209,17 @@ export class KvState {
     return this.#data.files.store;
   }
 
-  get files(): Pick<StateFiles, "liveBytes" | "historyBytes" | "uses" | "live" | "nextToClean"> {
+  get files(): Pick<
+    StateFiles,
+    | "liveBytes"
+    | "historyBytes"
+    | "uses"
+    | "live"
+    | "nextToClean"
+    | "sealAll"
+    | "fileBytes"
+    | "neededUntil"
+  > {
     return this.#data.files;
   }
 
@@ -521,6 +532,7 @@ export class KvState {
       this.#followLevel();
       this.#followQuota();
       this.#timeSetting = applyTimeCorrection(this.#data, storedTimeCorrectionState(this));
+      if (ERASURE.revision(this) === this.applied) applyErasure(this.#data);
     }
     return { kind: "writeApplied", revision: this.applied, existed };
   }

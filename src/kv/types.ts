@@ -367,6 +367,8 @@ export type Outcome =
   | { readonly kind: "actionApplied"; readonly revision: Revision; readonly result: ActionResult }
   /** Nothing was changed, because of `reason`, such as a missing lease or an exceeded quota. */
   | { readonly kind: "refused"; readonly reason: CommandRefusalReason }
+  /** Takes the place of a remembered outcome with keys or values when the history is erased. */
+  | { readonly kind: "resultErased"; readonly revision: Revision }
   /** Nothing was changed, because there would be more than `limits.recordsMax` records. */
   | { readonly kind: "recordsFull" }
   /** Nothing was changed, because the same request was applied before, with this outcome. */

@@ -216,6 +216,7 @@ export class Loop implements LoopControl {
     parts.memory.tick(parts.applier.kv, raft.status.snapshot.index);
     parts.historyLimits.tick();
     parts.cleaner.tick();
+    parts.eraser.tick();
     // A leader whose disk has stalled makes writes wait for one more follower, so it hands over.
     // After a large delete, the sync has only waited for this thread.
     const stalled = parts.largeDeletes.isRecent ? 0 : parts.directory.wal.status().pendingSyncMs;
@@ -263,7 +264,12 @@ export class Loop implements LoopControl {
     const snapshotsClosed = snapshots.close();
     const backupsClosed = backups?.close();
     links.close();
-    const filesClosed = [this.parts.scrubber.close(), registry.close(), starts.close()];
+    const filesClosed = [
+      this.parts.scrubber.close(),
+      this.parts.eraser.close(),
+      registry.close(),
+      starts.close(),
+    ];
     try {
       await Promise.all([this.#haltMarking, snapshotsClosed, backupsClosed, ...filesClosed]);
       // An older version may be started next, which would never delete the value files.

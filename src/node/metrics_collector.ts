@@ -30,6 +30,7 @@ import type { Snapshots } from "./snapshots/snapshots.ts";
 import type { ClientsStatus, Failure, NodeMetrics } from "./types.ts";
 import type { Cleaner } from "./values/cleaner.ts";
 import type { ValueRepair } from "./values/repair.ts";
+import type { Eraser } from "./values/eraser.ts";
 import { failures } from "./writes/submission.ts";
 import type { Writes } from "./writes/writes.ts";
 
@@ -40,6 +41,7 @@ type Context = NodeContext & {
   readonly reads: Reads;
   readonly snapshots: Snapshots;
   readonly scrubber: Scrubber;
+  readonly eraser: Eraser;
   readonly members: Members;
   readonly registry: LocalRegistry;
   readonly time: ClusterTime;
@@ -190,6 +192,7 @@ export class NodeMetricsCollector {
     const damage = this.#context.scrubber.status;
     const outage = this.#context.outage.failure ??
       (this.#context.repair.isBlocked ? BLOCKED : null);
+    const erasure = this.#context.eraser.status;
     const { pendingSyncMs } = this.#context.directory.wal.status();
     const { unheard } = raft;
     const { clock } = node.ports;
@@ -229,6 +232,7 @@ export class NodeMetricsCollector {
       ...(wrongData !== null && { wrongData }),
       ...(disputedAt !== null && { disputedAt }),
       ...(damage !== undefined && { damage }),
+      ...(erasure !== undefined && { erasure }),
       ...(forks.length > 0 && { forks }),
       ...(problem !== null && { trouble: problem }),
       ...(seedProblems.length > 0 && { seedProblems }),

@@ -31,6 +31,7 @@ import { Scrubber } from "./scrubber.ts";
 import { Snapshots } from "./snapshots/snapshots.ts";
 import { TimeCorrection } from "./time_correction.ts";
 import { Cleaner } from "./values/cleaner.ts";
+import { Eraser } from "./values/eraser.ts";
 import { HistoryLimits } from "./values/history_limits.ts";
 import { ValueRepair } from "./values/repair.ts";
 import { Writes } from "./writes/writes.ts";
@@ -68,6 +69,7 @@ export class Parts implements NodeContext {
   readonly snapshots: Snapshots;
   readonly scrubber: Scrubber;
   readonly cleaner: Cleaner;
+  readonly eraser: Eraser;
   readonly historyLimits: HistoryLimits;
   readonly repair: ValueRepair;
   readonly fullDisk: FullDiskHandler;
@@ -181,6 +183,7 @@ export class Parts implements NodeContext {
     this.snapshots = new Snapshots(this);
     this.scrubber = new Scrubber(this);
     this.cleaner = new Cleaner(this);
+    this.eraser = new Eraser(this);
     this.historyLimits = new HistoryLimits(this);
     this.repair = new ValueRepair(this);
     this.members = new Members(this);

@@ -59,7 +59,7 @@ export type CommandsOptions = {
 };
 
 export type ExecutedCommand = {
-  readonly outcome: Exclude<OriginalOutcome, { kind: "refused" }>;
+  readonly outcome: Exclude<OriginalOutcome, { kind: "refused" | "resultErased" }>;
   readonly replayed: { readonly replayed?: true };
 };
 
@@ -170,6 +170,12 @@ export class Commands {
     }
     const outcome = value.kind === "repeated" ? value.first : value;
     const replayed = value.kind === "repeated" ? REPLAYED : NOT_REPLAYED;
+    if (outcome.kind === "resultErased") {
+      const detail = `The request was applied at revision ${outcome.revision}, and its result ` +
+        "was erased with the history.";
+      // The effect "none" would tell clients that they may send it again with another key.
+      return err({ code: "resultErased", effect: "unknown", detail, ...replayed });
+    }
     if (outcome.kind !== "refused") return ok({ outcome, replayed });
     return err({ ...this.#explain(outcome.reason, caller, command), ...replayed });
   }

@@ -30,6 +30,7 @@ export const retryAfterSeconds = {
   contentTypeInvalid: null,
   idempotencyKeyInvalid: null,
   idempotencyKeyReused: null,
+  resultErased: null,
   conditionFailed: null,
   stepFailed: null,
   unauthenticated: null,

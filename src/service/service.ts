@@ -449,7 +449,7 @@ export class Service {
     }
     const { outcome, timeMs: atMs } = found;
     const isDone = outcome.kind === "writeApplied" || outcome.kind === "transactionApplied" ||
-      outcome.kind === "actionApplied";
+      outcome.kind === "actionApplied" || outcome.kind === "resultErased";
     return ok(
       isDone ? { state: "done", atMs, revision: outcome.revision } : { state: "refused", atMs },
     );

@@ -32,6 +32,7 @@ export {
 } from "./backup.ts";
 export { BulkWriter, suppressUnhandledRejection } from "./bulk_writer.ts";
 export { openDataDirectory } from "./directory.ts";
+export { DirectoryErasure } from "./erasure.ts";
 export {
   damagedValueError,
   describeStorageError,

@@ -66,6 +66,14 @@ export class DirectoryScrub implements Scrub {
     if (latest.index !== snapshotRef.index) yield* this.#snapshot(latest, pause);
   }
 
+  dropPresentLog(): FileDamage["repair"] {
+    const { wal, snapshots } = this.#options;
+    const last = wal.segments.at(-1) as Segment;
+    return async (help) =>
+      await this.#dropSegment(last, help) && wal.checkPlace() &&
+      (await snapshots.retire(wal.status().snapshotRef.index)).ok;
+  }
+
   /** Finds segment files that somebody has copied into the log, which would fail the next start. */
   *#strays(): Generator<FileDamage> {
     const { disk, path, wal } = this.#options;

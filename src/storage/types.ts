@@ -120,6 +120,11 @@ export interface Scrub {
   all(pause: ScrubPause): AsyncIterable<FileDamage>;
   /** Verifies only the snapshots that the node would start from or send to a follower. */
   neededSnapshots(pause: ScrubPause): AsyncIterable<FileDamage>;
+  /**
+   * Returns the steps that delete all present segments, and the snapshots that the log no longer
+   * starts at, as if they were damaged.
+   */
+  dropPresentLog(): FileDamage["repair"];
 }
 
 /** Called before each piece of a file is read. Returning false skips the rest of the file. */

@@ -125,6 +125,16 @@ export class ValueStore {
     return file.hold();
   }
 
+  /** The numbers of all files that are held. */
+  get numbers(): Iterable<number> {
+    return this.#files.keys();
+  }
+
+  /** All present files have lower numbers than this, and no later one has. */
+  get nextNumber(): number {
+    return this.#nextNumber;
+  }
+
   /** Whether this file is from before the store was opened, and still there. */
   wasFound(number: number): boolean {
     return this.#found.has(number);

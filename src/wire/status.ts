@@ -59,6 +59,8 @@ export type NodeStatus = {
   readonly disputedAt?: number;
   /** Damaged files that the node has found since its start. Absent if there were none. */
   readonly damage?: DamageStatus;
+  /** The last erasure of the history that the node knows of. Absent if there was none. */
+  readonly erasure?: ErasureStatus;
   /** The nodes whose log history contradicts this node's, if there are any. */
   readonly forks?: readonly ForkStatus[];
   /** Why this node cannot take part in the cluster, and what to do. Absent if all is well. */
@@ -190,6 +192,16 @@ export type RequestCounts = {
   readonly errors: number;
   /** A latency histogram with the buckets of `LATENCY_BOUNDS_MS`. Trailing zeros are left out. */
   readonly durations: readonly number[];
+};
+
+/** How far a node is with erasing the history. */
+export type ErasureStatus = {
+  /** The revision up to which the history is to be erased. */
+  readonly revision: number;
+  /** The node's files are known to have nothing that was overwritten or deleted up to this one. */
+  readonly doneRevision: number;
+  /** What the node does, or what is in its way. Absent once it has finished. */
+  readonly step?: string;
 };
 
 /** Damaged or missing files in the data directory, since the start of the node. */

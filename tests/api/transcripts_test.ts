@@ -205,6 +205,7 @@ for (const name of scripts) {
  */
 const ELSEWHERE: ErrorCode[] = [
   "clockRefused",
+  "resultErased",
   ...["authorityMissing", "authorityPending", "rotationRefused"] as const,
   ...["certificateInvalid", "certificateMissing"] as const,
   "tooManyConnections",

@@ -30,7 +30,8 @@ async function clusterOf(
   assert.ok(backup.ok);
   // Programs for 0.1.0 compare this id with one that they have stored.
   assert.equal(backup.value.clusterId, hex(clusterId(nativeHash(), "sim")));
-  const frames = Array.from(Iterator.from(backup.value.frames), (frame) => frame.slice());
+  const chunks = { [Symbol.asyncIterator]: () => backup.value.frames };
+  const frames = await cluster.wait(Array.fromAsync(chunks, (frame) => frame.slice()));
   return { origin: backup.value.origin, bytes: concat(frames) };
 }
 

@@ -180,6 +180,7 @@ Deno.test("every action is logged with its caller, also one that fails", async (
     () => members.replace(ann, { name: "n1" }),
     () => members.move(ann, { name: "n1", to: "n1:1,n1:2" }),
     () => admin.finishUpgrade(ann),
+    () => admin.eraseHistory(ann),
     () => admin.reloadKeys(ann),
     () => admin.drain(ann, id),
     () => admin.endDrain(ann, id),
@@ -190,7 +191,7 @@ Deno.test("every action is logged with its caller, also one that fails", async (
   assert.deepEqual(
     logged("administration"),
     ["backup", "member invite", "member remove", "member replace", "member move"]
-      .concat("upgrade finish", "keys reload", "drain", "drain --undo")
+      .concat("upgrade finish", "erase-history", "keys reload", "drain", "drain --undo")
       .map((action) => `ann ${action}`),
   );
   assert.deepEqual(logged("administration failed"), ["ann member replace"]);

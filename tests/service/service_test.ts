@@ -327,6 +327,7 @@ Deno.test("Service and its parts for operators check the permission of every ope
     backup: ["admin", undefined, () => admin.backup(caller)],
     finishUpgrade: ["admin", undefined, () => admin.finishUpgrade(caller)],
     syncClock: ["admin", undefined, () => admin.syncClock(caller)],
+    eraseHistory: ["admin", undefined, () => admin.eraseHistory(caller)],
     drain: ["admin", undefined, () => admin.drain(caller, "n1")],
     endDrain: ["admin", undefined, () => admin.endDrain(caller, "n1")],
     moveLeader: ["admin", undefined, () => admin.moveLeader(caller, "n1", {})],

@@ -46,6 +46,11 @@ const TABLE = {
     "The idempotency key belongs to another request",
     "Use a new key for each request, and the same one only to send the same request again.",
   ),
+  resultErased: row(
+    410,
+    "The request was applied, but its result is erased",
+    "Do not send it again with another idempotency key; read the items instead.",
+  ),
   unauthenticated: row(
     401,
     "The request does not prove who sends it",

@@ -131,6 +131,7 @@ export const KEY_ERRORS: readonly ErrorCode[] = ["keyEmpty", "keyTooLong", "badT
 export const IDEMPOTENCY_ERRORS: readonly ErrorCode[] = [
   "idempotencyKeyInvalid",
   "idempotencyKeyReused",
+  "resultErased",
 ];
 /** The errors of administrative changes, such as creating a token or adding a policy rule. */
 export const ADMIN_CHANGE_ERRORS: readonly ErrorCode[] = [

@@ -5,6 +5,7 @@ import { MEMBER_ROLES } from "../../service/mod.ts";
 import type { NodeStatus } from "../../wire/mod.ts";
 import { jsonRoute } from "../http/define_route.ts";
 import { ADMIN_CHANGE_ERRORS, type Route } from "../http/route.ts";
+import { asOfHeader } from "./parameters.ts";
 import { prefixQuotaSchema } from "./quota_routes.ts";
 
 const text = z.string();
@@ -49,6 +50,8 @@ const statusFields = () => ({
   wrongData: z.looseObject({ index: count, agoMs: ms, isReplaced: z.boolean() }).optional(),
   disputedAt: count.optional(),
   damage: z.looseObject({ found: count, unrepaired: count, reason: text, agoMs: ms }).optional(),
+  erasure: z.looseObject({ revision: count, doneRevision: count, step: text.optional() })
+    .optional(),
   forks: z.array(z.looseObject({ id: text, index: count, commit: count })).optional(),
   trouble: text.optional(),
   seedProblems: z.array(text).optional(),
@@ -183,6 +186,23 @@ export const clusterRoutes: readonly Route[] = [
     },
     errors: [...ADMIN_CHANGE_ERRORS, "upgradeIncomplete", "clockRefused"],
     run: ({ service, caller }) => service.admin.syncClock(caller),
+  }),
+  jsonRoute({
+    method: "POST",
+    path: "/v1/history/erase",
+    id: "eraseHistory",
+    summary: "Erase the history on all nodes",
+    description:
+      "Has all nodes remove overwritten and deleted data from their files. A node has finished " +
+      "when `erasure.doneRevision` in its status has reached the revision of the answer.",
+    permission: "admin",
+    headers: asOfHeader,
+    answer: {
+      description: "The revision up to which the history is erased.",
+      schema: () => z.strictObject({ revision: count }),
+    },
+    errors: [...ADMIN_CHANGE_ERRORS, "upgradeIncomplete"],
+    run: ({ service, caller, options }) => service.admin.eraseHistory(caller, options),
   }),
   jsonRoute({
     method: "GET",

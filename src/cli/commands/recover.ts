@@ -26,6 +26,7 @@ import {
 import { CONFIG_FILE } from "../config/config_file.ts";
 import { KEY_FILE } from "../config/key_file.ts";
 import { onlyLocalDirectory } from "../connect/local_nodes.ts";
+import { askClusterName } from "../io/cluster_name.ts";
 import { itemCountText, sizeText } from "../io/counter.ts";
 import { checkedPathFromFlagOrEnv } from "../io/given_path.ts";
 import { runInterruptibly } from "../io/interruption.ts";
@@ -89,7 +90,7 @@ export function recoverCommand(context: Context) {
           (signal) => load(context, recovery, signal),
         );
         report(context, recovery, loaded);
-        const name = clusterName ?? await askName(context);
+        const name = clusterName ?? await askClusterName(context, "nothing was recovered");
         if (!recovery.isNamed(name)) {
           throw new CommandError(`the cluster is not called "${printableText(name)}"`);
         }
@@ -206,17 +207,6 @@ function linesOf(
     ? `Lost here: any writes after revision ${last.index}, because the end of the log cannot be read.`
     : "No later revision is lost here.";
   return [line, `  Damaged: ${fault}.`, `  ${loss}`];
-}
-
-/** Asks for the cluster's name, so that nobody recovers the wrong one or skips the report. */
-async function askName({ stdin, stdout, readLine }: Context): Promise<string> {
-  if (!stdin.isTerminal || !stdout.isTerminal) {
-    throw usageError("name the cluster with --cluster-name, because no terminal can be asked");
-  }
-  const prompt = "Type the name of the cluster to continue: ";
-  const name = await readLine({ prompt, history: [], complete: () => [] });
-  if (name === null || name === "") throw new CommandError("nothing was recovered");
-  return name.trim();
 }
 
 async function load(

@@ -41,6 +41,7 @@
  *             STEP_FAILURES, from 1)
  *           kind u8 (5 action applied), revision u64, result of the action (level 3)
  *           kind u8 (6 refused), reason u8 (position in REFUSALS, from 1) (level 3)
+ *           kind u8 (7 applied, and its result erased), revision u64 (level 4)
  *           kind u8 (16 repeated), outcome of the first request
  *           kind u8 (17 request reused)
  *           kind u8 (32 records full)
@@ -157,7 +158,7 @@ const REFUSALS: readonly CommandRefusalReason[] = [
   "keyQuotaExceeded",
 ];
 /** The kinds of outcome that a command can have when it is applied for the first time. */
-const FIRST_OUTCOMES = [1, 2, 3, 4, 5, 6, 32];
+const FIRST_OUTCOMES = [1, 2, 3, 4, 5, 6, 7, 32];
 
 /** The arithmetic steps. Their kinds are numbered in this order, starting at `FIRST_NUMBER`. */
 const NUMBERS = ["sum", "min", "max"] as const;
@@ -319,6 +320,8 @@ export function writeOutcome(writer: ByteWriter, outcome: Outcome): ByteWriter {
       return writer;
     case "refused":
       return writer.u8(6).u8(REFUSALS.indexOf(outcome.reason) + 1);
+    case "resultErased":
+      return writer.u8(7).u64(outcome.revision);
     case "repeated":
       return writeOutcome(writer.u8(16), outcome.first);
     case "requestReused":
@@ -372,6 +375,8 @@ function readOutcomeOf(reader: ByteReader, kind: number): OriginalOutcome {
       return { kind: "actionApplied", revision: reader.u64(), result: readActionResult(reader) };
     case 6:
       return { kind: "refused", reason: readReason(reader, REFUSALS) };
+    case 7:
+      return { kind: "resultErased", revision: reader.u64() };
     default:
       return { kind: "recordsFull" };
   }

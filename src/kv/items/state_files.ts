@@ -144,6 +144,22 @@ export class StateFiles {
     return isDue ? emptiest?.file.number : undefined;
   }
 
+  /** Ends the appending to all present files. Returns those that have only live values. */
+  sealAll(): number[] {
+    this.#seal("values");
+    this.#seal("history");
+    return this.#uses.values()
+      .filter(({ file, liveBytes }) => liveBytes > 0 && liveBytes === file.sizeBytes)
+      .map(({ file }) => file.number).toArray();
+  }
+
+  /** The last revision that refers to one of the selected files without live values, or 0. */
+  neededUntil(isSelected: (file: number) => boolean): Revision {
+    return this.#uses.values()
+      .filter(({ file, liveBytes }) => liveBytes === 0 && isSelected(file.number))
+      .reduce((revision, { neededUntil }) => Math.max(revision, neededUntil), 0);
+  }
+
   freeze(): FrozenFiles {
     const uses = [...this.#uses.values()];
     const extentOf = ({ file: { number, length } }: Use) => ({ number, length });
@@ -165,9 +181,7 @@ export class StateFiles {
    * history had dropped that revision; or 0.
    */
   get deletedUntil(): Revision {
-    return this.#uses.values()
-      .filter(({ file, liveBytes }) => liveBytes === 0 && !this.store.wasFound(file.number))
-      .reduce((revision, { neededUntil }) => Math.max(revision, neededUntil), 0);
+    return this.neededUntil((file) => !this.store.wasFound(file));
   }
 
   /** Releases all files, because the state is no longer used. */

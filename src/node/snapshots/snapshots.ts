@@ -169,14 +169,13 @@ export class Snapshots {
 
   /**
    * Takes a snapshot to replace a damaged file, once `index` is applied. On an idle node, the new
-   * snapshot has the position of the last one and overwrites its file.
+   * snapshot has the position of the last one and overwrites its file. Returns whether one was taken.
    */
-  renew(index: Index): void {
+  async renew(index: Index): Promise<boolean> {
     const { applier, raft, directory } = this.#context;
     const isRefPending = raft.status.snapshot.index > directory.wal.status().snapshotRef.index;
-    if (applier.applied >= Math.max(index, 1) && !isRefPending && this.#mayTake()) {
-      void this.#take();
-    }
+    return applier.applied >= Math.max(index, 1) && !isRefPending && this.#mayTake() &&
+      await this.#take();
   }
 
   get #lacksEntry(): boolean {

@@ -1,7 +1,12 @@
 /** Operations on a node and its cluster: status, metrics, backup, upgrade, drain and keys. */
 
 import { err, ok, printableText, type Result } from "../../base/mod.ts";
-import { TIME_CORRECTION_FORMAT_LEVEL } from "../../kv/mod.ts";
+import {
+  ERASURE,
+  ERASURE_FORMAT_LEVEL,
+  type Revision,
+  TIME_CORRECTION_FORMAT_LEVEL,
+} from "../../kv/mod.ts";
 import type { Backup, ClusterStatus, NodeMetrics, Replica } from "../../node/mod.ts";
 import type {
   ClusterView,
@@ -20,7 +25,7 @@ import {
 import { type Answer, readFailure, refusal, type ServiceError, writeFailure } from "../errors.ts";
 import type { KeyRing } from "./key_ring.ts";
 import { linearize } from "../linearize.ts";
-import { revisionOfOutcome, waitUntilApplied } from "../record_change.ts";
+import { revisionOfOutcome, updateRecords, waitUntilApplied } from "../record_change.ts";
 import type { RequestOptions } from "../types.ts";
 
 export type AdministrationOptions = AdminDependencies & {
@@ -107,6 +112,26 @@ export class Administration {
       if (corrected.ok) return ok({ byMs: corrected.value });
       const { error } = corrected;
       return err(typeof error === "string" ? refusal("clockRefused", error) : writeFailure(error));
+    });
+  }
+
+  /**
+   * Has all nodes erase the history up to now, and returns that revision. It does not wait for
+   * them; the status of each says when it has finished.
+   */
+  eraseHistory(
+    caller: Caller,
+    options: AdminOptions = {},
+  ): Answer<{ readonly revision: Revision }> {
+    const { replica, gate, commands } = this.#options;
+    const request = { action: "erase-history", ...options };
+    return gate.change(caller, request, async ({ asOf, deadlineAt }) => {
+      const tooOld = await commands.checkLevel(ERASURE_FORMAT_LEVEL, deadlineAt);
+      if (tooOld !== null) return err(tooOld);
+      // A delayed request that was repeated meanwhile must not erase the history since then.
+      if (ERASURE.revision(replica.state) > asOf) return err(OUTDATED_REQUEST_ERROR);
+      const erased = await updateRecords(replica, ERASURE.update(replica.state, null), deadlineAt);
+      return erased.ok ? ok({ revision: erased.value }) : erased;
     });
   }
 

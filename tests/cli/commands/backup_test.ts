@@ -2,11 +2,10 @@
 
 import assert from "node:assert/strict";
 import { concat, type Disk, DiskError, LEVELS } from "../../../src/base/mod.ts";
-import { KvState } from "../../../src/kv/mod.ts";
 import { MemoryDisk } from "../../../src/memory/mod.ts";
 import type { TestCluster } from "../../../src/mod.ts";
 import { nativeHash, systemClock } from "../../../src/platform/mod.ts";
-import { snapshotFrames } from "../../../src/storage/mod.ts";
+import { SnapshotStream } from "../../../src/storage/mod.ts";
 import { run } from "../../../src/cli/mod.ts";
 import { ObjectStore } from "../../support/object_store.ts";
 import { world } from "../fake_context.ts";
@@ -136,8 +135,7 @@ function newerBackup(): Uint8Array {
   const hash = nativeHash();
   const ref = { position: { index: 1, term: 1 }, membership: { voters: [], learners: [] } };
   const head = { cluster: new Uint8Array(16), ref, level: LEVELS.max + 1 };
-  const frames = snapshotFrames(hash, head, new KvState(hash).freeze());
-  return concat([...frames.map((frame) => frame.slice())]);
+  return concat([...new SnapshotStream(hash).head(head)]);
 }
 
 /** Where frame number `count` ends. */

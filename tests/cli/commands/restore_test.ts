@@ -5,14 +5,15 @@ import { concat, type Disk, DiskError, type DiskFile } from "../../../src/base/m
 import { KvState } from "../../../src/kv/mod.ts";
 import type { MemoryDisk } from "../../../src/memory/mod.ts";
 import { nativeHash } from "../../../src/platform/mod.ts";
-import { snapshotFrames } from "../../../src/storage/mod.ts";
+import { SnapshotStream } from "../../../src/storage/mod.ts";
+import { imageOf } from "../../support/state.ts";
 import { RESTORE, withBackup } from "../backup_on_disk.ts";
 import { on } from "../machines.ts";
 
 function filesIn(disk: Disk): string[] {
-  return ["", "/wal", "/snapshots", "/incoming"].flatMap((folder) =>
+  return ["", "/wal", "/snapshots", "/incoming", "/values"].flatMap((folder) =>
     disk.list(`/data${folder}`).map((name) => `${folder}/${name}`)
-  ).filter((name) => !["/LOCK", "/wal", "/snapshots", "/incoming"].includes(name));
+  ).filter((name) => !["/LOCK", "/wal", "/snapshots", "/incoming", "/values"].includes(name));
 }
 
 Deno.test("restore makes a data directory once, with revisions far above the old ones", () =>
@@ -92,9 +93,13 @@ function withDigest(digest: string): Uint8Array {
   const hash = nativeHash();
   const ref = { position: { index: 0, term: 1 }, membership: { voters: [], learners: [] } };
   const head = { cluster: new Uint8Array(16), ref, level: 1 };
-  const snapshotData = new KvState(hash).freeze();
-  const frames = snapshotFrames(hash, head, { digest, blocks: () => snapshotData.blocks() });
-  return concat([...frames.map((frame) => frame.slice())]);
+  const [state, file] = [new KvState(hash), new SnapshotStream(hash)];
+  const copied = (chunks: Iterable<Uint8Array>) => Array.from(chunks, (chunk) => chunk.slice());
+  return concat([
+    ...copied(file.head(head)),
+    ...copied(file.blocks(imageOf(state, state.freeze()))),
+    ...copied(file.trailer(digest)),
+  ]);
 }
 
 function replace(disk: Disk, path: string, bytes: Uint8Array): void {
