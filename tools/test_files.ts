@@ -63,7 +63,7 @@ export const LONG_FILES: Readonly<Record<string, number>> = {
   "tests/node/health_test.ts": 10,
   "tests/node/scrubber_test.ts": 10,
   "tests/kv/snapshot/snapshot_data_test.ts": 10,
-  "tests/node/snapshots/memory_test.ts": 10,
+  "tests/node/snapshots/checkpoints_test.ts": 10,
   "tests/api/server/openapi_test.ts": 10,
   "tests/kv/history/history_test.ts": 10,
   "tests/node/members/quota_test.ts": 10,

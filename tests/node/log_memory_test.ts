@@ -33,7 +33,7 @@ Deno.test("A follower that returns gets evicted entries from disk, not a snapsho
     const { memory, status } = cluster.node(id).metrics();
     assert.equal(status.snapshotIndex, 0);
     assert.ok(memory.log > 0 && memory.log <= SNAPSHOT_BYTES / 8, `${memory.log}`);
-    assert.ok(memory.items > 3_000_000 && memory.history > 3_000_000 && memory.unused > 0);
+    assert.ok(memory.items > 0 && memory.items + memory.history < 100_000, "values are on disk");
   }
   assert.equal(await snapshotsToCatchUp(cluster, absent), 0);
 });

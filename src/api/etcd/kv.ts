@@ -5,12 +5,12 @@
  */
 
 import { err, limits, ok } from "../../base/mod.ts";
-import {
-  type ActionStepRequest,
-  type ItemStream,
-  type KeyValue,
-  type Pauser,
-  type ReadResult,
+import type {
+  ActionStepRequest,
+  ItemStream,
+  KeyValue,
+  Pauser,
+  ReadResult,
 } from "../../service/mod.ts";
 import type { GrpcCallContext, Reply, ServerStreamHandler, UnaryHandler } from "../grpc/method.ts";
 import type { Decoded, Encodable, StreamedList } from "../protobuf/schema.ts";

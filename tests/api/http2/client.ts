@@ -14,6 +14,8 @@ import { HpackDecoder, writeField } from "../../../src/api/http2/hpack.ts";
 import { latin1Bytes, latin1Text } from "../../../src/base/mod.ts";
 import { type Client, Harness, type Options } from "../support.ts";
 
+type Server = Pick<Harness, "clock" | "connect">;
+
 type Sent = {
   readonly headers?: Readonly<Record<string, string>>;
   /** One character for each byte. */
@@ -66,9 +68,9 @@ export class Http2Client {
   readonly #hpack = new HpackDecoder();
   readonly #reader = new FrameReader(PREFACE);
 
-  private constructor(readonly harness: Harness, readonly socket: Client) {}
+  private constructor(readonly harness: Server, readonly socket: Client) {}
 
-  static async of(harness: Harness, host?: string): Promise<Http2Client> {
+  static async of(harness: Server, host?: string): Promise<Http2Client> {
     return new Http2Client(harness, await harness.connect(host));
   }
 

@@ -28,7 +28,7 @@ Deno.test("A snapshot is due after its setting, or after as many bytes as it wil
 });
 
 Deno.test("The log stays shorter on a disk with little room", () => {
-  assert.equal(firstLog({ dataMib: 1_024, entryBytes: 4_096, freeMib: 3_000 }).mib, 512);
+  assert.equal(firstLog({ dataMib: 1_024, entryBytes: 4_096, freeMib: 3_000 }).mib, 256);
   assert.equal(firstLog({ dataMib: 1_024, entryBytes: 4_096, freeMib: 3_100 }).mib, 1_024);
 });
 

@@ -1,0 +1,205 @@
+/** Checkpoints as images for followers and backups, and the files that they keep on the disk. */
+
+import assert from "node:assert/strict";
+import { LEVELS, sleep } from "../../../src/base/mod.ts";
+import { CHECKPOINT_FORMAT_LEVEL } from "../../../src/kv/mod.ts";
+import { SimCluster, type SimClusterOptions, VALUES } from "../../support/sim_cluster.ts";
+import { StoredBackup } from "../../support/stored_backup.ts";
+import { valueOf } from "../../support/value_of.ts";
+import { withLimits } from "../../support/with_limits.ts";
+
+const KIB = 1024;
+const KEYS = 100;
+const VALUE_BYTES = 20 * KIB;
+const DATA_BYTES = KEYS * VALUE_BYTES;
+/** Small files and hardly any history, so that overwrites soon lead to cleaning and deleting. */
+const OPTIONS: SimClusterOptions = {
+  nodes: 3,
+  segmentBytes: 128 * KIB,
+  snapshotBytes: 128 * KIB,
+  historyBytes: 1,
+  cacheBytes: 0,
+  neverBlocks: true,
+  conditions: { fragment: false },
+};
+
+function checkpointTest(
+  name: string,
+  options: Partial<SimClusterOptions>,
+  run: (cluster: SimCluster, leader: string) => Promise<void>,
+): void {
+  Deno.test(`checkpoints: ${name}`, () =>
+    withLimits({ logTailBytesMax: 64 * KIB }, async () => {
+      const cluster = await SimCluster.started({ ...OPTIONS, ...options });
+      await cluster.clock.until(() => cluster.node("n1").state.level === LEVELS.max);
+      await run(cluster, await cluster.leader());
+      assert.deepEqual([...cluster.halted], []);
+    }));
+}
+
+/** Writes the keys whose numbers are no multiples of `spared`. */
+async function write(cluster: SimCluster, id: string, { version = "a", spared = 0 } = {}) {
+  for (let at = 0; at < KEYS; at++) {
+    if (at % spared === 0) continue;
+    valueOf(await cluster.put(id, `key ${at}`, `${version} ${at}`.padEnd(VALUE_BYTES)));
+  }
+}
+
+/** Stops a follower, and writes until it needs a snapshot. */
+async function leftBehind(cluster: SimCluster, leader: string): Promise<string> {
+  const late = await cluster.follower();
+  cluster.kill(late);
+  await write(cluster, leader);
+  valueOf(await cluster.wait(cluster.node(leader).parts.snapshots.upToDate())).close();
+  await cluster.clock.advance(100);
+  return late;
+}
+
+function isCheckpoint(cluster: SimCluster, id: string): boolean {
+  const { snapshots } = cluster.node(id).parts.directory;
+  const reader = valueOf(snapshots.open(snapshots.latest()?.position ?? assert.fail("none")));
+  reader.close();
+  return reader.head.valueFiles !== undefined;
+}
+
+function bytesIn(cluster: SimCluster, id: string, folder: string): number {
+  const disk = cluster.disk(id);
+  return disk.list(folder).reduce((sum, name) => {
+    const file = disk.open(`${folder}/${name}`, "read");
+    sum += file.size();
+    file.close();
+    return sum;
+  }, 0);
+}
+
+async function assertEqual(cluster: SimCluster, leader: string, late: string): Promise<void> {
+  await cluster.converged();
+  assert.equal(new Set(cluster.digests()).size, 1);
+  for (let at = 0; at < KEYS; at++) {
+    assert.ok(cluster.peek(late, `key ${at}`) === cluster.peek(leader, `key ${at}`), `key ${at}`);
+  }
+  const lines = [...cluster.logged.values()].flat();
+  assert.deepEqual(lines.filter((line) => /snapshot (refused|cannot be sent)/.test(line)), []);
+}
+
+checkpointTest("a follower gets an image, and soon frees it", {}, async (cluster, leader) => {
+  const late = await leftBehind(cluster, leader);
+  assert.ok(isCheckpoint(cluster, leader));
+  assert.ok(bytesIn(cluster, leader, "data/snapshots") < DATA_BYTES / 20);
+  valueOf(await cluster.start(late));
+  await assertEqual(cluster, leader, late);
+  assert.equal(cluster.node(late).metrics().snapshots.received, 1);
+  const { applied } = cluster.node(late).state;
+  await cluster.clock.until(() => bytesIn(cluster, late, "data/snapshots") < DATA_BYTES / 20);
+  assert.equal(cluster.node(late).state.applied, applied, "the node was idle");
+  cluster.crash(late);
+  valueOf(await cluster.start(late));
+  await assertEqual(cluster, leader, late);
+  assert.equal(cluster.node(late).metrics().snapshots.received, 0);
+});
+
+checkpointTest("a transfer continues in the middle", {}, async (cluster, leader) => {
+  const late = await leftBehind(cluster, leader);
+  const bytesPerMs = 500;
+  cluster.network.route(leader, late).set({ bytesPerMs });
+  valueOf(await cluster.start(late));
+  await cluster.clock.until(() => bytesIn(cluster, late, "data/incoming") > DATA_BYTES / 2);
+  cluster.kill(late);
+  const partBytes = bytesIn(cluster, late, "data/incoming");
+  valueOf(await cluster.start(late));
+  await cluster.clock.until(() => {
+    const isReceived = cluster.node(late).metrics().snapshots.received === 1;
+    const bytes = bytesIn(cluster, late, "data/incoming");
+    assert.ok(bytes >= partBytes || bytesIn(cluster, late, "data/snapshots") > DATA_BYTES);
+    return isReceived;
+  });
+  await assertEqual(cluster, leader, late);
+});
+
+checkpointTest("an image stays whole while the leader cleans", {}, async (cluster, leader) => {
+  const late = await leftBehind(cluster, leader);
+  const { cleaner } = cluster.node(leader).parts;
+  cluster.network.route(leader, late).set({ bytesPerMs: 100 });
+  valueOf(await cluster.start(late));
+  await cluster.clock.until(() => bytesIn(cluster, late, "data/incoming") > 0);
+  await write(cluster, leader, { version: "b", spared: 6 });
+  await write(cluster, leader, { version: "c", spared: 6 });
+  await cluster.clock.until(() => cleaner.cleanedFiles > 0);
+  valueOf(await cluster.wait(cluster.node(leader).parts.snapshots.upToDate())).close();
+  await cluster.clock.advance(12_000);
+  assert.equal(cluster.node(late).metrics().snapshots.received, 0, "the transfer still runs");
+  cluster.network.route(leader, late).set({ bytesPerMs: Infinity });
+  await assertEqual(cluster, leader, late);
+});
+
+checkpointTest("a follower catches up under steady overwrites", {}, async (cluster, leader) => {
+  const late = await leftBehind(cluster, leader);
+  // A transfer takes 20 s, in which more than half of the data is overwritten.
+  cluster.network.route(leader, late).set({ bytesPerMs: 100 });
+  valueOf(await cluster.start(late));
+  const lag = () => cluster.node(leader).state.applied - cluster.node(late).state.applied;
+  for (let count = 0; lag() > 2; count++) {
+    assert.ok(count < 300, "the follower gets one snapshot after the other");
+    valueOf(await cluster.put(leader, `key ${count % KEYS}`, `${count}`.padEnd(VALUE_BYTES)));
+    await cluster.wait(sleep(cluster.clock, 350));
+  }
+  assert.equal(cluster.node(late).metrics().snapshots.received, 1);
+  await assertEqual(cluster, leader, late);
+});
+
+checkpointTest("a backup has its revision after cleaning", { nodes: 1 }, async (cluster, id) => {
+  await write(cluster, id);
+  const node = cluster.node(id);
+  const [backup, digest] = [valueOf(node.backup()), node.state.digest()];
+  const frames: Uint8Array[] = [];
+  const readFrames = async (count: number) => {
+    while (frames.length < count) {
+      const { done, value } = await cluster.wait(backup.frames.next());
+      if (done) return;
+      frames.push(value.slice());
+    }
+  };
+  await readFrames(3);
+  await write(cluster, id, { version: "b", spared: 6 });
+  await cluster.clock.until(() => node.parts.cleaner.cleanedFiles > 0);
+  await cluster.clock.advance(30_000);
+  const heldBytes = bytesIn(cluster, id, VALUES);
+  await readFrames(Infinity);
+  backup.close();
+  assert.ok(bytesIn(cluster, id, VALUES) < heldBytes, "only the backup had kept some files");
+  const { state } = await new StoredBackup(frames).load();
+  assert.deepEqual([state.size, state.digest()], [KEYS, digest]);
+});
+
+checkpointTest("an idle node frees unused value files", { nodes: 1 }, async (cluster, id) => {
+  await write(cluster, id);
+  await cluster.clock.advance(30_000);
+  assert.ok(bytesIn(cluster, id, VALUES) > 0.9 * DATA_BYTES);
+  // These writes are too short to make a snapshot due.
+  for (let at = 0; at < KEYS; at++) if (at % 10 > 0) await cluster.put(id, `key ${at}`, "");
+  await cluster.clock.until(() => bytesIn(cluster, id, VALUES) < DATA_BYTES / 4);
+  cluster.crash(id);
+  valueOf(await cluster.start(id));
+  await cluster.ready();
+  assert.equal(cluster.peek(id, "key 10"), "a 10".padEnd(VALUE_BYTES));
+});
+
+Deno.test("before the upgrade is finished, snapshots are images, and a stop leaves no value files", async () => {
+  const cluster = new SimCluster({ ...OPTIONS, nodes: 1 });
+  cluster.levelMax.set("n1", CHECKPOINT_FORMAT_LEVEL - 1);
+  valueOf(await cluster.start("n1"));
+  await cluster.ready();
+  await cluster.clock.until(() => cluster.node("n1").state.level === CHECKPOINT_FORMAT_LEVEL - 1);
+  await cluster.stop("n1");
+  cluster.levelMax.clear();
+  valueOf(await cluster.start("n1"));
+  await cluster.ready();
+  await write(cluster, "n1");
+  await cluster.clock.advance(10_000);
+  assert.ok(!isCheckpoint(cluster, "n1") && bytesIn(cluster, "n1", VALUES) > DATA_BYTES / 2);
+  await cluster.stop("n1");
+  assert.deepEqual(cluster.disk("n1").list(VALUES), []);
+  valueOf(await cluster.start("n1"));
+  await cluster.ready();
+  assert.equal(cluster.peek("n1", "key 7"), "a 7".padEnd(VALUE_BYTES));
+});
