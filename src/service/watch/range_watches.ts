@@ -90,6 +90,7 @@ const TICK_MS = 1_000;
 const KEY_BYTES_PER_WATCH = 512;
 /** The fixed cost of serving one watch in a turn, measured in changes examined. */
 const WATCH_WORK = 32;
+const STOPPED = refusal("stopping", "This node has stopped; watch on another one.");
 const NO_LEADER = refusal("noLeader", "This node has no leader; watch on another one.");
 
 export class RangeWatches {
@@ -230,6 +231,8 @@ export class WatchStream<W extends RangeWatchRequest> {
     const failure = this.#failure ?? this.#followRules();
     if (failure !== null) return err(failure);
     const { waker, replica: { state } } = this.#options;
+    // A node that has stopped may have closed its history. Other nodes still have theirs.
+    if (state.isClosed) return err(STOPPED);
     waker.look();
     const events: StreamEvent<W>[] = [];
     const upTo = Math.min(state.applied, this.#requestedProgress ?? Infinity);

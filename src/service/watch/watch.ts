@@ -130,10 +130,10 @@ export class Watch {
   }
 
   #take(): MaybePromise<WatchEvent[]> {
-    const interruption = this.#followRules();
+    const interruption = this.#interruption();
     if (interruption !== null) return interruption;
     if (this.#items !== null) {
-      return this.#items.next().then((next) => this.#afterWait() ?? this.#initial(next));
+      return this.#items.next().then((next) => this.#interruption() ?? this.#initial(next));
     }
     const { replica: { state }, request: { prefix } } = this.#options;
     const isShort = !this.#isLong;
@@ -141,15 +141,16 @@ export class Watch {
     const query = { countMax: limits.watchChangesPerTurnMax, bytesMax, isShort, prefix };
     const batch = state.changes.since(this.#cursor.position, query);
     if (!(batch instanceof Promise)) return this.#changes(batch);
-    return this.#waiter.awaitDisk(batch).then((later) => this.#afterWait() ?? this.#changes(later));
+    return this.#waiter.awaitDisk(batch).then((later) =>
+      this.#interruption() ?? this.#changes(later)
+    );
   }
 
-  /** The events to send instead of what was read, if something has changed during the read. */
-  #afterWait(): WatchEvent[] | null {
-    return this.#ended ? [] : this.#followRules();
-  }
-
-  #followRules(): WatchEvent[] | null {
+  /** The events to send instead of the next ones. Ask before a read, and again if that has waited. */
+  #interruption(): WatchEvent[] | null {
+    // A node that has stopped may have closed its history. The client resumes on another one.
+    this.#ended ||= this.#options.replica.state.isClosed;
+    if (this.#ended) return [];
     const difference = this.#permissions.update();
     if (!difference.ok) return this.#close(difference.error);
     // If the rules have changed which keys the caller may see, it must read the items again.

@@ -37,12 +37,16 @@ function checkpointTest(
     }));
 }
 
-/** Writes the keys whose numbers are no multiples of `spared`. */
-async function write(cluster: SimCluster, id: string, { version = "a", spared = 0 } = {}) {
+async function write(cluster: SimCluster, id: string): Promise<void> {
   for (let at = 0; at < KEYS; at++) {
-    if (at % spared === 0) continue;
-    valueOf(await cluster.put(id, `key ${at}`, `${version} ${at}`.padEnd(VALUE_BYTES)));
+    valueOf(await cluster.put(id, `key ${at}`, `a ${at}`.padEnd(VALUE_BYTES)));
   }
+}
+
+/** Overwrites most values with short ones, and waits until the rest was moved to other files. */
+async function shrink(cluster: SimCluster, id: string): Promise<void> {
+  for (let at = 0; at < KEYS; at++) if (at % 10 > 0) await cluster.put(id, `key ${at}`, "b");
+  await cluster.clock.until(() => cluster.node(id).parts.cleaner.cleanedFiles > 5);
 }
 
 /** Stops a follower, and writes until it needs a snapshot. */
@@ -118,16 +122,18 @@ checkpointTest("a transfer continues in the middle", {}, async (cluster, leader)
 
 checkpointTest("an image stays whole while the leader cleans", {}, async (cluster, leader) => {
   const late = await leftBehind(cluster, leader);
-  const { cleaner } = cluster.node(leader).parts;
   cluster.network.route(leader, late).set({ bytesPerMs: 100 });
   valueOf(await cluster.start(late));
   await cluster.clock.until(() => bytesIn(cluster, late, "data/incoming") > 0);
-  await write(cluster, leader, { version: "b", spared: 6 });
-  await write(cluster, leader, { version: "c", spared: 6 });
-  await cluster.clock.until(() => cleaner.cleanedFiles > 0);
+  await shrink(cluster, leader);
   valueOf(await cluster.wait(cluster.node(leader).parts.snapshots.upToDate())).close();
   await cluster.clock.advance(12_000);
   assert.equal(cluster.node(late).metrics().snapshots.received, 0, "the transfer still runs");
+  const held = cluster.node(leader).parts.directory.snapshots.valueFiles();
+  assert.ok(
+    cluster.disk(leader).list(VALUES).length > held.size + 5,
+    "only it keeps the old files",
+  );
   cluster.network.route(leader, late).set({ bytesPerMs: Infinity });
   await assertEqual(cluster, leader, late);
 });
@@ -160,8 +166,7 @@ checkpointTest("a backup has its revision after cleaning", { nodes: 1 }, async (
     }
   };
   await readFrames(3);
-  await write(cluster, id, { version: "b", spared: 6 });
-  await cluster.clock.until(() => node.parts.cleaner.cleanedFiles > 0);
+  await shrink(cluster, id);
   await cluster.clock.advance(30_000);
   const heldBytes = bytesIn(cluster, id, VALUES);
   await readFrames(Infinity);
@@ -176,7 +181,7 @@ checkpointTest("an idle node frees unused value files", { nodes: 1 }, async (clu
   await cluster.clock.advance(30_000);
   assert.ok(bytesIn(cluster, id, VALUES) > 0.9 * DATA_BYTES);
   // These writes are too short to make a snapshot due.
-  for (let at = 0; at < KEYS; at++) if (at % 10 > 0) await cluster.put(id, `key ${at}`, "");
+  await shrink(cluster, id);
   await cluster.clock.until(() => bytesIn(cluster, id, VALUES) < DATA_BYTES / 4);
   cluster.crash(id);
   valueOf(await cluster.start(id));

@@ -15,7 +15,7 @@ Deno.test("a follower frees its old state after it has loaded a snapshot", () =>
     const drops: { isClosed: boolean; bytes: number }[] = [];
     memory.dropped = (bytes) => void drops.push({ isClosed: old.isClosed, bytes });
     cluster.network.partition([late], cluster.ids.filter((id) => id !== late));
-    for (let at = 0; at < 100; at++) await cluster.put(leader, `${at}`, "new");
+    for (let at = 0; at < 200; at++) await cluster.put(leader, `${at}`, "new");
     cluster.network.heal();
     await cluster.converged();
     assert.deepEqual(drops, [{ isClosed: true, bytes: old.checkpointBytes }]);

@@ -236,6 +236,16 @@ Deno.test("WatchStream ends without a leader, if its client has asked for that",
   for (const stream of streams) stream.end();
 });
 
+Deno.test("WatchStream ends, but not as compacted, when its node has stopped", async () => {
+  const world = new World();
+  const stream = await world.open();
+  stream.add(request(1));
+  world.replica.state.close();
+  const taken = stream.take();
+  assert.equal(taken.ok || taken.error.code, "stopping");
+  stream.end();
+});
+
 Deno.test("WatchStream refuses watches above the limits, until others have ended", async () => {
   await withLimits({ watchesPerStreamMax: 2, watchesMax: 3 }, async () => {
     const world = new World();

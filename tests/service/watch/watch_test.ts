@@ -152,6 +152,14 @@ Deno.test("Watch is reset when a snapshot replaces the state", async () => {
   assert.deepEqual(await told, ["reset 50"]);
 });
 
+Deno.test("Watch ends without a reset when its node has stopped", async () => {
+  const world = new World();
+  const watch = await world.watch();
+  world.put("a");
+  world.replica.state.close();
+  assert.equal(await next(watch), null);
+});
+
 Deno.test("Watch returns progress events, also while other keys change", async () => {
   const world = new World();
   const watch = await world.watch({ prefix: utf8("a") });
