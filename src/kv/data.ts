@@ -114,7 +114,7 @@ export class ReplicatedData {
    */
   put(key: Uint8Array, item: Item): boolean {
     const place = this.files.append(item.value);
-    if (place.length > limits.turnBytesMax) this.files.store.remember(place);
+    this.files.store.remember(place, item.value);
     return this.putAt(key, item, place);
   }
 

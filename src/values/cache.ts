@@ -1,5 +1,5 @@
 /**
- * The values that were read last, in a bounded amount of memory.
+ * The values that were read or written last, in a bounded amount of memory.
  *
  * Short values are copied into a ring buffer, because an object for each would slow the garbage
  * collector down. A value that is read again is copied to the front, so a scan does not push out
@@ -12,6 +12,7 @@ import type { Place } from "./types.ts";
 const SHORT_BYTES_MAX = 32 * 1024;
 /** Each value in the ring follows the number of its file and its offset. */
 const HEAD_BYTES = 8;
+const RING_SHARE = 3 / 4;
 const RING_BYTES_PER_BUCKET = 64;
 
 export class ValueCache {
@@ -23,7 +24,7 @@ export class ValueCache {
   #longBytes = 0;
 
   constructor(sizeBytes: number) {
-    this.#ringBytes = Math.floor(sizeBytes / 16) * 8;
+    this.#ringBytes = Math.floor(RING_SHARE * sizeBytes / 8) * 8;
     this.#longBytesMax = sizeBytes - this.#ringBytes;
   }
 
@@ -33,7 +34,7 @@ export class ValueCache {
   }
 
   get(place: Place): Uint8Array | undefined {
-    if (this.#isShort(place)) return this.#ring?.get(place);
+    if (this.isShort(place)) return this.#ring?.get(place);
     const name = placeName(place);
     const value = this.#long.get(name);
     if (value !== undefined && this.#long.delete(name)) this.#long.set(name, value);
@@ -42,7 +43,7 @@ export class ValueCache {
 
   /** A long `value` is not copied, so it must not change. */
   put(place: Place, value: Uint8Array): void {
-    if (this.#isShort(place)) return (this.#ring ??= new Ring(this.#ringBytes)).put(place, value);
+    if (this.isShort(place)) return (this.#ring ??= new Ring(this.#ringBytes)).put(place, value);
     const name = placeName(place);
     if (this.#long.has(name)) return;
     this.#long.set(name, value);
@@ -54,8 +55,9 @@ export class ValueCache {
     }
   }
 
-  #isShort({ length }: Place): boolean {
-    return length + HEAD_BYTES <= Math.min(SHORT_BYTES_MAX, this.#ringBytes / 8);
+  /** Whether `put` copies the value. */
+  isShort({ length }: Place): boolean {
+    return length > 0 && length + HEAD_BYTES <= Math.min(SHORT_BYTES_MAX, this.#ringBytes / 8);
   }
 }
 

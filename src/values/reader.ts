@@ -14,6 +14,11 @@ import type { ValueFolder } from "./types.ts";
 const QUICK = { msMax: 1, costFactor: 2, burstMs: 4 };
 /** A slow read is followed by this many times its duration without blocking reads. */
 const SLOW_COST_FACTOR = 20;
+/**
+ * On a busy machine, a read also takes long if the system runs another process meanwhile. So one
+ * such read is excused for this many quick ones, and a few excuses can be saved up.
+ */
+const EXCUSE = { msMax: 20, quickReads: 50, savedMax: 4 };
 /** A read on another thread also waits for the event loop, so only a long one shows a slow disk. */
 const SLOW_BACKGROUND_MS = 50;
 
@@ -23,6 +28,8 @@ export class FileReader {
   readonly #idle = new Map<number, DiskFile>();
   /** The time until which the cost of earlier reads lasts. */
   #paidAt: number;
+  /** The quick reads that have not excused a slow one yet. */
+  #quickReads = 0;
   /** Changes whenever a file is forgotten, so that a running read does not keep it open. */
   #epoch = 0;
 
@@ -72,7 +79,7 @@ export class FileReader {
       return undefined;
     } finally {
       const ms = clock.now() - startedAt;
-      const factor = ms > QUICK.msMax ? SLOW_COST_FACTOR : QUICK.costFactor;
+      const factor = this.#showsSlowDisk(ms) ? SLOW_COST_FACTOR : QUICK.costFactor;
       this.#paidAt = Math.max(this.#paidAt, startedAt) + factor * ms;
     }
   }
@@ -115,6 +122,17 @@ export class FileReader {
   close(): void {
     this.#epoch++;
     for (const file of [...this.#idle.keys()]) this.forget(file);
+  }
+
+  /** Counts a blocking read that took `ms`. */
+  #showsSlowDisk(ms: number): boolean {
+    if (ms <= QUICK.msMax) {
+      this.#quickReads = Math.min(this.#quickReads + 1, EXCUSE.savedMax * EXCUSE.quickReads);
+      return false;
+    }
+    const isExcused = ms <= EXCUSE.msMax && this.#quickReads >= EXCUSE.quickReads;
+    this.#quickReads = isExcused ? this.#quickReads - EXCUSE.quickReads : 0;
+    return !isExcused;
   }
 
   #take(file: number): DiskFile {

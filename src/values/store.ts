@@ -236,8 +236,13 @@ export class ValueStore {
     return this.#reader?.isBusy ?? false;
   }
 
-  /** Keeps a long value that was just appended, because watches are about to read it. */
-  remember(place: Place): void {
+  /**
+   * Caches a value that was just appended, because watches and clients are about to read it. One
+   * that would need a buffer of its own is left out, since that costs more than reading it.
+   */
+  remember(place: Place, value: Uint8Array): void {
+    if (this.#cache.isShort(place)) return this.#cache.put(place, value);
+    if (place.length <= limits.turnBytesMax) return;
     const bytes = this.#files.get(place.file)?.fromMemory(place);
     if (bytes !== undefined) this.#cache.put(place, bytes);
   }
