@@ -72,9 +72,11 @@ export function diskSuite(name: string, make: () => DiskUnderTest): void {
     file.close();
   });
 
-  test("readInBackground() reads like readAt()", async (disk, root) => {
-    const file = disk.open(`${root}/a`, "create");
-    file.writeAt(0, Uint8Array.of(1, 2, 3));
+  test("calls in the background read and write like readAt() and writeAt()", async (disk, root) => {
+    // A simulated disk has these calls only for value files.
+    const file = disk.open(`${root}/a.values`, "create");
+    const bytes = Uint8Array.of(1, 2, 3);
+    await (file.writeInBackground?.(0, bytes) ?? file.writeAt(0, bytes));
     const buffer = new Uint8Array(4);
     assert.equal(await (file.readInBackground?.(1, buffer) ?? file.readAt(1, buffer)), 2);
     assert.deepEqual([...buffer], [2, 3, 0, 0]);

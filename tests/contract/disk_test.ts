@@ -190,6 +190,19 @@ Deno.test("SimDisk.holdSyncs() covers only what was written before the sync bega
   assert.equal(disk.afterCrash("drop").read("/data/f", 9999)[0], 2);
 });
 
+Deno.test("SimDisk.holdReads() delays the background reads of value files", async () => {
+  const disk = new SimDisk();
+  const file = disk.open("a.values", "create");
+  file.writeAt(0, Uint8Array.of(7));
+  disk.holdReads();
+  const buffer = new Uint8Array(1);
+  const read = file.readInBackground?.(0, buffer);
+  await Promise.resolve();
+  assert.deepEqual([disk.heldReads, buffer[0]], [1, 0]);
+  disk.releaseReads();
+  assert.deepEqual([await read, buffer[0]], [1, 7]);
+});
+
 Deno.test("SimDisk faults: a budget in bytes, failing writes and syncs, power off", async () => {
   const disk = new SimDisk();
   const file = disk.open("f", "create");

@@ -70,6 +70,8 @@ class SharedCluster {
       electionTimeoutMs: swarm.electionTimeoutMs,
       snapshotEntries: swarm.snapshotEntries,
       segmentBytes: swarm.segmentBytes,
+      cacheBytes: swarm.cacheBytes,
+      neverBlocks: swarm.neverBlocks,
       conditions: { delayMsMin: 0, delayMsMax: swarm.delayMsMax },
       prepareDisk: (disk, clock) => ordinarySyncs(clock, disk, disks, swarm),
       onLog: (id, line) => trace.add(id, line),
