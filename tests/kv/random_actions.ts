@@ -17,9 +17,13 @@ import type {
 import type { SeededRandom } from "../support/seeded_random.ts";
 import type { RevisionModel } from "./revision_model.ts";
 
+type Model = Pick<RevisionModel, "applied" | "compacted" | "lastChange" | "rowsAt"> & {
+  readonly leases: { keys(): Iterable<bigint> };
+};
+
 export type RandomActionsOptions = {
   readonly random: SeededRandom;
-  readonly model: RevisionModel;
+  readonly model: Model;
   /** Of all keys and ranges. */
   readonly prefix?: string;
   readonly ttlMsMax?: number;
@@ -35,7 +39,7 @@ export class RandomActions {
   /** All keys that the actions touch. */
   readonly all: KeyRange;
   readonly #random: SeededRandom;
-  readonly #model: RevisionModel;
+  readonly #model: Model;
   readonly #prefix: string;
   readonly #ttlMsMax: number;
   #values = 0;

@@ -84,6 +84,8 @@ const KINDS: readonly fc.Arbitrary<PeerMessage>[] = [
   other("statusReply", { id: count, status: bytes }),
   other("digest", { index: count, digest: fc.string() }),
   other("stateRequest", { index: count }),
+  other("valueRequest", { id: count, key: bytes, revision: count, asOf: count }),
+  other("valueReply", { id: count, applied: count, value: fc.option(bytes) }),
 ];
 
 export const message: fc.Arbitrary<PeerMessage> = fc.oneof(...KINDS);
@@ -102,8 +104,8 @@ function raftMessage(message: Message): PeerMessage {
   return { kind: "raft", message };
 }
 
-/** One message of each kind, ordered by the number of the kind. */
-export const EXAMPLES: readonly PeerMessage[] = [
+/** One message of each released kind, ordered by the number of the kind. */
+export const RELEASED_EXAMPLES: readonly PeerMessage[] = [
   raftMessage({ ...envelope, kind: "voteRequest", pre: true, transfer: false, last: at(5, 2) }),
   raftMessage({ ...envelope, kind: "voteReply", pre: false, granted: true }),
   raftMessage({ ...envelope, kind: "append", previous: at(5, 2), commit: 4, entries }),
@@ -140,3 +142,12 @@ export const EXAMPLES: readonly PeerMessage[] = [
   { kind: "digest", index: 1_024, digest: "0123456789abcdef" },
   { kind: "stateRequest", index: 1_030 },
 ];
+
+/** The messages with which nodes of format version 4 repair a value. */
+export const VALUE_EXAMPLES: readonly PeerMessage[] = [
+  { kind: "valueRequest", id: 3, key: utf8("colour"), revision: 6, asOf: 2 ** 40 },
+  { kind: "valueReply", id: 3, applied: 8, value: utf8("red") },
+  { kind: "valueReply", id: 4, applied: 8, value: null },
+];
+
+export const EXAMPLES: readonly PeerMessage[] = [...RELEASED_EXAMPLES, ...VALUE_EXAMPLES];

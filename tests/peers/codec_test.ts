@@ -9,7 +9,7 @@ import { nativeHash } from "../../src/platform/mod.ts";
 import { golden, hexDump } from "../support/golden.ts";
 import { computedMs } from "../support/processor.ts";
 import { fc } from "../support/property.ts";
-import { ENDS, EXAMPLES, message } from "./arbitraries.ts";
+import { ENDS, EXAMPLES, message, RELEASED_EXAMPLES, VALUE_EXAMPLES } from "./arbitraries.ts";
 
 const hash = nativeHash();
 
@@ -59,7 +59,7 @@ Deno.test("decodeMessage() gives back any messages, however the stream is cut", 
 Deno.test("decodeMessage() gives back an example of every kind", () => {
   assert.deepEqual(decodeAll(encode(...EXAMPLES)).messages, EXAMPLES);
   const kinds = EXAMPLES.map((one) => one.kind === "raft" ? one.message.kind : one.kind);
-  assert.equal(new Set(kinds).size, 18);
+  assert.equal(new Set(kinds).size, 20);
 });
 
 Deno.test("messageBytes() is not less than the frame, but for large memberships", () => {
@@ -200,11 +200,11 @@ Deno.test("decodeMessage() gives views that the stream does not overwrite", () =
 });
 
 Deno.test("encodeMessage() writes the bytes of protocol version 1", () => {
-  const dumps = EXAMPLES.map((example) => {
-    const name = example.kind === "raft" ? example.message.kind : example.kind;
-    return `${name}\n${hexDump(encode(example))}`;
-  });
-  golden(import.meta.url, "messages.txt", dumps.join("\n"));
+  golden(import.meta.url, "messages.txt", dumpOf(RELEASED_EXAMPLES));
+});
+
+Deno.test("encodeMessage() writes the bytes of format version 4", () => {
+  golden(import.meta.url, "messages_level_4.txt", dumpOf(VALUE_EXAMPLES));
 });
 
 Deno.test("encodeMessage() has no frame for an install message, which is sent as chunks", () => {
@@ -215,6 +215,13 @@ Deno.test("encodeMessage() has no frame for an install message, which is sent as
   const message = { ...ENDS, kind: "install", term: 1, snapshot } as const;
   assert.throws(() => encode({ kind: "raft", message }), /sent as chunks/);
 });
+
+function dumpOf(examples: readonly PeerMessage[]): string {
+  return examples.map((example) => {
+    const name = example.kind === "raft" ? example.message.kind : example.kind;
+    return `${name}\n${hexDump(encode(example))}`;
+  }).join("\n");
+}
 
 function frameOf(message: PeerMessage): Frame {
   const bytes = encode(message);

@@ -25,6 +25,7 @@ for (const [keyBytes, count] of [[32, 40_000], [2_000, 4_000]]) {
       const lifetime = kind === "ttl" ? { afterMs: 1 + at % 100 } : { lease: BigInt(1 + at % 8) };
       apply({ checks: [], mutations: [{ kind: "put", key, value: key.subarray(0, 1), contentType: "", lifetime }] });
     }
+    state.tidy(60_000);
     const after = memory();
     const heap = (after.heapUsed - before.heapUsed) / state.usedBytes;
     const buffers = (after.external - before.external) / state.usedBytes;
