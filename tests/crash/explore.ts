@@ -7,30 +7,18 @@
 import assert from "node:assert/strict";
 import { openDataDirectory } from "../../src/storage/mod.ts";
 import { limits } from "../../src/base/mod.ts";
-import { hash, optionsFor, value } from "../storage/support.ts";
+import { optionsFor, value } from "../storage/support.ts";
 import { SeededRandom } from "../support/seeded_random.ts";
-import { type CrashMode, SimDisk } from "../support/sim_disk.ts";
+import { SimDisk } from "../support/sim_disk.ts";
+import { crashesOf, type Explored } from "./crashes.ts";
+import { exploreValueCrashes } from "./explore_values.ts";
 import { lineOfRecovered, Model } from "./model.ts";
 import { checkSnapshot, Workload } from "./workload.ts";
 
-export type Explored = { readonly recoveries: number; readonly operations: number };
-
 /** The number of processes that run one after another on the same data. */
 const PROCESSES = 4;
-const RANDOM_CRASHES = 5;
-const TORN_SECTORS_MAX = 4;
 /** A process is stopped after at most this many calls to the disk. */
 const CALLS_MAX = 250;
-
-type Crash = readonly [mode: CrashMode, names: CrashMode];
-const CRASHES: readonly Crash[] = [
-  ["drop", "drop"],
-  ["keep", "keep"],
-  ["keep", "drop"],
-  ["drop", "keep"],
-  ...Array.from({ length: RANDOM_CRASHES }, (): Crash => ["random", "random"]),
-  ...Array.from({ length: TORN_SECTORS_MAX }, (_, sectors): Crash => [sectors + 1, "keep"]),
-];
 
 /** A disk after a crash, and the states of the model that it may contain. */
 type Left = {
@@ -42,10 +30,15 @@ type Left = {
   readonly boot: number;
 };
 
-const FOLDERS = ["data", "data/wal", "data/snapshots", "data/incoming"];
 const ENDS = ["leave", "crash", "kill", "failedSync"] as const;
+/** One of this many seeds explores the value files, because that takes much longer. */
+const VALUES_EVERY = 10;
 
-export async function exploreCrashes(seed: number): Promise<Explored> {
+export function exploreCrashes(seed: number): Promise<Explored> {
+  return seed % VALUES_EVERY === 0 ? exploreValueCrashes(seed) : exploreLogCrashes(seed);
+}
+
+export async function exploreLogCrashes(seed: number): Promise<Explored> {
   const random = new SeededRandom(seed);
   const exploration = new Exploration(random);
   const { walFrameBytesMax, turnBytesMax } = limits;
@@ -126,15 +119,10 @@ class Exploration implements Explored {
 
   #crashes(where: string): void {
     const { lines, promised } = this.#model;
-    const seen = new Set<string>();
-    for (const [mode, names] of CRASHES) {
-      const disk = this.#disk.afterCrash(mode, this.#random.below(2 ** 32), names);
-      const content = contentOf(disk);
-      if (seen.has(content)) continue; // often little is left to chance
-      seen.add(content);
+    for (const { disk, how } of crashesOf(this.#disk, this.#random)) {
       this.#left.push({
         disk,
-        how: `${where}: files ${mode}, names ${names}`,
+        how: `${where}: ${how}`,
         lines,
         promised,
         until: lines.length,
@@ -155,14 +143,6 @@ class Exploration implements Explored {
       this.recoveries++;
     }
   }
-}
-
-/** Equal for disks that recovery cannot distinguish. */
-function contentOf(disk: SimDisk): string {
-  const paths = FOLDERS.flatMap((folder) => disk.list(folder).map((name) => `${folder}/${name}`));
-  return paths.map((path) =>
-    FOLDERS.includes(path) ? path : `${path} ${hash.crc32(disk.read(path, Infinity))}`
-  ).join();
 }
 
 /**

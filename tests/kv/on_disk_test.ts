@@ -336,8 +336,7 @@ for (const neverBlocks of [false, true]) {
   Deno.test(`KvState on a ${disk} disk has the outcomes, items and history of one in memory`, () =>
     withLimits(TINY, async () => {
       const seen = new Set<string>();
-      const first = Number(Deno.env.get("K_FROM") ?? 1);
-      for (let seed = first; seed < first + Number(Deno.env.get("K_N") ?? SEEDS); seed++) {
+      for (let seed = 1; seed <= SEEDS; seed++) {
         await new World(seed, neverBlocks, seen).run().catch((cause) => {
           throw new Error(`seed ${seed}`, { cause });
         });

@@ -41,6 +41,7 @@ Deno.test("openDataDirectory() creates a directory with the bootstrap membership
     "incoming",
     "snapshots",
     "synced",
+    "values",
     "wal",
   ]);
 });

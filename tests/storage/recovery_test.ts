@@ -346,7 +346,7 @@ Deno.test("openDataDirectory() keeps the entries before a snapshot that has no m
   await expectFullState(disk);
 });
 
-Deno.test("openDataDirectory() opens each segment and the referenced snapshot once", async () => {
+Deno.test("openDataDirectory() reads each segment and the referenced snapshot once", async () => {
   const { disk, names } = await rolled();
   const read: string[] = [];
   const open = disk.open.bind(disk);
@@ -362,7 +362,9 @@ Deno.test("openDataDirectory() opens each segment and the referenced snapshot on
   const opened = await openDataDirectory({ ...optionsFor(disk), loader });
   assert.ok(opened.ok);
   assert.deepEqual(shown(opened.value.recovered.entries), shown(entries(41, 50, 1)));
-  assert.deepEqual(read, [...names.map((name) => `${DATA}/wal/${name}`), NEWEST]);
+  // The head of each snapshot is read too, because it names the value files that must stay.
+  const heads = disk.list(`${DATA}/snapshots`).map((name) => `${DATA}/snapshots/${name}`);
+  assert.deepEqual(read, [...names.map((name) => `${DATA}/wal/${name}`), NEWEST, ...heads]);
 });
 
 Deno.test("openDataDirectory(): after a fall-back, the log continues from the older snapshot", async () => {

@@ -8,12 +8,14 @@ const MEASURE = `
 import { utf8 } from "${ROOT}/src/base/mod.ts";
 import { encodeCommand, KvState, raiseLevelCommand } from "${ROOT}/src/kv/mod.ts";
 import { nativeHash } from "${ROOT}/src/platform/hash.ts";
+import { ValueStore } from "${ROOT}/src/values/mod.ts";
 const memory = () => (gc(), gc(), Deno.memoryUsage());
 const states = [];
 const found = {};
 for (const [keyBytes, count] of [[32, 40_000], [2_000, 4_000]]) {
   for (const kind of ["ttl", "lease"]) {
-    const state = new KvState(nativeHash());
+    const [hash, settings] = [nativeHash(), { fileBytes: 16_384, cacheBytes: 0 }];
+    const state = KvState.empty(hash, new ValueStore({ hash, settings }));
     states.push(state);
     state.history.bytesMax = 0;
     const apply = (command) => state.apply(state.applied + 1, encodeCommand(command));
