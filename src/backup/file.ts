@@ -1,22 +1,18 @@
-/** Loads and checks backups. */
+/** Reads and checks backups. */
 
 import { err, type Hash, ok, printableText, type Result } from "../base/mod.ts";
-import { checkSnapshotData, type KvState, loadSnapshotData, type RecordSource } from "../kv/mod.ts";
+import { checkSnapshotData, type ItemVisitor, type KvState, type RecordSource } from "../kv/mod.ts";
 import { BackupReader, type BackupSource, type StorageError } from "../storage/mod.ts";
 import { type BackupStore, LeftoverError, StoreError } from "./store.ts";
 
-type Contents = {
+export type CheckedBackup = {
   readonly head: BackupReader["head"];
   readonly sizeBytes: number;
-};
-
-export type LoadedBackup = Contents & { readonly state: KvState };
-
-export type CheckedBackup = Contents & {
   /** The number of items. */
   readonly size: number;
   readonly digest: string;
   readonly records: RecordSource;
+  readonly leases: Pick<KvState["leases"], "get">;
 };
 
 export type LoadOptions = {
@@ -34,36 +30,21 @@ export type BackupFault = {
   readonly left?: string;
 };
 
-/** Loads a backup into memory, or says why it cannot be restored. */
-export async function loadBackup(
-  source: BackupSource,
-  options: LoadOptions,
-): Promise<Result<LoadedBackup, BackupFault>> {
-  return await readBackup(source, async (reader) => {
-    const state = await loadSnapshotData(reader, options);
-    if (!state.ok) return state;
-    const { head, sizeBytes } = reader;
-    const fault = checkHeadRevisionMatchesData(reader, state.value);
-    return fault === undefined ? ok({ head, sizeBytes, state: state.value }) : err(fault);
-  }, options.hash);
-}
-
-/**
- * Checks a backup like {@link loadBackup}, but keeps no items, because a node may lack the memory
- * for a second copy of its data.
- */
+/** Says why a backup cannot be restored. It keeps no items, because they may not fit in memory. */
 export async function checkBackup(
   source: BackupSource,
-  options: LoadOptions,
+  options: LoadOptions & { readonly visitor?: ItemVisitor | undefined },
 ): Promise<Result<CheckedBackup, BackupFault>> {
   return await readBackup(source, async (reader) => {
     const summary = await checkSnapshotData(reader, options);
     if (!summary.ok) return summary;
     const { head, sizeBytes } = reader;
-    const { size, recordSource: records } = summary.value;
+    const { size, recordSource: records, leases } = summary.value;
     const digest = summary.value.digest();
     const fault = checkHeadRevisionMatchesData(reader, summary.value);
-    return fault === undefined ? ok({ head, sizeBytes, size, digest, records }) : err(fault);
+    return fault === undefined
+      ? ok({ head, sizeBytes, size, digest, records, leases })
+      : err(fault);
   }, options.hash);
 }
 

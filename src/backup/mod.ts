@@ -15,8 +15,6 @@ export {
   type CheckedBackup,
   checkStore,
   listFiles,
-  loadBackup,
-  type LoadedBackup,
   pathInStore,
   readBackup,
 } from "./file.ts";

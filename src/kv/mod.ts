@@ -44,6 +44,7 @@ export {
   SnapshotDataCopy,
   SnapshotLoader,
 } from "./snapshot/loader.ts";
+export type { ItemVisitor } from "./snapshot/summary.ts";
 export { type SnapshotDataHead, SnapshotDataWriter } from "./snapshot/writer.ts";
 export { KvState } from "./store.ts";
 export {

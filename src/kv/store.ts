@@ -392,6 +392,11 @@ export class KvState {
     this.#data.moveValue(stored, value);
   }
 
+  /** Removes an item whose value is lost. Only a recovery may, because no log entry says so. */
+  discard(key: Uint8Array): void {
+    this.#data.delete(key);
+  }
+
   get isClosed(): boolean {
     return this.history.floor === Infinity;
   }

@@ -82,8 +82,9 @@ export class BackupReader {
     }
     await reader.close();
     if (head.ok && head.value?.kind === "head") {
-      const reason = 'the file is a checkpoint, whose values are in other files; "keva recover" ' +
-        "reads its whole data directory";
+      const reason = "the file is a checkpoint, whose values are in other files of its data " +
+        'directory; use a file from "keva backup", or make one from the whole directory of a ' +
+        'stopped node with "keva recover DIRECTORY --to FILE.snap"';
       return err(storageError("foreign", source.path, reason));
     }
     return head.ok ? err(storageError("corrupt", source.path, "it has no head", 0)) : head;

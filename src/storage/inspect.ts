@@ -17,7 +17,8 @@ import {
   utf8,
 } from "../base/mod.ts";
 import type { Entry, HardState, Membership, Position, SnapshotRef } from "../raft/mod.ts";
-import { describeStorageError, tryDisk } from "./errors.ts";
+import { type FileExtent, valueFileName } from "../values/mod.ts";
+import { describeStorageError, type StorageError, tryDisk } from "./errors.ts";
 import type { Frame } from "./frame.ts";
 import { identityPath, readIdentity } from "./identity.ts";
 import { type LogRecord, readRecords } from "./records.ts";
@@ -202,16 +203,44 @@ export function inspectSnapshot(options: InspectOptions): void {
       break;
     }
     for (const line of showPart(part.value)) print(`  at ${offset}: ${line}`);
+    const needed = part.value.kind === "head" ? part.value.head.valueFiles : undefined;
+    for (const extent of needed ?? []) print(`    ${showNeededFile(options, extent)}`);
   }
   tryDisk(() => file.close());
+}
+
+/** A checkpoint's value files are looked for in the folder `values` next to its own folder. */
+function showNeededFile({ disk, path }: InspectOptions, { number, length }: FileExtent): string {
+  const folders = path.split("/").slice(0, -1);
+  const parent = folders.at(-1) === "snapshots" ? folders.slice(0, -1) : [...folders, ".."];
+  const file = [...parent, "values", valueFileName(number)].join("/");
+  const size = sizeOf(disk, file);
+  const found = !size.ok
+    ? size.error.code === "missing" ? "MISSING" : `UNREADABLE: ${size.error.reason}`
+    : size.value < length
+    ? `TOO SHORT, it has ${size.value}`
+    : "present";
+  return `needs ${length} bytes of ${file}: ${found}`;
+}
+
+function sizeOf(disk: Disk, path: string): Result<number, StorageError> {
+  return tryDisk(() => {
+    const file = disk.open(path, "read");
+    try {
+      return file.size();
+    } finally {
+      file.close();
+    }
+  });
 }
 
 function showPart(part: SnapshotPart): string[] {
   switch (part.kind) {
     case "head": {
-      const { cluster, ref } = part.head;
+      const { cluster, ref, valueFiles } = part.head;
+      const kind = valueFiles === undefined ? "snapshot" : "checkpoint";
       return [
-        `snapshot at ${showPosition(ref.position)}, cluster ${hex(cluster)}`,
+        `${kind} at ${showPosition(ref.position)}, cluster ${hex(cluster)}`,
         showMembership(ref.membership),
       ];
     }
@@ -226,7 +255,7 @@ function showPart(part: SnapshotPart): string[] {
 
 // --- The whole directory ----------------------------------------------------------------------
 
-/** Prints the identity, all segments as one chain, and all snapshots. */
+/** Prints the identity, all segments as one chain, all snapshots, and the value files. */
 export function inspectDirectory(options: InspectOptions): void {
   const { disk, hash, path, print } = options;
   const identity = readIdentity(disk, hash, identityPath(path));
@@ -246,6 +275,21 @@ export function inspectDirectory(options: InspectOptions): void {
   if (!names.ok) return print(describeStorageError(names.error));
   for (const name of names.value) {
     inspectSnapshot({ ...options, path: `${snapshots}/${name}`, print: printSafely });
+  }
+  inspectValues({ ...options, path: `${path}/values`, print: printSafely });
+}
+
+/** Value files have no structure, so only their sizes can be shown. */
+function inspectValues({ disk, path, print }: InspectOptions): void {
+  const names = tryDisk(() => disk.list(path));
+  if (!names.ok) return print(describeStorageError(names.error));
+  for (const name of names.value) {
+    const size = sizeOf(disk, `${path}/${name}`);
+    print(
+      size.ok
+        ? `value file ${path}/${name}, ${size.value} bytes`
+        : describeStorageError(size.error),
+    );
   }
 }
 

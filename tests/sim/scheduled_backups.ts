@@ -4,7 +4,7 @@
  */
 
 import assert from "node:assert/strict";
-import { loadBackup } from "../../src/backup/mod.ts";
+import { loadBackup } from "../support/load_backup.ts";
 import { nativeHash } from "../../src/platform/mod.ts";
 import { BACKUPS, type SimCluster } from "../support/sim_cluster.ts";
 

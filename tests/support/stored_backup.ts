@@ -1,9 +1,9 @@
 /** Backups of simulated nodes, and restores from them. */
 
 import assert from "node:assert/strict";
-import { loadBackup, type LoadedBackup } from "../../src/backup/mod.ts";
 import { type RestoredNode, restoreNode } from "../../src/node/mod.ts";
 import { nativeHash } from "../../src/platform/mod.ts";
+import { loadBackup, type LoadedBackup } from "./load_backup.ts";
 import { SeededRandom } from "./seeded_random.ts";
 import type { SimCluster } from "./sim_cluster.ts";
 

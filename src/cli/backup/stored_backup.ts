@@ -7,8 +7,6 @@ import {
   checkBackup,
   type CheckedBackup,
   listFiles,
-  loadBackup,
-  type LoadedBackup,
   openStore,
   pathInStore,
   readBackupTrailer,
@@ -17,6 +15,7 @@ import {
   splitLocation,
   Spool,
   type StoredFile,
+  StoreError,
   unpackBackup,
 } from "../../backup/mod.ts";
 import {
@@ -30,8 +29,13 @@ import {
   unlessAborted,
 } from "../../base/mod.ts";
 import type { BackupConfig, Config } from "../../config/mod.ts";
-import { type RestoredNode, restoreNode, type RestoreOptions } from "../../node/mod.ts";
-import { imageBlocks } from "../../kv/mod.ts";
+import {
+  type RecoveredState,
+  type RestoredNode,
+  restoreNode,
+  type RestoreOptions,
+} from "../../node/mod.ts";
+import { imageBlocks, type ItemVisitor, UnreadableError } from "../../kv/mod.ts";
 import { checkRestorable, describeStorageError, snapshotFrames } from "../../storage/mod.ts";
 import { warn } from "../io/messages.ts";
 import type { Context } from "../context.ts";
@@ -119,15 +123,29 @@ function piped(context: Context, signal = new AbortController().signal): StoredF
   };
 }
 
-/** Loads a backup into memory. Throws a {@link CommandError} if it cannot be restored. */
-export async function loadBackupFrom(
+/**
+ * Verifies a backup, and shows its items to `visitor`. Throws a {@link CommandError} if it cannot be
+ * restored.
+ */
+export async function checkBackupFrom(
   context: Context,
   stored: BackupReadOptions,
-): Promise<LoadedBackup> {
+  visitor: ItemVisitor & { afterBlock?(): Promise<void> } = {},
+): Promise<CheckedBackup> {
   const source = unpackBackup(await open(context, stored), context.gunzip);
-  return valueOf(
-    await withCounter(context, stored.signal, (options) => loadBackup(source, options)),
-  );
+  const { afterBlock } = visitor;
+  // A progress line would get between the lines that `afterBlock` prints.
+  const checked = afterBlock === undefined
+    ? withCounter(context, stored.signal, (options) => checkBackup(source, { ...options, visitor }))
+    : checkBackup(source, { hash: context.ports.hash, pause: afterBlock, visitor });
+  return valueOf(await checked);
+}
+
+/** False for a pipe, and for a file that cannot be read. */
+export async function mayReadTwice(context: Context, stored: BackupReadOptions): Promise<boolean> {
+  if (stored.argument === "-") return false;
+  const end = await readBackupTrailer((await open(context, stored)).chunks, context.ports.hash);
+  return end.ok && !end.value.mayBePipe;
 }
 
 /** Opens a backup to restore into `directory`. Throws a {@link CommandError} if it is unusable. */
@@ -221,13 +239,21 @@ export function restoreConfiguredNode(
   });
 }
 
-/** Encodes a store that is in memory as a backup, so that it can be saved or restored. */
+/** Encodes a recovered state as a backup, so that it can be saved or restored. */
 export function encodeStateAsBackup(
   { ports: { hash } }: Context,
-  { state, head }: Pick<LoadedBackup, "state" | "head">,
+  { state, head }: RecoveredState,
 ): RestorableBackup {
   const snapshotData = state.freeze();
-  const [{ digest }, blocks] = [snapshotData, imageBlocks(snapshotData.blocks(), state.values)];
+  async function* readBlocks() {
+    try {
+      yield* imageBlocks(snapshotData.blocks(), state.values);
+    } catch (error) {
+      if (!(error instanceof UnreadableError)) throw error;
+      throw new StoreError(`${printableText(error.message)}, although it could before; try again`);
+    }
+  }
+  const [{ digest }, blocks] = [snapshotData, readBlocks()];
   return { path: "the backup", chunks: snapshotFrames(hash, head, { blocks, digest }), digest };
 }
 
@@ -287,7 +313,7 @@ function interruptBy(signal: AbortSignal | undefined, store: BackupStore): void 
 async function withCounter<T>(
   context: Context,
   signal: AbortSignal | undefined,
-  read: (options: Parameters<typeof loadBackup>[1]) => Promise<T>,
+  read: (options: Parameters<typeof checkBackup>[1]) => Promise<T>,
 ): Promise<T> {
   const { hash } = context.ports;
   const clock = seldomYielding(context.ports.clock);

@@ -3,22 +3,22 @@
  */
 
 import { Command } from "@commander-js/extra-typings";
-import { BACKUP_SUFFIX, backupName, type LoadedBackup, pathInStore } from "../../backup/mod.ts";
-import { OutputError, prefixEnd, printableText } from "../../base/mod.ts";
-import { withValue } from "../../kv/mod.ts";
+import { BACKUP_SUFFIX, backupName, type CheckedBackup, pathInStore } from "../../backup/mod.ts";
+import { OutputError, printableText } from "../../base/mod.ts";
 import type { BackupStream, KevaClient } from "../../client/mod.ts";
 import type { Context } from "../context.ts";
 import { usageError } from "../error.ts";
+import { readBackupItems } from "../backup/backup_items.ts";
 import {
   backupDisplayName,
-  loadBackupFrom,
+  checkBackupFrom,
   openBackupDestination,
   saveBackupTo,
 } from "../backup/stored_backup.ts";
 import { connect } from "../connect/connect.ts";
 import { itemCountText, ProgressCounter, sizeText } from "../io/counter.ts";
 import { runInterruptibly } from "../io/interruption.ts";
-import { formatItem } from "../formats/item_line.ts";
+import { type ExportedItem, formatItem } from "../formats/item_line.ts";
 import { keyBase64Option, keyHexOption, parsePrefix } from "../io/key_argument.ts";
 import { clientCommand, impliedPrefixOption, timeoutOption } from "../io/options.ts";
 
@@ -43,8 +43,8 @@ Examples:
   keva backup print shop.snap app/ | keva import`;
 
 const VERIFY_EPILOGUE = `
-Does what a node does when it starts from the file: runs all checks, loads all data, and compares the
-digest. The exit code is 1 when the file cannot be restored.
+Runs the checks of "keva restore": verifies every checksum, decodes all data, and compares the digest.
+No items are kept in memory. The exit code is 1 when the file cannot be restored.
 
 Examples:
   keva backup verify shop.snap
@@ -52,7 +52,7 @@ Examples:
 
 const PRINT_EPILOGUE = `
 The lines are those of "keva export", so "keva import" stores them. Nothing is printed before the whole
-file is verified.
+file is verified. A large file is read twice for that; from a pipe, the printed items are kept in memory.
 
 Examples:
   keva backup print shop.snap
@@ -96,13 +96,13 @@ export function backupCommand(context: Context) {
 function verifyCommand(context: Context) {
   return new Command("verify")
     .summary("check that a backup can be restored")
-    .description("Checks that a backup can be restored, by loading it.")
+    .description("Checks that a backup can be restored, by reading all of it.")
     .argument("<file>", FILE_ARGUMENT)
     .addHelpText("after", VERIFY_EPILOGUE)
     .action(async (path) => {
-      const loaded = await loadBackupFrom(context, { argument: path });
+      const checked = await checkBackupFrom(context, { argument: path });
       context.stdout.write(
-        `${printableText(backupDisplayName(path))} can be restored: ${contentOf(loaded)}\n`,
+        `${printableText(backupDisplayName(path))} can be restored: ${contentOf(checked)}\n`,
       );
     });
 }
@@ -119,27 +119,25 @@ function printCommand(context: Context) {
     .addHelpText("after", PRINT_EPILOGUE)
     .action(async (path, text, options) => {
       const prefix = parsePrefix(text, options);
-      const { state } = await loadBackupFrom(context, { argument: path });
       let lines = "";
       let isFirst = true;
-      for (const stored of state.range({ start: prefix, end: prefixEnd(prefix) }, false)) {
-        const { key } = stored;
-        const value = state.values.readNow(stored) as Uint8Array; // all values are in memory
-        const { expiresMs: own, lease, ...item } = withValue(stored, value);
-        const expiresMs = lease === undefined ? own : state.leases.get(lease)?.expiresMs;
-        lines += formatItem({ key, ...item, ...expiresMs !== undefined && { expiresMs } }, isFirst);
-        isFirst = false;
-        if (lines.length < PRINTED_CHARACTERS) continue;
-        await context.stdout.send(lines);
-        lines = "";
-      }
+      const emit = async (items: Iterable<ExportedItem>) => {
+        for (const item of items) {
+          lines += formatItem(item, isFirst);
+          isFirst = false;
+          if (lines.length < PRINTED_CHARACTERS) continue;
+          await context.stdout.send(lines);
+          lines = "";
+        }
+      };
+      await readBackupItems(context, { argument: path, prefix, emit });
       await context.stdout.send(lines);
     });
 }
 
-function contentOf({ state, sizeBytes }: LoadedBackup): string {
-  const [items, size] = [itemCountText(state.size), sizeText(sizeBytes)];
-  return `${items} as of revision ${state.applied}, ${size}, digest ${state.digest()}`;
+function contentOf({ size: count, sizeBytes, head, digest }: CheckedBackup): string {
+  const [items, size] = [itemCountText(count), sizeText(sizeBytes)];
+  return `${items} as of revision ${head.ref.position.index}, ${size}, digest ${digest}`;
 }
 
 async function print(context: Context, keva: KevaClient, signal: AbortSignal): Promise<void> {

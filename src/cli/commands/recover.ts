@@ -5,9 +5,9 @@
 
 import { Command } from "@commander-js/extra-typings";
 import { BACKUP_SUFFIX, pathInStore } from "../../backup/mod.ts";
-import { DiskError, listText, printableText, shellPath, utf8 } from "../../base/mod.ts";
+import { DiskError, listText, printable, printableText, shellPath, utf8 } from "../../base/mod.ts";
 import { loadConfig } from "../../config/mod.ts";
-import { openRecovery, type RecoveredState, type Recovery } from "../../node/mod.ts";
+import type { RecoveredState, Recovery } from "../../node/mod.ts";
 import {
   checkRestorable,
   describeStorageError,
@@ -16,6 +16,7 @@ import {
 } from "../../storage/mod.ts";
 import type { Context } from "../context.ts";
 import { CommandError, usageError } from "../error.ts";
+import { loadRecoveredData, type RecoveredData } from "../backup/recovered_data.ts";
 import {
   type BackupToSave,
   encodeStateAsBackup,
@@ -43,7 +44,7 @@ a directory, it is the data directory of a new cluster with a single node. It ge
 directory, and its keva.toml if that lists no other node, as after "keva init" or "keva join".
 
 A damaged directory is refused. With --salvage, its data is used up to the first write that cannot be read,
-and the output says what is lost.
+items whose values cannot be read are left out, and the output says what is lost.
 
 Keep the old nodes off: a majority of them would be a second cluster. They stop by themselves only if
 they reach a new node at its old address, with its old key.
@@ -76,20 +77,14 @@ export function recoverCommand(context: Context) {
       const file = target.endsWith(BACKUP_SUFFIX)
         ? await openBackupDestination(context, target)
         : undefined;
-      const opened = openRecovery({
-        ports: context.ports,
-        paths: directories,
-        maySalvage: salvage,
-      });
-      if (!opened.ok) throw new CommandError(printableText(opened.error.reason));
-      const recovery = opened.value;
+      const data = await runInterruptibly(
+        context,
+        "nothing was recovered",
+        (signal) => loadRecoveredData(context, { paths: directories, maySalvage: salvage, signal }),
+      );
+      const { recovery, loaded } = data;
       try {
-        const loaded = await runInterruptibly(
-          context,
-          "nothing was recovered",
-          (signal) => load(context, recovery, signal),
-        );
-        report(context, recovery, loaded);
+        report(context, data);
         const name = clusterName ?? await askClusterName(context, "nothing was recovered");
         if (!recovery.isNamed(name)) {
           throw new CommandError(`the cluster is not called "${printableText(name)}"`);
@@ -119,11 +114,9 @@ export function recoverCommand(context: Context) {
     });
 }
 
-function report(
-  { stdout }: Context,
-  { found, rivals, unusable, voterIds: voters, absent, isComplete }: Recovery,
-  { state, itemsLost, areRecordsLost }: RecoveredState,
-): void {
+function report({ stdout }: Context, { recovery, loaded, notes }: RecoveredData): void {
+  const { found, rivals, unusable, voterIds: voters, absent, isComplete } = recovery;
+  const { state, itemsLost, areRecordsLost, lostValues } = loaded;
   const [used] = found;
   const lines = [
     ...found.flatMap((node) => linesOf(node, node === used)),
@@ -137,6 +130,8 @@ function report(
         "items may have had other results. Expiry times, tokens and rules may be missing too.",
     );
   }
+  if (lostValues !== undefined) lines.push(...lostValueLines(lostValues));
+  lines.push(...notes);
   if (areRecordsLost) {
     lines.push(
       "The settings, tokens and policy of the cluster are lost. A cluster without a policy is open " +
@@ -153,7 +148,8 @@ function report(
   ];
   const isWhole = isComplete(state);
   const halted = found.filter(({ isHalted }) => isHalted).map(({ id }) => id);
-  const except = halted.length > 0 ? `, unless ${listText(halted)} had another history` : "";
+  const except = (lostValues === undefined ? "" : " except those of the items left out") +
+    (halted.length > 0 ? `, unless ${listText(halted)} had another history` : "");
   if (rivals.length > 0) {
     lines.push(
       ...rivals.map(rivalLine),
@@ -176,6 +172,18 @@ function report(
     );
   }
   stdout.write(lines.map((line) => `${printableText(line)}\n`).join(""));
+}
+
+function lostValueLines(
+  { count, keys, fault }: NonNullable<RecoveredState["lostValues"]>,
+): string[] {
+  const names = keys.map((key) => `"${printable(key)}"`);
+  const all = listText(count > keys.length ? [...names, `${count - keys.length} more`] : names);
+  return [
+    `Damaged: ${fault}.`,
+    `Left out for lost values: ${itemCountText(count)}, ${all}. Later writes that have read such ` +
+    "a value may have had other results.",
+  ];
 }
 
 function rivalLine({ node, other, index, commit }: Recovery["rivals"][0]): string {
@@ -207,19 +215,6 @@ function linesOf(
     ? `Lost here: any writes after revision ${last.index}, because the end of the log cannot be read.`
     : "No later revision is lost here.";
   return [line, `  Damaged: ${fault}.`, `  ${loss}`];
-}
-
-async function load(
-  { ports: { clock } }: Context,
-  recovery: Recovery,
-  signal: AbortSignal,
-): Promise<RecoveredState> {
-  const loaded = await recovery.load(async () => {
-    await clock.yield();
-    signal.throwIfAborted();
-  });
-  if (!loaded.ok) throw new CommandError(printableText(loaded.error.reason));
-  return loaded.value;
 }
 
 async function toFile(

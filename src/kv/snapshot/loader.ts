@@ -37,7 +37,7 @@ import { levelRecord, SHARING_FORMAT_LEVEL, storedFormatLevel } from "../level.t
 import { readRecordBody, readRecordName } from "../records.ts";
 import { readRequestName } from "../requests.ts";
 import { CheckpointReader } from "./checkpoint_reader.ts";
-import { SnapshotSummary } from "./summary.ts";
+import { type ItemVisitor, SnapshotSummary } from "./summary.ts";
 import { KvState } from "../store.ts";
 import type { Item, RecordSource } from "../types.ts";
 
@@ -332,9 +332,10 @@ export async function loadSnapshotData<E>(
 /** Verifies a snapshot as far as is possible without keeping its items in memory. */
 export async function checkSnapshotData<E>(
   source: SnapshotDataSource<E>,
-  options: ReadOptions,
+  options: ReadOptions & { readonly visitor?: ItemVisitor | undefined },
 ): Promise<Result<SnapshotSummary, E | string>> {
-  return await readAll(source, new SnapshotDataReader(new SnapshotSummary(options.hash)), options);
+  const summary = new SnapshotSummary(options.hash, options.visitor);
+  return await readAll(source, new SnapshotDataReader(summary), options);
 }
 
 async function readAll<E, T>(

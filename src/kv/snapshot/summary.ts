@@ -13,6 +13,12 @@ import { Records } from "../records.ts";
 import { IdempotencyStore } from "../requests.ts";
 import type { Item, RecordSource } from "../types.ts";
 
+/** Sees what a summary does not keep. Keys and values are valid only during the call. */
+export type ItemVisitor = {
+  item?(key: Uint8Array, item: Item): void;
+  expiry?(key: Uint8Array, expiresMs: number): void;
+};
+
 export class SnapshotSummary {
   applied = 0;
   timeMs = 0;
@@ -23,11 +29,13 @@ export class SnapshotSummary {
   readonly requests: IdempotencyStore;
   readonly leases: Leases;
   readonly #hash: Hash;
+  readonly #visitor: ItemVisitor;
   readonly #items: ItemsDigest;
   readonly #expiries: ItemsDigest;
   #expiryCount = 0;
 
-  constructor(hash: Hash) {
+  constructor(hash: Hash, visitor: ItemVisitor = {}) {
+    this.#visitor = visitor;
     this.#hash = hash;
     this.#items = new ItemsDigest(hash);
     this.#expiries = new ItemsDigest(hash);
@@ -46,7 +54,9 @@ export class SnapshotSummary {
     this.timeMs = timeMs;
   }
 
-  put(key: Uint8Array, { value, contentType, revision, created, version, lease }: Item): void {
+  put(key: Uint8Array, given: Item): void {
+    const { value, contentType, revision, created, version, lease } = given;
+    this.#visitor.item?.(key, given);
     const [check, { length }] = [this.#hash.crc32(value), value];
     const item = { check, contentType, length, revision, created, version, lease };
     this.#items.add(this.#hash.crc32(key), key.length, item);
@@ -57,6 +67,7 @@ export class SnapshotSummary {
   restoreExpiry(key: Uint8Array, expiresMs: number): boolean {
     this.#expiries.add(...expiryDigestInput(this.#hash, key, expiresMs));
     this.#expiryCount++;
+    this.#visitor.expiry?.(key, expiresMs);
     return true;
   }
 

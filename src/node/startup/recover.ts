@@ -10,7 +10,7 @@
  */
 
 import { bytesEqual, err, hex, limits, ok, type Result } from "../../base/mod.ts";
-import { describeUnreadable, type KvState, SnapshotLoader } from "../../kv/mod.ts";
+import { describeUnreadable, type KvState, SnapshotLoader, type Unreadable } from "../../kv/mod.ts";
 import { decodeRegistry, hasChangedMembers, storedRegistry } from "../../members/mod.ts";
 import type { PeerBootRecord } from "../../peers/mod.ts";
 import { majority, type NodeId, type Position } from "../../raft/mod.ts";
@@ -33,6 +33,7 @@ import {
   type RaftLogSummary,
   summarizeRaftLog,
 } from "./histories.ts";
+import { type LostValues, ValueSalvage } from "./lost_values.ts";
 import { latestMembership, type StartError } from "./start.ts";
 
 export type RecoveryOptions = {
@@ -54,7 +55,12 @@ export type RecoveredState = {
    * too.
    */
   readonly areRecordsLost?: boolean;
+  /** Set if items were left out, because their values cannot be read. */
+  readonly lostValues?: LostValues;
 };
+
+/** `valueFault` is set if a value cannot be read, which another directory may still have. */
+type LoadError = StartError & { readonly valueFault?: string };
 
 export type SurvivingDataDirectory = {
   readonly path: string;
@@ -110,7 +116,7 @@ export type Recovery = {
   /** Whether the cluster had this name. True if no identity file is left to tell. */
   isNamed(name: string): boolean;
   /** Loads the state from the chosen directory. `pause` is called often, and may throw to abort. */
-  load(pause: () => Promise<void>): Promise<Result<RecoveredState, StartError>>;
+  load(pause: () => Promise<void>): Promise<Result<RecoveredState, LoadError>>;
   /** Releases the locks of the directories, so that nodes can start on them again. */
   close(): void;
 };
@@ -218,7 +224,7 @@ export function openRecovery(
       return epoch === undefined ||
         bytesEqual(deriveClusterId({ hash, cluster: clusterId(hash, name), epoch }), cluster);
     },
-    load: (pause) => load(directory, { hash: ports.hash, pause }),
+    load: (pause) => load(directory, { hash: ports.hash, pause, maySalvage: maySalvage ?? false }),
     close,
   });
 }
@@ -320,25 +326,39 @@ function isAhead(one: Position, other: Position): boolean {
 
 async function load(
   directory: StoppedDirectory,
-  options: SnapshotLoadOptions,
-): Promise<Result<RecoveredState, StartError>> {
+  options: SnapshotLoadOptions & { readonly maySalvage: boolean },
+): Promise<Result<RecoveredState, LoadError>> {
   const start = await loadStart(directory, options);
   if (!start.ok) return err({ reason: start.error });
   const { state } = start.value;
   const { entries } = directory.recovered;
+  const salvage = new ValueSalvage(state, options);
   for (const [count, { kind, index, payload }] of entries.entries()) {
     if (kind !== "command") state.applyOther(index);
     else {
       for (const needed = state.neededValues(); state.apply(index, payload, needed) === null;) {
         const loaded = await needed.load("apply");
-        if (!loaded.ok) return err({ reason: describeUnreadable(loaded.error) });
+        const handled = loaded.ok ? loaded : salvage.giveUp(loaded.error);
+        if (!handled.ok) return err(unreadableValue(handled.error));
       }
     }
     if (count % limits.applyEntriesPerTurnMax === 0) await options.pause();
   }
+  const checked = await salvage.checkAll(options.pause);
+  if (!checked.ok) return err(unreadableValue(checked.error));
+  const { lost } = salvage;
   const ref = { position: lastOf(directory), membership: latestMembership(directory) };
   const { cluster } = directory.identity;
-  return ok({ ...start.value, head: { cluster, ref, level: state.level } });
+  const head = { cluster, ref, level: state.level };
+  return ok({ ...start.value, head, ...lost && { lostValues: lost } });
+}
+
+function unreadableValue(unreadable: Unreadable): LoadError {
+  const valueFault = describeUnreadable(unreadable);
+  const remedy = unreadable.kind === "damaged"
+    ? "add --salvage to leave out the items whose values are lost"
+    : "make that file readable";
+  return { reason: `${valueFault}; ${remedy}`, valueFault };
 }
 
 /** Loads the snapshot from which the log starts, or what is valid of it. */

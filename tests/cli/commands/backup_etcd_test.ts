@@ -2,12 +2,13 @@
 
 import assert from "node:assert/strict";
 import type { EtcdItem } from "../../../src/api/mod.ts";
-import { encodeImportAsBackup, loadBackup } from "../../../src/backup/mod.ts";
+import { encodeImportAsBackup } from "../../../src/backup/mod.ts";
 import { type Connection, limits, NetworkError, ok, utf8 } from "../../../src/base/mod.ts";
 import { run } from "../../../src/cli/mod.ts";
 import { EtcdReader, type EtcdReaderOptions } from "../../../src/cli/backup/etcd_data.ts";
 import { MemoryDisk } from "../../../src/memory/mod.ts";
 import { nativeHash } from "../../../src/platform/mod.ts";
+import { loadBackup } from "../../support/load_backup.ts";
 import { valueOf } from "../../support/value_of.ts";
 import { VirtualClock } from "../../support/virtual_clock.ts";
 import { keva, world } from "../fake_context.ts";

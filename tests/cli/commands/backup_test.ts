@@ -28,7 +28,7 @@ function withItems(
 }
 
 function read(disk: Disk, path: string): Uint8Array {
-  return disk.read(path, 10_000_000);
+  return disk.read(path, Infinity);
 }
 
 Deno.test("a backup is named after cluster, revision and time, and has what export writes", () =>
@@ -288,4 +288,35 @@ Deno.test("backups are written to a store, verified there, and restored from the
       /^keva: s3:\/\/backups\/b\.snap is damaged: .* other bytes .*; nothing is left of the backup\n$/,
     );
     assert.deepEqual([...objects.buckets.get("backups")?.keys() ?? []], [key]);
+  }));
+
+Deno.test("print streams a large file, with the expiry times that follow its items", () =>
+  withCluster(async (cluster) => {
+    const disk = new MemoryDisk(systemClock());
+    const client = cluster.node("n1").client();
+    const value = new Uint8Array(1_000_000).fill(0x61);
+    for (let at = 0; at < 20; at++) await client.put(`k${at}`, value, at % 2 ? { ttlMs: 1e7 } : {});
+    await on(cluster, ["backup", "/a.snap"], { disk });
+    const sizeBytes = read(disk, "/a.snap").length;
+    let [readBytes, readAtFirstLine, printed] = [0, 0, ""];
+    const open = disk.open.bind(disk);
+    disk.open = (path, mode) => {
+      const file = open(path, mode);
+      const readAt = file.readAt.bind(file);
+      file.readAt = (offset, buffer) => {
+        const count = readAt(offset, buffer);
+        readBytes += count;
+        return count;
+      };
+      return file;
+    };
+    const send = (text: string | Uint8Array) => {
+      readAtFirstLine ||= readBytes;
+      printed += text;
+      return Promise.resolve();
+    };
+    const overrides = { stdout: { ...world().context.stdout, send } };
+    assert.equal((await on(cluster, ["backup", "print", "/a.snap"], { disk, overrides })).exit, 0);
+    assert.ok(printed === (await on(cluster, ["export"])).stdout);
+    assert.ok(readAtFirstLine >= sizeBytes && readAtFirstLine < readBytes - sizeBytes / 2);
   }));
