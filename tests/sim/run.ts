@@ -344,6 +344,7 @@ class Run {
       }
     }
     await this.#valuesRepaired();
+    await this.#valueFiles.awaitFreedSpace((ms) => this.#advance(ms));
     await this.#fullDisks();
     await this.#damageFiles();
     endMs = cluster.clock.now() + LIVENESS_MS;

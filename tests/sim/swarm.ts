@@ -77,7 +77,8 @@ type ValueLimit =
   | "keptBytesMax"
   | "openValueFilesMax"
   | "shortValueReadsMax"
-  | "unwrittenValueBytesMax";
+  | "unwrittenValueBytesMax"
+  | "valueFileBytesMax";
 
 export type Swarm = {
   readonly seed: number;
@@ -224,6 +225,7 @@ function drawValueLimits(pick: (choices: readonly number[]) => number): Record<V
     openValueFilesMax: pick([1, 32]),
     shortValueReadsMax: pick([1, 6]),
     unwrittenValueBytesMax: pick([1_048_576, 33_554_432]),
+    valueFileBytesMax: pick([100, 500, 67_108_864]),
   };
 }
 

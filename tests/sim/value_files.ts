@@ -34,8 +34,8 @@ export type ValueFilesOptions = {
 const EVERY_MS = 1_000;
 const BYTES_PER_MS = 30;
 const FREEING_MS = 60_000;
-/** Two files are open, and cleaning and the history each leave one. Each may end with a long value. */
-const SLACK = { files: 4, valueBytesMax: 50_000 };
+/** Two files are open, and cleaning and the history each leave one. */
+const SLACK_FILES = 4;
 const hash = nativeHash();
 
 export class ValueFiles {
@@ -141,17 +141,18 @@ export class ValueFiles {
     const { state: { files, history }, parts: { directory } } = cluster.node(id);
     const [disk, held, live] = [cluster.disk(id), directory.snapshots.valueFiles(), files.live()];
     let [liveBytes, historyBytes] = [0, 0];
+    let fileBytes = Math.min(swarm.segmentBytes, limits.valueFileBytesMax);
     for (const name of disk.list(VALUES)) {
       const number = valueFileNumber(name) as number;
       const sizeBytes = disk.open(`${VALUES}/${name}`, "read").size();
+      fileBytes = Math.max(fileBytes, sizeBytes);
       if (live.includes(number)) liveBytes += sizeBytes;
       else if (files.uses(number)) historyBytes += sizeBytes;
       else if (!held.has(number)) return `nothing needs ${name}`;
     }
-    const slackBytes = SLACK.files * (swarm.segmentBytes + SLACK.valueBytesMax);
     const excessBytes = Math.max(0, liveBytes - 2 * files.liveBytes) +
       Math.max(0, historyBytes - history.bytesMax);
-    if (excessBytes <= slackBytes) return undefined;
+    if (excessBytes <= SLACK_FILES * fileBytes) return undefined;
     return `${files.liveBytes} bytes of values take ${liveBytes}, and the history ${historyBytes}`;
   }
 }

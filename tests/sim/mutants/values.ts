@@ -7,15 +7,21 @@ function of(
   file: string,
   suits: (swarm: Swarm) => boolean,
 ): Pick<Mutant, "file" | "net" | "scenario" | "suits"> {
-  // Short runs that have checkpoints from the beginning.
-  const isQuick = ({ oldNodes, safetyMs, thinkMsMax, snapshotEntries }: Swarm) =>
-    oldNodes === 0 && safetyMs <= 20_000 && thinkMsMax >= 50 && snapshotEntries <= 100;
+  // Short runs of few nodes that have checkpoints from the beginning.
+  const isQuick = ({ oldNodes, safetyMs, thinkMsMax, snapshotEntries, nodes }: Swarm) =>
+    oldNodes === 0 && safetyMs <= 20_000 && thinkMsMax >= 50 && snapshotEntries <= 100 &&
+    nodes <= 3;
   const both = (swarm: Swarm) => isQuick(swarm) && suits(swarm);
   return { file: `src/${file}`, net: "sim", scenario: "faults", suits: both };
 }
 
-function freesFiles({ segmentBytes, limits }: Swarm): boolean {
-  return segmentBytes <= 2_048 && limits.historyBytes <= 1_000;
+function freesFiles({ limits }: Swarm): boolean {
+  return limits.valueFileBytesMax <= 500 && limits.historyBytes <= 1_000;
+}
+
+/** Whether files have several values, which live for different times. */
+function cleans({ limits, valueBytesMax, keys }: Swarm): boolean {
+  return keys >= 10 && valueBytesMax <= 100 && limits.valueFileBytesMax <= 500;
 }
 
 export const VALUE_MUTANTS: readonly Mutant[] = [
@@ -54,7 +60,7 @@ export const VALUE_MUTANTS: readonly Mutant[] = [
   {
     name: "values-never-cleaned",
     story: "A file stays as long as it has one live value.",
-    ...of("node/values/cleaner.ts", (swarm) => freesFiles(swarm) && swarm.keys === 40),
+    ...of("node/values/cleaner.ts", (swarm) => cleans(swarm) && swarm.keys === 40),
     find: "    if (file === undefined) return;\n",
     replace: "    if (file !== null) return;\n",
     expects: /never frees its value files/,
@@ -79,7 +85,8 @@ export const VALUE_MUTANTS: readonly Mutant[] = [
     story: "Cleaning moves a value whose item was overwritten while the value was read.",
     ...of(
       "kv/data.ts",
-      (swarm) => swarm.segmentBytes <= 2_048 && swarm.neverBlocks && swarm.syncMsMax >= 5,
+      (swarm) =>
+        cleans(swarm) && swarm.cacheBytes === 0 && swarm.neverBlocks && swarm.syncMsMax >= 5,
     ),
     find: "present?.file !== stored.file || present.offset !== stored.offset",
     replace: "present === undefined",
