@@ -210,6 +210,19 @@ function diskStalled(cluster: ClusterHealthView, member: Member): Finding {
 
 function diskFull(cluster: ClusterHealthView, member: Member): Finding {
   const problem = `the disk of ${member.id} is full`;
+  if (member.status?.acceptsDeletes) {
+    return {
+      kind: "diskFull",
+      ...about(cluster, member),
+      problem,
+      cause: "The node keeps its last space for deletes, and still answers reads. Other writes " +
+        "need a majority of nodes with room.",
+      fix: "Delete items, or free or add space, but delete no files in the data directory. The " +
+        "node goes on by itself.",
+      ...suggestDataDirectoryCommand("df -h", member),
+      brief: `${problem}: delete items, or free or add space; reads still work`,
+    };
+  }
   return {
     kind: "diskFull",
     ...about(cluster, member),

@@ -23,6 +23,7 @@ export {
 } from "./commands/command.ts";
 export { leasesNamedBy } from "./commands/named_leases.ts";
 export { PREFIX_QUOTAS, prefixQuotaName, type PrefixUsage } from "./prefix_quotas.ts";
+export { writesValues } from "./commands/written_values.ts";
 export { describeCommand } from "./commands/describe.ts";
 export { mayReadValues, type NeededValues } from "./commands/needed_values.ts";
 export type { Cursor } from "./history/change_block.ts";

@@ -6,16 +6,21 @@
  * sends the next ones. So reads continue, and entries that cannot be stored use no memory; their
  * values do, up to a limit. When there is space again, the log continues where it ended.
  *
- * The node reports its full disk in a status reply without a request. Older versions ignore it.
+ * Usually a node becomes low before that (`disk_space.ts`). It then still stores what a leader sends.
+ * Without a majority that has room, the leader accepts only commands that write no values.
+ *
+ * The node reports its full or low disk in a status reply without a request. Older versions ignore it.
  */
 
+import { decodeCommand, writesValues } from "../kv/mod.ts";
 import { type Index, majority, type NodeId, type Term } from "../raft/mod.ts";
 import { describeStorageError, fromDiskError, type StorageError } from "../storage/mod.ts";
 import type { Applier } from "./applier.ts";
 import { decodeStatus, encodeStatus } from "./cluster_view.ts";
 import type { NodeContext } from "./context.ts";
+import type { DiskSpace } from "./disk_space.ts";
 
-type Context = NodeContext & { readonly applier: Applier };
+type Context = NodeContext & { readonly applier: Applier; readonly space: DiskSpace };
 
 /** The message id of status replies that a node sends unasked. No request has this id. */
 export const UNREQUESTED_STATUS_ID = 0;
@@ -34,6 +39,9 @@ export class FullDiskHandler {
   #reported: Index | null = null;
   /** Other nodes with full disks: the time of the last report, and the applied index in it. */
   readonly #others = new Map<NodeId, { readonly at: number; readonly applied: Index }>();
+  /** Other nodes that are low, with the time of their last report. */
+  readonly #lowOthers = new Map<NodeId, number>();
+  #isReportedLow = false;
 
   constructor(context: Context) {
     this.#context = context;
@@ -46,11 +54,12 @@ export class FullDiskHandler {
 
   /** Records that the disk had no space for the log, or for a snapshot of `snapshotBytes`. */
   becameFull(error: StorageError, snapshotBytes = 0): void {
-    const { clock, log } = this.#context;
+    const { clock, log, space } = this.#context;
     if (!this.#isFull) log.error("disk full", { reason: describeStorageError(error) });
+    // The spare file can make room at the next tick.
+    this.#retryAt = clock.now() + (space.hasSpare && !this.#isFull ? 0 : RETRY_MS);
     this.#isFull = true;
     this.#snapshotBytes = Math.max(this.#snapshotBytes, snapshotBytes);
-    this.#retryAt = clock.now() + RETRY_MS;
     this.#report();
   }
 
@@ -67,14 +76,18 @@ export class FullDiskHandler {
   tick(): void {
     const { obstacle } = this.#context.directory.values;
     if (obstacle?.code === "full" && !this.#isFull) this.becameFull(fromDiskError(obstacle));
-    if (this.#context.raft.role === "leader" && this.refusal !== null) this.#handOver();
-    if (!this.#isFull) return;
-    this.#report();
-    const { clock, directory, raft } = this.#context;
-    if (clock.now() < this.#retryAt) return;
+    const { clock, directory, raft, space } = this.#context;
+    if (raft.role === "leader" && this.refusal !== null) this.#handOver();
+    else if (raft.role === "leader" && space.isLow && this.#lacking === null) {
+      raft.transfer(this.#withoutRoom);
+    }
+    if (this.#isFull || space.isLow || this.#isReportedLow) this.#report();
+    if (!this.#isFull || clock.now() < this.#retryAt) return;
     this.#retryAt = clock.now() + RETRY_MS;
     const valueBytes = directory.values.isFull ? directory.values.unwrittenBytes : 0;
-    directory.wal.retry(Math.max(this.#snapshotBytes, raft.unwrittenBytes) + valueBytes);
+    const neededBytes = Math.max(this.#snapshotBytes, raft.unwrittenBytes);
+    space.claim(neededBytes, { isRefused: true });
+    directory.wal.retry(neededBytes + valueBytes);
   }
 
   /**
@@ -88,7 +101,9 @@ export class FullDiskHandler {
 
   /** Records a peer's report of a full disk, and sends it the committed entries it lacks. */
   onStatus(from: NodeId, bytes: Uint8Array): void {
-    const { diskFull, applied, lastIndex } = decodeStatus(bytes) ?? {};
+    const { diskFull, acceptsDeletes, applied, lastIndex } = decodeStatus(bytes) ?? {};
+    if (acceptsDeletes === true) this.#lowOthers.set(from, this.#context.clock.now());
+    else this.#lowOthers.delete(from);
     if (diskFull !== true || !Number.isSafeInteger(applied)) return void this.#others.delete(from);
     this.#others.set(from, { at: this.#context.clock.now(), applied: applied as Index });
     // The peer asks at every tick, so a busy link is skipped, or duplicates would pile up.
@@ -123,6 +138,36 @@ export class FullDiskHandler {
     return `the disks of ${full.join(", ")} are full, which leaves no majority to store a write`;
   }
 
+  /** Takes room for the values of `command`, or says why this leader must refuse it. */
+  admit(command: Uint8Array): string | null {
+    const { raft, space } = this.#context;
+    if (raft.role !== "leader" || this.refusal !== null) return null;
+    const lacking = this.#lowOthers.size === 0 ? null : this.#lacking;
+    if (lacking === null && space.admit(command.length)) return null;
+    const decoded = decodeCommand(command);
+    if (decoded.ok && !writesValues(decoded.value)) return null;
+    const disks = space.isLow ? "the leader's disk is" : `the disks of ${lacking?.join(", ")} are`;
+    return `${disks} full, but deletes still work, and free space`;
+  }
+
+  /** The nodes that are full or low, including this one. */
+  get #withoutRoom(): ReadonlySet<NodeId> {
+    const { clock, node, self, space } = this.#context;
+    const since = clock.now() - node.timing.electionTimeoutMs;
+    for (const [id, at] of this.#lowOthers) if (at <= since) this.#lowOthers.delete(id);
+    return new Set([...this.others, ...this.#lowOthers.keys(), ...space.isLow ? [self] : []]);
+  }
+
+  /** The voters without room, if the reachable ones with room are no majority; otherwise null. */
+  get #lacking(): NodeId[] | null {
+    const { raft, links, self } = this.#context;
+    const withoutRoom = this.#withoutRoom;
+    const voters = raft.membership.voters.map(({ id }) => id);
+    const lacking = voters.filter((id) => withoutRoom.has(id));
+    const able = voters.filter((id) => !withoutRoom.has(id) && (id === self || links.isUp(id)));
+    return lacking.length === 0 || able.length >= majority(voters.length) ? null : lacking;
+  }
+
   /**
    * Hands leadership to a node with free space, but only when all entries are committed. The first
    * entry of the next term comes after them, and until a majority has stored that, nobody can read.
@@ -147,8 +192,10 @@ export class FullDiskHandler {
     const { self: id, raft, links, applier: { reaches: applied } } = this.#context;
     const { leader, last: { index: lastIndex } } = raft.status;
     this.#reported = applied;
+    this.#isReportedLow = this.#context.space.isLow && !this.#isFull;
     if (leader === null || leader === id) return;
-    const status = encodeStatus({ id, diskFull: this.#isFull, applied, lastIndex });
+    const low = this.#isReportedLow && { acceptsDeletes: true };
+    const status = encodeStatus({ id, diskFull: this.#isFull, applied, lastIndex, ...low });
     links.send(leader, { kind: "statusReply", id: UNREQUESTED_STATUS_ID, status });
   }
 }

@@ -206,6 +206,7 @@ export class Loop implements LoopControl {
       !isShared && raft.role === "leader";
     if (isUnfit) this.input(() => parts.drain.handOver());
     parts.reads.expire(now, raft.leader, members.problem);
+    parts.space.tick();
     parts.snapshots.tick(to);
     parts.scrubber.tick();
     parts.time.tick();
@@ -264,12 +265,8 @@ export class Loop implements LoopControl {
     const snapshotsClosed = snapshots.close();
     const backupsClosed = backups?.close();
     links.close();
-    const filesClosed = [
-      this.parts.scrubber.close(),
-      this.parts.eraser.close(),
-      registry.close(),
-      starts.close(),
-    ];
+    const { scrubber, eraser, space } = this.parts;
+    const filesClosed = [scrubber, eraser, space, registry, starts].map((one) => one.close());
     try {
       await Promise.all([this.#haltMarking, snapshotsClosed, backupsClosed, ...filesClosed]);
       // An older version may be started next, which would never delete the value files.

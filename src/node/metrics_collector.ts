@@ -18,6 +18,7 @@ import type { Backups } from "./backups/backups.ts";
 import type { ClusterTime } from "./cluster_time.ts";
 import type { NodeContext } from "./context.ts";
 import type { StateDigestComparer } from "./digests.ts";
+import type { DiskSpace } from "./disk_space.ts";
 import type { Drain } from "./drain.ts";
 import type { LogForkDetector } from "./forks.ts";
 import type { FullDiskHandler } from "./full_disk.ts";
@@ -48,6 +49,7 @@ type Context = NodeContext & {
   readonly drain: Drain;
   readonly digests: StateDigestComparer;
   readonly forks: LogForkDetector;
+  readonly space: DiskSpace;
   readonly fullDisk: FullDiskHandler;
   readonly cleaner: Cleaner;
   readonly repair: ValueRepair;
@@ -187,7 +189,7 @@ export class NodeMetricsCollector {
   status(): NodeStatus {
     const { node, raft, applier: { kv }, level, members, time, drain, digests, fullDisk } =
       this.#context;
-    const { registry, links, writes, reads } = this.#context;
+    const { registry, links, writes, reads, space } = this.#context;
     const backup = this.#context.backups?.status;
     const damage = this.#context.scrubber.status;
     const outage = this.#context.outage.failure ??
@@ -220,7 +222,8 @@ export class NodeMetricsCollector {
       digest: kv.digest(),
       uptimeMs: Math.round(clock.now() - this.#startedAt),
       diskFreeBytes: this.#resources.diskFreeBytes,
-      diskFull: fullDisk.isFull,
+      diskFull: fullDisk.isFull || space.isLow,
+      ...(space.isLow && !fullDisk.isFull && { acceptsDeletes: true }),
       ...(pendingSyncMs > limits.diskStallMs && { diskStalledMs: Math.round(pendingSyncMs) }),
       ...time.status,
       ...(drain.isLeaving && { drained: true }),

@@ -13,6 +13,7 @@ import { ClusterTime } from "./cluster_time.ts";
 import { ClusterView } from "./cluster_view.ts";
 import type { LoopControl, NodeContext } from "./context.ts";
 import { StateDigestComparer } from "./digests.ts";
+import { DiskSpace } from "./disk_space.ts";
 import { Drain } from "./drain.ts";
 import { Expirer } from "./expirer.ts";
 import { LogForkDetector } from "./forks.ts";
@@ -72,6 +73,7 @@ export class Parts implements NodeContext {
   readonly eraser: Eraser;
   readonly historyLimits: HistoryLimits;
   readonly repair: ValueRepair;
+  readonly space: DiskSpace;
   readonly fullDisk: FullDiskHandler;
   readonly cluster: ClusterView;
   readonly time: ClusterTime;
@@ -175,6 +177,7 @@ export class Parts implements NodeContext {
     this.largeDeletes = new LargeDeletes(this);
     this.digests = new StateDigestComparer(this);
     this.forks = new LogForkDetector(this);
+    this.space = new DiskSpace(this);
     this.fullDisk = new FullDiskHandler(this);
     this.cluster = new ClusterView(this);
     this.time = new ClusterTime(this);

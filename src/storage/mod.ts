@@ -77,3 +77,4 @@ export {
 } from "./snapshot_file.ts";
 export { isDataDamage, openStoppedDirectory, type StoppedDirectory } from "./stopped.ts";
 export * from "./types.ts";
+export { SPARE_STEP_BYTES, SpareFile } from "./spare.ts";

@@ -169,6 +169,8 @@ export interface Wal {
   clearReadCache(): void;
   /** Calls `onSpace` if the disk has at least `bytesNeeded` free. */
   retry(bytesNeeded?: number): void;
+  /** Begins a new segment soon, so that a snapshot can replace all that the log has now. */
+  roll(): void;
   /** Writes and syncs a byte if the log is idle, so that `status` shows a disk that hangs. */
   probe(): void;
   status(): WalStatus;

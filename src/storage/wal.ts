@@ -78,7 +78,7 @@ export class SegmentedWal implements Wal {
   /** Whether preallocating space in the last segment has failed because the disk was full. */
   #roomRefused = false;
   #rollDue: boolean;
-  /** Set if the last segment is damaged, so that a new one begins even if nothing is written. */
+  /** Set if the last segment is to be deleted, so that a new one begins even without writes. */
   #isRollWanted = false;
   #isReserveWanted = false;
   /** The state of the log after all encoded records. */
@@ -226,9 +226,13 @@ export class SegmentedWal implements Wal {
       const older = this.#segments.slice(0, this.#segments.indexOf(segment) + 1);
       return older.reduce((index, one) => Math.max(index, this.#lastLiveIndex(one)), 0);
     }
+    this.roll();
+    return undefined;
+  }
+
+  roll(): void {
     this.#isRollWanted = true;
     this.#start();
-    return undefined;
   }
 
   /**

@@ -131,6 +131,8 @@ export type NodeStatus = {
   /** The size of the value files, which have the values and the history. */
   readonly valueFileBytes?: number;
   readonly history?: HistoryStatus;
+  /** With `diskFull`: the node still has room to store deletes, and to free their space. */
+  readonly acceptsDeletes?: boolean;
   /** Who uses what callers share. The pools of the replicated state are equal on all nodes. */
   readonly pools?: readonly PoolStatus[];
   /** The few prefixes that use most of their quotas, fullest first. Absent if none has a quota. */

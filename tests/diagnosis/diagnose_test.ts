@@ -107,6 +107,12 @@ Deno.test("diagnose: a full quota names what limits it, the disk or the memory",
   assert.match(`${keys?.problem} ${keys?.fix}`, /^the keys take .* more memory/);
 });
 
+Deno.test("diagnose: deleting items is advised only for a full disk that still takes deletes", () => {
+  const fixOf = (n2: object) => diagnose(clusterOf({ n2 })).findings[0]?.fix ?? "";
+  assert.match(fixOf({ diskFull: true, acceptsDeletes: true }), /^Delete items/);
+  assert.match(fixOf({ diskFull: true }), /^Free or add space/);
+});
+
 Deno.test("diagnose: lag is a hint, and then a warning", () => {
   const lagging = (lag: number) => found(withMember(clusterOf(), "n2", { lag }));
   assert.deepEqual(

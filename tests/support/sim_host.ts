@@ -131,6 +131,7 @@ export class SimHost {
       syncDirectory: (path) => this.#gated(disk.syncDirectory(path)),
       lock: (path) => disk.lock(path),
       freeBytes: (path) => disk.freeBytes(path),
+      ...disk.sizeBytes && { sizeBytes: disk.sizeBytes.bind(disk) },
       ...disk.background && { background: this.#backgroundOver(disk.background) },
     };
   }

@@ -91,7 +91,7 @@ function stateFamilies({ status, timesDiverged }: NodeMetrics): Family[] {
       status.diskSizeBytes,
     ),
     gauge("keva_disk_free_bytes", "Free space for the data directory.", status.diskFreeBytes),
-    gauge("keva_disk_full", "Whether the log waits for disk space.", flag(status.diskFull)),
+    gauge("keva_disk_full", "Whether the disk has no room for writes.", flag(status.diskFull)),
   ];
 }
 

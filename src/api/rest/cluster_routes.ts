@@ -90,6 +90,7 @@ const statusFields = () => ({
   valueFileBytes: count.optional(),
   history: z.looseObject({ oldestRevision: count, sinceMs: ms.optional(), sizeBytes: count })
     .optional(),
+  acceptsDeletes: z.boolean().optional(),
   pools: z.array(z.looseObject({
     name: z.string(),
     used: count,

@@ -37,6 +37,8 @@ const BLOCK_SHARE = 1 / 16;
 const BLOCK_CHANGE_BYTES_MAX = 16 * 1024 * 1024;
 /** The watches of a node have this long to read a change, however much disk space it holds. */
 const READ_MS = 10_000;
+/** Even on a full disk, watches that keep up can read this many of the latest changes for so long. */
+const LATEST = { bytes: 1024 * 1024, ms: 2_000 };
 
 export class History {
   /** The limits. They apply to the size of the changes, and to that of the files they hold. */
@@ -135,6 +137,20 @@ export class History {
     for (let [oldest] = this.#blocks; oldest && isRead(oldest); [oldest] = this.#blocks) {
       if (!holdsTooMuch()) return;
       this.dropUntil(oldest.revision);
+      files.tidy(this.#floor);
+    }
+  }
+
+  /** Drops the oldest changes until that has released `bytes` of files, or none is left to release. */
+  giveWay(bytes: number, nowMs: number): void {
+    const files = this.#files;
+    const keptBytes = Math.max(0, files.historyBytes - bytes);
+    while (files.historyBytes > keptBytes) {
+      const { revision, timeMs } = this.#blocks[0] ?? this.#last;
+      const isOld = nowMs - timeMs >= LATEST.ms;
+      const hasEnoughLater = this.#sizeBytes > LATEST.bytes && revision < this.#last.revision;
+      if (revision <= this.#floor || !(isOld || hasEnoughLater)) return;
+      this.dropUntil(revision);
       files.tidy(this.#floor);
     }
   }

@@ -23,6 +23,8 @@ const FILE = { shareOfData: 1 / 16, bytesMin: 4 * 1024 * 1024 };
  * random overwrites, cleaning then writes 0.4 bytes for each byte of clients.
  */
 const SIZE_TO_LIVE_MAX = 1.75;
+/** On a nearly full disk, every file is cleaned whose live values take less than this share. */
+const LIVE_SHARE_WHEN_TIGHT = 0.9;
 const NO_PLACE: Place = { file: 0, offset: 0, length: 0, check: 0 };
 
 /** A file in a checkpoint. */
@@ -131,17 +133,22 @@ export class StateFiles {
   }
 
   /** The file to clean next among those that `mayClean` allows, or undefined if none is due. */
-  nextToClean(mayClean: (file: ValueFile) => boolean): number | undefined {
+  nextToClean(
+    mayClean: (file: ValueFile, liveBytes: number) => boolean,
+    { isDiskTight = false } = {},
+  ): number | undefined {
     let [sizeBytes, liveBytes] = [0, 0];
     let emptiest: Use | undefined;
     for (const use of this.#uses.values()) {
-      if (use.liveBytes === 0 || !use.file.isSealed || !mayClean(use.file)) continue;
+      if (use.liveBytes === 0 || !use.file.isSealed || !mayClean(use.file, use.liveBytes)) continue;
       sizeBytes += use.file.sizeBytes;
       liveBytes += use.liveBytes;
       if (emptiest === undefined || liveShare(use) < liveShare(emptiest)) emptiest = use;
     }
-    const isDue = sizeBytes > SIZE_TO_LIVE_MAX * liveBytes + this.fileBytes;
-    return isDue ? emptiest?.file.number : undefined;
+    if (emptiest === undefined) return undefined;
+    const isDue = sizeBytes > SIZE_TO_LIVE_MAX * liveBytes + this.fileBytes ||
+      (isDiskTight && liveShare(emptiest) < LIVE_SHARE_WHEN_TIGHT);
+    return isDue ? emptiest.file.number : undefined;
   }
 
   /** Ends the appending to all present files. Returns those that have only live values. */

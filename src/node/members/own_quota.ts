@@ -1,6 +1,6 @@
 /** How much data this node can hold, and its entry in the cluster's quota (`kv/quota.ts`). */
 
-import { type Disk, DiskError, type Process } from "../../base/mod.ts";
+import type { Disk, Process } from "../../base/mod.ts";
 import {
   CHECKPOINT_FORMAT_LEVEL,
   type Quota,
@@ -9,6 +9,7 @@ import {
   type Write,
 } from "../../kv/mod.ts";
 import { hasMember } from "../../members/mod.ts";
+import { diskBytesOf } from "../disk_space.ts";
 import type { MemorySettings } from "../options.ts";
 import type { MemberParts } from "./parts.ts";
 import { recordUpdater } from "./record_updater.ts";
@@ -54,15 +55,9 @@ export type Capacity = {
   readonly uncountedBytes?: number;
 };
 
-export function capacityOf({ storage = {}, directory, ports }: Machine): Capacity {
-  const memoryBytes = memoryOf(storage, ports.process);
-  try {
-    return { memoryBytes, diskBytes: ports.disk.sizeBytes?.(directory) };
-  } catch (error) {
-    // Storage reports what is wrong with the disk.
-    if (error instanceof DiskError) return { memoryBytes, diskBytes: undefined };
-    throw error;
-  }
+export function capacityOf(machine: Machine): Capacity {
+  const memoryBytes = memoryOf(machine.storage ?? {}, machine.ports.process);
+  return { memoryBytes, diskBytes: diskBytesOf(machine) };
 }
 
 /**

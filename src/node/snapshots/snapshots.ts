@@ -13,6 +13,7 @@ import {
   type SnapshotReader,
   type StorageError,
 } from "../../storage/mod.ts";
+import type { DiskSpace } from "../disk_space.ts";
 import type { Scrubber } from "../scrubber.ts";
 import type { Backup, SnapshotMetrics } from "../types.ts";
 import { pauseWhenBusy } from "./pace.ts";
@@ -21,7 +22,7 @@ import { FREE_TO_DATA_MIN, isSnapshotDue } from "./schedule.ts";
 import { SnapshotSender } from "./sender.ts";
 import { Snapshotter } from "./snapshotter.ts";
 
-type Context = SnapshotIntakeContext & { readonly scrubber: Scrubber };
+type Context = SnapshotIntakeContext & { readonly scrubber: Scrubber; readonly space: DiskSpace };
 
 /**
  * After many deletions, log and snapshot are much larger than the state. An early snapshot frees
@@ -37,6 +38,18 @@ const EARLY_INTERVAL_MS = 60_000;
  */
 const UNUSED_SHARE_MAX = 1 / 4;
 const UNUSED_INTERVAL_MS = 5_000;
+/**
+ * On a disk with little room, a snapshot replaces the whole log as soon as that frees this share of
+ * the room, and is worth its cost.
+ */
+const FREEING = {
+  shareOfRoom: 1 / 2,
+  shareOfSnapshot: 1 / 8,
+  bytesMin: 128 * 1024,
+  intervalMs: 200,
+};
+/** How long such a leader keeps its log for followers, which have no room for an image either. */
+const FOLLOWERS_MS_MAX = 5_000;
 /** For a follower that is down, the log may grow to this share of the size of a transfer. */
 const ABSENT_FOLLOWER_SHARE = 1 / 4;
 
@@ -59,6 +72,9 @@ export class Snapshots {
   /** The size of the log between the newest snapshot and the one that is being taken. */
   #logBytes = 0;
   #earlyAt = -Infinity;
+  #freeingAt = 0;
+  /** The number of snapshots whose predecessors are being deleted. */
+  #retiring = 0;
   /** Whether the newest snapshot is an image. */
   #isImage = false;
   #free = { at: -Infinity, bytes: 0 };
@@ -187,23 +203,44 @@ export class Snapshots {
     const { applier, clock, raft, directory } = this.#context;
     const { bytes, entries } = applier.sinceSnapshot;
     const sinceMs = clock.now() - this.#earlyAt;
-    if (sinceMs < UNUSED_INTERVAL_MS || !this.#mayTake()) return;
+    const isFreeing = clock.now() >= this.#freeingAt && this.#retiring === 0 && this.#takesRoom;
+    if ((sinceMs < UNUSED_INTERVAL_MS && !isFreeing) || !this.#mayTake()) return;
     if (raft.status.snapshot.index > directory.wal.status().snapshotRef.index) return;
     const hasLongLog = entries > 0 && sinceMs >= EARLY_INTERVAL_MS &&
       this.#isMostlyWaste(this.#bytes + bytes, applier.kv.dataBytes);
-    if ((!hasLongLog && !this.#keepsUnusedValues) || this.#isLogAwaited) return;
+    if (!isFreeing && ((!hasLongLog && !this.#keepsUnusedValues) || this.#isLogAwaited)) return;
+    if (isFreeing) directory.wal.roll();
     this.#earlyAt = clock.now();
+    this.#freeingAt = clock.now() + FREEING.intervalMs;
     const isInPlace = applier.applied === this.#newest;
     // A snapshot at the position of the last one replaces its file, and the log gets no reference.
     void this.#take().then((durable) => void (durable && isInPlace && this.#retire(this.#newest)));
   }
 
   get #keepsUnusedValues(): boolean {
-    const { applier: { kv }, directory: { snapshots, values }, node } = this.#context;
+    const { applier: { kv }, node } = this.#context;
     if (kv.level < CHECKPOINT_FORMAT_LEVEL) return false;
+    const bytesMax = UNUSED_SHARE_MAX * kv.dataBytes + KEPT_PART_MIN * node.storage.snapshotBytes;
+    return this.#unusedValueBytes > bytesMax;
+  }
+
+  get #unusedValueBytes(): number {
+    const { applier: { kv }, directory: { snapshots, values } } = this.#context;
     const unused = snapshots.valueFiles().values().filter((file) => !kv.files.uses(file));
-    const bytes = values.sizeBytes(unused) + (this.#isImage ? this.#bytes : 0);
-    return bytes > UNUSED_SHARE_MAX * kv.dataBytes + KEPT_PART_MIN * node.storage.snapshotBytes;
+    return values.sizeBytes(unused) + (this.#isImage ? this.#bytes : 0);
+  }
+
+  /** Whether the log and old snapshots take space that the disk is about to lack. */
+  get #takesRoom(): boolean {
+    const { directory: { wal }, space } = this.#context;
+    if (!space.hasReserve) return false;
+    const logBytes = wal.status().sizeBytes - limits.walRoomBytes;
+    const bytesMin = Math.max(
+      FREEING.bytesMin,
+      FREEING.shareOfSnapshot * this.#nextBytes,
+      FREEING.shareOfRoom * space.roomBytes,
+    );
+    return logBytes + this.#unusedValueBytes > bytesMin;
   }
 
   /**
@@ -279,6 +316,11 @@ export class Snapshots {
 
   /** Deletes what is older than the snapshot at `previous`, and that too if it takes much space. */
   async #retire(previous: Index): Promise<void> {
+    this.#retiring++;
+    await this.#deleteBefore(previous).finally(() => this.#retiring--);
+  }
+
+  async #deleteBefore(previous: Index): Promise<void> {
     const index = this.#newest;
     // Deleting the previous snapshot frees its file and the log between the two.
     const freedBytes = this.#bytes + this.#logBytes;
@@ -286,11 +328,23 @@ export class Snapshots {
     this.#logBytes = 0;
     const isWaste = previous === index || this.#keepsUnusedValues ||
       this.#isMostlyWaste(freedBytes, this.#bytes);
-    const mayGo = isWaste && await this.#isReadable(index);
+    const isFreeing = this.#takesRoom;
+    if (isFreeing) await this.#followersReach(index);
+    const mayGo = (isWaste || isFreeing) && await this.#isReadable(index);
     if (this.#context.isStopped()) return; // another process may have the directory by now
     if (!mayGo && previous === index) return;
     const retired = await this.#context.directory.retire(mayGo ? index : previous);
     if (!retired.ok) this.#context.halt(describeStorageError(retired.error));
+  }
+
+  async #followersReach(index: Index): Promise<void> {
+    const { clock, raft, links, self, fullDisk, isStopped } = this.#context;
+    const isBehind = ([id, matched]: [NodeId, Index]) =>
+      matched < index && id !== self && links.isUp(id) && !fullDisk.others.has(id);
+    const giveUpAt = clock.now() + FOLLOWERS_MS_MAX;
+    while ([...raft.matched].some(isBehind) && clock.now() < giveUpAt && !isStopped()) {
+      await sleep(clock, FREEING.intervalMs / 10);
+    }
   }
 
   /** Notes size and kind of the newest snapshot. */
@@ -362,7 +416,8 @@ export class Snapshots {
 
   /** Takes a snapshot and compacts the log. Returns whether the snapshot is durable. */
   async #take(): Promise<boolean> {
-    const { raft, applier, input } = this.#context;
+    const { raft, applier, input, space } = this.#context;
+    space.claim(this.#nextBytes);
     this.#logBytes = applier.sinceSnapshot.bytes;
     const ref = raft.snapshotAt(applier.applied);
     const snapshotData = applier.kv.freeze();

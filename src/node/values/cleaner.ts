@@ -3,6 +3,9 @@
 import { cleanFile, type KvState } from "../../kv/mod.ts";
 import type { ValueFile } from "../../values/mod.ts";
 import type { NodeContext } from "../context.ts";
+import type { DiskSpace } from "../disk_space.ts";
+
+type Context = NodeContext & { readonly space: DiskSpace };
 
 /** A file with a value that cannot be read is left alone for this long. */
 const RETRY_MS = 60_000;
@@ -10,18 +13,18 @@ const RETRY_MS = 60_000;
 export class Cleaner {
   /** The number of files that were cleaned since the start. */
   cleanedFiles = 0;
-  readonly #context: NodeContext;
+  readonly #context: Context;
   readonly #retryAt = new Map<number, number>();
   #isRunning = false;
 
-  constructor(context: NodeContext) {
+  constructor(context: Context) {
     this.#context = context;
   }
 
   tick(): void {
     if (this.#isRunning) return;
     const state = this.#context.state();
-    const file = state.files.nextToClean(this.#mayClean);
+    const file = this.#next(state);
     if (file === undefined) return;
     this.#isRunning = true;
     void this.#clean(state, file).then(() => this.#isRunning = false);
@@ -39,8 +42,21 @@ export class Cleaner {
       if (unreadable === undefined) return;
       if (unreadable === null) this.cleanedFiles++;
       else this.#retryAt.set(file, clock.now() + RETRY_MS);
-      file = state.files.nextToClean(this.#mayClean);
+      if (isStopped()) return;
+      this.#context.space.measure();
+      file = this.#next(state);
     }
+  }
+
+  #next({ files, values }: KvState): number | undefined {
+    const { space } = this.#context;
+    const { cleanableBytes, isTight: isDiskTight } = space;
+    const file = files.nextToClean(
+      (file, liveBytes) => liveBytes <= cleanableBytes && this.#mayClean(file),
+      { isDiskTight },
+    );
+    if (file !== undefined) space.claim(values.sizeBytes([file]));
+    return file;
   }
 
   /**

@@ -25,6 +25,10 @@ export class Proposals {
     return this.#proposals.size;
   }
 
+  get bytes(): number {
+    return this.#bytes;
+  }
+
   /** The number of commands that this node has proposed since its start. */
   get total(): number {
     return this.#total;

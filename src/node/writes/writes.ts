@@ -43,6 +43,11 @@ export class Writes {
     return this.#proposals.count + this.#pending.count;
   }
 
+  /** The size of the commands that this leader has appended, and not yet applied. */
+  get proposedBytes(): number {
+    return this.#proposals.bytes;
+  }
+
   /** Commands appended to this node's log, and those in each frame forwarded to a leader. */
   get meters(): { readonly proposals: number; readonly forwardCommands: Histogram } {
     return { proposals: this.#proposals.total, forwardCommands: this.#pending.frameCommands };
@@ -169,7 +174,13 @@ export class Writes {
     return false;
   }
 
-  #propose(submissions: readonly SubmittedCommand[]): void {
+  #propose(offered: readonly SubmittedCommand[]): void {
+    const submissions = offered.filter(({ command, settle }) => {
+      const low = this.#context.fullDisk.admit(command);
+      if (low !== null) settle(err(failures.diskFull(low, this.#leader)));
+      return low === null;
+    });
+    if (submissions.length === 0) return;
     const refusal = this.#append(submissions);
     if (refusal === null) return;
     for (const submission of submissions) submission.settle(refusal);

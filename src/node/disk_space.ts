@@ -1,0 +1,187 @@
+/**
+ * How much room the disk has for new values, and the reserve that lets deletes free space.
+ *
+ * Freeing space takes space: deletes go into the log, cleaning copies values, and files are released
+ * only by a new checkpoint. So values never get the last part of the disk, and the spare file
+ * (`storage/spare.ts`) keeps other programs from taking it. A node without room beyond this reserve
+ * is "low". As its room shrinks, the history, the log and dead values give way first.
+ *
+ * There is no reserve below the format level of checkpoints, where a snapshot needs room for all
+ * values, and none on a disk of unknown size.
+ */
+
+import { type Disk, DiskError } from "../base/mod.ts";
+import { CHECKPOINT_FORMAT_LEVEL } from "../kv/mod.ts";
+import { SPARE_STEP_BYTES, SpareFile } from "../storage/mod.ts";
+import type { NodeContext } from "./context.ts";
+
+const MIB = 1024 * 1024;
+/** With less than this in log and value files, a reserve would take more than it can free. */
+const STORED_BYTES_MIN = 4 * MIB;
+/** The reserve has room for a checkpoint, and for the log of deletes until the next one. */
+const RESERVE_TO_CHECKPOINT = 1.25;
+/** This much stays free besides the reserve, so that the last write does not need the spare file. */
+const MARGIN_BYTES = 2 * MIB;
+/** What a checkpoint or cleaning leaves for a new log segment and the deletes meanwhile. */
+const SLACK_BYTES = MIB / 2;
+/** A low node needs this much room to accept values again, so that it does not change at each write. */
+const RESUME_BYTES = MIB;
+/** A value is written to the log and to a value file. */
+const COPIES = 2;
+/** With less room than this, it is measured at every tick, and otherwise at this interval. */
+const AMPLE = { bytes: 1024 * MIB, measureMs: 500 };
+/** While room is short, the spare file leaves the space that it has released for this long. */
+const RELEASED_MS = 60_000;
+
+type Context = NodeContext & { readonly writes: { readonly proposedBytes: number } };
+
+export class DiskSpace {
+  readonly #context: Context;
+  readonly #spare: SpareFile | undefined;
+  /** What the disk has free, without the spare file and what waits to be written. */
+  #freeBytes = Infinity;
+  #reserveBytes = 0;
+  #roomBytes = Infinity;
+  #hasReserve = false;
+  #isLow = false;
+  #measureAt = 0;
+  #releasedAt = -Infinity;
+  #growAt = 0;
+
+  constructor(context: Context) {
+    const { directory, ports: { disk } } = context.node;
+    this.#context = context;
+    this.#spare = disk.sizeBytes && new SpareFile(disk, directory);
+  }
+
+  /** The bytes that may still be stored before the reserve is reached. It may be negative. */
+  get roomBytes(): number {
+    return this.#roomBytes;
+  }
+
+  /** Whether only the reserve is left, so that values are refused. */
+  get isLow(): boolean {
+    return this.#isLow;
+  }
+
+  /** Whether the node will soon be low, so that even a little space is worth much work. */
+  get isTight(): boolean {
+    return this.#hasReserve && this.#roomBytes < this.#reserveBytes;
+  }
+
+  /** Whether this node keeps a reserve, and frees space early to protect it. */
+  get hasReserve(): boolean {
+    return this.#hasReserve;
+  }
+
+  /** How much the cleaner may copy, so that the checkpoint which frees the old file still fits. */
+  get cleanableBytes(): number {
+    if (!this.#hasReserve) return Infinity;
+    const checkpointBytes = RESERVE_TO_CHECKPOINT * this.#context.state().checkpointBytes;
+    return this.#freeBytes + (this.#spare?.sizeBytes ?? 0) - checkpointBytes - SLACK_BYTES;
+  }
+
+  /** Whether a command of this size may write values. It is counted, as a burst outruns the ticks. */
+  admit(commandBytes: number): boolean {
+    if (!this.#hasReserve && this.#mayHaveReserve) this.measure();
+    if (this.#hasReserve && this.#roomBytes <= 0) this.#setLow(true);
+    if (this.#isLow) return false;
+    this.#roomBytes -= COPIES * commandBytes;
+    return true;
+  }
+
+  /** Whether the spare file has space to release. */
+  get hasSpare(): boolean {
+    return Boolean(this.#spare?.sizeBytes);
+  }
+
+  /**
+   * Releases enough of the spare file for `bytes`, and with `isRefused` at least one step. It is not
+   * released as a whole, because a program that is still filling the disk would take it all.
+   */
+  claim(bytes: number, { isRefused = false } = {}): void {
+    if (this.#spare === undefined) return;
+    this.measure();
+    const lackingBytes = Math.max(bytes + SLACK_BYTES - this.#freeBytes, Number(isRefused));
+    if (lackingBytes <= 0) return;
+    this.#releasedAt = this.#context.clock.now();
+    const { sizeBytes } = this.#spare;
+    const releasedBytes = Math.ceil(lackingBytes / SPARE_STEP_BYTES) * SPARE_STEP_BYTES;
+    this.#spare.shrinkTo(Math.max(0, sizeBytes - releasedBytes));
+    this.#freeBytes += sizeBytes - this.#spare.sizeBytes;
+  }
+
+  tick(): void {
+    if (this.#roomBytes < AMPLE.bytes || this.#context.clock.now() >= this.#measureAt) {
+      this.measure();
+    }
+    this.#resizeSpare();
+  }
+
+  measure(): void {
+    const { clock, directory: { values, wal }, node, state, writes } = this.#context;
+    const { checkpointBytes, files } = state();
+    this.#measureAt = clock.now() + AMPLE.measureMs;
+    const comingBytes = COPIES * writes.proposedBytes;
+    try {
+      const freeBytes = node.ports.disk.freeBytes(node.directory);
+      this.#freeBytes = freeBytes - values.unwrittenBytes - comingBytes;
+    } catch (error) {
+      // The last measurement stays, and storage reports what is wrong with the disk.
+      if (error instanceof DiskError) return;
+      throw error;
+    }
+    this.#hasReserve = this.#mayHaveReserve;
+    if (!this.#hasReserve) return void (this.#roomBytes = this.#freeBytes);
+    const exemptBytes = STORED_BYTES_MIN - values.sizeBytes() - wal.status().sizeBytes -
+      comingBytes;
+    const neededBytes = RESERVE_TO_CHECKPOINT * checkpointBytes +
+      Math.min(files.fileBytes, files.liveBytes) + MIB;
+    this.#reserveBytes = exemptBytes > 0 ? 0 : Math.ceil(neededBytes / MIB) * MIB;
+    const roomBytes = this.#freeBytes + (this.#spare?.sizeBytes ?? 0) - neededBytes - MARGIN_BYTES;
+    this.#roomBytes = exemptBytes > 0 ? Math.max(roomBytes, exemptBytes) : roomBytes;
+    this.#setLow(exemptBytes <= 0 && roomBytes <= (this.#isLow ? RESUME_BYTES : 0));
+  }
+
+  async close(): Promise<void> {
+    await this.#spare?.idle;
+  }
+
+  get #mayHaveReserve(): boolean {
+    return this.#spare !== undefined && this.#context.state().level >= CHECKPOINT_FORMAT_LEVEL;
+  }
+
+  #setLow(isLow: boolean): void {
+    if (isLow === this.#isLow) return;
+    this.#isLow = isLow;
+    const { log } = this.#context;
+    if (isLow) log.error("disk nearly full; only deletes are accepted");
+    else log.info("disk has room for values again");
+  }
+
+  #resizeSpare(): void {
+    const [spare, now] = [this.#spare, this.#context.clock.now()];
+    if (spare === undefined) return;
+    // One step too many is kept, so that a reserve which varies a little causes no writes.
+    if (spare.sizeBytes > this.#reserveBytes + SPARE_STEP_BYTES) spare.shrinkTo(this.#reserveBytes);
+    const isLent = this.isTight && now < this.#releasedAt + RELEASED_MS;
+    const fits = this.#freeBytes >= SPARE_STEP_BYTES + MIB;
+    if (spare.sizeBytes >= this.#reserveBytes || isLent || !fits || now < this.#growAt) return;
+    const sizeBytes = spare.sizeBytes;
+    void spare.grow().then((hasGrown) => this.#growAt = hasGrown ? 0 : now + RELEASED_MS);
+    this.#freeBytes -= spare.sizeBytes - sizeBytes;
+  }
+}
+
+/** The size of the disk with the data directory, if it is known. */
+export function diskBytesOf(
+  { directory, ports }: { readonly directory: string; readonly ports: { readonly disk: Disk } },
+): number | undefined {
+  try {
+    return ports.disk.sizeBytes?.(directory);
+  } catch (error) {
+    // Storage reports what is wrong with the disk.
+    if (error instanceof DiskError) return undefined;
+    throw error;
+  }
+}

@@ -1,0 +1,157 @@
+/** Disks of a known size that fill up: the history gives way, and deletes free space. */
+
+import assert from "node:assert/strict";
+import { utf8 } from "../../src/base/mod.ts";
+import { SimCluster } from "../support/sim_cluster.ts";
+import { valueOf } from "../support/value_of.ts";
+
+const MIB = 2 ** 20;
+const DISK_BYTES = 32 * MIB;
+const VALUE = "v".repeat(MIB / 4);
+
+async function started(nodes: number, options = {}): Promise<SimCluster> {
+  const cluster = new SimCluster({
+    nodes,
+    segmentBytes: 64 * MIB,
+    prepareDisk: (disk) => {
+      disk.faults.capacityBytes = DISK_BYTES;
+      Object.assign(disk, { sizeBytes: () => DISK_BYTES });
+    },
+    ...options,
+  });
+  for (const id of cluster.ids) {
+    cluster.quotaBytes.set(id, 2 * DISK_BYTES);
+    await cluster.start(id);
+  }
+  await cluster.ready();
+  return cluster;
+}
+
+async function store(cluster: SimCluster, count: number): Promise<void> {
+  for (let at = 0; at < count; at++) {
+    valueOf(await cluster.put("n1", `key ${at}`, VALUE));
+    await cluster.clock.advance(20);
+  }
+}
+
+/** Writes new keys until they are refused for good. Returns how many were stored. */
+async function fill(cluster: SimCluster, prefix = "key"): Promise<number> {
+  for (let count = 0, refusals = 0;;) {
+    const answer = await cluster.put("n1", `${prefix} ${count}`, VALUE);
+    if (answer.ok) [count, refusals] = [count + 1, 0];
+    else {
+      assert.deepEqual([answer.error.code, answer.error.effect], ["diskFull", "none"]);
+      if (++refusals === 10) return count;
+      await cluster.clock.advance(500);
+    }
+  }
+}
+
+async function remove(cluster: SimCluster, key: string): Promise<void> {
+  const command = { checks: [], mutations: [{ kind: "delete", key: utf8(key) }] } as const;
+  valueOf(await cluster.wait(cluster.node("n1").execute(command, cluster.clock.now() + 5_000)));
+}
+
+/** Lets another program take all free space. */
+function takeFreeSpace(cluster: SimCluster, ids = cluster.ids): void {
+  for (const id of ids) cluster.disk(id).faults.capacityBytes = cluster.disk(id).usedBytes;
+}
+
+async function untilRoom(cluster: SimCluster): Promise<void> {
+  await cluster.clock.until(() => cluster.ids.every((id) => !cluster.node(id).status().diskFull));
+  await cluster.clock.advance(3_000);
+}
+
+for (const nodes of [1, 3]) {
+  Deno.test(`${nodes} nodes that have filled their disks free the space of scattered deletes`, async () => {
+    const cluster = await started(nodes);
+    const count = await fill(cluster);
+    assert.ok(count * VALUE.length > 0.7 * DISK_BYTES, `only ${count} values fit`);
+    const { diskFull, acceptsDeletes } = cluster.node(await cluster.leader()).status();
+    assert.deepEqual([diskFull, acceptsDeletes], [true, true]);
+    for (let at = 0; at < count; at += 4) await remove(cluster, `key ${at}`);
+    await untilRoom(cluster);
+    const again = await fill(cluster, "again");
+    assert.ok(again >= count / 8, `${again} values fit after ${count / 4} deletes`);
+    await cluster.converged();
+    for (const id of cluster.ids) assert.equal(await cluster.get(id, "key 1"), VALUE);
+  });
+
+  Deno.test(`${nodes} nodes whose disks another program has filled free the space of deletes`, async () => {
+    const cluster = await started(nodes);
+    await store(cluster, 64);
+    await cluster.clock.advance(2_000);
+    // The program also takes the space that the nodes free by shortening their logs.
+    for (let round = 0; round < 5; round++) {
+      takeFreeSpace(cluster);
+      await cluster.clock.advance(2_000);
+    }
+    const refused = await cluster.put("n1", "more", VALUE);
+    assert.match(refused.ok ? "" : refused.error.reason, /full, but deletes still work/);
+    for (let at = 0; at < 64; at += 2) await remove(cluster, `key ${at}`);
+    await untilRoom(cluster);
+    assert.ok(await fill(cluster, "again") >= 8);
+  });
+}
+
+Deno.test("a program that is still filling the disk does not get the whole spare file", async () => {
+  const cluster = await started(1);
+  await store(cluster, 64);
+  await cluster.clock.advance(2_000);
+  valueOf(await cluster.put("n1", "last", VALUE));
+  for (let ms = 0; ms < 300; ms++) {
+    takeFreeSpace(cluster);
+    await cluster.clock.advance(1);
+  }
+  assert.ok(cluster.disk("n1").open("data/spare", "read").size() >= 3 * MIB);
+  for (let at = 0; at < 32; at++) await remove(cluster, `key ${at}`);
+  await untilRoom(cluster);
+});
+
+Deno.test("a burst that is larger than the disk is refused in time, and leaves room for deletes", async () => {
+  const cluster = await started(1);
+  const outcomes = new Set<string>();
+  for (let at = 0; at < 160;) {
+    const offers = Array.from({ length: 40 }, () => cluster.offer("n1", `key ${at++}`, VALUE));
+    for (const one of await cluster.wait(Promise.all(offers))) {
+      outcomes.add(one.ok ? "stored" : one.error.code);
+    }
+  }
+  assert.deepEqual([...outcomes].sort(), ["diskFull", "stored"]);
+  await remove(cluster, "key 0");
+});
+
+Deno.test("a leader without room hands over, and values are refused when a majority has none", async () => {
+  const cluster = await started(3);
+  await store(cluster, 32);
+  const squeeze = async (id: string) => {
+    while (!cluster.node(id).status().acceptsDeletes) {
+      takeFreeSpace(cluster, [id]);
+      await cluster.clock.advance(2_000);
+    }
+  };
+  await cluster.clock.advance(2_000);
+  const first = await cluster.leader();
+  await squeeze(first);
+  const second = await cluster.leader();
+  assert.notEqual(second, first);
+  valueOf(await cluster.put(first, "small", "value"));
+  const third = cluster.ids.find((id) => id !== first && id !== second) as string;
+  await squeeze(third);
+  const refused = await cluster.put(second, "small", "value");
+  assert.match(refused.ok ? "" : refused.error.reason, /the disks of n\d, n\d are full, but/);
+  await remove(cluster, "small");
+  assert.equal(await cluster.leader(), second);
+});
+
+Deno.test("the history gives way before writes do, and no further than it must", async () => {
+  const cluster = await started(1, { historyBytes: 10 * DISK_BYTES });
+  const { state } = cluster.node("n1");
+  for (let round = 0; round < 200; round++) {
+    valueOf(await cluster.put("n1", `key ${round % 8}`, VALUE));
+    await cluster.clock.advance(20);
+  }
+  await cluster.clock.advance(30_000);
+  const { sizeBytes } = state.history;
+  assert.ok(sizeBytes > DISK_BYTES / 4 && sizeBytes < DISK_BYTES, `${sizeBytes}`);
+});
