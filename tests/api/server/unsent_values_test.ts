@@ -75,6 +75,20 @@ const CASES: Record<string, Case> = {
     ...grpc("api.KV/List", {}, {}),
     heldBytes: 3 * MIB,
   },
+  "a watch of etcd's API": {
+    values: [3 * MIB],
+    ...grpc("etcdserverpb.Watch/Watch", etcd.WATCH_REQUEST, {
+      create_request: { ...ALL_ITEMS, start_revision: 1 },
+    }),
+    heldBytes: 3 * MIB,
+  },
+  "a watch of Deno KV": {
+    values: [3 * MIB],
+    line: "POST /deno/db/watch",
+    headers: { "x-denokv-version": "3" },
+    body: text(concat(encodeMessage(deno.WATCH_INPUT, { keys: [{ key: bytes("1000") }] }))),
+    heldBytes: 3 * MIB,
+  },
   "a streamed read of Deno KV": {
     values: [3 * MIB, 3 * MIB, 3 * MIB],
     line: "POST /deno/db/snapshot_read",

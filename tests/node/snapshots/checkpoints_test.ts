@@ -23,13 +23,20 @@ const OPTIONS: SimClusterOptions = {
   conditions: { fragment: false },
 };
 
+/** As with long values, little of the log is kept after a snapshot, or is sent in advance. */
+const SHORT_TAIL = {
+  logTailBytesMax: 64 * KIB,
+  appendBytesMax: 64 * KIB,
+  inflightAppendBytesMax: 128 * KIB,
+};
+
 function checkpointTest(
   name: string,
   options: Partial<SimClusterOptions>,
   run: (cluster: SimCluster, leader: string) => Promise<void>,
 ): void {
   Deno.test(`checkpoints: ${name}`, () =>
-    withLimits({ logTailBytesMax: 64 * KIB }, async () => {
+    withLimits(SHORT_TAIL, async () => {
       const cluster = await SimCluster.started({ ...OPTIONS, ...options });
       await cluster.clock.until(() => cluster.node("n1").state.level === LEVELS.max);
       await run(cluster, await cluster.leader());
@@ -140,14 +147,14 @@ checkpointTest("an image stays whole while the leader cleans", {}, async (cluste
 
 checkpointTest("a follower catches up under steady overwrites", {}, async (cluster, leader) => {
   const late = await leftBehind(cluster, leader);
-  // A transfer takes 20 s, in which more than half of the data is overwritten.
+  // A transfer takes 20 s, in which two fifths of the data are overwritten.
   cluster.network.route(leader, late).set({ bytesPerMs: 100 });
   valueOf(await cluster.start(late));
   const lag = () => cluster.node(leader).state.applied - cluster.node(late).state.applied;
   for (let count = 0; lag() > 2; count++) {
-    assert.ok(count < 300, "the follower gets one snapshot after the other");
+    assert.ok(count < 150, "the follower gets one snapshot after the other");
     valueOf(await cluster.put(leader, `key ${count % KEYS}`, `${count}`.padEnd(VALUE_BYTES)));
-    await cluster.wait(sleep(cluster.clock, 350));
+    await cluster.wait(sleep(cluster.clock, 500));
   }
   assert.equal(cluster.node(late).metrics().snapshots.received, 1);
   await assertEqual(cluster, leader, late);

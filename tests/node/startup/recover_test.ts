@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import type { Disk } from "../../../src/base/mod.ts";
+import { CHECKPOINT_FORMAT_LEVEL } from "../../../src/kv/mod.ts";
 import { openRecovery, type Recovery } from "../../../src/node/mod.ts";
 import { nativeHash, systemClock } from "../../../src/platform/mod.ts";
 import { cutTo, overwrite } from "../../storage/support.ts";
@@ -288,8 +289,11 @@ Deno.test("a salvage does not use the snapshots of another cluster with the same
   assert.match(opened.ok ? "" : opened.error.reason, /neither a snapshot nor/);
 });
 
-Deno.test("a salvage takes the sound blocks of a snapshot if nothing else is left", async () => {
-  const cluster = await SimCluster.started({ nodes: 1, snapshotEntries: 10, segmentBytes: 2_048 });
+Deno.test("a salvage takes the sound blocks of an image if nothing else is left", async () => {
+  const cluster = new SimCluster({ nodes: 1, snapshotEntries: 10, segmentBytes: 2_048 });
+  cluster.levelMax.set("n1", CHECKPOINT_FORMAT_LEVEL - 1);
+  await cluster.start("n1");
+  await cluster.ready();
   for (let count = 0; count < 45; count++) {
     await cluster.put("n1", `key${count}`, "x".repeat(20_000));
     await cluster.clock.advance(50);
