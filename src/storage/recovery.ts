@@ -96,6 +96,10 @@ export async function recoverForStartup(
   const isValid = snapshotRef.position.index > 0 &&
     (await loader?.load(snapshots, snapshotRef) ?? false);
   const state = recoverState(log.value, snapshots, { path: `${path}/snapshots`, isValid });
+  // Only a loaded checkpoint holds the files of its history, which the start would otherwise delete.
+  if (state.ok && state.value.fellBack && state.value.snapshot !== undefined) {
+    await loader?.load(snapshots, state.value.snapshot);
+  }
   return state.ok ? ok({ log: log.value, state: state.value, snapshots }) : state;
 }
 

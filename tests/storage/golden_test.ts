@@ -6,20 +6,26 @@
 
 import assert from "node:assert/strict";
 import { hex, LEVELS, utf8 } from "../../src/base/mod.ts";
+import { CHECKPOINT_FORMAT_LEVEL } from "../../src/kv/mod.ts";
 import { inspectDirectory } from "../../src/storage/mod.ts";
 import { UPDATE } from "../support/golden.ts";
 import { SimDisk } from "../support/sim_disk.ts";
+import { checkpointSample, SAMPLE_OPTIONS } from "./checkpoint_sample.ts";
+import { StoredState } from "./stored_state.ts";
 import {
   appendAll,
   createSnapshot,
+  cutTo,
   entries,
   entry,
   hardState,
   hash,
   type Open,
   openOn,
+  overwrite,
   shown,
   snapshotAt,
+  value,
   write,
 } from "./support.ts";
 
@@ -112,3 +118,42 @@ for (let level = LEVELS.min; level <= LEVELS.max; level++) {
     assert.equal(text, fixture(urlOf("directory.txt", level), text));
   });
 }
+
+/** The files of a directory with checkpoints. They have the names of their fixtures. */
+function checkpointFiles(disk: SimDisk): string[] {
+  const inFolder = (folder: string) =>
+    disk.list(`data/${folder}`).map((name) => `${folder}/${name}`);
+  return [...inFolder("snapshots"), ...inFolder("values")];
+}
+
+function checkpointUrl(path: string): URL {
+  return urlOf(`checkpoints/${path.split("/").at(-1)}.hex`, CHECKPOINT_FORMAT_LEVEL);
+}
+
+Deno.test("checkpoints, values and the history have the golden bytes of version 4", async () => {
+  const { disk } = await checkpointSample();
+  const paths = checkpointFiles(disk);
+  for (const path of paths) {
+    const actual = asLines(disk.read(`data/${path}`, 1e9));
+    assert.equal(actual, fixture(checkpointUrl(path), actual), path);
+  }
+  const folder = urlOf("checkpoints", CHECKPOINT_FORMAT_LEVEL);
+  assert.equal(paths.length, [...Deno.readDirSync(folder)].length);
+});
+
+Deno.test("a node reads items and history from each golden checkpoint of version 4", async () => {
+  for (const newestIsLost of [false, true]) {
+    const { disk, model } = await checkpointSample();
+    for (const path of checkpointFiles(disk)) {
+      cutTo(disk, `data/${path}`, 0);
+      overwrite(disk, `data/${path}`, 0, fromLines(Deno.readTextFileSync(checkpointUrl(path))));
+    }
+    if (newestIsLost) disk.remove("data/snapshots/0000000000000006-1.snap");
+    const stored = value(await StoredState.open(disk, SAMPLE_OPTIONS));
+    assert.equal(stored.state.applied, newestIsLost ? 3 : 6);
+    await stored.replay();
+    assert.equal(stored.state.history.floor, 0);
+    await model.checkItems(stored.state);
+    await model.checkChanges(stored.state);
+  }
+});

@@ -3,14 +3,17 @@
 import { type ByteReader, DecodeError } from "../../base/mod.ts";
 import type { Place } from "../../values/mod.ts";
 import type { ReplicatedData } from "../data.ts";
+import { isAfter } from "../history/change_block.ts";
 import type { FrozenHistory, StoredBlock } from "../history/history.ts";
 import { readPlace } from "../items/item_codec.ts";
+import type { FrozenFile } from "../items/state_files.ts";
 import { FILES_BLOCK_TAG, HISTORY_BLOCK_TAG, HISTORY_FLOOR_BLOCK_TAG } from "../snapshot_data.ts";
 import type { StoredItem } from "../types.ts";
 
 export class CheckpointReader {
   readonly #data: ReplicatedData;
   readonly #blocks: StoredBlock[] = [];
+  readonly #files = new Map<number, FrozenFile>();
   #floor: Omit<FrozenHistory, "blocks"> | undefined;
 
   readonly decoders: Readonly<Record<number, (reader: ByteReader) => void>> = {
@@ -27,13 +30,18 @@ export class CheckpointReader {
     return this.#floor && { ...this.#floor, blocks: this.#blocks };
   }
 
+  /** False if the history ends within a log entry, whose rest a reader would search forever. */
+  get isComplete(): boolean {
+    return (this.#blocks.at(-1)?.position ?? Infinity) === Infinity;
+  }
+
   /** Stores an item. With `hasGaps`, the list of files may be among the lost blocks. */
   put(stored: StoredItem, hasGaps: boolean): void {
     const { files } = this.#data;
-    if (hasGaps && stored.length > 0 && !files.uses(stored.file)) {
+    if (!hasGaps) this.#checkPlace(stored);
+    else if (stored.length > 0 && !files.uses(stored.file)) {
       files.restore({ number: stored.file, length: 0, neededUntil: 0 });
     }
-    this.#checkPlace(stored);
     this.#data.putAt(stored.key, stored, stored);
   }
 
@@ -45,6 +53,7 @@ export class CheckpointReader {
         throw new DecodeError("a file that is repeated or impossible");
       }
       files.restore(file);
+      this.#files.set(file.number, file);
     }
   }
 
@@ -60,11 +69,18 @@ export class CheckpointReader {
       const [position, changeBytes] = [next === 0 ? Infinity : next - 1, reader.u64()];
       const block = { file, offset, length, check, revision, position, timeMs, changeBytes };
       this.#checkPlace(block);
+      const last = this.#blocks.at(-1);
+      // A block whose file was released before it would make the next checkpoint unreadable.
+      const isHeld = length > 0 && revision <= (this.#files.get(file)?.neededUntil ?? 0);
+      if (!isHeld || (last !== undefined && !isAfter(block, last))) {
+        throw new DecodeError("a block of the history that is impossible or out of order");
+      }
       this.#blocks.push(block);
     }
   }
 
-  #checkPlace({ file, length }: Place): void {
-    if (length > 0 && !this.#data.files.uses(file)) throw new DecodeError(`unknown file ${file}`);
+  #checkPlace({ file, offset, length }: Place): void {
+    if (length === 0 || offset + length <= (this.#files.get(file)?.length ?? 0)) return;
+    throw new DecodeError(`a place that file ${file} does not have`);
   }
 }

@@ -256,6 +256,7 @@ export class SnapshotLoader {
 
   /** The loaded state, or an error when it is incomplete or does not have `digest`. */
   finish(digest: string): Result<KvState, string> {
+    if (this.#checkpoint?.isComplete === false) return err("the history ends within an entry");
     const data = this.#reader.finish(digest);
     return data.ok ? ok(new KvState(data.value.hash, data.value, this.#checkpoint?.history)) : data;
   }

@@ -137,7 +137,7 @@ export const actions: Target = {
     const { state } = decoded.value.sender ? level4Run() : level3Run();
     const outcome = applyTo(state, state.applied + 1, input);
     expect(decodeOutcome(encodeOutcome(outcome)).ok, () => "the outcome cannot be decoded");
-    const again = loadSnapshotData(packed(state), state.digest());
+    const again = loadPacked(packed(state), { digest: state.digest() });
     expect(again.ok, () => `the image cannot be loaded: ${again.ok || again.error}`);
     return `${
       "reason" in outcome ? outcome.reason : outcome.kind
@@ -237,10 +237,10 @@ export const snapshotData: Target = {
       packed,
     ),
   run(input) {
-    const loaded = loadSnapshotData(input);
+    const loaded = loadPacked(input);
     if (!loaded.ok) return loaded.error;
     const state = loaded.value;
-    const again = loadSnapshotData(packed(state), state.digest());
+    const again = loadPacked(packed(state), { digest: state.digest() });
     expect(again.ok, () => `the written image cannot be loaded: ${again.ok || again.error}`);
     expect(state.size * 18 <= input.length, () => `${state.size} items`);
     return "loaded";
@@ -270,8 +270,13 @@ function packed(state: KvState): Uint8Array {
 }
 
 /** By default it expects the digest of the content, so that a wrong digest does not hide other faults. */
-function loadSnapshotData(input: Uint8Array, digest?: string): Result<KvState, string> {
-  const loader = new SnapshotLoader(hash);
+export function loadPacked(
+  input: Uint8Array,
+  { loader = new SnapshotLoader(hash), digest }: {
+    loader?: SnapshotLoader;
+    digest?: string | undefined;
+  } = {},
+): Result<KvState, string> {
   const view = new DataView(input.buffer, input.byteOffset, input.length);
   for (let at = 0; at + 4 <= input.length;) {
     const end = Math.min(input.length, at + 4 + view.getUint32(at, true));

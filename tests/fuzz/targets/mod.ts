@@ -1,6 +1,7 @@
 /** All targets, in the order of their layers. */
 
 import type { Target } from "../target.ts";
+import { checkpointData } from "./checkpoints.ts";
 import { config } from "./config.ts";
 import { etcdJson, etcdMessages } from "./etcd.ts";
 import { requests, targets } from "./http.ts";
@@ -19,6 +20,7 @@ export const TARGETS: readonly Target[] = [
   actions,
   outcomes,
   snapshotData,
+  checkpointData,
   wal,
   snapshots,
   directory,

@@ -9,6 +9,7 @@ import type { DataFileOwner } from "../../../src/storage/segment.ts";
 import { snapshotName } from "../../../src/storage/snapshot_file.ts";
 import { SnapshotFileReader } from "../../../src/storage/snapshot_reader.ts";
 import { openDataDirectory } from "../../../src/storage/mod.ts";
+import { checkpointSample } from "../../storage/checkpoint_sample.ts";
 import {
   appendAll,
   CLUSTER,
@@ -133,11 +134,13 @@ export const snapshots: Target = {
     expect(raw.ok && raw.value.length === input.length, () => "raw bytes are missing");
     reader.close();
     expect(closed === 1, () => `closed ${closed} times`);
-    return "complete";
+    const { length: files } = reader.head.valueFiles ?? [];
+    expect(12 * files <= input.length, () => `${files} value files`);
+    return `complete ${files}`;
   },
 };
 
-/** Directories that are new, have several segments, have snapshots, or lack old segments. */
+/** Directories that are new, have several segments, snapshots or checkpoints, or lack old segments. */
 async function directories(): Promise<Files[]> {
   const stages: Files[] = [];
   const disk = new SimDisk();
@@ -156,7 +159,13 @@ async function directories(): Promise<Files[]> {
   stages.push(filesOn(disk, DATA));
   value(await opened.retire(6));
   stages.push(filesOn(disk, DATA));
+  const valueFiles = [{ number: 1, length: 5 }, { number: 7, length: 2 ** 33 }];
+  const checkpoint = value(opened.snapshots.create(snapshot, 4, valueFiles));
+  value(await checkpoint.append(utf8("places")));
+  value(await checkpoint.finish("digest"));
+  stages.push(filesOn(disk, DATA));
   await opened.release();
+  stages.push(filesOn((await checkpointSample()).disk, DATA));
   return stages.map(withoutLock);
 }
 
