@@ -131,6 +131,10 @@ class World {
       this.model.apply(this.commands.command(), this.#timeMs += this.random.below(1_500));
       await this.#catchUp();
       if (this.random.chance(1, 2)) this.#state.tidy(this.#timeMs);
+      if (this.#historyBytes === Infinity || !this.random.chance(1, 15)) continue;
+      const { history } = this.#state;
+      if (this.random.chance(1, 2)) history.giveWay(this.random.below(5_000), this.#timeMs);
+      else history.dropUntil(this.#revision());
     }
   }
 

@@ -17,8 +17,8 @@ import { ChangeBlock, type Cursor, isAfter, type StoredChange } from "./change_b
 
 /** A stored block. As a cursor it is the end of the block, which may be within a log entry. */
 export type StoredBlock = Place & Cursor & {
-  /** The time of its last change. */
-  readonly timeMs: number;
+  /** The time of its last change, or of a later correction of the cluster's time. */
+  timeMs: number;
   /** The size of its changes, with the values that they wrote. */
   readonly changeBytes: number;
 };
@@ -57,6 +57,8 @@ export class History {
   #floor: Revision;
   #floorTimeMs: number;
   #sizeBytes: number;
+  /** No stored block has a later time. */
+  #latestMs: number;
 
   constructor(files: StateFiles, { floor, floorTimeMs, blocks }: FrozenHistory) {
     this.#files = files;
@@ -66,6 +68,7 @@ export class History {
     const { revision = floor, timeMs = floorTimeMs } = blocks.at(-1) ?? {};
     this.#last = { revision, position: Infinity, timeMs };
     this.#sizeBytes = blocks.reduce((sum, { changeBytes }) => sum + changeBytes, 0);
+    this.#latestMs = blocks.reduce((latest, { timeMs }) => Math.max(latest, timeMs), floorTimeMs);
   }
 
   /** The oldest revision that can be read. The changes after it are in the history. */
@@ -123,6 +126,7 @@ export class History {
   /** Drops what exceeds the limits, and releases the files that only it needed. */
   tidy(nowMs: number): void {
     const files = this.#files;
+    if (Math.max(this.#latestMs, this.#openedMs) > nowMs + READ_MS) this.#turnBack(nowMs);
     const isOpenOld = nowMs - this.#openedMs >= BLOCK_SHARE * this.ageMsMax;
     const isRead = ({ timeMs }: { timeMs: number }) => nowMs - timeMs >= READ_MS;
     // A file may be kept for one of its values, so the files can be far larger than the changes.
@@ -211,6 +215,14 @@ export class History {
     if (kind === "damaged") this.dropUntil(revision);
   }
 
+  /** Changes from before a correction of the cluster's time would otherwise never become old. */
+  #turnBack(nowMs: number): void {
+    for (const one of [...this.#blocks, this.#last]) one.timeMs = Math.min(one.timeMs, nowMs);
+    this.#openedMs = Math.min(this.#openedMs, nowMs);
+    this.#floorTimeMs = Math.min(this.#floorTimeMs, nowMs);
+    this.#latestMs = nowMs;
+  }
+
   #storedAfter(cursor: Cursor): StoredBlock | undefined {
     const blocks = this.#blocks;
     const newest = blocks.at(-1);
@@ -237,6 +249,7 @@ export class History {
     const changeBytes = this.#openBytes;
     const stored = { file, offset, length, check, revision, position, timeMs, changeBytes };
     this.#blocks.push(stored);
+    this.#latestMs = Math.max(this.#latestMs, timeMs);
     this.#remember(stored, block);
     [this.#open, this.#openBytes] = [new ChangeBlock(), 0];
   }

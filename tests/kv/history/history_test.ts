@@ -126,6 +126,19 @@ Deno.test("History drops changes by their age, also if nothing is written", () =
   assert.deepEqual([state.history.floor, state.history.sizeBytes], [30, 0]);
 });
 
+Deno.test("History ages from the moment at which a clock that was far ahead is corrected", () => {
+  const state = new KvState(hash);
+  state.history.ageMsMax = 16 * MINUTE_MS;
+  for (let left = 3; left > 0; left--) {
+    state.history.freeze();
+    apply(state, [put("a")], 1_000_000 * MINUTE_MS);
+  }
+  for (const minute of [1, 16]) state.tidy(minute * MINUTE_MS);
+  assert.equal(state.history.floor, 0);
+  state.tidy(18 * MINUTE_MS);
+  assert.deepEqual([state.history.floor, state.history.floorTimeMs], [3, MINUTE_MS]);
+});
+
 Deno.test("History of a state that an image gave begins behind the image", async () => {
   const state = new KvState(hash);
   apply(state, [put("a")]);
