@@ -36,12 +36,6 @@ export class DirectoryErasure {
     });
   }
 
-  /** The free space of the disk, or 0 if that is unknown. */
-  freeBytes(): number {
-    const free = tryDisk(() => this.#disk.freeBytes(this.#path));
-    return free.ok ? free.value : 0;
-  }
-
   /** The numbers of the value files on the disk. */
   valueFiles(): Result<number[], StorageError> {
     const list = () => this.#disk.list(`${this.#path}/values`);

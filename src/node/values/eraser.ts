@@ -12,8 +12,10 @@ import type { Index } from "../../raft/mod.ts";
 import { describeWithoutRemedy, DirectoryErasure } from "../../storage/mod.ts";
 import type { ErasureStatus } from "../../wire/mod.ts";
 import type { NodeContext } from "../context.ts";
+import type { DiskSpace } from "../disk_space.ts";
 
 type Context = NodeContext & {
+  readonly space: DiskSpace;
   readonly time: { readonly estimateMs: number };
   readonly snapshots: { renew(index: Index): Promise<boolean> };
 };
@@ -106,7 +108,9 @@ export class Eraser {
     };
     let obstacle: string | null = null;
     for (const file of state.files.live().filter(isOld)) {
-      const unreadable = this.#hasSpace(state) ? await cleanFile(state, file, pause) : undefined;
+      const unreadable = this.#hasSpace(state, file)
+        ? await cleanFile(state, file, pause)
+        : undefined;
       if (unreadable === undefined) return "it needs more free space on its disk";
       if (unreadable !== null) {
         obstacle = `${describeUnreadable(unreadable)}; write that item again, or delete it`;
@@ -115,10 +119,11 @@ export class Eraser {
     return obstacle;
   }
 
-  /** Whether the disk has room for a file of values and a checkpoint, and as much for clients. */
-  #hasSpace({ files, checkpointBytes, values }: KvState): boolean {
-    const freeBytes = this.#files.freeBytes() - values.unwrittenBytes;
-    return freeBytes >= 2 * (files.fileBytes + checkpointBytes);
+  /** Whether the disk has room for a copy of `file` and a checkpoint, and as much for clients. */
+  #hasSpace({ checkpointBytes, values }: KvState, file: number): boolean {
+    const { space } = this.#context;
+    space.measure();
+    return space.roomBytes >= 2 * (values.sizeBytes([file]) + checkpointBytes);
   }
 
   /** The history is never rewritten, so it also loses later changes that refer to an old file. */

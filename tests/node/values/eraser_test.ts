@@ -151,8 +151,9 @@ Deno.test("erasing waits for a backup that reads old files, and says so", async 
 Deno.test("erasing does not fill the disk, and goes on when there is space", async () => {
   const cluster = await leaked({ nodes: 1 });
   const disk = cluster.disk("n1");
-  disk.faults.capacityBytes = disk.usedBytes + 2_000_000;
-  for (let at = 0; at < 2; at++) await cluster.put("n1", `large${at}`, "v".repeat(300_000));
+  await cluster.put("n1", "large", "v".repeat(900_000));
+  await cluster.clock.advance(1_000);
+  disk.faults.capacityBytes = disk.usedBytes + 800_000;
   const revision = await erase(cluster);
   await cluster.clock.until(() => stepOf(cluster, "n1") === "it needs more free space on its disk");
   valueOf(await cluster.put("n1", "other", "write"));
@@ -223,4 +224,16 @@ Deno.test("erasing needs a finished upgrade, and a late request erases nothing",
   valueOf(await request());
   const late = await request();
   assert.equal(late.ok || late.error.code, "outdated");
+});
+
+Deno.test("a node that learns of the erasure from a snapshot cleans its old files too", async () => {
+  const cluster = await leaked({ nodes: 3 });
+  cluster.kill("n3");
+  const revision = await erase(cluster);
+  for (const id of ["n1", "n2"]) await assertErased(cluster, id, revision);
+  // After a restart, they have no entries before their snapshots in memory either.
+  for (const id of ["n1", "n2"]) cluster.crash(id);
+  for (const id of cluster.ids) await cluster.start(id);
+  await assertErased(cluster, "n3", revision);
+  assert.equal(cluster.node("n3").metrics().snapshots.received, 1);
 });
