@@ -18,6 +18,7 @@ import { DamagedFiles } from "./damaged_files.ts";
 import { DamagedValues } from "./damaged_values.ts";
 import { DenoKvClient } from "./deno_kv.ts";
 import { Drains } from "./drains.ts";
+import { eraseSecret } from "./erasures.ts";
 import { Etcd } from "./etcd/etcd.ts";
 import { NO_CHECKS, type Tally } from "./etcd/parts.ts";
 import { Expiries } from "./expiries.ts";
@@ -367,6 +368,7 @@ class Run {
     this.#tellers.assertBalanced(cluster.node(cluster.running[0] as string).state);
     await this.#watched(endMs);
     await this.#valuesAtRest();
+    if (isComplete) await this.#erase();
     if (isComplete) await this.#linksAndClocks();
     await this.#wrongData();
     this.#throwBroken();
@@ -443,6 +445,18 @@ class Run {
     await this.#valueFiles.checkRestart(() =>
       this.#until("a healthy cluster after a restart", endMs(), () => this.#healthy())
     );
+  }
+
+  async #erase(): Promise<void> {
+    if (!this.#swarm.erases) return;
+    const endMs = this.#cluster.clock.now() + 2 * LIVENESS_MS;
+    await eraseSecret({
+      cluster: this.#cluster,
+      random: new SeededRandom(this.#swarm.seed),
+      nemesis: this.#nemesis,
+      served: (what, attempt) => this.#served(what, endMs, attempt),
+    });
+    await this.#until("a healthy cluster after an erasure", endMs, () => this.#healthy());
   }
 
   async #fullDisks(): Promise<void> {

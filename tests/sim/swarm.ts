@@ -144,6 +144,8 @@ export type Swarm = {
   readonly historyMs: number;
   /** Whether value files are damaged while there are other faults. */
   readonly damagesValues: boolean;
+  /** Whether the healed cluster erases its history. */
+  readonly erases: boolean;
   readonly limits: { readonly [name in keyof SwarmLimits]: number };
 };
 
@@ -213,6 +215,7 @@ export function drawSwarm(seed: number): Swarm {
     historyMs: pick([5_000, 86_400_000, 86_400_000]),
     damagesValues: random.chance(1, 2),
     limits: { ...all, ...drawValueLimits(pick) },
+    erases: random.chance(1, 2),
   };
 }
 
