@@ -75,6 +75,7 @@ export const VALUE_MUTANTS: readonly Mutant[] = [
         !swarm.faults.includes("bitFlip") && !swarm.neverBlocks && swarm.cacheBytes === 0 &&
         swarm.expiring + swarm.etcdClients === 0,
     ),
+    firstSeed: 11_773,
     find: "bytes === undefined || hash.crc32(bytes) !== place.check",
     replace: "bytes === undefined",
     expects:
@@ -83,14 +84,11 @@ export const VALUE_MUTANTS: readonly Mutant[] = [
   {
     name: "values-moved-after-overwrite",
     story: "Cleaning moves a value whose item was overwritten while the value was read.",
-    ...of(
-      "kv/data.ts",
-      (swarm) =>
-        cleans(swarm) && swarm.cacheBytes === 0 && swarm.neverBlocks && swarm.syncMsMax >= 5,
-    ),
+    file: "src/kv/data.ts",
+    net: "tests/node/values/cleaner_test.ts",
     find: "present?.file !== stored.file || present.offset !== stored.offset",
     replace: "present === undefined",
-    expects: /not linearizable|has the state .* but|differ from the model/,
+    expects: /a replaced value has returned/,
   },
   {
     name: "values-lacking-in-apply",

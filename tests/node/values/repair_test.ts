@@ -1,15 +1,15 @@
 /** A damaged value is never served and never changes an outcome, and is repaired if a copy is left. */
 
 import assert from "node:assert/strict";
-import { utf8 } from "../../src/base/mod.ts";
-import type { Command, StoredItem } from "../../src/kv/mod.ts";
-import { nobody, Service } from "../../src/service/mod.ts";
-import { valueFileName } from "../../src/values/mod.ts";
-import { cutTo, overwrite } from "../storage/support.ts";
-import { SimCluster, type SimClusterOptions, VALUES } from "../support/sim_cluster.ts";
-import type { SimDisk } from "../support/sim_disk.ts";
-import { bytesOnDisk } from "../support/state.ts";
-import { valueOf } from "../support/value_of.ts";
+import { utf8 } from "../../../src/base/mod.ts";
+import type { Command, StoredItem } from "../../../src/kv/mod.ts";
+import { nobody, Service } from "../../../src/service/mod.ts";
+import { valueFileName } from "../../../src/values/mod.ts";
+import { cutTo, overwrite } from "../../storage/support.ts";
+import { SimCluster, type SimClusterOptions, VALUES } from "../../support/sim_cluster.ts";
+import type { SimDisk } from "../../support/sim_disk.ts";
+import { bytesOnDisk } from "../../support/state.ts";
+import { valueOf } from "../../support/value_of.ts";
 
 const KEYS = 60;
 /** The first pass of the background check begins after ten seconds. */
