@@ -38,10 +38,11 @@ export async function loadRecoveredData(
   for (const { path, last } of candidates) {
     const passedOver = request.paths.filter((other) => other !== path);
     const other = await attempt(context, request, passedOver);
-    const isWhole = other.loaded.ok && other.loaded.value.lostValues === undefined;
+    const { loaded } = other;
+    const isWhole = loaded.ok && loaded.value.lostValues === undefined;
     if (isWhole && last.index === used.last.index && last.term === used.last.term) {
       const note = `In ${used.path}, ${fault}. ${path} has the same writes, and is used instead.`;
-      return { recovery: other.recovery, loaded: other.loaded.value, notes: [note] };
+      return { recovery: other.recovery, loaded: loaded.value, notes: [note] };
     }
     other.recovery.close();
     if (!isWhole) continue;
