@@ -44,10 +44,10 @@ export class ChangeBlock {
   #bytes: Uint8Array | null;
   readonly #offsets: number[] = [];
 
-  /** An empty block, or the one with these verified bytes. */
-  constructor(bytes?: Uint8Array) {
-    this.#bytes = bytes ?? null;
-    if (bytes === undefined) this.#writer = new ByteWriter();
+  /** The block with these verified bytes, or an empty one that expects this many. */
+  constructor(bytes: Uint8Array | number = 0) {
+    this.#bytes = typeof bytes === "number" ? null : bytes;
+    if (typeof bytes === "number") this.#writer = new ByteWriter(bytes);
     else for (let at = 0; at < bytes.length; at += u32At(bytes, at)) this.#offsets.push(at);
   }
 

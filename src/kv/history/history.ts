@@ -251,7 +251,9 @@ export class History {
     this.#blocks.push(stored);
     this.#latestMs = Math.max(this.#latestMs, timeMs);
     this.#remember(stored, block);
-    [this.#open, this.#openBytes] = [new ChangeBlock(), 0];
+    // A buffer that grew by doubling would take twice the memory, as a block ends just past 64 KiB.
+    const expectedBytes = Math.ceil(Math.min(length, limits.historyBlockBytes) * 17 / 16);
+    [this.#open, this.#openBytes] = [new ChangeBlock(expectedBytes), 0];
   }
 
   #remember(stored: StoredBlock, block: ChangeBlock): ChangeBlock {

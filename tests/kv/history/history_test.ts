@@ -184,3 +184,11 @@ Deno.test("ChangeReader.entriesSince() reports an entry with too many changes in
     });
   }
 });
+
+Deno.test("a block of the history takes hardly more memory than its size", () => {
+  const state = new KvState(hash);
+  while (state.history.blocks.length < 2) apply(state, [put("a")]);
+  const { bytes } = state.history.blockAtHand(state.history.blocks[0]!)!.block;
+  assert.ok(bytes.length >= limits.historyBlockBytes);
+  assert.ok(bytes.buffer.byteLength < 1.1 * bytes.length);
+});
