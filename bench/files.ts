@@ -23,8 +23,6 @@ const PART_BYTES = 2n ** 30n;
 
 type Libc = Deno.DynamicLibrary<typeof LIBC>;
 
-let library: Libc | undefined;
-
 /** The space that the files below `path` take. A running node may delete some meanwhile. */
 export function spaceBytesOf(path: string): number {
   return filesIn(path).reduce((sum, { bytes }) => sum + bytes, 0);
@@ -42,7 +40,8 @@ export async function writtenBytesOf({ directory }: Target): Promise<number> {
  */
 export async function evict(target: Target): Promise<boolean> {
   await writtenBytesOf(target);
-  const { symbols: libc } = library ??= Deno.dlopen("libc.so.6", LIBC);
+  const library = Deno.dlopen("libc.so.6", LIBC);
+  const libc = library.symbols;
   const directory = Deno.realPathSync(target.directory);
   const isUnmapped = target.nodes.every(({ pid }) => pageOut(libc, { pid, directory }));
   for (const { path } of filesIn(directory)) {
@@ -51,6 +50,7 @@ export async function evict(target: Target): Promise<boolean> {
     libc.posix_fadvise(file, 0n, 0n, POSIX_FADV_DONTNEED);
     libc.close(file);
   }
+  library.close();
   return isUnmapped;
 }
 

@@ -52,10 +52,9 @@ function nameOf({ mib, alone }: Size): string {
 }
 
 function shapeOf({ alone, memoryMib }: Size): Shape {
-  const memory = memoryMib === undefined ? "" : `storage.memory_bytes = ${memoryMib * MIB}\n`;
   return {
     compacts: true,
-    settings: `storage.quota_bytes = ${2 ** 40}\n${memory}`,
+    ...memoryMib !== undefined && { settings: `storage.memory_bytes = ${memoryMib * MIB}\n` },
     // Without batches, gigabytes would take too long.
     ...alone && { alone, isGrpc: true, batched: true },
   };
