@@ -284,7 +284,8 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     scenario: "faults",
     // Expiring items and etcd's clients are checked through the history, and would fail first.
     suits: (swarm) =>
-      swarm.watchers > 0 && swarm.watcherRestMsMax > 0 &&
+      swarm.watchers > 0 && swarm.watcherRestMsMax > 0 && swarm.limits.historyBytes <= 1_000 &&
+      swarm.thinkMsMax === 50 && swarm.nodes <= 3 &&
       swarm.expiring + swarm.etcdClients === 0 && swarm.safetyMs <= 20_000,
     expects: /never: watchers catch up|w\d from \S+ to /,
   },
@@ -302,6 +303,13 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     ...of("kv/store.ts"),
     find: "{ floor: data.applied,",
     replace: "{ floor: 0,",
+    scenario: "faults",
+    // Nodes of an older version start from images. Other clients would notice the gap first.
+    suits: (swarm) =>
+      swarm.watchers > 0 && swarm.oldNodes >= swarm.nodes && swarm.snapshotEntries <= 20 &&
+      swarm.expiring + swarm.etcdClients === 0 && swarm.safetyMs <= 20_000 &&
+      swarm.thinkMsMax >= 50 &&
+      swarm.watcherRestMsMax > 0 && swarm.nodes <= 3,
     expects: /w\d+ from \S+ to /,
   },
   {
