@@ -13,7 +13,7 @@
  */
 
 import { decodeCommand, writesValues } from "../kv/mod.ts";
-import { type Index, majority, type NodeId, type Term } from "../raft/mod.ts";
+import { type Entry, type Index, majority, type NodeId, type Term } from "../raft/mod.ts";
 import { describeStorageError, fromDiskError, type StorageError } from "../storage/mod.ts";
 import type { Applier } from "./applier.ts";
 import { decodeStatus, encodeStatus } from "./cluster_view.ts";
@@ -26,6 +26,8 @@ type Context = NodeContext & { readonly applier: Applier; readonly space: DiskSp
 export const UNREQUESTED_STATUS_ID = 0;
 
 const RETRY_MS = 1_000;
+const DEFER_MS_MAX = 4_000;
+const LOW_SHARE_OF_TIMEOUT = 1 / 4;
 
 export class FullDiskHandler {
   readonly #context: Context;
@@ -42,6 +44,8 @@ export class FullDiskHandler {
   /** Other nodes that are low, with the time of their last report. */
   readonly #lowOthers = new Map<NodeId, number>();
   #isReportedLow = false;
+  #deferringSince: number | null = null;
+  #lowLeaderSince: number | null = null;
 
   constructor(context: Context) {
     this.#context = context;
@@ -77,10 +81,9 @@ export class FullDiskHandler {
     const { obstacle } = this.#context.directory.values;
     if (obstacle?.code === "full" && !this.#isFull) this.becameFull(fromDiskError(obstacle));
     const { clock, directory, raft, space } = this.#context;
+    if (raft.role !== "leader" || !space.isLow) this.#lowLeaderSince = null;
     if (raft.role === "leader" && this.refusal !== null) this.#handOver();
-    else if (raft.role === "leader" && space.isLow && this.#lacking === null) {
-      raft.transfer(this.#withoutRoom);
-    }
+    else if (raft.role === "leader" && space.isLow) this.#handOverToRoom();
     if (this.#isFull || space.isLow || this.#isReportedLow) this.#report();
     if (!this.#isFull || clock.now() < this.#retryAt) return;
     this.#retryAt = clock.now() + RETRY_MS;
@@ -148,6 +151,35 @@ export class FullDiskHandler {
     if (decoded.ok && !writesValues(decoded.value)) return null;
     const disks = space.isLow ? "the leader's disk is" : `the disks of ${lacking?.join(", ")} are`;
     return `${disks} full, but deletes still work, and free space`;
+  }
+
+  /**
+   * Whether this follower leaves `entries` for later. A low one first lets a checkpoint free its log,
+   * because a leader that has already done so would otherwise fill its reserve. The wait is limited,
+   * since that checkpoint may need entries to be committed.
+   */
+  defers(entries: readonly Entry[], snapshots: { readonly canFreeLog: boolean }): boolean {
+    const { clock, space } = this.#context;
+    const bytes = entries.reduce(
+      (sum, one) => sum + one.payload.length,
+      0,
+    );
+    if (space.admit(bytes) || !snapshots.canFreeLog) {
+      this.#deferringSince = null;
+      return false;
+    }
+    return clock.now() - (this.#deferringSince ??= clock.now()) < DEFER_MS_MAX;
+  }
+
+  /**
+   * A low leader hands over if a majority has room. It waits first, because a checkpoint often makes
+   * room, and because a new leader has not yet heard which other nodes are low.
+   */
+  #handOverToRoom(): void {
+    const { clock, node, raft } = this.#context;
+    const lowMs = clock.now() - (this.#lowLeaderSince ??= clock.now());
+    if (lowMs < LOW_SHARE_OF_TIMEOUT * node.timing.electionTimeoutMs) return;
+    if (this.#lacking === null) raft.transfer(this.#withoutRoom);
   }
 
   /** The nodes that are full or low, including this one. */

@@ -58,11 +58,11 @@ export class Inbox {
   }
 
   /**
-   * Passes a message to Raft. With a full disk, appended entries are cut off before the first new
+   * Passes a message to Raft. With a full disk, or while space is freed, appended entries are cut off before the first new
    * command, and an append that would leave a gap in the log is dropped.
    */
   #onRaft(message: Message): void {
-    const { members, fullDisk, raft, applier } = this.#loop.parts;
+    const { members, fullDisk, raft, applier, snapshots } = this.#loop.parts;
     if (members.confusesMembers(message)) return;
     if (message.kind === "append" && message.term >= raft.term && applier.contradicts(message)) {
       return this.#loop.halt(
@@ -70,8 +70,9 @@ export class Inbox {
           "full; start it again, which discards them",
       );
     }
-    if (message.kind !== "append" || !fullDisk.isFull) return raft.step(message);
-    applier.takeUnstored(message);
+    if (message.kind !== "append") return raft.step(message);
+    if (fullDisk.isFull) applier.takeUnstored(message);
+    else if (!fullDisk.defers(message.entries, snapshots)) return raft.step(message);
     const { previous, entries } = message;
     if (previous.index > raft.status.last.index) return;
     const end = entries.findIndex(({ kind, index, term }) =>

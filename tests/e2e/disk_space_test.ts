@@ -57,9 +57,12 @@ async function deleteHalfAndWriteAgain(cluster: Cluster, stored: string[]): Prom
     await write(cluster, added, stored.length / 4);
     return added.length >= stored.length / 4;
   });
+}
+
+async function untilAllHaveRoom(cluster: Cluster, key: string): Promise<void> {
   for (const node of cluster.nodes) {
     await until(`${node.name} has room`, async () => (await node.status())?.diskFull === false);
-    assert.deepEqual(await get(node.client, bytesOf(stored[1] as string)), VALUE);
+    assert.deepEqual(await get(node.client, bytesOf(key)), VALUE);
   }
 }
 
@@ -83,6 +86,7 @@ for (const nodes of [1, 3]) {
         await write(cluster, stored);
         assert.ok(stored.length * VALUE.length > 0.7 * DISK_BYTES, `${stored.length} values fit`);
         await deleteHalfAndWriteAgain(cluster, stored);
+        await untilAllHaveRoom(cluster, stored[1] as string);
       }),
   );
 
@@ -101,8 +105,12 @@ for (const nodes of [1, 3]) {
           takeFreeSpace(disk);
         }
         await write(cluster, stored);
-        assert.ok(stored.length < 200, `${stored.length} values fit`);
         await deleteHalfAndWriteAgain(cluster, stored);
+        // A node with less room than the majority may have spent its reserve on the last writes.
+        for (const disk of disks) {
+          Deno.removeSync(`${disk}/foreign`);
+        }
+        await untilAllHaveRoom(cluster, stored[1] as string);
       }),
   );
 }

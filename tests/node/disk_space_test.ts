@@ -1,7 +1,7 @@
 /** Disks of a known size that fill up: the history gives way, and deletes free space. */
 
 import assert from "node:assert/strict";
-import { utf8 } from "../../src/base/mod.ts";
+import { sleep, utf8 } from "../../src/base/mod.ts";
 import { SimCluster } from "../support/sim_cluster.ts";
 import { valueOf } from "../support/value_of.ts";
 
@@ -81,11 +81,13 @@ for (const nodes of [1, 3]) {
     const cluster = await started(nodes);
     await store(cluster, 64);
     await cluster.clock.advance(2_000);
+    const { term } = cluster.node("n1").status();
     // The program also takes the space that the nodes free by shortening their logs.
     for (let round = 0; round < 5; round++) {
       takeFreeSpace(cluster);
       await cluster.clock.advance(2_000);
     }
+    assert.equal(cluster.node("n1").status().term, term, "no other node has room to lead");
     const refused = await cluster.put("n1", "more", VALUE);
     assert.match(refused.ok ? "" : refused.error.reason, /full, but deletes still work/);
     for (let at = 0; at < 64; at += 2) await remove(cluster, `key ${at}`);
@@ -105,6 +107,20 @@ Deno.test("a program that is still filling the disk does not get the whole spare
   }
   assert.ok(cluster.disk("n1").open("data/spare", "read").size() >= 3 * MIB);
   for (let at = 0; at < 32; at++) await remove(cluster, `key ${at}`);
+  await untilRoom(cluster);
+});
+
+Deno.test("a follower with slow checkpoints keeps its reserve while the others go on", async () => {
+  const cluster = await started(3);
+  const slow = await cluster.follower();
+  const disk = cluster.disk(slow);
+  const syncDirectory = disk.syncDirectory.bind(disk);
+  disk.syncDirectory = async (path) => {
+    if (path.endsWith("snapshots")) await sleep(cluster.clock, 1_500);
+    await syncDirectory(path);
+  };
+  const count = await fill(cluster);
+  for (let at = 0; at < count; at += 2) await remove(cluster, `key ${at}`);
   await untilRoom(cluster);
 });
 

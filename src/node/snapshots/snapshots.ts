@@ -48,6 +48,7 @@ const FREEING = {
   bytesMin: 128 * 1024,
   intervalMs: 200,
 };
+const LONG_LOG_BYTES = 1024 * 1024;
 /** How long such a leader keeps its log for followers, which have no room for an image either. */
 const FOLLOWERS_MS_MAX = 5_000;
 /** For a follower that is down, the log may grow to this share of the size of a transfer. */
@@ -228,6 +229,11 @@ export class Snapshots {
     const { applier: { kv }, directory: { snapshots, values } } = this.#context;
     const unused = snapshots.valueFiles().values().filter((file) => !kv.files.uses(file));
     return values.sizeBytes(unused) + (this.#isImage ? this.#bytes : 0);
+  }
+
+  /** Whether a snapshot is due that frees much of the log. */
+  get canFreeLog(): boolean {
+    return this.#context.directory.wal.status().sizeBytes > LONG_LOG_BYTES && this.#takesRoom;
   }
 
   /** Whether the log and old snapshots take space that the disk is about to lack. */
