@@ -82,7 +82,7 @@ function stateFamilies({ status, timesDiverged }: NodeMetrics): Family[] {
     ),
     gauge(
       "keva_key_quota_bytes",
-      "The quota for keys, which follows from the memory. From format version 4 on.",
+      "The quota for keys, which follows from the memory.",
       status.keyQuotaBytes ?? status.ownKeyQuotaBytes,
     ),
     gauge(
