@@ -278,14 +278,16 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
   {
     name: "watch-passes-over-a-gap",
     story: "A watch continues although the history no longer contains its position.",
-    ...of("kv/history/history.ts"),
-    find: "    if (!this.hasAllAfter(cursor)) return null;\n",
-    replace: "",
+    ...of("kv/history/change_reader.ts"),
+    find: "this.#history.blockAfter(cursor)",
+    replace: "this.#history.blockAfter(this.#history.hasAllAfter(cursor) ? cursor : " +
+      "{ revision: this.#history.floor, position: Infinity })",
     scenario: "faults",
     // Expiring items and etcd's clients are checked through the history, and would fail first.
     suits: (swarm) =>
       swarm.watchers > 0 && swarm.watcherRestMsMax > 0 && swarm.limits.historyBytes <= 1_000 &&
-      swarm.thinkMsMax === 50 && swarm.nodes <= 3 &&
+      swarm.thinkMsMax >= 50 && swarm.nodes <= 3 && swarm.clients <= 4 &&
+      swarm.backupEveryMs === 0 &&
       swarm.expiring + swarm.etcdClients === 0 && swarm.safetyMs <= 20_000,
     expects: /never: watchers catch up|w\d from \S+ to /,
   },
