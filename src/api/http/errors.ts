@@ -239,7 +239,9 @@ export function describeError(
   { code, effect, isOfPrefix }: Pick<HttpError, "code" | "effect" | "isOfPrefix">,
 ): ErrorDescription {
   const row: Row = isOfPrefix ? PREFIX_FULL : TABLE[code];
-  if (effect === "none") return { ...row, retryAfterSeconds: RETRY_AFTER_SECONDS[code] ?? null };
+  // The outcome of an erased result is unknown too, but repeating the request cannot reveal it.
+  const isFinal = effect === "none" || code === "resultErased";
+  if (isFinal) return { ...row, retryAfterSeconds: RETRY_AFTER_SECONDS[code] ?? null };
   const status = code === "internal" ? row.status : 504;
   return { status, title: row.title, next: FIND_OUT, retryAfterSeconds: null };
 }
