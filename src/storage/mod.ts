@@ -75,6 +75,11 @@ export {
   SnapshotStream,
   TRAILER_BYTES,
 } from "./snapshot_file.ts";
-export { isDataDamage, openStoppedDirectory, type StoppedDirectory } from "./stopped.ts";
+export {
+  isDataDamage,
+  openStoppedDirectory,
+  readStoppedDirectory,
+  type StoppedDirectory,
+} from "./stopped.ts";
 export * from "./types.ts";
 export { SPARE_STEP_BYTES, SpareFile } from "./spare.ts";

@@ -45,17 +45,24 @@ export function openStoppedDirectory(
     return err(storageError("busy", path, "a node is running on this data directory"));
   }
   const release = () => locked.value?.ok && locked.value.value.release();
+  const read = readStoppedDirectory(place, maySalvage);
+  if (!read.ok) release();
+  return read.ok ? ok({ ...read.value, release }) : read;
+}
+
+/** Like `openStoppedDirectory`, for a caller that holds the lock already. */
+export function readStoppedDirectory(
+  place: DirectoryContext,
+  maySalvage: boolean,
+): Result<Omit<StoppedDirectory, "release">, StorageError> {
   let read = readStopped(place);
   if (!read.ok && maySalvage && isDataDamage(read.error)) {
     const [fault, saved] = [read.error, salvageDirectory(place)];
     read = saved.ok ? ok({ ...saved.value, salvage: { ...saved.value.salvage, fault } }) : saved;
   }
-  if (!read.ok) {
-    release();
-    return read;
-  }
+  if (!read.ok) return read;
   const isDiverged = readMarkerFile(place, "diverged") !== undefined;
-  return ok({ ...read.value, halted: readMarkerFile(place, "halted"), isDiverged, release });
+  return ok({ ...read.value, halted: readMarkerFile(place, "halted"), isDiverged });
 }
 
 function readStopped(

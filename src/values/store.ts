@@ -83,8 +83,10 @@ export class ValueStore {
       reader: this.#reader,
       repair: (damage, cached) => this.repair(damage, cached),
       onRepaired: (file, { offset }, bytes) => {
+        // Without a writer, the repairs of all missing files would pile up in memory.
+        if (this.#writer === undefined) return;
         file.repairs.set(offset, bytes.slice());
-        this.#writer?.schedule(file);
+        this.#writer.schedule(file);
       },
     });
   }

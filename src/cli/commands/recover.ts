@@ -7,7 +7,7 @@ import { Command } from "@commander-js/extra-typings";
 import { BACKUP_SUFFIX, pathInStore } from "../../backup/mod.ts";
 import { DiskError, listText, printable, printableText, shellPath, utf8 } from "../../base/mod.ts";
 import { loadConfig } from "../../config/mod.ts";
-import type { RecoveredState, Recovery } from "../../node/mod.ts";
+import { openRecovery, type RecoveredState, type Recovery } from "../../node/mod.ts";
 import {
   checkRestorable,
   describeStorageError,
@@ -16,7 +16,6 @@ import {
 } from "../../storage/mod.ts";
 import type { Context } from "../context.ts";
 import { CommandError, usageError } from "../error.ts";
-import { loadRecoveredData, type RecoveredData } from "../backup/recovered_data.ts";
 import {
   type BackupToSave,
   encodeStateAsBackup,
@@ -43,8 +42,9 @@ With a file, the result is a backup: restore it for all nodes of the new cluster
 a directory, it is the data directory of a new cluster with a single node. It gets the node.key of the old
 directory, and its keva.toml if that lists no other node, as after "keva init" or "keva join".
 
-A damaged directory is refused. With --salvage, its data is used up to the first write that cannot be read,
-items whose values cannot be read are left out, and the output says what is lost.
+A damaged value is taken from another directory. Other damage is refused. With --salvage, the data is used
+up to the first write that cannot be read, items whose values no directory has are left out, and the output
+says what is lost.
 
 Keep the old nodes off: a majority of them would be a second cluster. They stop by themselves only if
 they reach a new node at its old address, with its old key.
@@ -77,14 +77,20 @@ export function recoverCommand(context: Context) {
       const file = target.endsWith(BACKUP_SUFFIX)
         ? await openBackupDestination(context, target)
         : undefined;
-      const data = await runInterruptibly(
-        context,
-        "nothing was recovered",
-        (signal) => loadRecoveredData(context, { paths: directories, maySalvage: salvage, signal }),
-      );
-      const { recovery, loaded } = data;
+      const { ports } = context;
+      const opened = openRecovery({ ports, paths: directories, maySalvage: salvage });
+      if (!opened.ok) throw new CommandError(printableText(opened.error.reason));
+      const recovery = opened.value;
       try {
-        report(context, data);
+        const loaded = await runInterruptibly(context, "nothing was recovered", async (signal) => {
+          const state = await recovery.load(async () => {
+            await ports.clock.yield();
+            signal.throwIfAborted();
+          });
+          if (!state.ok) throw new CommandError(printableText(state.error.reason));
+          return state.value;
+        });
+        report(context, recovery, loaded);
         const name = clusterName ?? await askClusterName(context, "nothing was recovered");
         if (!recovery.isNamed(name)) {
           throw new CommandError(`the cluster is not called "${printableText(name)}"`);
@@ -114,7 +120,7 @@ export function recoverCommand(context: Context) {
     });
 }
 
-function report({ stdout }: Context, { recovery, loaded, notes }: RecoveredData): void {
+function report({ stdout }: Context, recovery: Recovery, loaded: RecoveredState): void {
   const { found, rivals, unusable, voterIds: voters, absent, isComplete } = recovery;
   const { state, itemsLost, areRecordsLost, lostValues } = loaded;
   const [used] = found;
@@ -131,7 +137,6 @@ function report({ stdout }: Context, { recovery, loaded, notes }: RecoveredData)
     );
   }
   if (lostValues !== undefined) lines.push(...lostValueLines(lostValues));
-  lines.push(...notes);
   if (areRecordsLost) {
     lines.push(
       "The settings, tokens and policy of the cluster are lost. A cluster without a policy is open " +
@@ -181,8 +186,8 @@ function lostValueLines(
   const all = listText(count > keys.length ? [...names, `${count - keys.length} more`] : names);
   return [
     `Damaged: ${fault}.`,
-    `Left out for lost values: ${itemCountText(count)}, ${all}. Later writes that have read such ` +
-    "a value may have had other results.",
+    (count > 0 ? `Left out for lost values: ${itemCountText(count)}, ${all}. ` : "") +
+    "Later writes that have read a lost value may have had other results.",
   ];
 }
 

@@ -1,12 +1,28 @@
-/** Finds the items of a recovered state whose values cannot be read, and removes them. */
+/**
+ * The values that a recovered state cannot read. They are taken from other data directories, and if
+ * none has them, their items are removed.
+ */
 
-import { err, latin1Text, limits, ok, type Result } from "../../base/mod.ts";
 import {
+  type Clock,
+  err,
+  type Hash,
+  latin1Bytes,
+  latin1Text,
+  limits,
+  ok,
+  type Result,
+} from "../../base/mod.ts";
+import {
+  decodeCommand,
   describeUnreadable,
   type KvState,
   type StoredItem,
   type Unreadable,
 } from "../../kv/mod.ts";
+import type { Entry } from "../../raft/mod.ts";
+import type { Repairer } from "../../values/mod.ts";
+import { findVersion } from "../values/repair.ts";
 
 export type LostValues = {
   /** The number of keys whose values were lost, and the first few of them. */
@@ -19,11 +35,35 @@ export type LostValues = {
 const NAMED_KEYS_MAX = 5;
 const PIECE = { itemsMax: 4_096, bytesMax: 16 * limits.turnBytesMax };
 
+/** These steps compute the new value of a key from its old one. */
+const DERIVING_STEPS: readonly string[] = ["append", "sum", "min", "max", "combine"];
+
+/** Finds values in other states. Each is loaded when it is first needed, and may fail to load. */
+export function repairFrom(
+  others: readonly (() => Promise<KvState | undefined>)[],
+  { clock, hash }: { readonly clock: Clock; readonly hash: Hash },
+): Repairer {
+  const states: Promise<KvState | undefined>[] = [];
+  return async ({ wanted: { key, revision, check } }, cached) => {
+    if (cached !== undefined || key === undefined || revision === undefined) return cached ?? null;
+    for (const [at, load] of others.entries()) {
+      const state = await (states[at] ??= load());
+      if (state === undefined || state.applied < revision) continue;
+      const version = { key, revision, asOf: revision };
+      const stored = await findVersion(state, version, { clock, searchMs: Infinity });
+      const read = stored && await state.values.readAll([stored], "bulk");
+      const value = read?.ok ? read.value[0] : undefined;
+      if (value !== undefined && hash.crc32(value) === check) return value;
+    }
+    return null;
+  };
+}
+
 export class ValueSalvage {
   readonly #state: KvState;
   readonly #maySalvage: boolean;
+  /** The keys whose values were lost, as Latin-1 text. A later entry may have written them anew. */
   readonly #lost = new Set<string>();
-  readonly #named: Uint8Array[] = [];
   #first: Unreadable | undefined;
 
   constructor(state: KvState, { maySalvage }: { readonly maySalvage: boolean }) {
@@ -32,17 +72,63 @@ export class ValueSalvage {
   }
 
   get lost(): LostValues | undefined {
-    return this.#first &&
-      { count: this.#lost.size, keys: this.#named, fault: describeUnreadable(this.#first) };
+    const leftOut = this.#lost.values().filter((text) => this.#isLeftOut(text)).toArray();
+    const keys = leftOut.slice(0, NAMED_KEYS_MAX).map(latin1Bytes);
+    return this.#first && { count: leftOut.length, keys, fault: describeUnreadable(this.#first) };
+  }
+
+  #isLeftOut(text: string): boolean {
+    return this.#lost.has(text) && this.#state.find(latin1Bytes(text)) === undefined;
+  }
+
+  /** Applies the log. */
+  async applyAll(
+    entries: readonly Entry[],
+    pause: () => Promise<void>,
+  ): Promise<Result<void, Unreadable>> {
+    const state = this.#state;
+    for (const [count, { kind, index, payload }] of entries.entries()) {
+      if (count % limits.applyEntriesPerTurnMax === 0) await pause();
+      if (kind !== "command") {
+        state.applyOther(index);
+        continue;
+      }
+      for (const needed = state.neededValues();;) {
+        // An append to a missing item would make a value that the key has never had.
+        const spoiled = this.#lostKeysChangedBy(payload);
+        if (state.apply(index, payload, needed) !== null) {
+          for (const key of spoiled) state.discard(key);
+          break;
+        }
+        const loaded = await needed.load("apply");
+        const handled = loaded.ok ? loaded : this.#giveUp(loaded.error);
+        if (!handled.ok) return handled;
+      }
+    }
+    return ok();
+  }
+
+  /** The keys that are left out, and whose values the command would change rather than replace. */
+  #lostKeysChangedBy(payload: Uint8Array): Uint8Array[] {
+    if (this.#lost.size === 0) return [];
+    const keys: Uint8Array[] = [];
+    const command = decodeCommand(payload);
+    const steps = command.ok && "steps" in command.value
+      ? [...command.value.steps, ...command.value.elseSteps]
+      : [];
+    for (const step of steps) {
+      if (!("key" in step) || !DERIVING_STEPS.includes(step.kind)) continue;
+      if (this.#isLeftOut(latin1Text(step.key))) keys.push(step.key);
+    }
+    return keys;
   }
 
   /** Removes the item with this value, or fails if that is not allowed or the value may be sound. */
-  giveUp(unreadable: Unreadable): Result<void, Unreadable> {
+  #giveUp(unreadable: Unreadable): Result<void, Unreadable> {
     const { kind, wanted: { key } } = unreadable;
     if (!this.#maySalvage || kind !== "damaged" || key === undefined) return err(unreadable);
     this.#first ??= unreadable;
     this.#lost.add(latin1Text(key));
-    if (this.#named.length < NAMED_KEYS_MAX) this.#named.push(key.slice());
     this.#state.discard(key);
     return ok();
   }
@@ -53,7 +139,7 @@ export class ValueSalvage {
     for (const file of state.files.live()) {
       for (const piece of piecesOf(state.itemsIn(file))) {
         for (const outcome of await state.values.readEach(piece, "check")) {
-          const handled = outcome instanceof Uint8Array ? ok() : this.giveUp(outcome);
+          const handled = outcome instanceof Uint8Array ? ok() : this.#giveUp(outcome);
           if (!handled.ok) return handled;
         }
         await pause();

@@ -9,7 +9,7 @@
  * members goes first, because the other one comes from an older copy.
  */
 
-import { bytesEqual, err, hex, limits, ok, type Result } from "../../base/mod.ts";
+import { bytesEqual, err, hex, ok, type Result } from "../../base/mod.ts";
 import { describeUnreadable, type KvState, SnapshotLoader, type Unreadable } from "../../kv/mod.ts";
 import { decodeRegistry, hasChangedMembers, storedRegistry } from "../../members/mod.ts";
 import type { PeerBootRecord } from "../../peers/mod.ts";
@@ -21,6 +21,7 @@ import {
   isDataDamage,
   openStoppedDirectory,
   readSideFile,
+  readStoppedDirectory,
   type StoppedDirectory,
   type StorageError,
 } from "../../storage/mod.ts";
@@ -33,7 +34,7 @@ import {
   type RaftLogSummary,
   summarizeRaftLog,
 } from "./histories.ts";
-import { type LostValues, ValueSalvage } from "./lost_values.ts";
+import { type LostValues, repairFrom, ValueSalvage } from "./lost_values.ts";
 import { latestMembership, type StartError } from "./start.ts";
 
 export type RecoveryOptions = {
@@ -58,9 +59,6 @@ export type RecoveredState = {
   /** Set if items were left out, because their values cannot be read. */
   readonly lostValues?: LostValues;
 };
-
-/** `valueFault` is set if a value cannot be read, which another directory may still have. */
-type LoadError = StartError & { readonly valueFault?: string };
 
 export type SurvivingDataDirectory = {
   readonly path: string;
@@ -115,8 +113,11 @@ export type Recovery = {
   isComplete(state: KvState): boolean;
   /** Whether the cluster had this name. True if no identity file is left to tell. */
   isNamed(name: string): boolean;
-  /** Loads the state from the chosen directory. `pause` is called often, and may throw to abort. */
-  load(pause: () => Promise<void>): Promise<Result<RecoveredState, LoadError>>;
+  /**
+   * Loads the state from the chosen directory, and its damaged values from the others. `pause` is
+   * called often, and may throw to abort.
+   */
+  load(pause: () => Promise<void>): Promise<Result<RecoveredState, StartError>>;
   /** Releases the locks of the directories, so that nodes can start on them again. */
   close(): void;
 };
@@ -224,7 +225,15 @@ export function openRecovery(
       return epoch === undefined ||
         bytesEqual(deriveClusterId({ hash, cluster: clusterId(hash, name), epoch }), cluster);
     },
-    load: (pause) => load(directory, { hash: ports.hash, pause, maySalvage: maySalvage ?? false }),
+    load: (pause) => {
+      const { hash, clock } = ports;
+      // The others are read again, because their logs were not kept. A repair must not throw.
+      const spares = others.map(({ path }) => () =>
+        loadSpareState({ ...ports, path }, { hash, pause: () => clock.yield() })
+      );
+      directory.snapshots.values.repair = repairFrom(spares, ports);
+      return load(directory, { hash, pause, maySalvage: maySalvage ?? false });
+    },
     close,
   });
 }
@@ -327,24 +336,13 @@ function isAhead(one: Position, other: Position): boolean {
 async function load(
   directory: StoppedDirectory,
   options: SnapshotLoadOptions & { readonly maySalvage: boolean },
-): Promise<Result<RecoveredState, LoadError>> {
+): Promise<Result<RecoveredState, StartError>> {
   const start = await loadStart(directory, options);
   if (!start.ok) return err({ reason: start.error });
   const { state } = start.value;
-  const { entries } = directory.recovered;
   const salvage = new ValueSalvage(state, options);
-  for (const [count, { kind, index, payload }] of entries.entries()) {
-    if (kind !== "command") state.applyOther(index);
-    else {
-      for (const needed = state.neededValues(); state.apply(index, payload, needed) === null;) {
-        const loaded = await needed.load("apply");
-        const handled = loaded.ok ? loaded : salvage.giveUp(loaded.error);
-        if (!handled.ok) return err(unreadableValue(handled.error));
-      }
-    }
-    if (count % limits.applyEntriesPerTurnMax === 0) await options.pause();
-  }
-  const checked = await salvage.checkAll(options.pause);
+  const applied = await salvage.applyAll(directory.recovered.entries, options.pause);
+  const checked = applied.ok ? await salvage.checkAll(options.pause) : applied;
   if (!checked.ok) return err(unreadableValue(checked.error));
   const { lost } = salvage;
   const ref = { position: lastOf(directory), membership: latestMembership(directory) };
@@ -353,17 +351,31 @@ async function load(
   return ok({ ...start.value, head, ...lost && { lostValues: lost } });
 }
 
-function unreadableValue(unreadable: Unreadable): LoadError {
-  const valueFault = describeUnreadable(unreadable);
+/** What is left of the state in a directory whose lock is held, to take single values from it. */
+async function loadSpareState(
+  place: Parameters<typeof readStoppedDirectory>[0],
+  options: SnapshotLoadOptions,
+): Promise<KvState | undefined> {
+  const directory = readStoppedDirectory(place, true);
+  const start = directory.ok ? await loadStart(directory.value, options) : directory;
+  if (!directory.ok || !start.ok) return undefined;
+  const { state } = start.value;
+  const salvage = new ValueSalvage(state, { maySalvage: true });
+  await salvage.applyAll(directory.value.recovered.entries, options.pause);
+  return state;
+}
+
+function unreadableValue(unreadable: Unreadable): StartError {
   const remedy = unreadable.kind === "damaged"
-    ? "add --salvage to leave out the items whose values are lost"
+    ? "name the directories of other nodes too, or add --salvage to leave out the items whose " +
+      "values are lost"
     : "make that file readable";
-  return { reason: `${valueFault}; ${remedy}`, valueFault };
+  return { reason: `${describeUnreadable(unreadable)}; ${remedy}` };
 }
 
 /** Loads the snapshot from which the log starts, or what is valid of it. */
 async function loadStart(
-  { snapshots, recovered: { snapshot }, salvage }: StoppedDirectory,
+  { snapshots, recovered: { snapshot }, salvage }: Omit<StoppedDirectory, "release">,
   options: SnapshotLoadOptions,
 ): Promise<Result<Omit<RecoveredState, "head">, string>> {
   if (salvage?.partial === undefined) {

@@ -4,12 +4,13 @@
  * checksum in its index, and writes it back to the damaged place. A recent value is also in the log.
  */
 
-import { sleep } from "../../base/mod.ts";
+import { type Clock, sleep } from "../../base/mod.ts";
 import {
   checkFile,
   CHECKPOINT_FORMAT_LEVEL,
   decodeCommand,
   describeUnreadable,
+  type KvState,
   type StoredItem,
   type Unreadable,
 } from "../../kv/mod.ts";
@@ -75,8 +76,10 @@ export class ValueRepair {
   }
 
   async onRequest(from: NodeId, request: ValueRequest): Promise<void> {
-    const { links, state, directory: { values }, isStopped } = this.#context;
-    const stored = await this.#find(request);
+    const { clock, links, state, directory: { values }, isStopped, isDiverged } = this.#context;
+    const stored = isDiverged()
+      ? undefined
+      : await findVersion(state(), request, { clock, searchMs: SEARCH_MS });
     const read = stored && await values.readAll([stored], "peer");
     if (isStopped()) return;
     const value = read?.ok ? read.value[0] as Uint8Array : null;
@@ -193,25 +196,27 @@ export class ValueRepair {
       this.#asked.set(id, { to, settle });
     });
   }
+}
 
-  async #find({ key, revision, asOf }: ValueRequest): Promise<StoredItem | undefined> {
-    const { clock, isDiverged } = this.#context;
-    const state = this.#context.state();
-    if (isDiverged()) return undefined;
-    const present = state.find(key);
-    if (present?.revision === revision) return present;
-    const view = state.at(Math.min(state.applied, Math.max(asOf, state.history.floor)));
-    for (const giveUpAt = clock.now() + SEARCH_MS; clock.now() < giveUpAt;) {
-      const readiness = view.prepare(key);
-      if (readiness === "forgotten") break;
-      if (readiness === "ready") {
-        const found = view.get(key);
-        return found?.revision === revision ? found : undefined;
-      }
-      await (readiness === "behind" ? clock.yield() : readiness);
+/** The item that `key` got at `revision`, also from the history. It was still there at `asOf`. */
+export async function findVersion(
+  state: KvState,
+  { key, revision, asOf }: Omit<ValueRequest, "kind" | "id">,
+  { clock, searchMs }: { readonly clock: Clock; readonly searchMs: number },
+): Promise<StoredItem | undefined> {
+  const present = state.find(key);
+  if (present?.revision === revision) return present;
+  const view = state.at(Math.min(state.applied, Math.max(asOf, state.history.floor)));
+  for (const giveUpAt = clock.now() + searchMs; clock.now() < giveUpAt;) {
+    const readiness = view.prepare(key);
+    if (readiness === "forgotten") break;
+    if (readiness === "ready") {
+      const found = view.get(key);
+      return found?.revision === revision ? found : undefined;
     }
-    return undefined;
+    await (readiness === "behind" ? clock.yield() : readiness);
   }
+  return undefined;
 }
 
 /** All byte strings in a command. The values that it writes as they are must be among them. */

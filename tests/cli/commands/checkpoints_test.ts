@@ -82,7 +82,7 @@ Deno.test("recover reads a checkpoint and its value files, and changes nothing",
 
 Deno.test("recover refuses a lost value in one sentence, and salvages the others", async () => {
   // The value of k3 is needed while the log is applied, and that of k1 only afterwards.
-  for (const [item, left] of [[1, undefined], [3, "+"]] as const) {
+  for (const item of [1, 3]) {
     const disk = await stoppedNodes();
     const path = damage(disk, "/n1", item);
     const refused = await recover(disk, "/n1");
@@ -90,7 +90,7 @@ Deno.test("recover refuses a lost value in one sentence, and salvages the others
     assert.match(
       refused.stderr,
       new RegExp(
-        `^keva: the value of "k${item}" cannot be read from ${path} .*; add --salvage .*\n$`,
+        `^keva: the value of "k${item}" cannot be read from ${path} .*, or add --salvage .*\n$`,
       ),
     );
     const saved = await recover(disk, "/n1", "--salvage");
@@ -99,7 +99,7 @@ Deno.test("recover refuses a lost value in one sentence, and salvages the others
       saved.stdout,
     );
     const items = await recovered(disk);
-    assert.deepEqual([items[`k${item}`], items["k2"]], [left, "<value 2>"]);
+    assert.deepEqual([items[`k${item}`], items["k2"]], [undefined, "<value 2>"]);
   }
 });
 
@@ -116,29 +116,26 @@ Deno.test("recover counts the items of a missing value file, and inspect shows t
   assert.ok((await inspect()).includes(`bytes of ${path}: MISSING\n`));
   const { stdout } = await recover(disk, "/n1", "--salvage");
   const [, count] = /lost values: (\d+) items, ("k\d+"(, | and )){5}\d+ more\./.exec(stdout) ?? [];
-  // The append has made a new k3.
-  assert.equal(Object.keys(await recovered(disk)).length, ITEMS - Number(count) + 1, stdout);
+  assert.equal(Object.keys(await recovered(disk)).length, ITEMS - Number(count), stdout);
 });
 
-Deno.test("recover prefers a directory with all values, or names it if it lacks writes", async () => {
+Deno.test("recover takes each damaged value from any directory that has it", async () => {
   const disk = await stoppedNodes();
-  damage(disk, "/n1", 1);
-  const equal = await recover(disk, "/n1", "/n2", "/n3");
-  assert.match(
-    equal.stdout,
-    /"k1" cannot be read .*\. \/n2 has the same writes, and is used instead\./,
-  );
-  assert.match(equal.stdout, /It contains all acknowledged writes\.\n/);
-  const items = await recovered(disk);
-  assert.deepEqual([items["k1"], items["k3"]], ["<value 1>", "<value 3>+"]);
+  const all = ["/n1", "/n2", "/n3"];
+  // Only /n3, which is behind, has k1. Only the history of /n2 has the old value of k3.
+  for (const [item, sound] of [[1, "/n3"], [2, "/n1"], [3, "/n2"]] as const) {
+    for (const directory of all) if (directory !== sound) damage(disk, directory, item);
+  }
+  const before = structuredClone(all.map((directory) => filesOf(disk, directory)));
+  assert.match((await recover(disk, ...all)).stdout, /It contains all acknowledged writes\.\n/);
+  const { k1, k2, k3 } = await recovered(disk);
+  assert.deepEqual([k1, k2, k3], ["<value 1>", "<value 2>", "<value 3>+"]);
+  assert.deepEqual(all.map((directory) => filesOf(disk, directory)), before);
 
-  damage(disk, "/n2", 2);
-  const alternative = /\/n3 has all of its values, but only the writes up to revision \d+; to use/;
-  const refused = await recover(disk, "/n1", "/n2", "/n3");
-  assert.equal(refused.exit, 1);
-  assert.match(refused.stderr, alternative);
-  const saved = await recover(disk, "/n1", "/n2", "/n3", "--salvage");
-  assert.match(saved.stdout, alternative);
+  damage(disk, "/n3", 1);
+  assert.equal((await recover(disk, ...all)).exit, 1);
+  const saved = await recover(disk, ...all, "--salvage");
+  assert.match(saved.stdout, /lost values: 1 item, "k1"/);
   assert.match(saved.stdout, /all acknowledged writes except those of the items left out\.\n/);
   assert.equal((await recovered(disk))["k3"], "<value 3>+");
 });
