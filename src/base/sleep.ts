@@ -17,6 +17,19 @@ export async function pollUntil(
   return true;
 }
 
+/** The result of `work`, or undefined once the deadline has passed. */
+export function untilDeadline<T>(
+  clock: Pick<Clock, "after" | "now">,
+  work: Promise<T>,
+  deadlineAt: number,
+): Promise<T | undefined> {
+  if (deadlineAt === Infinity) return work;
+  return new Promise((resolve, reject) => {
+    const timer = clock.after(Math.max(0, deadlineAt - clock.now()), () => resolve(undefined));
+    work.then(resolve, reject).finally(() => timer.cancel());
+  });
+}
+
 /**
  * Resolves at the end of this loop turn. Unlike `Clock.yield`, it never leaves a timer behind,
  * which a test runner would report if the node was closed in the meantime.

@@ -25,7 +25,8 @@ export { leasesNamedBy } from "./commands/named_leases.ts";
 export { PREFIX_QUOTAS, prefixQuotaName, type PrefixUsage } from "./prefix_quotas.ts";
 export { writesValues } from "./commands/written_values.ts";
 export { describeCommand } from "./commands/describe.ts";
-export { mayReadValues, type NeededValues } from "./commands/needed_values.ts";
+export type { NeededValues } from "./commands/needed_values.ts";
+export { keysReadBy } from "./commands/read_keys.ts";
 export type { Cursor } from "./history/change_block.ts";
 export type {
   Change,

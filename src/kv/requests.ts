@@ -153,6 +153,11 @@ export class IdempotencyStore {
     }
   }
 
+  /** Whether the request `name` is remembered, and still is after `forgetUntil(timeMs)`. */
+  keeps(name: Uint8Array, timeMs: number): boolean {
+    return (this.get(name)?.timeMs ?? -Infinity) > timeMs - limits.requestRetentionMs;
+  }
+
   /** Changes the times of all requests. `moved` must keep their order. */
   moveTimes(moved: (timeMs: number) => number): void {
     this.#forgottenMs &&= moved(this.#forgottenMs);

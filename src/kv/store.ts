@@ -38,7 +38,8 @@ import {
 } from "./commands/command.ts";
 import { ReplicatedData } from "./data.ts";
 import { type PlannedEntry, TransactionDraft } from "./commands/draft.ts";
-import { mayReadValues, NeededValues } from "./commands/needed_values.ts";
+import { NeededValues } from "./commands/needed_values.ts";
+import { keysReadBy } from "./commands/read_keys.ts";
 import { applyErasure, ERASURE } from "./erasure.ts";
 import { expiryTimeMs } from "./items/expiries.ts";
 import type { Cursor } from "./history/change_block.ts";
@@ -100,6 +101,7 @@ type Plan = () => OriginalOutcome;
 
 /** In `KvState.work`, reading or writing this many bytes counts like accessing one item. */
 const BYTES_PER_WORK = 4096;
+const NO_PLAN: Plan = () => assert(false, "a repeated request is not executed") as never;
 const UNCHECKED = { kind: "refused", reason: "leaseUnchecked" } as const;
 const NO_LEASES = ok({ kind: "leases", leases: [] } as const);
 
@@ -112,6 +114,7 @@ export class KvState {
   readonly #revisionViews: RevisionViews;
   readonly #prefixQuotas: PrefixQuotas;
   #work = 0;
+  #writtenBytes = 0;
   #quotas: MemberQuotas = new Map();
   #quotaBytes = Infinity;
   #keyQuotaBytes = Infinity;
@@ -183,6 +186,11 @@ export class KvState {
    */
   get work(): number {
     return this.#work;
+  }
+
+  /** The length of all values that entries have written so far. */
+  get writtenBytes(): number {
+    return this.#writtenBytes;
   }
 
   /** The memory for keys and content types, of which up to a fifth may be deleted ones. */
@@ -433,7 +441,11 @@ export class KvState {
     invariant("S1", decoded.ok, () => `unreadable command at ${index}`);
     const command = decoded.value;
     const timeMs = Math.max(this.timeMs, command.timeMs + this.#timeSetting.correctionMs);
-    const execute = this.#plan(command, { revision: index, timeMs, values: values.begin() });
+    values.begin();
+    // A repeated request only gets its first outcome, so it must not wait for values.
+    const isRepeated = command.named !== undefined &&
+      this.#data.requests.keeps(command.named.name, this.#requestTimeMs(timeMs));
+    const execute = isRepeated ? NO_PLAN : this.#plan(command, { revision: index, timeMs, values });
     if (values.isLacking) return null;
     this.#advance(index);
     this.#data.timeMs = timeMs;
@@ -441,9 +453,22 @@ export class KvState {
     return this.#namesUncheckedLease(command) ? UNCHECKED : execute();
   }
 
-  /** Reads the values that `command` would need now, so that applying it need not wait for them. */
-  async prefetch(command: Command): Promise<Result<void, Unreadable>> {
-    if (!mayReadValues(command)) return ok();
+  /**
+   * Reads the values that `command` may need, so that applying it neither waits for them nor finds
+   * them lost. Earlier entries may still change its branch, so single keys are read for all
+   * branches. Ranges are too with `isThorough`, which may read far more than the command will.
+   */
+  async prefetch(command: Command, { isThorough = false } = {}): Promise<Result<void, Unreadable>> {
+    const keys = keysReadBy(command);
+    if (keys.length === 0 || (command.request && this.request(command.request))) return ok();
+    const lacking = keys.values()
+      .flatMap((one) => "end" in one ? isThorough ? this.range(one, false) : [] : [this.find(one)])
+      .take(limits.transactionItemsMax)
+      .filter((stored) => stored !== undefined && this.values.readNow(stored) === undefined)
+      .map((stored) => ({ ...stored as StoredItem, keptBytesMax: 0 })).toArray();
+    const read = lacking.length === 0 ? ok() : await this.values.readAll(lacking, "client");
+    if (!read.ok) return read;
+    if (isThorough || !keys.some((one) => "end" in one)) return ok();
     for (const values = this.neededValues(); !this.isClosed;) {
       this.#plan(command, {
         revision: this.applied + 1,
@@ -480,7 +505,7 @@ export class KvState {
     execute: Plan,
   ): Outcome {
     const { requests } = this.#data;
-    requests.forgetUntil(this.timeMs - recentClockJumpsTotalMs(this.#timeSetting, this.timeMs));
+    requests.forgetUntil(this.#requestTimeMs(this.timeMs));
     const proof = requests.proofOf(plain);
     const kept = requests.get(name);
     if (kept !== undefined) {
@@ -494,6 +519,11 @@ export class KvState {
     const outcome = writeOutcome(this.#outcomeWriter.reset(), result).view();
     requests.add(name, { proof, outcome, timeMs: this.timeMs });
     return result;
+  }
+
+  /** The time by which requests are forgotten. A jump of the clock does not make them older. */
+  #requestTimeMs(timeMs: number): number {
+    return timeMs - recentClockJumpsTotalMs(this.#timeSetting, timeMs);
   }
 
   /** Whether the command names another caller's lease that the sender's node had not seen. */
@@ -740,6 +770,7 @@ export class KvState {
       case "put": {
         const { key, value, contentType, lifetime } = mutation;
         this.#work += 1 + value.length / BYTES_PER_WORK;
+        this.#writtenBytes += value.length;
         const expiresMs = expiryTimeMs(lifetime, this.timeMs);
         const [revision, lease] = [this.applied, leaseIdOfLifetime(lifetime)];
         return this.#data.put(key, { value, contentType, revision, expiresMs, lease });

@@ -13,6 +13,7 @@
 import { type Clock, err, type Hash, invariant, limits, ok, type Result } from "../base/mod.ts";
 import {
   decodeCommand,
+  keysReadBy,
   KvState,
   loadSnapshotData,
   type NeededValues,
@@ -34,6 +35,7 @@ import {
   type SnapshotStore,
   type StartupLoadProgress,
 } from "../storage/mod.ts";
+import type { Wanted } from "../values/mod.ts";
 
 export type ApplierHooks = {
   /** An entry was applied. `outcome` is null for entries that are not commands. */
@@ -204,6 +206,7 @@ export class Applier {
     invariant("N4", entry.index === this.applied + 1, () => `${entry.index} after ${this.applied}`);
     if (this.#replayBytes > 0) this.#kv.deferOrder(this.#replayBytes > entry.payload.length);
     let outcome: Outcome | null = null;
+    const { writtenBytes } = this.#kv;
     if (entry.kind !== "command") this.#kv.applyOther(entry.index);
     else {
       const needed = this.#needed ?? this.#kv.neededValues();
@@ -216,7 +219,8 @@ export class Applier {
     }
     this.#replayBytes -= entry.payload.length;
     if (this.#kv.recordsVersion === entry.index) this.#checkLevel();
-    this.#bytesSince += entry.payload.length;
+    // A short append writes its whole value anew, and a start would have to do so again.
+    this.#bytesSince += Math.max(entry.payload.length, this.#kv.writtenBytes - writtenBytes);
     this.#entriesSince++;
     this.#options.hooks.onApplied(entry, outcome);
     return true;
@@ -228,14 +232,28 @@ export class Applier {
     return true;
   }
 
-  /** Has the values of the entries after the next one read meanwhile, or each would wait in turn. */
+  /**
+   * Has the values of the entries after the next one read meanwhile, or each would wait in turn.
+   * Ranges are left out, because finding their items takes as long as applying the entry.
+   */
   #prefetch(entries: readonly Entry[]): void {
+    const wanted: Wanted[] = [];
+    let [keys, bytes] = [0, 0];
     for (const { index, kind, payload } of entries) {
+      if (keys >= limits.applyEntriesPerTurnMax || bytes >= limits.applyBytesPerTurnMax) break;
       if (index <= Math.max(this.applied + 1, this.#prefetched)) continue;
       this.#prefetched = index;
       const command = kind === "command" ? decodeCommand(payload) : undefined;
-      if (command?.ok) void this.#kv.prefetch(command.value);
+      for (const key of command?.ok ? keysReadBy(command.value) : []) {
+        const stored = "end" in key ? undefined : this.#kv.find(key);
+        keys++;
+        bytes += stored?.length ?? 0;
+        if (stored && bytes <= limits.applyBytesPerTurnMax) {
+          wanted.push({ ...stored, keptBytesMax: 0 });
+        }
+      }
     }
+    if (wanted.length > 0) void this.#kv.values.readEach(wanted, "client");
   }
 
   #wait(mayResume: Promise<boolean>): void {

@@ -7,7 +7,15 @@
  * for a timer.
  */
 
-import { ChangeNotifier, err, limits, type Result, shellWord, type Timer } from "../base/mod.ts";
+import {
+  ChangeNotifier,
+  err,
+  limits,
+  type Result,
+  shellWord,
+  type Timer,
+  untilDeadline,
+} from "../base/mod.ts";
 import {
   CHECKPOINT_FORMAT_LEVEL,
   type Command,
@@ -15,7 +23,7 @@ import {
   describeUnreadable,
   encodeCommand,
   encodeLongCommand,
-  mayReadValues,
+  keysReadBy,
   type Outcome,
   outcomeBytesMax,
 } from "../kv/mod.ts";
@@ -87,13 +95,16 @@ export class Loop implements LoopControl {
     // An entry that waits for a value holds up all later ones, and for good if nobody has the value.
     const { kv } = this.parts.applier;
     const isAlone = raft.membership.voters.length === 1;
-    const mayWait = isAlone || kv.values.isBusy || this.parts.scrubber.hasUnrepaired;
-    if (!mayWait || !mayReadValues(command)) return encode();
-    return kv.prefetch(command).then((read) =>
-      read.ok || read.error.kind !== "damaged"
+    const { hasUnrepaired } = this.parts.scrubber;
+    const mayWait = isAlone || hasUnrepaired || kv.values.isBusy;
+    if (!mayWait || keysReadBy(command).length === 0) return encode();
+    const reading = kv.prefetch(command, { isThorough: hasUnrepaired });
+    return untilDeadline(this.#options.ports.clock, reading, deadlineAt).then((read) => {
+      if (read === undefined) return err(failures.valuesTimedOut(raft.leader));
+      return read.ok || read.error.kind !== "damaged"
         ? encode()
-        : err(failures.valueLost(describeUnreadable(read.error), raft.leader))
-    );
+        : err(failures.valueLost(describeUnreadable(read.error), raft.leader));
+    });
   }
 
   linearize(deadlineAt: number): Promise<Result<void, Failure>> {

@@ -11,7 +11,7 @@ import type { SnapshotStore } from "../../src/storage/mod.ts";
 import { VirtualClock } from "../support/virtual_clock.ts";
 
 /** An applier, and a log of committed entries. */
-function worldOf(payloads: readonly Uint8Array[]) {
+function worldOf(payloads: readonly Uint8Array[], state = new KvState(nativeHash())) {
   const entries = payloads.map((payload, at): Entry => (
     { index: at + 1, term: 1, kind: "command", payload }
   ));
@@ -34,7 +34,7 @@ function worldOf(payloads: readonly Uint8Array[]) {
   const snapshots = {} as SnapshotStore;
   const isDiverged = () => false;
   const options = { clock: new VirtualClock(), hash, snapshots, levelMax: 2, isDiverged, hooks };
-  return { raft, applier: new Applier(options, new KvState(hash)) };
+  return { raft, applier: new Applier(options, state) };
 }
 
 function transaction(steps: readonly Step[]): Uint8Array {
@@ -57,6 +57,8 @@ Deno.test("Applier.advance() applies fewer entries per turn if they take much wo
   assert.equal(applier.applied, 101);
   // Each entry counts as 16 MiB of work, 8 to plan and 8 to write, which is the limit of a turn.
   assert.ok(turns.every((entries) => entries <= 2), turns.join(" "));
+  // A start would write all of these values again, so they count towards the next snapshot.
+  assert.ok(applier.sinceSnapshot.bytes >= 101 * 4 * 1024 * 1024);
 });
 
 Deno.test("Applier.advance() applies cheap entries up to the limit on their number", () => {
@@ -65,6 +67,22 @@ Deno.test("Applier.advance() applies cheap entries up to the limit on their numb
   assert.equal(applier.advance(raft), true);
   assert.equal(applier.applied, limits.applyEntriesPerTurnMax);
   assert.equal(applier.advance(raft), false);
+});
+
+Deno.test("Applier.advance() plans no later entry while one waits for its values", () => {
+  const state = new KvState(nativeHash());
+  const keys = Array.from({ length: 100 }, (_, at) => utf8(`k${at}`));
+  const puts = keys.map((key): Step => ({ kind: "put", key, value: utf8("v"), contentType: "" }));
+  const gets = transaction(keys.map((key) => ({ kind: "get", key })));
+  const { raft, applier } = worldOf([transaction(puts), ...new Array(250).fill(gets)], state);
+  let requested = 0;
+  state.values.readNow = () => undefined;
+  state.values.readEach = (places) => (requested += places.length, new Promise(() => {}));
+  applier.advance(raft);
+  assert.equal(applier.applied, 1);
+  assert.ok(state.work < 4 * keys.length, `${state.work}`);
+  assert.ok(requested > keys.length, "the values of the next entries are read meanwhile");
+  assert.ok(requested < limits.applyEntriesPerTurnMax + 2 * keys.length, `${requested}`);
 });
 
 Deno.test("PendingWrites.forward() limits each frame so that the outcomes also fit into one", () => {

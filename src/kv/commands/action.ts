@@ -69,12 +69,8 @@ function plan(step: ActionStep, draft: TransactionDraft): Planned {
 function heldBefore(check: ActionCheck, draft: TransactionDraft): boolean {
   const { keys } = check;
   draft.countItem();
-  // One byte more than the operand has decides the order.
   const holdsFor = (item: DraftItem | null) =>
-    satisfiesCheck(
-      check,
-      item && check.target === "value" ? draft.load(item, check.operand.length + 1) : item,
-    );
+    satisfiesCheck(check, item && comparable(item, check, draft));
   if (keys instanceof Uint8Array) return holdsFor(draft.before.find(keys) ?? null);
   let isEmpty = true;
   for (const item of draft.before.range(keys, false)) {
@@ -84,6 +80,16 @@ function heldBefore(check: ActionCheck, draft: TransactionDraft): boolean {
     if (draft.exceededLimit !== null || !(holdsFor(item) || draft.isLacking)) return false;
   }
   return !isEmpty || holdsFor(null);
+}
+
+/** The item with as much of its value as decides the check: at most one byte more than the operand. */
+function comparable(item: DraftItem, check: ActionCheck, draft: TransactionDraft): DraftItem {
+  if (check.target !== "value") return item;
+  const { relation, operand: { length } } = check;
+  const bytes = Math.min(valueBytesOf(item), length + 1);
+  const isEquality = relation === "equal" || relation === "notEqual";
+  const lengthDecides = length === 0 || (isEquality && bytes !== length);
+  return lengthDecides ? draft.withLength(item, bytes) : draft.load(item, bytes);
 }
 
 function range(query: RangeQuery, draft: TransactionDraft): ActionStepResult {
@@ -96,10 +102,10 @@ function range(query: RangeQuery, draft: TransactionDraft): ActionStepResult {
   for (const { item } of matching) {
     draft.countCompared(valueBytesToCompare(query, valueBytesOf(item)));
   }
-  const comparable = query.sortBy === "value" && matching.length > 1
+  const sortable = query.sortBy === "value" && matching.length > 1
     ? matching.map(({ key, item }) => ({ key, item: draft.loadResult(item) }))
     : matching;
-  const sorted = draft.exceededLimit === null ? sortItems(query, comparable) : [];
+  const sorted = draft.exceededLimit === null ? sortItems(query, sortable) : [];
   const taken = sorted.slice(0, query.limit || count);
   const items = returned(taken, draft, query.returns !== "keys");
   return { kind: "items", items, count, more: taken.length < matching.length };

@@ -79,6 +79,16 @@ export class TransactionDraft {
     return "value" in item ? item : withValue(item, this.#entry.values.get(item, bytesMax));
   }
 
+  /** The item, with zeros in place of a value of which only the length matters. */
+  withLength(item: DraftItem, length: number): Item {
+    return { ...this.load(item, 0), value: new Uint8Array(length) };
+  }
+
+  /** Loads an item that is of use only if its value has at most `bytesMax`. */
+  loadIfShort(item: DraftItem, bytesMax: number): Item {
+    return valueBytesOf(item) > bytesMax ? this.withLength(item, bytesMax + 1) : this.load(item);
+  }
+
   /** Loads an item whose value was counted. Beyond a limit there is no result, so none is read. */
   loadResult(item: DraftItem): Item {
     return this.load(item, this.exceededLimit === null ? Infinity : 0);

@@ -10,17 +10,7 @@
 
 import { EMPTY, err, ok, type Result } from "../../base/mod.ts";
 import { placeName, type Unreadable, type ValueStore, type Wanted } from "../../values/mod.ts";
-import type { Command, StoredItem } from "../types.ts";
-import { isStep } from "./action_codec.ts";
-
-/** False if the command certainly needs no stored value, as most writes do not. */
-export function mayReadValues(command: Command): boolean {
-  if ("mutations" in command) return command.checks.some(({ kind }) => kind === "value");
-  if (!("action" in command)) return true;
-  const { action } = command;
-  if (action.kind === "put") return action.returnsPrevious || action.value === null;
-  return action.kind === "delete" ? action.returnsPrevious : isStep(action);
-}
+import type { StoredItem } from "../types.ts";
 
 export class NeededValues {
   readonly #store: ValueStore;

@@ -61,7 +61,7 @@ function planStep(step: Step, draft: TransactionDraft): Planned {
     case "combine": {
       const item = draft.get(step.key);
       const result = combineDenoKvNumbers(
-        item && draft.load(item, BINARY_NUMBER_BYTES_MAX + 1),
+        item && draft.loadIfShort(item, BINARY_NUMBER_BYTES_MAX),
         step,
       );
       return result.ok ? planStep({ kind: "put", key: step.key, ...result.value }, draft) : result;
@@ -100,7 +100,7 @@ function append(
 
 function calculate({ kind, key, operand }: NumberStep, draft: TransactionDraft): Planned {
   const item = draft.get(key);
-  const present = item === null ? null : numberOf(draft.load(item, NUMBER_BYTES_MAX + 1).value);
+  const present = item === null ? null : numberOf(draft.loadIfShort(item, NUMBER_BYTES_MAX).value);
   if (item !== null && present === null) return err("notANumber");
   const value = present === null ? operand : combineIntegers(kind, present, operand);
   if (!isInt64(value)) return err("overflow");

@@ -33,6 +33,7 @@ export const failures = {
   unreadable: (problem: string) =>
     rejected("leaderChanged", `the leader cannot read the forwarded command: ${problem}`, null),
   timedOut: fixed("timeout", "unknown", "the command was sent but not answered in time"),
+  valuesTimedOut: fixed("timeout", "none", "the disk did not deliver the needed values in time"),
   readTimedOut: fixed("timeout", "none", "the leader did not confirm the read in time"),
   connectionLost: fixed(
     "leaderChanged",

@@ -1,7 +1,14 @@
 /** Estimates cheaply how much stored data a request touches, which its own size does not show. */
 
 import { limits } from "../../base/mod.ts";
-import { type Command, forEachStep, isStep, type KeyOrRange, type KvState } from "../../kv/mod.ts";
+import {
+  type Command,
+  forEachStep,
+  isStep,
+  type KeyOrRange,
+  keysReadBy,
+  type KvState,
+} from "../../kv/mod.ts";
 
 /** A range with more items counts as the most that a transaction can read. */
 const EXAMINED_ITEMS_MAX = 16;
@@ -27,27 +34,41 @@ export function storedBytesIn(
   return bytes;
 }
 
-/** The stored bytes that a command would read, rewrite or delete as a range, in either branch. */
+/**
+ * The stored bytes that a command would read, rewrite or delete as a range, in either branch. A
+ * value counts as a whole even if one byte of it is compared, because all of it is read and verified.
+ */
 export function storedBytesOf(command: Command, state: KvState): number {
   let bytes = 0;
   const count = (keys: KeyOrRange, page?: Page): void => {
     if (bytes < limits.transactionResultBytesMax) bytes += storedBytesIn(keys, state, page);
   };
+  for (const keys of keysReadBy(command)) {
+    if (!("end" in keys)) bytes += storedBytesIn(keys, state);
+  }
   if ("steps" in command) {
     for (const step of [...command.steps, ...command.elseSteps]) {
       if (step.kind === "deleteRange") count(step.range);
-      else if (step.kind === "get" || step.kind === "append") count(step.key);
     }
   } else if ("action" in command && isStep(command.action)) {
     forEachStep(command.action, (step) => {
-      if (step.kind === "if") step.checks.forEach(({ keys }) => "end" in keys && count(keys));
-      // The present state does not tell how much there was at an earlier revision.
-      else if ("revision" in step && step.revision) bytes += limits.longReadBytes;
+      if (step.kind === "if") {
+        for (const { keys, target } of step.checks) {
+          if (!("end" in keys)) continue;
+          // Compared values are not returned, so no limit on results bounds them.
+          const hasMany = target === "value" && state.count(keys) > EXAMINED_ITEMS_MAX;
+          if (hasMany) bytes += limits.callerWriteBytesMax;
+          else if (target === "value") bytes += storedBytesIn(keys, state);
+          else count(keys);
+        }
+      } else if ("revision" in step && step.revision) {
+        // The present state does not tell how much there was at an earlier revision.
+        bytes += limits.longReadBytes;
+      } else if (step.kind === "put" || !("end" in step.keys)) return;
       else if (step.kind === "range" && step.sortBy === "key" && step.limit > 0) {
         count(step.keys, { limit: step.limit, reverse: step.descending });
-      } else if (step.kind !== "put") count(step.keys);
-      else if (step.returnsPrevious || step.value === null) count(step.key);
+      } else count(step.keys);
     });
   }
-  return bytes;
+  return Math.min(bytes, limits.callerWriteBytesMax);
 }

@@ -201,6 +201,36 @@ Deno.test("a single node fails only the requests that need a lost value, until i
   assert.equal(await read(cluster, "n1", "k4"), undefined);
 });
 
+Deno.test("a single node refuses a command that would need a lost value in its other branch", async () => {
+  const cluster = await withData({ nodes: 1 });
+  damage(cluster, "n1", "k3");
+  const command: Command = {
+    checks: [{ kind: "revision", key: utf8("flag"), revision: 0 }],
+    steps: [],
+    elseSteps: [{ kind: "get", key: utf8("k3") }],
+  };
+  const flag = cluster.put("n1", "flag", "1");
+  assert.equal(await execute(cluster, "n1", command), "dataWrong none");
+  assert.ok((await flag).ok);
+  await put(cluster, "k3", "new");
+});
+
+Deno.test("a repeated request gets its first outcome although a value is lost by now", async () => {
+  const cluster = await withData({ nodes: 1 });
+  const command = { ...swap("k3"), mutations: [], request: "once" };
+  const first = await execute(cluster, "n1", command);
+  damage(cluster, "n1", "k3");
+  assert.deepEqual([first, await execute(cluster, "n1", command)], ["writeApplied", "repeated"]);
+});
+
+Deno.test("a command whose values the disk does not deliver times out without an effect", async () => {
+  const cluster = await withData({ nodes: 1, neverBlocks: true });
+  cluster.disk("n1").holdReads();
+  assert.equal(await execute(cluster, "n1", swap("k3")), "timeout none");
+  cluster.disk("n1").releaseReads();
+  assert.equal(await read(cluster, "n1", "k3"), textOf("k3"));
+});
+
 Deno.test("a single node takes a recent value from its log", async () => {
   const cluster = await withData({ nodes: 1, snapshotEntries: 1_000 });
   damage(cluster, "n1", "k3");
