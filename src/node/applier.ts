@@ -279,14 +279,16 @@ export class Applier {
     while (this.#restoring !== null) {
       const ref: SnapshotRef = this.#restoring;
       const pause = () => clock.yield();
-      const loaded = await loadSnapshot(snapshots, ref, { hash, pause, waitsForSpace: true });
+      const { checkpointBytes } = this.#kv;
+      // The old state then serves no more reads, but without its files the new one may fit.
+      const onDiskFull = () => this.#kv.close();
+      const loaded = await loadSnapshot(snapshots, ref, { hash, pause, onDiskFull });
       if (this.#restoring !== ref) { // a newer one came meanwhile
         if (loaded.ok) loaded.value.close();
         continue;
       }
       this.#restoring = null;
       if (!loaded.ok) return hooks.onFailure(loaded.error);
-      const { checkpointBytes } = this.#kv;
       this.#kv.close();
       this.#kv = loaded.value;
       hooks.onDropped(checkpointBytes);
@@ -310,11 +312,14 @@ export async function loadSnapshot(
   options: {
     readonly hash: Hash;
     readonly pause: (step: StartupLoadProgress) => Promise<void>;
-    /** Whether to wait when the values of an image fit neither on the disk nor into memory. */
-    readonly waitsForSpace?: boolean;
+    /**
+     * Called when the values of an image fit neither on the disk nor into memory. Loading then waits
+     * for space, and without this it fails.
+     */
+    readonly onDiskFull?: () => void;
   },
 ): Promise<Result<KvState, string>> {
-  const [{ values }, { hash, waitsForSpace = false }] = [snapshots, options];
+  const [{ values }, { hash, onDiskFull }] = [snapshots, options];
   if (ref.position.index === 0) return ok(KvState.empty(hash, values));
   const opened = snapshots.open(ref.position);
   if (!opened.ok) return err(describeStorageError(opened.error));
@@ -326,10 +331,17 @@ export async function loadSnapshot(
       readBytes += bytes;
       return options.pause({ bytes, share: readBytes / reader.sizeBytes });
     };
+    const makeRoom = async () => {
+      const room = await values.room({ waitsForSpace: false });
+      if (room.ok || !values.isFull || onDiskFull === undefined) return room;
+      onDiskFull();
+      return values.room();
+    };
     const source = {
       next: () =>
-        !values.isBehind ? reader.next() : values.room({ waitsForSpace })
-          .then((room) => room.ok ? reader.next() : err(fromDiskError(room.error))),
+        !values.isBehind
+          ? reader.next()
+          : makeRoom().then((room) => room.ok ? reader.next() : err(fromDiskError(room.error))),
       get digest() {
         return reader.digest;
       },

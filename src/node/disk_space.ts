@@ -156,7 +156,7 @@ export class DiskSpace {
     this.#isLow = isLow;
     const { log } = this.#context;
     if (isLow) log.error("disk nearly full; only deletes are accepted");
-    else log.info("disk has room for values again");
+    else log.info("disk has space again");
   }
 
   #resizeSpare(): void {

@@ -22,6 +22,8 @@ import type { DiskSpace } from "./disk_space.ts";
 
 type Context = NodeContext & { readonly applier: Applier; readonly space: DiskSpace };
 
+type OfferedSnapshot = { readonly index: Index; readonly bytes: number };
+
 /** The message id of status replies that a node sends unasked. No request has this id. */
 export const UNREQUESTED_STATUS_ID = 0;
 
@@ -33,8 +35,8 @@ export class FullDiskHandler {
   readonly #context: Context;
   #isFull = false;
   #retryAt = 0;
-  /** The size of a snapshot that did not fit. The disk stays "full" until that much is free. */
-  #snapshotBytes = 0;
+  /** The latest snapshot that did not fit. The disk stays "full" until it has room for one. */
+  #snapshot: OfferedSnapshot | undefined;
   /** The term in which this leader has not been able to commit any entry, and since when. */
   #stuck: { readonly term: Term; readonly since: number } | null = null;
   /** The applied index that this node has reported last. */
@@ -56,21 +58,33 @@ export class FullDiskHandler {
     return this.#isFull;
   }
 
-  /** Records that the disk had no space for the log, or for a snapshot of `snapshotBytes`. */
-  becameFull(error: StorageError, snapshotBytes = 0): void {
+  /** Records that the disk had no space for the log, or for `snapshot`. */
+  becameFull(error: StorageError, snapshot = this.#snapshot): void {
     const { clock, log, space } = this.#context;
     if (!this.#isFull) log.error("disk full", { reason: describeStorageError(error) });
     // The spare file can make room at the next tick.
     this.#retryAt = clock.now() + (space.hasSpare && !this.#isFull ? 0 : RETRY_MS);
     this.#isFull = true;
-    this.#snapshotBytes = Math.max(this.#snapshotBytes, snapshotBytes);
+    this.#snapshot = snapshot;
     this.#report();
+  }
+
+  /** Records the snapshot that the leader offers now, in place of one that did not fit. */
+  offered(snapshot: OfferedSnapshot): void {
+    this.#snapshot &&= snapshot;
+  }
+
+  /** A node that follows the leader is offered no snapshot, but its own state tells the size. */
+  get #snapshotBytes(): number {
+    const { index = 0, bytes = 0 } = this.#snapshot ?? {};
+    const { applied, dataBytes } = this.#context.state();
+    return applied > index && 2 * dataBytes < bytes ? 2 * dataBytes : bytes;
   }
 
   /** Records that the disk has space again, and tells the leader. */
   gotSpace(): void {
     this.#isFull = false;
-    this.#snapshotBytes = 0;
+    this.#snapshot = undefined;
     this.#context.directory.values.retry();
     this.#context.log.info("disk has space again");
     this.#report();

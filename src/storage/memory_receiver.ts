@@ -48,6 +48,8 @@ export class MemorySnapshotReceiver implements SnapshotReceiver {
   }
 
   suspend(): void {}
+
+  discard(): void {}
 }
 
 /** A file in memory, as the pieces that have arrived. */

@@ -269,4 +269,6 @@ export interface SnapshotReceiver {
   finish(): Promise<Result<SnapshotHead, StorageError>>;
   /** Closes the file but keeps it, so that `receive` can continue from `offset`. */
   suspend(): void;
+  /** Closes the file and deletes it. */
+  discard(): void;
 }

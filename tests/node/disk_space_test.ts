@@ -171,3 +171,47 @@ Deno.test("the history gives way before writes do, and no further than it must",
   const { sizeBytes } = state.history;
   assert.ok(sizeBytes > DISK_BYTES / 4 && sizeBytes < DISK_BYTES, `${sizeBytes}`);
 });
+
+/** Overwrites all keys while n3 is down, until the log no longer has what it lacks. */
+async function outdate(cluster: SimCluster, count: number): Promise<void> {
+  await cluster.converged();
+  await cluster.clock.advance(2_000);
+  const { applied } = cluster.node("n3").state;
+  await cluster.stop("n3");
+  for (const id of ["n1", "n2"]) cluster.disk(id).faults.capacityBytes = 8 * DISK_BYTES;
+  await cluster.ready();
+  while (cluster.node(await cluster.leader()).consensus.first <= applied + 1) {
+    await store(cluster, count);
+  }
+}
+
+Deno.test("a follower with room for only two copies of the data gives up its old state for a new one", async () => {
+  const cluster = await started(3, { snapshotBytes: 2 * MIB });
+  await store(cluster, 48);
+  await outdate(cluster, 48);
+  await cluster.start("n3");
+  cluster.node("n3").state.values.fullDiskBytesMax = MIB;
+  await cluster.converged();
+  await untilRoom(cluster);
+  assert.equal(cluster.node("n3").metrics().snapshots.received, 1);
+  assert.equal(await cluster.get("n3", "key 47"), VALUE);
+});
+
+for (const memoryBytes of [MIB, 256 * MIB]) {
+  Deno.test(`a follower without room for a snapshot catches up after deletes, with ${memoryBytes / MIB} MiB for values`, async () => {
+    const cluster = await started(3, { snapshotBytes: 2 * MIB });
+    await store(cluster, 72);
+    await outdate(cluster, 72);
+    await cluster.start("n3");
+    cluster.node("n3").state.values.fullDiskBytesMax = memoryBytes;
+    await cluster.clock.until(() => cluster.node("n3").status().diskFull === true);
+    await cluster.clock.advance(5_000);
+    assert.deepEqual(cluster.disk("n3").list("data/incoming"), []);
+    for (let at = 4; at < 72; at++) await remove(cluster, `key ${at}`);
+    await untilRoom(cluster);
+    await cluster.converged();
+    const { lastIndex } = cluster.node(await cluster.leader()).status();
+    await cluster.clock.until(() => cluster.node("n3").status().lastIndex >= lastIndex);
+    assert.equal(await cluster.get("n3", "key 3"), VALUE);
+  });
+}

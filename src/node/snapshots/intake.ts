@@ -59,6 +59,7 @@ export class SnapshotIntake {
       this.#ack(from, chunk, { done: true, offset: chunk.sizeBytes });
       return this.#deliver(from, chunk);
     }
+    if (fullDisk.isFull) fullDisk.offered({ index, bytes: chunk.sizeBytes });
     if (fullDisk.isFull && !isOfUse) return this.#refuse(from, chunk, NOT_STORED);
     // In memory, the values would be there twice: in the file, and in the state that loads it.
     const fitsInMemory = 2 * chunk.sizeBytes <= this.#context.directory.values.fullDiskBytesMax;
@@ -145,8 +146,12 @@ export class SnapshotIntake {
   }
 
   #failed(from: NodeId, chunk: SnapshotChunk, error: StorageError): void {
+    const isFull = error.code === "full";
+    // The received part would keep the disk full, even when the next snapshot is much smaller.
+    if (isFull) this.#transfer?.receiver.discard();
     this.#refuse(from, chunk, describeWithoutRemedy(error));
-    if (error.code === "full") this.#context.fullDisk.becameFull(error, chunk.sizeBytes);
+    const snapshot = { index: chunk.snapshot.position.index, bytes: chunk.sizeBytes };
+    if (isFull) this.#context.fullDisk.becameFull(error, snapshot);
   }
 
   #refuse(from: NodeId, chunk: SnapshotChunk, reason: string): void {

@@ -16,6 +16,7 @@ import type { DiskSpace } from "../disk_space.ts";
 
 type Context = NodeContext & {
   readonly space: DiskSpace;
+  readonly fullDisk: { readonly isFull: boolean };
   readonly time: { readonly estimateMs: number };
   readonly snapshots: { renew(index: Index): Promise<boolean> };
 };
@@ -24,6 +25,7 @@ type Context = NodeContext & {
 const WATCH_MS = 1_000;
 /** The pause before another attempt, if something was in the way. */
 const RETRY_MS = 2_000;
+const NEEDS_SPACE = "it needs more free space on its disk";
 
 export class Eraser {
   readonly #context: Context;
@@ -51,6 +53,8 @@ export class Eraser {
     const doneRevision = this.#done;
     const step = this.#running === undefined
       ? "it is about to begin"
+      : this.#context.fullDisk.isFull
+      ? NEEDS_SPACE
       : this.#obstacle ?? this.#step;
     return { revision, doneRevision, ...revision > doneRevision && { step } };
   }
@@ -111,7 +115,7 @@ export class Eraser {
       const unreadable = this.#hasSpace(state, file)
         ? await cleanFile(state, file, pause)
         : undefined;
-      if (unreadable === undefined) return "it needs more free space on its disk";
+      if (unreadable === undefined) return NEEDS_SPACE;
       if (unreadable !== null) {
         obstacle = `${describeUnreadable(unreadable)}; write that item again, or delete it`;
       }
