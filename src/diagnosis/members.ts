@@ -148,7 +148,18 @@ function dataReplaced({ id, status }: Member): Found | undefined {
 
 function fileDamaged({ id, status }: Member): Found | undefined {
   if (status?.damage === undefined) return;
-  const { found, unrepaired, reason, agoMs } = status.damage;
+  const { found, unrepaired, reason, isValueLost, agoMs } = status.damage;
+  if (isValueLost) {
+    return {
+      kind: "fileDamaged",
+      severity: "critical",
+      problem: `${id} has lost a value, and cannot make backups`,
+      cause: `On ${id}, ${reason}. No other node has supplied it.`,
+      fix: "If other nodes are down, start them. Otherwise write that key again or delete it, " +
+        "and run the doctor again, which then names the next lost value.",
+      brief: `${id} has lost a value; see "keva doctor".`,
+    };
+  }
   if (unrepaired > 0) {
     return {
       kind: "fileDamaged",

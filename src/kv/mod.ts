@@ -38,7 +38,12 @@ export { ERASURE, ERASURE_FORMAT_LEVEL } from "./erasure.ts";
 export { checkFile, checkHistory, cleanFile } from "./file_reading.ts";
 export { withValue } from "./items/items.ts";
 export { imageBlocks, imageBlockSizes } from "./snapshot/image.ts";
-export { describeUnreadable, type Unreadable, UnreadableError } from "../values/mod.ts";
+export {
+  describeUnreadable,
+  LOST_VALUE_ADVICE,
+  type Unreadable,
+  UnreadableError,
+} from "../values/mod.ts";
 export type { SnapshotData } from "./snapshot_data.ts";
 export {
   checkSnapshotData,

@@ -20,7 +20,6 @@ import {
   CHECKPOINT_FORMAT_LEVEL,
   type Command,
   commandBytes,
-  describeUnreadable,
   encodeCommand,
   encodeLongCommand,
   keysReadBy,
@@ -103,7 +102,7 @@ export class Loop implements LoopControl {
       if (read === undefined) return err(failures.valuesTimedOut(raft.leader));
       return read.ok || read.error.kind !== "damaged"
         ? encode()
-        : err(failures.valueLost(describeUnreadable(read.error), raft.leader));
+        : err(failures.valueLost(read.error, raft.leader));
     });
   }
 

@@ -12,6 +12,7 @@ import {
   RecentHistogram,
 } from "../base/mod.ts";
 import type { NodeId, Role } from "../raft/mod.ts";
+import { describeUnreadable } from "../values/mod.ts";
 import type { NodeStatus } from "../wire/mod.ts";
 import type { Applier } from "./applier.ts";
 import type { Backups } from "./backups/backups.ts";
@@ -191,7 +192,10 @@ export class NodeMetricsCollector {
       this.#context;
     const { registry, links, writes, reads, space } = this.#context;
     const backup = this.#context.backups?.status;
-    const damage = this.#context.scrubber.status;
+    const [found, { lost }] = [this.#context.scrubber.status, this.#context.repair];
+    const damage = found && lost
+      ? { ...found, reason: describeUnreadable(lost), isValueLost: true as const }
+      : found;
     const outage = this.#context.outage.failure ??
       (this.#context.repair.isBlocked ? BLOCKED : null);
     const erasure = this.#context.eraser.status;

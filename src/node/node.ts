@@ -119,8 +119,9 @@ export class Node implements Replica {
   }
 
   backup(): Result<Backup, Failure> {
-    const { raft, snapshots, members } = this.parts;
+    const { raft, snapshots, members, repair: { lost } } = this.parts;
     if (this.#loop.isStopped()) return err(failures.stopping(raft.leader));
+    if (lost !== undefined) return err(failures.valueLost(lost, raft.leader));
     const backup = snapshots.backup();
     if (backup !== null) return ok({ ...backup, origin: members.origin ?? backup.clusterId });
     const reason = "this node could not store its latest entries: ask another node";

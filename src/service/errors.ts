@@ -11,6 +11,7 @@ import type { Failure, MemberError } from "../node/mod.ts";
 import {
   type CommandRefusalReason,
   describeUnreadable,
+  LOST_VALUE_ADVICE,
   type Revision,
   type Unreadable,
 } from "../kv/mod.ts";
@@ -158,8 +159,10 @@ export const OVERTAKEN = refusal(
 
 /** The error for a value that this node could neither read nor get from another. */
 export function unreadableValue(unreadable: Unreadable): ServiceError {
-  const code = unreadable.kind === "damaged" ? "dataWrong" : "overloaded";
-  return refusal(code, `On this node, ${describeUnreadable(unreadable, false)}; ask another node.`);
+  const problem = `On this node, ${describeUnreadable(unreadable, false)}`;
+  return unreadable.kind === "damaged"
+    ? refusal("dataWrong", `${problem}; ${LOST_VALUE_ADVICE}.`)
+    : refusal("overloaded", `${problem}; ask another node.`);
 }
 
 function tooLarge(what: string): ServiceError {

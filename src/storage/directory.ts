@@ -74,7 +74,10 @@ export async function openDataDirectory(
     lock.release();
     return recorded;
   }
-  values.begin((error) => wal.fail(fromDiskError(error)));
+  values.begin((error) => {
+    const remedy = "Start the node again; it gets missing values from its log and the other nodes.";
+    wal.fail({ ...fromDiskError(error), ...error.code === "missing" && { remedy } });
+  });
   return ok(Object.assign(opened.value, {
     raiseLevel(formatVersion: number) {
       if (formatVersion <= wal.level) return;

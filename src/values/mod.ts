@@ -16,6 +16,6 @@
 
 export { placeName } from "./cache.ts";
 export { type ValueFile, valueFileName, valueFileNumber } from "./file.ts";
-export { describeUnreadable, UnreadableError } from "./unreadable.ts";
+export { describeUnreadable, LOST_VALUE_ADVICE, UnreadableError } from "./unreadable.ts";
 export { ValueStore } from "./store.ts";
 export type * from "./types.ts";

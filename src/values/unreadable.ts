@@ -3,6 +3,8 @@
 import { printable } from "../base/mod.ts";
 import type { Unreadable } from "./types.ts";
 
+export const LOST_VALUE_ADVICE = "if no other node has it, write that key again or delete it";
+
 /** One clause that names the key, and unless the caller does that, the file. */
 export function describeUnreadable(
   { wanted: { key, offset }, path, reason }: Unreadable,

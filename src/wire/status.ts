@@ -213,6 +213,8 @@ export type DamageStatus = {
   readonly unrepaired: number;
   /** A file and its damage: an unrepaired file if there is one, or else the last one found. */
   readonly reason: string;
+  /** Set if `reason` names an item whose value no node has supplied. */
+  readonly isValueLost?: true;
   /** The time since the last damaged file was found. */
   readonly agoMs: number;
 };

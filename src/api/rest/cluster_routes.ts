@@ -49,7 +49,13 @@ const statusFields = () => ({
   outage: z.looseObject({ reason: text, isPlanned: z.boolean() }).optional(),
   wrongData: z.looseObject({ index: count, agoMs: ms, isReplaced: z.boolean() }).optional(),
   disputedAt: count.optional(),
-  damage: z.looseObject({ found: count, unrepaired: count, reason: text, agoMs: ms }).optional(),
+  damage: z.looseObject({
+    found: count,
+    unrepaired: count,
+    reason: text,
+    isValueLost: z.literal(true).optional(),
+    agoMs: ms,
+  }).optional(),
   erasure: z.looseObject({ revision: count, doneRevision: count, step: text.optional() })
     .optional(),
   forks: z.array(z.looseObject({ id: text, index: count, commit: count })).optional(),

@@ -17,10 +17,11 @@ import {
 import type { ValueReply, ValueRequest } from "../../peers/mod.ts";
 import { type Entry, type Index, memberIds, type NodeId } from "../../raft/mod.ts";
 import { damagedValueError, type FileDamage, type ScrubPause } from "../../storage/mod.ts";
+import { placeName } from "../../values/mod.ts";
 import type { NodeContext } from "../context.ts";
 
 type Context = NodeContext & {
-  readonly scrubber: { report(damage: FileDamage): void };
+  readonly scrubber: { report(damage: FileDamage): void; readonly hasUnrepaired: boolean };
   readonly digests: { replaceState(reason: string): void };
 };
 
@@ -44,6 +45,7 @@ export class ValueRepair {
   #blockedAt: Index | null = null;
   /** The node that had the last value. It is asked first, so that a silent one delays few values. */
   #supplier: NodeId | undefined;
+  #lost: Unreadable | undefined;
 
   constructor(context: Context) {
     this.#context = context;
@@ -55,6 +57,16 @@ export class ValueRepair {
   /** Whether the next entry cannot be applied, because a value that it needs is lost. */
   get isBlocked(): boolean {
     return this.#blockedAt === this.#context.state().applied;
+  }
+
+  /** The value of a present item that nobody has supplied. Further ones are named after it. */
+  get lost(): Unreadable | undefined {
+    const { state, scrubber } = this.#context;
+    if (this.#lost === undefined) return undefined;
+    const { key, file, offset } = this.#lost.wanted;
+    const stored = scrubber.hasUnrepaired ? state().find(key as Uint8Array) : undefined;
+    if (stored?.file !== file || stored.offset !== offset) this.#lost = undefined;
+    return this.#lost;
   }
 
   /**
@@ -96,7 +108,7 @@ export class ValueRepair {
   }
 
   async #repair(damage: Unreadable, cached?: Uint8Array): Promise<Uint8Array | null> {
-    const { state, halt, isStopped } = this.#context;
+    const { log, state, halt, isStopped } = this.#context;
     const { key, revision } = damage.wanted;
     if (isStopped()) return null;
     this.#report(damage);
@@ -105,11 +117,19 @@ export class ValueRepair {
     const value = await this.#fromPeers(wanted) ?? await this.#fromLog(wanted);
     if (value !== undefined) {
       this.repairedValues++;
+      if (this.#lost && placeName(this.#lost.wanted) === placeName(wanted)) this.#lost = undefined;
       return value.slice();
     }
+    if (isStopped() || !this.#isLive(wanted)) return null;
+    const reason = describeUnreadable(damage);
     // Until the upgrade is finished, snapshot and log have every value.
-    if (state().level < CHECKPOINT_FORMAT_LEVEL && this.#isLive(wanted) && !isStopped()) {
-      halt(`${describeUnreadable(damage)}; start the node again, which writes this file anew`);
+    if (state().level < CHECKPOINT_FORMAT_LEVEL) {
+      halt(`${reason}; start the node again, which writes this file anew`);
+    } else if (this.lost === undefined) {
+      this.#lost = { ...damage, wanted: { ...wanted, key: key.slice() } };
+      log.error("no node has supplied a damaged value; write its key again, or delete it", {
+        reason,
+      });
     }
     return null;
   }

@@ -1,6 +1,7 @@
 /** A command that waits for its outcome, and the failures that are possible. */
 
 import type { Index, NodeId } from "../../raft/mod.ts";
+import { describeUnreadable, LOST_VALUE_ADVICE, type Unreadable } from "../../values/mod.ts";
 import type { ForwardedWriteReply } from "./reply.ts";
 import type { Failure, FailureCode } from "../types.ts";
 
@@ -29,7 +30,8 @@ export const failures = {
     rejected("overloaded", `too many ${what} are waiting`, leader),
   invalid: (problem: string, leader: NodeId | null) =>
     rejected("parameterInvalid", `the cluster cannot store this change: ${problem}`, leader),
-  valueLost: (problem: string, leader: NodeId | null) => rejected("dataWrong", problem, leader),
+  valueLost: (lost: Unreadable, leader: NodeId | null) =>
+    rejected("dataWrong", `${describeUnreadable(lost, false)}; ${LOST_VALUE_ADVICE}`, leader),
   unreadable: (problem: string) =>
     rejected("leaderChanged", `the leader cannot read the forwarded command: ${problem}`, null),
   timedOut: fixed("timeout", "unknown", "the command was sent but not answered in time"),

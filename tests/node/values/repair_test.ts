@@ -201,6 +201,24 @@ Deno.test("a single node fails only the requests that need a lost value, until i
   assert.equal(await read(cluster, "n1", "k4"), undefined);
 });
 
+Deno.test("a single node names its lost values one after the other, and refuses backups", async () => {
+  const cluster = await withData({ nodes: 1 });
+  const node = cluster.node("n1");
+  const keys = ["k3", "k4", "k5"];
+  for (const key of keys) damage(cluster, "n1", key);
+  for (const key of keys) {
+    await cluster.clock.until(() => node.status().damage?.isValueLost === true);
+    assert.ok(node.status().damage?.reason.includes(`"${key}"`), key);
+    const backup = node.backup();
+    assert.match(backup.ok ? "" : backup.error.reason, RegExp(`"${key}".* again or delete it`));
+    await put(cluster, key, "new");
+  }
+  await untilRepaired(cluster, "n1");
+  const named = cluster.logged.get("n1")!.filter((line) => line.startsWith("no node has supplied"));
+  assert.equal(named.length, keys.length);
+  valueOf(node.backup()).close();
+});
+
 Deno.test("a single node refuses a command that would need a lost value in its other branch", async () => {
   const cluster = await withData({ nodes: 1 });
   damage(cluster, "n1", "k3");
