@@ -18,6 +18,8 @@ import type { Item, KeyRange, LeaseId, StoredItem } from "../types.ts";
 
 /** How many slots one step of `inFile` examines. */
 const SLOTS_PER_STEP = 65_536;
+/** `inFile` sorts the items of this much of a file at once. */
+const PART_BYTES = 64 * 1024;
 
 export class Items {
   readonly #hash: Hash;
@@ -146,24 +148,27 @@ export class Items {
   }
 
   /**
-   * The items whose values are in `file`, mostly in the order of their offsets. Items may change
-   * between two results. Null stands for a step that has found nothing yet, so that the caller can
+   * The items whose values are in `file`, in the order of their offsets. Items may change
+   * between two results. Null stands for a step of the search, so that the caller can
    * pause.
    */
   *inFile(file: number): Generator<StoredItem | null> {
     const slots = this.#slots;
-    let found: Slot[] = [];
+    // All slots are found first, or each step would make the caller read through the whole file.
+    const parts: Slot[][] = [];
     for (let from = 0; from < slots.end; from += SLOTS_PER_STEP) {
-      const end = Math.min(slots.end, from + SLOTS_PER_STEP);
-      for (let slot = from; slot < end; slot++) if (slots.file(slot) === file) found.push(slot);
-      const isLast = end === slots.end;
-      if (found.length >= SLOTS_PER_STEP / 2 || isLast) {
-        found.sort((a, b) => slots.valueOffset(a) - slots.valueOffset(b));
-        for (const slot of found) if (slots.file(slot) === file) yield this.at(slot);
-        found = [];
+      if (from > 0) yield null;
+      for (let slot = from; slot < Math.min(slots.end, from + SLOTS_PER_STEP); slot++) {
+        if (slots.file(slot) !== file) continue;
+        (parts[Math.floor(slots.valueOffset(slot) / PART_BYTES)] ??= []).push(slot);
       }
-      if (isLast) return;
-      yield null;
+    }
+    const isInFile = (slot: Slot) => slot < slots.end && slots.file(slot) === file;
+    for (const part of parts.filter(Boolean)) {
+      const sorted = part.filter(isInFile).sort((a, b) =>
+        slots.valueOffset(a) - slots.valueOffset(b)
+      );
+      for (const slot of sorted) if (isInFile(slot)) yield this.at(slot);
     }
   }
 
