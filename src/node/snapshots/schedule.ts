@@ -7,6 +7,13 @@ const STAGGER_SHARE = 1 / 4;
 /** With less free disk space than this multiple of the data, snapshots are not postponed. */
 export const FREE_TO_DATA_MIN = 3;
 
+/** Checkpoints that only shorten a start write this much on average, which takes 2 % of a core. */
+const AFFORDABLE_BYTES_PER_MS = 640;
+/** A shorter log is applied within a moment. */
+const SHORT_LOG = { entries: 10_000, shareOfSetting: 1 / 10 };
+/** Applying an entry takes about as long as loading this much of a checkpoint. */
+const BYTES_PER_ENTRY = 512;
+
 export type LogGrowth = {
   readonly settings: { readonly snapshotBytes: number; readonly snapshotEntries: number };
   /** `sizeBytes` is what a snapshot costs, and so how much log is worth keeping to avoid one. */
@@ -26,6 +33,23 @@ export function isSnapshotDue(growth: LogGrowth): boolean {
   const scale = scaleOf(growth);
   return hasEnoughEntries(growth, scale * growth.settings.snapshotEntries) ||
     hasEnoughBytes(growth, scale * growth.settings.snapshotBytes);
+}
+
+/**
+ * Whether a checkpoint would make the next start much quicker, and the last one was so long ago
+ * that it costs little. Each voter waits for another time, so that they take turns.
+ */
+export function isCheckpointWorthwhile(
+  { settings, state, log, phase }: Omit<LogGrowth, "diskFreeBytes">,
+  sinceMs: number,
+): boolean {
+  const entriesMin = Math.max(
+    SHORT_LOG.entries,
+    SHORT_LOG.shareOfSetting * settings.snapshotEntries,
+    state.sizeBytes / BYTES_PER_ENTRY,
+  );
+  return log.entries >= entriesMin &&
+    sinceMs * AFFORDABLE_BYTES_PER_MS >= (1 + phase * STAGGER_SHARE) * state.sizeBytes;
 }
 
 /**

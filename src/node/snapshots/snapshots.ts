@@ -18,7 +18,12 @@ import type { Scrubber } from "../scrubber.ts";
 import type { Backup, SnapshotMetrics } from "../types.ts";
 import { pauseWhenBusy } from "./pace.ts";
 import { SnapshotIntake, type SnapshotIntakeContext } from "./intake.ts";
-import { FREE_TO_DATA_MIN, isSnapshotDue } from "./schedule.ts";
+import {
+  FREE_TO_DATA_MIN,
+  isCheckpointWorthwhile,
+  isSnapshotDue,
+  type LogGrowth,
+} from "./schedule.ts";
 import { SnapshotSender } from "./sender.ts";
 import { Snapshotter } from "./snapshotter.ts";
 
@@ -72,6 +77,7 @@ export class Snapshots {
   #bytes = 0;
   /** The size of the log between the newest snapshot and the one that is being taken. */
   #logBytes = 0;
+  #takenAt = -Infinity;
   #earlyAt = -Infinity;
   #freeingAt = 0;
   /** The number of snapshots whose predecessors are being deleted. */
@@ -109,20 +115,31 @@ export class Snapshots {
 
   /** Starts a snapshot if enough entries have been applied since the last one. */
   takeWhenDue(): void {
-    const { applier, node, raft } = this.#context;
-    const { voters } = raft.membership;
-    const rank = voters.findIndex(({ id }) => id === node.self);
-    const isDue = (sizeBytes: number) =>
-      isSnapshotDue({
-        settings: node.storage,
-        state: { applied: applier.applied, sizeBytes },
-        log: applier.sinceSnapshot,
-        phase: rank < 0 ? 0 : rank / voters.length,
-        diskFreeBytes: this.#diskFreeBytes,
-      });
+    const isDue = (sizeBytes: number) => isSnapshotDue(this.#growth(sizeBytes));
     const due = this.#lacksEntry ||
       (isDue(this.#nextBytes) && this.#snapshotter.idle && isDue(this.#transferBytes));
     if (due && this.#mayTake()) void this.#take();
+  }
+
+  #growth(sizeBytes: number): LogGrowth {
+    const { applier, node, raft: { membership: { voters } } } = this.#context;
+    const rank = voters.findIndex(({ id }) => id === node.self);
+    return {
+      settings: node.storage,
+      state: { applied: applier.applied, sizeBytes },
+      log: applier.sinceSnapshot,
+      phase: rank < 0 ? 0 : rank / voters.length,
+      diskFreeBytes: this.#diskFreeBytes,
+    };
+  }
+
+  /** Takes a checkpoint to shorten the next start, unless a follower still needs the log. */
+  #takeWhenWorthwhile(): void {
+    const { applier, clock, raft } = this.#context;
+    if (applier.kv.level < CHECKPOINT_FORMAT_LEVEL || !this.#mayTake()) return;
+    if (!isCheckpointWorthwhile(this.#growth(this.#nextBytes), clock.now() - this.#takenAt)) return;
+    const isCaughtUp = raft.commit - applier.applied < limits.logTailEntries;
+    if (isCaughtUp && this.#followersBehind().length === 0) void this.#take();
   }
 
   /** About the size of the next snapshot. */
@@ -407,11 +424,12 @@ export class Snapshots {
   }
 
   /**
-   * Takes a snapshot if much was deleted, and fails stalled snapshot transfers. The peers in
+   * Takes a snapshot early if that pays, and fails stalled snapshot transfers. The peers in
    * `reading` are still receiving a long message, and get more time.
    */
   tick(reading: readonly NodeId[]): void {
     this.#takeEarly();
+    this.#takeWhenWorthwhile();
     this.sender.tick(reading);
   }
 
@@ -422,7 +440,8 @@ export class Snapshots {
 
   /** Takes a snapshot and compacts the log. Returns whether the snapshot is durable. */
   async #take(): Promise<boolean> {
-    const { raft, applier, input, space } = this.#context;
+    const { clock, raft, applier, input, space } = this.#context;
+    this.#takenAt = clock.now();
     space.claim(this.#nextBytes);
     this.#logBytes = applier.sinceSnapshot.bytes;
     const ref = raft.snapshotAt(applier.applied);

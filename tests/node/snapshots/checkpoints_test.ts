@@ -1,7 +1,7 @@
 /** Checkpoints as images for followers and backups, and the files that they keep on the disk. */
 
 import assert from "node:assert/strict";
-import { LEVELS, sleep } from "../../../src/base/mod.ts";
+import { LEVELS, sleep, utf8 } from "../../../src/base/mod.ts";
 import { CHECKPOINT_FORMAT_LEVEL } from "../../../src/kv/mod.ts";
 import { SimCluster, type SimClusterOptions, VALUES } from "../../support/sim_cluster.ts";
 import { StoredBackup } from "../../support/stored_backup.ts";
@@ -214,4 +214,26 @@ Deno.test("before the upgrade is finished, snapshots are images, and a stop leav
   valueOf(await cluster.start("n1"));
   await cluster.ready();
   assert.equal(cluster.peek("n1", "key 7"), "a 7".padEnd(VALUE_BYTES));
+});
+
+checkpointTest("one is taken early to shorten a start, but not while a follower needs the log", {
+  snapshotBytes: 64 * KIB * KIB,
+  snapshotEntries: 100_000,
+  segmentBytes: 64 * KIB * KIB,
+}, async (cluster, leader) => {
+  const [absent, present] = cluster.ids.filter((id) => id !== leader) as [string, string];
+  const takenBy = (id: string) => cluster.node(id).status().snapshotIndex;
+  await cluster.stop(absent);
+  const put = { kind: "put", key: utf8("k"), value: utf8("v"), contentType: "" } as const;
+  const execute = () =>
+    cluster.node(leader).execute({ checks: [], mutations: [put] }, cluster.clock.now() + 5_000);
+  for (let count = 0; count < 11_000; count += 500) {
+    assert.ok(count >= 10_000 || takenBy(present) === 0, "a short log is not worth a checkpoint");
+    (await cluster.wait(Promise.all(Array.from({ length: 500 }, execute)))).forEach(valueOf);
+  }
+  await cluster.clock.until(() => takenBy(present) > 0);
+  assert.equal(takenBy(leader), 0);
+  await cluster.start(absent);
+  await cluster.clock.until(() => takenBy(leader) > 0);
+  assert.equal(cluster.node(absent).metrics().snapshots.received, 0);
 });

@@ -1,7 +1,7 @@
 /** When snapshots are due. */
 
 import assert from "node:assert/strict";
-import { isSnapshotDue } from "../../../src/node/snapshots/schedule.ts";
+import { isCheckpointWorthwhile, isSnapshotDue } from "../../../src/node/snapshots/schedule.ts";
 
 const MIB = 1024 ** 2;
 const settings = { snapshotBytes: 64 * MIB, snapshotEntries: 100_000 };
@@ -42,4 +42,15 @@ Deno.test("Voters take their snapshots in turn", () => {
     [0, 1 / 3, 2 / 3].map((phase) => firstLog({ dataMib: 120, entryBytes, phase }));
   assert.deepEqual(logs(8_192).map(({ mib }) => mib), [120, 130, 140]);
   assert.deepEqual(logs(100).map(({ entries }) => entries), [100_000, 66_667, 33_334]);
+});
+
+Deno.test("A checkpoint that only shortens a start waits longer the more it writes", () => {
+  const isWorthwhile = (mib: number, entries: number, seconds: number) => {
+    const state = { applied: entries, sizeBytes: mib * MIB };
+    const log = { entries, bytes: 100 * entries };
+    return isCheckpointWorthwhile({ settings, state, log, phase: 0 }, 1_000 * seconds);
+  };
+  assert.deepEqual([5, 15].map((seconds) => isWorthwhile(6, 20_000, seconds)), [false, true]);
+  assert.deepEqual([15, 150].map((seconds) => isWorthwhile(30, 90_000, seconds)), [false, true]);
+  assert.equal(isWorthwhile(30, 20_000, 1_000), false, "loading takes longer than the log");
 });
