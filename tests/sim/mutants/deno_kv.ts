@@ -11,7 +11,7 @@ export const DENO_KV_MUTANTS: readonly Mutant[] = [
     name: "deno-sum-forgets-value",
     story: "A sum stores its operand.",
     ...of("kv/commands/transaction.ts"),
-    find: "item && draft.load(item, BINARY_NUMBER_BYTES_MAX + 1)",
+    find: "item && draft.loadIfShort(item, BINARY_NUMBER_BYTES_MAX)",
     replace: "null",
     expects: /sums and keys differ/,
   },
