@@ -62,9 +62,9 @@ export class Eraser {
   tick(): void {
     this.#wake();
     const revision = this.#wanted();
-    if (this.#running !== undefined || revision <= this.#done) return;
-    this.#running = this.#erase(this.#context.state(), revision)
-      .finally(() => this.#running = undefined);
+    const state = this.#context.state();
+    if (this.#running !== undefined || revision <= this.#done || state.isClosed) return;
+    this.#running = this.#erase(state, revision).finally(() => this.#running = undefined);
   }
 
   /** Waits for the work to end, which it does because the node has stopped. */
