@@ -9,16 +9,16 @@ const AT_ONCE = 16;
 export class ManyItems {
   readonly count: number;
   readonly #valueBytes: number;
-  readonly #prefix: string;
+  readonly #keySuffix: string;
 
-  constructor(count: number, { valueBytes = 4096, prefix = "many/" } = {}) {
+  constructor(count: number, { valueBytes = 4096, keySuffix = "" } = {}) {
     this.count = count;
     this.#valueBytes = valueBytes;
-    this.#prefix = prefix;
+    this.#keySuffix = keySuffix;
   }
 
   target(number: number): string {
-    return `/v1/storage/key/${this.#prefix}${number}`;
+    return `/v1/storage/key/many/${number}${this.#keySuffix}`;
   }
 
   value(number: number): string {
