@@ -40,7 +40,7 @@ export const LONG_FILES: Readonly<Record<string, number>> = {
   "tests/api/server/pools_test.ts": 20,
   "tests/embedding/sources_test.ts": 20,
   "tests/node/members/second_cluster_test.ts": 20,
-  "tests/node/disk_space_test.ts": 30,
+  "tests/node/disk_space_test.ts": 60,
   "tests/node/time_correction_test.ts": 20,
   "tests/raft/explore/explore_test.ts": 15,
   "tests/node/forks_test.ts": 10,

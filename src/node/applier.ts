@@ -12,6 +12,7 @@
 
 import { type Clock, err, type Hash, invariant, limits, ok, type Result } from "../base/mod.ts";
 import {
+  CHECKPOINT_FORMAT_LEVEL,
   decodeCommand,
   keysReadBy,
   KvState,
@@ -73,6 +74,8 @@ export class Applier {
   /** Committed entries that did not fit on this node's full disk, so its Raft log lacks them. */
   #unstored: readonly Entry[] = [];
   #lastUnstored: Position = LOG_START;
+  /** All entries that were applied after this one are commands. */
+  #commandsAfter: Index;
   #restoring: SnapshotRef | null = null;
   #loading = false;
   #isWaiting = false;
@@ -89,6 +92,7 @@ export class Applier {
   constructor(options: ApplierOptions, kv: KvState) {
     this.#options = options;
     this.#kv = kv;
+    this.#commandsAfter = kv.applied;
     this.#replayBytes = options.replayBytes ?? 0;
   }
 
@@ -108,6 +112,15 @@ export class Applier {
   /** Whether a snapshot at `index` would be of use: it is newer, or replaces a wrong state. */
   needs(index: Index): boolean {
     return index > this.reaches || (this.isDiverged && !this.#loading && index === this.applied);
+  }
+
+  /**
+   * Whether a checkpoint of the state can stand in for the leader's snapshot at `index`. That takes
+   * the same term and members, and a command changes neither.
+   */
+  canReplace(index: Index): boolean {
+    return this.#commandsAfter <= index && index <= this.applied && !this.#loading &&
+      !this.isDiverged && this.#kv.level >= CHECKPOINT_FORMAT_LEVEL;
   }
 
   get isDiverged(): boolean {
@@ -207,8 +220,10 @@ export class Applier {
     if (this.#replayBytes > 0) this.#kv.deferOrder(this.#replayBytes > entry.payload.length);
     let outcome: Outcome | null = null;
     const { writtenBytes } = this.#kv;
-    if (entry.kind !== "command") this.#kv.applyOther(entry.index);
-    else {
+    if (entry.kind !== "command") {
+      this.#kv.applyOther(entry.index);
+      this.#commandsAfter = entry.index;
+    } else {
       const needed = this.#needed ?? this.#kv.neededValues();
       outcome = this.#kv.apply(entry.index, entry.payload, needed);
       this.#needed = outcome === null ? needed : undefined;
@@ -291,6 +306,7 @@ export class Applier {
       if (!loaded.ok) return hooks.onFailure(loaded.error);
       this.#kv.close();
       this.#kv = loaded.value;
+      this.#commandsAfter = this.applied;
       hooks.onDropped(checkpointBytes);
       this.#replayBytes = 0;
       this.#needed = undefined;

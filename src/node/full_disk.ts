@@ -77,7 +77,8 @@ export class FullDiskHandler {
   /** A node that follows the leader is offered no snapshot, but its own state tells the size. */
   get #snapshotBytes(): number {
     const { index = 0, bytes = 0 } = this.#snapshot ?? {};
-    const { applied, dataBytes } = this.#context.state();
+    const { applied, dataBytes, checkpointBytes } = this.#context.state();
+    if (this.#context.applier.canReplace(index)) return Math.min(bytes, checkpointBytes);
     return applied > index && 2 * dataBytes < bytes ? 2 * dataBytes : bytes;
   }
 

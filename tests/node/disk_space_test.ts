@@ -215,3 +215,35 @@ for (const memoryBytes of [MIB, 256 * MIB]) {
     assert.equal(await cluster.get("n3", "key 3"), VALUE);
   });
 }
+
+Deno.test("a follower that was full stores its own state, because a snapshot would not fit", async () => {
+  const cluster = await started(3, { snapshotBytes: 2 * MIB });
+  await store(cluster, 80);
+  const [leader, full] = [await cluster.leader(), await cluster.follower()];
+  await cluster.clock.advance(2_000);
+  const { lastIndex } = cluster.node(full).status();
+  while (cluster.node(leader).consensus.first <= lastIndex + 5_000) {
+    takeFreeSpace(cluster, [full]);
+    const put = {
+      kind: "put",
+      key: utf8("k"),
+      value: utf8("v".repeat(200)),
+      contentType: "",
+    } as const;
+    const execute = () =>
+      cluster.node(leader).execute({ checks: [], mutations: [put] }, cluster.clock.now() + 5_000);
+    (await cluster.wait(Promise.all(Array.from({ length: 200 }, execute)))).forEach(valueOf);
+    await cluster.clock.advance(100);
+  }
+  const { lastIndex: wanted } = cluster.node(leader).status();
+  assert.ok(cluster.node(full).status().lastIndex < cluster.node(leader).consensus.first);
+  cluster.disk(full).faults.capacityBytes = DISK_BYTES;
+  await cluster.clock.until(() => cluster.node(full).status().lastIndex >= wanted);
+  await untilRoom(cluster);
+  assert.equal(cluster.node(full).metrics().snapshots.received, 0);
+  cluster.crash(full);
+  assert.ok((await cluster.start(full)).ok);
+  await cluster.converged();
+  assert.equal(new Set(cluster.digests()).size, 1);
+  assert.equal(await cluster.get(full, "key 79"), VALUE);
+});

@@ -1,10 +1,13 @@
 /**
  * Receives a snapshot from the leader in chunks. When the file is verified and durable, Raft gets
  * the leader's install message. There is one transfer at a time, and a new one replaces it.
+ *
+ * A node that has followed the leader from memory while its disk was full has the data already. It
+ * writes a checkpoint instead, which needs neither the transfer nor room for a second copy.
  */
 
 import { ok } from "../../base/mod.ts";
-import type { NodeId } from "../../raft/mod.ts";
+import type { NodeId, SnapshotRef } from "../../raft/mod.ts";
 import type { SnapshotChunk } from "../../peers/mod.ts";
 import {
   describeWithoutRemedy,
@@ -31,15 +34,21 @@ export type SnapshotIntakeContext = NodeContext & {
   readonly onLevelRaised: () => void;
 };
 
+/** Writes the present state as a snapshot, and tells whether it is durable. Null if none can begin. */
+type WriteState = (ref: SnapshotRef) => Promise<boolean> | null;
+
 const NOT_STORED = "its disk is full";
 
 export class SnapshotIntake {
   readonly #context: SnapshotIntakeContext;
   #transfer: Transfer | null = null;
   #received = 0;
+  readonly #writeState: WriteState;
+  #isWritingState = false;
 
-  constructor(context: SnapshotIntakeContext) {
+  constructor(context: SnapshotIntakeContext, writeState: WriteState) {
     this.#context = context;
+    this.#writeState = writeState;
   }
 
   /** Snapshots received since the start. */
@@ -59,6 +68,7 @@ export class SnapshotIntake {
       this.#ack(from, chunk, { done: true, offset: chunk.sizeBytes });
       return this.#deliver(from, chunk);
     }
+    if (this.#isWritingState || this.#storeOwnState(from, chunk)) return;
     if (fullDisk.isFull) fullDisk.offered({ index, bytes: chunk.sizeBytes });
     if (fullDisk.isFull && !isOfUse) return this.#refuse(from, chunk, NOT_STORED);
     // In memory, the values would be there twice: in the file, and in the state that loads it.
@@ -85,6 +95,30 @@ export class SnapshotIntake {
   async close(): Promise<void> {
     this.#suspend();
     await this.#transfer?.finishing;
+  }
+
+  /** Begins a checkpoint in place of the offered snapshot, or returns false if that is impossible. */
+  #storeOwnState(from: NodeId, chunk: SnapshotChunk): boolean {
+    const { applier, fullDisk, level, onLevelRaised, isStopped } = this.#context;
+    const { position } = chunk.snapshot;
+    if (fullDisk.isFull || this.#transfer?.finishing || !applier.canReplace(position.index)) {
+      return false;
+    }
+    const snapshot = { ...chunk.snapshot, position: { ...position, index: applier.applied } };
+    if (level.raise(applier.kv.level)) onLevelRaised();
+    const writing = this.#writeState(snapshot);
+    if (writing === null) return false;
+    this.#transfer?.receiver.discard();
+    this.#transfer = null;
+    this.#isWritingState = true;
+    void writing.then((isDurable) => {
+      this.#isWritingState = false;
+      if (isStopped()) return;
+      if (!isDurable) return this.#refuse(from, chunk, "it could not store its own state");
+      this.#ack(from, chunk, { done: true, offset: chunk.sizeBytes });
+      this.#deliver(from, { ...chunk, snapshot });
+    });
+    return true;
   }
 
   /** Stops the transfer but keeps the received part, from which the next transfer continues. */

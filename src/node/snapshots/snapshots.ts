@@ -5,7 +5,13 @@
 
 import { assert, DiskError, err, hex, limits, type Result, sleep } from "../../base/mod.ts";
 import { CHECKPOINT_FORMAT_LEVEL, imageBlocks } from "../../kv/mod.ts";
-import { type Index, type InstallSnapshotMessage, isVoter, type NodeId } from "../../raft/mod.ts";
+import {
+  type Index,
+  type InstallSnapshotMessage,
+  isVoter,
+  type NodeId,
+  type SnapshotRef,
+} from "../../raft/mod.ts";
 import {
   describeStorageError,
   describeWithoutRemedy,
@@ -106,7 +112,10 @@ export class Snapshots {
       isVoter: (id) => isVoter(raft.membership, id),
       timeoutMs: 5 * node.timing.electionTimeoutMs,
     });
-    this.intake = new SnapshotIntake(context);
+    this.intake = new SnapshotIntake(
+      context,
+      (ref) => this.#snapshotter.idle ? this.#write(ref) : null,
+    );
   }
 
   get metrics(): SnapshotMetrics {
@@ -440,15 +449,21 @@ export class Snapshots {
 
   /** Takes a snapshot and compacts the log. Returns whether the snapshot is durable. */
   async #take(): Promise<boolean> {
-    const { clock, raft, applier, input, space } = this.#context;
+    const { raft, applier, input } = this.#context;
+    const ref = raft.snapshotAt(applier.applied);
+    const durable = await this.#write(ref);
+    if (durable) input(() => raft.compact(ref));
+    return durable;
+  }
+
+  /** Writes the present state as the snapshot `ref`. Returns whether that is durable. */
+  #write(ref: SnapshotRef): Promise<boolean> {
+    const { clock, applier, space } = this.#context;
     this.#takenAt = clock.now();
     space.claim(this.#nextBytes);
     this.#logBytes = applier.sinceSnapshot.bytes;
-    const ref = raft.snapshotAt(applier.applied);
     const snapshotData = applier.kv.freeze();
     applier.snapshotStarted();
-    const durable = await this.#snapshotter.take(ref, snapshotData);
-    if (durable) input(() => raft.compact(ref));
-    return durable;
+    return this.#snapshotter.take(ref, snapshotData);
   }
 }

@@ -34,6 +34,8 @@ import { Pacer } from "./pace.ts";
 
 /** The pause after a snapshot has failed. */
 const RETRY_MS = 10_000;
+/** A checkpoint that did not fit is tried again sooner, because only it frees the space of deletes. */
+const FULL_RETRY = { msMin: 500, toDuration: 10 };
 
 export class Snapshotter {
   readonly #clock: Clock;
@@ -41,7 +43,7 @@ export class Snapshotter {
   readonly #store: SnapshotStore;
   #writing: Promise<unknown> | undefined;
   #isClosed = false;
-  #failedAt = Number.NEGATIVE_INFINITY;
+  #retryAt = -Infinity;
   readonly #durationMs = Histogram.ofLatency();
   #failed = 0;
   #lastBytes: number | undefined;
@@ -55,7 +57,7 @@ export class Snapshotter {
   /** Whether a snapshot may start now: only one at a time, and not immediately after a failure. */
   get idle(): boolean {
     return this.#writing === undefined && !this.#isClosed &&
-      this.#clock.now() - this.#failedAt >= RETRY_MS;
+      this.#clock.now() >= this.#retryAt;
   }
 
   get metrics(): Omit<SnapshotMetrics, "received"> {
@@ -76,13 +78,16 @@ export class Snapshotter {
     this.#writing = undefined;
     if (written === null) return false;
     const { index } = ref.position;
+    const ms = this.#clock.now() - startedAt;
     if (!written.ok) {
-      this.#failedAt = this.#clock.now();
+      const isUrgent = written.error.code === "full" &&
+        snapshotData.level >= CHECKPOINT_FORMAT_LEVEL;
+      const soonMs = isUrgent ? Math.max(FULL_RETRY.msMin, FULL_RETRY.toDuration * ms) : Infinity;
+      this.#retryAt = this.#clock.now() + Math.min(RETRY_MS, soonMs);
       this.#failed++;
       this.#log.warn("snapshot failed", { index, reason: describeWithoutRemedy(written.error) });
       return false;
     }
-    const ms = this.#clock.now() - startedAt;
     this.#durationMs.observe(ms);
     this.#lastBytes = written.value;
     this.#log.info("snapshot taken", { index, bytes: written.value, ms: Math.round(ms) });
