@@ -1,7 +1,7 @@
 /** Decodes the Server-Sent Events of a watch. */
 
 import { createParser, type EventSourceMessage } from "eventsource-parser";
-import { notKevaError } from "./error.ts";
+import { KevaError, notKevaError } from "./error.ts";
 import { bytesFromJsonField, pickLeaseOrExpiry } from "./json_fields.ts";
 import type { WatchEvent } from "./types.ts";
 
@@ -54,6 +54,15 @@ export function decodeWatchEvent({ event: kind, data, id }: EventSourceMessage):
     case "progress":
     case "reset":
       return { kind, ...common };
+    case "closed":
+      // Every new connection would end at the same value.
+      if (fields["isValueLost"] !== true) return null;
+      throw new KevaError({
+        code: "dataWrong",
+        effect: "none",
+        message: String(fields["detail"]),
+        next: 'Run "keva doctor".',
+      });
     default:
       return null;
   }

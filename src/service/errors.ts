@@ -103,6 +103,8 @@ export type ServiceError = {
   readonly asOf?: string;
   /** With `quotaExceeded`: it is the quota of a prefix, not that of the cluster. */
   readonly isOfPrefix?: true;
+  /** With `dataWrong`: the node serves clients, but no node has supplied one of its values. */
+  readonly isValueLost?: true;
   /** With `forbidden`: the permission that the caller lacks. */
   readonly permission?: Action;
 };
@@ -161,7 +163,7 @@ export const OVERTAKEN = refusal(
 export function unreadableValue(unreadable: Unreadable): ServiceError {
   const problem = `On this node, ${describeUnreadable(unreadable, false)}`;
   return unreadable.kind === "damaged"
-    ? refusal("dataWrong", `${problem}; ${LOST_VALUE_ADVICE}.`)
+    ? { ...refusal("dataWrong", `${problem}; ${LOST_VALUE_ADVICE}.`), isValueLost: true }
     : refusal("overloaded", `${problem}; ask another node.`);
 }
 

@@ -110,6 +110,14 @@ Deno.test("KevaClient.watch() sends a reset and all items again if a connection 
   assert.deepEqual(resumed, [null, null, "3"]);
 });
 
+Deno.test("KevaClient.watch() fails at a lost value, but continues after another reason to close", async () => {
+  const closed = (more = {}) =>
+    `event: closed\ndata: ${JSON.stringify({ code: "dataWrong", detail: "why", ...more })}\n\n`;
+  const steps = [stream([closed()]), stream([closed({ isValueLost: true })])];
+  const { failure, resumed } = await watched(1, { initial: true }, ...steps);
+  assert.deepEqual([String(failure), resumed.length], ["KevaError: why", 2]);
+});
+
 Deno.test("KevaClient.watch() continues after a reset, with all items if initial is set", async () => {
   const reset = mark("reset", 9);
   const plain = await watched(2, {}, stream([reset]), stream([put("a", 10, "10.0")]));

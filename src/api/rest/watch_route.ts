@@ -216,8 +216,10 @@ function dataOf(event: WatchEvent): Record<string, unknown> {
       return { key: event.key, ...itemFields(event.item), value: event.item.value };
     case "delete":
       return { key: event.key, revision: event.at.revision };
-    case "closed":
-      return { code: event.error.code, detail: event.error.detail };
+    case "closed": {
+      const { code, detail, isValueLost } = event.error;
+      return { code, detail, ...isValueLost && { isValueLost } };
+    }
     default:
       return { revision: event.revision };
   }

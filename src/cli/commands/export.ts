@@ -152,19 +152,10 @@ async function writeAll(keva: KevaClient, job: Job): Promise<number> {
       await sink.add({ ...event, ...end });
       counter.add(event.key.length + event.value.length);
     } else if (event.kind === "reset") {
-      await checkValues(keva, prefix);
       if (!sink.restart()) throw new CommandError("the connection broke; run it again");
       leaseEnd = leaseEnds(job.context, keva); // the new state may have newer leases
       counter.items = counter.bytes = 0;
     }
   }
   throw new CommandError("the watch ended before all items were sent; run it again");
-}
-
-/** A node ends the stream at a value that it has lost, and would do so at every attempt. */
-async function checkValues(keva: KevaClient, prefix: Job["prefix"]): Promise<void> {
-  const members = await keva.status().then(({ members }) => members, () => []);
-  if (!members.some(({ status }) => status?.damage?.isValueLost)) return;
-  // The lost value may be outside the prefix. Reading all values tells, and names the remedy.
-  for await (const _ of keva.list({ prefix, values: true }));
 }
