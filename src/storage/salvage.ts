@@ -109,7 +109,7 @@ export function salvageDirectory(place: DirectoryContext): Result<SalvagedDirect
   if (log.last.index === 0) {
     const head = positions.values().map((position) =>
       snapshotHeadOf(place, fileOf(position)) ??
-        lostHeadOf(place, fileOf(position), { position, cluster: identity.cluster, heads })
+        lostHeadOf(place, fileOf(position), { position, cluster: identity.cluster, snapshotRef })
     ).find((one) => one !== undefined && bytesEqual(one.cluster, identity.cluster));
     if (head === undefined) return err(storageError("corrupt", path, NOTHING));
     log = logAfter(head.ref);
@@ -145,18 +145,19 @@ function snapshotHeadOf(place: DirectoryContext, path: string): SnapshotHead | u
 
 /**
  * Rebuilds the damaged head of a snapshot. The position comes from the file name, the format level
- * from a block, and the members from the log.
+ * from a block, and the members and the ids of the terms from the log.
  */
 function lostHeadOf(
   place: DirectoryContext,
   path: string,
-  known: { position: Position; cluster: Uint8Array; heads: readonly SegmentHead[] },
+  known: { position: Position; cluster: Uint8Array; snapshotRef: SnapshotRef | undefined },
 ): SnapshotHead | undefined {
-  const { position, cluster, heads } = known;
+  const { position, cluster, snapshotRef = NO_START } = known;
   const block = validFrames(place, path).find((frame) => frame?.header.kind === "block");
   if (!block) return undefined;
-  const { membership } = heads.at(-1)?.snapshotRef ?? NO_START;
-  return { cluster, ref: { position, membership }, level: block.header.version };
+  const termStarts = snapshotRef.termStarts?.filter(({ index }) => index <= position.index);
+  const ref = { position, membership: snapshotRef.membership, ...termStarts && { termStarts } };
+  return { cluster, ref, level: block.header.version };
 }
 
 function identityOf(owner?: DataFileOwner, snapshot?: SnapshotHead): Identity | undefined {

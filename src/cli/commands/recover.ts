@@ -160,7 +160,8 @@ function report({ stdout }: Context, recovery: Recovery, loaded: RecoveredState)
       ...rivals.map(rivalLine),
       `This is the history of ${used.path} alone, so acknowledged writes may be missing.`,
       "To save the writes of another history, or to choose it, recover from its directories alone: " +
-        `keva recover ${shellPath(rivals[0]?.node.path as string)} --to OTHER${BACKUP_SUFFIX}`,
+        `keva recover ${shellPath(rivals[0]?.node.path as string)} --to OTHER${BACKUP_SUFFIX}` +
+        (rivals[0]?.node.damage === undefined ? "" : " --salvage"),
     );
   } else {
     lines.push(

@@ -136,11 +136,12 @@ export class ClusterHealthSummary {
     const { voters, failed, tolerates } = this.#diagnosis;
     const { members } = this.#status;
     const isAnyUp = members.some(({ id, reachable }) => reachable && failed.includes(id));
+    const rest = 2 * failed.length >= voters
+      ? "too few are left"
+      : `${tolerates || "no"} more may fail`;
     const now = failed.length === 0
       ? ""
-      : ` With ${failed.length} ${isAnyUp ? "not working" : "down"}, ${
-        tolerates || "no"
-      } more may fail.`;
+      : ` With ${failed.length} ${isAnyUp ? "not working" : "down"}, ${rest}.`;
     const isChanging = members.some(({ role }) => role === "joining" || role === "leaving");
     const mayGrow = failed.length === 0 && !isChanging && (voters === 1 || voters % 2 === 0);
     return faultToleranceText(voters) + now +

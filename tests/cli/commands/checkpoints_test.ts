@@ -17,8 +17,8 @@ const FOLDERS = ["", "/wal", "/snapshots", "/values"];
  * The directories /n1 to /n3, each with a checkpoint that has k0 to k9. In the log after it, "+" is
  * appended to k3. /n3 lacks that write.
  */
-async function stoppedNodes(): Promise<MemoryDisk> {
-  const cluster = await SimCluster.started({ nodes: 3, snapshotEntries: 20 });
+async function stoppedNodes(options = {}): Promise<MemoryDisk> {
+  const cluster = await SimCluster.started({ nodes: 3, snapshotEntries: 20, ...options });
   await cluster.clock.until(() => cluster.node("n1").state.level === 4);
   for (let at = 0; at < ITEMS; at++) await cluster.put("n1", `k${at}`, `<value ${at}>`);
   await cluster.converged();
@@ -137,6 +137,16 @@ Deno.test("recover takes each damaged value from any directory that has it", asy
   const saved = await recover(disk, ...all, "--salvage");
   assert.match(saved.stdout, /lost values: 1 item, "k1"/);
   assert.match(saved.stdout, /all acknowledged writes except those of the items left out\.\n/);
+  assert.equal((await recovered(disk))["k3"], "<value 3>+");
+});
+
+Deno.test("a snapshot whose head is damaged is not taken for another history", async () => {
+  const disk = await stoppedNodes({ segmentBytes: 512, snapshotEntries: 8 });
+  for (const name of disk.list("/n1/snapshots")) {
+    disk.open(`/n1/snapshots/${name}`, "write").writeAt(40, utf8("oops"));
+  }
+  const { stdout } = await recover(disk, "/n1", "/n2", "--salvage");
+  assert.doesNotMatch(stdout, /another history/);
   assert.equal((await recovered(disk))["k3"], "<value 3>+");
 });
 
