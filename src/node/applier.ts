@@ -214,6 +214,12 @@ export class Applier {
     if (!this.#loading) void this.#load();
   }
 
+  /** Replaces the state by one that was loaded from a snapshot which it `needs`. */
+  adopt(kv: KvState): void {
+    this.#replace(kv);
+    this.#options.hooks.onRestored(this.applied);
+  }
+
   /** Returns false if the entry has to wait for values. */
   #apply(entry: Entry): boolean {
     invariant("N4", entry.index === this.applied + 1, () => `${entry.index} after ${this.applied}`);
@@ -294,27 +300,29 @@ export class Applier {
     while (this.#restoring !== null) {
       const ref: SnapshotRef = this.#restoring;
       const pause = () => clock.yield();
-      const { checkpointBytes } = this.#kv;
-      // The old state then serves no more reads, but without its files the new one may fit.
-      const onDiskFull = () => this.#kv.close();
-      const loaded = await loadSnapshot(snapshots, ref, { hash, pause, onDiskFull });
+      const loaded = await loadSnapshot(snapshots, ref, { hash, pause, waitsForSpace: true });
       if (this.#restoring !== ref) { // a newer one came meanwhile
         if (loaded.ok) loaded.value.close();
         continue;
       }
       this.#restoring = null;
       if (!loaded.ok) return hooks.onFailure(loaded.error);
-      this.#kv.close();
-      this.#kv = loaded.value;
-      this.#commandsAfter = this.applied;
-      hooks.onDropped(checkpointBytes);
-      this.#replayBytes = 0;
-      this.#needed = undefined;
-      this.#checkLevel();
-      this.snapshotStarted();
+      this.#replace(loaded.value);
     }
     this.#loading = false;
     hooks.onRestored(this.applied);
+  }
+
+  #replace(kv: KvState): void {
+    const { checkpointBytes } = this.#kv;
+    this.#kv.close();
+    this.#kv = kv;
+    this.#commandsAfter = this.applied;
+    this.#options.hooks.onDropped(checkpointBytes);
+    this.#replayBytes = 0;
+    this.#needed = undefined;
+    this.#checkLevel();
+    this.snapshotStarted();
   }
 }
 
@@ -328,14 +336,11 @@ export async function loadSnapshot(
   options: {
     readonly hash: Hash;
     readonly pause: (step: StartupLoadProgress) => Promise<void>;
-    /**
-     * Called when the values of an image fit neither on the disk nor into memory. Loading then waits
-     * for space, and without this it fails.
-     */
-    readonly onDiskFull?: () => void;
+    /** Whether to wait when the values of an image fit neither on the disk nor into memory. */
+    readonly waitsForSpace?: boolean;
   },
 ): Promise<Result<KvState, string>> {
-  const [{ values }, { hash, onDiskFull }] = [snapshots, options];
+  const [{ values }, { hash, waitsForSpace = false }] = [snapshots, options];
   if (ref.position.index === 0) return ok(KvState.empty(hash, values));
   const opened = snapshots.open(ref.position);
   if (!opened.ok) return err(describeStorageError(opened.error));
@@ -347,17 +352,13 @@ export async function loadSnapshot(
       readBytes += bytes;
       return options.pause({ bytes, share: readBytes / reader.sizeBytes });
     };
-    const makeRoom = async () => {
-      const room = await values.room({ waitsForSpace: false });
-      if (room.ok || !values.isFull || onDiskFull === undefined) return room;
-      onDiskFull();
-      return values.room();
-    };
     const source = {
       next: () =>
         !values.isBehind
           ? reader.next()
-          : makeRoom().then((room) => room.ok ? reader.next() : err(fromDiskError(room.error))),
+          : values.room({ waitsForSpace }).then((room) =>
+            room.ok ? reader.next() : err(fromDiskError(room.error))
+          ),
       get digest() {
         return reader.digest;
       },

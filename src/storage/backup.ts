@@ -49,6 +49,11 @@ export function withoutPadding(end: Uint8Array): Uint8Array {
   return text.endsWith(PADDING_TEXT) ? end.subarray(0, text.length - PADDING_TEXT.length) : end;
 }
 
+/** The format level of the snapshot that begins with `bytes`, or 0 if they do not tell. */
+export function snapshotLevelOf(bytes: Uint8Array, hash: Hash): number {
+  return parseHeader(bytes, 0, { hash, seed: 0 })?.version ?? 0;
+}
+
 /** Reads and verifies a backup block by block. It rejects only if reading `chunks` does. */
 export class BackupReader {
   readonly #received: Received;

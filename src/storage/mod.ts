@@ -28,6 +28,7 @@ export {
   BackupReader,
   type BackupSource,
   PADDING_BYTES_MAX,
+  snapshotLevelOf,
   withoutPadding,
 } from "./backup.ts";
 export { BulkWriter, suppressUnhandledRejection } from "./bulk_writer.ts";
@@ -39,6 +40,7 @@ export {
   describeWithoutRemedy,
   fromDiskError,
   type StorageError,
+  storageError,
   type StorageErrorCode,
 } from "./errors.ts";
 export { deriveClusterId, readOwnerNodeName } from "./identity.ts";

@@ -81,7 +81,8 @@ export class SnapshotFileReceiver implements SnapshotReceiver {
     const { position } = this.#ref;
     const verified = file.ok ? await verifyReceived(file.value, this.#context, position) : file;
     if (!verified.ok) {
-      this.discard(); // the next transfer starts from the beginning
+      this.suspend();
+      tryDisk(() => disk.remove(this.#path)); // the next transfer starts from the beginning
       return verified;
     }
     const placed = await tryDiskAsync(async () => {
@@ -101,11 +102,6 @@ export class SnapshotFileReceiver implements SnapshotReceiver {
     const file = this.#file;
     this.#file = undefined;
     if (file !== undefined) tryDisk(() => file.close());
-  }
-
-  discard(): void {
-    this.suspend();
-    tryDisk(() => this.#context.disk.remove(this.#path));
   }
 
   /**

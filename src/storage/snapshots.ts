@@ -4,13 +4,12 @@
  * Each checkpoint holds its value files (invariant W10).
  */
 
-import { assert, type DiskFile, err, ok, type Result } from "../base/mod.ts";
+import { assert, err, ok, type Result } from "../base/mod.ts";
 import { type Index, isSnapshotOfForkedLog, type Position, type SnapshotRef } from "../raft/mod.ts";
 import { type FileExtent, type ValueFile, ValueStore } from "../values/mod.ts";
 import { type StorageError, storageError, tryDisk, tryDiskAsync } from "./errors.ts";
 import type { SnapshotContext } from "./snapshot_context.ts";
 import { type SnapshotHead, snapshotName, snapshotPosition } from "./snapshot_file.ts";
-import { MemorySnapshotReceiver } from "./memory_receiver.ts";
 import { SnapshotFileReader } from "./snapshot_reader.ts";
 import { SnapshotFileReceiver } from "./snapshot_receiver.ts";
 import { SnapshotFileWriter } from "./snapshot_writer.ts";
@@ -22,8 +21,6 @@ export class SnapshotFiles implements SnapshotStore {
   /** The value files of each checkpoint, by its name. */
   readonly #held = new Map<string, readonly ValueFile[]>();
   #latest: SnapshotRef | undefined;
-  /** A snapshot that was received into memory. It is dropped after it has been read once. */
-  #inMemory: { readonly position: Position; readonly file: DiskFile } | null = null;
   /** The number of open readers of each file, by name. */
   readonly #readers = new Map<string, number>();
   /** Files to remove when their last reader closes. */
@@ -101,12 +98,6 @@ export class SnapshotFiles implements SnapshotStore {
 
   open(position: Position): Result<SnapshotReader, StorageError> {
     const { disk, hash, cluster, path } = this.#context;
-    if (this.#inMemory?.position.index === position.index) {
-      const closed = () => {
-        this.#inMemory = null;
-      };
-      return SnapshotFileReader.open(this.#inMemory.file, { hash, cluster, position, closed });
-    }
     const name = snapshotName(position);
     const file = tryDisk(() => disk.open(`${path}/${name}`, "read"));
     if (!file.ok) return file;
@@ -134,12 +125,12 @@ export class SnapshotFiles implements SnapshotStore {
     return tryDisk(() => new SnapshotFileReceiver(this.#context, { ref, sizeBytes }));
   }
 
-  receiveInMemory(ref: SnapshotRef, sizeBytes: number): SnapshotReceiver {
-    this.#inMemory = null;
-    const verified = (file: DiskFile) => {
-      this.#inMemory = { position: ref.position, file };
-    };
-    return new MemorySnapshotReceiver({ context: this.#context, ref, sizeBytes, verified });
+  discardIncoming(): void {
+    const { disk, incomingPath } = this.#context;
+    // After a failure, the next transfer removes what is left.
+    tryDisk(() =>
+      disk.list(incomingPath).forEach((name) => disk.remove(`${incomingPath}/${name}`))
+    );
   }
 
   /** Positions of all snapshot files, oldest first, whether readable or not. */

@@ -224,8 +224,8 @@ export interface SnapshotStore {
   open(position: Position): Result<SnapshotReader, StorageError>;
   /** Starts or continues a transfer of this snapshot, also after a restart. */
   receive(ref: SnapshotRef, sizeBytes: number): Result<SnapshotReceiver, StorageError>;
-  /** Receives a snapshot into memory, for a state machine on a full disk. It can be opened once. */
-  receiveInMemory(ref: SnapshotRef, sizeBytes: number): SnapshotReceiver;
+  /** Deletes the received part of a transfer that is suspended. */
+  discardIncoming(): void;
 }
 
 export interface SnapshotWriter {
@@ -269,6 +269,4 @@ export interface SnapshotReceiver {
   finish(): Promise<Result<SnapshotHead, StorageError>>;
   /** Closes the file but keeps it, so that `receive` can continue from `offset`. */
   suspend(): void;
-  /** Closes the file and deletes it. */
-  discard(): void;
 }

@@ -185,7 +185,7 @@ async function outdate(cluster: SimCluster, count: number): Promise<void> {
   }
 }
 
-Deno.test("a follower with room for only two copies of the data gives up its old state for a new one", async () => {
+Deno.test("a follower with room for only two copies of the data loads a snapshot while it arrives", async () => {
   const cluster = await started(3, { snapshotBytes: 2 * MIB });
   await store(cluster, 48);
   await outdate(cluster, 48);
@@ -194,6 +194,9 @@ Deno.test("a follower with room for only two copies of the data gives up its old
   await cluster.converged();
   await untilRoom(cluster);
   assert.equal(cluster.node("n3").metrics().snapshots.received, 1);
+  assert.ok(!cluster.logged.get("n3")!.some((line) => line.startsWith("disk full")));
+  cluster.crash("n3");
+  assert.ok((await cluster.start("n3")).ok);
   assert.equal(await cluster.get("n3", "key 47"), VALUE);
 });
 

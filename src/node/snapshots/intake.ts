@@ -2,35 +2,44 @@
  * Receives a snapshot from the leader in chunks. When the file is verified and durable, Raft gets
  * the leader's install message. There is one transfer at a time, and a new one replaces it.
  *
- * A node that has followed the leader from memory while its disk was full has the data already. It
- * writes a checkpoint instead, which needs neither the transfer nor room for a second copy.
+ * On a disk without room for the file and its values, the snapshot is loaded while it arrives. The
+ * state is then ahead of the log, as it is after following the leader with a full disk. In both cases
+ * a checkpoint of that state takes the place of the leader's snapshot.
  */
 
-import { ok } from "../../base/mod.ts";
+import { CHECKPOINT_FORMAT_LEVEL } from "../../kv/mod.ts";
 import type { NodeId, SnapshotRef } from "../../raft/mod.ts";
 import type { SnapshotChunk } from "../../peers/mod.ts";
 import {
   describeWithoutRemedy,
+  snapshotLevelOf,
   type SnapshotReceiver,
   type StorageError,
 } from "../../storage/mod.ts";
 import type { Applier } from "../applier.ts";
 import type { NodeContext } from "../context.ts";
+import type { DiskSpace } from "../disk_space.ts";
 import type { FullDiskHandler } from "../full_disk.ts";
+import { StateReceiver } from "./state_receiver.ts";
 
 type Transfer = {
   readonly from: NodeId;
   readonly attempt: number;
   readonly receiver: SnapshotReceiver;
-  /** The snapshot is received only for the state machine, because there is no space to store it. */
-  readonly inMemory: boolean;
   /** Set while the complete file is verified and moved into place. */
   finishing?: Promise<void>;
+};
+
+type Loading = {
+  readonly from: NodeId;
+  readonly attempt: number;
+  readonly receiver: StateReceiver;
 };
 
 export type SnapshotIntakeContext = NodeContext & {
   readonly applier: Applier;
   readonly fullDisk: FullDiskHandler;
+  readonly space: DiskSpace;
   readonly onLevelRaised: () => void;
 };
 
@@ -38,10 +47,15 @@ export type SnapshotIntakeContext = NodeContext & {
 type WriteState = (ref: SnapshotRef) => Promise<boolean> | null;
 
 const NOT_STORED = "its disk is full";
+/** A stored image takes room, and so do the values that are loaded from it. */
+const COPIES = 2;
+/** Sender and receiver give a transfer up after this many election timeouts without progress. */
+export const TRANSFER_TIMEOUTS = 5;
 
 export class SnapshotIntake {
   readonly #context: SnapshotIntakeContext;
   #transfer: Transfer | null = null;
+  #loading: Loading | null = null;
   #received = 0;
   readonly #writeState: WriteState;
   #isWritingState = false;
@@ -70,10 +84,9 @@ export class SnapshotIntake {
     }
     if (this.#isWritingState || this.#storeOwnState(from, chunk)) return;
     if (fullDisk.isFull) fullDisk.offered({ index, bytes: chunk.sizeBytes });
-    if (fullDisk.isFull && !isOfUse) return this.#refuse(from, chunk, NOT_STORED);
-    // In memory, the values would be there twice: in the file, and in the state that loads it.
-    const fitsInMemory = 2 * chunk.sizeBytes <= this.#context.directory.values.fullDiskBytesMax;
-    if (fullDisk.isFull && !fitsInMemory) return this.#refuse(from, chunk, NOT_STORED);
+    if (this.#loading !== null) return this.#load(from, chunk, this.#loading);
+    if (isOfUse && this.#mustLoad(from, chunk)) return this.#beginLoading(from, chunk);
+    if (fullDisk.isFull) return this.#refuse(from, chunk, NOT_STORED);
     const transfer = this.#transferFor(from, chunk);
     if (transfer === null || transfer.finishing) return;
     const { receiver } = transfer;
@@ -94,7 +107,68 @@ export class SnapshotIntake {
    */
   async close(): Promise<void> {
     this.#suspend();
-    await this.#transfer?.finishing;
+    this.#loading?.receiver.abort();
+    await Promise.all([this.#transfer?.finishing, this.#loading?.receiver.loaded]);
+  }
+
+  /** Whether a transfer that begins with `chunk` is possible only without storing the image. */
+  #mustLoad(from: NodeId, { attempt, offset, bytes, sizeBytes }: SnapshotChunk): boolean {
+    const { applier, directory, fullDisk, node, space } = this.#context;
+    const current = this.#transfer;
+    if (current?.finishing) return false;
+    if (fullDisk.isFull) return sizeBytes <= directory.values.fullDiskBytesMax;
+    const isNew = offset === 0 && (current?.from !== from || current.attempt !== attempt);
+    // A wrong state is replaced together with its log, which takes a snapshot on the disk.
+    if (!isNew || applier.isDiverged) return false;
+    space.measure();
+    return space.roomBytes < COPIES * sizeBytes &&
+      snapshotLevelOf(bytes, node.ports.hash) >= CHECKPOINT_FORMAT_LEVEL;
+  }
+
+  #beginLoading(from: NodeId, chunk: SnapshotChunk): void {
+    const { clock, directory: { identity, snapshots, values }, node } = this.#context;
+    this.#suspend();
+    snapshots.discardIncoming();
+    const receiver = new StateReceiver({
+      clock,
+      hash: node.ports.hash,
+      values,
+      cluster: identity.cluster,
+      position: chunk.snapshot.position,
+      sizeBytes: chunk.sizeBytes,
+      timeoutMs: TRANSFER_TIMEOUTS * node.timing.electionTimeoutMs,
+      onUsed: (offset) => this.#ack(from, chunk, { done: false, offset }),
+    });
+    this.#loading = { from, attempt: chunk.attempt, receiver };
+    void receiver.loaded.then((loaded) => this.#loaded(from, chunk, loaded));
+    // A sender that has continued an earlier transfer must go back to the beginning.
+    if (chunk.offset > 0) this.#ack(from, chunk, { done: false, offset: 0 });
+    else this.#load(from, chunk, this.#loading);
+  }
+
+  /** Another transfer ends the present one, and is itself begun again by its sender. */
+  #load(from: NodeId, chunk: SnapshotChunk, { receiver, ...present }: Loading): void {
+    if (present.from !== from || present.attempt !== chunk.attempt) {
+      receiver.abort();
+      this.#refuse(from, chunk, "an earlier transfer is being given up");
+    } else if (chunk.offset === receiver.offset) receiver.add(chunk.bytes);
+  }
+
+  #loaded(from: NodeId, chunk: SnapshotChunk, loaded: Awaited<StateReceiver["loaded"]>): void {
+    const { applier, level, log, onLevelRaised, isStopped } = this.#context;
+    const { index } = chunk.snapshot.position;
+    this.#loading = null;
+    if (!loaded.ok) return void (isStopped() || this.#failed(from, chunk, loaded.error));
+    if (isStopped() || applier.isRestoring || !applier.needs(index)) {
+      loaded.value.close();
+      return void (isStopped() || this.#refuse(from, chunk, "it has a newer state by now"));
+    }
+    if (level.raise(loaded.value.level)) onLevelRaised();
+    applier.adopt(loaded.value);
+    this.#received++;
+    log.info("snapshot received", { from, index });
+    // The leader offers it again until it is stored.
+    if (!this.#storeOwnState(from, chunk)) this.#refuse(from, chunk, "it cannot be stored yet");
   }
 
   /** Begins a checkpoint in place of the offered snapshot, or returns false if that is impossible. */
@@ -108,8 +182,8 @@ export class SnapshotIntake {
     if (level.raise(applier.kv.level)) onLevelRaised();
     const writing = this.#writeState(snapshot);
     if (writing === null) return false;
-    this.#transfer?.receiver.discard();
-    this.#transfer = null;
+    this.#suspend();
+    this.#context.directory.snapshots.discardIncoming();
     this.#isWritingState = true;
     void writing.then((isDurable) => {
       this.#isWritingState = false;
@@ -133,17 +207,13 @@ export class SnapshotIntake {
     if (current?.from === from && current.attempt === chunk.attempt) return current;
     if (current?.finishing) return null; // its file is being verified; the sender will try again
     this.#suspend();
-    const { directory: { snapshots: store }, fullDisk } = this.#context;
     const { snapshot, sizeBytes, attempt } = chunk;
-    const inMemory = fullDisk.isFull;
-    const receiver = inMemory
-      ? ok(store.receiveInMemory(snapshot, sizeBytes))
-      : store.receive(snapshot, sizeBytes);
+    const receiver = this.#context.directory.snapshots.receive(snapshot, sizeBytes);
     if (!receiver.ok) {
       this.#failed(from, chunk, receiver.error);
       return null;
     }
-    this.#transfer = { from, attempt, receiver: receiver.value, inMemory };
+    this.#transfer = { from, attempt, receiver: receiver.value };
     return this.#transfer;
   }
 
@@ -155,10 +225,6 @@ export class SnapshotIntake {
     // The snapshot may have a higher format level, so older versions are locked out before the log
     // refers to it.
     if (this.#context.level.raise(finished.value.level)) this.#context.onLevelRaised();
-    if (transfer.inMemory) {
-      this.#context.applier.restore(chunk.snapshot);
-      return this.#refuse(from, chunk, NOT_STORED); // it is sent again until there is space
-    }
     this.#received++;
     this.#context.log.info("snapshot received", { from, index: chunk.snapshot.position.index });
     this.#ack(from, chunk, { done: true, offset: chunk.sizeBytes });
@@ -181,9 +247,9 @@ export class SnapshotIntake {
 
   #failed(from: NodeId, chunk: SnapshotChunk, error: StorageError): void {
     const isFull = error.code === "full";
-    // The received part would keep the disk full, even when the next snapshot is much smaller.
-    if (isFull) this.#transfer?.receiver.discard();
     this.#refuse(from, chunk, describeWithoutRemedy(error));
+    // The received part would keep the disk full, even when the next snapshot is much smaller.
+    if (isFull) this.#context.directory.snapshots.discardIncoming();
     const snapshot = { index: chunk.snapshot.position.index, bytes: chunk.sizeBytes };
     if (isFull) this.#context.fullDisk.becameFull(error, snapshot);
   }

@@ -19,11 +19,10 @@ import {
   type SnapshotReader,
   type StorageError,
 } from "../../storage/mod.ts";
-import type { DiskSpace } from "../disk_space.ts";
 import type { Scrubber } from "../scrubber.ts";
 import type { Backup, SnapshotMetrics } from "../types.ts";
 import { pauseWhenBusy } from "./pace.ts";
-import { SnapshotIntake, type SnapshotIntakeContext } from "./intake.ts";
+import { SnapshotIntake, type SnapshotIntakeContext, TRANSFER_TIMEOUTS } from "./intake.ts";
 import {
   FREE_TO_DATA_MIN,
   isCheckpointWorthwhile,
@@ -33,7 +32,7 @@ import {
 import { SnapshotSender } from "./sender.ts";
 import { Snapshotter } from "./snapshotter.ts";
 
-type Context = SnapshotIntakeContext & { readonly scrubber: Scrubber; readonly space: DiskSpace };
+type Context = SnapshotIntakeContext & { readonly scrubber: Scrubber };
 
 /**
  * After many deletions, log and snapshot are much larger than the state. An early snapshot frees
@@ -110,7 +109,7 @@ export class Snapshots {
       onFailure: (to) => input(() => raft.lost(to)),
       onSuspect: () => context.scrubber.suspectSnapshot(),
       isVoter: (id) => isVoter(raft.membership, id),
-      timeoutMs: 5 * node.timing.electionTimeoutMs,
+      timeoutMs: TRANSFER_TIMEOUTS * node.timing.electionTimeoutMs,
     });
     this.intake = new SnapshotIntake(
       context,

@@ -63,7 +63,7 @@ export class Eraser {
     this.#wake();
     const revision = this.#wanted();
     const state = this.#context.state();
-    if (this.#running !== undefined || revision <= this.#done || state.isClosed) return;
+    if (this.#running !== undefined || revision <= this.#done) return;
     this.#running = this.#erase(state, revision).finally(() => this.#running = undefined);
   }
 

@@ -1,0 +1,106 @@
+/**
+ * Loads a snapshot while it arrives, for a disk without room for both the image and its values.
+ * The result is only a state. It is not durable until a checkpoint has been made of it.
+ */
+
+import {
+  bytesEqual,
+  type Clock,
+  EMPTY,
+  err,
+  type Hash,
+  ok,
+  type Result,
+  untilDeadline,
+} from "../../base/mod.ts";
+import { type KvState, loadSnapshotData } from "../../kv/mod.ts";
+import type { Position } from "../../raft/mod.ts";
+import { BackupReader, fromDiskError, type StorageError, storageError } from "../../storage/mod.ts";
+import type { ValueStore } from "../../values/mod.ts";
+
+export type StateReceiverOptions = {
+  readonly clock: Clock;
+  readonly hash: Hash;
+  readonly values: ValueStore;
+  readonly cluster: Uint8Array;
+  readonly position: Position;
+  readonly sizeBytes: number;
+  /** Loading fails if no bytes arrive for this long, because a part of a state takes much room. */
+  readonly timeoutMs: number;
+  /** Called when the bytes up to `offset` have been used, so that further ones may be sent. */
+  readonly onUsed: (offset: number) => void;
+};
+
+const PATH = "the leader's snapshot";
+
+export class StateReceiver {
+  /** The caller must use or close the state. */
+  readonly loaded: Promise<Result<KvState, StorageError>>;
+  /** The bytes that have arrived. */
+  offset = 0;
+  readonly #options: StateReceiverOptions;
+  readonly #waiting: Uint8Array[] = [];
+  #arrived: PromiseWithResolvers<true> | undefined;
+  #isAborted = false;
+
+  constructor(options: StateReceiverOptions) {
+    this.#options = options;
+    this.loaded = this.#load();
+  }
+
+  /** Takes the next bytes. */
+  add(bytes: Uint8Array): void {
+    this.#waiting.push(bytes.slice());
+    this.offset += bytes.length;
+    this.#arrived?.resolve(true);
+  }
+
+  /** Makes `loaded` fail soon, unless all bytes have been used. */
+  abort(): void {
+    this.#isAborted = true;
+    this.#arrived?.resolve(true);
+  }
+
+  async #load(): Promise<Result<KvState, StorageError>> {
+    const { clock, hash, values, cluster, position } = this.#options;
+    const opened = await BackupReader.open({ path: PATH, chunks: this.#chunks() }, hash);
+    if (!opened.ok) return opened;
+    const reader = opened.value;
+    const { index, term } = reader.head.ref.position;
+    const isAnnounced = index === position.index && term === position.term;
+    if (!isAnnounced || !bytesEqual(reader.head.cluster, cluster)) {
+      return err(storageError("foreign", PATH, "it is not the one that was announced"));
+    }
+    const source = {
+      next: async () => {
+        const room = await values.room({ waitsForSpace: false });
+        return room.ok ? await reader.next() : err(fromDiskError(room.error));
+      },
+      get digest() {
+        return reader.digest;
+      },
+    };
+    const pause = () => clock.yield();
+    const state = await loadSnapshotData(source, { hash, pause, values, isCheckpoint: false });
+    if (state.ok && state.value.applied === index) return ok(state.value);
+    if (state.ok) state.value.close();
+    const error = state.ok ? `it holds the state at ${state.value.applied}` : state.error;
+    return err(typeof error === "string" ? storageError("corrupt", PATH, error) : error);
+  }
+
+  /** Ends early if the transfer does, which the reader reports as a file that is cut short. */
+  async *#chunks(): AsyncGenerator<Uint8Array, void> {
+    const { clock, sizeBytes, timeoutMs, onUsed } = this.#options;
+    for (let usedBytes = 0; usedBytes < sizeBytes;) {
+      if (this.#waiting.length === 0 && !this.#isAborted) {
+        this.#arrived = Promise.withResolvers();
+        if (!await untilDeadline(clock, this.#arrived.promise, clock.now() + timeoutMs)) return;
+      }
+      if (this.#isAborted) return;
+      const bytes = this.#waiting.shift() ?? EMPTY;
+      usedBytes += bytes.length;
+      if (usedBytes < sizeBytes) onUsed(usedBytes);
+      yield bytes;
+    }
+  }
+}
