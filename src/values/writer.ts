@@ -80,10 +80,10 @@ export class FileWriter {
 
   async #run(): Promise<void> {
     await undefined; // so that no event is reported from within an append
-    for (const file of this.#due) {
-      if (this.#obstacle !== null) break;
-      // A file with more to do goes to the end of the queue, so that none waits for another.
-      this.#due.delete(file);
+    for (let [file] = this.#due; file && this.#obstacle === null; [file] = this.#due) {
+      // A sealed file is finished first, so that few files are open. One that still grows goes to
+      // the end of the queue, so that no other waits for it.
+      if (!file.isSealed) this.#due.delete(file);
       file.hold();
       try {
         if (await this.#step(file)) this.#due.add(file);
@@ -110,6 +110,7 @@ export class FileWriter {
       await write(this.#handleOf(file), writtenBytes, bytes);
       file.wrote();
     } else {
+      this.#due.delete(file);
       if (file.isSealed) this.#closeHandle(file);
       return false;
     }

@@ -33,6 +33,19 @@ Deno.test("sync() ends although its caller has released the files meanwhile", as
   assert.deepEqual(folder.names, []);
 });
 
+Deno.test("many waiting files are written one after the other, so that few are open", async () => {
+  const folder = new Folder().begin();
+  const files = Array.from({ length: 50 }, () => folder.store.create());
+  for (const file of files) {
+    append(file, A);
+    file.seal();
+  }
+  await folder.clock.until(() => {
+    assert.ok(folder.openFiles <= 2, `${folder.openFiles} files are open`);
+    return files.every(({ syncedBytes }) => syncedBytes === A.length);
+  });
+});
+
 Deno.test("a growing file is synced on the way, so that no sync has much to store", async () => {
   const folder = new Folder().begin();
   const [file, value] = [folder.store.create(), bytesOf(1, 100_000)];
