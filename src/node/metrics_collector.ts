@@ -63,7 +63,7 @@ const PERIOD_MS = 60_000;
 const SYNCS_MIN = 5;
 /** The reasons for refusing clients that an operator has caused. All other reasons are faults. */
 const PLANNED = [failures.drained(null), failures.leaving(null), failures.joining(null, null)];
-const BLOCKED = { reason: "its next write needs a damaged value that no other node has supplied" };
+const BLOCKED = { reason: "its next write needs a value that it cannot read; see its log" };
 
 export class NodeMetricsCollector {
   /** Returns statistics about clients. The HTTP server sets this function once it has started. */

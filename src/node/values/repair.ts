@@ -33,6 +33,7 @@ const SEARCH_MS = 3_000;
 /** The pause before a value that nobody had is requested again. */
 const RETRY_MS = 1_000;
 const RECHECK_MS = 5_000;
+const ATTEMPTS = { untilLasting: 3, betweenHandovers: 10 };
 
 export class ValueRepair {
   /** The number of values that other nodes or the log have supplied since the start. */
@@ -43,6 +44,8 @@ export class ValueRepair {
   /** The highest index of a node that lacked a value, since the last entry that had to wait. */
   #lackingAt: Index = 0;
   #blockedAt: Index | null = null;
+  /** How often the entry after `applied` has lacked a value. */
+  #attempts = { applied: 0, count: 0 };
   /** The node that had the last value. It is asked first, so that a silent one delays few values. */
   #supplier: NodeId | undefined;
   #lost: Unreadable | undefined;
@@ -74,13 +77,19 @@ export class ValueRepair {
    * try again.
    */
   async blocked(unreadable: Unreadable): Promise<void> {
-    const { clock, log, state, digests, input } = this.#context;
+    const { clock, log, raft, state, digests, input } = this.#context;
     const { applied } = state();
     const reason = describeUnreadable(unreadable);
-    if (unreadable.kind === "damaged" && !this.isBlocked) {
+    const count = this.#attempts.applied === applied ? this.#attempts.count + 1 : 1;
+    this.#attempts = { applied, count };
+    // A file may fail to open for a moment, because the process has too many open files.
+    const isLasting = unreadable.kind === "damaged" || count >= ATTEMPTS.untilLasting;
+    if (isLasting && !this.isBlocked) {
       log.error("no entry is applied until a damaged value is repaired", { reason });
       input(() => this.#blockedAt = applied);
     }
+    // A leader answers no write meanwhile, although another node might.
+    if (count % ATTEMPTS.betweenHandovers === ATTEMPTS.untilLasting) input(() => raft.transfer());
     // A node that is further has dropped the value, but has a state in which it is not needed.
     if (unreadable.kind === "damaged" && this.#lackingAt > applied) digests.replaceState(reason);
     this.#lackingAt = 0;

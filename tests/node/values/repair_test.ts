@@ -1,7 +1,7 @@
 /** A damaged value is never served and never changes an outcome, and is repaired if a copy is left. */
 
 import assert from "node:assert/strict";
-import { utf8 } from "../../../src/base/mod.ts";
+import { DiskError, utf8 } from "../../../src/base/mod.ts";
 import type { Command, StoredItem } from "../../../src/kv/mod.ts";
 import { nobody, Service } from "../../../src/service/mod.ts";
 import { valueFileName } from "../../../src/values/mod.ts";
@@ -181,6 +181,35 @@ Deno.test("a leader that needs a value which the others have dropped gives way, 
   assert.match(await execute(cluster, id, swap("k3")), / unknown$/);
   await cluster.clock.until(() => hasLogged(cluster, id, "data replaced by that of the leader"));
   await cluster.ready();
+  assert.equal(await read(cluster, id, "k3"), "swapped");
+});
+
+Deno.test("a leader that cannot open a value file hands over, says so, and goes on later", async () => {
+  const cluster = await withData({ nodes: 3 });
+  const id = await cluster.leader();
+  const disk = cluster.disk(id);
+  const { file } = placeOf(cluster, id, "k3");
+  await cluster.stop(id);
+  const open = disk.open.bind(disk);
+  // The restart closes the files that the node has open.
+  await cluster.start(id);
+  await cluster.ready();
+  const other = await cluster.leader();
+  cluster.node(other).parts.input(() =>
+    cluster.node(other).parts.raft.transfer(new Set(cluster.ids.filter((one) => one !== id)))
+  );
+  await cluster.clock.until(() => cluster.node(id).status().role === "leader");
+  cluster.disk(id).open = (path, ...rest) => {
+    if (path.endsWith(valueFileName(file))) {
+      throw new DiskError("denied", path, "open", "no access");
+    }
+    return open(path, ...rest);
+  };
+  assert.match(await execute(cluster, id, swap("k3")), / unknown$/);
+  await cluster.clock.until(() => cluster.node(id).status().role === "follower");
+  assert.match(cluster.node(id).status().outage?.reason ?? "", /a value that it cannot read/);
+  await put(cluster, "later", "1");
+  cluster.disk(id).open = open;
   assert.equal(await read(cluster, id, "k3"), "swapped");
 });
 
