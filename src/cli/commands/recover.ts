@@ -136,7 +136,7 @@ function report({ stdout }: Context, recovery: Recovery, loaded: RecoveredState)
         "items may have had other results. Expiry times, tokens and rules may be missing too.",
     );
   }
-  if (lostValues !== undefined) lines.push(...lostValueLines(lostValues));
+  if (lostValues !== undefined) lines.push(...lostValueLines(lostValues, state.applied));
   if (areRecordsLost) {
     lines.push(
       "The settings, tokens and policy of the cluster are lost. A cluster without a policy is open " +
@@ -168,6 +168,15 @@ function report({ stdout }: Context, recovery: Recovery, loaded: RecoveredState)
       `This is the data of ${voters.length - absent.length} of ${voters.length} nodes. ` +
         (isWhole ? `It contains all acknowledged writes${except}.` : losses.join(" ")),
     );
+    const ahead = found.find(({ last, damage }) => damage && last.index > used.last.index);
+    if (ahead !== undefined) {
+      lines.push(
+        `${ahead.path} has later writes, which are left out because it is damaged. To save them, ` +
+          `compare this result with that of: keva recover ${
+            shellPath(ahead.path)
+          } --salvage --to OTHER${BACKUP_SUFFIX}`,
+      );
+    }
     if (isWhole) lines.push("That holds only if no directory is an older copy of its node's data.");
   }
   // A halted or damaged node may not know of newer members, so warn that those may still serve.
@@ -181,14 +190,17 @@ function report({ stdout }: Context, recovery: Recovery, loaded: RecoveredState)
 }
 
 function lostValueLines(
-  { count, keys, fault }: NonNullable<RecoveredState["lostValues"]>,
+  { count, keys, fault, endsLog }: NonNullable<RecoveredState["lostValues"]>,
+  revision: number,
 ): string[] {
   const names = keys.map((key) => `"${printable(key)}"`);
   const all = listText(count > keys.length ? [...names, `${count - keys.length} more`] : names);
   return [
     `Damaged: ${fault}.`,
-    (count > 0 ? `Left out for lost values: ${itemCountText(count)}, ${all}. ` : "") +
-    "Later writes that have read a lost value may have had other results.",
+    `Left out for lost values: ${itemCountText(count)}, ${all}.`,
+    ...endsLog
+      ? [`Lost: the writes after revision ${revision}, because the next one has read that value.`]
+      : [],
   ];
 }
 

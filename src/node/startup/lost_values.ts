@@ -3,18 +3,8 @@
  * none has them, their items are removed.
  */
 
+import { type Clock, err, type Hash, limits, ok, type Result } from "../../base/mod.ts";
 import {
-  type Clock,
-  err,
-  type Hash,
-  latin1Bytes,
-  latin1Text,
-  limits,
-  ok,
-  type Result,
-} from "../../base/mod.ts";
-import {
-  decodeCommand,
   describeUnreadable,
   type KvState,
   type StoredItem,
@@ -30,13 +20,12 @@ export type LostValues = {
   readonly keys: readonly Uint8Array[];
   /** What is wrong with the first value. */
   readonly fault: string;
+  /** Whether the log was left out from an entry on, because that needs a lost value. */
+  readonly endsLog: boolean;
 };
 
 const NAMED_KEYS_MAX = 5;
 const PIECE = { itemsMax: 4_096, bytesMax: 16 * limits.turnBytesMax };
-
-/** These steps compute the new value of a key from its old one. */
-const DERIVING_STEPS: readonly string[] = ["append", "sum", "min", "max", "combine"];
 
 /** Finds values in other states. Each is loaded when it is first needed, and may fail to load. */
 export function repairFrom(
@@ -62,9 +51,10 @@ export function repairFrom(
 export class ValueSalvage {
   readonly #state: KvState;
   readonly #maySalvage: boolean;
-  /** The keys whose values were lost, as Latin-1 text. A later entry may have written them anew. */
-  readonly #lost = new Set<string>();
+  readonly #named: Uint8Array[] = [];
+  #count = 0;
   #first: Unreadable | undefined;
+  #endsLog = false;
 
   constructor(state: KvState, { maySalvage }: { readonly maySalvage: boolean }) {
     this.#state = state;
@@ -72,16 +62,14 @@ export class ValueSalvage {
   }
 
   get lost(): LostValues | undefined {
-    const leftOut = this.#lost.values().filter((text) => this.#isLeftOut(text)).toArray();
-    const keys = leftOut.slice(0, NAMED_KEYS_MAX).map(latin1Bytes);
-    return this.#first && { count: leftOut.length, keys, fault: describeUnreadable(this.#first) };
+    const [count, keys, endsLog] = [this.#count, this.#named, this.#endsLog];
+    return this.#first && { count, keys, endsLog, fault: describeUnreadable(this.#first) };
   }
 
-  #isLeftOut(text: string): boolean {
-    return this.#lost.has(text) && this.#state.find(latin1Bytes(text)) === undefined;
-  }
-
-  /** Applies the log. */
+  /**
+   * Applies the log up to the first entry that needs a lost value. Going on without that value
+   * would make a state that the cluster never had.
+   */
   async applyAll(
     entries: readonly Entry[],
     pause: () => Promise<void>,
@@ -93,34 +81,14 @@ export class ValueSalvage {
         state.applyOther(index);
         continue;
       }
-      for (const needed = state.neededValues();;) {
-        // An append to a missing item would make a value that the key has never had.
-        const spoiled = this.#lostKeysChangedBy(payload);
-        if (state.apply(index, payload, needed) !== null) {
-          for (const key of spoiled) state.discard(key);
-          break;
-        }
+      for (const needed = state.neededValues(); state.apply(index, payload, needed) === null;) {
         const loaded = await needed.load("apply");
-        const handled = loaded.ok ? loaded : this.#giveUp(loaded.error);
-        if (!handled.ok) return handled;
+        if (loaded.ok) continue;
+        this.#endsLog = true;
+        return this.#giveUp(loaded.error);
       }
     }
     return ok();
-  }
-
-  /** The keys that are left out, and whose values the command would change rather than replace. */
-  #lostKeysChangedBy(payload: Uint8Array): Uint8Array[] {
-    if (this.#lost.size === 0) return [];
-    const keys: Uint8Array[] = [];
-    const command = decodeCommand(payload);
-    const steps = command.ok && "steps" in command.value
-      ? [...command.value.steps, ...command.value.elseSteps]
-      : [];
-    for (const step of steps) {
-      if (!("key" in step) || !DERIVING_STEPS.includes(step.kind)) continue;
-      if (this.#isLeftOut(latin1Text(step.key))) keys.push(step.key);
-    }
-    return keys;
   }
 
   /** Removes the item with this value, or fails if that is not allowed or the value may be sound. */
@@ -128,7 +96,7 @@ export class ValueSalvage {
     const { kind, wanted: { key } } = unreadable;
     if (!this.#maySalvage || kind !== "damaged" || key === undefined) return err(unreadable);
     this.#first ??= unreadable;
-    this.#lost.add(latin1Text(key));
+    if (this.#count++ < NAMED_KEYS_MAX) this.#named.push(key.slice());
     this.#state.discard(key);
     return ok();
   }

@@ -212,7 +212,7 @@ export function openRecovery(
     absent: missingIn(opened, directory),
     missing: missingIn(trusted, directory),
     isComplete: (state) => {
-      if (used.isDoubtful || rivals.length > 0) return false;
+      if (used.isDoubtful || rivals.length > 0 || state.applied < used.last.index) return false;
       if (opened.some(({ log }) => log.commit > used.last.index)) return false;
       const lacking = missingIn(trusted, directory).length;
       if (2 * lacking !== voters.length) return lacking < majority(voters.length);
@@ -345,7 +345,10 @@ async function load(
   const checked = applied.ok ? await salvage.checkAll(options.pause) : applied;
   if (!checked.ok) return err(unreadableValue(checked.error));
   const { lost } = salvage;
-  const ref = { position: lastOf(directory), membership: latestMembership(directory) };
+  const { index, term } =
+    directory.recovered.entries.find(({ index }) => index === state.applied) ??
+      directory.recovered.snapshot.position;
+  const ref = { position: { index, term }, membership: latestMembership(directory) };
   const { cluster } = directory.identity;
   const head = { cluster, ref, level: state.level };
   return ok({ ...start.value, head, ...lost && { lostValues: lost } });

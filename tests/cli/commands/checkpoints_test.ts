@@ -95,9 +95,10 @@ Deno.test("recover refuses a lost value in one sentence, and salvages the others
     );
     const saved = await recover(disk, "/n1", "--salvage");
     assert.ok(
-      saved.stdout.includes(`Left out for lost values: 1 item, "k${item}". Later`),
+      saved.stdout.includes(`Left out for lost values: 1 item, "k${item}".\n`),
       saved.stdout,
     );
+    assert.equal(/Lost: the writes after revision \d+, because/.test(saved.stdout), item === 3);
     const items = await recovered(disk);
     assert.deepEqual([items[`k${item}`], items["k2"]], [undefined, "<value 2>"]);
   }
@@ -138,6 +139,10 @@ Deno.test("recover takes each damaged value from any directory that has it", asy
   assert.match(saved.stdout, /lost values: 1 item, "k1"/);
   assert.match(saved.stdout, /all acknowledged writes except those of the items left out\.\n/);
   assert.equal((await recovered(disk))["k3"], "<value 3>+");
+
+  damage(disk, "/n2", 3);
+  const cut = await recover(disk, ...all, "--salvage");
+  assert.match(cut.stdout, /3 of 3 nodes\. Acknowledged writes may be missing\./);
 });
 
 Deno.test("a snapshot whose head is damaged is not taken for another history", async () => {
@@ -148,6 +153,8 @@ Deno.test("a snapshot whose head is damaged is not taken for another history", a
   const { stdout } = await recover(disk, "/n1", "/n2", "--salvage");
   assert.doesNotMatch(stdout, /another history/);
   assert.equal((await recovered(disk))["k3"], "<value 3>+");
+  const older = await recover(disk, "/n1", "/n3", "--salvage");
+  assert.match(older.stdout, /\/n1 has later writes, .*: keva recover \/n1 --salvage --to/);
 });
 
 Deno.test("a value that is lost while recover writes leaves no result", async () => {
