@@ -40,10 +40,10 @@ Deno.test("many waiting files are written one after the other, so that few are o
     append(file, A);
     file.seal();
   }
-  await folder.clock.until(() => {
-    assert.ok(folder.openFiles <= 2, `${folder.openFiles} files are open`);
-    return files.every(({ syncedBytes }) => syncedBytes === A.length);
-  });
+  let openFilesMax = 0;
+  folder.onCall = () => void (openFilesMax = Math.max(openFilesMax, folder.openFiles + 1));
+  await folder.clock.until(() => files.every(({ syncedBytes }) => syncedBytes === A.length));
+  assert.equal(openFilesMax, 1);
 });
 
 Deno.test("a growing file is synced on the way, so that no sync has much to store", async () => {
