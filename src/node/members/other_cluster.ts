@@ -13,7 +13,14 @@ import {
   REVISIONS_SKIPPED,
   votersOf,
 } from "../../members/mod.ts";
-import { majority, type Member, memberIds, type NodeId } from "../../raft/mod.ts";
+import {
+  findMemberById,
+  isBootstrapping,
+  majority,
+  type Member,
+  memberIds,
+  type NodeId,
+} from "../../raft/mod.ts";
 import { clusterId } from "../options.ts";
 import type { MemberParts } from "./parts.ts";
 
@@ -73,7 +80,8 @@ export class DuplicateClusterDetector {
     if (entryOf(theirs, registry.self.id) === undefined) return;
     // A single caller may be left over from an abandoned restore. If so, a majority must call.
     const mayBeLeftOver = clock.now() > this.#newUntil && theirs.revision > REVISIONS_SKIPPED;
-    if (mayBeLeftOver && !this.#hasMajorityCalled(caller, theirs)) return;
+    const hasMajorityCalled = this.#hasMajorityCalled(caller, theirs);
+    if (mayBeLeftOver && !hasMajorityCalled) return;
     const isAlone = memberIds(raft.membership).length === 1;
     if (isAlone || this.#majorityElsewhere(theirs).length > 0) this.#onGiveWay();
   }
@@ -129,9 +137,14 @@ export class DuplicateClusterDetector {
 
   /** The voters in `theirs` that are not our members, if they are a majority there; else none. */
   #majorityElsewhere(theirs: MemberRegistry): RegistryEntry[] {
-    const ids = memberIds(this.#parts.raft.membership);
+    const { membership } = this.#parts.raft;
     const voters = votersOf(theirs);
-    const others = voters.filter(({ id }) => !ids.includes(id));
+    const others = voters.filter(({ id, directory }) => {
+      const ours = findMemberById(membership, id);
+      // An initial member that this cluster was founded without is theirs if it calls as one.
+      const wasAbsent = ours?.directory === "" && !isBootstrapping(membership);
+      return ours === undefined || (wasAbsent && this.#calledAt.has(directory));
+    });
     return others.length >= majority(voters.length) ? others : [];
   }
 }

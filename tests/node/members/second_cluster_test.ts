@@ -206,6 +206,23 @@ for (const isKeyed of [false, true]) {
   }
 }
 
+for (const isKeyed of [false, true]) {
+  Deno.test(`two emptied founders give way when the third calls from a grown cluster, keys: ${isKeyed}`, async () => {
+    const cluster = await grown({ nodes: 3, bootstrap: "majority", isKeyed }, ["n4", "n5"]);
+    const emptied = ["n1", "n3"];
+    await cluster.clock.advance(1_000);
+    cluster.network.partition(emptied, ["n2", "n4", "n5"]);
+    for (const id of emptied) cluster.crash(id);
+    for (const id of emptied) cluster.wipe(id);
+    for (const id of emptied) await cluster.start(id);
+    assert.ok((await cluster.put("n1", "key", "second", LONG_MS)).ok);
+    cluster.network.heal();
+    await cluster.clock.advance(LONG_MS);
+    for (const id of emptied) assert.ok(!(await cluster.put(id, "key", "second")).ok, id);
+    assert.equal(await cluster.get("n5", "key"), "saved");
+  });
+}
+
 Deno.test("a founder that is restored beside its replaced co-founders does not start", async () => {
   const cluster = await grown({ nodes: 3 }, []);
   for (const id of ["n2", "n3"]) {
