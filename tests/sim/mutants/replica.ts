@@ -180,10 +180,8 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     name: "reference-before-snapshot",
     story: "The log is marked with a snapshot that is still being written.",
     ...of("node/snapshots/snapshots.ts"),
-    find:
-      "    const durable = await this.#snapshotter.take(ref, snapshotData);\n    if (durable) input",
-    replace:
-      "    const durable = true;\n    void this.#snapshotter.take(ref, snapshotData);\n    input",
+    find: "    const durable = await this.#write(ref);\n    if (durable) input",
+    replace: "    const durable = true;\n    void this.#write(ref);\n    input",
     scenario: "faults",
     suits: (swarm) =>
       swarm.snapshotEntries === 4 && swarm.syncMsMax === 20 && swarm.safetyMs <= 60_000 &&
