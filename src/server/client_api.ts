@@ -46,6 +46,7 @@ import { hasCertificate, ServerCertificate, type TlsFiles } from "./server_certi
 import { ClientPort, type ClientPortTls } from "./client_port.ts";
 
 export type ClientApi = {
+  readonly service: Service;
   readonly inProcess: InProcessHttp;
   /** The token for local administration. Undefined if clients need not authenticate. */
   readonly operator: OperatorToken | undefined;
@@ -95,7 +96,7 @@ export async function openClientApi(
   const parts = { operator: operator.value, policy: policy.value, clusterTls: tls.value };
   const service = serviceOf(options, backend, parts);
   const hold = () => policy.value.reloading;
-  const api = { ...parts, inProcess: new InProcessHttp({ service, log, hold }) };
+  const api = { ...parts, service, inProcess: new InProcessHttp({ service, log, hold }) };
   if (options.http === false) {
     tls.value?.start(undefined);
     return ok({ ...api, http: undefined, certificate: undefined });

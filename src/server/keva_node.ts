@@ -171,6 +171,7 @@ export class KevaNode {
       // are on their way. Their clients would otherwise not know that they had no effect.
       if (node.outage !== null) await api.value.http?.drain(REFUSING_TIMEOUT_MS);
       else api.value.http?.close();
+      api.value.service.scheduler.stop();
       return reason;
     });
     return ok(new KevaNode({ config, node, api: api.value, keyRing, halt }, done));
@@ -239,6 +240,7 @@ export class KevaNode {
       api.clusterTls?.stop(),
       node.stop(STOP_TIMEOUT_MS),
     ]);
+    api.service.scheduler.stop();
   }
 }
 

@@ -207,6 +207,11 @@ export class Scheduler {
     if (queues.starts.length > 0) void this.#run();
   }
 
+  /** Ends the timer, which must not outlive the node. Work that can go on is still resumed. */
+  stop(): void {
+    this.#throttle.stop();
+  }
+
   async #awaitDisk<T>(account: Account, read: Promise<T>, bytes: number): Promise<T> {
     const queues = this.#queuesOf(account);
     const { onDisk } = queues;

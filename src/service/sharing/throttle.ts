@@ -33,6 +33,7 @@ export class Throttle {
   #reviewAt = -Infinity;
   #window: number = limits.contendedRequestsMin;
   #timer: Timer | undefined;
+  #isStopped = false;
 
   constructor(clock: Clock, onTick: () => void) {
     this.#clock = clock;
@@ -60,7 +61,7 @@ export class Throttle {
 
   /** Makes sure that a tick follows. Only if requests were held back may it widen the window. */
   awaitTick(isHeldBack: () => boolean): void {
-    if (this.#timer !== undefined) return;
+    if (this.#timer !== undefined || this.#isStopped) return;
     const lateAt = this.#clock.now() + TICK_MS + LATE_MS;
     this.#timer = this.#clock.after(TICK_MS, () => {
       this.#timer = undefined;
@@ -76,6 +77,11 @@ export class Throttle {
   cancelTick(): void {
     this.#timer?.cancel();
     this.#timer = undefined;
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    this.cancelTick();
   }
 
   #mostModest(own: Demand | undefined, now: number): Demand | undefined {

@@ -204,3 +204,18 @@ Deno.test("Scheduler keeps the count of a busy account while thousands come and 
   await world.clock.advance(1_000);
   assert.deepEqual([more, [...world.scheduler.requests.holdings.keys()]], [["waits"], ["ann"]]);
 });
+
+Deno.test("a stopped Scheduler keeps no timer, and still resumes what can go on", async () => {
+  const world = new World();
+  world.start("ann", limits.runningRequestsMax);
+  const more = world.start("ann");
+  await world.clock.advance(1_000);
+  world.scheduler.stop();
+  await world.clock.settle();
+  const { events } = world.clock;
+  await world.clock.advance(1_000);
+  assert.equal(world.clock.events, events, "a timer is left");
+  world.finish("ann");
+  await world.clock.settle();
+  assert.deepEqual(more, ["runs"]);
+});
