@@ -153,10 +153,11 @@ function fileDamaged({ id, status }: Member): Found | undefined {
     return {
       kind: "fileDamaged",
       severity: "critical",
-      problem: `${id} has lost a value, and cannot make backups`,
+      problem: `${id} has lost a value, and cannot make backups or send snapshots`,
       cause: `On ${id}, ${reason}. No other node has supplied it.`,
       fix: "If other nodes are down, start them. Otherwise write that key again or delete it, " +
-        "and run the doctor again, which then names the next lost value.",
+        "and run the doctor again, which then names the next lost value. If no node accepts " +
+        'writes, stop them, and save the data with "keva recover --salvage".',
       brief: `${id} has lost a value; see "keva doctor".`,
     };
   }
@@ -177,8 +178,8 @@ function fileDamaged({ id, status }: Member): Found | undefined {
     kind: "fileDamaged",
     severity: "warning",
     problem: `${id} found ${files} ${durationText(agoMs)} ago`,
-    cause: `${reason}. The node has repaired that. The device may be failing, or another program ` +
-      "changes the data directory.",
+    cause: `${reason}. The node has replaced that file. The device may be failing, or another ` +
+      "program changes the data directory.",
     fix: "Check the device and the kernel's log. A restart of the node clears this finding.",
   };
 }

@@ -29,6 +29,7 @@ import {
   type Position,
   type Raft,
   type SnapshotRef,
+  snapshotRefAt,
 } from "../raft/mod.ts";
 import {
   describeStorageError,
@@ -74,8 +75,8 @@ export class Applier {
   /** Committed entries that did not fit on this node's full disk, so its Raft log lacks them. */
   #unstored: readonly Entry[] = [];
   #lastUnstored: Position = LOG_START;
-  /** All entries that were applied after this one are commands. */
-  #commandsAfter: Index;
+  /** The state's position, as of the last entry that was not a command or began a term. */
+  #ref: SnapshotRef;
   #restoring: SnapshotRef | null = null;
   #loading = false;
   #isWaiting = false;
@@ -89,10 +90,11 @@ export class Applier {
   /** The payload bytes of the log that remain to be replayed after a restart. */
   #replayBytes: number;
 
-  constructor(options: ApplierOptions, kv: KvState) {
+  /** `kv` is the state in the snapshot `ref`. */
+  constructor(options: ApplierOptions, kv: KvState, ref: SnapshotRef) {
     this.#options = options;
     this.#kv = kv;
-    this.#commandsAfter = kv.applied;
+    this.#ref = ref;
     this.#replayBytes = options.replayBytes ?? 0;
   }
 
@@ -115,12 +117,12 @@ export class Applier {
   }
 
   /**
-   * Whether a checkpoint of the state can stand in for the leader's snapshot at `index`. That takes
-   * the same term and members, and a command changes neither.
+   * What would identify a checkpoint of the state, or null if none can be made. Raft cannot tell
+   * this while the state is ahead of the log.
    */
-  canReplace(index: Index): boolean {
-    return this.#commandsAfter <= index && index <= this.applied && !this.#loading &&
-      !this.isDiverged && this.#kv.level >= CHECKPOINT_FORMAT_LEVEL;
+  get checkpointRef(): SnapshotRef | null {
+    if (this.#loading || this.isDiverged || this.#kv.level < CHECKPOINT_FORMAT_LEVEL) return null;
+    return { ...this.#ref, position: { index: this.applied, term: this.#ref.position.term } };
   }
 
   get isDiverged(): boolean {
@@ -214,9 +216,9 @@ export class Applier {
     if (!this.#loading) void this.#load();
   }
 
-  /** Replaces the state by one that was loaded from a snapshot which it `needs`. */
-  adopt(kv: KvState): void {
-    this.#replace(kv);
+  /** Replaces the state by one that was loaded from the snapshot `ref`, which it `needs`. */
+  adopt(kv: KvState, ref: SnapshotRef): void {
+    this.#replace(kv, ref);
     this.#options.hooks.onRestored(this.applied);
   }
 
@@ -226,10 +228,8 @@ export class Applier {
     if (this.#replayBytes > 0) this.#kv.deferOrder(this.#replayBytes > entry.payload.length);
     let outcome: Outcome | null = null;
     const { writtenBytes } = this.#kv;
-    if (entry.kind !== "command") {
-      this.#kv.applyOther(entry.index);
-      this.#commandsAfter = entry.index;
-    } else {
+    if (entry.kind !== "command") this.#kv.applyOther(entry.index);
+    else {
       const needed = this.#needed ?? this.#kv.neededValues();
       outcome = this.#kv.apply(entry.index, entry.payload, needed);
       this.#needed = outcome === null ? needed : undefined;
@@ -237,6 +237,9 @@ export class Applier {
         this.#wait(this.#fetch(needed));
         return false;
       }
+    }
+    if (entry.kind !== "command" || entry.term !== this.#ref.position.term) {
+      this.#ref = snapshotRefAt(entry, this.#ref);
     }
     this.#replayBytes -= entry.payload.length;
     if (this.#kv.recordsVersion === entry.index) this.#checkLevel();
@@ -307,17 +310,17 @@ export class Applier {
       }
       this.#restoring = null;
       if (!loaded.ok) return hooks.onFailure(loaded.error);
-      this.#replace(loaded.value);
+      this.#replace(loaded.value, ref);
     }
     this.#loading = false;
     hooks.onRestored(this.applied);
   }
 
-  #replace(kv: KvState): void {
+  #replace(kv: KvState, ref: SnapshotRef): void {
     const { checkpointBytes } = this.#kv;
     this.#kv.close();
     this.#kv = kv;
-    this.#commandsAfter = this.applied;
+    this.#ref = ref;
     this.#options.hooks.onDropped(checkpointBytes);
     this.#replayBytes = 0;
     this.#needed = undefined;

@@ -33,7 +33,10 @@ const AMPLE = { bytes: 1024 * MIB, measureMs: 500 };
 /** While room is short, the spare file leaves the space that it has released for this long. */
 const RELEASED_MS = 60_000;
 
-type Context = NodeContext & { readonly writes: { readonly proposedBytes: number } };
+type Context = NodeContext & {
+  readonly writes: { readonly proposedBytes: number };
+  readonly fullDisk: { readonly isFull: boolean };
+};
 
 export class DiskSpace {
   readonly #context: Context;
@@ -156,7 +159,7 @@ export class DiskSpace {
     this.#isLow = isLow;
     const { log } = this.#context;
     if (isLow) log.error("disk nearly full; only deletes are accepted");
-    else log.info("disk has space again");
+    else if (!this.#context.fullDisk.isFull) log.info("disk has space again");
   }
 
   #resizeSpare(): void {

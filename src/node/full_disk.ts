@@ -78,16 +78,20 @@ export class FullDiskHandler {
   get #snapshotBytes(): number {
     const { index = 0, bytes = 0 } = this.#snapshot ?? {};
     const { applied, dataBytes, checkpointBytes } = this.#context.state();
-    if (this.#context.applier.canReplace(index)) return Math.min(bytes, checkpointBytes);
+    const canStoreState = applied >= index && this.#context.applier.checkpointRef !== null;
+    if (canStoreState) return Math.min(bytes, checkpointBytes);
     return applied > index && 2 * dataBytes < bytes ? 2 * dataBytes : bytes;
   }
 
   /** Records that the disk has space again, and tells the leader. */
   gotSpace(): void {
+    const { directory, log, space } = this.#context;
+    space.measure();
     this.#isFull = false;
     this.#snapshot = undefined;
-    this.#context.directory.values.retry();
-    this.#context.log.info("disk has space again");
+    directory.values.retry();
+    // Otherwise `DiskSpace` says so, when there is room for values too.
+    if (!space.isLow) log.info("disk has space again");
     this.#report();
   }
 
@@ -149,10 +153,8 @@ export class FullDiskHandler {
   get refusal(): string | null {
     if (this.#isFull) return "the leader's disk is full";
     if (this.#others.size === 0) return null;
-    const { others } = this;
-    const voters = this.#context.raft.membership.voters.map(({ id }) => id);
-    const full = voters.filter((id) => others.has(id));
-    if (voters.length - full.length >= majority(voters.length)) return null;
+    const full = this.#preventingMajority(this.others);
+    if (full === null) return null;
     return `the disks of ${full.join(", ")} are full, which leaves no majority to store a write`;
   }
 
@@ -205,10 +207,13 @@ export class FullDiskHandler {
     return new Set([...this.others, ...this.#lowOthers.keys(), ...space.isLow ? [self] : []]);
   }
 
-  /** The voters without room, if the reachable ones with room are no majority; otherwise null. */
   get #lacking(): NodeId[] | null {
+    return this.#preventingMajority(this.#withoutRoom);
+  }
+
+  /** The voters in `withoutRoom`, if the other reachable ones are no majority; otherwise null. */
+  #preventingMajority(withoutRoom: ReadonlySet<NodeId>): NodeId[] | null {
     const { raft, links, self } = this.#context;
-    const withoutRoom = this.#withoutRoom;
     const voters = raft.membership.voters.map(({ id }) => id);
     const lacking = voters.filter((id) => withoutRoom.has(id));
     const able = voters.filter((id) => !withoutRoom.has(id) && (id === self || links.isUp(id)));

@@ -217,7 +217,7 @@ export class Loop implements LoopControl {
     if (isUnfit) this.input(() => parts.drain.handOver());
     parts.reads.expire(now, raft.leader, members.problem);
     parts.space.tick();
-    parts.snapshots.tick(to);
+    parts.snapshots.tick({ to, from });
     parts.scrubber.tick();
     parts.time.tick();
     parts.timeCorrection.tick();

@@ -149,31 +149,35 @@ export class Parts implements NodeContext {
       electionTicks: ELECTION_TICKS,
       heartbeatTicks: Math.min(Math.max(1, heartbeatTicks), Math.floor(ELECTION_TICKS / 3)),
     }, directory.recovered);
-    this.applier = new Applier({
-      clock,
-      hash: options.ports.hash,
-      snapshots: directory.snapshots,
-      hooks: {
-        onApplied: (entry, outcome) => {
-          this.writes.applied(entry, outcome);
-          this.digests.applied(this.applier.kv);
+    this.applier = new Applier(
+      {
+        clock,
+        hash: options.ports.hash,
+        snapshots: directory.snapshots,
+        hooks: {
+          onApplied: (entry, outcome) => {
+            this.writes.applied(entry, outcome);
+            this.digests.applied(this.applier.kv);
+          },
+          onRestored: (index) => {
+            this.historyLimits.apply();
+            this.writes.skippedTo(index);
+            this.digests.restored(index);
+            loop.schedule();
+          },
+          onDropped: (bytes) => this.memory.dropped(bytes),
+          onResumed: () => loop.schedule(),
+          onUnreadable: (unreadable) => this.repair.blocked(unreadable),
+          onFailure: this.halt,
         },
-        onRestored: (index) => {
-          this.historyLimits.apply();
-          this.writes.skippedTo(index);
-          this.digests.restored(index);
-          loop.schedule();
-        },
-        onDropped: (bytes) => this.memory.dropped(bytes),
-        onResumed: () => loop.schedule(),
-        onUnreadable: (unreadable) => this.repair.blocked(unreadable),
-        onFailure: this.halt,
+        levelMax: level.max,
+        replayBytes: directory.recovered.evicted?.lengths.reduce((sum, bytes) => sum + bytes),
+        isDiverged: this.isDiverged,
+        holdsBack: (entry) => this.largeDeletes.holdsBack(entry),
       },
-      levelMax: level.max,
-      replayBytes: directory.recovered.evicted?.lengths.reduce((sum, bytes) => sum + bytes),
-      isDiverged: this.isDiverged,
-      holdsBack: (entry) => this.largeDeletes.holdsBack(entry),
-    }, kv);
+      kv,
+      directory.recovered.snapshot,
+    );
     this.largeDeletes = new LargeDeletes(this);
     this.digests = new StateDigestComparer(this);
     this.forks = new LogForkDetector(this);

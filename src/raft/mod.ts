@@ -26,4 +26,5 @@ export { findMemberById, isBootstrapping, isVoter, memberIds } from "./membershi
 export { majority } from "./quorum.ts";
 export { type ChangeError, type ProposeError, Raft, type RaftStatus, type Ready } from "./raft.ts";
 export type { ConfirmedReads, ReadBatchId } from "./read_state.ts";
+export { snapshotRefAt } from "./snapshot.ts";
 export * from "./types.ts";

@@ -5,7 +5,22 @@
 
 import { limits } from "../base/mod.ts";
 import type { Core } from "./core.ts";
-import type { Index, InstallSnapshotMessage, SnapshotRef } from "./types.ts";
+import { decodeMembership } from "./codec.ts";
+import { latestTermStarts, termStartFromEntry } from "./history.ts";
+import type { Entry, Index, InstallSnapshotMessage, SnapshotRef } from "./types.ts";
+
+/** What identifies a snapshot at `entry`, given the one just before it or before earlier commands. */
+export function snapshotRefAt(entry: Entry, before: SnapshotRef): SnapshotRef {
+  const { index, term, kind, payload } = entry;
+  const start = termStartFromEntry(entry);
+  const membership = kind === "membership" ? decodeMembership(payload) : undefined;
+  return {
+    ...before,
+    position: { index, term },
+    ...start && { termStarts: latestTermStarts([...before.termStarts ?? [], start]) },
+    ...membership?.ok && { membership: membership.value },
+  };
+}
 
 /**
  * Installs the leader's snapshot, which is already verified and durable. It is ignored if it is not

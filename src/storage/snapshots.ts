@@ -133,6 +133,14 @@ export class SnapshotFiles implements SnapshotStore {
     );
   }
 
+  async discardAfter(index: Index): Promise<Result<void, StorageError>> {
+    const positions = this.positions();
+    if (!positions.ok) return positions;
+    const last = Math.max(index, this.#latest?.position.index ?? 0);
+    const left = positions.value.filter((position) => position.index > last);
+    return left.length === 0 ? ok() : await this.#removeDurably(left);
+  }
+
   /** Positions of all snapshot files, oldest first, whether readable or not. */
   positions(): Result<Position[], StorageError> {
     const names = tryDisk(() => this.#context.disk.list(this.#context.path));

@@ -104,7 +104,8 @@ Deno.test("Tab skips the keys in a folder, and a list that is cut short has its 
     const numbered = (prefix: string, count: number) =>
       Array.from({ length: count }, (_, i) => `${prefix}${String(i).padStart(4, "0")}`);
     const keys = [...numbered("a/", 1_100), "a0", "b", ...numbered("c/", 300)];
-    await Promise.all(keys.map((key) => cluster.client().put(key, "")));
+    const client = cluster.client();
+    await Promise.all(keys.map((key) => client.put(key, "", { timeoutMs: 120_000 })));
     let requests = 0;
     const fetch: Context["fetch"] = (input, init) => {
       requests++;

@@ -6,7 +6,7 @@ import { encodeCommand, KvState, type Step } from "../../src/kv/mod.ts";
 import { Applier } from "../../src/node/applier.ts";
 import { PendingWrites } from "../../src/node/writes/pending_writes.ts";
 import { nativeHash } from "../../src/platform/mod.ts";
-import type { Entry, Raft } from "../../src/raft/mod.ts";
+import { type Entry, LOG_START, type Raft } from "../../src/raft/mod.ts";
 import type { SnapshotStore } from "../../src/storage/mod.ts";
 import { VirtualClock } from "../support/virtual_clock.ts";
 
@@ -34,7 +34,8 @@ function worldOf(payloads: readonly Uint8Array[], state = new KvState(nativeHash
   const snapshots = {} as SnapshotStore;
   const isDiverged = () => false;
   const options = { clock: new VirtualClock(), hash, snapshots, levelMax: 2, isDiverged, hooks };
-  return { raft, applier: new Applier(options, state) };
+  const start = { position: LOG_START, membership: { voters: [], learners: [] } };
+  return { raft, applier: new Applier(options, state, start) };
 }
 
 function transaction(steps: readonly Step[]): Uint8Array {

@@ -219,34 +219,73 @@ for (const memoryBytes of [MIB, 256 * MIB]) {
   });
 }
 
-Deno.test("a follower that was full stores its own state, because a snapshot would not fit", async () => {
+for (const hasNewLeader of [false, true]) {
+  Deno.test(`a follower that was full stores its own state, because a snapshot would not fit; new leader: ${hasNewLeader}`, async () => {
+    const cluster = await started(3, { snapshotBytes: 2 * MIB });
+    await store(cluster, 80);
+    const [leader, full] = [await cluster.leader(), await cluster.follower()];
+    await cluster.clock.advance(2_000);
+    const { lastIndex } = cluster.node(full).status();
+    while (cluster.node(leader).consensus.first <= lastIndex + 5_000) {
+      takeFreeSpace(cluster, [full]);
+      const put = {
+        kind: "put",
+        key: utf8("k"),
+        value: utf8("v".repeat(200)),
+        contentType: "",
+      } as const;
+      const execute = () =>
+        cluster.node(leader).execute({ checks: [], mutations: [put] }, cluster.clock.now() + 5_000);
+      (await cluster.wait(Promise.all(Array.from({ length: 200 }, execute)))).forEach(valueOf);
+      await cluster.clock.advance(100);
+    }
+    if (hasNewLeader) {
+      await cluster.stop(leader);
+      await cluster.start(leader);
+      await cluster.ready();
+    }
+    const { lastIndex: wanted } = cluster.node(leader).status();
+    assert.ok(cluster.node(full).status().lastIndex < cluster.node(leader).consensus.first);
+    cluster.disk(full).faults.capacityBytes = DISK_BYTES;
+    await cluster.clock.until(() => cluster.node(full).status().lastIndex >= wanted);
+    await untilRoom(cluster);
+    assert.equal(cluster.node(full).metrics().snapshots.received, 0);
+    cluster.crash(full);
+    assert.ok((await cluster.start(full)).ok);
+    await cluster.converged();
+    assert.equal(new Set(cluster.digests()).size, 1);
+    assert.equal(await cluster.get(full, "key 79"), VALUE);
+  });
+}
+
+Deno.test("a full follower loads the next transfer when one breaks off", async () => {
+  const conditions = { delayMsMin: 20, delayMsMax: 20 };
+  const cluster = await started(3, { snapshotBytes: 2 * MIB, conditions });
+  await store(cluster, 48);
+  await outdate(cluster, 48);
+  takeFreeSpace(cluster, ["n3"]);
+  const leader = await cluster.leader();
+  await cluster.start("n3");
+  const { values } = cluster.node("n3").state;
+  await cluster.clock.until(() => values.isFull && values.unwrittenBytes > 2 * MIB);
+  await cluster.stop(leader);
+  await cluster.start(leader);
+  await cluster.clock.until(() => cluster.node("n3").metrics().snapshots.received > 0);
+  const refusals = cluster.logged.get("n3")!.filter((line) => line.includes("not received"));
+  assert.ok(refusals.length <= 3, refusals.join("\n"));
+  assert.equal(await cluster.get("n3", "key 47"), VALUE);
+});
+
+Deno.test("writes are refused without effect while one follower is full and the other is down", async () => {
   const cluster = await started(3, { snapshotBytes: 2 * MIB });
-  await store(cluster, 80);
-  const [leader, full] = [await cluster.leader(), await cluster.follower()];
-  await cluster.clock.advance(2_000);
-  const { lastIndex } = cluster.node(full).status();
-  while (cluster.node(leader).consensus.first <= lastIndex + 5_000) {
-    takeFreeSpace(cluster, [full]);
-    const put = {
-      kind: "put",
-      key: utf8("k"),
-      value: utf8("v".repeat(200)),
-      contentType: "",
-    } as const;
-    const execute = () =>
-      cluster.node(leader).execute({ checks: [], mutations: [put] }, cluster.clock.now() + 5_000);
-    (await cluster.wait(Promise.all(Array.from({ length: 200 }, execute)))).forEach(valueOf);
-    await cluster.clock.advance(100);
-  }
-  const { lastIndex: wanted } = cluster.node(leader).status();
-  assert.ok(cluster.node(full).status().lastIndex < cluster.node(leader).consensus.first);
-  cluster.disk(full).faults.capacityBytes = DISK_BYTES;
-  await cluster.clock.until(() => cluster.node(full).status().lastIndex >= wanted);
-  await untilRoom(cluster);
-  assert.equal(cluster.node(full).metrics().snapshots.received, 0);
-  cluster.crash(full);
-  assert.ok((await cluster.start(full)).ok);
-  await cluster.converged();
-  assert.equal(new Set(cluster.digests()).size, 1);
-  assert.equal(await cluster.get(full, "key 79"), VALUE);
+  await store(cluster, 72);
+  await outdate(cluster, 72);
+  await cluster.start("n3");
+  await cluster.clock.until(() => cluster.node("n3").status().diskFull === true);
+  await cluster.clock.advance(5_000);
+  const leader = await cluster.leader();
+  await cluster.stop(leader === "n1" ? "n2" : "n1");
+  await cluster.clock.advance(500);
+  const answer = await cluster.put(leader, "key", "value");
+  assert.deepEqual(answer.ok || [answer.error.code, answer.error.effect], ["diskFull", "none"]);
 });

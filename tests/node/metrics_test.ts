@@ -130,6 +130,6 @@ Deno.test("a node whose next entry needs a lost value says so in its status", as
   await cluster.start("n1");
   await cluster.clock.until(() => cluster.node("n1").status().outage !== undefined);
   const { outage, damage } = cluster.node("n1").status();
-  assert.match(outage?.reason ?? "", /needs a damaged value/);
+  assert.match(outage?.reason ?? "", /needs a value that it cannot read/);
   assert.deepEqual([outage?.isPlanned, damage?.unrepaired], [false, 1]);
 });

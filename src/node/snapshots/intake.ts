@@ -8,7 +8,7 @@
  */
 
 import { CHECKPOINT_FORMAT_LEVEL } from "../../kv/mod.ts";
-import type { NodeId, SnapshotRef } from "../../raft/mod.ts";
+import type { Index, NodeId, SnapshotRef } from "../../raft/mod.ts";
 import type { SnapshotChunk } from "../../peers/mod.ts";
 import {
   describeWithoutRemedy,
@@ -30,10 +30,14 @@ type Transfer = {
   finishing?: Promise<void>;
 };
 
+/** Identifies a transfer, because a term has one leader. */
+type Attempt = Pick<SnapshotChunk, "term" | "attempt">;
+
 type Loading = {
   readonly from: NodeId;
-  readonly attempt: number;
+  readonly first: SnapshotChunk;
   readonly receiver: StateReceiver;
+  heardAt: number;
 };
 
 export type SnapshotIntakeContext = NodeContext & {
@@ -49,13 +53,24 @@ type WriteState = (ref: SnapshotRef) => Promise<boolean> | null;
 const NOT_STORED = "its disk is full";
 /** A stored image takes room, and so do the values that are loaded from it. */
 const COPIES = 2;
-/** Sender and receiver give a transfer up after this many election timeouts without progress. */
-export const TRANSFER_TIMEOUTS = 5;
+/**
+ * A load is given up after this long without data, because a part of a state takes much room. It
+ * cannot be continued, so it outlasts a sender that first has to repair a value.
+ */
+const LOAD_SILENCE_MS_MAX = 20_000;
 
 export class SnapshotIntake {
   readonly #context: SnapshotIntakeContext;
   #transfer: Transfer | null = null;
   #loading: Loading | null = null;
+  /** The chunks of a refused transfer that are still on their way must not begin it again. */
+  #refused: Attempt | undefined;
+  /** The end of all loads that were begun. */
+  #loadsEnded: Promise<unknown> = Promise.resolve();
+  /** The index of the last state of which a checkpoint has failed. */
+  #failedAt: Index = 0;
+  /** The index from which on the received part of an image is of no use. */
+  #partialUntil: Index;
   #received = 0;
   readonly #writeState: WriteState;
   #isWritingState = false;
@@ -63,6 +78,7 @@ export class SnapshotIntake {
   constructor(context: SnapshotIntakeContext, writeState: WriteState) {
     this.#context = context;
     this.#writeState = writeState;
+    this.#partialUntil = context.raft.status.last.index + 1;
   }
 
   /** Snapshots received since the start. */
@@ -72,7 +88,7 @@ export class SnapshotIntake {
 
   onChunk(from: NodeId, chunk: SnapshotChunk): void {
     const { term, commit } = this.#context.raft;
-    if (chunk.term < term) return;
+    if (chunk.term < term || isOf(chunk, this.#refused)) return;
     const { index } = chunk.snapshot.position;
     const { fullDisk, applier } = this.#context;
     const isOfUse = !applier.isRestoring && applier.needs(index);
@@ -82,9 +98,10 @@ export class SnapshotIntake {
       this.#ack(from, chunk, { done: true, offset: chunk.sizeBytes });
       return this.#deliver(from, chunk);
     }
-    if (this.#isWritingState || this.#storeOwnState(from, chunk)) return;
     if (fullDisk.isFull) fullDisk.offered({ index, bytes: chunk.sizeBytes });
-    if (this.#loading !== null) return this.#load(from, chunk, this.#loading);
+    if (isOf(chunk, this.#loading?.first)) return this.#load(chunk);
+    this.#abortLoading();
+    if (this.#isWritingState || this.#storeOwnState(from, chunk)) return;
     if (isOfUse && this.#mustLoad(from, chunk)) return this.#beginLoading(from, chunk);
     if (fullDisk.isFull) return this.#refuse(from, chunk, NOT_STORED);
     const transfer = this.#transferFor(from, chunk);
@@ -101,14 +118,29 @@ export class SnapshotIntake {
     else this.#ack(from, chunk, { done: false, offset });
   }
 
+  /** Frees the room of transfers that have ended half way. A long message arrives from `sending`. */
+  tick(sending: readonly NodeId[]): void {
+    const { applier, clock, directory, raft } = this.#context;
+    const loading = this.#loading;
+    if (loading && sending.includes(loading.from)) loading.heardAt = clock.now();
+    if (loading && clock.now() - loading.heardAt > LOAD_SILENCE_MS_MAX) {
+      this.#abortLoading();
+      this.#refuse(loading.from, loading.first, "its rest has not arrived");
+    }
+    if (raft.commit < this.#partialUntil || applier.isDiverged || this.#transfer?.finishing) return;
+    this.#partialUntil = Infinity;
+    this.#suspend();
+    directory.snapshots.discardIncoming();
+  }
+
   /**
    * Waits for a file that is being moved into place, so that the lock of the directory can be
    * released.
    */
   async close(): Promise<void> {
     this.#suspend();
-    this.#loading?.receiver.abort();
-    await Promise.all([this.#transfer?.finishing, this.#loading?.receiver.loaded]);
+    this.#abortLoading();
+    await Promise.all([this.#transfer?.finishing, this.#loadsEnded]);
   }
 
   /** Whether a transfer that begins with `chunk` is possible only without storing the image. */
@@ -126,9 +158,10 @@ export class SnapshotIntake {
   }
 
   #beginLoading(from: NodeId, chunk: SnapshotChunk): void {
-    const { clock, directory: { identity, snapshots, values }, node } = this.#context;
+    const { clock, directory: { identity, snapshots, values }, node, raft } = this.#context;
     this.#suspend();
     snapshots.discardIncoming();
+    const discarded = snapshots.discardAfter(raft.commit);
     const receiver = new StateReceiver({
       clock,
       hash: node.ports.hash,
@@ -136,22 +169,28 @@ export class SnapshotIntake {
       cluster: identity.cluster,
       position: chunk.snapshot.position,
       sizeBytes: chunk.sizeBytes,
-      timeoutMs: TRANSFER_TIMEOUTS * node.timing.electionTimeoutMs,
       onUsed: (offset) => this.#ack(from, chunk, { done: false, offset }),
     });
-    this.#loading = { from, attempt: chunk.attempt, receiver };
-    void receiver.loaded.then((loaded) => this.#loaded(from, chunk, loaded));
+    const loading = this.#loading = { from, first: chunk, receiver, heardAt: clock.now() };
+    const ended = receiver.loaded.then((loaded) => {
+      if (this.#loading === loading) this.#loaded(from, chunk, loaded);
+      else if (loaded.ok) loaded.value.close();
+    });
+    this.#loadsEnded = Promise.all([this.#loadsEnded, discarded, ended]).then(() => {});
     // A sender that has continued an earlier transfer must go back to the beginning.
     if (chunk.offset > 0) this.#ack(from, chunk, { done: false, offset: 0 });
-    else this.#load(from, chunk, this.#loading);
+    else this.#load(chunk);
   }
 
-  /** Another transfer ends the present one, and is itself begun again by its sender. */
-  #load(from: NodeId, chunk: SnapshotChunk, { receiver, ...present }: Loading): void {
-    if (present.from !== from || present.attempt !== chunk.attempt) {
-      receiver.abort();
-      this.#refuse(from, chunk, "an earlier transfer is being given up");
-    } else if (chunk.offset === receiver.offset) receiver.add(chunk.bytes);
+  #load({ offset, bytes }: SnapshotChunk): void {
+    const loading = this.#loading as Loading;
+    loading.heardAt = this.#context.clock.now();
+    if (offset === loading.receiver.offset) loading.receiver.add(bytes);
+  }
+
+  #abortLoading(): void {
+    this.#loading?.receiver.abort();
+    this.#loading = null;
   }
 
   #loaded(from: NodeId, chunk: SnapshotChunk, loaded: Awaited<StateReceiver["loaded"]>): void {
@@ -164,21 +203,28 @@ export class SnapshotIntake {
       return void (isStopped() || this.#refuse(from, chunk, "it has a newer state by now"));
     }
     if (level.raise(loaded.value.level)) onLevelRaised();
-    applier.adopt(loaded.value);
+    applier.adopt(loaded.value, chunk.snapshot);
     this.#received++;
     log.info("snapshot received", { from, index });
     // The leader offers it again until it is stored.
-    if (!this.#storeOwnState(from, chunk)) this.#refuse(from, chunk, "it cannot be stored yet");
+    if (!this.#storeOwnState(from, chunk)) this.#end(from, chunk, "it cannot be stored yet");
   }
 
-  /** Begins a checkpoint in place of the offered snapshot, or returns false if that is impossible. */
+  /**
+   * Begins a checkpoint of a state that is ahead of the log, and returns whether it has. That takes
+   * the place of the offered snapshot. If the offered one is newer, the checkpoint still frees the
+   * files of the last one, and the leader's log may reach back to it.
+   */
   #storeOwnState(from: NodeId, chunk: SnapshotChunk): boolean {
-    const { applier, fullDisk, level, onLevelRaised, isStopped } = this.#context;
-    const { position } = chunk.snapshot;
-    if (fullDisk.isFull || this.#transfer?.finishing || !applier.canReplace(position.index)) {
+    const { applier, fullDisk, level, onLevelRaised, isStopped, raft } = this.#context;
+    if (applier.applied <= raft.commit || fullDisk.isFull || this.#transfer?.finishing) {
       return false;
     }
-    const snapshot = { ...chunk.snapshot, position: { ...position, index: applier.applied } };
+    const snapshot = applier.checkpointRef;
+    if (snapshot === null || snapshot.position.term > chunk.term) return false;
+    const { index } = snapshot.position;
+    const isEnough = index >= chunk.snapshot.position.index;
+    if (!isEnough && index === this.#failedAt) return false;
     if (level.raise(applier.kv.level)) onLevelRaised();
     const writing = this.#writeState(snapshot);
     if (writing === null) return false;
@@ -188,9 +234,13 @@ export class SnapshotIntake {
     void writing.then((isDurable) => {
       this.#isWritingState = false;
       if (isStopped()) return;
-      if (!isDurable) return this.#refuse(from, chunk, "it could not store its own state");
-      this.#ack(from, chunk, { done: true, offset: chunk.sizeBytes });
+      if (!isDurable) {
+        this.#failedAt = index;
+        return this.#refuse(from, chunk, "it could not store its own state");
+      }
       this.#deliver(from, { ...chunk, snapshot });
+      if (isEnough) this.#ack(from, chunk, { done: true, offset: chunk.sizeBytes });
+      else this.#end(from, chunk, "it has first stored its own state");
     });
     return true;
   }
@@ -213,6 +263,7 @@ export class SnapshotIntake {
       this.#failed(from, chunk, receiver.error);
       return null;
     }
+    this.#partialUntil = snapshot.position.index;
     this.#transfer = { from, attempt, receiver: receiver.value };
     return this.#transfer;
   }
@@ -255,8 +306,14 @@ export class SnapshotIntake {
   }
 
   #refuse(from: NodeId, chunk: SnapshotChunk, reason: string): void {
-    this.#suspend();
     this.#context.log.warn("snapshot not received", { from, reason });
+    this.#end(from, chunk, reason);
+  }
+
+  /** Makes the sender give the transfer up, and find out again what this node needs. */
+  #end(from: NodeId, chunk: SnapshotChunk, reason: string): void {
+    this.#suspend();
+    this.#refused = { term: chunk.term, attempt: chunk.attempt };
     this.#ack(from, chunk, { done: false, offset: 0, refused: reason });
   }
 
@@ -267,4 +324,8 @@ export class SnapshotIntake {
   ): void {
     this.#context.links.send(to, { kind: "snapshotAck", term, position, attempt, ...answer });
   }
+}
+
+function isOf({ term, attempt }: SnapshotChunk, transfer: Attempt | undefined): boolean {
+  return term === transfer?.term && attempt === transfer.attempt;
 }

@@ -69,6 +69,8 @@ export class SnapshotSender {
   readonly #transfers = new Map<NodeId, Transfer>();
   readonly #deliveredAt = new Map<NodeId, number>();
   #attempt = 0;
+  /** The index of the last snapshot that could not be read. */
+  #unreadable = 0;
 
   constructor(options: SnapshotSenderOptions) {
     this.#options = options;
@@ -179,7 +181,11 @@ export class SnapshotSender {
     if (read.ok) return true;
     log.warn("snapshot cannot be sent", { to, reason: read.error });
     onSuspect();
-    this.#fail(to);
+    // A lost value stays lost, so after the first failure the next attempt waits for the timeout.
+    const { index } = transfer.install.snapshot.position;
+    if (index === this.#unreadable) transfer.image = null;
+    else this.#fail(to);
+    this.#unreadable = index;
     return false;
   }
 

@@ -22,7 +22,7 @@ import {
 import type { Scrubber } from "../scrubber.ts";
 import type { Backup, SnapshotMetrics } from "../types.ts";
 import { pauseWhenBusy } from "./pace.ts";
-import { SnapshotIntake, type SnapshotIntakeContext, TRANSFER_TIMEOUTS } from "./intake.ts";
+import { SnapshotIntake, type SnapshotIntakeContext } from "./intake.ts";
 import {
   FREE_TO_DATA_MIN,
   isCheckpointWorthwhile,
@@ -63,6 +63,9 @@ const LONG_LOG_BYTES = 1024 * 1024;
 const FOLLOWERS_MS_MAX = 5_000;
 /** For a follower that is down, the log may grow to this share of the size of a transfer. */
 const ABSENT_FOLLOWER_SHARE = 1 / 4;
+
+/** A sender gives a transfer up after this many election timeouts without progress. */
+const TRANSFER_TIMEOUTS = 5;
 
 /** How long the free space of the disk is remembered, because every turn may ask for it. */
 const FREE_BYTES_KEPT_MS = 1_000;
@@ -432,13 +435,14 @@ export class Snapshots {
   }
 
   /**
-   * Takes a snapshot early if that pays, and fails stalled snapshot transfers. The peers in
-   * `reading` are still receiving a long message, and get more time.
+   * Takes a snapshot early if that pays, and fails stalled snapshot transfers. A transfer gets more
+   * time while a long message is on its way to or from its peer.
    */
-  tick(reading: readonly NodeId[]): void {
+  tick({ to, from }: { readonly to: readonly NodeId[]; readonly from: readonly NodeId[] }): void {
     this.#takeEarly();
     this.#takeWhenWorthwhile();
-    this.sender.tick(reading);
+    this.sender.tick(to);
+    this.intake.tick(from);
   }
 
   async close(): Promise<void> {

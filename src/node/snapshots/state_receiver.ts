@@ -3,16 +3,7 @@
  * The result is only a state. It is not durable until a checkpoint has been made of it.
  */
 
-import {
-  bytesEqual,
-  type Clock,
-  EMPTY,
-  err,
-  type Hash,
-  ok,
-  type Result,
-  untilDeadline,
-} from "../../base/mod.ts";
+import { bytesEqual, type Clock, EMPTY, err, type Hash, ok, type Result } from "../../base/mod.ts";
 import { type KvState, loadSnapshotData } from "../../kv/mod.ts";
 import type { Position } from "../../raft/mod.ts";
 import { BackupReader, fromDiskError, type StorageError, storageError } from "../../storage/mod.ts";
@@ -25,8 +16,6 @@ export type StateReceiverOptions = {
   readonly cluster: Uint8Array;
   readonly position: Position;
   readonly sizeBytes: number;
-  /** Loading fails if no bytes arrive for this long, because a part of a state takes much room. */
-  readonly timeoutMs: number;
   /** Called when the bytes up to `offset` have been used, so that further ones may be sent. */
   readonly onUsed: (offset: number) => void;
 };
@@ -40,7 +29,7 @@ export class StateReceiver {
   offset = 0;
   readonly #options: StateReceiverOptions;
   readonly #waiting: Uint8Array[] = [];
-  #arrived: PromiseWithResolvers<true> | undefined;
+  #arrived: PromiseWithResolvers<void> | undefined;
   #isAborted = false;
 
   constructor(options: StateReceiverOptions) {
@@ -52,13 +41,13 @@ export class StateReceiver {
   add(bytes: Uint8Array): void {
     this.#waiting.push(bytes.slice());
     this.offset += bytes.length;
-    this.#arrived?.resolve(true);
+    this.#arrived?.resolve();
   }
 
   /** Makes `loaded` fail soon, unless all bytes have been used. */
   abort(): void {
     this.#isAborted = true;
-    this.#arrived?.resolve(true);
+    this.#arrived?.resolve();
   }
 
   async #load(): Promise<Result<KvState, StorageError>> {
@@ -90,11 +79,10 @@ export class StateReceiver {
 
   /** Ends early if the transfer does, which the reader reports as a file that is cut short. */
   async *#chunks(): AsyncGenerator<Uint8Array, void> {
-    const { clock, sizeBytes, timeoutMs, onUsed } = this.#options;
+    const { sizeBytes, onUsed } = this.#options;
     for (let usedBytes = 0; usedBytes < sizeBytes;) {
       if (this.#waiting.length === 0 && !this.#isAborted) {
-        this.#arrived = Promise.withResolvers();
-        if (!await untilDeadline(clock, this.#arrived.promise, clock.now() + timeoutMs)) return;
+        await (this.#arrived = Promise.withResolvers()).promise;
       }
       if (this.#isAborted) return;
       const bytes = this.#waiting.shift() ?? EMPTY;

@@ -122,6 +122,8 @@ export type Recovery = {
   close(): void;
 };
 
+type ReadDirectory = Omit<StoppedDirectory, "release">;
+
 type Opened = {
   readonly node: SurvivingDataDirectory;
   readonly cluster: Uint8Array;
@@ -225,14 +227,27 @@ export function openRecovery(
       return epoch === undefined ||
         bytesEqual(deriveClusterId({ hash, cluster: clusterId(hash, name), epoch }), cluster);
     },
-    load: (pause) => {
+    load: async (pause) => {
       const { hash, clock } = ports;
-      // The others are read again, because their logs were not kept. A repair must not throw.
-      const spares = others.map(({ path }) => () =>
-        loadSpareState({ ...ports, path }, { hash, pause: () => clock.yield() })
-      );
-      directory.snapshots.values.repair = repairFrom(spares, ports);
-      return load(directory, { hash, pause, maySalvage: maySalvage ?? false });
+      const loadFrom = (directory: ReadDirectory, own: SurvivingDataDirectory) => {
+        // The others are read again, because their logs were not kept. A repair must not throw.
+        const spares = [used, ...others].filter((node) => node !== own).map(({ path }) => () =>
+          loadSpareState({ ...ports, path }, { hash, pause: () => clock.yield() })
+        );
+        directory.snapshots.values.repair = repairFrom(spares, ports);
+        return load(directory, { hash, pause, maySalvage: maySalvage ?? false });
+      };
+      let loaded = await loadFrom(directory, used);
+      // A directory with a later snapshot may neither have nor need a value that is lost here.
+      for (const other of rivals.length > 0 ? [] : others.filter(({ isDoubtful }) => !isDoubtful)) {
+        if (loaded.ok && loaded.value.state.applied >= used.last.index) break;
+        if (!maySalvage && isAhead(used.last, other.last)) continue;
+        const read = readStoppedDirectory({ ...ports, path: other.path }, maySalvage ?? false);
+        const next = read.ok ? await loadFrom(read.value, other) : undefined;
+        const reached = loaded.ok ? loaded.value.state.applied : 0;
+        if (next?.ok && next.value.state.applied > reached) loaded = next;
+      }
+      return loaded;
     },
     close,
   });
@@ -334,7 +349,7 @@ function isAhead(one: Position, other: Position): boolean {
 }
 
 async function load(
-  directory: StoppedDirectory,
+  directory: ReadDirectory,
   options: SnapshotLoadOptions & { readonly maySalvage: boolean },
 ): Promise<Result<RecoveredState, StartError>> {
   const start = await loadStart(directory, options);
@@ -370,15 +385,15 @@ async function loadSpareState(
 
 function unreadableValue(unreadable: Unreadable): StartError {
   const remedy = unreadable.kind === "damaged"
-    ? "name the directories of other nodes too, or add --salvage to leave out the items whose " +
-      "values are lost"
+    ? "name the directories of further nodes if there are any, or add --salvage to leave out " +
+      "the items whose values are lost"
     : "make that file readable";
   return { reason: `${describeUnreadable(unreadable)}; ${remedy}` };
 }
 
 /** Loads the snapshot from which the log starts, or what is valid of it. */
 async function loadStart(
-  { snapshots, recovered: { snapshot }, salvage }: Omit<StoppedDirectory, "release">,
+  { snapshots, recovered: { snapshot }, salvage }: ReadDirectory,
   options: SnapshotLoadOptions,
 ): Promise<Result<Omit<RecoveredState, "head">, string>> {
   if (salvage?.partial === undefined) {

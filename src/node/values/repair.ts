@@ -22,6 +22,7 @@ import type { NodeContext } from "../context.ts";
 
 type Context = NodeContext & {
   readonly scrubber: { report(damage: FileDamage): void; readonly hasUnrepaired: boolean };
+  readonly drain: { handOver(): void };
   readonly digests: { replaceState(reason: string): void };
 };
 
@@ -77,7 +78,7 @@ export class ValueRepair {
    * try again.
    */
   async blocked(unreadable: Unreadable): Promise<void> {
-    const { clock, log, raft, state, digests, input } = this.#context;
+    const { clock, log, drain, state, digests, input } = this.#context;
     const { applied } = state();
     const reason = describeUnreadable(unreadable);
     const count = this.#attempts.applied === applied ? this.#attempts.count + 1 : 1;
@@ -85,11 +86,12 @@ export class ValueRepair {
     // A file may fail to open for a moment, because the process has too many open files.
     const isLasting = unreadable.kind === "damaged" || count >= ATTEMPTS.untilLasting;
     if (isLasting && !this.isBlocked) {
-      log.error("no entry is applied until a damaged value is repaired", { reason });
+      const next = 'if all nodes log this, stop them and run "keva recover --salvage"';
+      log.error("no entry is applied until a damaged value is repaired", { reason, next });
       input(() => this.#blockedAt = applied);
     }
     // A leader answers no write meanwhile, although another node might.
-    if (count % ATTEMPTS.betweenHandovers === ATTEMPTS.untilLasting) input(() => raft.transfer());
+    if (count % ATTEMPTS.betweenHandovers === ATTEMPTS.untilLasting) input(() => drain.handOver());
     // A node that is further has dropped the value, but has a state in which it is not needed.
     if (unreadable.kind === "damaged" && this.#lackingAt > applied) digests.replaceState(reason);
     this.#lackingAt = 0;

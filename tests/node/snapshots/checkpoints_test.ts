@@ -237,3 +237,24 @@ checkpointTest("one is taken early to shorten a start, but not while a follower 
   await cluster.clock.until(() => takenBy(leader) > 0);
   assert.equal(cluster.node(absent).metrics().snapshots.received, 0);
 });
+
+Deno.test("the applier identifies its state as Raft does, across terms and changes of members", async () => {
+  const cluster = await SimCluster.started({ nodes: 3, snapshotEntries: 20 });
+  const check = async () => {
+    await cluster.converged();
+    for (const id of cluster.running) {
+      const { applier, raft } = cluster.node(id).parts;
+      assert.deepEqual(applier.checkpointRef, raft.snapshotAt(applier.applied), id);
+    }
+  };
+  for (let count = 0; count < 30; count++) await cluster.put("n1", "key", `${count}`);
+  await check();
+  const leader = await cluster.leader();
+  await cluster.stop(leader);
+  await cluster.start(leader);
+  await cluster.ready();
+  await check();
+  await cluster.grow("n4", "n1");
+  await cluster.put("n1", "key", "last");
+  await check();
+});

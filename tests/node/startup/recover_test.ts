@@ -1,7 +1,7 @@
 /** Which data a recovery uses after the loss of a majority, and what it knows about the rest. */
 
 import assert from "node:assert/strict";
-import type { Disk } from "../../../src/base/mod.ts";
+import { type Disk, utf8 } from "../../../src/base/mod.ts";
 import { CHECKPOINT_FORMAT_LEVEL } from "../../../src/kv/mod.ts";
 import { openRecovery, type Recovery } from "../../../src/node/mod.ts";
 import { nativeHash, systemClock } from "../../../src/platform/mod.ts";
@@ -351,4 +351,26 @@ Deno.test("recovery prefers a halted node to old copies that lack what it has co
     1,
     false,
   ]);
+});
+
+Deno.test("recovery uses another directory if the log of the first needs a lost value", async () => {
+  const cluster = await SimCluster.started({ nodes: 3, snapshotEntries: 20, historyBytes: 1 });
+  await cluster.put("n1", "key", "value");
+  while (cluster.node("n1").status().snapshotIndex === 0) await cluster.put("n1", "other", "");
+  const checks = [{ kind: "value", key: utf8("key"), value: utf8("value") }] as const;
+  const mutations = [{ kind: "delete", key: utf8("key") }] as const;
+  await cluster.wait(cluster.node("n1").execute({ checks, mutations }, Infinity));
+  await cluster.put("n1", "last", "acknowledged");
+  await cluster.converged();
+  await cluster.clock.advance(30_000);
+  for (const id of ["n2", "n3"]) await cluster.wait(cluster.node(id).parts.snapshots.renew(1));
+  await cluster.clock.advance(1_000);
+  const { digest } = cluster.node("n1");
+  for (const id of cluster.ids) cluster.kill(id);
+  const disk = cluster.disk("n1");
+  disk.corrupt(`data/values/${disk.list("data/values")[0]}`, 0, 1);
+  const alone = open(stopped(cluster), ["/n1"]);
+  assert.ok(!(await alone.load(() => Promise.resolve())).ok);
+  alone.close();
+  assert.equal(await digestOf(open(stopped(cluster), ["/n1", "/n2", "/n3"])), digest);
 });
