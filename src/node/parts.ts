@@ -206,9 +206,9 @@ export class Parts implements NodeContext {
   }
 
   /** Locks older Keva versions out of the links and the data directory, whose format has risen. */
-  onLevelRaised(): void {
+  readonly onLevelRaised = (): void => {
     this.log.info("level raised", { level: this.level.min });
     this.directory.raiseLevel(this.level.min);
     this.links.review();
-  }
+  };
 }

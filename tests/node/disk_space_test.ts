@@ -289,3 +289,13 @@ Deno.test("writes are refused without effect while one follower is full and the 
   const answer = await cluster.put(leader, "key", "value");
   assert.deepEqual(answer.ok || [answer.error.code, answer.error.effect], ["diskFull", "none"]);
 });
+
+Deno.test("a node joins with room for only one copy of the data", async () => {
+  const cluster = await started(1, { snapshotBytes: 2 * MIB });
+  await store(cluster, 72);
+  await cluster.clock.until(() => cluster.node("n1").consensus.first > 1);
+  await cluster.grow("n2", "n1");
+  assert.equal(cluster.node("n2").metrics().snapshots.received, 1);
+  assert.ok(!cluster.logged.get("n2")!.some((line) => line.startsWith("disk full")));
+  assert.equal(await cluster.get("n2", "key 71"), VALUE);
+});

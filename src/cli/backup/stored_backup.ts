@@ -20,7 +20,9 @@ import {
 } from "../../backup/mod.ts";
 import {
   type BackupLocation,
+  bytesText,
   type Clock,
+  DiskError,
   EMPTY,
   listText,
   parseBackupLocation,
@@ -185,6 +187,9 @@ type RestoreRequest = Omit<RestoreOptions, "ports" | "pause" | "onLeft"> & {
   readonly signal: AbortSignal;
 };
 
+/** What a node needs for its log and first checkpoint. */
+const START_ROOM_BYTES = 4 * 1024 * 1024;
+
 const CREDENTIALS_ARE_BACK =
   "tokens and client certificates that were revoked after this data was " +
   'saved are valid again. Before clients connect, check "keva token list", "keva ca list" and ' +
@@ -200,15 +205,40 @@ export async function restoreDirectory(
   const onLeft = (path: string) => void files.push(path);
   try {
     const options = { ...request, ports: context.ports, onLeft };
+    let dataBytes = 0;
     const restored = valueOf(
-      await withCounter(context, signal, ({ pause }) => restoreNode({ ...options, pause }, backup)),
+      await withCounter(context, signal, (counter) => {
+        const pause = (bytes: number) => {
+          dataBytes += bytes;
+          return counter.pause(bytes);
+        };
+        return restoreNode({ ...options, pause }, backup);
+      }),
     );
     if (restored.hasCredentials) warn(context, CREDENTIALS_ARE_BACK);
+    const lackingBytes = dataBytes + START_ROOM_BYTES - freeBytesIn(context, request.directory);
+    if (lackingBytes > 0) {
+      warn(
+        context,
+        `the node copies its values at the first start, and accepts no write until they fit; free ` +
+          `${bytesText(lackingBytes)} more on the disk of ${printableText(request.directory)}`,
+      );
+    }
     return restored;
   } catch (error) {
     if (files.length === 0) throw error;
     const left = `${listText(files)} could not be removed; do that before you try again`;
     throw new IncompleteCleanupError(`${describeError(error, false).text}\n${left}`, left);
+  }
+}
+
+function freeBytesIn({ ports: { disk } }: Context, directory: string): number {
+  try {
+    return disk.freeBytes(directory);
+  } catch (error) {
+    // The restore has succeeded, and the node reports what is wrong with its disk.
+    if (error instanceof DiskError) return Infinity;
+    throw error;
   }
 }
 

@@ -138,6 +138,14 @@ Deno.test("restore on a full disk leaves nothing, wherever the space ends, and w
     assert.ok(failed >= 4, `${failed} attempts failed`);
   }));
 
+Deno.test("restore warns if the disk lacks the room that the first start needs", () =>
+  withBackup(async (cluster, disk) => {
+    disk.freeBytes = () => 1_000;
+    const { exit, stderr } = await on(cluster, RESTORE, { disk });
+    assert.equal(exit, 0);
+    assert.match(stderr, /no write until they fit; free [\d.]+ MiB more on the disk of \/data/);
+  }));
+
 /** There is space for so many writes. */
 function fullAfter(disk: MemoryDisk, writesMax: number): MemoryDisk {
   let left = writesMax;
