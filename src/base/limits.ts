@@ -338,6 +338,11 @@ export const limits = {
   /** Bytes of one snapshot chunk on the wire and of one block of a snapshot on disk. */
   snapshotChunkBytes: 256 * KIB,
   snapshotBlockBytes: 128 * KIB,
+  /**
+   * A follower stores a snapshot before it loads it only if it has room for this many copies: the
+   * file, and the values that are loaded from it.
+   */
+  storedSnapshotCopies: 2,
 
   /**
    * Bytes of a large value that are processed in one event loop turn. Larger values are also copied

@@ -49,6 +49,7 @@ export type SwarmLimits = Pick<
   | "proposalsMax"
   | "readsWaitingMax"
   | "snapshotChunkBytes"
+  | "storedSnapshotCopies"
   | "turnBytesMax"
   | "walFrameBytesMax"
   | "walRoomBytes"
@@ -198,7 +199,7 @@ export function drawSwarm(seed: number): Swarm {
   const damagesFiles = random.chance(1, 2);
   const bytesPerMs = pick([Infinity, Infinity, Infinity, 100, 400]);
   const wrongClocks = random.chance(1, 3);
-  return {
+  const drawn = {
     ...swarm,
     bytesPerMs,
     wrongClocks,
@@ -217,6 +218,7 @@ export function drawSwarm(seed: number): Swarm {
     limits: { ...all, ...drawValueLimits(pick) },
     erases: random.chance(1, 2),
   };
+  return { ...drawn, limits: { ...drawn.limits, storedSnapshotCopies: pick([2, Infinity]) } };
 }
 
 function drawValueLimits(pick: (choices: readonly number[]) => number): Record<ValueLimit, number> {
@@ -246,7 +248,7 @@ function drawEtcdLimits(pick: (choices: readonly number[]) => number): Record<Et
 
 function drawLimits(
   pick: (choices: readonly number[]) => number,
-): Omit<Swarm["limits"], "turnBytesMax" | EtcdLimit | ValueLimit> {
+): Omit<Swarm["limits"], "turnBytesMax" | "storedSnapshotCopies" | EtcdLimit | ValueLimit> {
   return {
     appendEntriesMax: pick([1, 3, 4_096]),
     digestIntervalEntries: 32,

@@ -7,6 +7,7 @@
  * a checkpoint of that state takes the place of the leader's snapshot.
  */
 
+import { limits } from "../../base/mod.ts";
 import { CHECKPOINT_FORMAT_LEVEL } from "../../kv/mod.ts";
 import type { Index, NodeId, SnapshotRef } from "../../raft/mod.ts";
 import type { SnapshotChunk } from "../../peers/mod.ts";
@@ -51,8 +52,6 @@ export type SnapshotIntakeContext = NodeContext & {
 type WriteState = (ref: SnapshotRef) => Promise<boolean> | null;
 
 const NOT_STORED = "its disk is full";
-/** A stored image takes room, and so do the values that are loaded from it. */
-const COPIES = 2;
 /**
  * A load is given up after this long without data, because a part of a state takes much room. It
  * cannot be continued, so it outlasts a sender that first has to repair a value.
@@ -153,7 +152,7 @@ export class SnapshotIntake {
     // A wrong state is replaced together with its log, which takes a snapshot on the disk.
     if (!isNew || applier.isDiverged) return false;
     space.measure();
-    return space.roomBytes < COPIES * sizeBytes &&
+    return space.roomBytes < limits.storedSnapshotCopies * sizeBytes &&
       snapshotLevelOf(bytes, node.ports.hash) >= CHECKPOINT_FORMAT_LEVEL;
   }
 
