@@ -13,6 +13,9 @@ const WALL_START_MS = 1_577_836_800_000;
 
 type Event = { readonly dueMs: number; readonly run: () => void };
 
+/** Time stands still during turns of the event loop, so a run with more of them would never end. */
+const TURNS_MAX = 1_000_000;
+
 export class VirtualClock implements Clock {
   #nowMs = 0;
   #wallOffsetMs = WALL_START_MS;
@@ -73,7 +76,8 @@ export class VirtualClock implements Clock {
   /** Runs everything that is due now. */
   async settle(): Promise<void> {
     await promises();
-    while (this.#soon.length > 0) {
+    for (let turns = 0; this.#soon.length > 0; turns++) {
+      assert(turns < TURNS_MAX, "the event loop is busy without end");
       const turn = this.#soon;
       this.#soon = [];
       for (const run of turn) run();

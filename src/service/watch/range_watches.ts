@@ -338,7 +338,8 @@ export class WatchStream<W extends RangeWatchRequest> {
       const { wantsPrevious } = request;
       const batch = this.#read(watch, { range, upTo, countMax, bytesMax, isShort, wantsPrevious });
       if (batch === undefined) return;
-      this.#due.delete(watch);
+      // A watch that needs a long turn stays first, or the others could take every such turn.
+      if (!(isShort && batch?.isFull)) this.#due.delete(watch);
       if (batch === null || batch.isTooLong) {
         const resumesAt = Math.max(watch.resumesAt, (batch?.upTo ?? cursor.revision + 1) + 1);
         const revision = Math.max(state.compacted, state.history.floor + 1, resumesAt);
