@@ -185,3 +185,31 @@ digestTest("digests: a restart does not make a node forget that its data is wron
   assert.equal(new Set(cluster.digests()).size, 1);
   assert.ok(!cluster.disk(wrong).exists("data/diverged"));
 });
+
+digestTest(
+  "digests: a slow replacement is sent once, and a skipped one changes nothing",
+  async () => {
+    const { cluster, wrong, other } = await damaged(
+      { nodes: 3, conditions: { bytesPerMs: 200 } },
+      (cluster) => cluster.follower(),
+    );
+    for (let at = 0; at < 24; at++) await cluster.put(other, `long ${at}`, "v".repeat(100_000));
+    await cluster.converged();
+
+    const [node, leader] = [cluster.node(wrong), await cluster.leader()];
+    await writeMuch(cluster, other);
+    await cluster.clock.until(() => node.outage?.code === "dataWrong");
+
+    const { raft, snapshots } = node.parts;
+    const [before, snapshot] = [raft.status.snapshot, raft.snapshotAt(node.applied - 1)];
+    const part = { sizeBytes: 1, offset: 0, bytes: utf8("x"), attempt: 0 };
+    snapshots.intake.onChunk(leader, { kind: "snapshotChunk", term: raft.term, snapshot, ...part });
+    assert.deepEqual(raft.status.snapshot, before);
+
+    const startedAt = cluster.clock.now();
+    await cluster.clock.until(() => node.outage === null);
+    assert.ok(cluster.clock.now() - startedAt > 10_000, "the transfer outlasts several requests");
+    const starts = cluster.logged.get(leader)?.filter((line) => line.includes("transfer started"));
+    assert.equal(starts?.length, 1);
+  },
+);

@@ -64,8 +64,8 @@ export class SnapshotIntake {
   #loading: Loading | null = null;
   /** The chunks of a refused transfer that are still on their way must not begin it again. */
   #refused: Attempt | undefined;
-  /** The end of all loads that were begun. */
-  #loadsEnded: Promise<unknown> = Promise.resolve();
+  /** The loads and deletions that were begun. */
+  #work = Promise.resolve();
   /** The index of the last state of which a checkpoint has failed. */
   #failedAt: Index = 0;
   /** The index from which on the received part of an image is of no use. */
@@ -98,6 +98,7 @@ export class SnapshotIntake {
       return this.#deliver(from, chunk);
     }
     if (fullDisk.isFull) fullDisk.offered({ index, bytes: chunk.sizeBytes });
+    if (fullDisk.isFull && chunk.offset === 0 && !this.#isWritingState) this.#discardUnused();
     if (isOf(chunk, this.#loading?.first)) return this.#load(chunk);
     this.#abortLoading();
     if (this.#isWritingState || this.#storeOwnState(from, chunk)) return;
@@ -139,7 +140,7 @@ export class SnapshotIntake {
   async close(): Promise<void> {
     this.#suspend();
     this.#abortLoading();
-    await Promise.all([this.#transfer?.finishing, this.#loadsEnded]);
+    await Promise.all([this.#transfer?.finishing, this.#work]);
   }
 
   /** Whether a transfer that begins with `chunk` is possible only without storing the image. */
@@ -157,10 +158,8 @@ export class SnapshotIntake {
   }
 
   #beginLoading(from: NodeId, chunk: SnapshotChunk): void {
-    const { clock, directory: { identity, snapshots, values }, node, raft } = this.#context;
-    this.#suspend();
-    snapshots.discardIncoming();
-    const discarded = snapshots.discardAfter(raft.commit);
+    const { clock, directory: { identity, values }, node } = this.#context;
+    this.#discardUnused();
     const receiver = new StateReceiver({
       clock,
       hash: node.ports.hash,
@@ -175,10 +174,23 @@ export class SnapshotIntake {
       if (this.#loading === loading) this.#loaded(from, chunk, loaded);
       else if (loaded.ok) loaded.value.close();
     });
-    this.#loadsEnded = Promise.all([this.#loadsEnded, discarded, ended]).then(() => {});
+    this.#awaitAtClose(ended);
     // A sender that has continued an earlier transfer must go back to the beginning.
     if (chunk.offset > 0) this.#ack(from, chunk, { done: false, offset: 0 });
     else this.#load(chunk);
+  }
+
+  /** Deletes what earlier transfers have left. */
+  #discardUnused(): void {
+    const { directory: { snapshots }, raft } = this.#context;
+    if (this.#transfer?.finishing) return;
+    this.#suspend();
+    snapshots.discardIncoming();
+    this.#awaitAtClose(snapshots.discardAfter(raft.commit));
+  }
+
+  #awaitAtClose(work: Promise<unknown>): void {
+    this.#work = Promise.all([this.#work, work]).then(() => {});
   }
 
   #load({ offset, bytes }: SnapshotChunk): void {
@@ -233,7 +245,7 @@ export class SnapshotIntake {
     void writing.then((isDurable) => {
       this.#isWritingState = false;
       if (isStopped()) return;
-      if (!isDurable) {
+      if (!isDurable || applier.isDiverged) {
         this.#failedAt = index;
         return this.#refuse(from, chunk, "it could not store its own state");
       }
@@ -278,16 +290,17 @@ export class SnapshotIntake {
     this.#received++;
     this.#context.log.info("snapshot received", { from, index: chunk.snapshot.position.index });
     this.#ack(from, chunk, { done: true, offset: chunk.sizeBytes });
-    this.#deliver(from, chunk);
+    const { applier, raft } = this.#context;
+    const replacesState = applier.isDiverged && chunk.snapshot.position.index <= raft.commit;
+    this.#deliver(from, chunk, { replacesState });
   }
 
   /**
-   * Passes the stored snapshot to Raft, which ignores it if the log is as new. If the snapshot
-   * replaces a wrong state, it is loaded anyway, and the log is made to start at it.
+   * Passes the snapshot to Raft, which ignores it if the log is as new. A stored one that replaces
+   * a wrong state is loaded anyway, and the log is made to start at it.
    */
-  #deliver(from: NodeId, { term, snapshot }: SnapshotChunk): void {
+  #deliver(from: NodeId, { term, snapshot }: SnapshotChunk, { replacesState = false } = {}): void {
     const { self, raft, applier, input } = this.#context;
-    const replacesState = applier.isDiverged && snapshot.position.index <= raft.commit;
     input(() => {
       raft.step({ kind: "install", from, to: self, term, snapshot });
       if (replacesState) raft.compact(snapshot);

@@ -117,6 +117,10 @@ export class SnapshotSender {
     });
   }
 
+  isSending(to: NodeId): boolean {
+    return this.#transfers.has(to);
+  }
+
   acknowledged(from: NodeId, ack: SnapshotAck): void {
     const transfer = this.#transfers.get(from);
     if (transfer === undefined || transfer.attempt !== ack.attempt) return;

@@ -427,7 +427,8 @@ export class Snapshots {
    */
   provide(to: NodeId, index: Index): void {
     const { directory, node, raft, applier } = this.#context;
-    if (raft.role !== "leader" || applier.isDiverged) return;
+    // The node repeats its request, and a long transfer would never end if each began it anew.
+    if (raft.role !== "leader" || applier.isDiverged || this.sender.isSending(to)) return;
     const newest = directory.snapshots.latest();
     if (newest !== undefined && newest.position.index >= index) {
       this.send({ kind: "install", from: node.self, to, term: raft.term, snapshot: newest });

@@ -238,19 +238,28 @@ export function openRecovery(
         return load(directory, { hash, pause, maySalvage: maySalvage ?? false });
       };
       let loaded = await loadFrom(directory, used);
-      // A directory with a later snapshot may neither have nor need a value that is lost here.
+      // A later snapshot in another directory may let the log skip the entry that needs a lost value.
       for (const other of rivals.length > 0 ? [] : others.filter(({ isDoubtful }) => !isDoubtful)) {
-        if (loaded.ok && loaded.value.state.applied >= used.last.index) break;
-        if (!maySalvage && isAhead(used.last, other.last)) continue;
-        const read = readStoppedDirectory({ ...ports, path: other.path }, maySalvage ?? false);
-        const next = read.ok ? await loadFrom(read.value, other) : undefined;
         const reached = loaded.ok ? loaded.value.state.applied : 0;
+        if (reached >= used.last.index) break;
+        const read = readStoppedDirectory({ ...ports, path: other.path }, false);
+        const combined = read.ok ? withLogOf(directory, read.value) : undefined;
+        const next = combined && await loadFrom(combined, other);
         if (next?.ok && next.value.state.applied > reached) loaded = next;
       }
       return loaded;
     },
     close,
   });
+}
+
+/** The snapshot of `other` with the rest of the log of `own`, if that log has its position. */
+function withLogOf(own: ReadDirectory, other: ReadDirectory): ReadDirectory | undefined {
+  const { snapshot } = other.recovered;
+  const { entries } = own.recovered;
+  const at = entries.findIndex(({ index }) => index === snapshot.position.index);
+  if (entries[at]?.term !== snapshot.position.term) return undefined;
+  return { ...other, recovered: { ...own.recovered, snapshot, entries: entries.slice(at + 1) } };
 }
 
 function isOutdated(one: Opened, other: Opened): boolean {

@@ -374,3 +374,26 @@ Deno.test("recovery uses another directory if the log of the first needs a lost 
   alone.close();
   assert.equal(await digestOf(open(stopped(cluster), ["/n1", "/n2", "/n3"])), digest);
 });
+
+Deno.test("a lost value does not make a salvage use the longer log of an earlier leader", async () => {
+  const { cluster, cut, leader } = await divergent();
+  const { snapshotIndex } = cluster.node(leader).status();
+  await cluster.put(leader, "key", "value");
+  await cluster.wait(cluster.node(leader).parts.snapshots.renew(snapshotIndex + 1));
+  const checks = [{ kind: "value", key: utf8("key"), value: utf8("value") }] as const;
+  const mutations = [{ kind: "delete", key: utf8("key") }] as const;
+  const { file, offset } = cluster.node(leader).state.find(utf8("key")) ?? assert.fail();
+  await cluster.wait(cluster.node(leader).execute({ checks, mutations }, Infinity));
+  assert.ok(cluster.node(cut).status().lastIndex > cluster.node(leader).status().lastIndex);
+  for (const id of cluster.ids) cluster.kill(id);
+  const disk = cluster.disk(leader);
+  const name = disk.list("data/values").find((name) => Number.parseInt(name) === file);
+  disk.corrupt(`data/values/${name}`, offset, 1);
+  const ports = { disk: stopped(cluster), hash: nativeHash(), clock: systemClock() };
+  const opened = openRecovery({ ports, paths: [`/${cut}`, `/${leader}`], maySalvage: true });
+  const loaded = opened.ok ? await opened.value.load(() => Promise.resolve()) : opened;
+  assert.ok(opened.ok && loaded.ok);
+  const { state, lostValues } = loaded.value;
+  assert.deepEqual([state.find(utf8("lost0")), lostValues?.endsLog], [undefined, true]);
+  assert.ok(state.find(utf8("last")) && !opened.value.isComplete(state));
+});
