@@ -104,6 +104,8 @@ export class SnapshotIntake {
     if (this.#isWritingState || this.#storeOwnState(from, chunk)) return;
     if (isOfUse && this.#mustLoad(from, chunk)) return this.#beginLoading(from, chunk);
     if (fullDisk.isFull) return this.#refuse(from, chunk, NOT_STORED);
+    // A checkpoint will soon be possible. Until then, the sender's timeout paces its offers.
+    if (applier.applied >= index && applier.checkpointRef !== null) return;
     const transfer = this.#transferFor(from, chunk);
     if (transfer === null || transfer.finishing) return;
     const { receiver } = transfer;

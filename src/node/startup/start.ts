@@ -44,8 +44,9 @@ import { PeerBootRecordFile } from "../members/peer_starts.ts";
 import { checkBootstrap, checkOldClusterStopped } from "../members/second_cluster.ts";
 import { StateLoader } from "./state_loader.ts";
 
-/** The shares of the memory for cached values, and for those that a full disk cannot take. */
+/** The share of the memory for cached values. */
 const CACHE_SHARE_MAX = 1 / 16;
+/** The share for values that a full disk cannot take. It holds all that 0.2.0 admitted by default. */
 const FULL_DISK_SHARE = 0.45;
 
 /** Why a node did not start, and what to do. */
