@@ -24,10 +24,12 @@ const RESERVE_TO_CHECKPOINT = 1.25;
 const MARGIN_BYTES = 2 * MIB;
 /** What a checkpoint or cleaning leaves for a new log segment and the deletes meanwhile. */
 const SLACK_BYTES = MIB / 2;
+/** Cleaning leaves up to this much of the room, because the leader may have given it to writes. */
+const PROMISED_BYTES_MAX = 16 * MIB;
 /** A low node needs this much room to accept values again, so that it does not change at each write. */
 const RESUME_BYTES = MIB;
 /** A value is written to the log and to a value file. */
-const COPIES = 2;
+export const COPIES = 2;
 /** With less room than this, it is measured at every tick, and otherwise at this interval. */
 const AMPLE = { bytes: 1024 * MIB, measureMs: 500 };
 /** While room is short, the spare file leaves the space that it has released for this long. */
@@ -81,7 +83,9 @@ export class DiskSpace {
   get cleanableBytes(): number {
     if (!this.#hasReserve) return Infinity;
     const checkpointBytes = RESERVE_TO_CHECKPOINT * this.#context.state().checkpointBytes;
-    return this.#freeBytes + (this.#spare?.sizeBytes ?? 0) - checkpointBytes - SLACK_BYTES;
+    const promisedBytes = Math.min(Math.max(0, this.#roomBytes), PROMISED_BYTES_MAX);
+    const keptBytes = checkpointBytes + SLACK_BYTES + promisedBytes;
+    return this.#freeBytes + (this.#spare?.sizeBytes ?? 0) - keptBytes;
   }
 
   /** Whether a command of this size may write values. It is counted, as a burst outruns the ticks. */

@@ -7,20 +7,28 @@
  * values do, up to a limit. When there is space again, the log continues where it ended.
  *
  * Usually a node becomes low before that (`disk_space.ts`). It then still stores what a leader sends.
- * Without a majority that has room, the leader accepts only commands that write no values.
+ * Without a majority that has room, the leader accepts only commands that write no values. So that
+ * it refuses in time, nodes with little room report how much, and the leader counts its writes off.
  *
- * The node reports its full or low disk in a status reply without a request. Older versions ignore it.
+ * A node reports about its disk in a status reply without a request. Older versions ignore it.
  */
 
 import { decodeCommand, writesValues } from "../kv/mod.ts";
 import { type Entry, type Index, majority, type NodeId, type Term } from "../raft/mod.ts";
 import { describeStorageError, fromDiskError, type StorageError } from "../storage/mod.ts";
+import type { NodeStatus } from "../wire/mod.ts";
 import type { Applier } from "./applier.ts";
 import { decodeStatus, encodeStatus } from "./cluster_view.ts";
 import type { NodeContext } from "./context.ts";
-import type { DiskSpace } from "./disk_space.ts";
+import { COPIES, type DiskSpace } from "./disk_space.ts";
 
-type Context = NodeContext & { readonly applier: Applier; readonly space: DiskSpace };
+type Context = NodeContext & {
+  readonly applier: Applier;
+  readonly space: DiskSpace;
+  readonly writes: { readonly proposedBytes: number };
+};
+
+type DiskReport = Partial<NodeStatus> & { readonly roomBytes?: number };
 
 type OfferedSnapshot = { readonly index: Index; readonly bytes: number };
 
@@ -30,6 +38,8 @@ export const UNREQUESTED_STATUS_ID = 0;
 const RETRY_MS = 1_000;
 const DEFER_MS_MAX = 4_000;
 const LOW_SHARE_OF_TIMEOUT = 1 / 4;
+/** More room than this is not reported, because no burst of writes can use it up between reports. */
+const REPORTED_ROOM_BYTES_MAX = 256 * 1024 * 1024;
 
 export class FullDiskHandler {
   readonly #context: Context;
@@ -43,9 +53,9 @@ export class FullDiskHandler {
   #reported: Index | null = null;
   /** Other nodes with full disks: the time of the last report, and the applied index in it. */
   readonly #others = new Map<NodeId, { readonly at: number; readonly applied: Index }>();
-  /** Other nodes that are low, with the time of their last report. */
-  readonly #lowOthers = new Map<NodeId, number>();
-  #isReportedLow = false;
+  /** Other nodes with little room: the time of the last report, and what is left of that room. */
+  readonly #rooms = new Map<NodeId, { readonly at: number; bytes: number }>();
+  #hasReportedRoom = false;
   #deferringSince: number | null = null;
   #lowLeaderSince: number | null = null;
 
@@ -103,7 +113,7 @@ export class FullDiskHandler {
     if (raft.role !== "leader" || !space.isLow) this.#lowLeaderSince = null;
     if (raft.role === "leader" && this.refusal !== null) this.#handOver();
     else if (raft.role === "leader" && space.isLow) this.#handOverToRoom();
-    if (this.#isFull || space.isLow || this.#isReportedLow) this.#report();
+    if (this.#isFull || this.#hasLittleRoom || this.#hasReportedRoom) this.#report();
     if (!this.#isFull || clock.now() < this.#retryAt) return;
     this.#retryAt = clock.now() + RETRY_MS;
     const valueBytes = directory.values.isFull ? directory.values.unwrittenBytes : 0;
@@ -123,11 +133,15 @@ export class FullDiskHandler {
 
   /** Records a peer's report of a full disk, and sends it the committed entries it lacks. */
   onStatus(from: NodeId, bytes: Uint8Array): void {
-    const { diskFull, acceptsDeletes, applied, lastIndex } = decodeStatus(bytes) ?? {};
-    if (acceptsDeletes === true) this.#lowOthers.set(from, this.#context.clock.now());
-    else this.#lowOthers.delete(from);
+    const { clock, writes } = this.#context;
+    const { diskFull, roomBytes, applied, lastIndex }: DiskReport = decodeStatus(bytes) ?? {};
+    if (typeof roomBytes !== "number") this.#rooms.delete(from);
+    else {this.#rooms.set(from, {
+        at: clock.now(),
+        bytes: roomBytes - COPIES * writes.proposedBytes,
+      });}
     if (diskFull !== true || !Number.isSafeInteger(applied)) return void this.#others.delete(from);
-    this.#others.set(from, { at: this.#context.clock.now(), applied: applied as Index });
+    this.#others.set(from, { at: clock.now(), applied: applied as Index });
     // The peer asks at every tick, so a busy link is skipped, or duplicates would pile up.
     if (!this.#context.links.isBusy(from)) this.#context.raft.sendCommitted(from, applied as Index);
     if (Number.isSafeInteger(lastIndex)) this.#context.raft.endsAt(from, lastIndex as Index);
@@ -162,8 +176,11 @@ export class FullDiskHandler {
   admit(command: Uint8Array): string | null {
     const { raft, space } = this.#context;
     if (raft.role !== "leader" || this.refusal !== null) return null;
-    const lacking = this.#lowOthers.size === 0 ? null : this.#lacking;
-    if (lacking === null && space.admit(command.length)) return null;
+    const lacking = this.#rooms.size === 0 ? null : this.#lacking;
+    if (lacking === null && space.admit(command.length)) {
+      for (const room of this.#rooms.values()) room.bytes -= COPIES * command.length;
+      return null;
+    }
     const decoded = decodeCommand(command);
     if (decoded.ok && !writesValues(decoded.value)) return null;
     const disks = space.isLow ? "the leader's disk is" : `the disks of ${lacking?.join(", ")} are`;
@@ -203,8 +220,9 @@ export class FullDiskHandler {
   get #withoutRoom(): ReadonlySet<NodeId> {
     const { clock, node, self, space } = this.#context;
     const since = clock.now() - node.timing.electionTimeoutMs;
-    for (const [id, at] of this.#lowOthers) if (at <= since) this.#lowOthers.delete(id);
-    return new Set([...this.others, ...this.#lowOthers.keys(), ...space.isLow ? [self] : []]);
+    for (const [id, { at }] of this.#rooms) if (at <= since) this.#rooms.delete(id);
+    const low = this.#rooms.entries().filter(([, { bytes }]) => bytes <= 0).map(([id]) => id);
+    return new Set([...this.others, ...low, ...space.isLow ? [self] : []]);
   }
 
   get #lacking(): NodeId[] | null {
@@ -240,14 +258,19 @@ export class FullDiskHandler {
     }
   }
 
+  get #hasLittleRoom(): boolean {
+    const { hasReserve, roomBytes } = this.#context.space;
+    return hasReserve && roomBytes < REPORTED_ROOM_BYTES_MAX;
+  }
+
   #report(): void {
-    const { self: id, raft, links, applier: { reaches: applied } } = this.#context;
+    const { self: id, raft, links, space, applier: { reaches: applied } } = this.#context;
     const { leader, last: { index: lastIndex } } = raft.status;
     this.#reported = applied;
-    this.#isReportedLow = this.#context.space.isLow && !this.#isFull;
+    this.#hasReportedRoom = this.#hasLittleRoom && !this.#isFull;
     if (leader === null || leader === id) return;
-    const low = this.#isReportedLow && { acceptsDeletes: true };
-    const status = encodeStatus({ id, diskFull: this.#isFull, applied, lastIndex, ...low });
+    const room = this.#hasReportedRoom && { roomBytes: space.isLow ? 0 : space.roomBytes };
+    const status = encodeStatus({ id, diskFull: this.#isFull, applied, lastIndex, ...room });
     links.send(leader, { kind: "statusReply", id: UNREQUESTED_STATUS_ID, status });
   }
 }

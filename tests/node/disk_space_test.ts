@@ -299,3 +299,20 @@ Deno.test("a node joins with room for only one copy of the data", async () => {
   assert.ok(!cluster.logged.get("n2")!.some((line) => line.startsWith("disk full")));
   assert.equal(await cluster.get("n2", "key 71"), VALUE);
 });
+
+Deno.test("a burst does not use up the reserve of followers that have less room than the leader", async () => {
+  const cluster = await started(3);
+  await store(cluster, 80);
+  await cluster.clock.advance(5_000);
+  const leader = await cluster.leader();
+  cluster.disk(leader).faults.capacityBytes = 8 * DISK_BYTES;
+  await cluster.clock.advance(1_000);
+  const offers = Array.from({ length: 48 }, (_, at) => cluster.offer(leader, `new ${at}`, VALUE));
+  const outcomes = (await cluster.wait(Promise.all(offers))).map((one) => one.ok || one.error.code);
+  assert.deepEqual(new Set(outcomes), new Set([true, "diskFull"]));
+  for (let at = 0; at < 80; at += 2) await remove(cluster, `key ${at}`);
+  await untilRoom(cluster);
+  for (const id of cluster.ids) {
+    assert.ok(!cluster.logged.get(id)!.some((line) => line.startsWith("disk full")), id);
+  }
+});
