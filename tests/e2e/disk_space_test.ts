@@ -5,7 +5,7 @@ import { testWith } from "../support/needs.ts";
 import { until } from "../support/wait.ts";
 import { type Cluster, withCluster } from "./support/cluster.ts";
 import { bytesOf, get, keyTarget, put } from "./support/kv.ts";
-import { MOUNTS, withTmpfs } from "./support/tmpfs.ts";
+import { MOUNTS, resize, withTmpfs } from "./support/tmpfs.ts";
 
 const MIB = 2 ** 20;
 const DISK_BYTES = 64 * MIB;
@@ -106,9 +106,10 @@ for (const nodes of [1, 3]) {
         }
         await write(cluster, stored);
         await deleteHalfAndWriteAgain(cluster, stored);
-        // A node with less room than the majority may have spent its reserve on the last writes.
+        // A node with less room than the majority may have spent its reserve. It then needs room for
+        // all values since its last checkpoint, which can be more than the other program has taken.
         for (const disk of disks) {
-          Deno.removeSync(`${disk}/foreign`);
+          await resize(disk, 2 * DISK_BYTES);
         }
         await untilAllHaveRoom(cluster, stored[1] as string);
       }),

@@ -30,6 +30,10 @@ export async function makeReadOnly(path: string): Promise<void> {
   await mustRun("mount", "-o", "remount,ro", path);
 }
 
+export async function resize(path: string, sizeBytes: number): Promise<void> {
+  await mustRun("mount", "-o", `remount,size=${sizeBytes}`, path);
+}
+
 async function mustRun(command: string, ...args: string[]): Promise<void> {
   const { code, stderr } = await output(command, { args });
   if (code !== 0) throw new Error(`${command} ${args.join(" ")}: ${stderr}`);
