@@ -24,7 +24,7 @@ const RESERVE_TO_CHECKPOINT = 1.25;
 const MARGIN_BYTES = 2 * MIB;
 /** What a checkpoint or cleaning leaves for a new log segment and the deletes meanwhile. */
 const SLACK_BYTES = MIB / 2;
-/** Cleaning leaves up to this much of the room, because the leader may have given it to writes. */
+/** The leader may have given this much of the room to writes that have not arrived yet. */
 const PROMISED_BYTES_MAX = 16 * MIB;
 /** A low node needs this much room to accept values again, so that it does not change at each write. */
 const RESUME_BYTES = MIB;
@@ -83,9 +83,12 @@ export class DiskSpace {
   get cleanableBytes(): number {
     if (!this.#hasReserve) return Infinity;
     const checkpointBytes = RESERVE_TO_CHECKPOINT * this.#context.state().checkpointBytes;
-    const promisedBytes = Math.min(Math.max(0, this.#roomBytes), PROMISED_BYTES_MAX);
-    const keptBytes = checkpointBytes + SLACK_BYTES + promisedBytes;
-    return this.#freeBytes + (this.#spare?.sizeBytes ?? 0) - keptBytes;
+    return this.#freeBytes + (this.#spare?.sizeBytes ?? 0) - checkpointBytes - SLACK_BYTES;
+  }
+
+  /** How much the cleaner may copy without the reserve. */
+  get unpromisedBytes(): number {
+    return this.#hasReserve ? this.#roomBytes - PROMISED_BYTES_MAX : Infinity;
   }
 
   /** Whether a command of this size may write values. It is counted, as a burst outruns the ticks. */
@@ -126,10 +129,10 @@ export class DiskSpace {
   }
 
   measure(): void {
-    const { clock, directory: { values, wal }, node, state, writes } = this.#context;
+    const { clock, directory: { values, wal }, node, state } = this.#context;
     const { checkpointBytes, files } = state();
     this.#measureAt = clock.now() + AMPLE.measureMs;
-    const comingBytes = COPIES * writes.proposedBytes;
+    const comingBytes = this.#comingBytes;
     try {
       const freeBytes = node.ports.disk.freeBytes(node.directory);
       this.#freeBytes = freeBytes - values.unwrittenBytes - comingBytes;
@@ -152,6 +155,13 @@ export class DiskSpace {
 
   async close(): Promise<void> {
     await this.#spare?.idle;
+  }
+
+  /** What the entries that are not applied yet will still write. */
+  get #comingBytes(): number {
+    const { raft, writes } = this.#context;
+    if (raft.role === "leader") return COPIES * writes.proposedBytes;
+    return raft.unwrittenBytes + raft.uncommittedBytes;
   }
 
   get #mayHaveReserve(): boolean {

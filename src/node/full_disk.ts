@@ -26,6 +26,8 @@ type Context = NodeContext & {
   readonly applier: Applier;
   readonly space: DiskSpace;
   readonly writes: { readonly proposedBytes: number };
+  readonly cleaner: { readonly isRunning: boolean; readonly cleanedFiles: number };
+  readonly snapshots: { readonly canFreeLog: boolean; readonly isFreeing: boolean };
 };
 
 type DiskReport = Partial<NodeStatus> & { readonly roomBytes?: number };
@@ -56,7 +58,8 @@ export class FullDiskHandler {
   /** Other nodes with little room: the time of the last report, and what is left of that room. */
   readonly #rooms = new Map<NodeId, { readonly at: number; bytes: number }>();
   #hasReportedRoom = false;
-  #deferringSince: number | null = null;
+  /** Since when entries are deferred, and how many files had been cleaned by then. */
+  #deferring: { readonly since: number; readonly cleanedFiles: number } | null = null;
   #lowLeaderSince: number | null = null;
 
   constructor(context: Context) {
@@ -181,28 +184,29 @@ export class FullDiskHandler {
       for (const room of this.#rooms.values()) room.bytes -= COPIES * command.length;
       return null;
     }
-    const decoded = decodeCommand(command);
-    if (decoded.ok && !writesValues(decoded.value)) return null;
+    if (!hasValues({ kind: "command", payload: command })) return null;
     const disks = space.isLow ? "the leader's disk is" : `the disks of ${lacking?.join(", ")} are`;
     return `${disks} full, but deletes still work, and free space`;
   }
 
   /**
-   * Whether this follower leaves `entries` for later. A low one first lets a checkpoint free its log,
-   * because a leader that has already done so would otherwise fill its reserve. The wait is limited,
-   * since that checkpoint may need entries to be committed.
+   * Whether this follower leaves `entries` for later. A low one first frees what it can, because
+   * nodes that have already done so would otherwise fill its reserve. The wait ends when cleaning
+   * makes no progress, since a checkpoint may need entries to be committed.
    */
-  defers(entries: readonly Entry[], snapshots: { readonly canFreeLog: boolean }): boolean {
-    const { clock, space } = this.#context;
-    const bytes = entries.reduce(
-      (sum, one) => sum + one.payload.length,
-      0,
-    );
-    if (space.admit(bytes) || !snapshots.canFreeLog) {
-      this.#deferringSince = null;
+  defers(entries: readonly Entry[]): boolean {
+    const { cleaner, clock, snapshots, space } = this.#context;
+    const bytes = entries.reduce((sum, one) => sum + one.payload.length, 0);
+    if (space.admit(bytes) || !(cleaner.isRunning || snapshots.isFreeing)) {
+      this.#deferring = null;
       return false;
     }
-    return clock.now() - (this.#deferringSince ??= clock.now()) < DEFER_MS_MAX;
+    if (!snapshots.canFreeLog && !entries.some(hasValues)) return false;
+    const { cleanedFiles } = cleaner;
+    if (this.#deferring?.cleanedFiles !== cleanedFiles) {
+      this.#deferring = { since: clock.now(), cleanedFiles };
+    }
+    return clock.now() - this.#deferring.since < DEFER_MS_MAX;
   }
 
   /**
@@ -273,4 +277,10 @@ export class FullDiskHandler {
     const status = encodeStatus({ id, diskFull: this.#isFull, applied, lastIndex, ...room });
     links.send(leader, { kind: "statusReply", id: UNREQUESTED_STATUS_ID, status });
   }
+}
+
+function hasValues({ kind, payload }: Pick<Entry, "kind" | "payload">): boolean {
+  if (kind !== "command") return false;
+  const decoded = decodeCommand(payload);
+  return !decoded.ok || writesValues(decoded.value);
 }

@@ -426,6 +426,14 @@ export class Raft {
     return this.#core.log.unwrittenBytes;
   }
 
+  /** The size of the entries after the commit index. */
+  get uncommittedBytes(): number {
+    const { log, commit } = this.#core;
+    let bytes = 0;
+    for (let index = commit + 1; index <= log.last.index; index++) bytes += log.bytesAt(index);
+    return bytes;
+  }
+
   get term(): Term {
     return this.#core.term;
   }

@@ -179,7 +179,7 @@ class Exploration {
 
   async #clean({ state }: StoredState): Promise<void> {
     this.#activity = "cleaning";
-    for (let file; (file = state.files.nextToClean(() => true)) !== undefined;) {
+    for (let file; (file = state.files.nextToClean(() => true)?.file) !== undefined;) {
       assert.equal(await cleanFile(state, file, () => Promise.resolve(true)), null);
     }
     state.tidy(state.timeMs);

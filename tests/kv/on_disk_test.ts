@@ -164,7 +164,7 @@ class World {
   };
 
   async #clean(pause = this.#pause): Promise<void> {
-    for (let file; (file = this.#state.files.nextToClean(() => true)) !== undefined;) {
+    for (let file; (file = this.#state.files.nextToClean(() => true)?.file) !== undefined;) {
       assert.equal(await cleanFile(this.#state, file, pause), null);
       assert.ok(!this.#state.files.live().includes(file));
       this.seen.add("cleaned");

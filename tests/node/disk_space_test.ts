@@ -121,7 +121,13 @@ Deno.test("a follower with slow checkpoints keeps its reserve while the others g
   };
   const count = await fill(cluster);
   for (let at = 0; at < count; at += 2) await remove(cluster, `key ${at}`);
+  // The others have room again while the slow node is still cleaning its files.
+  for (let at = 0; at < count / 4;) {
+    if ((await cluster.put("n1", `again ${at}`, VALUE)).ok) at++;
+    else await cluster.clock.advance(50);
+  }
   await untilRoom(cluster);
+  assert.ok(!cluster.logged.get(slow)!.some((line) => line.startsWith("disk full")));
 });
 
 Deno.test("a burst that is larger than the disk is refused in time, and leaves room for deletes", async () => {

@@ -136,7 +136,7 @@ export class StateFiles {
   nextToClean(
     mayClean: (file: ValueFile, liveBytes: number) => boolean,
     { isDiskTight = false } = {},
-  ): number | undefined {
+  ): { readonly file: number; readonly liveBytes: number } | undefined {
     let [sizeBytes, liveBytes] = [0, 0];
     let emptiest: Use | undefined;
     for (const use of this.#uses.values()) {
@@ -148,7 +148,7 @@ export class StateFiles {
     if (emptiest === undefined) return undefined;
     const isDue = sizeBytes > SIZE_TO_LIVE_MAX * liveBytes + this.fileBytes ||
       (isDiskTight && liveShare(emptiest) < LIVE_SHARE_WHEN_TIGHT);
-    return isDue ? emptiest.file.number : undefined;
+    return isDue ? { file: emptiest.file.number, liveBytes: emptiest.liveBytes } : undefined;
   }
 
   /** Ends the appending to all present files. Returns those that have only live values. */

@@ -264,6 +264,11 @@ export class Snapshots {
     return this.#context.directory.wal.status().sizeBytes > LONG_LOG_BYTES && this.#takesRoom;
   }
 
+  /** Whether a snapshot that frees space is due, or the files before it are being deleted. */
+  get isFreeing(): boolean {
+    return this.#takesRoom || this.#retiring > 0;
+  }
+
   /** Whether the log and old snapshots take space that the disk is about to lack. */
   get #takesRoom(): boolean {
     const { directory: { wal }, space } = this.#context;

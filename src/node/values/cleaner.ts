@@ -13,21 +13,23 @@ const RETRY_MS = 60_000;
 export class Cleaner {
   /** The number of files that were cleaned since the start. */
   cleanedFiles = 0;
+  isRunning = false;
   readonly #context: Context;
   readonly #retryAt = new Map<number, number>();
-  #isRunning = false;
+  /** The bytes of the disk's reserve that the copies of each cleaned file take. */
+  readonly #borrowed = new Map<number, number>();
 
   constructor(context: Context) {
     this.#context = context;
   }
 
   tick(): void {
-    if (this.#isRunning) return;
+    if (this.isRunning) return;
     const state = this.#context.state();
     const file = this.#next(state);
     if (file === undefined) return;
-    this.#isRunning = true;
-    void this.#clean(state, file).then(() => this.#isRunning = false);
+    this.isRunning = true;
+    void this.#clean(state, file).then(() => this.isRunning = false);
   }
 
   async #clean(state: KvState, first: number): Promise<void> {
@@ -41,7 +43,10 @@ export class Cleaner {
       const unreadable = await cleanFile(state, file, pause);
       if (unreadable === undefined) return;
       if (unreadable === null) this.cleanedFiles++;
-      else this.#retryAt.set(file, clock.now() + RETRY_MS);
+      else {
+        this.#retryAt.set(file, clock.now() + RETRY_MS);
+        this.#borrowed.delete(file);
+      }
       if (isStopped()) return;
       this.#context.space.measure();
       file = this.#next(state);
@@ -50,12 +55,21 @@ export class Cleaner {
 
   #next({ files, values }: KvState): number | undefined {
     const { space } = this.#context;
-    const { cleanableBytes, isTight: isDiskTight } = space;
-    const file = files.nextToClean(
-      (file, liveBytes) => liveBytes <= cleanableBytes && this.#mayClean(file),
+    const { cleanableBytes, unpromisedBytes, isTight: isDiskTight } = space;
+    // The reserve has room for copies of one file. They are paid back when their files are deleted.
+    const present = new Set(this.#borrowed.size > 0 ? values.numbers : []);
+    for (const file of this.#borrowed.keys()) if (!present.has(file)) this.#borrowed.delete(file);
+    const owedBytes = this.#borrowed.values().reduce((sum, bytes) => sum + bytes, 0);
+    const lendableBytes = owedBytes === 0 ? Infinity : files.fileBytes - owedBytes;
+    const bytesMax = Math.max(unpromisedBytes, Math.min(cleanableBytes, lendableBytes));
+    const next = files.nextToClean(
+      (file, liveBytes) => liveBytes <= bytesMax && this.#mayClean(file),
       { isDiskTight },
     );
-    if (file !== undefined) space.claim(values.sizeBytes([file]));
+    if (next === undefined) return undefined;
+    const { file, liveBytes } = next;
+    if (liveBytes > unpromisedBytes) this.#borrowed.set(file, liveBytes);
+    space.claim(values.sizeBytes([file]));
     return file;
   }
 

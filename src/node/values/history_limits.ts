@@ -26,7 +26,9 @@ export class HistoryLimits {
 
   tick(): void {
     const { clock, state, time, space } = this.#context;
-    const wantedBytes = Math.min(ROOM.bytesMax, ROOM.shareOfDisk * (this.#diskBytes ?? 0));
+    const burstBytes = Math.min(ROOM.bytesMax, ROOM.shareOfDisk * (this.#diskBytes ?? 0));
+    // Space is freed in whole files, so the room varies by the size of one.
+    const wantedBytes = burstBytes && burstBytes + state().files.fileBytes;
     const isUrgent = space.roomBytes < wantedBytes / 2;
     if (clock.now() < this.#dueAt && !isUrgent) return;
     this.apply();
