@@ -1,7 +1,8 @@
 /** Disks of a known size that fill up: the history gives way, and deletes free space. */
 
 import assert from "node:assert/strict";
-import { sleep, utf8 } from "../../src/base/mod.ts";
+import { limits, sleep, utf8 } from "../../src/base/mod.ts";
+import type { Mutation } from "../../src/kv/mod.ts";
 import { SimCluster } from "../support/sim_cluster.ts";
 import { valueOf } from "../support/value_of.ts";
 
@@ -320,5 +321,29 @@ Deno.test("a burst does not use up the reserve of followers that have less room 
   await untilRoom(cluster);
   for (const id of cluster.ids) {
     assert.ok(!cluster.logged.get(id)!.some((line) => line.startsWith("disk full")), id);
+  }
+});
+
+Deno.test("deletes free space although a checkpoint is much larger than a value file", async () => {
+  const { valueFileBytesMax } = limits;
+  Object.assign(limits, { valueFileBytesMax: 128 * 1024 });
+  try {
+    const cluster = await started(1);
+    const write = (mutations: Mutation[]) =>
+      cluster.wait(cluster.node("n1").execute({ checks: [], mutations }, Infinity));
+    const keysFrom = (first: number, step: number) =>
+      Array.from({ length: 100 }, (_, at) => utf8(`${first + step * at}`.padEnd(200)));
+    const item = { kind: "put", value: new Uint8Array(2_000), contentType: "" } as const;
+    let count = 0;
+    for (let refusals = 0; refusals < 5; await cluster.clock.advance(200)) {
+      const { ok } = await write(keysFrom(count, 1).map((key) => ({ ...item, key })));
+      [count, refusals] = ok ? [count + 100, 0] : [count, refusals + 1];
+    }
+    for (let first = 0; first < 2_000; first += 200) {
+      valueOf(await write(keysFrom(first, 2).map((key) => ({ kind: "delete", key }))));
+    }
+    await untilRoom(cluster);
+  } finally {
+    Object.assign(limits, { valueFileBytesMax });
   }
 });

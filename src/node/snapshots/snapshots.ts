@@ -32,7 +32,10 @@ import {
 import { SnapshotSender } from "./sender.ts";
 import { Snapshotter } from "./snapshotter.ts";
 
-type Context = SnapshotIntakeContext & { readonly scrubber: Scrubber };
+type Context = SnapshotIntakeContext & {
+  readonly scrubber: Scrubber;
+  readonly cleaner: { readonly hasBorrowed: boolean };
+};
 
 /**
  * After many deletions, log and snapshot are much larger than the state. An early snapshot frees
@@ -271,8 +274,10 @@ export class Snapshots {
 
   /** Whether the log and old snapshots take space that the disk is about to lack. */
   get #takesRoom(): boolean {
-    const { directory: { wal }, space } = this.#context;
+    const { cleaner, directory: { wal }, space } = this.#context;
     if (!space.hasReserve) return false;
+    // Cleaning waits for this snapshot, and the log of a low node does not grow.
+    if (space.isLow && cleaner.hasBorrowed && this.#unusedValueBytes > 0) return true;
     const logBytes = wal.status().sizeBytes - limits.walRoomBytes;
     const bytesMin = Math.max(
       FREEING.bytesMin,

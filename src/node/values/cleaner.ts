@@ -23,6 +23,11 @@ export class Cleaner {
     this.#context = context;
   }
 
+  /** Whether cleaned files must be deleted before the reserve of the disk is whole again. */
+  get hasBorrowed(): boolean {
+    return this.#borrowed.size > 0;
+  }
+
   tick(): void {
     if (this.isRunning) return;
     const state = this.#context.state();
