@@ -238,9 +238,9 @@ function showPart(part: SnapshotPart): string[] {
   switch (part.kind) {
     case "head": {
       const { cluster, ref, valueFiles } = part.head;
-      const kind = valueFiles === undefined ? "snapshot" : "checkpoint";
+      const kind = valueFiles === undefined ? "" : ", a checkpoint";
       return [
-        `${kind} at ${showPosition(ref.position)}, cluster ${hex(cluster)}`,
+        `snapshot at ${showPosition(ref.position)}, cluster ${hex(cluster)}${kind}`,
         showMembership(ref.membership),
       ];
     }
