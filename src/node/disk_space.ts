@@ -157,7 +157,7 @@ export class DiskSpace {
     await this.#spare?.idle;
   }
 
-  /** What the entries that are not applied yet will still write. */
+  /** What the entries in flight will still write. A follower counts only uncommitted ones. */
   get #comingBytes(): number {
     const { raft, writes } = this.#context;
     if (raft.role === "leader") return COPIES * writes.proposedBytes;

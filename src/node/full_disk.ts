@@ -8,7 +8,7 @@
  *
  * Usually a node becomes low before that (`disk_space.ts`). It then still stores what a leader sends.
  * Without a majority that has room, the leader accepts only commands that write no values. So that
- * it refuses in time, nodes with little room report how much, and the leader counts its writes off.
+ * it refuses in time, nodes with little room report how much, and the leader subtracts each write.
  *
  * A node reports about its disk in a status reply without a request. Older versions ignore it.
  */
@@ -134,15 +134,13 @@ export class FullDiskHandler {
     if (this.#isFull && (applied !== this.#reported || wanted > applied)) this.#report();
   }
 
-  /** Records a peer's report of a full disk, and sends it the committed entries it lacks. */
+  /** Records a peer's report about its disk, and sends a full one the committed entries it lacks. */
   onStatus(from: NodeId, bytes: Uint8Array): void {
     const { clock, writes } = this.#context;
     const { diskFull, roomBytes, applied, lastIndex }: DiskReport = decodeStatus(bytes) ?? {};
+    const comingBytes = COPIES * writes.proposedBytes;
     if (typeof roomBytes !== "number") this.#rooms.delete(from);
-    else {this.#rooms.set(from, {
-        at: clock.now(),
-        bytes: roomBytes - COPIES * writes.proposedBytes,
-      });}
+    else this.#rooms.set(from, { at: clock.now(), bytes: roomBytes - comingBytes });
     if (diskFull !== true || !Number.isSafeInteger(applied)) return void this.#others.delete(from);
     this.#others.set(from, { at: clock.now(), applied: applied as Index });
     // The peer asks at every tick, so a busy link is skipped, or duplicates would pile up.

@@ -80,6 +80,7 @@ export class DuplicateClusterDetector {
     if (entryOf(theirs, registry.self.id) === undefined) return;
     // A single caller may be left over from an abandoned restore. If so, a majority must call.
     const mayBeLeftOver = clock.now() > this.#newUntil && theirs.revision > REVISIONS_SKIPPED;
+    // This also records the call, which `#majorityElsewhere` needs.
     const hasMajorityCalled = this.#hasMajorityCalled(caller, theirs);
     if (mayBeLeftOver && !hasMajorityCalled) return;
     const isAlone = memberIds(raft.membership).length === 1;

@@ -68,7 +68,7 @@ export class SnapshotIntake {
   #work = Promise.resolve();
   /** The index of the last state of which a checkpoint has failed. */
   #failedAt: Index = 0;
-  /** The index from which on the received part of an image is of no use. */
+  /** The received part of an image is deleted when the commit index reaches this one. */
   #partialUntil: Index;
   #received = 0;
   readonly #writeState: WriteState;
@@ -120,7 +120,10 @@ export class SnapshotIntake {
     else this.#ack(from, chunk, { done: false, offset });
   }
 
-  /** Frees the room of transfers that have ended half way. A long message arrives from `sending`. */
+  /**
+   * Frees the room of transfers that have ended half way. The peers in `sending` get more time,
+   * because a long message from them is still arriving.
+   */
   tick(sending: readonly NodeId[]): void {
     const { applier, clock, directory, raft } = this.#context;
     const loading = this.#loading;
