@@ -4,7 +4,7 @@ import type { PeerMessage, ReceivedCall } from "../peers/mod.ts";
 import type { LogWrite, Message, NodeId } from "../raft/mod.ts";
 import { describeStorageError, type StorageError } from "../storage/mod.ts";
 import { encodeStatus } from "./cluster_view.ts";
-import { UNREQUESTED_STATUS_ID } from "./full_disk.ts";
+import { UNREQUESTED_STATUS_ID } from "./disk/full_disk.ts";
 import type { Loop } from "./loop.ts";
 import { KEY_REPORT_MESSAGE_ID } from "./members/founder_keys.ts";
 
@@ -16,7 +16,7 @@ export class Inbox {
   }
 
   onMessage(from: NodeId, message: PeerMessage): void {
-    const { writes, snapshots, links, collector, members, fullDisk, cluster, digests, forks } =
+    const { writes, snapshots, links, collector, members, room, cluster, digests, forks } =
       this.#loop.parts;
     if (this.#loop.isStopped() || (forks.isCutOff(from) && !isForRivals(message))) return;
     switch (message.kind) {
@@ -43,7 +43,7 @@ export class Inbox {
           return members.founderKeys.received(from, message.status);
         }
         if (message.id === UNREQUESTED_STATUS_ID) {
-          return this.#loop.input(() => fullDisk.onStatus(from, message.status));
+          return this.#loop.input(() => room.onStatus(from, message.status));
         }
         return cluster.answered(from, message.id, message.status);
       case "digest":
@@ -58,8 +58,8 @@ export class Inbox {
   }
 
   /**
-   * Passes a message to Raft. With a full disk, or while space is freed, appended entries are cut off before the first new
-   * command, and an append that would leave a gap in the log is dropped.
+   * Passes a message to Raft. With a full disk, or while space is freed, appended entries are cut
+   * off before the first new command, and an append that would leave a gap in the log is dropped.
    */
   #onRaft(message: Message): void {
     const { members, fullDisk, raft, applier } = this.#loop.parts;

@@ -16,11 +16,11 @@ import { limits } from "../base/mod.ts";
 import { type Lease, SettingRecord, TIME_CORRECTION_FORMAT_LEVEL, type Write } from "../kv/mod.ts";
 import type { ClusterTime } from "./cluster_time.ts";
 import type { NodeContext } from "./context.ts";
-import type { FullDiskHandler } from "./full_disk.ts";
+import type { ClusterRoom } from "./disk/cluster_room.ts";
 
 export type LeaseGraceContext = NodeContext & {
   readonly time: ClusterTime;
-  readonly fullDisk: FullDiskHandler;
+  readonly room: ClusterRoom;
 };
 
 /**
@@ -57,10 +57,10 @@ export class LeaseGrace {
    * tick, and before it ends leases.
    */
   review(): void {
-    const { time, raft, state, node, fullDisk, outage } = this.#context;
+    const { time, raft, state, node, room, outage } = this.#context;
     // If the process pauses or a commit takes longer than this, the cluster counts as interrupted.
     const interruptionMs = node.timing.electionTimeoutMs / 2;
-    const isRefusing = (fullDisk.refusal ?? outage.failure ?? outage.lackOfVoters) !== null;
+    const isRefusing = (room.refusal ?? outage.failure ?? outage.lackOfVoters) !== null;
     const nowMs = time.steadyNowMs();
     const { applied } = state();
     const { last, term } = raft.status;

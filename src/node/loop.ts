@@ -222,6 +222,7 @@ export class Loop implements LoopControl {
     parts.time.tick();
     parts.timeCorrection.tick();
     this.input(() => parts.fullDisk.tick());
+    this.input(() => parts.room.tick());
     parts.expirer.tick();
     parts.backups?.tick();
     parts.memory.tick(parts.applier.kv, raft.status.snapshot.index);
@@ -235,13 +236,13 @@ export class Loop implements LoopControl {
   }
 
   send(message: Message): void {
-    const { members, digests, raft, fullDisk, snapshots, collector, links, forks } = this.parts;
+    const { members, digests, raft, room, snapshots, collector, links, forks } = this.parts;
     if (members.confusesMembers(message)) return;
     if (!forks.allows(message)) return raft.lost(message.to);
     if (message.kind === "install") {
       // A node with wrong data sends no snapshot, because its snapshots may be wrong too.
       if (digests.divergedAt !== null) return raft.lost(message.to);
-      if (fullDisk.needsSnapshot(message.to)) return snapshots.send(message);
+      if (room.needsSnapshot(message.to)) return snapshots.send(message);
       return raft.lost(message.to);
     }
     if (message.kind === "append") collector.appended(message.entries.length);

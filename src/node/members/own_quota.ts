@@ -9,7 +9,7 @@ import {
   type Write,
 } from "../../kv/mod.ts";
 import { hasMember } from "../../members/mod.ts";
-import { diskBytesOf } from "../disk_space.ts";
+import { diskBytesOf } from "../disk/space.ts";
 import type { MemorySettings } from "../options.ts";
 import type { MemberParts } from "./parts.ts";
 import { recordUpdater } from "./record_updater.ts";

@@ -19,10 +19,12 @@ import {
   type SnapshotReader,
   type StorageError,
 } from "../../storage/mod.ts";
+import type { ClusterRoom } from "../disk/cluster_room.ts";
 import type { Scrubber } from "../scrubber.ts";
 import type { Backup, SnapshotMetrics } from "../types.ts";
 import { pauseWhenBusy } from "./pace.ts";
-import { SnapshotIntake, type SnapshotIntakeContext } from "./intake.ts";
+import { SnapshotIntake } from "./intake/intake.ts";
+import type { IntakeContext } from "./intake/replies.ts";
 import {
   FREE_TO_DATA_MIN,
   isCheckpointWorthwhile,
@@ -32,7 +34,8 @@ import {
 import { SnapshotSender } from "./sender.ts";
 import { Snapshotter } from "./snapshotter.ts";
 
-type Context = SnapshotIntakeContext & {
+type Context = IntakeContext & {
+  readonly room: ClusterRoom;
   readonly scrubber: Scrubber;
   readonly cleaner: { readonly hasBorrowed: boolean };
 };
@@ -382,9 +385,9 @@ export class Snapshots {
   }
 
   async #followersReach(index: Index): Promise<void> {
-    const { clock, raft, links, self, fullDisk, isStopped } = this.#context;
+    const { clock, raft, links, self, room, isStopped } = this.#context;
     const isBehind = ([id, matched]: [NodeId, Index]) =>
-      matched < index && id !== self && links.isUp(id) && !fullDisk.others.has(id);
+      matched < index && id !== self && links.isUp(id) && !room.fullPeers.has(id);
     const giveUpAt = clock.now() + FOLLOWERS_MS_MAX;
     while ([...raft.matched].some(isBehind) && clock.now() < giveUpAt && !isStopped()) {
       await sleep(clock, FREEING.intervalMs / 10);

@@ -3,7 +3,7 @@
 import { cleanFile, type KvState } from "../../kv/mod.ts";
 import type { ValueFile } from "../../values/mod.ts";
 import type { NodeContext } from "../context.ts";
-import type { DiskSpace } from "../disk_space.ts";
+import type { DiskSpace } from "../disk/space.ts";
 
 type Context = NodeContext & { readonly space: DiskSpace };
 

@@ -12,7 +12,7 @@ import type { Index } from "../../raft/mod.ts";
 import { describeWithoutRemedy, DirectoryErasure } from "../../storage/mod.ts";
 import type { ErasureStatus } from "../../wire/mod.ts";
 import type { NodeContext } from "../context.ts";
-import type { DiskSpace } from "../disk_space.ts";
+import type { DiskSpace } from "../disk/space.ts";
 
 type Context = NodeContext & {
   readonly space: DiskSpace;

@@ -2,7 +2,7 @@
 
 import { limits } from "../../base/mod.ts";
 import type { NodeContext } from "../context.ts";
-import { diskBytesOf, type DiskSpace } from "../disk_space.ts";
+import { diskBytesOf, type DiskSpace } from "../disk/space.ts";
 
 const MIB = 1024 * 1024;
 const DEFAULT_SHARE_OF_DISK = 1 / 10;

@@ -15,14 +15,14 @@ import type { ForwardedCommands, ForwardReply } from "../../peers/mod.ts";
 import type { Entry, Index, NodeId } from "../../raft/mod.ts";
 import type { ClusterTime } from "../cluster_time.ts";
 import type { NodeContext } from "../context.ts";
-import type { FullDiskHandler } from "../full_disk.ts";
+import type { ClusterRoom } from "../disk/cluster_room.ts";
 import { PendingWrites } from "./pending_writes.ts";
 import { Proposals } from "./proposals.ts";
 import { encodeReplies, type ForwardedWriteReply } from "./reply.ts";
 import { failures, type SubmittedCommand } from "./submission.ts";
 import type { Failure } from "../types.ts";
 
-type Context = NodeContext & { readonly time: ClusterTime; readonly fullDisk: FullDiskHandler };
+type Context = NodeContext & { readonly time: ClusterTime; readonly room: ClusterRoom };
 
 export class Writes {
   readonly #context: Context;
@@ -176,7 +176,7 @@ export class Writes {
 
   #propose(offered: readonly SubmittedCommand[]): void {
     const submissions = offered.filter(({ command, settle }) => {
-      const low = this.#context.fullDisk.admit(command);
+      const low = this.#context.room.admit(command);
       if (low !== null) settle(err(failures.diskFull(low, this.#leader)));
       return low === null;
     });
@@ -188,10 +188,10 @@ export class Writes {
 
   /** Appends commands to this node's log. Otherwise says why none of them was appended. */
   #append(submissions: readonly SubmittedCommand[]): ForwardedWriteReply | null {
-    const { time, raft, fullDisk, isDiverged } = this.#context;
+    const { time, raft, room, isDiverged } = this.#context;
     // A leader with a wrong state refuses too, because the outcomes of the commands would be wrong.
     if (raft.role !== "leader" || isDiverged()) return "notLeader";
-    const full = fullDisk.refusal;
+    const full = room.refusal;
     if (full !== null) return err(failures.diskFull(full, this.#leader));
     if (!this.#proposals.hasRoom()) return err(failures.overloaded("proposals", this.#leader));
     if (!time.isKnown) return "notLeader";

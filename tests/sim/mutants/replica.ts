@@ -12,7 +12,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
   {
     name: "applied-taken-for-stored",
     story: "A leader treats entries that a follower with a full disk has applied as stored.",
-    ...of("node/full_disk.ts"),
+    ...of("node/disk/cluster_room.ts"),
     find: "    if (!this.#context.links.isBusy(from)) this",
     replace: `    const { self: to, raft } = this.#context;
     const { term } = raft.status;
@@ -107,7 +107,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
   {
     name: "wrong-data-kept",
     story: "A node with wrong data ignores the snapshot that should replace it.",
-    ...of("node/snapshots/intake.ts"),
+    ...of("node/snapshots/intake/replies.ts"),
     find: "    if (replacesState) applier.restore(snapshot);",
     replace: "",
     expects: /never: .* has the right data/,
@@ -200,10 +200,10 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
   {
     name: "installed-before-verified",
     story: "A received snapshot is installed before its file is verified and renamed.",
-    ...of("node/snapshots/intake.ts"),
+    ...of("node/snapshots/intake/storing.ts"),
     find: "    const finished = await transfer.receiver.finish();",
     replace: "    const finishing = transfer.receiver.finish();\n" +
-      "    this.#deliver(from, chunk);\n    const finished = await finishing;",
+      "    this.#replies.deliver(from, chunk);\n    const finished = await finishing;",
     expects: /\.snap: open failed/,
   },
   {

@@ -10,10 +10,10 @@
  * values, and none on a disk of unknown size.
  */
 
-import { type Disk, DiskError } from "../base/mod.ts";
-import { CHECKPOINT_FORMAT_LEVEL } from "../kv/mod.ts";
-import { SPARE_STEP_BYTES, SpareFile } from "../storage/mod.ts";
-import type { NodeContext } from "./context.ts";
+import { type Disk, DiskError } from "../../base/mod.ts";
+import { CHECKPOINT_FORMAT_LEVEL } from "../../kv/mod.ts";
+import { SPARE_STEP_BYTES, SpareFile } from "../../storage/mod.ts";
+import type { NodeContext } from "../context.ts";
 
 const MIB = 1024 * 1024;
 /** With less than this in log and value files, a reserve would take more than it can free. */

@@ -3,11 +3,24 @@
  * The result is only a state. It is not durable until a checkpoint has been made of it.
  */
 
-import { bytesEqual, type Clock, EMPTY, err, type Hash, ok, type Result } from "../../base/mod.ts";
-import { type KvState, loadSnapshotData } from "../../kv/mod.ts";
-import type { Position } from "../../raft/mod.ts";
-import { BackupReader, fromDiskError, type StorageError, storageError } from "../../storage/mod.ts";
-import type { ValueStore } from "../../values/mod.ts";
+import {
+  bytesEqual,
+  type Clock,
+  EMPTY,
+  err,
+  type Hash,
+  ok,
+  type Result,
+} from "../../../base/mod.ts";
+import { type KvState, loadSnapshotData } from "../../../kv/mod.ts";
+import type { Position } from "../../../raft/mod.ts";
+import {
+  BackupReader,
+  fromDiskError,
+  type StorageError,
+  storageError,
+} from "../../../storage/mod.ts";
+import type { ValueStore } from "../../../values/mod.ts";
 
 export type StateReceiverOptions = {
   readonly clock: Clock;

@@ -1,0 +1,149 @@
+/**
+ * Decides what becomes of a snapshot that the leader sends in chunks. There is one transfer at a
+ * time, and a new one replaces it.
+ *
+ * Usually the snapshot is stored (`storing.ts`). On a disk without room for the file and its values,
+ * it is loaded while it arrives (`loading.ts`). The state is then ahead of the log, as it is after
+ * following the leader with a full disk. In both cases a checkpoint of that state takes the place of
+ * the leader's snapshot.
+ */
+
+import { limits } from "../../../base/mod.ts";
+import { CHECKPOINT_FORMAT_LEVEL } from "../../../kv/mod.ts";
+import type { SnapshotChunk } from "../../../peers/mod.ts";
+import type { Index, NodeId, SnapshotRef } from "../../../raft/mod.ts";
+import { snapshotLevelOf } from "../../../storage/mod.ts";
+import { LoadingIntake } from "./loading.ts";
+import { type IntakeContext, Replies } from "./replies.ts";
+import { StoringIntake } from "./storing.ts";
+
+/** Writes the present state as a snapshot, and tells whether it is durable. Null if none can begin. */
+type WriteState = (ref: SnapshotRef) => Promise<boolean> | null;
+
+export class SnapshotIntake {
+  readonly #context: IntakeContext;
+  readonly #replies: Replies;
+  readonly #storing: StoringIntake;
+  readonly #loading: LoadingIntake;
+  /** The loads and deletions that were begun. */
+  #work = Promise.resolve();
+  readonly #writeState: WriteState;
+  #isWritingState = false;
+  /** The index of the last state of which a checkpoint has failed. */
+  #failedAt: Index = 0;
+
+  constructor(context: IntakeContext, writeState: WriteState) {
+    this.#context = context;
+    this.#writeState = writeState;
+    const replies = this.#replies = new Replies(context, () => this.#storing.suspend());
+    this.#storing = new StoringIntake(context, replies);
+    this.#loading = new LoadingIntake(context, replies, (from, chunk) => {
+      // The leader offers it again until it is stored.
+      if (!this.#storeOwnState(from, chunk)) replies.end(from, chunk, "it cannot be stored yet");
+    });
+  }
+
+  /** Snapshots received since the start. */
+  get received(): number {
+    return this.#replies.receivedCount;
+  }
+
+  onChunk(from: NodeId, chunk: SnapshotChunk): void {
+    const { fullDisk, applier, raft: { term, commit } } = this.#context;
+    if (chunk.term < term || this.#replies.isRefused(chunk)) return;
+    const { index } = chunk.snapshot.position;
+    const isOfUse = !applier.isRestoring && applier.needs(index);
+    if (index <= commit && !(applier.isDiverged && isOfUse)) {
+      // This node has the snapshot's entries already, so the transfer is skipped. Raft's answer
+      // tells the leader where the log ends.
+      this.#replies.done(from, chunk);
+      return this.#replies.deliver(from, chunk);
+    }
+    if (fullDisk.isFull) fullDisk.offered({ index, bytes: chunk.sizeBytes });
+    if (fullDisk.isFull && chunk.offset === 0 && !this.#isWritingState) this.#discardUnused();
+    if (this.#loading.isRunning(chunk)) return this.#loading.add(chunk);
+    this.#loading.abort();
+    if (this.#isWritingState || this.#storeOwnState(from, chunk)) return;
+    if (isOfUse && this.#mustLoad(from, chunk)) {
+      this.#discardUnused();
+      return this.#awaitAtClose(this.#loading.begin(from, chunk));
+    }
+    if (fullDisk.isFull) return this.#replies.refuse(from, chunk, "its disk is full");
+    // A checkpoint will soon be possible. Until then, the sender's timeout paces its offers.
+    if (applier.applied >= index && applier.checkpointRef !== null) return;
+    this.#storing.add(from, chunk);
+  }
+
+  /** Frees the room of transfers that have ended half way. The peers in `sending` get more time. */
+  tick(sending: readonly NodeId[]): void {
+    this.#loading.tick(sending);
+    this.#storing.tick();
+  }
+
+  /**
+   * Waits for a file that is being moved into place, so that the lock of the directory can be
+   * released.
+   */
+  async close(): Promise<void> {
+    this.#storing.suspend();
+    this.#loading.abort();
+    await Promise.all([this.#storing.finishing, this.#work]);
+  }
+
+  /** Whether a transfer that begins with `chunk` is possible only without storing the image. */
+  #mustLoad(from: NodeId, chunk: SnapshotChunk): boolean {
+    const { applier, directory, fullDisk, node, space } = this.#context;
+    if (this.#storing.finishing) return false;
+    if (fullDisk.isFull) return chunk.sizeBytes <= directory.values.fullDiskBytesMax;
+    const isNew = chunk.offset === 0 && !this.#storing.isRunning(from, chunk);
+    // A wrong state is replaced together with its log, which takes a snapshot on the disk.
+    if (!isNew || applier.isDiverged) return false;
+    space.measure();
+    return space.roomBytes < limits.storedSnapshotCopies * chunk.sizeBytes &&
+      snapshotLevelOf(chunk.bytes, node.ports.hash) >= CHECKPOINT_FORMAT_LEVEL;
+  }
+
+  /** Deletes what earlier transfers have left. */
+  #discardUnused(): void {
+    const { directory: { snapshots }, raft } = this.#context;
+    if (this.#storing.finishing) return;
+    this.#storing.discard();
+    this.#awaitAtClose(snapshots.discardAfter(raft.commit));
+  }
+
+  #awaitAtClose(work: Promise<unknown>): void {
+    this.#work = Promise.all([this.#work, work]).then(() => {});
+  }
+
+  /**
+   * Begins a checkpoint of a state that is ahead of the log, and returns whether it has. That takes
+   * the place of the offered snapshot. If the offered one is newer, the checkpoint still frees the
+   * files of the last one, and the leader's log may reach back to it.
+   */
+  #storeOwnState(from: NodeId, chunk: SnapshotChunk): boolean {
+    const { applier, fullDisk, level, onLevelRaised, isStopped, raft } = this.#context;
+    if (applier.applied <= raft.commit || fullDisk.isFull || this.#storing.finishing) return false;
+    const snapshot = applier.checkpointRef;
+    if (snapshot === null || snapshot.position.term > chunk.term) return false;
+    const { index } = snapshot.position;
+    const isEnough = index >= chunk.snapshot.position.index;
+    if (!isEnough && index === this.#failedAt) return false;
+    if (level.raise(applier.kv.level)) onLevelRaised();
+    const writing = this.#writeState(snapshot);
+    if (writing === null) return false;
+    this.#storing.discard();
+    this.#isWritingState = true;
+    void writing.then((isDurable) => {
+      this.#isWritingState = false;
+      if (isStopped()) return;
+      if (!isDurable || applier.isDiverged) {
+        this.#failedAt = index;
+        return this.#replies.refuse(from, chunk, "it could not store its own state");
+      }
+      this.#replies.deliver(from, { ...chunk, snapshot });
+      if (isEnough) this.#replies.done(from, chunk);
+      else this.#replies.end(from, chunk, "it has first stored its own state");
+    });
+    return true;
+  }
+}

@@ -1,0 +1,104 @@
+/** What the receiver of a snapshot tells its sender, and its own Raft. */
+
+import type { SnapshotChunk } from "../../../peers/mod.ts";
+import type { NodeId } from "../../../raft/mod.ts";
+import { describeWithoutRemedy, type StorageError } from "../../../storage/mod.ts";
+import type { Applier } from "../../applier.ts";
+import type { NodeContext } from "../../context.ts";
+import type { FullDiskHandler } from "../../disk/full_disk.ts";
+import type { DiskSpace } from "../../disk/space.ts";
+
+export type IntakeContext = NodeContext & {
+  readonly applier: Applier;
+  readonly fullDisk: FullDiskHandler;
+  readonly space: DiskSpace;
+  readonly onLevelRaised: () => void;
+};
+
+/** Identifies a transfer, because a term has one leader. */
+type Attempt = Pick<SnapshotChunk, "term" | "attempt">;
+
+export class Replies {
+  readonly #context: IntakeContext;
+  readonly #onEnded: () => void;
+  #refused: Attempt | undefined;
+  #received = 0;
+
+  constructor(context: IntakeContext, onEnded: () => void) {
+    this.#context = context;
+    this.#onEnded = onEnded;
+  }
+
+  /** Snapshots received since the start. */
+  get receivedCount(): number {
+    return this.#received;
+  }
+
+  /** The chunks of a refused transfer that are still on their way must not begin it again. */
+  isRefused(chunk: SnapshotChunk): boolean {
+    return isOf(chunk, this.#refused);
+  }
+
+  /** Asks for the bytes from `offset` on. */
+  wants(from: NodeId, chunk: SnapshotChunk, offset: number): void {
+    this.#ack(from, chunk, { done: false, offset });
+  }
+
+  done(from: NodeId, chunk: SnapshotChunk): void {
+    this.#ack(from, chunk, { done: true, offset: chunk.sizeBytes });
+  }
+
+  /** Records a complete snapshot, and locks older versions out if its format level is higher. */
+  received(from: NodeId, { snapshot }: SnapshotChunk, formatLevel: number): void {
+    const { level, log, onLevelRaised } = this.#context;
+    if (level.raise(formatLevel)) onLevelRaised();
+    this.#received++;
+    log.info("snapshot received", { from, index: snapshot.position.index });
+  }
+
+  /**
+   * Passes the snapshot to Raft, which ignores it if the log is as new. A stored one that replaces
+   * a wrong state is loaded anyway, and the log is made to start at it.
+   */
+  deliver(from: NodeId, { term, snapshot }: SnapshotChunk, { replacesState = false } = {}): void {
+    const { self, raft, applier, input } = this.#context;
+    input(() => {
+      raft.step({ kind: "install", from, to: self, term, snapshot });
+      if (replacesState) raft.compact(snapshot);
+    });
+    if (replacesState) applier.restore(snapshot);
+  }
+
+  failed(from: NodeId, chunk: SnapshotChunk, error: StorageError): void {
+    const { directory, fullDisk } = this.#context;
+    this.refuse(from, chunk, describeWithoutRemedy(error));
+    if (error.code !== "full") return;
+    // The received part would keep the disk full, even when the next snapshot is much smaller.
+    directory.snapshots.discardIncoming();
+    fullDisk.becameFull(error, { index: chunk.snapshot.position.index, bytes: chunk.sizeBytes });
+  }
+
+  refuse(from: NodeId, chunk: SnapshotChunk, reason: string): void {
+    this.#context.log.warn("snapshot not received", { from, reason });
+    this.end(from, chunk, reason);
+  }
+
+  /** Makes the sender give the transfer up, and find out again what this node needs. */
+  end(from: NodeId, chunk: SnapshotChunk, reason: string): void {
+    this.#onEnded();
+    this.#refused = { term: chunk.term, attempt: chunk.attempt };
+    this.#ack(from, chunk, { done: false, offset: 0, refused: reason });
+  }
+
+  #ack(
+    to: NodeId,
+    { term, snapshot: { position }, attempt }: SnapshotChunk,
+    answer: { done: boolean; offset: number; refused?: string },
+  ): void {
+    this.#context.links.send(to, { kind: "snapshotAck", term, position, attempt, ...answer });
+  }
+}
+
+export function isOf({ term, attempt }: SnapshotChunk, transfer: Attempt | undefined): boolean {
+  return term === transfer?.term && attempt === transfer.attempt;
+}
