@@ -40,16 +40,19 @@ export async function checkHistory({ history, values }: KvState, pause: Pause): 
     const block = new ChangeBlock(read.value[0]);
     for (let at = 0; at < block.length;) {
       if (!await pause()) return;
-      const piece: (StoredItem & { readonly changedAt: number })[] = [];
+      const piece: StoredItem[] = [];
+      const changedAt: number[] = [];
       for (let bytes = 0; at < block.length && !isFull(piece.length, bytes); at++) {
         const { revision, item, previous } = block.change(at);
         for (const one of revision > history.floor ? [item, previous] : []) {
-          if (one !== null && piece.push({ ...one, changedAt: revision })) bytes += one.length;
+          if (one === null) continue;
+          piece.push(one);
+          changedAt.push(revision);
+          bytes += one.length;
         }
       }
-      for (const outcome of await values.readEach(piece, "check")) {
-        if (outcome instanceof Uint8Array) continue;
-        history.lose(outcome, (outcome.wanted as typeof piece[number]).changedAt);
+      for (const [i, outcome] of (await values.readEach(piece, "check")).entries()) {
+        if (!(outcome instanceof Uint8Array)) history.lose(outcome, changedAt[i] as number);
       }
     }
   }

@@ -89,6 +89,8 @@ export const BLOCK_PREFIX_BYTES = 5;
 
 /** The most bytes of an item in a checkpoint, besides its key and content type. */
 export const PLACED_ITEM_BYTES_MAX = 30 + VERSION_AND_LEASE_BYTES_MAX;
+/** A block of items has about 500 of them, so that requests wait at most a millisecond for it. */
+const PLACED_BLOCK_BYTES = 32 * 1024;
 const FILE_BYTES = 20;
 const HISTORY_BLOCK_BYTES = 44;
 
@@ -169,10 +171,10 @@ export class SnapshotData {
       if (stored.expiresMs !== 0) expiries.add(stored);
     };
     const kind = hasCounts ? PLACED_VERSIONED_ITEMS_BLOCK_TAG : PLACED_ITEMS_BLOCK_TAG;
+    const placed = section(kind, items.entriesOnce(), placedItemBytes, write, PLACED_BLOCK_BYTES);
     // A backup may be given up at any time, and a closed view cannot be read.
-    const entries = takeWhile(items.entriesOnce(), () => !this.#isClosed);
-    for (const block of section(kind, entries, placedItemBytes, write)) {
-      yield block;
+    for (let next; !this.#isClosed && !(next = placed.next()).done;) {
+      yield next.value;
       if (expiries.bytes > limits.snapshotBlockBytes / 2) yield* expiries.blocks();
     }
     yield* recordBlocks(records);
@@ -264,12 +266,13 @@ function* section<T>(
   parts: Iterable<T>,
   sizeOf: (part: T) => number,
   write: (block: ByteWriter, part: T) => void,
+  bytesMax: number = limits.snapshotBlockBytes,
 ): Generator<readonly Uint8Array[], void, undefined> {
   // All blocks share one buffer, because allocating one takes longer than filling it.
   const block = new ByteWriter(undefined, limits.turnBytesMax).u8(kind).u32(0);
   let count = 0;
   for (const part of parts) {
-    if (count > 0 && block.length + sizeOf(part) > limits.snapshotBlockBytes) {
+    if (count > 0 && block.length + sizeOf(part) > bytesMax) {
       yield block.patchU32(1, count).pieces();
       block.reset().u8(kind).u32(0);
       count = 0;
@@ -278,10 +281,6 @@ function* section<T>(
     count++;
   }
   if (count > 0) yield block.patchU32(1, count).pieces();
-}
-
-function* takeWhile<T>(all: Iterator<T>, goesOn: () => boolean): Generator<T> {
-  for (let next; goesOn() && !(next = all.next()).done;) yield next.value;
 }
 
 function placedItemBytes({ key, typeBytes }: StoredItem): number {

@@ -212,7 +212,7 @@ class World {
     await new VirtualClock().settle();
     // Cleaning and the history each tolerate one file, and two are open. These may end with a value
     // or a block that exceeds their size.
-    const bytesMax = 1.75 * files.liveBytes + this.#historyBytes + 4 * FILE_BYTES + 2_500;
+    const bytesMax = 1.85 * files.liveBytes + this.#historyBytes + 4 * FILE_BYTES + 2_500;
     assert.ok(this.#disk.usedBytes <= bytesMax, `${this.#disk.usedBytes} of ${bytesMax} bytes`);
     assert.equal(this.#state.values.sizeBytes(), this.#disk.usedBytes);
   }

@@ -168,7 +168,9 @@ export class Router {
     // A path without a key is cheap to parse, so an invalid query is refused before the body is
     // read.
     const target = entry.parseTarget(request.target);
-    return target.ok ? { ...entry, target } : problemOf(entry.route, request, target.error);
+    const { route, counterOf, parseTarget } = entry;
+    if (!target.ok) return problemOf(route, request, target.error);
+    return { route, counterOf, parseTarget, target };
   }
 
   #mistake(route: Endpoint, request: Request, error: unknown): Response {

@@ -3,8 +3,8 @@
  * instead of one object per item, which makes garbage collection fast.
  *
  * The key and content type of an item are in `slabs.ts`. Its number (slot), revision, lifetime and
- * the place of its value are in `slots.ts`. `key_index.ts` finds the slot of a key, and `key_order.ts` sorts slots by key, expiry
- * time or lease.
+ * the place of its value are in `slots.ts`. `key_index.ts` finds the slot of a key, and
+ * `key_order.ts` sorts slots by key, expiry time or lease.
  */
 
 import { fromUtf8, type Hash, isAscii, latin1Text, ok, utf8 } from "../../base/mod.ts";

@@ -120,19 +120,14 @@ export class KeyOrder {
   }
 }
 
-/**
- * The slots in ascending order, starting at the key that `from` searches for, or at the next one.
- * `prepare` is called with each run before its slots are returned.
- */
+/** The slots in ascending order, starting at the key that `from` searches for, or the next one. */
 export function* ascendingSlots(
   runs: SortedSlotRuns,
   from?: SlotKeyComparator,
-  prepare?: (run: SortedSlotRuns[number]) => void,
 ): Generator<Slot> {
   const start = from === undefined ? { run: 0, position: 0 } : placeOf(runs, from);
   for (let at = start.run; at < runs.length; at++) {
     const run = runs[at] as Run;
-    prepare?.(run);
     for (let i = at === start.run ? start.position : 0; i < run.length; i++) yield run.at(i);
   }
 }

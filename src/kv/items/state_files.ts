@@ -20,9 +20,9 @@ import type { Revision } from "../types.ts";
 const FILE = { shareOfData: 1 / 16, bytesMin: 4 * 1024 * 1024 };
 /**
  * Files with live values are cleaned when they are this many times as large as those values. Under
- * random overwrites, cleaning then writes 0.4 bytes for each byte of clients.
+ * random overwrites, cleaning then writes a third of a byte for each byte of clients.
  */
-const SIZE_TO_LIVE_MAX = 1.75;
+const SIZE_TO_LIVE_MAX = 1.85;
 /** On a nearly full disk, every file is cleaned whose live values take less than this share. */
 const LIVE_SHARE_WHEN_TIGHT = 0.9;
 const NO_PLACE: Place = { file: 0, offset: 0, length: 0, check: 0 };

@@ -2,8 +2,9 @@
  * Views show all items as they were at one moment, while the state continues to change.
  *
  * A view has a frozen copy of the order of keys. When an item is overwritten or deleted, the newest
- * open view keeps its old version, which has only the place of the value. When that view is closed, the next older view takes
- * over the versions that it needs. While no view is open, writes have no extra cost.
+ * open view keeps its old version, which has only the place of the value. When that view is closed,
+ * the next older view takes over the versions that it needs. While no view is open, writes have no
+ * extra cost.
  *
  * Invariant S13: if a slot has changed since a view was opened, the old version is in that view or
  * in a newer one, unless the view has read it for the last time.

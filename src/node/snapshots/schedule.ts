@@ -7,6 +7,8 @@ const STAGGER_SHARE = 1 / 4;
 /** With less free disk space than this multiple of the data, snapshots are not postponed. */
 export const FREE_TO_DATA_MIN = 3;
 
+/** A byte of a checkpoint takes about as long to write and to load as this many of values. */
+const CHECKPOINT_COST = 6;
 /** Checkpoints that only shorten a start write this much on average, which takes 2 % of a core. */
 const AFFORDABLE_BYTES_PER_MS = 640;
 /** A shorter log is applied within a moment. */
@@ -35,21 +37,25 @@ export function isSnapshotDue(growth: LogGrowth): boolean {
     hasEnoughBytes(growth, scale * growth.settings.snapshotBytes);
 }
 
-/**
- * Whether a checkpoint would make the next start much quicker, and the last one was so long ago
- * that it costs little. Each voter waits for another time, so that they take turns.
- */
-export function isCheckpointWorthwhile(
-  { settings, state, log, phase }: Omit<LogGrowth, "diskFreeBytes">,
-  sinceMs: number,
-): boolean {
-  const entriesMin = Math.max(
+/** What a checkpoint costs, as the size of an image that takes as long to write and to load. */
+export function checkpointCostBytes(
+  { checkpointBytes, dataBytes }: { readonly checkpointBytes: number; readonly dataBytes: number },
+): number {
+  return Math.max(checkpointBytes, Math.min(CHECKPOINT_COST * checkpointBytes, dataBytes));
+}
+
+/** Whether a checkpoint would make the next start much quicker. */
+export function slowsStart({ settings, state, log }: Omit<LogGrowth, "diskFreeBytes">): boolean {
+  return log.entries >= Math.max(
     SHORT_LOG.entries,
     SHORT_LOG.shareOfSetting * settings.snapshotEntries,
     state.sizeBytes / BYTES_PER_ENTRY,
   );
-  return log.entries >= entriesMin &&
-    sinceMs * AFFORDABLE_BYTES_PER_MS >= (1 + phase * STAGGER_SHARE) * state.sizeBytes;
+}
+
+/** The time after which a checkpoint costs little. It differs, so that voters take turns. */
+export function affordableAfterMs({ state, phase }: Pick<LogGrowth, "state" | "phase">): number {
+  return (1 + phase * STAGGER_SHARE) * state.sizeBytes / AFFORDABLE_BYTES_PER_MS;
 }
 
 /**

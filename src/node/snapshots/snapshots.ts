@@ -26,10 +26,12 @@ import { pauseWhenBusy } from "./pace.ts";
 import { SnapshotIntake } from "./intake/intake.ts";
 import type { IntakeContext } from "./intake/replies.ts";
 import {
+  affordableAfterMs,
+  checkpointCostBytes,
   FREE_TO_DATA_MIN,
-  isCheckpointWorthwhile,
   isSnapshotDue,
   type LogGrowth,
+  slowsStart,
 } from "./schedule.ts";
 import { SnapshotSender } from "./sender.ts";
 import { Snapshotter } from "./snapshotter.ts";
@@ -64,6 +66,8 @@ const FREEING = {
   bytesMin: 128 * 1024,
   intervalMs: 200,
 };
+/** A node that has applied nothing for this long has time for a checkpoint. */
+const QUIET_MS = 200;
 const LONG_LOG_BYTES = 1024 * 1024;
 /** How long such a leader keeps its log for followers, which have no room for an image either. */
 const FOLLOWERS_MS_MAX = 5_000;
@@ -92,6 +96,9 @@ export class Snapshots {
   /** The size of the log between the newest snapshot and the one that is being taken. */
   #logBytes = 0;
   #takenAt = -Infinity;
+  /** The applied index at the last tick, and since when it has been that. */
+  #seen = { applied: -1, at: 0 };
+  #longLogSince: number | null = null;
   #earlyAt = -Infinity;
   #freeingAt = 0;
   /** The number of snapshots whose predecessors are being deleted. */
@@ -134,7 +141,7 @@ export class Snapshots {
   takeWhenDue(): void {
     const isDue = (sizeBytes: number) => isSnapshotDue(this.#growth(sizeBytes));
     const due = this.#lacksEntry ||
-      (isDue(this.#nextBytes) && this.#snapshotter.idle && isDue(this.#transferBytes));
+      (isDue(this.#costBytes) && this.#snapshotter.idle && isDue(this.#transferBytes));
     if (due && this.#mayTake()) void this.#take();
   }
 
@@ -150,11 +157,18 @@ export class Snapshots {
     };
   }
 
-  /** Takes a checkpoint to shorten the next start, unless a follower still needs the log. */
+  /**
+   * Takes a checkpoint to shorten the next start, unless a follower still needs the log. While
+   * entries are applied it waits longer, so that it slows neither a start nor a burst of writes.
+   */
   #takeWhenWorthwhile(): void {
     const { applier, clock, raft } = this.#context;
-    if (applier.kv.level < CHECKPOINT_FORMAT_LEVEL || !this.#mayTake()) return;
-    if (!isCheckpointWorthwhile(this.#growth(this.#nextBytes), clock.now() - this.#takenAt)) return;
+    const [now, growth] = [clock.now(), this.#growth(this.#nextBytes)];
+    if (applier.applied !== this.#seen.applied) this.#seen = { applied: applier.applied, at: now };
+    this.#longLogSince = slowsStart(growth) ? this.#longLogSince ?? now : null;
+    if (this.#longLogSince === null || applier.kv.level < CHECKPOINT_FORMAT_LEVEL) return;
+    const since = now - this.#seen.at >= QUIET_MS ? this.#takenAt : this.#longLogSince;
+    if (now - since < affordableAfterMs(growth) || !this.#mayTake()) return;
     const isCaughtUp = raft.commit - applier.applied < limits.logTailEntries;
     if (isCaughtUp && this.#followersBehind().length === 0) void this.#take();
   }
@@ -163,6 +177,11 @@ export class Snapshots {
   get #nextBytes(): number {
     const { kv } = this.#context.applier;
     return kv.level >= CHECKPOINT_FORMAT_LEVEL ? kv.checkpointBytes : kv.dataBytes;
+  }
+
+  get #costBytes(): number {
+    const { kv } = this.#context.applier;
+    return kv.level >= CHECKPOINT_FORMAT_LEVEL ? checkpointCostBytes(kv) : kv.dataBytes;
   }
 
   /**

@@ -142,7 +142,7 @@ export class Snapshotter {
       const appended = await writer.append(...block);
       if (!appended.ok) return appended;
       bytes += lengthOf(block);
-      if (bytes - pausedAtBytes < limits.snapshotBlockBytes / 2) continue;
+      if (bytes - pausedAtBytes < limits.snapshotBlockBytes / 8) continue;
       pausedAtBytes = bytes;
       await pace.pause();
     }

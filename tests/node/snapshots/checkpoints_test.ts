@@ -238,6 +238,29 @@ checkpointTest("one is taken early to shorten a start, but not while a follower 
   assert.equal(cluster.node(absent).metrics().snapshots.received, 0);
 });
 
+checkpointTest("an early one waits for the end of a burst of writes, but not for ever", {
+  snapshotBytes: 64 * KIB * KIB,
+  snapshotEntries: 100_000,
+  segmentBytes: 64 * KIB * KIB,
+}, async (cluster, leader) => {
+  const isTaken = () => cluster.node(leader).status().snapshotIndex > 0;
+  const put = (key: string) =>
+    cluster.node(leader).execute({
+      checks: [],
+      mutations: [{ kind: "put", key: utf8(key), value: utf8("v"), contentType: "" }],
+    }, cluster.clock.now() + 5_000);
+  for (let count = 0; count < 10_000; count += 500) {
+    await cluster.wait(Promise.all(Array.from({ length: 500 }, (_, at) => put(`${count + at}`))));
+  }
+  const longSince = cluster.clock.now();
+  while (!isTaken() && cluster.clock.now() < longSince + 10_000) {
+    valueOf(await cluster.wait(put("k")));
+    await cluster.wait(sleep(cluster.clock, 20));
+  }
+  assert.ok(isTaken());
+  assert.ok(cluster.clock.now() - longSince > 800, "10,000 keys are affordable after a second");
+});
+
 Deno.test("the applier identifies its state as Raft does, across terms and changes of members", async () => {
   const cluster = await SimCluster.started({ nodes: 3, snapshotEntries: 20 });
   const check = async () => {

@@ -1,7 +1,12 @@
 /** When snapshots are due. */
 
 import assert from "node:assert/strict";
-import { isCheckpointWorthwhile, isSnapshotDue } from "../../../src/node/snapshots/schedule.ts";
+import {
+  affordableAfterMs,
+  checkpointCostBytes,
+  isSnapshotDue,
+  slowsStart,
+} from "../../../src/node/snapshots/schedule.ts";
 
 const MIB = 1024 ** 2;
 const settings = { snapshotBytes: 64 * MIB, snapshotEntries: 100_000 };
@@ -48,9 +53,19 @@ Deno.test("A checkpoint that only shortens a start waits longer the more it writ
   const isWorthwhile = (mib: number, entries: number, seconds: number) => {
     const state = { applied: entries, sizeBytes: mib * MIB };
     const log = { entries, bytes: 100 * entries };
-    return isCheckpointWorthwhile({ settings, state, log, phase: 0 }, 1_000 * seconds);
+    const growth = { settings, state, log, phase: 0 };
+    return slowsStart(growth) && affordableAfterMs(growth) <= 1_000 * seconds;
   };
   assert.deepEqual([5, 15].map((seconds) => isWorthwhile(6, 20_000, seconds)), [false, true]);
   assert.deepEqual([15, 150].map((seconds) => isWorthwhile(30, 90_000, seconds)), [false, true]);
   assert.equal(isWorthwhile(30, 20_000, 1_000), false, "loading takes longer than the log");
+});
+
+Deno.test("Checkpoints write a sixth of the log at most, unless the data is hardly larger", () => {
+  const logMib = (checkpointMib: number, dataMib: number) => {
+    const sizes = { checkpointBytes: checkpointMib * MIB, dataBytes: dataMib * MIB };
+    return firstLog({ dataMib: checkpointCostBytes(sizes) / MIB, entryBytes: 32_768 }).mib;
+  };
+  assert.deepEqual([logMib(2, 100), logMib(16, 1_024), logMib(128, 8_192)], [64, 96, 768]);
+  assert.deepEqual([logMib(128, 200), logMib(128, 50)], [200, 128]);
 });
