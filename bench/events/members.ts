@@ -14,7 +14,10 @@ import {
 } from "./experiment.ts";
 
 const ROUNDS = 3;
-/** etcd refuses changes until its members have been connected for five seconds. */
+/**
+ * etcd refuses changes until its members have been connected for five seconds. Keva refuses to
+ * replace a new member before that has announced its version.
+ */
 export const CONNECTED_MS = 6_000;
 const TWICE: Goal = { of: "keva", relation: "≤", bound: 2 };
 const MOMENTS = ["after the loss", "before the new node starts", "at the end"];

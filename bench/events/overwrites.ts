@@ -186,7 +186,7 @@ async function spaceOf(target: Target): Promise<Figures> {
 
 /** Replaces a follower by an empty node, which receives a snapshot. */
 async function transfer(target: Target): Promise<Figures> {
-  if (target.name === "etcd") await pause(CONNECTED_MS);
+  await pause(CONNECTED_MS);
   const leader = await target.leader();
   const { name } = target.nodes.find(({ name }) => name !== leader)!;
   await target.kill(name);
