@@ -4,7 +4,7 @@
  */
 
 import { type Hash, invariant, limits } from "../base/mod.ts";
-import { type Place, ValueStore } from "../values/mod.ts";
+import { ValueStore } from "../values/mod.ts";
 import type { FrozenHistory } from "./history/history.ts";
 import { ItemsDigest } from "./items/digest.ts";
 import { Expiries } from "./items/expiries.ts";
@@ -57,7 +57,7 @@ export class ReplicatedData {
   /** Read-only access to items and expiry times. Only the methods of this class change them. */
   readonly items: Pick<
     Items,
-    "sizeBytes" | "unusedBytes" | "range" | "count" | "deferOrder" | "inFile"
+    "sizeBytes" | "unusedBytes" | "range" | "count" | "inFile"
   >;
   readonly expiries: Pick<Expiries, "nextMs" | "due">;
   readonly files: StateFiles;
@@ -70,6 +70,7 @@ export class ReplicatedData {
   /** The number of items with a version above 1 or a lease, which need format level 3. */
   #countedItems = 0;
   #usedBytes = 0;
+  #isReplaying = false;
   readonly hash: Hash;
   readonly #items: Items;
   readonly #digest: ItemsDigest;
@@ -102,6 +103,12 @@ export class ReplicatedData {
     return this.#usedBytes;
   }
 
+  /** While a long log is applied, new keys are sorted in batches, and no values are cached. */
+  setReplaying(isReplaying: boolean): void {
+    this.#isReplaying = isReplaying;
+    this.#items.deferOrder(isReplaying);
+  }
+
   /** The item under `key`. It refers to that array, which must not change while it is in use. */
   find(key: Uint8Array): StoredItem | undefined {
     const slot = this.#items.find(key);
@@ -113,14 +120,9 @@ export class ReplicatedData {
    * later.
    */
   put(key: Uint8Array, item: Item): boolean {
-    const place = this.files.append(item.value);
-    this.files.store.remember(place, item.value);
-    return this.putAt(key, item, place);
-  }
-
-  /** Stores an item whose value is already at `place`. */
-  putAt(key: Uint8Array, item: Omit<Item, "value">, place: Place): boolean {
-    const { contentType, revision, lease } = item;
+    const { value, contentType, revision, lease } = item;
+    const place = this.files.append(value);
+    if (!this.#isReplaying) this.files.store.remember(place, value);
     const keyCheck = this.hash.crc32(key);
     let slot = this.#items.find(key);
     const previous = slot === NO_SLOT ? null : this.#beforeChange(slot, key, keyCheck);
@@ -223,6 +225,18 @@ export class ReplicatedData {
     this.applied = applied;
     this.timeMs = timeMs;
     this.records.version = this.records.deletedAt = applied;
+  }
+
+  /** Adds an item of a checkpoint. False if its key is not above all others. */
+  restoreItem(stored: StoredItem): boolean {
+    const { key, revision, lease } = stored;
+    if (!this.#items.order.endsBefore(this.#items.comparison(key))) return false;
+    const slot = this.#items.add(key, stored, stored.contentType);
+    this.#items.setRevision(slot, revision, stored);
+    if (lease !== undefined) this.#setLifetime(slot, key, 0, lease);
+    this.#digest.add(this.hash.crc32(key), key.length, stored);
+    this.#count(stored, 1);
+    return true;
   }
 
   /** Sets a loaded item's expiry time. False if it is missing, or has an expiry time or a lease. */

@@ -482,9 +482,9 @@ export class KvState {
     return ok();
   }
 
-  /** While a long log is applied, as at a start, it is faster to sort new keys in batches. */
-  deferOrder(isDeferred: boolean): void {
-    this.#data.items.deferOrder(isDeferred);
+  /** Makes applying faster while no client is served, as at a start with a long log. */
+  setReplaying(isReplaying: boolean): void {
+    this.#data.setReplaying(isReplaying);
   }
 
   /** Advances past the log entry at `index`, which is not a command. */

@@ -225,7 +225,7 @@ export class Applier {
   /** Returns false if the entry has to wait for values. */
   #apply(entry: Entry): boolean {
     invariant("N4", entry.index === this.applied + 1, () => `${entry.index} after ${this.applied}`);
-    if (this.#replayBytes > 0) this.#kv.deferOrder(this.#replayBytes > entry.payload.length);
+    if (this.#replayBytes > 0) this.#kv.setReplaying(this.#replayBytes > entry.payload.length);
     let outcome: Outcome | null = null;
     const { writtenBytes } = this.#kv;
     if (entry.kind !== "command") this.#kv.applyOther(entry.index);

@@ -49,21 +49,21 @@ export class KeyOrder {
     return this.#runs;
   }
 
+  /** Whether all keys are below the one that `compare` searches for. */
+  endsBefore(compare: SlotKeyComparator): boolean {
+    const last = this.#runs[this.#runs.length - 1];
+    return last === undefined || compare(last.at(last.length - 1)) > 0;
+  }
+
   /** Inserts `slot`, whose key must be new. `compare` compares that key with another slot's. */
   add(slot: Slot, compare: SlotKeyComparator): void {
-    if (this.#runs.length === 0) this.#runs.push(new Run(this.#epoch));
     // A key above all others is appended without a search, as happens when a snapshot is loaded.
-    const last = this.#runs.at(-1) as Run;
-    const isLast = last.length === 0 || compare(last.at(last.length - 1)) > 0;
-    let { run: at, position } = isLast
-      ? { run: this.#runs.length - 1, position: last.length }
-      : placeOf(this.#runs, compare);
+    if (this.endsBefore(compare)) return this.#append(slot);
+    let { run: at, position } = placeOf(this.#runs, compare);
     if (this.#run(at).length === RUN_SLOTS) {
-      // A new highest key starts a new run, or else ascending inserts would leave runs half empty.
-      const kept = isLast ? RUN_SLOTS : RUN_SLOTS / 2;
-      if (isLast) this.#runs.push(new Run(this.#epoch));
-      else this.#split(at, kept);
-      if (position > kept || isLast) [at, position] = [at + 1, position - kept];
+      const kept = RUN_SLOTS / 2;
+      this.#split(at, kept);
+      if (position > kept) [at, position] = [at + 1, position - kept];
     }
     const run = this.#own(at);
     run.slots.copyWithin(position + 1, position, run.length);
@@ -82,6 +82,14 @@ export class KeyOrder {
     run.length--;
     if (run.length === 0) this.#runs.splice(at, 1);
     else if (run.length < RUN_SLOTS / 4 && !this.#join(at)) this.#join(at - 1);
+  }
+
+  /** A full run is not split, or else ascending keys would leave all runs half empty. */
+  #append(slot: Slot): void {
+    const runs = this.#runs;
+    if ((runs[runs.length - 1]?.length ?? RUN_SLOTS) === RUN_SLOTS) runs.push(new Run(this.#epoch));
+    const run = this.#own(runs.length - 1);
+    run.slots[run.length++] = slot;
   }
 
   #run(at: number): Run {

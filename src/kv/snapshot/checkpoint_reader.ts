@@ -42,7 +42,7 @@ export class CheckpointReader {
     else if (stored.length > 0 && !files.uses(stored.file)) {
       files.restore({ number: stored.file, length: 0, neededUntil: 0 });
     }
-    this.#data.putAt(stored.key, stored, stored);
+    if (!this.#data.restoreItem(stored)) throw new DecodeError("a key that is out of order");
   }
 
   #readFiles(reader: ByteReader): void {
