@@ -3,8 +3,8 @@
  * and to find damage before a client does. The store repairs the damage that a read meets.
  */
 
-import { limits } from "../base/mod.ts";
-import type { ReadPurpose, Unreadable } from "../values/mod.ts";
+import { limits, partitionPoint } from "../base/mod.ts";
+import type { Place, ReadPurpose, Unreadable } from "../values/mod.ts";
 import { ChangeBlock } from "./history/change_block.ts";
 import type { KvState } from "./store.ts";
 import type { StoredItem } from "./types.ts";
@@ -16,6 +16,8 @@ type Pause = () => Promise<boolean>;
 type Finding = Unreadable | null | undefined;
 
 const PIECE_ITEMS_MAX = 512;
+/** A read of its own costs about as much as this many further bytes of another. */
+const SCATTERED_READ_BYTES = 32 * 1024;
 
 /** Moves the live values of `file` to the newest file. */
 export function cleanFile(state: KvState, file: number, pause: Pause): Promise<Finding> {
@@ -27,8 +29,9 @@ export function checkFile(state: KvState, file: number, pause: Pause): Promise<F
   return readLiveValues(state, file, { purpose: "check", pause, use: () => {} });
 }
 
-/** Checks the blocks of the history and their values. It ends after what cannot be repaired. */
+/** Checks the blocks of the history and their values. The history ends after what is lost. */
 export async function checkHistory({ history, values }: KvState, pause: Pause): Promise<void> {
+  const sound = new FileRanges();
   for (const stored of [...history.blocks]) {
     if (stored.revision <= history.floor) continue;
     if (!await pause()) return;
@@ -38,23 +41,46 @@ export async function checkHistory({ history, values }: KvState, pause: Pause): 
       continue;
     }
     const block = new ChangeBlock(read.value[0]);
-    for (let at = 0; at < block.length;) {
+    let at = block.firstAfter({ revision: history.floor, position: Infinity });
+    while (at < block.length) {
       if (!await pause()) return;
-      const piece: StoredItem[] = [];
-      const changedAt: number[] = [];
+      const piece: { readonly item: StoredItem; readonly changedAt: number }[] = [];
+      const first = block.revision(at);
       for (let bytes = 0; at < block.length && !isFull(piece.length, bytes); at++) {
-        const { revision, item, previous } = block.change(at);
-        for (const one of revision > history.floor ? [item, previous] : []) {
-          if (one === null) continue;
-          piece.push(one);
-          changedAt.push(revision);
-          bytes += one.length;
-        }
+        const { revision: changedAt, item, previous } = block.change(at);
+        if (item !== null && piece.push({ item, changedAt })) bytes += item.length;
+        // Most replaced values were checked with the change that wrote them.
+        if (previous === null || sound.has(previous)) continue;
+        piece.push({ item: previous, changedAt });
+        bytes += previous.length + (previous.revision < first ? SCATTERED_READ_BYTES : 0);
       }
-      for (const [i, outcome] of (await values.readEach(piece, "check")).entries()) {
-        if (!(outcome instanceof Uint8Array)) history.lose(outcome, changedAt[i] as number);
+      const outcomes = await values.readEach(piece.map(({ item }) => item), "check");
+      for (const [i, { item, changedAt }] of piece.entries()) {
+        const outcome = outcomes[i] as Uint8Array | Unreadable;
+        if (!(outcome instanceof Uint8Array)) history.lose(outcome, changedAt);
+        else if (item.revision === changedAt) sound.add(item);
       }
     }
+  }
+}
+
+/** Parts of files, which are added in the order of their offsets. Neighbours are merged. */
+class FileRanges {
+  /** For each file, the starts and ends of its parts in turn. */
+  readonly #bounds = new Map<number, number[]>();
+
+  add({ file, offset, length }: Place): void {
+    const bounds = this.#bounds.get(file) ?? [];
+    const end = bounds.at(-1) ?? -1;
+    if (offset === end) bounds[bounds.length - 1] = offset + length;
+    else if (offset > end) bounds.push(offset, offset + length);
+    this.#bounds.set(file, bounds);
+  }
+
+  has({ file, offset, length }: Place): boolean {
+    const bounds = this.#bounds.get(file) ?? [];
+    const next = partitionPoint(0, bounds.length, (at) => (bounds[at] as number) <= offset);
+    return length === 0 || (next % 2 === 1 && offset + length <= (bounds[next] as number));
   }
 }
 

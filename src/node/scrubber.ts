@@ -11,15 +11,17 @@ import type { NodeContext } from "./context.ts";
 
 type Context = NodeContext & { readonly snapshots: { renew(index: Index): void } };
 
-/** The length of a pause: `share` times as long as the work before it, and at least `msMin`. */
-type Rest = { readonly share: number; readonly msMin: number };
+/** The length of a pause: `share` times as long as the work before it, within the bounds. */
+type Rest = { readonly share: number; readonly msMin: number; readonly msMax: number };
+type Job = "pass" | "history" | "snapshots" | "repairs";
 
-const BETWEEN_PASSES: Rest = { share: 4, msMin: 10_000 };
-const BETWEEN_PIECES: Rest = { share: 10, msMin: 8 };
+const BETWEEN_PASSES: Rest = { share: 4, msMin: 10_000, msMax: Infinity };
+/** Pauses within a pass are bounded, so that it also ends on a busy machine. */
+const BETWEEN_PIECES: Rest = { share: 10, msMin: 8, msMax: 100 };
+/** The history may take hours, so it is checked apart from the rest, and evenly instead of in bursts. */
+const BETWEEN_PIECES_OF_HISTORY: Rest = { share: 50, msMin: 8, msMax: 250 };
 /** The pause between pieces of a file when a repair or a follower is waiting for that file. */
-const BETWEEN_URGENT_PIECES: Rest = { share: 1, msMin: 0 };
-/** The longest pause within a pass over all files, so that the pass also ends on a busy machine. */
-const PIECE_REST_MS_MAX = 100;
+const BETWEEN_URGENT_PIECES: Rest = { share: 1, msMin: 0, msMax: 100 };
 /** How often the node retries repairs, and checks that its data directory was not moved. */
 const REVIEW_MS = 500;
 
@@ -31,14 +33,15 @@ export class Scrubber {
   #last: { readonly text: string; readonly at: number } | undefined;
   #reviewAt = 0;
   #passAt: number;
-  readonly #jobs = new Map<"pass" | "snapshots" | "repairs", Promise<void>>();
+  #historyAt: number;
+  readonly #jobs = new Map<Job, Promise<void>>();
   /** Functions that end the present pauses early. */
   readonly #sleepers = new Set<() => void>();
   #isClosed = false;
 
   constructor(context: Context) {
     this.#context = context;
-    this.#passAt = context.clock.now() + BETWEEN_PASSES.msMin;
+    this.#passAt = this.#historyAt = context.clock.now() + BETWEEN_PASSES.msMin;
   }
 
   get status(): DamageStatus | undefined {
@@ -78,6 +81,7 @@ export class Scrubber {
     if (!directory.checkPlace()) return;
     if (this.#unrepaired.size > 0) this.#run("repairs", () => this.#repair());
     if (clock.now() >= this.#passAt) this.#run("pass", () => this.#pass());
+    if (clock.now() >= this.#historyAt) this.#run("history", () => this.#checkHistory());
   }
 
   /** Checks the snapshots at once, because one could not be sent or was refused as damaged. */
@@ -101,7 +105,7 @@ export class Scrubber {
     await Promise.all(this.#jobs.values());
   }
 
-  #run(name: "pass" | "snapshots" | "repairs", job: () => Promise<void>): void {
+  #run(name: Job, job: () => Promise<void>): void {
     if (this.#isClosed || this.#jobs.has(name)) return;
     this.#jobs.set(name, job().finally(() => this.#jobs.delete(name)));
   }
@@ -130,7 +134,13 @@ export class Scrubber {
     const rest = this.#pauses(BETWEEN_PIECES);
     const pause = async () => await rest() && !state.isClosed;
     for (const file of state.files.live()) await checkFile(state, file, pause);
-    await checkHistory(state, pause);
+  }
+
+  async #checkHistory(): Promise<void> {
+    const state = this.#context.state();
+    const rest = this.#pauses(BETWEEN_PIECES_OF_HISTORY);
+    await checkHistory(state, async () => await rest() && !state.isClosed);
+    this.#historyAt = this.#context.clock.now() + BETWEEN_PASSES.msMin;
   }
 
   async #repair(): Promise<void> {
@@ -151,8 +161,7 @@ export class Scrubber {
     return async () => {
       if (this.#isClosed) return false;
       const { promise, resolve: wake } = Promise.withResolvers<void>();
-      const delayMs = Math.min(restMs(rest, clock.now() - resumedAt), PIECE_REST_MS_MAX);
-      const timer = clock.after(delayMs, wake);
+      const timer = clock.after(restMs(rest, clock.now() - resumedAt), wake);
       this.#sleepers.add(wake);
       await promise;
       this.#sleepers.delete(wake);
@@ -163,6 +172,6 @@ export class Scrubber {
   }
 }
 
-function restMs({ share, msMin }: Rest, workedMs: number): number {
-  return Math.max(msMin, share * workedMs);
+function restMs({ share, msMin, msMax }: Rest, workedMs: number): number {
+  return Math.min(msMax, Math.max(msMin, share * workedMs));
 }

@@ -140,3 +140,21 @@ Deno.test("a read of an earlier revision is refused if a block after it is lost"
     while ((readiness = view.prepare(ALL)) instanceof Promise) await readiness;
     assert.equal(readiness, "forgotten");
   }));
+
+Deno.test("a check reads each value of the history once, and also the copies of cleaning", () =>
+  withLimits({ historyBlockBytes: 1 }, async () => {
+    const world = new World();
+    const { state, state: { history, values } } = world;
+    const written = ["1", "2", "3"].map((text) => world.put(text.repeat(400)));
+    assert.equal(await cleanFile(state, (written[2] as StoredItem).file, goOn), null);
+    const copy = state.find(KEY) as StoredItem;
+    const { revision } = world.put("4");
+    await world.flip(copy);
+    await world.flip(copy);
+    const before = values.readCounts.read;
+    await checkHistory(state, goOn);
+    assert.equal(values.readCounts.read - before, history.blocks.length + 5);
+    await world.flip(copy);
+    await checkHistory(state, goOn);
+    assert.equal(history.floor, revision);
+  }));
