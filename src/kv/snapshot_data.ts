@@ -89,8 +89,8 @@ export const BLOCK_PREFIX_BYTES = 5;
 
 /** The most bytes of an item in a checkpoint, besides its key and content type. */
 export const PLACED_ITEM_BYTES_MAX = 30 + VERSION_AND_LEASE_BYTES_MAX;
-/** A block of items has about 500 of them, so that requests wait at most a millisecond for it. */
-const PLACED_BLOCK_BYTES = 32 * 1024;
+/** Blocks of items are smaller than others, because requests wait while one is encoded. */
+const PLACED_BLOCK_SHARE = 1 / 4;
 const FILE_BYTES = 20;
 const HISTORY_BLOCK_BYTES = 44;
 
@@ -171,7 +171,8 @@ export class SnapshotData {
       if (stored.expiresMs !== 0) expiries.add(stored);
     };
     const kind = hasCounts ? PLACED_VERSIONED_ITEMS_BLOCK_TAG : PLACED_ITEMS_BLOCK_TAG;
-    const placed = section(kind, items.entriesOnce(), placedItemBytes, write, PLACED_BLOCK_BYTES);
+    const bytesMax = PLACED_BLOCK_SHARE * limits.snapshotBlockBytes;
+    const placed = section(kind, items.entriesOnce(), placedItemBytes, write, bytesMax);
     // A backup may be given up at any time, and a closed view cannot be read.
     for (let next; !this.#isClosed && !(next = placed.next()).done;) {
       yield next.value;
