@@ -16,7 +16,7 @@ type Pause = () => Promise<boolean>;
 type Finding = Unreadable | null | undefined;
 
 const PIECE_ITEMS_MAX = 512;
-/** A read of its own costs about as much as this many further bytes of another. */
+/** A value that needs a separate read counts as this many more bytes, so that a piece has few. */
 const SCATTERED_READ_BYTES = 32 * 1024;
 
 /** Moves the live values of `file` to the newest file. */

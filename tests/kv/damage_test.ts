@@ -149,6 +149,7 @@ Deno.test("a check reads each value of the history once, and also the copies of 
     assert.equal(await cleanFile(state, (written[2] as StoredItem).file, goOn), null);
     const copy = state.find(KEY) as StoredItem;
     const { revision } = world.put("4");
+    // Two flips damage nothing, but bring all values to the disk.
     await world.flip(copy);
     await world.flip(copy);
     const before = values.readCounts.read;

@@ -168,9 +168,7 @@ export class Router {
     // A path without a key is cheap to parse, so an invalid query is refused before the body is
     // read.
     const target = entry.parseTarget(request.target);
-    const { route, counterOf, parseTarget } = entry;
-    if (!target.ok) return problemOf(route, request, target.error);
-    return { route, counterOf, parseTarget, target };
+    return target.ok ? { ...entry, target } : problemOf(entry.route, request, target.error);
   }
 
   #mistake(route: Endpoint, request: Request, error: unknown): Response {
