@@ -67,16 +67,23 @@ const LARGE: readonly Line[] = [
   { label: "p99 of these, ms", row: "cold page cache, p99 ms" },
 ];
 
+/** The unit of a row in the report. The README shows milliseconds as seconds. */
+type Unit = "" | "ms" | "s" | "MiB";
+
+const GIB = "overwrites in 1 GiB, three nodes";
+
 /** The rows of the README's table, by their labels there. */
-const HEADLINES: Readonly<Record<string, readonly [row: string, unit: "" | "s" | "MiB"]>> = {
+const HEADLINES: Readonly<Record<string, readonly [row: string, unit: Unit]>> = {
   "durable writes/s, 64 clients": ["writes, 64 clients: per s", ""],
   "linearizable reads/s, 64 clients": ["reads, 64 clients: per s", ""],
   "pause after the leader's process is killed": [
     "longest gap of writes, leader killed -9: ms",
-    "s",
+    "ms",
   ],
-  "restart of all nodes with 100,000 keys": [`${RESTART}, 100,000 keys: ms`, "s"],
+  "restart of all nodes with 100,000 keys": [`${RESTART}, 100,000 keys: ms`, "ms"],
+  "restart of all nodes with 1 GiB": [`${GIB}: restart, s`, "s"],
   "memory of an empty node": ["memory per node, no keys: RSS MiB", "MiB"],
+  "peak memory of a node with 1 GiB": [`${GIB}: peak RSS MiB without file pages`, "MiB"],
 };
 
 const NONE = "–";
@@ -186,12 +193,14 @@ function median(row: Comparison | undefined, target: string): number {
 
 function figure(row: Comparison | undefined, target: string): string {
   const value = median(row, target);
-  return Number.isNaN(value) ? NONE : value === 0 ? "0" : number(value);
+  if (Number.isNaN(value)) return NONE;
+  return Number.isInteger(value) ? value.toLocaleString("en") : number(value);
 }
 
-function headline(row: Comparison | undefined, target: string, unit: string): string {
+function headline(row: Comparison | undefined, target: string, unit: Unit): string {
   const value = median(row, target);
   if (Number.isNaN(value)) return NONE;
-  if (unit === "s") return `${Number((value / 1000).toPrecision(2))} s`;
+  const seconds = unit === "ms" ? value / 1000 : value;
+  if (unit === "ms" || unit === "s") return `${Number(seconds.toPrecision(2))} s`;
   return `${Math.round(Number(value.toPrecision(3))).toLocaleString("en")} ${unit}`;
 }
