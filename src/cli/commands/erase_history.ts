@@ -26,6 +26,8 @@ Examples:
   keva erase-history --cluster-name shop --wait 1h
   keva erase-history --check`;
 
+/** After this time the command tells what it is waiting for. */
+const QUIET_MS = 15_000;
 const POLL_MS = 250;
 const WAIT_SECONDS = 600;
 /** How long to wait if only members are left that do not answer. */
@@ -81,11 +83,13 @@ function unfinished(members: Members, revision: number): Members {
 }
 
 async function waitForMembers(
-  { ports: { clock } }: Context,
+  context: Context,
   client: KevaClient,
   { revision, seconds }: { readonly revision: number; readonly seconds: number },
 ): Promise<Members> {
-  const endAt = clock.now() + 1000 * seconds;
+  const { clock } = context.ports;
+  const [endAt, quietUntil] = [clock.now() + 1000 * seconds, clock.now() + QUIET_MS];
+  const told = new Set<string>();
   for (let workedAt = clock.now();; await sleep(clock, POLL_MS)) {
     const isLast = () => clock.now() >= Math.min(endAt, workedAt + ABSENT_MS);
     try {
@@ -93,12 +97,23 @@ async function waitForMembers(
       const left = unfinished(members, revision);
       if (left.some(({ status }) => status !== undefined)) workedAt = clock.now();
       if (left.length === 0 || isLast()) return members;
+      for (const line of clock.now() < quietUntil ? [] : left.map(progressOf)) {
+        if (!told.has(line)) printNotice(context, line);
+        told.add(line);
+      }
     } catch (error) {
       if (!(error instanceof KevaError)) throw error;
       if (!isLast()) continue;
       throw new CommandError(`the nodes cannot be asked whether they have finished; ${ASK_AGAIN}`);
     }
   }
+}
+
+function progressOf({ id, status }: Members[number]): string {
+  const step = status === undefined
+    ? "it does not answer"
+    : status.erasure?.step ?? "it has not caught up yet";
+  return printableText(`${id} has not finished: ${step}`);
 }
 
 const ASK_AGAIN = 'see later with "keva erase-history --check"';
@@ -110,12 +125,7 @@ function report({ stdout }: Context, members: Members, revision: number): void {
   if (done.length > 0) {
     stdout.write(`The history up to revision ${revision} is erased on ${names(done)}.\n`);
   }
-  for (const { id, status } of left) {
-    const step = status === undefined
-      ? "it does not answer"
-      : status.erasure?.step ?? "it has not caught up yet";
-    stdout.write(`${printableText(`${id} has not finished: ${step}`)}.\n`);
-  }
+  for (const member of left) stdout.write(`${progressOf(member)}.\n`);
   stdout.write("Backups and copies of data directories from before still have the old data.\n");
   if (left.length === 0) return;
   throw new CommandError(`old data may still be on ${names(left)}; ${ASK_AGAIN}`);

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { fakeCluster } from "../../client/fake_cluster.ts";
-import { keva } from "../fake_context.ts";
+import { keva, world } from "../fake_context.ts";
 import { on, withCluster } from "../machines.ts";
 
 Deno.test("erase-history needs the cluster's name, and spares items and idle watches", () =>
@@ -60,4 +60,19 @@ Backups and copies of data directories from before still have the old data.
     stderr,
     /^keva: old data may still be on n2, n3 and n4; see later with .*--check"\n$/,
   );
+});
+
+Deno.test("erase-history says once what it is waiting for, when that takes long", async () => {
+  const status = (doneRevision: number) => {
+    const erasure = { revision: 9, doneRevision, step: "it needs space" };
+    return Response.json({ cluster: "shop", members: [{ id: "n1", status: { erasure } }] });
+  };
+  const { context: { ports } } = world();
+  const cluster = fakeCluster(status(4), status(4), status(4), status(4), status(9));
+  const clock = { ...ports.clock, now: () => ports.clock.now() + 10_000 * cluster.calls.length };
+  const { exit, stderr } = await keva(["erase-history", "--check"], {
+    cluster,
+    overrides: { ports: { ...ports, clock } },
+  });
+  assert.deepEqual([exit, stderr], [0, "keva: n1 has not finished: it needs space\n"]);
 });
