@@ -134,8 +134,8 @@ const TABLE = {
   keysInvalid: row(409, "The keys of the nodes cannot be read", "Correct the file, then reload."),
   upgradeIncomplete: row(
     409,
-    "Not all nodes have the new version",
-    "Start all nodes with the new version, then finish the upgrade again.",
+    "The upgrade is not finished",
+    'When all nodes run the new version, run "keva upgrade finish".',
   ),
   clockRefused: row(409, "Cluster time cannot be set now", "Nothing was changed."),
   memberUnknown: row(404, "There is no such member", "Nothing was changed."),
@@ -192,7 +192,7 @@ const TABLE = {
   nodeNeeded: row(
     409,
     "The cluster needs this node",
-    "Start the missing nodes, or let them catch up, and try again.",
+    'Let the other nodes catch up, or repair them as "keva doctor" says, and try again.',
   ),
   recordsFull: row(
     507,
