@@ -39,6 +39,7 @@ export class Records {
   readonly #hash: Hash;
   readonly #digest: ItemsDigest;
   readonly #records = new Map<string, StateRecord>();
+  #bodyBytes = 0;
 
   constructor(hash: Hash) {
     this.#hash = hash;
@@ -50,7 +51,7 @@ export class Records {
   }
 
   get sizeBytes(): number {
-    return this.#records.values().reduce((sum, { body }) => sum + MEMORY_BYTES + body.length, 0);
+    return this.size * MEMORY_BYTES + this.#bodyBytes;
   }
 
   get(kind: RecordKind, name: string): StateRecord | undefined {
@@ -83,6 +84,7 @@ export class Records {
   set(record: StateRecord): boolean {
     const existed = this.#remove(keyOf(record.kind, record.name));
     this.#records.set(keyOf(record.kind, record.name), record);
+    this.#bodyBytes += record.body.length;
     invariant("S8", this.size <= limits.recordsMax, () => `${this.size} records`);
     this.#digest.add(...this.#digested(record));
     return existed;
@@ -103,6 +105,7 @@ export class Records {
     const before = this.#records.get(key);
     if (before === undefined) return false;
     this.#digest.remove(...this.#digested(before));
+    this.#bodyBytes -= before.body.length;
     return this.#records.delete(key);
   }
 

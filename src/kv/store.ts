@@ -203,9 +203,10 @@ export class KvState {
     return this.sizeBytes - this.unusedBytes + this.files.liveBytes;
   }
 
-  /** About the size of a checkpoint of the items. */
+  /** About the size of a checkpoint. */
   get checkpointBytes(): number {
-    return this.sizeBytes - this.unusedBytes + PLACED_ITEM_BYTES_MAX * this.size;
+    const itemBytes = this.sizeBytes - this.unusedBytes + PLACED_ITEM_BYTES_MAX * this.size;
+    return itemBytes + this.uncountedBytes;
   }
 
   /** The memory for old items that snapshots, backups and reads of earlier revisions need. */

@@ -63,6 +63,10 @@ export class SnapshotFiles implements SnapshotStore {
     return new Set(this.#held.values().flatMap((files) => files.map(({ number }) => number)));
   }
 
+  releaseValueFiles(): void {
+    for (const name of [...this.#held.keys()]) this.#hold(name, undefined);
+  }
+
   latest(): SnapshotRef | undefined {
     return this.#latest;
   }

@@ -207,6 +207,8 @@ export interface SnapshotStore {
   readonly values: ValueStore;
   /** The numbers of those that the stored checkpoints need. */
   valueFiles(): Set<number>;
+  /** Lets those files be deleted. A start before the next checkpoint finds their values missing. */
+  releaseValueFiles(): void;
   /** The newest snapshot that is durable and verified. The node starts from it and sends it. */
   latest(): SnapshotRef | undefined;
   /** Whether a background check has found this snapshot damaged, and it is not replaced yet. */

@@ -58,6 +58,14 @@ function takeFreeSpace(cluster: SimCluster, ids = cluster.ids): void {
   for (const id of ids) cluster.disk(id).faults.capacityBytes = cluster.disk(id).usedBytes;
 }
 
+/** Lets another program take space until the node has only its reserve. */
+async function squeeze(cluster: SimCluster, id: string): Promise<void> {
+  while (!cluster.node(id).status().acceptsDeletes) {
+    takeFreeSpace(cluster, [id]);
+    await cluster.clock.advance(2_000);
+  }
+}
+
 async function untilRoom(cluster: SimCluster): Promise<void> {
   await cluster.clock.until(() => cluster.ids.every((id) => !cluster.node(id).status().diskFull));
   await cluster.clock.advance(3_000);
@@ -147,20 +155,14 @@ Deno.test("a burst that is larger than the disk is refused in time, and leaves r
 Deno.test("a leader without room hands over, and values are refused when a majority has none", async () => {
   const cluster = await started(3);
   await store(cluster, 32);
-  const squeeze = async (id: string) => {
-    while (!cluster.node(id).status().acceptsDeletes) {
-      takeFreeSpace(cluster, [id]);
-      await cluster.clock.advance(2_000);
-    }
-  };
   await cluster.clock.advance(2_000);
   const first = await cluster.leader();
-  await squeeze(first);
+  await squeeze(cluster, first);
   const second = await cluster.leader();
   assert.notEqual(second, first);
   valueOf(await cluster.put(first, "small", "value"));
   const third = cluster.ids.find((id) => id !== first && id !== second) as string;
-  await squeeze(third);
+  await squeeze(cluster, third);
   const refused = await cluster.put(second, "small", "value");
   assert.match(refused.ok ? "" : refused.error.reason, /the disks of n\d, n\d are full, but/);
   await remove(cluster, "small");
@@ -206,6 +208,29 @@ Deno.test("a follower with room for only two copies of the data loads a snapshot
   assert.ok((await cluster.start("n3")).ok);
   assert.equal(await cluster.get("n3", "key 47"), VALUE);
 });
+
+for (const isKilled of [false, true]) {
+  Deno.test(`a follower with room for one copy of the data replaces its old values; killed: ${isKilled}`, async () => {
+    const cluster = await started(3, { snapshotBytes: 2 * MIB });
+    await store(cluster, 72);
+    await outdate(cluster, 72);
+    await cluster.start("n3");
+    const { snapshots } = cluster.node("n3").parts.directory;
+    await cluster.clock.until(() => snapshots.valueFiles().size === 0);
+    if (isKilled) {
+      cluster.crash("n3");
+      assert.ok((await cluster.start("n3")).ok);
+    }
+    const { lastIndex } = cluster.node(await cluster.leader()).status();
+    await cluster.clock.until(() => cluster.node("n3").status().lastIndex >= lastIndex);
+    await untilRoom(cluster);
+    for (const id of cluster.ids) cluster.crash(id);
+    assert.ok((await cluster.start("n3")).ok);
+    const { state } = cluster.node("n3");
+    const items = [...state.range({ start: utf8("key"), end: utf8("kez") }, false)];
+    assert.equal(valueOf(await cluster.wait(Promise.resolve(state.load(items)))).length, 72);
+  });
+}
 
 for (const memoryBytes of [MIB, 256 * MIB]) {
   Deno.test(`a follower without room for a snapshot catches up after deletes, with ${memoryBytes / MIB} MiB for values`, async () => {
@@ -288,6 +313,7 @@ Deno.test("writes are refused without effect while one follower is full and the 
   await store(cluster, 72);
   await outdate(cluster, 72);
   await cluster.start("n3");
+  cluster.node("n3").state.values.fullDiskBytesMax = MIB;
   await cluster.clock.until(() => cluster.node("n3").status().diskFull === true);
   await cluster.clock.advance(5_000);
   const leader = await cluster.leader();
@@ -347,3 +373,41 @@ Deno.test("deletes free space although a checkpoint is much larger than a value 
     Object.assign(limits, { valueFileBytesMax });
   }
 });
+
+Deno.test("deletes free space although most of a checkpoint is remembered results", async () => {
+  const cluster = await started(1);
+  await store(cluster, 24);
+  for (let at = 0; at < 50; at++) {
+    valueOf(await cluster.put("n1", "job", "j".repeat(100_000)));
+    const steps = [{ kind: "get", key: utf8("job") }, {
+      kind: "delete",
+      key: utf8("job"),
+    }] as const;
+    const pop = { checks: [], steps, elseSteps: [], request: `pop ${at}` };
+    valueOf(await cluster.wait(cluster.node("n1").execute(pop, Infinity)));
+    await cluster.clock.advance(20);
+  }
+  for (let round = 0; round < 10; round++) {
+    takeFreeSpace(cluster);
+    await cluster.clock.advance(2_000);
+  }
+  for (let at = 0; at < 24; at++) await remove(cluster, `key ${at}`);
+  await cluster.clock.advance(30_000);
+  assert.deepEqual(cluster.logged.get("n1")!.filter((line) => /^snapshot failed/.test(line)), []);
+  valueOf(await cluster.put("n1", "again", VALUE));
+});
+
+for (const nodes of [1, 3]) {
+  Deno.test(`${nodes} nodes refuse short appends whose values would take the reserve`, async () => {
+    const cluster = await started(nodes);
+    await store(cluster, 80);
+    await cluster.clock.advance(5_000);
+    const append = { kind: "append", value: utf8("x"), bytesMax: MIB } as const;
+    const steps = Array.from({ length: 48 }, (_, at) => ({ ...append, key: utf8(`key ${at}`) }));
+    const command = { checks: [], steps, elseSteps: [] };
+    const answer = await cluster.wait(cluster.node("n1").execute(command, Infinity));
+    assert.match(answer.ok ? "" : answer.error.reason, /too full for a write of this size/);
+    valueOf(await cluster.put("n1", "small", "value"));
+    await remove(cluster, "key 0");
+  });
+}

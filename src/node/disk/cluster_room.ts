@@ -6,11 +6,12 @@
  * refuses in time, nodes with little room report how much, and the leader subtracts each write.
  */
 
+import { decodeCommand, rewrittenBytes } from "../../kv/mod.ts";
 import { type Index, majority, type NodeId, type Term } from "../../raft/mod.ts";
 import { decodeStatus } from "../cluster_view.ts";
 import type { NodeContext } from "../context.ts";
-import { type DiskReport, hasValues } from "./full_disk.ts";
-import { COPIES, type DiskSpace } from "./space.ts";
+import { type DiskReport, hasValues, REPORTED_ROOM_BYTES_MAX } from "./full_disk.ts";
+import { COPIES, type DiskSpace, fits } from "./space.ts";
 
 type Context = NodeContext & {
   readonly space: DiskSpace;
@@ -84,14 +85,27 @@ export class ClusterRoom {
   admit(command: Uint8Array): string | null {
     const { raft, space } = this.#context;
     if (raft.role !== "leader" || this.refusal !== null) return null;
-    const lacking = this.#rooms.size === 0 ? null : this.#lacking;
-    if (lacking === null && space.admit(command.length)) {
-      for (const room of this.#rooms.values()) room.bytes -= COPIES * command.length;
+    const bytes = this.#bytesOf(command);
+    const lacking = this.#rooms.size === 0 ? null : this.#lacking(bytes);
+    if (lacking === null && space.admit(bytes)) {
+      for (const room of this.#rooms.values()) room.bytes -= bytes;
       return null;
     }
     if (!hasValues({ kind: "command", payload: command })) return null;
-    const disks = space.isLow ? "the leader's disk is" : `the disks of ${lacking?.join(", ")} are`;
-    return `${disks} full, but deletes still work, and free space`;
+    const disks = space.lacks(bytes)
+      ? "the leader's disk is"
+      : `the disks of ${lacking?.join(", ")} are`;
+    const isLow = space.isLow || this.#lacking(0) !== null;
+    const full = isLow ? "full" : "too full for a write of this size";
+    return `${disks} ${full}, but deletes still work, and free space`;
+  }
+
+  /** The disk space that a command takes. It is decoded only while some node has little room. */
+  #bytesOf(command: Uint8Array): number {
+    const { space, state } = this.#context;
+    const isAmple = this.#rooms.size === 0 && space.roomBytes >= REPORTED_ROOM_BYTES_MAX;
+    const decoded = isAmple || !space.hasReserve ? null : decodeCommand(command);
+    return COPIES * command.length + (decoded?.ok ? rewrittenBytes(decoded.value, state()) : 0);
   }
 
   /**
@@ -102,20 +116,22 @@ export class ClusterRoom {
     const { clock, node, raft } = this.#context;
     const lowMs = clock.now() - (this.#lowLeaderSince ??= clock.now());
     if (lowMs < LOW_SHARE_OF_TIMEOUT * node.timing.electionTimeoutMs) return;
-    if (this.#lacking === null) raft.transfer(this.#withoutRoom);
+    if (this.#lacking(0) === null) raft.transfer(this.#withoutRoom(0));
   }
 
-  /** The nodes that are full or low, including this one. */
-  get #withoutRoom(): ReadonlySet<NodeId> {
+  /** The nodes that have no room for `bytes` besides their reserve, including this one. */
+  #withoutRoom(bytes: number): ReadonlySet<NodeId> {
     const { clock, node, self, space } = this.#context;
     const since = clock.now() - node.timing.electionTimeoutMs;
     for (const [id, { at }] of this.#rooms) if (at <= since) this.#rooms.delete(id);
-    const low = this.#rooms.entries().filter(([, { bytes }]) => bytes <= 0).map(([id]) => id);
-    return new Set([...this.fullPeers, ...low, ...space.isLow ? [self] : []]);
+    const low = this.#rooms.entries().filter(([, room]) => !fits(bytes, room.bytes)).map(([id]) =>
+      id
+    );
+    return new Set([...this.fullPeers, ...low, ...space.lacks(bytes) ? [self] : []]);
   }
 
-  get #lacking(): NodeId[] | null {
-    return this.#preventingMajority(this.#withoutRoom);
+  #lacking(bytes: number): NodeId[] | null {
+    return this.#preventingMajority(this.#withoutRoom(bytes));
   }
 
   /** The voters in `withoutRoom`, if the other reachable ones are no majority; otherwise null. */

@@ -19,7 +19,7 @@ import type { NodeStatus } from "../../wire/mod.ts";
 import type { Applier } from "../applier.ts";
 import { encodeStatus } from "../cluster_view.ts";
 import type { NodeContext } from "../context.ts";
-import type { DiskSpace } from "./space.ts";
+import { COPIES, type DiskSpace } from "./space.ts";
 
 type Context = NodeContext & {
   readonly applier: Applier;
@@ -38,7 +38,7 @@ export const UNREQUESTED_STATUS_ID = 0;
 const RETRY_MS = 1_000;
 const DEFER_MS_MAX = 4_000;
 /** More room than this is not reported, because no burst of writes can use it up between reports. */
-const REPORTED_ROOM_BYTES_MAX = 256 * 1024 * 1024;
+export const REPORTED_ROOM_BYTES_MAX = 256 * 1024 * 1024;
 
 export class FullDiskHandler {
   readonly #context: Context;
@@ -129,7 +129,7 @@ export class FullDiskHandler {
   defers(entries: readonly Entry[]): boolean {
     const { cleaner, clock, snapshots, space } = this.#context;
     const bytes = entries.reduce((sum, one) => sum + one.payload.length, 0);
-    if (space.admit(bytes) || !(cleaner.isRunning || snapshots.isFreeing)) {
+    if (space.admit(COPIES * bytes) || !(cleaner.isRunning || snapshots.isFreeing)) {
       this.#deferring = null;
       return false;
     }

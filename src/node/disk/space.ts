@@ -28,6 +28,8 @@ const SLACK_BYTES = MIB / 2;
 const PROMISED_BYTES_MAX = 16 * MIB;
 /** A low node needs this much room to accept values again, so that it does not change at each write. */
 const RESUME_BYTES = MIB;
+/** Room must last this long before it is logged, because it comes and goes with each checkpoint. */
+const SETTLED_MS = 2_000;
 /** A value is written to the log and to a value file. */
 export const COPIES = 2;
 /** With less room than this, it is measured at every tick, and otherwise at this interval. */
@@ -49,6 +51,8 @@ export class DiskSpace {
   #roomBytes = Infinity;
   #hasReserve = false;
   #isLow = false;
+  /** When the node was last low, until it has logged that it has space again. */
+  #lowAt: number | null = null;
   #measureAt = 0;
   #releasedAt = -Infinity;
   #growAt = 0;
@@ -91,13 +95,17 @@ export class DiskSpace {
     return this.#hasReserve ? this.#roomBytes - PROMISED_BYTES_MAX : Infinity;
   }
 
-  /** Whether a command of this size may write values. It is counted, as a burst outruns the ticks. */
-  admit(commandBytes: number): boolean {
+  /** Takes room for this many bytes if there is enough. It counts, as a burst outruns the ticks. */
+  admit(bytes: number): boolean {
     if (!this.#hasReserve && this.#mayHaveReserve) this.measure();
     if (this.#hasReserve && this.#roomBytes <= 0) this.#setLow(true);
-    if (this.#isLow) return false;
-    this.#roomBytes -= COPIES * commandBytes;
+    if (this.lacks(bytes)) return false;
+    this.#roomBytes -= bytes;
     return true;
+  }
+
+  lacks(bytes: number): boolean {
+    return this.#isLow || (this.#hasReserve && !fits(bytes, this.#roomBytes));
   }
 
   /** Whether the spare file has space to release. */
@@ -169,11 +177,15 @@ export class DiskSpace {
   }
 
   #setLow(isLow: boolean): void {
-    if (isLow === this.#isLow) return;
+    const { clock, fullDisk, log } = this.#context;
     this.#isLow = isLow;
-    const { log } = this.#context;
-    if (isLow) log.error("disk nearly full; only deletes are accepted");
-    else if (!this.#context.fullDisk.isFull) log.info("disk has space again");
+    if (isLow) {
+      if (this.#lowAt === null) log.error("disk nearly full; only deletes are accepted");
+      this.#lowAt = clock.now();
+    } else if (this.#lowAt !== null && clock.now() >= this.#lowAt + SETTLED_MS) {
+      this.#lowAt = null;
+      if (!fullDisk.isFull) log.info("disk has space again");
+    }
   }
 
   #resizeSpare(): void {
@@ -182,12 +194,17 @@ export class DiskSpace {
     // One step too many is kept, so that a reserve which varies a little causes no writes.
     if (spare.sizeBytes > this.#reserveBytes + SPARE_STEP_BYTES) spare.shrinkTo(this.#reserveBytes);
     const isLent = this.isTight && now < this.#releasedAt + RELEASED_MS;
-    const fits = this.#freeBytes >= SPARE_STEP_BYTES + MIB;
-    if (spare.sizeBytes >= this.#reserveBytes || isLent || !fits || now < this.#growAt) return;
+    const canGrow = this.#freeBytes >= SPARE_STEP_BYTES + MIB;
+    if (spare.sizeBytes >= this.#reserveBytes || isLent || !canGrow || now < this.#growAt) return;
     const sizeBytes = spare.sizeBytes;
     void spare.grow().then((hasGrown) => this.#growAt = hasGrown ? 0 : now + RELEASED_MS);
     this.#freeBytes -= spare.sizeBytes - sizeBytes;
   }
+}
+
+/** Whether a write of `bytes` leaves the reserve of a node with this much room alone. */
+export function fits(bytes: number, roomBytes: number): boolean {
+  return roomBytes > 0 && bytes <= roomBytes + MARGIN_BYTES;
 }
 
 /** The size of the disk with the data directory, if it is known. */

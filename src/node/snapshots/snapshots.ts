@@ -106,7 +106,7 @@ export class Snapshots {
   /** Whether the newest snapshot is an image. */
   #isImage = false;
   #free = { at: -Infinity, bytes: 0 };
-  /** The last entry that a follower needed, and that could not be read from disk. */
+  /** A snapshot must reach this index, because the log or the values before it cannot be read. */
   #unreadable: Index = 0;
 
   constructor(context: Context) {
@@ -246,6 +246,24 @@ export class Snapshots {
     const isRefPending = raft.status.snapshot.index > directory.wal.status().snapshotRef.index;
     return applier.applied >= Math.max(index, 1) && !isRefPending && this.#mayTake() &&
       await this.#take();
+  }
+
+  /**
+   * Frees the values of the stored state if a leader's snapshot has replaced that state, and the
+   * disk has room for only one of the two. No promise depends on them: entries beyond this node's
+   * log are committed, so a majority without it has all that it had, and it cannot be elected.
+   */
+  #dropReplacedValues(): void {
+    const { applier: { applied, kv }, directory, fullDisk, log, raft, space } = this.#context;
+    if (!fullDisk.isFull || applied <= raft.status.last.index || !this.#snapshotter.idle) return;
+    const stored = directory.snapshots.valueFiles();
+    if (stored.values().some((file) => kv.files.uses(file))) return;
+    const lackingBytes = -space.cleanableBytes;
+    if (lackingBytes <= 0 || lackingBytes > directory.values.sizeBytes(stored)) return;
+    log.warn("outdated values deleted to make room for a snapshot");
+    directory.snapshots.releaseValueFiles();
+    // The next leader may continue the log instead of offering a snapshot.
+    this.#unreadable = applied;
   }
 
   get #lacksEntry(): boolean {
@@ -472,6 +490,7 @@ export class Snapshots {
    * time while a long message is on its way to or from its peer.
    */
   tick({ to, from }: { readonly to: readonly NodeId[]; readonly from: readonly NodeId[] }): void {
+    this.#dropReplacedValues();
     this.#takeEarly();
     this.#takeWhenWorthwhile();
     this.sender.tick(to);
