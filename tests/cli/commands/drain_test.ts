@@ -27,7 +27,7 @@ Deno.test("drain says that a node is safe to stop, or why it is not", () =>
     assert.deepEqual([needed.exit, needed.stdout], [1, ""]);
     assert.match(
       needed.stderr,
-      /^keva: without n1, . of 3 nodes would be up with all data, and writes need 2: .*n3 cannot be reached\. Start the missing nodes/,
+      /^keva: without n1, . of 3 nodes would be up with all data, and writes need 2: .*n3 cannot be reached\. Let the other nodes catch up/,
     );
     assert.equal((await keva("put", "k", "w")).exit, 0);
     const unknown = await keva("drain", "n\x1b4");
