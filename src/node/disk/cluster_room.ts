@@ -124,9 +124,8 @@ export class ClusterRoom {
     const { clock, node, self, space } = this.#context;
     const since = clock.now() - node.timing.electionTimeoutMs;
     for (const [id, { at }] of this.#rooms) if (at <= since) this.#rooms.delete(id);
-    const low = this.#rooms.entries().filter(([, room]) => !fits(bytes, room.bytes)).map(([id]) =>
-      id
-    );
+    const tooSmall = this.#rooms.entries().filter(([, room]) => !fits(bytes, room.bytes));
+    const low = tooSmall.map(([id]) => id);
     return new Set([...this.fullPeers, ...low, ...space.lacks(bytes) ? [self] : []]);
   }
 

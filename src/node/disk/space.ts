@@ -95,7 +95,7 @@ export class DiskSpace {
     return this.#hasReserve ? this.#roomBytes - PROMISED_BYTES_MAX : Infinity;
   }
 
-  /** Takes room for this many bytes if there is enough. It counts, as a burst outruns the ticks. */
+  /** Whether `bytes` fit. They are subtracted at once, as a burst is faster than the ticks. */
   admit(bytes: number): boolean {
     if (!this.#hasReserve && this.#mayHaveReserve) this.measure();
     if (this.#hasReserve && this.#roomBytes <= 0) this.#setLow(true);
@@ -104,6 +104,7 @@ export class DiskSpace {
     return true;
   }
 
+  /** Whether a write of `bytes` must be refused to protect the reserve. */
   lacks(bytes: number): boolean {
     return this.#isLow || (this.#hasReserve && !fits(bytes, this.#roomBytes));
   }
@@ -202,7 +203,7 @@ export class DiskSpace {
   }
 }
 
-/** Whether a write of `bytes` leaves the reserve of a node with this much room alone. */
+/** Whether a node with `roomBytes` can store `bytes` without using its reserve. */
 export function fits(bytes: number, roomBytes: number): boolean {
   return roomBytes > 0 && bytes <= roomBytes + MARGIN_BYTES;
 }

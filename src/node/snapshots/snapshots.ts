@@ -250,8 +250,8 @@ export class Snapshots {
 
   /**
    * Frees the values of the stored state if a leader's snapshot has replaced that state, and the
-   * disk has room for only one of the two. No promise depends on them: entries beyond this node's
-   * log are committed, so a majority without it has all that it had, and it cannot be elected.
+   * disk has room for only one of the two. That is safe because entries beyond this node's log are
+   * committed: a majority of other nodes has all of its data, and this node cannot be elected.
    */
   #dropReplacedValues(): void {
     const { applier: { applied, kv }, directory, fullDisk, log, raft, space } = this.#context;
