@@ -24,14 +24,14 @@ Deno.test("tables, chart and README show the report, and mark where Keva is behi
     report("bench", {
       "writes, 64 clients: per s": [12_345, 6_000],
       "reads, 64 clients: per s": [1_000, 3_000],
-      "overwrites in 2 GiB, one node: restart, s": [40, 10],
-      "overwrites in 500 MiB, one node: restart, s": [2, 3],
+      "overwrites in 2 GiB, one node: restart, s": [42.04, 10.5],
+      "overwrites in 500 MiB, one node: restart, s": [2.5, 3],
     }),
     PAGES,
   );
   assert.ok(page.includes("| writes/s, 64 clients | 12,345 | 6,000 |"));
   assert.ok(page.includes("| reads/s, 64 clients | **1,000** | 3,000 |"));
-  assert.ok(page.includes("| restart, s | 2.00 | 3.00 | **40.0** | 10.0 |"));
+  assert.ok(page.includes("| restart, s | 2.50 | 3 | **42.0** | 10.5 |"));
   assert.ok(!page.includes("writes/s, 1 client"), "no figure of an earlier report stays");
   assert.ok(readme.includes("|durable writes/s, 64 clients|12,300 |6,000 |"));
   const bars = [...chart.matchAll(/<rect class="(keva|etcd)".*\n.*>(.*)×/g)];
