@@ -427,6 +427,8 @@ export const limits = {
    * response.
    */
   refusedConnectionsMax: 64,
+  /** Connections that are ended for a timeout in one turn of the event loop. More: in later turns. */
+  timeoutsPerTurnMax: 32,
 
   /**
    * HTTP/2 streams of one connection and of all. More: REFUSED_STREAM, effect none. Each connection

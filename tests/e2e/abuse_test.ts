@@ -34,6 +34,9 @@ const BASELINE_MS = 4_000;
 
 clusterTest("abuse: thousands of slow and silent connections do not disturb other clients", {
   settings: SETTINGS,
+  // With a twentieth of a core, the attacked node answers too late for a timeout of one second. The
+  // cluster would then have no leader while another node is down.
+  waitTime: 5,
   openFilesMax: OPEN_FILES,
   needs: [LINUX],
 }, async ({ cluster }) => {

@@ -127,8 +127,13 @@ export class ServerConnection implements UnsentAnswer {
   }
 
   get bufferBytes(): number {
-    const isEnding = this.#phase === "closed" || this.#closeAt < Infinity;
-    return isEnding ? 0 : this.#connection.bufferBytes ?? 0;
+    const isClosing = this.#phase === "closed" || this.#closeAt < Infinity;
+    return isClosing ? 0 : this.#connection.bufferBytes ?? 0;
+  }
+
+  /** Whether the connection is closed, or takes no more requests. */
+  get isEnding(): boolean {
+    return this.#over || this.#http2?.isEnding === true;
   }
 
   /** Whether no request is in progress, and no byte of the next one has arrived. */

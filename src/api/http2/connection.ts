@@ -230,6 +230,10 @@ export class Http2Connection implements StreamConnectionContext {
     }
   }
 
+  get isEnding(): boolean {
+    return this.#phase !== "open";
+  }
+
   get #isOver(): boolean {
     return this.#phase === "lingering" || this.#phase === "closed";
   }

@@ -45,6 +45,7 @@ export class Connections {
   #accessVersion: number | undefined;
   #reviewAt = Infinity;
   #isRefusing = false;
+  #isExpiring = false;
   #whenEmpty: (() => void) | null = null;
 
   constructor(context: ServerContext, credentials?: CredentialStatus) {
@@ -97,7 +98,7 @@ export class Connections {
   }
 
   expire(nowMs: number): void {
-    for (const connection of this.#all) connection.expire(nowMs);
+    if (!this.#isExpiring) void this.#expireAll(nowMs);
     for (const [connection, { host, refuseAt }] of this.#undecided) {
       if (nowMs < refuseAt) continue;
       this.#undecided.delete(connection);
@@ -135,6 +136,19 @@ export class Connections {
     this.#all.clear();
     this.#serving.clear();
     this.#whenEmpty?.();
+  }
+
+  /** Thousands of connections may time out together, so other work runs in between. */
+  async #expireAll(nowMs: number): Promise<void> {
+    this.#isExpiring = true;
+    let ended = 0;
+    for (const connection of this.#all) {
+      const { isEnding } = connection;
+      connection.expire(nowMs);
+      if (isEnding || !connection.isEnding) continue;
+      if (++ended % limits.timeoutsPerTurnMax === 0) await this.#context.clock.yield();
+    }
+    this.#isExpiring = false;
   }
 
   /**

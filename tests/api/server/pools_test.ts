@@ -174,7 +174,8 @@ const UNSHARED: Record<string, string> = {
   "the size of a step, after which the work goes on": `
     longReadBytes resumedPerStepMax forwardGatherMsMax applyEntriesPerTurnMax applyBytesPerTurnMax
     applyWorkPerTurnMax expiriesPerCommandMax rangeItemsPerTurnMax rangeChangesPerTurnMax
-    streamChangesPerTurnMax watchChangesPerTurnMax watchBytesPerTurnMax turnBytesMax`,
+    streamChangesPerTurnMax watchChangesPerTurnMax watchBytesPerTurnMax turnBytesMax
+    timeoutsPerTurnMax`,
   "only administrators add to it": `
     recordsMax recordNameBytesMax recordBodyBytesMax rolesPerTokenMax prefixesPerTokenMax loginMsMax
     loginsMax loginAuthorityBytesMax clientCertificatesMax clientCertificateMsMax policyRuleBytesMax

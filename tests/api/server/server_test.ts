@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { serveWhileLoading } from "../../../src/api/server/loading.ts";
-import { AssertionError, latin1Bytes, ok, sleep } from "../../../src/base/mod.ts";
+import { AssertionError, latin1Bytes, limits, ok, sleep } from "../../../src/base/mod.ts";
 import { BodyMemoryBudget } from "../../../src/api/http/body_memory.ts";
 import { gate, Harness, request, statuses } from "../support.ts";
 import { MemoryLog } from "../../support/memory_log.ts";
@@ -55,6 +55,24 @@ Deno.test(
     await harness.stop();
   },
 );
+
+Deno.test("connections that time out together are closed over several turns", async () => {
+  const harness = await Harness.start();
+  const { clock, network, server: { counters } } = harness;
+  const dial = () => network.on("a").dial({ host: "server", port: 380 }, 1000);
+  const dialed = Promise.all(Array.from({ length: 200 }, dial));
+  await clock.advance(5);
+  await dialed;
+  const closedAtPauses: number[] = [];
+  clock.yield = () => {
+    closedAtPauses.push(counters.timeouts);
+    return new Promise((resolve) => clock.soon(resolve));
+  };
+  await clock.advance(limits.headerTimeoutMs + 300);
+  assert.deepEqual(closedAtPauses, [32, 64, 96, 128, 160, 192]);
+  assert.deepEqual([counters.timeouts, counters.open], [200, 0]);
+  await harness.stop();
+});
 
 Deno.test("a rush from a full address does not push out another caller before its request", async () => {
   const limits = { connectionsMax: 12, connectionsPerAddressMax: 4, refusedConnectionsMax: 2 };
