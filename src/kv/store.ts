@@ -121,7 +121,6 @@ export class KvState {
   /** Whether the format level has owners of leases, and room for locks beyond the quota. */
   #hasOwners = false;
   #timeSetting: TimeCorrectionState;
-  /** The number of changes in the history for the entry at `applied`. */
   #changesOfEntry = 0;
 
   /** An empty state whose values are in `values`. */
@@ -186,6 +185,11 @@ export class KvState {
    */
   get work(): number {
     return this.#work;
+  }
+
+  /** The number of items that the last entry has written or deleted. */
+  get changesOfEntry(): number {
+    return this.#changesOfEntry;
   }
 
   /** The length of all values that entries have written so far. */

@@ -84,9 +84,7 @@ export class Applier {
   #needed: NeededValues | undefined;
   /** The last entry whose values were requested ahead of time. */
   #prefetched: Index = 0;
-  /** Payload bytes and entries applied since the last snapshot, to schedule the next one. */
-  #bytesSince = 0;
-  #entriesSince = 0;
+  #sinceSnapshot = { bytes: 0, entries: 0, changes: 0 };
   /** The payload bytes of the log that remain to be replayed after a restart. */
   #replayBytes: number;
 
@@ -133,14 +131,14 @@ export class Applier {
     return this.#loading;
   }
 
-  get sinceSnapshot(): { readonly bytes: number; readonly entries: number } {
-    return { bytes: this.#bytesSince, entries: this.#entriesSince };
+  /** What was applied since the last snapshot. An entry counts as at least one change. */
+  get sinceSnapshot(): { bytes: number; entries: number; changes: number } {
+    return { ...this.#sinceSnapshot };
   }
 
   /** Resets the counters of `sinceSnapshot`, because a snapshot of the present state has begun. */
   snapshotStarted(): void {
-    this.#bytesSince = 0;
-    this.#entriesSince = 0;
+    this.#sinceSnapshot = { bytes: 0, entries: 0, changes: 0 };
   }
 
   /**
@@ -243,9 +241,11 @@ export class Applier {
     }
     this.#replayBytes -= entry.payload.length;
     if (this.#kv.recordsVersion === entry.index) this.#checkLevel();
+    const since = this.#sinceSnapshot;
     // A short append writes its whole value anew, and a start would have to do so again.
-    this.#bytesSince += Math.max(entry.payload.length, this.#kv.writtenBytes - writtenBytes);
-    this.#entriesSince++;
+    since.bytes += Math.max(entry.payload.length, this.#kv.writtenBytes - writtenBytes);
+    since.entries++;
+    since.changes += Math.max(1, this.#kv.changesOfEntry);
     this.#options.hooks.onApplied(entry, outcome);
     return true;
   }

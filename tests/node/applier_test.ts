@@ -62,6 +62,19 @@ Deno.test("Applier.advance() applies fewer entries per turn if they take much wo
   assert.ok(applier.sinceSnapshot.bytes >= 101 * 4 * 1024 * 1024);
 });
 
+Deno.test("Applier.sinceSnapshot counts each changed item, and each entry that changes none", () => {
+  const put = (key: string): Step => ({
+    kind: "put",
+    key: utf8(key),
+    value: utf8("v"),
+    contentType: "",
+  });
+  const { raft, applier } = worldOf([transaction(["a", "b", "c"].map(put)), transaction([])]);
+  applier.advance(raft);
+  const { entries, changes } = applier.sinceSnapshot;
+  assert.deepEqual({ entries, changes }, { entries: 2, changes: 4 });
+});
+
 Deno.test("Applier.advance() applies cheap entries up to the limit on their number", () => {
   const put = transaction([{ kind: "put", key: utf8("k"), value: utf8("v"), contentType: "" }]);
   const { raft, applier } = worldOf(new Array(limits.applyEntriesPerTurnMax + 1).fill(put));

@@ -7,21 +7,24 @@ const STAGGER_SHARE = 1 / 4;
 /** With less free disk space than this multiple of the data, snapshots are not postponed. */
 export const FREE_TO_DATA_MIN = 3;
 
+/** Fewer changes cause no snapshot, so that with a low setting not every transaction does. */
+const CHANGES_MIN = 100_000;
+
 /** A byte of a checkpoint takes about as long to write and to load as this many of values. */
 const CHECKPOINT_COST = 6;
 /** Checkpoints that only shorten a start write this much on average, which takes 2 % of a core. */
 const AFFORDABLE_BYTES_PER_MS = 640;
 /** A shorter log is applied within a moment. */
-const SHORT_LOG = { entries: 10_000, shareOfSetting: 1 / 10 };
-/** Applying an entry takes about as long as loading this much of a checkpoint. */
-const BYTES_PER_ENTRY = 512;
+const SHORT_LOG = { changes: 10_000, shareOfSetting: 1 / 10 };
+/** Applying a change takes about as long as loading this much of a checkpoint. */
+const BYTES_PER_CHANGE = 512;
 
 export type LogGrowth = {
   readonly settings: { readonly snapshotBytes: number; readonly snapshotEntries: number };
   /** `sizeBytes` is what a snapshot costs, and so how much log is worth keeping to avoid one. */
   readonly state: { readonly applied: number; readonly sizeBytes: number };
-  /** The bytes and entries that were applied since the last snapshot. */
-  readonly log: { readonly bytes: number; readonly entries: number };
+  /** What was applied since the last snapshot. */
+  readonly log: { readonly bytes: number; readonly entries: number; readonly changes: number };
   /** This node's rank among the voters as a fraction in [0, 1), used to stagger their snapshots. */
   readonly phase: number;
   readonly diskFreeBytes: () => number;
@@ -46,10 +49,10 @@ export function checkpointCostBytes(
 
 /** Whether a checkpoint would make the next start much quicker. */
 export function slowsStart({ settings, state, log }: Omit<LogGrowth, "diskFreeBytes">): boolean {
-  return log.entries >= Math.max(
-    SHORT_LOG.entries,
+  return log.changes >= Math.max(
+    SHORT_LOG.changes,
     SHORT_LOG.shareOfSetting * settings.snapshotEntries,
-    state.sizeBytes / BYTES_PER_ENTRY,
+    state.sizeBytes / BYTES_PER_CHANGE,
   );
 }
 
@@ -69,10 +72,14 @@ function scaleOf({ settings, state }: LogGrowth): number {
   return scale;
 }
 
-/** Snapshots are due at multiples of `interval`, shifted by another offset on each voter. */
+/**
+ * Snapshots are due at multiples of `interval`, shifted by another offset on each voter. They come
+ * sooner if entries change many items, because a start takes time for each change.
+ */
 function hasEnoughEntries({ state, log, phase }: LogGrowth, interval: number): boolean {
   const last = state.applied - log.entries + Math.floor(phase * interval);
-  return log.entries >= interval - last % interval;
+  return log.entries >= interval - last % interval ||
+    log.changes >= (1 + phase * STAGGER_SHARE) * Math.max(interval, CHANGES_MIN);
 }
 
 /**

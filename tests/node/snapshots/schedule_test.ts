@@ -11,15 +11,21 @@ import {
 const MIB = 1024 ** 2;
 const settings = { snapshotBytes: 64 * MIB, snapshotEntries: 100_000 };
 
-type Case = { dataMib: number; entryBytes: number; phase?: number; freeMib?: number };
+type Case = {
+  dataMib: number;
+  entryBytes: number;
+  phase?: number;
+  freeMib?: number;
+  changes?: number;
+};
 
 /** The log from the start until the first snapshot. */
-function firstLog({ dataMib, entryBytes, phase = 0, freeMib = Infinity }: Case) {
+function firstLog({ dataMib, entryBytes, phase = 0, freeMib = Infinity, changes = 1 }: Case) {
   for (let entries = 1;; entries++) {
     const isDue = isSnapshotDue({
       settings,
       state: { applied: entries, sizeBytes: dataMib * MIB },
-      log: { entries, bytes: entries * entryBytes },
+      log: { entries, bytes: entries * entryBytes, changes: entries * changes },
       phase,
       diskFreeBytes: () => freeMib * MIB,
     });
@@ -42,6 +48,11 @@ Deno.test("Small entries are limited by their number, which grows with the state
   assert.deepEqual(counts, [100_000, 100_000, 200_000]);
 });
 
+Deno.test("A transaction counts as many entries as it changes items", () => {
+  const logs = [1, 300].map((dataMib) => firstLog({ dataMib, entryBytes: 800, changes: 8 }));
+  assert.deepEqual(logs.map(({ entries }) => entries), [12_500, 25_000]);
+});
+
 Deno.test("Voters take their snapshots in turn", () => {
   const logs = (entryBytes: number) =>
     [0, 1 / 3, 2 / 3].map((phase) => firstLog({ dataMib: 120, entryBytes, phase }));
@@ -50,9 +61,9 @@ Deno.test("Voters take their snapshots in turn", () => {
 });
 
 Deno.test("A checkpoint that only shortens a start waits longer the more it writes", () => {
-  const isWorthwhile = (mib: number, entries: number, seconds: number) => {
-    const state = { applied: entries, sizeBytes: mib * MIB };
-    const log = { entries, bytes: 100 * entries };
+  const isWorthwhile = (mib: number, changes: number, seconds: number) => {
+    const state = { applied: 1_000, sizeBytes: mib * MIB };
+    const log = { entries: 1_000, bytes: 100 * changes, changes };
     const growth = { settings, state, log, phase: 0 };
     return slowsStart(growth) && affordableAfterMs(growth) <= 1_000 * seconds;
   };
