@@ -159,6 +159,12 @@ export const OVERTAKEN = refusal(
   "More was written during the read than the history can keep; see storage.history_bytes.",
 );
 
+/** The node still has these changes, but it stops, or cannot open their file at the moment. */
+export const UNREADABLE_HISTORY = refusal(
+  "overloaded",
+  "This node cannot read its history at the moment; ask another node.",
+);
+
 /** The error for a value that this node could neither read nor get from another. */
 export function unreadableValue(unreadable: Unreadable): ServiceError {
   const problem = `On this node, ${describeUnreadable(unreadable, false)}`;

@@ -95,6 +95,9 @@ export async function bearWrongClocks(options: TrialOptions): Promise<void> {
   // An outage is simulated by clocks that stay ahead. It is longer than time was ever set back.
   const rightMs = aheadMs + random.between(4_000, 5_000) * HOUR_MS;
   await restart(running, rightMs);
+  // The item is also missing on a node that has not applied its log yet.
+  await cluster.ready();
+  await cluster.converged();
   await served("the outage has ended all lifetimes", () =>
     Promise.resolve(
       running.every((id) => cluster.node(id).state.find(utf8("meanwhile")) === undefined),

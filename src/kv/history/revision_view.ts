@@ -28,8 +28,8 @@ type Part<T> = T & { readonly rest: KeyRange | null };
 
 /**
  * `ready`: the view can be read until the next entry is applied. `behind`: ask again in a later
- * turn of the event loop. `forgotten`: the history no longer reaches back that far. After a
- * promise, which waits for the disk, ask again.
+ * turn of the event loop. `forgotten`: the history no longer reaches back that far, or cannot be
+ * read. After a promise, which waits for the disk, ask again.
  */
 export type Readiness = "ready" | "behind" | "forgotten" | Promise<void>;
 

@@ -15,7 +15,7 @@ import type {
   RevisionView,
   StoredItem,
 } from "../../kv/mod.ts";
-import { REFUSALS, type ServiceError, unreadableValue } from "../errors.ts";
+import { REFUSALS, type ServiceError, UNREADABLE_HISTORY, unreadableValue } from "../errors.ts";
 import {
   firstRangeAtOrAfter,
   intersection,
@@ -217,7 +217,10 @@ export class RangeReader {
       const pause = this.#pauseIfDue();
       if (pause !== null) await pause;
       const readiness = this.#view.prepare(keys, reverse);
-      if (readiness === "forgotten") return null;
+      if (readiness === "forgotten") {
+        if (this.revision >= this.#state.history.floor) this.failure = UNREADABLE_HISTORY;
+        return null;
+      }
       this.#work.items += readiness === "ready" ? CALL_WORK : Infinity;
       if (readiness === "ready") return read(this.#view);
       if (readiness !== "behind") await this.#turns.awaitDisk(readiness, 0);

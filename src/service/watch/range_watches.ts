@@ -34,7 +34,13 @@ import {
 import type { Replica } from "../../node/mod.ts";
 import { type Access, accountOf, type Caller } from "../access.ts";
 import type { Commands } from "../commands.ts";
-import { type Answer, readFailure, refusal, type ServiceError } from "../errors.ts";
+import {
+  type Answer,
+  readFailure,
+  refusal,
+  type ServiceError,
+  UNREADABLE_HISTORY,
+} from "../errors.ts";
 import { checkKeys } from "../validation.ts";
 import { CURSOR_BEFORE_HISTORY, cursorAfterRevision, WatchCursor } from "./cursor.ts";
 import { WatchPermissions } from "./permissions.ts";
@@ -338,6 +344,10 @@ export class WatchStream<W extends RangeWatchRequest> {
       const { wantsPrevious } = request;
       const batch = this.#read(watch, { range, upTo, countMax, bytesMax, isShort, wantsPrevious });
       if (batch === undefined) return;
+      if (batch === null && state.history.hasAllAfter(cursor.position)) {
+        this.#failure = UNREADABLE_HISTORY;
+        return;
+      }
       // A watch that needs a long turn stays first, or the others could take every such turn.
       if (!(isShort && batch?.isFull)) this.#due.delete(watch);
       if (batch === null || batch.isTooLong) {

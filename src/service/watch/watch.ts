@@ -12,7 +12,7 @@ import { type Clock, limits, type MaybePromise, ok, type Result } from "../../ba
 import type { Change, ChangeBatch, Cursor, Item, KeyValue, Revision } from "../../kv/mod.ts";
 import type { Replica } from "../../node/mod.ts";
 import type { Access, Caller } from "../access.ts";
-import { REFUSALS, type ServiceError } from "../errors.ts";
+import { REFUSALS, type ServiceError, UNREADABLE_HISTORY } from "../errors.ts";
 import { prefixRange } from "../key_ranges.ts";
 import { RangeReader } from "../kv/range_reader.ts";
 import type { Consistency } from "../types.ts";
@@ -192,8 +192,11 @@ export class Watch {
   }
 
   #changes(batch: ChangeBatch | null): WatchEvent[] {
-    if (batch === null) return [this.#reset()];
     const { history } = this.#options.replica.state;
+    if (batch === null) {
+      const isKept = history.hasAllAfter(this.#cursor.position);
+      return isKept ? this.#close(UNREADABLE_HISTORY) : [this.#reset()];
+    }
     this.#cursor.moveTo(batch.upTo);
     // The state may have been replaced during the read. The next read then ends in a reset.
     this.#more = history.hasAnyAfter(batch.upTo) || !history.hasAllAfter(batch.upTo);

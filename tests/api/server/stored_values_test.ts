@@ -1,7 +1,7 @@
 /** Reads and watches on every protocol, when values and history have to come from the disk. */
 
 import assert from "node:assert/strict";
-import { ChangeNotifier, err, LEVELS, limits, utf8 } from "../../../src/base/mod.ts";
+import { ChangeNotifier, DiskError, err, LEVELS, limits, utf8 } from "../../../src/base/mod.ts";
 import { openAccess } from "../../../src/service/access.ts";
 import { type Access, nobody, refusal, type ServiceError } from "../../../src/service/mod.ts";
 import { valueFileName } from "../../../src/values/file.ts";
@@ -266,6 +266,26 @@ diskTest("a lost value is an error, and never an old revision", {}, async (clust
   const watch = await node.complete(node.watch("initial=true"));
   assert.deepEqual(eventsOf(watch), ["reset", "closed"]);
   assert.match(watch.body, /"dataWrong"/);
+});
+
+diskTest("a history that cannot be opened is not called compacted", {}, async (cluster) => {
+  const revision = await write(cluster, pairsOf(30, KIB));
+  await write(cluster, pairsOf(30, KIB, "b"));
+  const node = await restarted(cluster);
+  const disk = cluster.disk("n1");
+  const open = disk.open.bind(disk);
+  disk.open = (path, mode) => {
+    if (path.startsWith(VALUES)) throw new DiskError("io", path, "open", "too many open files");
+    return open(path, mode);
+  };
+  assert.match((await node.get("k1000", `?revision=${revision}`)).body, /"overloaded"/);
+  const watch = await node.complete(node.watch(`from=${revision + 1}`));
+  assert.deepEqual(eventsOf(watch), ["closed"]);
+  const create_request = { ...ALL_ITEMS, start_revision: revision + 1 };
+  const ofEtcd = await node.complete(node.open("Watch/Watch", { create_request }).answer);
+  assert.equal(ofEtcd.fields["keva-code"], "overloaded");
+  disk.open = open;
+  assert.match((await node.get("k1000", `?revision=${revision}`)).body, /^a0 /);
 });
 
 diskTest("a node that got a snapshot refuses older revisions", { nodes: 3 }, async (cluster) => {
