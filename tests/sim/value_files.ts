@@ -89,9 +89,11 @@ export class ValueFiles {
     const read = () => cluster.wait(historyOf(cluster.node(id).state, id));
     const before = await read();
     const hasCheckpoint = cluster.node(id).parts.directory.snapshots.valueFiles().size > 0;
-    const { floor } = cluster.node(id).state.history;
+    const { applied, history: { floor } } = cluster.node(id).state;
     nemesis.reboot(id);
     await awaitHealth();
+    // A node whose disk was full has applied entries that its log lacks.
+    await cluster.clock.until(() => cluster.node(id).state.applied >= applied);
     const after = await read();
     const { history } = cluster.node(id).state;
     const isWithinLimits = swarm.historyMs > cluster.clock.now() &&
