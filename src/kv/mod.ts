@@ -16,6 +16,7 @@ export {
   decodeOutcome,
   encodeCommand,
   encodeLongCommand,
+  isEncodedTransaction,
   outcomeBytesMax,
   setCommandTimestamp,
   type TimestampedCommand,
@@ -23,7 +24,7 @@ export {
 } from "./commands/command.ts";
 export { leasesNamedBy } from "./commands/named_leases.ts";
 export { PREFIX_QUOTAS, prefixQuotaName, type PrefixUsage } from "./prefix_quotas.ts";
-export { rewrittenBytes, writesValues } from "./commands/written_values.ts";
+export { returnedBytes, rewrittenBytes, writesValues } from "./commands/written_values.ts";
 export { describeCommand } from "./commands/describe.ts";
 export type { NeededValues } from "./commands/needed_values.ts";
 export { keysReadBy } from "./commands/read_keys.ts";

@@ -101,6 +101,8 @@ type Plan = () => OriginalOutcome;
 
 /** In `KvState.work`, reading or writing this many bytes counts like accessing one item. */
 const BYTES_PER_WORK = 4096;
+/** What a checkpoint needs to name one block of the history. */
+const HISTORY_BLOCK_BYTES = 48;
 const NO_PLAN: Plan = () => assert(false, "a repeated request is not executed") as never;
 const UNCHECKED = { kind: "refused", reason: "leaseUnchecked" } as const;
 const NO_LEASES = ok({ kind: "leases", leases: [] } as const);
@@ -210,7 +212,7 @@ export class KvState {
   /** About the size of a checkpoint. */
   get checkpointBytes(): number {
     const itemBytes = this.sizeBytes - this.unusedBytes + PLACED_ITEM_BYTES_MAX * this.size;
-    return itemBytes + this.uncountedBytes;
+    return itemBytes + this.uncountedBytes + HISTORY_BLOCK_BYTES * this.history.blocks.length;
   }
 
   /** The memory for old items that snapshots, backups and reads of earlier revisions need. */

@@ -62,7 +62,7 @@ export class Inbox {
    * off before the first new command, and an append that would leave a gap in the log is dropped.
    */
   #onRaft(message: Message): void {
-    const { members, fullDisk, raft, applier } = this.#loop.parts;
+    const { members, fullDisk, raft, applier, replacedValues } = this.#loop.parts;
     if (members.confusesMembers(message)) return;
     if (message.kind === "append" && message.term >= raft.term && applier.contradicts(message)) {
       return this.#loop.halt(
@@ -72,7 +72,9 @@ export class Inbox {
     }
     if (message.kind !== "append") return raft.step(message);
     if (fullDisk.isFull) applier.takeUnstored(message);
-    else if (!fullDisk.defers(message.entries)) return raft.step(message);
+    else if (!replacedValues.isIncomplete && !fullDisk.defers(message.entries)) {
+      return raft.step(message);
+    }
     const { previous, entries } = message;
     if (previous.index > raft.status.last.index) return;
     const end = entries.findIndex(({ kind, index, term }) =>

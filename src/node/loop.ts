@@ -217,12 +217,14 @@ export class Loop implements LoopControl {
     if (isUnfit) this.input(() => parts.drain.handOver());
     parts.reads.expire(now, raft.leader, members.problem);
     parts.space.tick();
+    parts.replacedValues.tick();
     parts.snapshots.tick({ to, from });
     parts.scrubber.tick();
     parts.time.tick();
     parts.timeCorrection.tick();
     this.input(() => parts.fullDisk.tick());
     this.input(() => parts.room.tick());
+    parts.admission.tick();
     parts.expirer.tick();
     parts.backups?.tick();
     parts.memory.tick(parts.applier.kv, raft.status.snapshot.index);

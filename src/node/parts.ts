@@ -13,8 +13,10 @@ import { ClusterTime } from "./cluster_time.ts";
 import { ClusterView } from "./cluster_view.ts";
 import type { LoopControl, NodeContext } from "./context.ts";
 import { StateDigestComparer } from "./digests.ts";
+import { DiskAdmission } from "./disk/admission.ts";
 import { ClusterRoom } from "./disk/cluster_room.ts";
 import { FullDiskHandler } from "./disk/full_disk.ts";
+import { ReplacedValues } from "./disk/replaced_values.ts";
 import { DiskSpace } from "./disk/space.ts";
 import { Drain } from "./drain.ts";
 import { Expirer } from "./expirer.ts";
@@ -77,6 +79,8 @@ export class Parts implements NodeContext {
   readonly space: DiskSpace;
   readonly fullDisk: FullDiskHandler;
   readonly room: ClusterRoom;
+  readonly admission: DiskAdmission;
+  readonly replacedValues: ReplacedValues;
   readonly cluster: ClusterView;
   readonly time: ClusterTime;
   readonly timeCorrection: TimeCorrection;
@@ -186,6 +190,7 @@ export class Parts implements NodeContext {
     this.space = new DiskSpace(this);
     this.fullDisk = new FullDiskHandler(this);
     this.room = new ClusterRoom(this);
+    this.admission = new DiskAdmission(this);
     this.cluster = new ClusterView(this);
     this.time = new ClusterTime(this);
     this.timeCorrection = new TimeCorrection(this);
@@ -199,6 +204,7 @@ export class Parts implements NodeContext {
     this.members = new Members(this);
     this.drain = new Drain(this);
     this.outage = new OutageTracker(this);
+    this.replacedValues = new ReplacedValues(this);
     this.collector = new NodeMetricsCollector(this);
     this.expirer = new Expirer(this);
     this.backups = options.backup && new Backups(this, options.backup);

@@ -11,8 +11,11 @@ import type { OpenOptions } from "./types.ts";
 
 type Place = Pick<OpenOptions, "disk" | "path">;
 
-/** `halted`: the node must not run again. `diverged`: its state differs from that of a majority. */
-export const MARKER_FILES = ["halted", "diverged"] as const;
+/**
+ * `halted`: the node must not run again. `diverged`: its state differs from that of a majority.
+ * `incomplete`: it has deleted the values of its checkpoint.
+ */
+export const MARKER_FILES = ["halted", "diverged", "incomplete"] as const;
 export type MarkerFile = typeof MARKER_FILES[number];
 
 const TEXT_BYTES_MAX = 4096;

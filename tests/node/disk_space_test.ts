@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { limits, sleep, utf8 } from "../../src/base/mod.ts";
 import type { Mutation } from "../../src/kv/mod.ts";
+import { writeMarkerFile } from "../../src/storage/mod.ts";
 import { SimCluster } from "../support/sim_cluster.ts";
 import { valueOf } from "../support/value_of.ts";
 
@@ -220,10 +221,12 @@ for (const isKilled of [false, true]) {
     if (isKilled) {
       cluster.crash("n3");
       assert.ok((await cluster.start("n3")).ok);
+      assert.ok(cluster.node("n3").parts.isDiverged(), "it knows that it lacks values");
     }
     const { lastIndex } = cluster.node(await cluster.leader()).status();
     await cluster.clock.until(() => cluster.node("n3").status().lastIndex >= lastIndex);
     await untilRoom(cluster);
+    assert.ok(!cluster.disk("n3").exists("data/incomplete"));
     for (const id of cluster.ids) cluster.crash(id);
     assert.ok((await cluster.start("n3")).ok);
     const { state } = cluster.node("n3");
@@ -231,6 +234,29 @@ for (const isKilled of [false, true]) {
     assert.equal(valueOf(await cluster.wait(Promise.resolve(state.load(items)))).length, 72);
   });
 }
+
+Deno.test("a follower that has deleted its values stores no write until it has a snapshot", async () => {
+  const cluster = await started(3);
+  await store(cluster, 4);
+  await cluster.converged();
+  const leader = await cluster.leader();
+  const [marked, other] = cluster.ids.filter((id) => id !== leader) as [string, string];
+  await cluster.stop(marked);
+  valueOf(await writeMarkerFile({ disk: cluster.disk(marked), path: "data" }, "incomplete", ""));
+  valueOf(await cluster.put(leader, "later", "value"));
+  const { snapshots } = cluster.node(leader).parts;
+  const { provide } = snapshots;
+  snapshots.provide = () => {};
+  const { lastIndex } = valueOf(await cluster.start(marked)).status();
+  await cluster.clock.advance(5_000);
+  assert.equal(cluster.node(marked).status().lastIndex, lastIndex);
+
+  snapshots.provide = provide;
+  await cluster.clock.until(() => !cluster.disk(marked).exists("data/incomplete"));
+  await cluster.stop(other);
+  valueOf(await cluster.put(leader, "last", "value"));
+  assert.equal(await cluster.get(marked, "key 3"), VALUE);
+});
 
 for (const memoryBytes of [MIB, 256 * MIB]) {
   Deno.test(`a follower without room for a snapshot catches up after deletes, with ${memoryBytes / MIB} MiB for values`, async () => {
@@ -376,6 +402,7 @@ Deno.test("deletes free space although a checkpoint is much larger than a value 
 
 Deno.test("deletes free space although most of a checkpoint is remembered results", async () => {
   const cluster = await started(1);
+  cluster.disk("n1").faults.capacityBytes = 2 * DISK_BYTES;
   await store(cluster, 24);
   for (let at = 0; at < 50; at++) {
     valueOf(await cluster.put("n1", "job", "j".repeat(100_000)));
@@ -387,6 +414,8 @@ Deno.test("deletes free space although most of a checkpoint is remembered result
     valueOf(await cluster.wait(cluster.node("n1").execute(pop, Infinity)));
     await cluster.clock.advance(20);
   }
+  cluster.disk("n1").faults.capacityBytes = cluster.disk("n1").usedBytes + 8 * MIB;
+  await cluster.clock.advance(70_000);
   for (let round = 0; round < 10; round++) {
     takeFreeSpace(cluster);
     await cluster.clock.advance(2_000);
@@ -411,3 +440,62 @@ for (const nodes of [1, 3]) {
     await remove(cluster, "key 0");
   });
 }
+
+Deno.test("appends that wait for their commit keep their room", async () => {
+  const cluster = await started(3);
+  await store(cluster, 64);
+  await cluster.clock.advance(5_000);
+  const leader = await cluster.leader();
+  const followers = cluster.ids.filter((id) => id !== leader);
+  for (const id of followers) cluster.disk(id).holdSyncs();
+  const append = { kind: "append", value: utf8("x"), bytesMax: MIB } as const;
+  const steps = Array.from({ length: 16 }, (_, at) => ({ ...append, key: utf8(`key ${at}`) }));
+  const answers = [];
+  for (let round = 0; round < 8; round++) {
+    answers.push(cluster.node(leader).execute({ checks: [], steps, elseSteps: [] }, Infinity));
+    await cluster.clock.advance(50);
+  }
+  for (const id of followers) cluster.disk(id).releaseSyncs();
+  const done = (await cluster.wait(Promise.all(answers))).filter(({ ok }) => ok).length;
+  assert.ok(done >= 1 && done <= 3, `${done} appends of 4 MiB were accepted`);
+  await remove(cluster, "key 0");
+});
+
+Deno.test("remembered results leave room for writes, because deletes do not free them", async () => {
+  const cluster = await started(1);
+  await store(cluster, 24);
+  const steps = [{ kind: "get", key: utf8("key 0") }, { kind: "delete", key: utf8("x") }] as const;
+  const reasons = new Set<string>();
+  for (let at = 0; at < 100; at++) {
+    const command = { checks: [], steps, elseSteps: [], request: `read ${at}` };
+    const answer = await cluster.wait(cluster.node("n1").execute(command, Infinity));
+    reasons.add(answer.ok ? "done" : answer.error.reason);
+    await cluster.clock.advance(200);
+  }
+  assert.match([...reasons].join("\n"), /^done\n.*too full to remember the values[^\n]*$/);
+  valueOf(await cluster.put("n1", "more", VALUE));
+});
+
+Deno.test("deletes on a full disk wait for the checkpoint that frees their log", async () => {
+  const cluster = await started(1);
+  await fill(cluster);
+  const node = cluster.node("n1");
+  const mutations = Array.from(
+    { length: 100 },
+    (_, at) => ({ kind: "delete", key: utf8(`${at}`.padEnd(1_000)) }) as const,
+  );
+  const codes = new Set<string>();
+  for (let round = 0; round < 100; round++) {
+    const burst = Array.from(
+      { length: 8 },
+      () => node.execute({ checks: [], mutations }, Infinity),
+    );
+    for (const answer of await cluster.wait(Promise.all(burst))) {
+      codes.add(answer.ok ? "done" : answer.error.code);
+    }
+    await cluster.clock.advance(10);
+  }
+  assert.deepEqual([...codes], ["done", "overloaded"]);
+  await cluster.clock.advance(2_000);
+  await remove(cluster, "key 0");
+});

@@ -36,7 +36,10 @@ export function deleteCommand(context: Context) {
     .addOption(idempotencyKeyOption().conflicts("prefix"))
     .option("--prefix", "remove all keys that begin with KEY")
     .option("--all", "with --prefix and an empty KEY: confirm that every item is to be removed")
-    .option("--json", "print the revision and whether the key existed as JSON")
+    .option(
+      "--json",
+      "print JSON: the revision and whether the key existed, or how many items were deleted",
+    )
     .addOption(keyBase64Option())
     .addOption(keyHexOption())
     .addOption(timeoutOption())

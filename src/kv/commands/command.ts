@@ -266,6 +266,18 @@ export function decodeCommand(bytes: Uint8Array): Result<TimestampedCommand, str
   return decode(bytes, readCommand);
 }
 
+/** Tells a transaction from other commands without decoding it. */
+export function isEncodedTransaction(command: Uint8Array): boolean {
+  let at = 0;
+  const skipName = (): number => {
+    const lengthAt = at + TIME_OFFSET + 8;
+    return lengthAt + 2 + (command[lengthAt] ?? 0) + 256 * (command[lengthAt + 1] ?? 0);
+  };
+  if (command[at] === WITH_SENDER) at = skipName() + 1 + 8;
+  if (command[at] === NAMED) at = skipName();
+  return command[at] === TRANSACTION;
+}
+
 /** Writes the leader's time into an encoded command. */
 export function setCommandTimestamp(command: Uint8Array, timeMs: number): void {
   assert(command.length > TIME_OFFSET + 8 && timeMs >= 0, "only an encoded command has a time");

@@ -2,20 +2,20 @@
  * What a leader does when its own disk or those of other nodes are full or low.
  *
  * It sends committed entries to nodes that cannot store them, and hands over to a node with room.
- * Without a majority that has room, it accepts only commands that write no values. So that it
- * refuses in time, nodes with little room report how much, and the leader subtracts each write.
+ * So that it refuses writes in time (`admission.ts`), nodes with little room report how much, and
+ * the leader subtracts each write.
  */
 
-import { decodeCommand, rewrittenBytes } from "../../kv/mod.ts";
 import { type Index, majority, type NodeId, type Term } from "../../raft/mod.ts";
 import { decodeStatus } from "../cluster_view.ts";
 import type { NodeContext } from "../context.ts";
-import { type DiskReport, hasValues, REPORTED_ROOM_BYTES_MAX } from "./full_disk.ts";
+import type { DiskReport } from "./full_disk.ts";
 import { COPIES, type DiskSpace, fits } from "./space.ts";
 
 type Context = NodeContext & {
   readonly space: DiskSpace;
   readonly fullDisk: { readonly isFull: boolean };
+  readonly admission: { hiddenBytesAfter(index: Index): number };
   readonly writes: { readonly proposedBytes: number };
 };
 
@@ -44,9 +44,9 @@ export class ClusterRoom {
 
   /** Records a peer's report about its disk, and sends a full one the committed entries it lacks. */
   onStatus(from: NodeId, bytes: Uint8Array): void {
-    const { clock, writes } = this.#context;
+    const { admission, clock, writes } = this.#context;
     const { diskFull, roomBytes, applied, lastIndex }: DiskReport = decodeStatus(bytes) ?? {};
-    const comingBytes = COPIES * writes.proposedBytes;
+    const comingBytes = COPIES * writes.proposedBytes + admission.hiddenBytesAfter(applied ?? 0);
     if (typeof roomBytes !== "number") this.#rooms.delete(from);
     else this.#rooms.set(from, { at: clock.now(), bytes: roomBytes - comingBytes });
     if (diskFull !== true || !Number.isSafeInteger(applied)) return void this.#full.delete(from);
@@ -78,34 +78,22 @@ export class ClusterRoom {
     if (this.#full.size === 0) return null;
     const full = this.#preventingMajority(this.fullPeers);
     if (full === null) return null;
-    return `the disks of ${full.join(", ")} are full, which leaves no majority to store a write`;
+    return `${disksOf(full)} full, which leaves no majority to store a write`;
   }
 
-  /** Takes room for the values of `command`, or says why this leader must refuse it. */
-  admit(command: Uint8Array): string | null {
-    const { raft, space } = this.#context;
-    if (raft.role !== "leader" || this.refusal !== null) return null;
-    const bytes = this.#bytesOf(command);
-    const lacking = this.#rooms.size === 0 ? null : this.#lacking(bytes);
-    if (lacking === null && space.admit(bytes)) {
-      for (const room of this.#rooms.values()) room.bytes -= bytes;
-      return null;
-    }
-    if (!hasValues({ kind: "command", payload: command })) return null;
-    const disks = space.lacks(bytes)
-      ? "the leader's disk is"
-      : `the disks of ${lacking?.join(", ")} are`;
-    const isLow = space.isLow || this.#lacking(0) !== null;
-    const full = isLow ? "full" : "too full for a write of this size";
-    return `${disks} ${full}, but deletes still work, and free space`;
+  /** Whether some other node has reported that it has little room. */
+  get hasReports(): boolean {
+    return this.#rooms.size > 0;
   }
 
-  /** The disk space that a command takes. It is decoded only while some node has little room. */
-  #bytesOf(command: Uint8Array): number {
-    const { space, state } = this.#context;
-    const isAmple = this.#rooms.size === 0 && space.roomBytes >= REPORTED_ROOM_BYTES_MAX;
-    const decoded = isAmple || !space.hasReserve ? null : decodeCommand(command);
-    return COPIES * command.length + (decoded?.ok ? rewrittenBytes(decoded.value, state()) : 0);
+  /** The voters without room for `bytes`, if the others are no majority; otherwise null. */
+  lacking(bytes: number): NodeId[] | null {
+    return this.#preventingMajority(this.#withoutRoom(bytes));
+  }
+
+  /** Subtracts a write from the room that the other nodes have reported. */
+  take(bytes: number): void {
+    for (const room of this.#rooms.values()) room.bytes -= bytes;
   }
 
   /**
@@ -116,7 +104,7 @@ export class ClusterRoom {
     const { clock, node, raft } = this.#context;
     const lowMs = clock.now() - (this.#lowLeaderSince ??= clock.now());
     if (lowMs < LOW_SHARE_OF_TIMEOUT * node.timing.electionTimeoutMs) return;
-    if (this.#lacking(0) === null) raft.transfer(this.#withoutRoom(0));
+    if (this.lacking(0) === null) raft.transfer(this.#withoutRoom(0));
   }
 
   /** The nodes that have no room for `bytes` besides their reserve, including this one. */
@@ -127,10 +115,6 @@ export class ClusterRoom {
     const tooSmall = this.#rooms.entries().filter(([, room]) => !fits(bytes, room.bytes));
     const low = tooSmall.map(([id]) => id);
     return new Set([...this.fullPeers, ...low, ...space.lacks(bytes) ? [self] : []]);
-  }
-
-  #lacking(bytes: number): NodeId[] | null {
-    return this.#preventingMajority(this.#withoutRoom(bytes));
   }
 
   /** The voters in `withoutRoom`, if the other reachable ones are no majority; otherwise null. */
@@ -161,4 +145,8 @@ export class ClusterRoom {
       }
     }
   }
+}
+
+export function disksOf(ids: readonly NodeId[]): string {
+  return ids.length === 1 ? `the disk of ${ids[0]} is` : `the disks of ${ids.join(", ")} are`;
 }

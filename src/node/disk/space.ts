@@ -32,6 +32,8 @@ const RESUME_BYTES = MIB;
 const SETTLED_MS = 2_000;
 /** A value is written to the log and to a value file. */
 export const COPIES = 2;
+/** A remembered result is in the checkpoint, and in the reserve for the next one. */
+export const REMEMBERED_COPIES = 1 + RESERVE_TO_CHECKPOINT;
 /** With less room than this, it is measured at every tick, and otherwise at this interval. */
 const AMPLE = { bytes: 1024 * MIB, measureMs: 500 };
 /** While room is short, the spare file leaves the space that it has released for this long. */
@@ -39,6 +41,7 @@ const RELEASED_MS = 60_000;
 
 type Context = NodeContext & {
   readonly writes: { readonly proposedBytes: number };
+  readonly admission: { hiddenBytesAfter(index: number): number };
   readonly fullDisk: { readonly isFull: boolean };
 };
 
@@ -81,6 +84,11 @@ export class DiskSpace {
   /** Whether this node keeps a reserve, and frees space early to protect it. */
   get hasReserve(): boolean {
     return this.#hasReserve;
+  }
+
+  /** How much of the reserve is for the log of deletes, until a checkpoint frees that log. */
+  get deleteBytesMax(): number {
+    return (RESERVE_TO_CHECKPOINT - 1) * this.#context.state().checkpointBytes + MIB;
   }
 
   /** How much the cleaner may copy, so that the checkpoint which frees the old file still fits. */
@@ -168,9 +176,9 @@ export class DiskSpace {
 
   /** What the entries in flight will still write. A follower counts only uncommitted ones. */
   get #comingBytes(): number {
-    const { raft, writes } = this.#context;
-    if (raft.role === "leader") return COPIES * writes.proposedBytes;
-    return raft.unwrittenBytes + raft.uncommittedBytes;
+    const { admission, raft, state, writes } = this.#context;
+    if (raft.role !== "leader") return raft.unwrittenBytes + raft.uncommittedBytes;
+    return COPIES * writes.proposedBytes + admission.hiddenBytesAfter(state().applied);
   }
 
   get #mayHaveReserve(): boolean {

@@ -137,12 +137,23 @@ export class Snapshots {
     return { ...this.#snapshotter.metrics, received: this.intake.received };
   }
 
+  /** Whether this node writes no snapshot at the moment. */
+  get isIdle(): boolean {
+    return this.#snapshotter.idle;
+  }
+
   /** Starts a snapshot if enough entries have been applied since the last one. */
   takeWhenDue(): void {
-    const isDue = (sizeBytes: number) => isSnapshotDue(this.#growth(sizeBytes));
     const due = this.#lacksEntry ||
-      (isDue(this.#costBytes) && this.#snapshotter.idle && isDue(this.#transferBytes));
+      (isSnapshotDue(this.#growth(this.#costBytes)) && this.isIdle && this.#isDueForFollowers);
     if (due && this.#mayTake()) void this.#take();
+  }
+
+  /** Many changes only make a start slow, which matters less than a follower that needs the log. */
+  get #isDueForFollowers(): boolean {
+    const growth = this.#growth(this.#transferBytes);
+    const changes = this.#isLogAwaited ? 0 : growth.log.changes;
+    return isSnapshotDue({ ...growth, log: { ...growth.log, changes } });
   }
 
   #growth(sizeBytes: number): LogGrowth {
@@ -248,24 +259,6 @@ export class Snapshots {
       await this.#take();
   }
 
-  /**
-   * Frees the values of the stored state if a leader's snapshot has replaced that state, and the
-   * disk has room for only one of the two. That is safe because entries beyond this node's log are
-   * committed: a majority of other nodes has all of its data, and this node cannot be elected.
-   */
-  #dropReplacedValues(): void {
-    const { applier: { applied, kv }, directory, fullDisk, log, raft, space } = this.#context;
-    if (!fullDisk.isFull || applied <= raft.status.last.index || !this.#snapshotter.idle) return;
-    const stored = directory.snapshots.valueFiles();
-    if (stored.values().some((file) => kv.files.uses(file))) return;
-    const lackingBytes = -space.cleanableBytes;
-    if (lackingBytes <= 0 || lackingBytes > directory.values.sizeBytes(stored)) return;
-    log.warn("outdated values deleted to make room for a snapshot");
-    directory.snapshots.releaseValueFiles();
-    // The next leader may continue the log instead of offering a snapshot.
-    this.#unreadable = applied;
-  }
-
   get #lacksEntry(): boolean {
     return this.#unreadable > 0 && this.#unreadable > this.#context.raft.status.snapshot.index;
   }
@@ -281,7 +274,7 @@ export class Snapshots {
     const hasLongLog = entries > 0 && sinceMs >= EARLY_INTERVAL_MS &&
       this.#isMostlyWaste(this.#bytes + bytes, applier.kv.dataBytes);
     if (!isFreeing && ((!hasLongLog && !this.#keepsUnusedValues) || this.#isLogAwaited)) return;
-    if (isFreeing) directory.wal.roll();
+    if (isFreeing && !this.#snapshotter.isFailing) directory.wal.roll();
     this.#earlyAt = clock.now();
     this.#freeingAt = clock.now() + FREEING.intervalMs;
     const isInPlace = applier.applied === this.#newest;
@@ -310,6 +303,11 @@ export class Snapshots {
   /** Whether a snapshot that frees space is due, or the files before it are being deleted. */
   get isFreeing(): boolean {
     return this.#takesRoom || this.#retiring > 0;
+  }
+
+  /** Whether it is worth waiting for a snapshot to free space. */
+  get willFree(): boolean {
+    return this.isFreeing && !this.#snapshotter.isFailing;
   }
 
   /** Whether the log and old snapshots take space that the disk is about to lack. */
@@ -490,7 +488,8 @@ export class Snapshots {
    * time while a long message is on its way to or from its peer.
    */
   tick({ to, from }: { readonly to: readonly NodeId[]; readonly from: readonly NodeId[] }): void {
-    this.#dropReplacedValues();
+    // The log goes on growing, and takes the space that was released for the snapshot.
+    if (this.#snapshotter.isWriting) this.#context.space.claim(this.#nextBytes);
     this.#takeEarly();
     this.#takeWhenWorthwhile();
     this.sender.tick(to);

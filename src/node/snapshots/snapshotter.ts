@@ -60,6 +60,15 @@ export class Snapshotter {
       this.#clock.now() >= this.#retryAt;
   }
 
+  get isWriting(): boolean {
+    return this.#writing !== undefined;
+  }
+
+  /** Whether the last snapshot has failed. */
+  get isFailing(): boolean {
+    return this.#retryAt > -Infinity;
+  }
+
   get metrics(): Omit<SnapshotMetrics, "received"> {
     const durationMs = this.#durationMs.snapshot();
     return { durationMs, failed: this.#failed, lastBytes: this.#lastBytes };
@@ -88,6 +97,7 @@ export class Snapshotter {
       this.#log.warn("snapshot failed", { index, reason: describeWithoutRemedy(written.error) });
       return false;
     }
+    this.#retryAt = -Infinity;
     this.#durationMs.observe(ms);
     this.#lastBytes = written.value;
     this.#log.info("snapshot taken", { index, bytes: written.value, ms: Math.round(ms) });

@@ -15,14 +15,17 @@ import type { ForwardedCommands, ForwardReply } from "../../peers/mod.ts";
 import type { Entry, Index, NodeId } from "../../raft/mod.ts";
 import type { ClusterTime } from "../cluster_time.ts";
 import type { NodeContext } from "../context.ts";
-import type { ClusterRoom } from "../disk/cluster_room.ts";
 import { PendingWrites } from "./pending_writes.ts";
 import { Proposals } from "./proposals.ts";
 import { encodeReplies, type ForwardedWriteReply } from "./reply.ts";
 import { failures, type SubmittedCommand } from "./submission.ts";
 import type { Failure } from "../types.ts";
 
-type Context = NodeContext & { readonly time: ClusterTime; readonly room: ClusterRoom };
+type Context = NodeContext & {
+  readonly time: ClusterTime;
+  readonly room: { readonly refusal: string | null };
+  readonly admission: { admit(command: Uint8Array, index: Index): Failure | null };
+};
 
 export class Writes {
   readonly #context: Context;
@@ -175,10 +178,12 @@ export class Writes {
   }
 
   #propose(offered: readonly SubmittedCommand[]): void {
+    let index = this.#context.raft.status.last.index + 1;
     const submissions = offered.filter(({ command, settle }) => {
-      const low = this.#context.room.admit(command);
-      if (low !== null) settle(err(failures.diskFull(low, this.#leader)));
-      return low === null;
+      const failure = this.#context.admission.admit(command, index);
+      if (failure === null) index++;
+      else settle(err(failure));
+      return failure === null;
     });
     if (submissions.length === 0) return;
     const refusal = this.#append(submissions);

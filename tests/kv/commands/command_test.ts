@@ -9,6 +9,7 @@ import {
   describeCommand,
   encodeCommand,
   encodeLongCommand,
+  isEncodedTransaction,
   type Outcome,
   setCommandTimestamp,
   type TimestampedCommand,
@@ -89,6 +90,14 @@ Deno.test("decodeCommand() gives back what encodeCommand() was given", () => {
     assert.deepEqual(decoded, { ...unnamed, timeMs });
     if (request === undefined) return assert.equal(named, undefined);
     assert.deepEqual(named, { name: utf8(request), plain: encodeCommand(unnamed) });
+  }));
+});
+
+Deno.test("isEncodedTransaction() looks past the sender and the name of a request", () => {
+  const sender = { account: "é".repeat(130), isAdmin: false, asOf: 3 };
+  fc.assert(fc.property(command, fc.boolean(), (command, hasSender) => {
+    const bytes = encodeCommand({ ...command, ...hasSender && { sender } });
+    assert.equal(isEncodedTransaction(bytes), "steps" in command);
   }));
 });
 

@@ -238,6 +238,36 @@ checkpointTest("one is taken early to shorten a start, but not while a follower 
   assert.equal(cluster.node(absent).metrics().snapshots.received, 0);
 });
 
+checkpointTest("many changes cause none while a slow follower needs the log", {
+  snapshotBytes: 64 * KIB * KIB,
+  snapshotEntries: 100_000,
+  segmentBytes: 64 * KIB * KIB,
+}, async (cluster, leader) => {
+  const [slow, quick] = cluster.ids.filter((id) => id !== leader) as [string, string];
+  const takenBy = (id: string) => cluster.node(id).status().snapshotIndex;
+  await write(cluster, leader);
+  for (const id of cluster.ids) {
+    valueOf(await cluster.wait(cluster.node(id).parts.snapshots.upToDate())).close();
+  }
+  await cluster.converged();
+  const before = takenBy(leader);
+  cluster.disk(slow).holdSyncs();
+  const mutations = Array.from({ length: 100 }, (_, at) => (
+    { kind: "put", key: utf8(`${at}`), value: utf8(""), contentType: "" } as const
+  ));
+  const steps = [{ kind: "deleteRange", range: { start: utf8("0"), end: utf8("a") } }] as const;
+  while (cluster.node(leader).state.applied < 1_500) {
+    for (const command of [{ checks: [], mutations }, { checks: [], steps, elseSteps: [] }]) {
+      valueOf(await cluster.wait(cluster.node(leader).execute(command, Infinity)));
+    }
+  }
+  assert.ok(takenBy(quick) > 1_000);
+  assert.equal(takenBy(leader), before);
+  cluster.disk(slow).releaseSyncs();
+  await cluster.clock.until(() => takenBy(leader) > before);
+  assert.equal(cluster.node(slow).metrics().snapshots.received, 0);
+});
+
 checkpointTest("an early one waits for the end of a burst of writes, but not for ever", {
   snapshotBytes: 64 * KIB * KIB,
   snapshotEntries: 100_000,

@@ -92,12 +92,13 @@ export class SnapshotIntake {
 
   /** Whether a transfer that begins with `chunk` is possible only without storing the image. */
   #mustLoad(from: NodeId, chunk: SnapshotChunk): boolean {
-    const { applier, directory, fullDisk, node, space } = this.#context;
+    const { applier, directory, fullDisk, node, raft, space } = this.#context;
     if (this.#storing.finishing) return false;
     if (fullDisk.isFull) return chunk.sizeBytes <= directory.values.fullDiskBytesMax;
     const isNew = chunk.offset === 0 && !this.#storing.isRunning(from, chunk);
-    // A wrong state is replaced together with its log, which takes a snapshot on the disk.
-    if (!isNew || applier.isDiverged) return false;
+    // If the log stays, the next start must not replay it on a wrong state, so the image is stored.
+    const isInLog = chunk.snapshot.position.index <= raft.status.last.index;
+    if (!isNew || (applier.isDiverged && isInLog)) return false;
     space.measure();
     return space.roomBytes < limits.storedSnapshotCopies * chunk.sizeBytes &&
       snapshotLevelOf(chunk.bytes, node.ports.hash) >= CHECKPOINT_FORMAT_LEVEL;
