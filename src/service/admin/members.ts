@@ -35,7 +35,7 @@ type MemberRequest = AdminOptions & { readonly name: string };
 type Server = { readonly id: string; readonly clientAddress: string; readonly isLeader: boolean };
 
 type Overview = Pick<MemberList, "members"> & Pick<NodeStatus, "leader" | "commit" | "applied"> & {
-  /** The memory for the bytes of items. */
+  /** The size of all items, as the quota counts it. */
   readonly sizeBytes: number;
 };
 
@@ -74,7 +74,7 @@ export class MemberService {
     if (!known.ok) return known;
     const outage = this.#checkOutage();
     if (outage !== null) return err(outage);
-    const { sizeBytes } = replica.state;
+    const sizeBytes = replica.state.usedBytes;
     const { leader, commit, applied } = replica.status();
     return ok({ members: replica.memberList().members, leader, commit, applied, sizeBytes });
   }

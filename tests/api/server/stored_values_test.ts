@@ -206,6 +206,13 @@ diskTest("a caller awaits only so many long values at a time", {}, async (cluste
   });
 });
 
+diskTest("etcd's status counts the values in the size of the database", {}, async (cluster) => {
+  await write(cluster, pairsOf(30, 10 * KIB));
+  const node = await restarted(cluster);
+  const { dbSize } = JSON.parse((await node.ask("POST /v3/maintenance/status", "{}")).body);
+  assert.ok(dbSize > 300 * KIB && dbSize < 320 * KIB, dbSize);
+});
+
 diskTest("a quiet watch of Deno KV reads no values", {}, async (cluster) => {
   await write(cluster, [["a", "1"]]);
   const node = await restarted(cluster);
