@@ -37,6 +37,8 @@ export type HealthProblem = {
   readonly text: string;
 };
 
+export const FULL_DISK_TEXT = "has a full disk";
+
 /**
  * Returns a member's most serious problem, or null. Its connection to the leader is checked only if
  * `leader` is given.
@@ -57,7 +59,7 @@ export function healthProblemOf(
   }
   if (status.drained === true) return { kind: "planned", text: "is drained" };
   if (outage !== undefined) return { kind: "planned", text: outageText(outage) };
-  return status.diskFull ? { kind: "diskFull", text: "has a full disk" } : null;
+  return status.diskFull ? { kind: "diskFull", text: FULL_DISK_TEXT } : null;
 }
 
 /** Whether clients should use a member: it is healthy, or its only problem is a full disk. */

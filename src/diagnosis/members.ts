@@ -14,7 +14,7 @@ export function memberFindings(cluster: ClusterHealthView): Finding[] {
     ...cluster.members.flatMap((member) =>
       [
         loneFounder(member),
-        cluster.leader && (memberChange(member) ?? lagging(member)),
+        cluster.leader && (memberChange(cluster, member) ?? lagging(member)),
         drained(member),
         dataReplaced(member),
         fileDamaged(member),
@@ -92,7 +92,10 @@ function loneFounder({ id, status }: Member): Found | undefined {
   };
 }
 
-function memberChange({ id, role, reachable, lag }: Member): Found | undefined {
+function memberChange(
+  cluster: ClusterHealthView,
+  { id, role, reachable, lag }: Member,
+): Found | undefined {
   const common = { kind: "memberChange", severity: "hint", fix: "Wait for it." } as const;
   if (role === "leaving") {
     const needs = "needs a majority of the other voters with all data.";
@@ -100,7 +103,8 @@ function memberChange({ id, role, reachable, lag }: Member): Found | undefined {
     return { ...common, problem, cause: `This ${needs}`, brief: `${problem}; this ${needs}` };
   }
   if (role !== "joining" || !reachable) return;
-  const state = `is ${lag} entries behind, and becomes a voter when it has all data.`;
+  const room = cluster.having("diskFull").length > 0 ? ", and a majority has disk space" : "";
+  const state = `is ${lag} entries behind, and becomes a voter when it has all data${room}.`;
   return { ...common, problem: `${id} is joining`, cause: `It ${state}`, brief: `${id} ${state}` };
 }
 

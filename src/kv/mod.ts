@@ -24,7 +24,12 @@ export {
 } from "./commands/command.ts";
 export { leasesNamedBy } from "./commands/named_leases.ts";
 export { PREFIX_QUOTAS, prefixQuotaName, type PrefixUsage } from "./prefix_quotas.ts";
-export { returnedBytes, rewrittenBytes, writesValues } from "./commands/written_values.ts";
+export {
+  deletesItem,
+  returnedBytes,
+  rewrittenBytes,
+  writesValues,
+} from "./commands/written_values.ts";
 export { describeCommand } from "./commands/describe.ts";
 export type { NeededValues } from "./commands/needed_values.ts";
 export { keysReadBy } from "./commands/read_keys.ts";

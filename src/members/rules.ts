@@ -8,7 +8,7 @@
  * - M5 a member leaves the registry only after Raft has committed that it is no voter.
  */
 
-import { listText } from "../base/mod.ts";
+import { FULL_DISK_TEXT, listText } from "../base/mod.ts";
 import { isVoter, majority, type Member, type Membership, type NodeId } from "../raft/mod.ts";
 import { entryOf, hasMember, type MemberRegistry, type RegistryEntry } from "./registry.ts";
 
@@ -113,7 +113,9 @@ export function checkRemoval(
   const up = staying.length - down.length;
   const needed = majority(staying.length);
   if (up >= needed) return null;
+  const isFull = down.every((voter) => problems.get(voter) === FULL_DISK_TEXT);
+  const remedy = isFull ? "delete items, or add disk space on" : "bring back or remove";
   return `${listText(down.map((voter) => `${voter} ${problems.get(voter)}`))}, so ${up} of the ` +
     `${staying.length} remaining voters would be up, and writes need ${needed}; ` +
-    `bring back or remove ${listText(down)} first`;
+    `${remedy} ${listText(down)} first`;
 }

@@ -50,6 +50,8 @@ export class StateDigestComparer {
   readonly #known = new Map<Index, Map<NodeId, string>>();
   /** The latest case, since the start, in which the state of this node was found to be wrong. */
   #wrong: { readonly index: Index; readonly at: number; isReplaced: boolean } | null = null;
+  /** The index of a state that is not wrong, but lacks values which this node has deleted. */
+  #incompleteAt: Index | null = null;
   #times = 0;
   /** The last index at which a majority had the same digest. */
   #decidedAt: Index = 0;
@@ -73,9 +75,9 @@ export class StateDigestComparer {
     });
   }
 
-  /** The index at which a majority had another state than this node; null: its state is right. */
+  /** The index at which the state was found to need replacing, or null if it does not. */
   get divergedAt(): Index | null {
-    return this.#wrong?.isReplaced === false ? this.#wrong.index : null;
+    return this.#wrong?.isReplaced === false ? this.#wrong.index : this.#incompleteAt;
   }
 
   /** The latest case in which the state was wrong, or null if there was none since the start. */
@@ -133,12 +135,20 @@ export class StateDigestComparer {
     this.#markWrong(this.#context.state().applied, reason);
   }
 
+  /** Has the state replaced like a wrong one, but reports no fault (`disk/replaced_values.ts`). */
+  awaitSnapshot(): void {
+    this.#context.log.warn(
+      "outdated values were deleted before this start; waiting for a snapshot",
+    );
+    this.#incompleteAt = this.#context.state().applied;
+  }
+
   /** Ends a divergence or dispute, because a snapshot from the leader has replaced the state. */
   restored(index: Index): void {
     const { self, log, outage } = this.#context;
     for (const digests of this.#known.values()) digests.delete(self);
     this.#decidedAt = Math.max(this.#decidedAt, index);
-    this.#dispute = null;
+    this.#dispute = this.#incompleteAt = null;
     if (this.#wrong === null || this.#wrong.isReplaced) return outage.review();
     this.#wrong.isReplaced = true;
     this.#markerNeededUntil = index;

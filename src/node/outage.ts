@@ -20,6 +20,9 @@ type Context = NodeContext & {
   readonly writes: Writes;
 };
 
+const INCOMPLETE =
+  "this node has deleted outdated values on its full disk, and waits for a snapshot";
+
 export class OutageTracker {
   /** Notifies its listeners when an outage begins or ends. */
   readonly changes = new ChangeNotifier();
@@ -37,7 +40,12 @@ export class OutageTracker {
     const { verdict } = forks;
     if (verdict !== null) return { code: "dataWrong", effect: "none", reason: verdict, leader };
     const { divergedAt, differsFromLeaderAt } = digests;
-    if (divergedAt !== null) return failures.dataWrong(divergedAt, leader);
+    if (divergedAt !== null) {
+      const isWrong = digests.wrongData !== null;
+      return isWrong
+        ? failures.dataWrong(divergedAt, leader)
+        : failures.joining(leader, INCOMPLETE);
+    }
     if (differsFromLeaderAt !== null) {
       return failures.dataWrong(differsFromLeaderAt, leader, "the leader");
     }

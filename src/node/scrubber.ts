@@ -80,6 +80,8 @@ export class Scrubber {
     this.#reviewAt = clock.now() + REVIEW_MS;
     if (!directory.checkPlace()) return;
     if (this.#unrepaired.size > 0) this.#run("repairs", () => this.#repair());
+    // A state that waits to be replaced may lack values, and these are no damage.
+    if (this.#context.isDiverged()) return;
     if (clock.now() >= this.#passAt) this.#run("pass", () => this.#pass());
     if (clock.now() >= this.#historyAt) this.#run("history", () => this.#checkHistory());
   }

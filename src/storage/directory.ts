@@ -30,7 +30,7 @@ import {
 } from "./initialise.ts";
 import { invitationHashFile } from "./joining.ts";
 import { RepairableFile } from "./repairable_file.ts";
-import { checkNotHalted, writeMarkerFile } from "./marker_files.ts";
+import { checkNotHalted, incompleteIndexes, writeMarkerFile } from "./marker_files.ts";
 import { recoverForStartup, segmentSequences, type WalScanResult } from "./recovery.ts";
 import { createSpaceReserve } from "./reserve.ts";
 import { DirectoryScrub } from "./scrub.ts";
@@ -224,6 +224,8 @@ async function recover(
   snapshots.startFrom(state.snapshot);
   const held = snapshots.holdValueFiles();
   if (!held.ok) return held;
+  const incomplete = tryDisk(() => incompleteIndexes(options));
+  if (!incomplete.ok) return incomplete;
   // The closures below must not capture `log` or `state`, which hold all recovered entries.
   const settled = await prepareWriting(options, log, identity);
   if (!settled.ok) return settled;
@@ -248,6 +250,7 @@ async function recover(
   let recovered: RecoveredLog | null = state.recovered;
   return ok({
     identity,
+    incomplete: incomplete.value,
     get recovered() {
       assert(recovered !== null, "the recovered state is not read after forgetRecovered()");
       return recovered;

@@ -15,7 +15,7 @@ import {
   NO_EPOCH,
 } from "./identity.ts";
 import type { LogState } from "./log_shape.ts";
-import { MARKER_FILES } from "./marker_files.ts";
+import { incompleteIndexes, MARKER_FILES } from "./marker_files.ts";
 import { createSegment, ID_BYTES, writeDurably } from "./segment.ts";
 import { prependChecksum } from "./side_files.ts";
 import type { OpenOptions } from "./types.ts";
@@ -72,6 +72,7 @@ export async function initialise(options: InitialiseOptions, start: LogState): P
   for (const name of [...MARKER_FILES, "members", "peers", "authority", "synced", "erased"]) {
     disk.remove(`${path}/${name}`);
   }
+  for (const index of incompleteIndexes(options)) disk.remove(`${path}/incomplete-${index}`);
   if (joined !== undefined) {
     await writeDurably(disk, `${path}/members`, prependChecksum(hash, joined.registry));
   }

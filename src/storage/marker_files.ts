@@ -11,12 +11,10 @@ import type { OpenOptions } from "./types.ts";
 
 type Place = Pick<OpenOptions, "disk" | "path">;
 
-/**
- * `halted`: the node must not run again. `diverged`: its state differs from that of a majority.
- * `incomplete`: it has deleted the values of its checkpoint.
- */
-export const MARKER_FILES = ["halted", "diverged", "incomplete"] as const;
-export type MarkerFile = typeof MARKER_FILES[number];
+/** `halted`: the node must not run again. `diverged`: its state differs from that of a majority. */
+export const MARKER_FILES = ["halted", "diverged"] as const;
+/** `incomplete-N`: the checkpoints up to the log index N may lack their values. */
+export type MarkerFile = typeof MARKER_FILES[number] | `incomplete-${number}`;
 
 const TEXT_BYTES_MAX = 4096;
 
@@ -26,6 +24,11 @@ export function readMarkerFile({ disk, path }: Place, marker: MarkerFile): strin
   if (read.ok) return printableText(new TextDecoder().decode(read.value).trim());
   const exists = tryDisk(() => disk.exists(`${path}/${marker}`));
   return exists.ok && exists.value ? "" : undefined;
+}
+
+/** The indexes in the names of the marker files `incomplete-N`. Throws DiskError. */
+export function incompleteIndexes({ disk, path }: Place): number[] {
+  return disk.list(path).flatMap((name) => /^incomplete-(\d+)$/.exec(name)?.[1] ?? []).map(Number);
 }
 
 /** Creates a marker file synchronously, so that it exists even if the process ends at once. */

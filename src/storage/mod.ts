@@ -19,7 +19,7 @@
  * - W8 entries have consecutive indexes, and no truncation reaches the snapshot reference.
  * - W9 a write is reported as stored only if its segment was still at its path after the sync.
  * - W10 a value file is held while a checkpoint that needs it exists, or is being read. The
- *   exception is a directory with the marker file `incomplete` (`releaseValueFiles`).
+ *   exception is a directory with a marker file `incomplete-N` (`releaseValueFiles`).
  *
  * May import: base, values; from raft the types and their encodings (`raft/codec.ts`).
  */

@@ -82,6 +82,8 @@ export type RecoveryLoader = {
 
 export type DataDirectory = {
   readonly identity: Identity;
+  /** The indexes of the marker files `incomplete-N` at the start. */
+  readonly incomplete: readonly Index[];
   /** The state found by recovery. Not available after `forgetRecovered`. */
   readonly recovered: RecoveredLog;
   /** Frees `recovered` once Raft has taken it over, so that no entry is in memory twice. */

@@ -82,6 +82,13 @@ Deno.test("checkRemoval() allows a second removal only for a voter that has fail
   assert.equal(checkRemoval("b", { ...facts, problems: new Map([["b", "is down"]]) }), null);
 });
 
+Deno.test("checkRemoval() does not advise to remove voters that only lack disk space", () => {
+  const registry = registryOf({ a: "voter", b: "voter", c: "voter" });
+  const problems = new Map([["a", "has a full disk"], ["b", "has a full disk"]]);
+  const reason = checkRemoval("c", { registry, membership: membershipOf("abc"), problems });
+  assert.match(reason ?? "", /; delete items, or add disk space on a and b first$/);
+});
+
 Deno.test("records: removed members are bounded, and a restored cluster replaces the registry", () => {
   const state = new KvState(nativeHash());
   const apply = (write: Write) => state.apply(state.applied + 1, encodeCommand(write))?.kind;

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { limits, sleep, utf8 } from "../../src/base/mod.ts";
 import type { Mutation } from "../../src/kv/mod.ts";
-import { writeMarkerFile } from "../../src/storage/mod.ts";
+import { incompleteIndexes, writeMarkerFile } from "../../src/storage/marker_files.ts";
 import { SimCluster } from "../support/sim_cluster.ts";
 import { valueOf } from "../support/value_of.ts";
 
@@ -226,7 +226,7 @@ for (const isKilled of [false, true]) {
     const { lastIndex } = cluster.node(await cluster.leader()).status();
     await cluster.clock.until(() => cluster.node("n3").status().lastIndex >= lastIndex);
     await untilRoom(cluster);
-    assert.ok(!cluster.disk("n3").exists("data/incomplete"));
+    assert.deepEqual(incompleteIndexes({ disk: cluster.disk("n3"), path: "data" }), []);
     for (const id of cluster.ids) cluster.crash(id);
     assert.ok((await cluster.start("n3")).ok);
     const { state } = cluster.node("n3");
@@ -242,17 +242,19 @@ Deno.test("a follower that has deleted its values stores no write until it has a
   const leader = await cluster.leader();
   const [marked, other] = cluster.ids.filter((id) => id !== leader) as [string, string];
   await cluster.stop(marked);
-  valueOf(await writeMarkerFile({ disk: cluster.disk(marked), path: "data" }, "incomplete", ""));
+  valueOf(await writeMarkerFile({ disk: cluster.disk(marked), path: "data" }, "incomplete-0", ""));
   valueOf(await cluster.put(leader, "later", "value"));
   const { snapshots } = cluster.node(leader).parts;
   const { provide } = snapshots;
   snapshots.provide = () => {};
   const { lastIndex } = valueOf(await cluster.start(marked)).status();
   await cluster.clock.advance(5_000);
-  assert.equal(cluster.node(marked).status().lastIndex, lastIndex);
+  const status = cluster.node(marked).status();
+  assert.deepEqual([status.lastIndex, status.wrongData], [lastIndex, undefined]);
+  assert.match(status.outage?.reason ?? "", /has deleted outdated values/);
 
   snapshots.provide = provide;
-  await cluster.clock.until(() => !cluster.disk(marked).exists("data/incomplete"));
+  await cluster.clock.until(() => !cluster.disk(marked).exists("data/incomplete-0"));
   await cluster.stop(other);
   valueOf(await cluster.put(leader, "last", "value"));
   assert.equal(await cluster.get(marked, "key 3"), VALUE);
@@ -490,6 +492,7 @@ Deno.test("deletes on a full disk wait for the checkpoint that frees their log",
       { length: 8 },
       () => node.execute({ checks: [], mutations }, Infinity),
     );
+    await remove(cluster, "a short command is not held up");
     for (const answer of await cluster.wait(Promise.all(burst))) {
       codes.add(answer.ok ? "done" : answer.error.code);
     }
@@ -498,4 +501,43 @@ Deno.test("deletes on a full disk wait for the checkpoint that frees their log",
   assert.deepEqual([...codes], ["done", "overloaded"]);
   await cluster.clock.advance(2_000);
   await remove(cluster, "key 0");
+});
+
+Deno.test("requests that delete nothing are remembered only while the checkpoint fits", async () => {
+  const cluster = await started(1);
+  await store(cluster, 64);
+  await cluster.clock.advance(2_000);
+  for (let round = 0; round < 5; round++) {
+    takeFreeSpace(cluster);
+    await cluster.clock.advance(2_000);
+  }
+  const send = (key: string, request: string) => {
+    const command = {
+      checks: [],
+      mutations: [{ kind: "delete", key: utf8(key) }],
+      request,
+    } as const;
+    return cluster.node("n1").execute(command, Infinity);
+  };
+  let last;
+  for (let round = 0; round < 200; round++) {
+    const burst = Array.from({ length: 100 }, (_, at) => send("x", `${round} ${at}`.padEnd(200)));
+    last = (await cluster.wait(Promise.all(burst))).at(-1);
+    await cluster.clock.advance(50);
+  }
+  assert.match(last?.ok ? "" : last!.error.reason, /too full for more leases and idempotency keys/);
+  for (let at = 0; at < 32; at++) valueOf(await cluster.wait(send(`key ${at}`, `real ${at}`)));
+  await untilRoom(cluster);
+  valueOf(await cluster.wait(send("x", "again")));
+});
+
+Deno.test("appends count what earlier steps of their transaction have stored", async () => {
+  const cluster = await started(1);
+  await store(cluster, 80);
+  await cluster.clock.advance(5_000);
+  const put = { kind: "put", key: utf8("k"), value: new Uint8Array(MIB), contentType: "" } as const;
+  const append = { kind: "append", key: put.key, value: utf8("x"), bytesMax: 2 * MIB } as const;
+  const command = { checks: [], steps: [put, ...new Array(14).fill(append)], elseSteps: [] };
+  const answer = await cluster.wait(cluster.node("n1").execute(command, Infinity));
+  assert.match(answer.ok ? "" : answer.error.reason, /too full for a write of this size/);
 });

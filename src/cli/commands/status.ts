@@ -136,12 +136,14 @@ export class ClusterHealthSummary {
     const { voters, failed, tolerates } = this.#diagnosis;
     const { members } = this.#status;
     const isAnyUp = members.some(({ id, reachable }) => reachable && failed.includes(id));
+    const areFull = members.every(({ id, status }) =>
+      !failed.includes(id) || status?.acceptsDeletes
+    );
     const rest = 2 * failed.length >= voters
-      ? "too few are left"
+      ? `too few are left${areFull ? " for new data" : ""}`
       : `${tolerates || "no"} more may fail`;
-    const now = failed.length === 0
-      ? ""
-      : ` With ${failed.length} ${isAnyUp ? "not working" : "down"}, ${rest}.`;
+    const how = areFull ? "nearly full" : isAnyUp ? "not working" : "down";
+    const now = failed.length === 0 ? "" : ` With ${failed.length} ${how}, ${rest}.`;
     const isChanging = members.some(({ role }) => role === "joining" || role === "leaving");
     const mayGrow = failed.length === 0 && !isChanging && (voters === 1 || voters % 2 === 0);
     return faultToleranceText(voters) + now +

@@ -5,6 +5,7 @@
 
 import {
   decodeCommand,
+  deletesItem,
   isEncodedTransaction,
   returnedBytes,
   rewrittenBytes,
@@ -20,7 +21,7 @@ import { COPIES, type DiskSpace, REMEMBERED_COPIES } from "./space.ts";
 type Context = NodeContext & {
   readonly room: ClusterRoom;
   readonly space: DiskSpace;
-  readonly snapshots: { readonly isFreeing: boolean; readonly willFree: boolean };
+  readonly snapshots: { readonly isFreeing: boolean; readonly isFailing: boolean };
 };
 
 /** The stored values that a command writes again, and those that are remembered as its result. */
@@ -31,13 +32,19 @@ const NOTHING_HIDDEN: HiddenBytes = { rewritten: 0, remembered: 0 };
 const HIDDEN_KEPT_MS = 10_000;
 /** Commands within this time share a record, so that the list stays short. */
 const HIDDEN_MERGED_MS = 10;
+/** Short commands, such as renewals of leases, have a part of the reserve that long ones cannot take. */
+const SHORT = { bytesMax: 4 * 1024, ownBytes: 512 * 1024 };
+/** How much the remembered requests and leases may grow while there is no room. */
+const GROWTH_BYTES_MAX = 256 * 1024;
 
 export class DiskAdmission {
   readonly #context: Context;
   /** The latest admitted commands that write more than their size tells, oldest first. */
   #hidden: { index: Index; bytes: number; readonly at: number }[] = [];
   /** The size of the commands that were admitted without room since the log was last short. */
-  #reserveUsedBytes = 0;
+  #reserveUsed = { bytes: 0, shortBytes: 0 };
+  /** The size of the remembered requests and leases when the room ran out. */
+  #uncountedBytes = Infinity;
 
   constructor(context: Context) {
     this.#context = context;
@@ -45,7 +52,9 @@ export class DiskAdmission {
 
   tick(): void {
     const { clock, snapshots } = this.#context;
-    if (this.#reserveUsedBytes > 0 && !snapshots.isFreeing) this.#reserveUsedBytes = 0;
+    if (this.#reserveUsed.bytes > 0 && !snapshots.isFreeing) {
+      this.#reserveUsed = { bytes: 0, shortBytes: 0 };
+    }
     this.#hidden = this.#hidden.filter(({ at }) => clock.now() < at + HIDDEN_KEPT_MS);
   }
 
@@ -67,12 +76,13 @@ export class DiskAdmission {
       (remembered === 0 || !space.lacks(neededBytes));
     if (fits && space.admit(bytes)) {
       room.take(bytes);
+      this.#uncountedBytes = Infinity;
       if (hiddenBytes > 0) this.#addHidden(index, hiddenBytes);
       return null;
     }
     return remembered > 0 || hasValues({ kind: "command", payload: command })
       ? this.#refusal(bytes, neededBytes)
-      : this.#admitToReserve(command.length);
+      : this.#admitToReserve(command);
   }
 
   /** The disk space of the remembered results, with what is still to be applied. */
@@ -81,14 +91,39 @@ export class DiskAdmission {
     return REMEMBERED_COPIES * uncountedBytes + this.hiddenBytesAfter(applied);
   }
 
-  /** Deletes that come faster than checkpoints free their log would take the room of the next one. */
-  #admitToReserve(bytes: number): Failure | null {
-    const { raft, snapshots, space } = this.#context;
-    if (this.#reserveUsedBytes > space.deleteBytesMax && snapshots.willFree) {
+  /** Keeps the room for the next checkpoint, which must neither grow much nor be outrun by the log. */
+  #admitToReserve(command: Uint8Array): Failure | null {
+    const { raft, snapshots, space, state } = this.#context;
+    const { uncountedBytes } = state();
+    this.#uncountedBytes = Math.min(this.#uncountedBytes, uncountedBytes);
+    if (uncountedBytes > this.#uncountedBytes + GROWTH_BYTES_MAX && this.#onlyGrows(command)) {
+      const reason = "the disks are too full for more leases and idempotency keys, " +
+        "but deletes of existing items without a condition still work, and free space";
+      return failures.diskFull(reason, raft.leader);
+    }
+    const [used, isShort] = [this.#reserveUsed, command.length <= SHORT.bytesMax];
+    const fits = used.bytes + command.length <= space.deleteBytesMax ||
+      (isShort && used.shortBytes < SHORT.ownBytes) ||
+      (used.bytes === 0 && command.length <= space.cleanableBytes);
+    // If checkpoints fail anyway, only deletes can still make them small enough.
+    if (!fits && !snapshots.isFailing) {
       return failures.overloaded("deletes on a full disk", raft.leader);
     }
-    this.#reserveUsedBytes += bytes;
+    used.bytes += command.length;
+    if (isShort) used.shortBytes += command.length;
     return null;
+  }
+
+  /** Whether the command adds to a checkpoint, and may free nothing. Records are always accepted. */
+  #onlyGrows(encoded: Uint8Array): boolean {
+    const decoded = decodeCommand(encoded);
+    if (!decoded.ok) return false;
+    const command = decoded.value;
+    if ("action" in command) return command.action.kind === "grant";
+    const isOfRecords = "mutations" in command &&
+      command.mutations.some(({ kind }) => kind === "setRecord" || kind === "deleteRecord");
+    return command.named !== undefined && !isOfRecords &&
+      !deletesItem(command, this.#context.state());
   }
 
   #refusal(bytes: number, neededBytes: number): Failure {

@@ -4,7 +4,7 @@
  *
  * That is safe because entries beyond its log are committed: a majority of other nodes has all of
  * its data, and it cannot be elected. To keep that true, it adds no commands to its log until it has
- * stored a complete snapshot. The marker file `incomplete` tells a later start the same.
+ * stored a complete snapshot. A marker file tells a later start the same.
  */
 
 import type { Disk } from "../../base/mod.ts";
@@ -28,49 +28,45 @@ const REQUEST_INTERVAL_MS = 2_000;
 export class ReplacedValues {
   readonly #context: Context;
   readonly #place: { readonly disk: Disk; readonly path: string };
-  /** The snapshots up to this index may lack their values. Null if all are complete. */
-  #incompleteUntil: Index | null = null;
+  /** The indexes of the marker files. The snapshots up to the highest may lack their values. */
+  readonly #marked: Index[];
   #isChangingMarker = false;
   #requestAt = 0;
 
   constructor(context: Context) {
-    const { digests, directory: { recovered }, node } = context;
+    const { digests, directory, node } = context;
     this.#context = context;
     this.#place = { disk: node.ports.disk, path: node.directory };
-    const marker = readMarkerFile(this.#place, "incomplete");
-    if (marker === undefined) return;
-    const { index } = recovered.snapshot.position;
-    // A full disk may have left the marker without its text.
-    this.#incompleteUntil = Number.parseInt(marker) || index;
-    if (index > this.#incompleteUntil) return;
-    digests.replaceState("its values were deleted to make room for a snapshot");
+    this.#marked = [...directory.incomplete];
+    if (this.isIncomplete) digests.awaitSnapshot();
   }
 
   /** Whether the stored state may lack values, so that this node must not store commands. */
   get isIncomplete(): boolean {
-    const { index } = this.#context.directory.wal.status().snapshotRef;
-    return this.#incompleteUntil !== null && index <= this.#incompleteUntil;
+    return this.#marked.length > 0 &&
+      this.#context.directory.wal.status().snapshotRef.index <= Math.max(...this.#marked);
   }
 
   tick(): void {
     if (this.#isChangingMarker) return;
-    const { directory, log, raft } = this.#context;
-    if (this.#incompleteUntil === null) {
-      if (!this.#wouldMakeRoom) return;
-      const { index } = raft.status.snapshot;
-      this.#incompleteUntil = index;
-      const text = `${index}: the values of this snapshot are deleted to make room for a newer one`;
-      return this.#change(writeMarkerFile(this.#place, "incomplete", text));
+    if (this.#wouldMakeRoom) this.#makeRoom();
+    else if (this.isIncomplete) this.#requestSnapshot();
+    else if (this.#marked.length > 0) {
+      this.#change(removeMarkerFile(this.#place, `incomplete-${this.#marked.pop() as Index}`));
     }
-    if (!this.isIncomplete) {
-      this.#incompleteUntil = null;
-      return this.#change(removeMarkerFile(this.#place, "incomplete"));
+  }
+
+  /** Writes the marker file first, and deletes the values at a later tick. */
+  #makeRoom(): void {
+    const { directory: { snapshots }, log } = this.#context;
+    const index = snapshots.latest()?.position.index ?? 0;
+    const marker = `incomplete-${index}` as const;
+    if (!this.#marked.includes(index)) this.#marked.push(index);
+    if (readMarkerFile(this.#place, marker) === undefined) {
+      return this.#change(writeMarkerFile(this.#place, marker, "values deleted to make room"));
     }
-    if (this.#wouldMakeRoom && readMarkerFile(this.#place, "incomplete") !== undefined) {
-      log.warn("outdated values deleted to make room for a snapshot");
-      directory.snapshots.releaseValueFiles();
-    }
-    this.#requestSnapshot();
+    log.warn("outdated values deleted to make room for a snapshot");
+    snapshots.releaseValueFiles();
   }
 
   get #wouldMakeRoom(): boolean {
@@ -88,7 +84,8 @@ export class ReplacedValues {
     if (fullDisk.isFull || leader === null || leader === self) return;
     if (clock.now() < this.#requestAt) return;
     this.#requestAt = clock.now() + REQUEST_INTERVAL_MS;
-    links.send(leader, { kind: "stateRequest", index: status.last.index + 1 });
+    const index = Math.max(status.last.index, ...this.#marked) + 1;
+    links.send(leader, { kind: "stateRequest", index });
   }
 
   #change(marker: Promise<unknown>): void {

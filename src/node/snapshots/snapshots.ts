@@ -274,7 +274,7 @@ export class Snapshots {
     const hasLongLog = entries > 0 && sinceMs >= EARLY_INTERVAL_MS &&
       this.#isMostlyWaste(this.#bytes + bytes, applier.kv.dataBytes);
     if (!isFreeing && ((!hasLongLog && !this.#keepsUnusedValues) || this.#isLogAwaited)) return;
-    if (isFreeing && !this.#snapshotter.isFailing) directory.wal.roll();
+    if (isFreeing && !this.isFailing) directory.wal.roll();
     this.#earlyAt = clock.now();
     this.#freeingAt = clock.now() + FREEING.intervalMs;
     const isInPlace = applier.applied === this.#newest;
@@ -305,9 +305,9 @@ export class Snapshots {
     return this.#takesRoom || this.#retiring > 0;
   }
 
-  /** Whether it is worth waiting for a snapshot to free space. */
-  get willFree(): boolean {
-    return this.isFreeing && !this.#snapshotter.isFailing;
+  /** Whether the last snapshot has failed. */
+  get isFailing(): boolean {
+    return this.#snapshotter.isFailing;
   }
 
   /** Whether the log and old snapshots take space that the disk is about to lack. */
