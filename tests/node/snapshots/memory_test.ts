@@ -14,11 +14,16 @@ Deno.test("a follower frees its old state after it has loaded a snapshot", () =>
     const { state: old, parts: { memory } } = cluster.node(late);
     const drops: { isClosed: boolean; bytes: number }[] = [];
     memory.dropped = (bytes) => void drops.push({ isClosed: old.isClosed, bytes });
+    // Closing removes the history, so the size is noted just before.
+    let bytesBeforeClose = NaN;
+    const close = old.close.bind(old);
+    old.close = () => {
+      bytesBeforeClose = old.checkpointBytes;
+      close();
+    };
     cluster.network.partition([late], cluster.ids.filter((id) => id !== late));
     for (let at = 0; at < 200; at++) await cluster.put(leader, `${at}`, "new");
     cluster.network.heal();
     await cluster.converged();
-    assert.deepEqual(drops.map(({ isClosed }) => isClosed), [true]);
-    // Closing the state has removed its history, which the dropped bytes include.
-    assert.ok(drops.every(({ bytes }) => bytes >= old.checkpointBytes));
+    assert.deepEqual(drops, [{ isClosed: true, bytes: bytesBeforeClose }]);
   }));
