@@ -12,6 +12,8 @@
  * A marker file in the data directory keeps a restart from clearing a wrong state, because the
  * node's own snapshot may be wrong too.
  *
+ * A state whose values were deleted to make room is replaced in the same way (`awaitSnapshot`).
+ *
  * This finds entries that were applied differently. It does not find values that changed in memory.
  */
 

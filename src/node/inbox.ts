@@ -58,8 +58,9 @@ export class Inbox {
   }
 
   /**
-   * Passes a message to Raft. With a full disk, or while space is freed, appended entries are cut
-   * off before the first new command, and an append that would leave a gap in the log is dropped.
+   * Passes a message to Raft. With a full disk, while space is freed, or while the stored state
+   * lacks values, appended entries are cut off before the first new command. An append that would
+   * leave a gap in the log is then dropped.
    */
   #onRaft(message: Message): void {
     const { members, fullDisk, raft, applier, replacedValues } = this.#loop.parts;

@@ -46,7 +46,10 @@ export function rewrittenBytes(command: Command, state: Items): number {
   return bytes;
 }
 
-/** The length of the values that a transaction may return, if it has `commandBytes` of its own. */
+/**
+ * The length of the values that a transaction may return. A get may also find what the transaction
+ * itself has written, which is at most `commandBytes`.
+ */
 export function returnedBytes(command: Command, commandBytes: number, state: Items): number {
   if (!("steps" in command)) return 0;
   const ownBytes = writesValues(command) ? commandBytes : 0;

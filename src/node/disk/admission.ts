@@ -44,7 +44,7 @@ export class DiskAdmission {
   /** The size of the commands that were admitted without room since the log was last short. */
   #reserveUsed = { bytes: 0, shortBytes: 0 };
   /** The size of the remembered requests and leases when the room ran out. */
-  #uncountedBytes = Infinity;
+  #growthBaseBytes = Infinity;
 
   constructor(context: Context) {
     this.#context = context;
@@ -76,7 +76,7 @@ export class DiskAdmission {
       (remembered === 0 || !space.lacks(neededBytes));
     if (fits && space.admit(bytes)) {
       room.take(bytes);
-      this.#uncountedBytes = Infinity;
+      this.#growthBaseBytes = Infinity;
       if (hiddenBytes > 0) this.#addHidden(index, hiddenBytes);
       return null;
     }
@@ -91,12 +91,15 @@ export class DiskAdmission {
     return REMEMBERED_COPIES * uncountedBytes + this.hiddenBytesAfter(applied);
   }
 
-  /** Keeps the room for the next checkpoint, which must neither grow much nor be outrun by the log. */
+  /**
+   * Admits a command without values although there is no room. The next checkpoint must still fit,
+   * so this limits how much that checkpoint and the log grow.
+   */
   #admitToReserve(command: Uint8Array): Failure | null {
     const { raft, snapshots, space, state } = this.#context;
     const { uncountedBytes } = state();
-    this.#uncountedBytes = Math.min(this.#uncountedBytes, uncountedBytes);
-    if (uncountedBytes > this.#uncountedBytes + GROWTH_BYTES_MAX && this.#onlyGrows(command)) {
+    this.#growthBaseBytes = Math.min(this.#growthBaseBytes, uncountedBytes);
+    if (uncountedBytes > this.#growthBaseBytes + GROWTH_BYTES_MAX && this.#onlyGrows(command)) {
       const reason = "the disks are too full for more leases and idempotency keys, " +
         "but deletes of existing items without a condition still work, and free space";
       return failures.diskFull(reason, raft.leader);
@@ -114,7 +117,7 @@ export class DiskAdmission {
     return null;
   }
 
-  /** Whether the command adds to a checkpoint, and may free nothing. Records are always accepted. */
+  /** Whether the command adds to a checkpoint, and may free nothing. Administration is exempt. */
   #onlyGrows(encoded: Uint8Array): boolean {
     const decoded = decodeCommand(encoded);
     if (!decoded.ok) return false;

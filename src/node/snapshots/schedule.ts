@@ -7,7 +7,7 @@ const STAGGER_SHARE = 1 / 4;
 /** With less free disk space than this multiple of the data, snapshots are not postponed. */
 export const FREE_TO_DATA_MIN = 3;
 
-/** Fewer changes cause no snapshot, so that with a low setting not every transaction does. */
+/** With a low `snapshotEntries`, every large transaction would otherwise cause a snapshot. */
 const CHANGES_MIN = 100_000;
 
 /** A byte of a checkpoint takes about as long to write and to load as this many of values. */

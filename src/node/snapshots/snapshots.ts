@@ -106,7 +106,7 @@ export class Snapshots {
   /** Whether the newest snapshot is an image. */
   #isImage = false;
   #free = { at: -Infinity, bytes: 0 };
-  /** A snapshot must reach this index, because the log or the values before it cannot be read. */
+  /** The last entry that a follower needed, and that could not be read from disk. */
   #unreadable: Index = 0;
 
   constructor(context: Context) {
@@ -137,7 +137,7 @@ export class Snapshots {
     return { ...this.#snapshotter.metrics, received: this.intake.received };
   }
 
-  /** Whether this node writes no snapshot at the moment. */
+  /** Whether no snapshot is being written, and none has just failed. */
   get isIdle(): boolean {
     return this.#snapshotter.idle;
   }

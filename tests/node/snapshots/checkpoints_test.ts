@@ -238,7 +238,7 @@ checkpointTest("one is taken early to shorten a start, but not while a follower 
   assert.equal(cluster.node(absent).metrics().snapshots.received, 0);
 });
 
-checkpointTest("many changes cause none while a slow follower needs the log", {
+checkpointTest("many changes cause no checkpoint while a slow follower needs the log", {
   snapshotBytes: 64 * KIB * KIB,
   snapshotEntries: 100_000,
   segmentBytes: 64 * KIB * KIB,

@@ -96,7 +96,8 @@ export class SnapshotIntake {
     if (this.#storing.finishing) return false;
     if (fullDisk.isFull) return chunk.sizeBytes <= directory.values.fullDiskBytesMax;
     const isNew = chunk.offset === 0 && !this.#storing.isRunning(from, chunk);
-    // If the log stays, the next start must not replay it on a wrong state, so the image is stored.
+    // A node can store a loaded state only if that is ahead of its log. Otherwise a wrong state
+    // must be replaced by the image itself.
     const isInLog = chunk.snapshot.position.index <= raft.status.last.index;
     if (!isNew || (applier.isDiverged && isInLog)) return false;
     space.measure();
