@@ -38,7 +38,9 @@ export class Records {
   deletedAt = 0;
   readonly #hash: Hash;
   readonly #digest: ItemsDigest;
-  readonly #records = new Map<string, StateRecord>();
+  /** By kind and name. A joined key would have to be built and hashed for every request. */
+  readonly #records = new Map(KINDS.map((kind) => [kind, new Map<string, StateRecord>()]));
+  #size = 0;
   #bodyBytes = 0;
 
   constructor(hash: Hash) {
@@ -47,7 +49,7 @@ export class Records {
   }
 
   get size(): number {
-    return this.#records.size;
+    return this.#size;
   }
 
   get sizeBytes(): number {
@@ -55,17 +57,17 @@ export class Records {
   }
 
   get(kind: RecordKind, name: string): StateRecord | undefined {
-    return this.#records.get(keyOf(kind, name));
+    return this.#named(kind).get(name);
   }
 
   /** All records of one kind, ordered by name. */
   of(kind: RecordKind): StateRecord[] {
-    return sorted(this.#records.entries().filter(([, record]) => record.kind === kind));
+    return [...this.#named(kind).values()].sort((a, b) => a.name < b.name ? -1 : 1);
   }
 
   /** All records, ordered by kind and name. */
   all(): StateRecord[] {
-    return sorted(this.#records);
+    return KINDS.toSorted().flatMap((kind) => this.of(kind));
   }
 
   /** Whether there is room for all records that `mutations` add. */
@@ -73,17 +75,17 @@ export class Records {
     if (mutations.every(({ kind }) => kind !== "setRecord")) return true; // the usual case
     const added = new Set<string>();
     for (const mutation of mutations) {
-      if (mutation.kind === "setRecord") added.add(keyOf(mutation.of, mutation.name));
+      if (mutation.kind !== "setRecord" || this.get(mutation.of, mutation.name)) continue;
+      added.add(`${mutation.of} ${mutation.name}`);
     }
-    let count = this.size;
-    for (const key of added) if (!this.#records.has(key)) count++;
-    return count <= limits.recordsMax;
+    return this.size + added.size <= limits.recordsMax;
   }
 
   /** Stores a record, and returns whether it replaced one. */
   set(record: StateRecord): boolean {
-    const existed = this.#remove(keyOf(record.kind, record.name));
-    this.#records.set(keyOf(record.kind, record.name), record);
+    const existed = this.#remove(record.kind, record.name);
+    this.#named(record.kind).set(record.name, record);
+    this.#size++;
     this.#bodyBytes += record.body.length;
     invariant("S8", this.size <= limits.recordsMax, () => `${this.size} records`);
     this.#digest.add(...this.#digested(record));
@@ -91,7 +93,7 @@ export class Records {
   }
 
   delete(kind: RecordKind, name: string, index: number): boolean {
-    const existed = this.#remove(keyOf(kind, name));
+    const existed = this.#remove(kind, name);
     if (existed) this.version = this.deletedAt = index;
     return existed;
   }
@@ -101,12 +103,17 @@ export class Records {
     return [this.size, ...this.#digest.sums];
   }
 
-  #remove(key: string): boolean {
-    const before = this.#records.get(key);
+  #named(kind: RecordKind): Map<string, StateRecord> {
+    return this.#records.get(kind) as Map<string, StateRecord>;
+  }
+
+  #remove(kind: RecordKind, name: string): boolean {
+    const before = this.get(kind, name);
     if (before === undefined) return false;
     this.#digest.remove(...this.#digested(before));
     this.#bodyBytes -= before.body.length;
-    return this.#records.delete(key);
+    this.#size--;
+    return this.#named(kind).delete(name);
   }
 
   #digested({ kind, name, body, revision }: StateRecord): [number, number, ItemDigestInput] {
@@ -135,14 +142,6 @@ export function readRecordBody(reader: ByteReader): Uint8Array {
   return body;
 }
 
-function sorted(entries: Iterable<[string, StateRecord]>): StateRecord[] {
-  return [...entries].sort(([a], [b]) => a < b ? -1 : a > b ? 1 : 0).map(([, record]) => record);
-}
-
 function isName(bytes: Uint8Array): boolean {
   return bytes.length > 0 && bytes.length <= limits.recordNameBytesMax;
-}
-
-function keyOf(kind: RecordKind, name: string): string {
-  return `${kind} ${name}`;
 }

@@ -70,18 +70,23 @@ export function placeName({ file, offset }: Place): string {
  * overwritten. A value has two buckets in the table of positions, and takes the older one.
  */
 class Ring {
+  /** The buffer of `#bytes`. Creating a view of it is faster than calling `subarray`. */
+  readonly #memory: ArrayBuffer;
   readonly #bytes: Uint8Array;
   readonly #words: Uint32Array;
   readonly #positions: Float64Array;
   /** The next position. It begins after one round, so that an empty bucket is outdated. */
   #end: number;
+  /** The position of the first byte in the present round. */
+  #round: number;
 
   constructor(sizeBytes: number) {
-    this.#bytes = new Uint8Array(sizeBytes);
-    this.#words = new Uint32Array(this.#bytes.buffer);
+    this.#memory = new ArrayBuffer(sizeBytes);
+    this.#bytes = new Uint8Array(this.#memory);
+    this.#words = new Uint32Array(this.#memory);
     const bits = Math.max(1, Math.floor(Math.log2(sizeBytes / RING_BYTES_PER_BUCKET)));
     this.#positions = new Float64Array(2 ** bits);
-    this.#end = 2 * sizeBytes;
+    this.#round = this.#end = 2 * sizeBytes;
   }
 
   get usedBytes(): number {
@@ -94,9 +99,8 @@ class Ring {
     const bucket = this.#holds(first, place) ? first : first ^ 1;
     if (bucket !== first && !this.#holds(bucket, place)) return undefined;
     const position = this.#positions[bucket] as number;
-    const start = position % this.#bytes.length + HEAD_BYTES;
     const value = pooledBytes(place.length);
-    value.set(this.#bytes.subarray(start, start + place.length));
+    value.set(new Uint8Array(this.#memory, this.#offsetOf(position) + HEAD_BYTES, place.length));
     if (this.#end - position > this.#bytes.length / 2) this.#add(bucket, place, value);
     return value;
   }
@@ -111,9 +115,8 @@ class Ring {
   #add(bucket: number, { file, offset }: Place, value: Uint8Array): void {
     const { length } = this.#bytes;
     const sizeBytes = (HEAD_BYTES + value.length + 3) & ~3;
-    const leftBytes = length - this.#end % length;
-    if (sizeBytes > leftBytes) this.#end += leftBytes;
-    const at = this.#end % length;
+    if (this.#end + sizeBytes > this.#round + length) this.#end = this.#round += length;
+    const at = this.#offsetOf(this.#end);
     this.#words[at / 4] = file;
     this.#words[at / 4 + 1] = offset;
     this.#bytes.set(value, at + HEAD_BYTES);
@@ -124,8 +127,13 @@ class Ring {
   #holds(bucket: number, { file, offset }: Place): boolean {
     const position = this.#positions[bucket] as number;
     if (position < this.#end - this.#bytes.length) return false;
-    const word = position % this.#bytes.length / 4;
+    const word = this.#offsetOf(position) / 4;
     return this.#words[word] === file && this.#words[word + 1] === offset;
+  }
+
+  /** Where a position of this round or the last one is. A remainder would take much longer. */
+  #offsetOf(position: number): number {
+    return position - this.#round + (position < this.#round ? this.#bytes.length : 0);
   }
 
   #bucketOf({ file, offset }: Place): number {

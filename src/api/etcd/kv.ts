@@ -147,7 +147,7 @@ async function run<T>(
   if (!operation.ok) return operation;
   const { service, caller, options } = call;
   const consistency = isStale ? "stale" : "linearizable";
-  const done = await service.actions.run(caller, operation.value, { ...options, consistency });
+  const done = await service.actions.run(caller, operation.value, { consistency, ...options });
   if (!done.ok) return done.error.code === "valueTooLarge" ? err(errors.tooLarge) : done;
   const { revision, result } = done.value;
   const header = buildResponseHeader(service, revision);

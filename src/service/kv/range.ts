@@ -6,7 +6,7 @@
  * few items in memory.
  */
 
-import { err, limits, ok, type Result } from "../../base/mod.ts";
+import { andThen, err, limits, type MaybePromise, ok, type Result } from "../../base/mod.ts";
 import {
   type ActionCheck,
   type ActionStepResult,
@@ -64,24 +64,26 @@ export function newReadBudget(): ReadBudget {
   };
 }
 
-export async function executeRangeQuery(query: RangeQuery, source: Source): Promise<Read> {
+export function executeRangeQuery(query: RangeQuery, source: Source): MaybePromise<Read> {
   const { keys, returns } = query;
   const { reader } = source;
   if (keys instanceof Uint8Array) {
-    const item = await reader.find(keys);
-    if (item === null) return err(reader.failure);
-    const isReturned = item !== undefined && returns !== "count" &&
-      matchesRevisionFilters(query, item);
-    const found = {
-      items: isReturned ? [item] : [],
-      count: Number(item !== undefined),
-      more: false,
-    };
-    return await resultOf(found, query, source);
+    return andThen(reader.find(keys), (item) => {
+      if (item === null) return err(reader.failure);
+      const isReturned = item !== undefined && returns !== "count" &&
+        matchesRevisionFilters(query, item);
+      const count = Number(item !== undefined);
+      return resultOf({ items: isReturned ? [item] : [], count, more: false }, query, source);
+    });
   }
+  return ofRanges(query, source);
+}
+
+async function ofRanges(query: RangeQuery, source: Source): Promise<Read> {
+  const { reader } = source;
   const count = await reader.count(source.ranges);
   if (count === null) return err(reader.failure);
-  if (returns === "count" || count === 0) {
+  if (query.returns === "count" || count === 0) {
     return ok({ kind: "items", items: [], count, more: false });
   }
   return await (query.sortBy === "key" ? inKeyOrder : sorted)(query, source, count);
@@ -201,11 +203,11 @@ async function sorted(query: RangeQuery, source: Source, count: number): Promise
 }
 
 /** Reads the values of `found` now, or while they are sent if the request has read enough. */
-async function resultOf(
+function resultOf(
   found: { readonly items: readonly StoredItem[]; readonly count: number; readonly more: boolean },
   query: RangeQuery,
   { reader, budget }: Source,
-): Promise<Read> {
+): MaybePromise<Read> {
   const { items, count, more } = found;
   if (query.returns === "keys") {
     return ok({ kind: "items", items: items.map(keyOnly), count, more });
@@ -215,6 +217,9 @@ async function resultOf(
     return ok({ kind: "items", items: streamOf(items, reader), count, more });
   }
   budget.bytes -= bytes;
-  const loaded = await reader.load(items);
-  return loaded === null ? err(reader.failure) : ok({ kind: "items", items: loaded, count, more });
+  return andThen(
+    reader.load(items),
+    (loaded): Read =>
+      loaded === null ? err(reader.failure) : ok({ kind: "items", items: loaded, count, more }),
+  );
 }

@@ -67,7 +67,7 @@ export class RangeReader {
   }
 
   /** The item under `key`: undefined if there was none, null if the revision is not kept. */
-  find(key: Uint8Array): Promise<StoredItem | undefined | null> {
+  find(key: Uint8Array): MaybePromise<StoredItem | undefined | null> {
     return this.#use(key, false, (view) => view.get(key));
   }
 
@@ -208,23 +208,22 @@ export class RangeReader {
     return true;
   }
 
-  async #use<T>(
+  #use<T>(
     keys: KeyOrRange,
     reverse: boolean,
     read: (view: RevisionView) => T,
-  ): Promise<T | null> {
-    while (true) {
-      const pause = this.#pauseIfDue();
-      if (pause !== null) await pause;
-      const readiness = this.#view.prepare(keys, reverse);
-      if (readiness === "forgotten") {
-        if (this.revision >= this.#state.history.floor) this.failure = UNREADABLE_HISTORY;
-        return null;
-      }
-      this.#work.items += readiness === "ready" ? CALL_WORK : Infinity;
-      if (readiness === "ready") return read(this.#view);
-      if (readiness !== "behind") await this.#turns.awaitDisk(readiness, 0);
+  ): MaybePromise<T | null> {
+    const again = () => this.#use(keys, reverse, read);
+    const pause = this.#pauseIfDue();
+    if (pause !== null) return pause.then(again);
+    const readiness = this.#view.prepare(keys, reverse);
+    if (readiness === "forgotten") {
+      if (this.revision >= this.#state.history.floor) this.failure = UNREADABLE_HISTORY;
+      return null;
     }
+    this.#work.items += readiness === "ready" ? CALL_WORK : Infinity;
+    if (readiness === "ready") return read(this.#view);
+    return readiness === "behind" ? again() : this.#turns.awaitDisk(readiness, 0).then(again);
   }
 
   #pauseIfDue(): Promise<void> | null {
