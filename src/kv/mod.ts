@@ -25,9 +25,9 @@ export {
 export { leasesNamedBy } from "./commands/named_leases.ts";
 export { PREFIX_QUOTAS, prefixQuotaName, type PrefixUsage } from "./prefix_quotas.ts";
 export {
-  deletesItem,
-  returnedBytes,
-  rewrittenBytes,
+  deletesAtLeast,
+  type ValueUse,
+  valueUseOf,
   writesValues,
 } from "./commands/written_values.ts";
 export { describeCommand } from "./commands/describe.ts";

@@ -531,6 +531,55 @@ Deno.test("requests that delete nothing are remembered only while the checkpoint
   valueOf(await cluster.wait(send("x", "again")));
 });
 
+Deno.test("deletes of small items are remembered only while the checkpoint fits", async () => {
+  const cluster = await started(1);
+  await store(cluster, 64);
+  const node = cluster.node("n1");
+  const keysOf = (round: number) => Array.from({ length: 100 }, (_, at) => utf8(`s${round} ${at}`));
+  for (let round = 0; round < 200; round++) {
+    const put = { kind: "put", value: utf8("v"), contentType: "" } as const;
+    const mutations = keysOf(round).map((key) => ({ ...put, key }));
+    valueOf(await cluster.wait(node.execute({ checks: [], mutations }, Infinity)));
+  }
+  for (let round = 0; round < 5; round++) {
+    takeFreeSpace(cluster);
+    await cluster.clock.advance(2_000);
+  }
+  let last;
+  for (let round = 0; round < 200; round++) {
+    const burst = keysOf(round).map((key, at) => {
+      const request = `${round} ${at}`.padEnd(200);
+      return node.execute({ checks: [], mutations: [{ kind: "delete", key }], request }, Infinity);
+    });
+    last = (await cluster.wait(Promise.all(burst))).at(-1);
+    await cluster.clock.advance(50);
+  }
+  assert.match(last?.ok ? "" : last!.error.reason, /deletes of whole prefixes or of large items/);
+  const steps = [{ kind: "deleteRange", range: { start: utf8("s19"), end: utf8("s2") } }] as const;
+  const prefix = { checks: [], steps, elseSteps: [], request: "prefix" };
+  valueOf(await cluster.wait(node.execute(prefix, Infinity)));
+  for (let at = 0; at < 32; at++) await remove(cluster, `key ${at}`);
+  await untilRoom(cluster);
+});
+
+Deno.test("remembered results count what commands that are not applied yet will append", async () => {
+  const cluster = await started(1);
+  await store(cluster, 56);
+  await cluster.clock.advance(5_000);
+  const key = utf8("log");
+  const steps = [
+    { kind: "append", key, value: new Uint8Array(5_000), bytesMax: MIB },
+    { kind: "get", key },
+  ] as const;
+  const send = (request: string) =>
+    cluster.node("n1").execute({ checks: [], steps, elseSteps: [], request }, Infinity);
+  const burst = Array.from({ length: 120 }, (_, at) => send(`request ${at}`));
+  const done = (await cluster.wait(Promise.all(burst))).filter(({ ok }) => ok).length;
+  assert.ok(done >= 10 && done <= 50, `${done} requests were accepted`);
+  await cluster.clock.advance(5_000);
+  valueOf(await cluster.put("n1", "more", VALUE));
+});
+
 Deno.test("appends count what earlier steps of their transaction have stored", async () => {
   const cluster = await started(1);
   await store(cluster, 80);

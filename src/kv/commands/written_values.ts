@@ -23,49 +23,58 @@ export function writesValues(command: Command): boolean {
   return hasPut;
 }
 
-/** The length of the stored values that the command may write again, which its own length hides. */
-export function rewrittenBytes(command: Command, state: Items): number {
-  let bytes = 0;
-  if ("steps" in command) {
-    const steps = [...command.steps, ...command.elseSteps];
-    if (!steps.some(({ kind }) => kind === "append")) return 0;
-    // An append also writes again what earlier steps have put under its key.
-    const added = new Map<string, number>();
+/** Upper bounds for what a command does with stored values, which its own length does not tell. */
+export type ValueUse = {
+  /** The length of the values that it writes again, and of those that it returns. */
+  readonly rewritten: number;
+  readonly returned: number;
+  /** How much longer it makes the value of each key, which is given as Latin-1. */
+  readonly added: ReadonlyMap<string, number>;
+};
+
+/** `pending` has what earlier commands, which `state` has not applied yet, add to each value. */
+export function valueUseOf(
+  command: Command,
+  state: Items,
+  pending: ReadonlyMap<string, number>,
+): ValueUse {
+  const added = new Map<string, number>();
+  let [rewritten, returned] = [0, 0];
+  const add = ({ key, value }: { readonly key: Uint8Array; readonly value: Uint8Array }) => {
+    const name = latin1Text(key);
+    added.set(name, (added.get(name) ?? 0) + value.length);
+  };
+  const lengthOf = (key: Uint8Array) => {
+    const name = latin1Text(key);
+    return (state.find(key)?.length ?? 0) + (pending.get(name) ?? 0) + (added.get(name) ?? 0);
+  };
+  if (!("action" in command)) {
+    const steps = "steps" in command ? [...command.steps, ...command.elseSteps] : command.mutations;
     for (const step of steps) {
-      if (step.kind !== "append" && step.kind !== "put") continue;
-      const name = latin1Text(step.key);
-      const before = added.get(name) ?? 0;
-      added.set(name, before + step.value.length);
-      if (step.kind === "append") bytes += before + (state.find(step.key)?.length ?? 0);
+      if (step.kind === "get") returned += lengthOf(step.key);
+      if (step.kind === "append") rewritten += Math.min(lengthOf(step.key), step.bytesMax);
+      if (step.kind === "append" || step.kind === "put") add(step);
     }
-  } else if ("action" in command && isStep(command.action)) {
+  } else if (isStep(command.action)) {
     forEachStep(command.action, (step) => {
-      if (step.kind === "put" && step.value === null) bytes += state.find(step.key)?.length ?? 0;
+      if (step.kind !== "put") return;
+      if (step.value === null) rewritten += lengthOf(step.key);
+      else add({ key: step.key, value: step.value });
     });
   }
-  return bytes;
+  return { rewritten, returned: Math.min(returned, limits.transactionResultBytesMax), added };
 }
 
-/**
- * The length of the values that a transaction may return. A get may also find what the transaction
- * itself has written, which is at most `commandBytes`.
- */
-export function returnedBytes(command: Command, commandBytes: number, state: Items): number {
-  if (!("steps" in command)) return 0;
-  const ownBytes = writesValues(command) ? commandBytes : 0;
-  let bytes = 0;
-  for (const step of [...command.steps, ...command.elseSteps]) {
-    if (step.kind === "get") bytes += (state.find(step.key)?.length ?? 0) + ownBytes;
-  }
-  return Math.min(bytes, limits.transactionResultBytesMax);
-}
-
-/** Whether the command deletes one of the present items without a condition. */
-export function deletesItem(command: Command, state: Items): boolean {
+/** Whether the command deletes at least `bytes` of present keys and values without a condition. */
+export function deletesAtLeast(command: Command, bytes: number, state: Items): boolean {
   if ("action" in command || command.checks.length > 0) return false;
-  return ("steps" in command ? command.steps : command.mutations).some((step) => {
-    if (step.kind === "delete") return state.find(step.key) !== undefined;
-    const [first] = step.kind === "deleteRange" ? state.range(step.range, false) : [];
-    return first !== undefined;
-  });
+  for (const step of "steps" in command ? command.steps : command.mutations) {
+    const items = step.kind === "deleteRange"
+      ? state.range(step.range, false)
+      : [step.kind === "delete" ? state.find(step.key) : undefined];
+    for (const item of items) {
+      if (item !== undefined && (bytes -= item.key.length + item.length) <= 0) return true;
+    }
+  }
+  return false;
 }

@@ -5,10 +5,10 @@
 
 import {
   decodeCommand,
-  deletesItem,
+  deletesAtLeast,
   isEncodedTransaction,
-  returnedBytes,
-  rewrittenBytes,
+  type ValueUse,
+  valueUseOf,
 } from "../../kv/mod.ts";
 import type { Index } from "../../raft/mod.ts";
 import type { NodeContext } from "../context.ts";
@@ -16,6 +16,7 @@ import type { Failure } from "../types.ts";
 import { failures } from "../writes/submission.ts";
 import { type ClusterRoom, disksOf } from "./cluster_room.ts";
 import { hasValues, REPORTED_ROOM_BYTES_MAX } from "./full_disk.ts";
+import { PendingLengths } from "./pending_lengths.ts";
 import { COPIES, type DiskSpace, REMEMBERED_COPIES } from "./space.ts";
 
 type Context = NodeContext & {
@@ -24,10 +25,7 @@ type Context = NodeContext & {
   readonly snapshots: { readonly isFreeing: boolean; readonly isFailing: boolean };
 };
 
-/** The stored values that a command writes again, and those that are remembered as its result. */
-type HiddenBytes = { readonly rewritten: number; readonly remembered: number };
-
-const NOTHING_HIDDEN: HiddenBytes = { rewritten: 0, remembered: 0 };
+const NO_USE: ValueUse = { rewritten: 0, returned: 0, added: new Map() };
 /** After this time, every node that keeps up has applied a command, or it was never appended. */
 const HIDDEN_KEPT_MS = 10_000;
 /** Commands within this time share a record, so that the list stays short. */
@@ -36,11 +34,14 @@ const HIDDEN_MERGED_MS = 10;
 const SHORT = { bytesMax: 4 * 1024, ownBytes: 512 * 1024 };
 /** How much the remembered requests and leases may grow while there is no room. */
 const GROWTH_BYTES_MAX = 256 * 1024;
+/** What a remembered delete takes in a checkpoint, besides its name. */
+const REQUEST_BYTES = 32;
 
 export class DiskAdmission {
   readonly #context: Context;
   /** The latest admitted commands that write more than their size tells, oldest first. */
   #hidden: { index: Index; bytes: number; readonly at: number }[] = [];
+  readonly #pending = new PendingLengths();
   /** The size of the commands that were admitted without room since the log was last short. */
   #reserveUsed = { bytes: 0, shortBytes: 0 };
   /** The size of the remembered requests and leases when the room ran out. */
@@ -51,7 +52,9 @@ export class DiskAdmission {
   }
 
   tick(): void {
-    const { clock, snapshots } = this.#context;
+    const { clock, raft, snapshots, space, state } = this.#context;
+    this.#pending.dropUntil(raft.role === "leader" ? state().applied : Infinity);
+    if (raft.role !== "leader" && !space.isLow) this.#growthBaseBytes = Infinity;
     if (this.#reserveUsed.bytes > 0 && !snapshots.isFreeing) {
       this.#reserveUsed = { bytes: 0, shortBytes: 0 };
     }
@@ -67,7 +70,7 @@ export class DiskAdmission {
   admit(command: Uint8Array, index: Index): Failure | null {
     const { raft, room, space } = this.#context;
     if (raft.role !== "leader" || room.refusal !== null) return null;
-    const { rewritten, remembered } = this.#hiddenBytesOf(command);
+    const { rewritten, returned: remembered, added } = this.#valueUseOf(command);
     const hiddenBytes = rewritten + REMEMBERED_COPIES * remembered;
     const bytes = COPIES * command.length + hiddenBytes;
     // Deletes do not free remembered results, so these must leave as much room as they take.
@@ -77,6 +80,7 @@ export class DiskAdmission {
     if (fits && space.admit(bytes)) {
       room.take(bytes);
       this.#growthBaseBytes = Infinity;
+      this.#pending.add(index, added);
       if (hiddenBytes > 0) this.#addHidden(index, hiddenBytes);
       return null;
     }
@@ -101,7 +105,7 @@ export class DiskAdmission {
     this.#growthBaseBytes = Math.min(this.#growthBaseBytes, uncountedBytes);
     if (uncountedBytes > this.#growthBaseBytes + GROWTH_BYTES_MAX && this.#onlyGrows(command)) {
       const reason = "the disks are too full for more leases and idempotency keys, " +
-        "but deletes of existing items without a condition still work, and free space";
+        "but deletes of whole prefixes or of large items still work, and free space";
       return failures.diskFull(reason, raft.leader);
     }
     const [used, isShort] = [this.#reserveUsed, command.length <= SHORT.bytesMax];
@@ -117,7 +121,7 @@ export class DiskAdmission {
     return null;
   }
 
-  /** Whether the command adds to a checkpoint, and may free nothing. Administration is exempt. */
+  /** Whether the command adds to a checkpoint, and may free less. Administration is exempt. */
   #onlyGrows(encoded: Uint8Array): boolean {
     const decoded = decodeCommand(encoded);
     if (!decoded.ok) return false;
@@ -125,8 +129,9 @@ export class DiskAdmission {
     if ("action" in command) return command.action.kind === "grant";
     const isOfRecords = "mutations" in command &&
       command.mutations.some(({ kind }) => kind === "setRecord" || kind === "deleteRecord");
-    return command.named !== undefined && !isOfRecords &&
-      !deletesItem(command, this.#context.state());
+    if (command.named === undefined || isOfRecords) return false;
+    const bytes = REMEMBERED_COPIES * (command.named.name.length + REQUEST_BYTES);
+    return !deletesAtLeast(command, bytes, this.#context.state());
   }
 
   #refusal(bytes: number, neededBytes: number): Failure {
@@ -152,17 +157,18 @@ export class DiskAdmission {
     last.bytes += bytes;
   }
 
-  /** Other commands than transactions are decoded only while some node has little room. */
-  #hiddenBytesOf(encoded: Uint8Array): HiddenBytes {
+  /**
+   * Returned values count only if they are remembered. Other commands than transactions are decoded
+   * only while some node has little room.
+   */
+  #valueUseOf(encoded: Uint8Array): ValueUse {
     const { room, space, state } = this.#context;
     const isAmple = !room.hasReports && space.roomBytes >= REPORTED_ROOM_BYTES_MAX;
-    if (!space.hasReserve || (isAmple && !isEncodedTransaction(encoded))) return NOTHING_HIDDEN;
+    if (!space.hasReserve || (isAmple && !isEncodedTransaction(encoded))) return NO_USE;
     const decoded = decodeCommand(encoded);
-    if (!decoded.ok) return NOTHING_HIDDEN;
-    const command = decoded.value;
-    return {
-      rewritten: rewrittenBytes(command, state()),
-      remembered: command.named ? returnedBytes(command, encoded.length, state()) : 0,
-    };
+    if (!decoded.ok) return NO_USE;
+    this.#pending.dropUntil(state().applied);
+    const use = valueUseOf(decoded.value, state(), this.#pending.byKey);
+    return decoded.value.named ? use : { ...use, returned: 0 };
   }
 }
