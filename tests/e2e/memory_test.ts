@@ -29,6 +29,19 @@ clusterTest(
 );
 
 clusterTest(
+  "a cache that is larger than the memory is made smaller",
+  { nodes: 1, settings: `[storage]\nmemory_bytes = ${384 * MIB}\ncache_bytes = ${65_536 * MIB}\n` },
+  async ({ cluster }) => {
+    await cluster.start();
+    const node = cluster.node("n1");
+    await node.process?.line(/storage.cache_bytes is lowered .* bytes=201326592/);
+    const items = new ManyItems(10, { valueBytes: 100 });
+    await items.write(node);
+    await items.check(node);
+  },
+);
+
+clusterTest(
   "memory goes back to the system after a mass delete",
   { nodes: 1 },
   async ({ cluster }) => {

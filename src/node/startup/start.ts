@@ -44,13 +44,14 @@ import { PeerBootRecordFile } from "../members/peer_starts.ts";
 import { checkBootstrap, checkOldClusterStopped } from "../members/second_cluster.ts";
 import { StateLoader } from "./state_loader.ts";
 
-/** The share of the memory for cached values. */
-const CACHE_SHARE_MAX = 1 / 16;
 /** The share for values that a full disk cannot take. It holds all that 0.2.0 admitted by default. */
 const FULL_DISK_SHARE = 0.45;
 
 /** Why a node did not start, and what to do. */
 export type StartError = { readonly reason: string } & NodeHaltOptions;
+
+/** The share of the memory for cached values. */
+const CACHE_SHARE = { usual: 1 / 16, max: 1 / 2 };
 
 /** Starts a node. After a failure, everything that was opened is closed again. */
 export async function startNode(options: NodeOptions): Promise<Result<Node, StartError>> {
@@ -59,11 +60,11 @@ export async function startNode(options: NodeOptions): Promise<Result<Node, Star
   let node: Node | null = null;
   let failure: StorageError | undefined;
   const loader = new StateLoader(options);
-  const { segmentBytes, cacheBytes, neverBlocks } = options.storage;
+  const { segmentBytes, neverBlocks } = options.storage;
   const memoryBytes = memoryOf(options.storage, ports.process) ?? Infinity;
   const values = {
     fileBytes: Math.min(segmentBytes, limits.valueFileBytesMax),
-    cacheBytes: cacheBytes ?? Math.min(limits.valueCacheBytes, CACHE_SHARE_MAX * memoryBytes),
+    cacheBytes: cacheBytesOf(options),
     neverBlocks,
   };
   const opened = await openDataDirectory({
@@ -230,4 +231,17 @@ function logRecovery(log: Log, { identity, recovered }: DataDirectory): void {
     last: `${last.index}@${last.term}`,
     term: recovered.hard.term,
   });
+}
+
+/** The cache is allocated as a whole, so one that is too large would end the process. */
+function cacheBytesOf({ storage, ports: { log, process } }: NodeOptions): number {
+  const machineBytes = process.memoryLimitBytes?.() ?? Infinity;
+  const memoryBytes = Math.min(storage.memoryBytes ?? Infinity, machineBytes);
+  const { cacheBytes = Math.min(limits.valueCacheBytes, CACHE_SHARE.usual * memoryBytes) } =
+    storage;
+  const bytes = Math.floor(Math.min(cacheBytes, CACHE_SHARE.max * memoryBytes));
+  if (bytes < Math.floor(cacheBytes)) {
+    log.warn("storage.cache_bytes is lowered to half of the memory", { bytes });
+  }
+  return bytes;
 }
