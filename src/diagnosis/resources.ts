@@ -18,6 +18,7 @@ const REPLACE_CERTIFICATE = {
 const RULES: readonly Rule[] = [
   certificate,
   diskLow,
+  erasure,
   memory,
   fileLimit,
   connections,
@@ -200,6 +201,17 @@ function connections(id: string, { connections }: Status): Found | undefined {
     fix: "Raise limits.connections_max in its keva.toml, and restart it; with systemd:",
     command: "systemctl restart keva",
     runOn: id,
+  };
+}
+
+function erasure(id: string, { erasure }: Status): Found | undefined {
+  if (erasure?.step === undefined) return;
+  return {
+    kind: "erasure",
+    problem: `${id} has not finished erasing the history`,
+    cause: `Old data may still be on its disk: ${printableText(erasure.step)}.`,
+    fix: "Wait, or remove that obstacle. The node goes on by itself.",
+    command: "keva erase-history --check",
   };
 }
 

@@ -41,6 +41,7 @@ export type FindingKind =
   | "brokenLink"
   | "certificate"
   | "diskLow"
+  | "erasure"
   | "memory"
   | "quota"
   | "prefixQuota"

@@ -36,6 +36,11 @@ const LIMITS: readonly (readonly [finding: string, Change, harmless: Change])[] 
   }],
   ["warning diskLow", { dataBytes: 40 * GIB + 1 }, { dataBytes: 40 * GIB }],
   ["critical diskFull", { diskFull: true, diskFreeBytes: 0 }, {}],
+  [
+    "warning erasure",
+    { erasure: { revision: 9, doneRevision: 0, step: "it rewrites files of values" } },
+    { erasure: { revision: 9, doneRevision: 9 } },
+  ],
   ["warning diskSlow", { fsyncP50Ms: 100 }, { fsyncP50Ms: 99.9, fsyncP99Ms: 5_000 }],
   ["critical diskStalled", { diskStalledMs: 2_001, fsyncP50Ms: 500 }, {}],
   ["warning processSlow", { loopDelayP99Ms: 500 }, { loopDelayP99Ms: 499 }],

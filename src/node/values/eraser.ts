@@ -25,6 +25,7 @@ type Context = NodeContext & {
 const WATCH_MS = 1_000;
 /** The pause before another attempt, if something was in the way. */
 const RETRY_MS = 2_000;
+const MIB = 1024 * 1024;
 const NEEDS_SPACE = "it needs more free space on its disk";
 
 export class Eraser {
@@ -63,7 +64,7 @@ export class Eraser {
     this.#wake();
     const revision = this.#wanted();
     const state = this.#context.state();
-    if (this.#running !== undefined || revision <= this.#done) return;
+    if (this.#running !== undefined || revision <= this.#done || this.#context.isDiverged()) return;
     this.#running = this.#erase(state, revision).finally(() => this.#running = undefined);
   }
 
@@ -112,9 +113,11 @@ export class Eraser {
     };
     let obstacle: string | null = null;
     for (const file of state.files.live().filter(isOld)) {
-      const unreadable = this.#hasSpace(state, file)
-        ? await cleanFile(state, file, pause)
-        : undefined;
+      const lackingBytes = this.#lackingBytes(state, file);
+      if (lackingBytes > 0) {
+        return `it needs ${Math.ceil(lackingBytes / MIB)} MiB more free space on its disk`;
+      }
+      const unreadable = await cleanFile(state, file, pause);
       if (unreadable === undefined) return NEEDS_SPACE;
       if (unreadable !== null) {
         obstacle = `${describeUnreadable(unreadable)}; write that item again, or delete it`;
@@ -123,11 +126,11 @@ export class Eraser {
     return obstacle;
   }
 
-  /** Whether the disk has room for a copy of `file` and a checkpoint, and as much for clients. */
-  #hasSpace({ checkpointBytes, values }: KvState, file: number): boolean {
+  /** The disk must have room for a copy of `file` and a checkpoint, and as much for clients. */
+  #lackingBytes({ checkpointBytes, values }: KvState, file: number): number {
     const { space } = this.#context;
     space.measure();
-    return space.roomBytes >= 2 * (values.sizeBytes([file]) + checkpointBytes);
+    return 2 * (values.sizeBytes([file]) + checkpointBytes) - space.roomBytes;
   }
 
   /** The history is never rewritten, so it also loses later changes that refer to an old file. */

@@ -155,7 +155,9 @@ Deno.test("erasing does not fill the disk, and goes on when there is space", asy
   await cluster.clock.advance(1_000);
   disk.faults.capacityBytes = disk.usedBytes + 800_000;
   const revision = await erase(cluster);
-  await cluster.clock.until(() => stepOf(cluster, "n1") === "it needs more free space on its disk");
+  await cluster.clock.until(() =>
+    /^it needs \d+ MiB more free space/.test(stepOf(cluster, "n1") ?? "")
+  );
   valueOf(await cluster.put("n1", "other", "write"));
   disk.faults.capacityBytes = Infinity;
   await assertErased(cluster, "n1", revision);
