@@ -29,11 +29,25 @@ export function checkFile(state: KvState, file: number, pause: Pause): Promise<F
   return readLiveValues(state, file, { purpose: "check", pause, use: () => {} });
 }
 
-/** Checks the blocks of the history and their values. The history ends after what is lost. */
-export async function checkHistory({ history, values }: KvState, pause: Pause): Promise<void> {
+/**
+ * Checks the blocks of the history and their values, or only the values in `file`. The history ends
+ * after what is lost.
+ */
+export async function checkHistory(state: KvState, pause: Pause, file?: number): Promise<void> {
+  const { history, values, files } = state;
   const sound = new FileRanges();
-  for (const stored of [...history.blocks]) {
+  const isWanted = (item: StoredItem | null): item is StoredItem =>
+    item !== null && (file === undefined || item.file === file);
+  const last = file === undefined ? Infinity : files.lastUse(file);
+  // The latest changes may refer to the file too, so they are stored as a block first.
+  const blocks = last > history.floor && file !== undefined
+    ? history.freeze().blocks
+    : history.blocks;
+  let reached = history.floor;
+  for (const stored of [...blocks]) {
     if (stored.revision <= history.floor) continue;
+    if (last <= history.floor || last < reached) return;
+    reached = stored.revision;
     if (!await pause()) return;
     const read = await values.readAll([stored], "check");
     if (!read.ok) {
@@ -48,9 +62,9 @@ export async function checkHistory({ history, values }: KvState, pause: Pause): 
       const first = block.revision(at);
       for (let bytes = 0; at < block.length && !isFull(piece.length, bytes); at++) {
         const { revision: changedAt, item, previous } = block.change(at);
-        if (item !== null && piece.push({ item, changedAt })) bytes += item.length;
+        if (isWanted(item) && piece.push({ item, changedAt })) bytes += item.length;
         // Most replaced values were checked with the change that wrote them.
-        if (previous === null || sound.has(previous)) continue;
+        if (!isWanted(previous) || sound.has(previous)) continue;
         piece.push({ item: previous, changedAt });
         bytes += previous.length + (previous.revision < first ? SCATTERED_READ_BYTES : 0);
       }

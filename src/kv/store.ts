@@ -233,6 +233,7 @@ export class KvState {
     | "nextToClean"
     | "sealAll"
     | "fileBytes"
+    | "lastUse"
     | "neededUntil"
   > {
     return this.#data.files;
@@ -477,16 +478,18 @@ export class KvState {
     if (!read.ok) return read;
     if (isThorough || !keys.some((one) => "end" in one)) return ok();
     for (const values = this.neededValues(); !this.isClosed;) {
-      this.#plan(command, {
-        revision: this.applied + 1,
-        timeMs: this.timeMs,
-        values: values.begin(),
-      });
-      if (!values.isLacking) return ok();
+      if (this.hasValuesFor(command, values)) return ok();
       const loaded = await values.load("client");
       if (!loaded.ok) return loaded;
     }
     return ok();
+  }
+
+  /** Whether `command` could be applied next without waiting for a value. */
+  hasValuesFor(command: Command, values = this.neededValues()): boolean {
+    const next = { revision: this.applied + 1, timeMs: this.timeMs, values: values.begin() };
+    this.#plan(command, next);
+    return !values.isLacking;
   }
 
   /** Makes applying faster while no client is served, as at a start with a long log. */

@@ -96,7 +96,7 @@ export class Loop implements LoopControl {
     const isAlone = raft.membership.voters.length === 1;
     const { hasUnrepaired } = this.parts.scrubber;
     const mayWait = isAlone || hasUnrepaired || kv.values.isBusy;
-    if (!mayWait || keysReadBy(command).length === 0) return encode();
+    if (keysReadBy(command).length === 0 || (!mayWait && kv.hasValuesFor(command))) return encode();
     const reading = kv.prefetch(command, { isThorough: hasUnrepaired });
     return untilDeadline(this.#options.ports.clock, reading, deadlineAt).then((read) => {
       if (read === undefined) return err(failures.valuesTimedOut(raft.leader));

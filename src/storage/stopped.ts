@@ -4,7 +4,7 @@ import { err, ok, type Result } from "../base/mod.ts";
 import type { RecoveredLog } from "../raft/mod.ts";
 import { type StorageError, storageError, tryDisk } from "./errors.ts";
 import { identityPath, readIdentity } from "./identity.ts";
-import { readMarkerFile } from "./marker_files.ts";
+import { incompleteIndexes, readMarkerFile } from "./marker_files.ts";
 import { type DirectoryContext, recoverLogAndSnapshots } from "./recovery.ts";
 import { salvageDirectory, type SalvageReport } from "./salvage.ts";
 import type { Identity, SnapshotStore } from "./types.ts";
@@ -17,6 +17,8 @@ export type StoppedDirectory = {
   readonly halted: string | undefined;
   /** Whether the node's state differed from that of a majority, and has not been replaced yet. */
   readonly isDiverged: boolean;
+  /** Whether the node has deleted the values of its snapshot, to make room for a newer one. */
+  readonly isIncomplete: boolean;
   /** The damage, and how much could be read despite it. Absent if the directory is not damaged. */
   readonly salvage?: SalvageReport & { readonly fault: StorageError };
   /** Releases the lock. Until then, no node can start on the directory. */
@@ -62,12 +64,18 @@ export function readStoppedDirectory(
   }
   if (!read.ok) return read;
   const isDiverged = readMarkerFile(place, "diverged") !== undefined;
-  return ok({ ...read.value, halted: readMarkerFile(place, "halted"), isDiverged });
+  const marked = tryDisk(() => incompleteIndexes(place));
+  const { index } = read.value.recovered.snapshot.position;
+  const isIncomplete = marked.ok && marked.value.some((one) => one >= index);
+  return ok({ ...read.value, halted: readMarkerFile(place, "halted"), isDiverged, isIncomplete });
 }
 
 function readStopped(
   place: DirectoryContext,
-): Result<Omit<StoppedDirectory, "halted" | "isDiverged" | "release">, StorageError> {
+): Result<
+  Omit<StoppedDirectory, "halted" | "isDiverged" | "isIncomplete" | "release">,
+  StorageError
+> {
   const { disk, hash, path } = place;
   const identity = readIdentity(disk, hash, identityPath(path));
   if (!identity.ok) return identity;

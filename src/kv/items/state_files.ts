@@ -160,6 +160,11 @@ export class StateFiles {
       .map(({ file }) => file.number).toArray();
   }
 
+  /** The last revision that refers to `file`, or 0. */
+  lastUse(file: number): Revision {
+    return this.#uses.get(file)?.neededUntil ?? 0;
+  }
+
   /** The last revision that refers to one of the selected files without live values, or 0. */
   neededUntil(isSelected: (file: number) => boolean): Revision {
     return this.#uses.values()

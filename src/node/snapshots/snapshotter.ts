@@ -43,6 +43,8 @@ export class Snapshotter {
   readonly #store: SnapshotStore;
   #writing: Promise<unknown> | undefined;
   #isClosed = false;
+  /** Quicker attempts, as on a full disk, would flood the log with their failures. */
+  #warnAt = -Infinity;
   #retryAt = -Infinity;
   readonly #durationMs = Histogram.ofLatency();
   #failed = 0;
@@ -94,10 +96,12 @@ export class Snapshotter {
       const soonMs = isUrgent ? Math.max(FULL_RETRY.msMin, FULL_RETRY.toDuration * ms) : Infinity;
       this.#retryAt = this.#clock.now() + Math.min(RETRY_MS, soonMs);
       this.#failed++;
+      if (this.#clock.now() < this.#warnAt) return false;
+      this.#warnAt = this.#clock.now() + RETRY_MS;
       this.#log.warn("snapshot failed", { index, reason: describeWithoutRemedy(written.error) });
       return false;
     }
-    this.#retryAt = -Infinity;
+    this.#retryAt = this.#warnAt = -Infinity;
     this.#durationMs.observe(ms);
     this.#lastBytes = written.value;
     this.#log.info("snapshot taken", { index, bytes: written.value, ms: Math.round(ms) });

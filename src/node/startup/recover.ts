@@ -247,7 +247,9 @@ export function openRecovery(
         const next = combined && await loadFrom(combined, other);
         if (next?.ok && next.value.state.applied > reached) loaded = next;
       }
-      return loaded;
+      if (loaded.ok || !directory.isIncomplete) return loaded;
+      const cause = `${used.path} has deleted its values to make room for a snapshot`;
+      return err({ ...loaded.error, reason: `${cause}: ${loaded.error.reason}` });
     },
     close,
   });

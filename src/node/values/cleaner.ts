@@ -29,7 +29,8 @@ export class Cleaner {
   }
 
   tick(): void {
-    if (this.isRunning) return;
+    // The state of a diverged node is about to be replaced, and may lack its values.
+    if (this.isRunning || this.#context.isDiverged()) return;
     const state = this.#context.state();
     const file = this.#next(state);
     if (file === undefined) return;

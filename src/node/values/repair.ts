@@ -7,6 +7,7 @@
 import { type Clock, sleep } from "../../base/mod.ts";
 import {
   checkFile,
+  checkHistory,
   CHECKPOINT_FORMAT_LEVEL,
   decodeCommand,
   describeUnreadable,
@@ -119,9 +120,9 @@ export class ValueRepair {
   }
 
   async #repair(damage: Unreadable, cached?: Uint8Array): Promise<Uint8Array | null> {
-    const { log, state, halt, isStopped } = this.#context;
+    const { log, state, halt, isStopped, isDiverged } = this.#context;
     const { key, revision } = damage.wanted;
-    if (isStopped()) return null;
+    if (isStopped() || isDiverged()) return null;
     this.#report(damage);
     if (cached !== undefined || key === undefined || revision === undefined) return cached ?? null;
     const wanted = { ...damage.wanted, key, revision };
@@ -190,6 +191,7 @@ export class ValueRepair {
     const [{ file }, { applied }] = [damage.wanted, state()];
     let checkAt = 0;
     let lostKey: Uint8Array | undefined;
+    let hasCheckedHistory = false;
     // As long as one value stays lost, it would be a waste to read all the others again.
     const check = async (pause: ScrubPause) => {
       const stored = lostKey && state().find(lostKey);
@@ -201,6 +203,8 @@ export class ValueRepair {
       repair: async ({ pause, needSnapshot }) => {
         if (clock.now() < checkAt) return false;
         const unreadable = await check(pause);
+        if (!hasCheckedHistory) await checkHistory(state(), pause, file);
+        hasCheckedHistory = true;
         lostKey = unreadable?.wanted.key?.slice();
         checkAt = unreadable === null ? 0 : clock.now() + RECHECK_MS;
         // A start applies the entries after the checkpoint again, and they may need a lost value.

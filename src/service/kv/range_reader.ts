@@ -89,8 +89,12 @@ export class RangeReader {
         }
         loaded = await this.#state.load(moved);
       }
-      if (!loaded.ok) this.failure = unreadableValue(loaded.error);
-      return loaded.ok ? loaded.value : null;
+      if (loaded.ok) return loaded.value;
+      // The advice to write the key again would destroy a newer value.
+      const { key, revision } = loaded.error.wanted;
+      const isReplaced = key !== undefined && this.#state.find(key)?.revision !== revision;
+      this.failure = isReplaced ? UNREADABLE_HISTORY : unreadableValue(loaded.error);
+      return null;
     });
   }
 

@@ -178,7 +178,11 @@ Deno.test("a leader that needs a value which the others have dropped gives way, 
     const node = cluster.node(other);
     node.advances.listen(() => node.state.history.dropUntil(node.state.applied));
   }
-  assert.match(await execute(cluster, id, swap("k3")), / unknown$/);
+  // The node that receives a command would repair the value before it proposes the command.
+  assert.match(
+    await execute(cluster, await cluster.follower(), swap("k3")),
+    /writeApplied| unknown$/,
+  );
   await cluster.clock.until(() => hasLogged(cluster, id, "data replaced by that of the leader"));
   await cluster.ready();
   assert.equal(await read(cluster, id, "k3"), "swapped");
@@ -228,6 +232,44 @@ Deno.test("a single node fails only the requests that need a lost value, until i
   await untilRepaired(cluster, "n1");
   assert.equal(await read(cluster, "n1", "k3"), "new");
   assert.equal(await read(cluster, "n1", "k4"), undefined);
+});
+
+Deno.test("a command is refused if it is the first to need a value that all nodes have lost", async () => {
+  const cluster = await withData({ nodes: 3 });
+  for (const id of cluster.ids) damage(cluster, id, "k3");
+  assert.equal(await execute(cluster, await cluster.follower(), swap("k3")), "dataWrong none");
+  await put(cluster, "k3", "new");
+  for (const id of cluster.ids) assert.equal(await read(cluster, id, "k3"), "new");
+});
+
+Deno.test("nobody is told to write a key again because an earlier value is lost", async () => {
+  const cluster = await withData({ nodes: 1 });
+  const { revision } = placeOf(cluster, "n1", "k3");
+  damage(cluster, "n1", "k3");
+  await put(cluster, "k3", "new");
+  const [replica, { clock }] = [cluster.node("n1"), cluster.host("n1")];
+  const service = new Service({ replica, clock, requestTimeoutMs: 5_000 });
+  const readOld = () =>
+    cluster.wait(service.read(nobody, utf8("k3"), { consistency: "linearizable", revision }));
+  const first = await readOld();
+  assert.match(first.ok ? "" : first.error.detail, /cannot read its history/);
+  await untilRepaired(cluster, "n1");
+  const later = await readOld();
+  assert.equal(later.ok || later.error.code, "revisionCompacted");
+  await cluster.clock.advance(PASS_MS);
+  assert.equal(cluster.node("n1").status().damage?.found, 1);
+});
+
+Deno.test("a file counts as replaced only when its earlier values are repaired too", async () => {
+  const cluster = await withData({ nodes: 3 });
+  const [old, live] = [placeOf(cluster, "n1", "k3"), placeOf(cluster, "n1", "k4")];
+  assert.equal(old.file, live.file);
+  for (const key of ["k3", "k4"]) damage(cluster, "n1", key);
+  await put(cluster, "k3", "new");
+  for (let at = 0; at < 30; at++) await put(cluster, "filler", textOf("filler"));
+  assert.equal(await read(cluster, "n1", "k4"), textOf("k4"));
+  await untilRepaired(cluster, "n1");
+  assert.deepEqual(bytesOnDisk(cluster.disk("n1"), VALUES, old), utf8(textOf("k3")));
 });
 
 Deno.test("a single node names its lost values one after the other, and refuses backups", async () => {
