@@ -466,30 +466,36 @@ export class KvState {
    * them lost. Earlier entries may still change its branch, so single keys are read for all
    * branches. Ranges are too with `isThorough`, which may read far more than the command will.
    */
-  async prefetch(command: Command, { isThorough = false } = {}): Promise<Result<void, Unreadable>> {
+  prefetch(command: Command, { isThorough = false } = {}): MaybePromise<Result<void, Unreadable>> {
     const keys = keysReadBy(command);
-    if (keys.length === 0 || (command.request && this.request(command.request))) return ok();
-    const lacking = keys.values()
-      .flatMap((one) => "end" in one ? isThorough ? this.range(one, false) : [] : [this.find(one)])
-      .take(limits.transactionItemsMax)
-      .filter((stored) => stored !== undefined && this.values.readNow(stored) === undefined)
-      .map((stored) => ({ ...stored as StoredItem, keptBytesMax: 0 })).toArray();
-    const read = lacking.length === 0 ? ok() : await this.values.readAll(lacking, "client");
-    if (!read.ok) return read;
-    if (isThorough || !keys.some((one) => "end" in one)) return ok();
-    for (const values = this.neededValues(); !this.isClosed;) {
-      if (this.hasValuesFor(command, values)) return ok();
-      const loaded = await values.load("client");
-      if (!loaded.ok) return loaded;
-    }
-    return ok();
+    if (keys.length === 0) return ok();
+    const { request } = command;
+    const timeMs = this.#requestTimeMs(this.timeMs);
+    if (request !== undefined && this.#data.requests.keeps(utf8(request), timeMs)) return ok();
+    const ranges = keys.filter((one) => "end" in one);
+    const inRanges = (isThorough ? ranges : []).values().flatMap((one) => this.range(one, false));
+    const lacking = keys.flatMap((one) => "end" in one ? [] : this.find(one) ?? [])
+      .concat(inRanges.take(limits.transactionItemsMax).toArray())
+      .filter((stored) => this.values.readNow(stored) === undefined)
+      .map((stored) => ({ ...stored, keptBytesMax: 0 }));
+    return andThen(
+      lacking.length === 0 ? ok([]) : this.values.readAll(lacking, "client"),
+      (read) => {
+        if (!read.ok) return read;
+        return ranges.length === 0 ? ok() : this.#prefetchPlan(command, this.neededValues());
+      },
+    );
   }
 
-  /** Whether `command` could be applied next without waiting for a value. */
-  hasValuesFor(command: Command, values = this.neededValues()): boolean {
+  /** Reads the values that `command` would need if it were applied next. */
+  #prefetchPlan(command: Command, values: NeededValues): MaybePromise<Result<void, Unreadable>> {
+    if (this.isClosed) return ok();
     const next = { revision: this.applied + 1, timeMs: this.timeMs, values: values.begin() };
     this.#plan(command, next);
-    return !values.isLacking;
+    if (!values.isLacking) return ok();
+    return values.load("client").then((read) =>
+      read.ok ? this.#prefetchPlan(command, values) : read
+    );
   }
 
   /** Makes applying faster while no client is served, as at a start with a long log. */

@@ -22,7 +22,6 @@ import {
   commandBytes,
   encodeCommand,
   encodeLongCommand,
-  keysReadBy,
   type Outcome,
   outcomeBytesMax,
 } from "../kv/mod.ts";
@@ -92,12 +91,10 @@ export class Loop implements LoopControl {
         ? submit(encodeCommand(command))
         : encodeLongCommand(command, this.#options.ports.clock).then(submit);
     // An entry that waits for a value holds up all later ones, and for good if nobody has the value.
-    const { kv } = this.parts.applier;
-    const isAlone = raft.membership.voters.length === 1;
-    const { hasUnrepaired } = this.parts.scrubber;
-    const mayWait = isAlone || hasUnrepaired || kv.values.isBusy;
-    if (keysReadBy(command).length === 0 || (!mayWait && kv.hasValuesFor(command))) return encode();
-    const reading = kv.prefetch(command, { isThorough: hasUnrepaired });
+    const { applier: { kv }, scrubber } = this.parts;
+    if (outage.failure !== null) return Promise.resolve(err(outage.failure));
+    const reading = kv.prefetch(command, { isThorough: scrubber.hasUnrepaired });
+    if (!(reading instanceof Promise)) return encode();
     return untilDeadline(this.#options.ports.clock, reading, deadlineAt).then((read) => {
       if (read === undefined) return err(failures.valuesTimedOut(raft.leader));
       return read.ok || read.error.kind !== "damaged"

@@ -132,7 +132,11 @@ export class ValueRepair {
       if (this.#lost && placeName(this.#lost.wanted) === placeName(wanted)) this.#lost = undefined;
       return value.slice();
     }
-    if (isStopped() || !this.#isLive(wanted)) return null;
+    // An entry may write a key twice, and cleaning copies values, so the revision is not enough.
+    const present = state().find(key);
+    if (isStopped() || present === undefined || placeName(present) !== placeName(wanted)) {
+      return null;
+    }
     const reason = describeUnreadable(damage);
     // Until the upgrade is finished, snapshot and log have every value.
     if (state().level < CHECKPOINT_FORMAT_LEVEL) {
@@ -149,7 +153,7 @@ export class ValueRepair {
   async #fromPeers(wanted: NamedValue): Promise<Uint8Array | undefined> {
     const { self, raft, links, state } = this.#context;
     const { key, revision } = wanted;
-    const asOf = this.#isLive(wanted) ? state().applied : revision;
+    const asOf = state().find(key)?.revision === revision ? state().applied : revision;
     const peers = memberIds(raft.membership).filter((peer) =>
       peer !== self && (links.levelOf(peer) ?? 0) >= CHECKPOINT_FORMAT_LEVEL
     ).sort((a, b) => Number(b === this.#supplier) - Number(a === this.#supplier));
@@ -179,10 +183,6 @@ export class ValueRepair {
 
   #matches(bytes: Uint8Array, { length, check }: NamedValue): boolean {
     return bytes.length === length && this.#context.node.ports.hash.crc32(bytes) === check;
-  }
-
-  #isLive({ key, revision }: NamedValue): boolean {
-    return this.#context.state().find(key)?.revision === revision;
   }
 
   /** Shows the damage in the status, and has the rest of its file checked. */

@@ -242,6 +242,32 @@ Deno.test("a command is refused if it is the first to need a value that all node
   for (const id of cluster.ids) assert.equal(await read(cluster, id, "k3"), "new");
 });
 
+Deno.test("a command is refused if a write in flight could make it need a lost value", async () => {
+  const cluster = await withData({ nodes: 3 });
+  for (const id of cluster.ids) damage(cluster, id, "k3");
+  const command = {
+    checks: [{ kind: "revision", key: utf8("flag"), revision: 0 }],
+    steps: [],
+    elseSteps: [{ kind: "get", key: utf8("k3") }],
+  } as const;
+  assert.equal(await execute(cluster, await cluster.leader(), command), "dataWrong none");
+});
+
+Deno.test("a value that one entry has written and replaced is not called lost", async () => {
+  const cluster = await withData({ nodes: 3 });
+  const append = { kind: "append", key: utf8("k3"), value: utf8("+"), bytesMax: 1_000 } as const;
+  await execute(cluster, "n1", { checks: [], steps: [append, append], elseSteps: [] });
+  for (let at = 0; at < 30; at++) await put(cluster, "filler", textOf("filler"));
+  const { changes } = cluster.node("n1").state;
+  const cursor = { revision: placeOf(cluster, "n1", "k3").revision - 1, position: Infinity };
+  const found = await changes.since(cursor, { countMax: 1, bytesMax: Infinity });
+  assert.equal(found?.changes[0]?.item?.value.length, textOf("k3").length + 1);
+  const { file, offset, length } = placeOf(cluster, "n1", "k3");
+  flip(cluster.disk("n1"), `${VALUES}/${valueFileName(file)}`, offset - length + 1);
+  await untilRepaired(cluster, "n1");
+  assert.ok(!hasLogged(cluster, "n1", "no node has supplied"));
+});
+
 Deno.test("nobody is told to write a key again because an earlier value is lost", async () => {
   const cluster = await withData({ nodes: 1 });
   const { revision } = placeOf(cluster, "n1", "k3");
