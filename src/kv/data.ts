@@ -161,6 +161,8 @@ export class ReplicatedData {
       const keys = this.#items.range(range, false).take(DELETED_PER_BATCH).map(({ key }) => key)
         .toArray();
       for (const key of keys) this.delete(key);
+      // The history of these deletes would otherwise take as much memory as the items did.
+      this.files.store.makeRoomNow();
       count += keys.length;
       if (keys.length < DELETED_PER_BATCH) return count;
     }

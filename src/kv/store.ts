@@ -425,12 +425,16 @@ export class KvState {
 
   // --- Applying ---------------------------------------------------------------------------------
 
-  /** Whether this command may delete a large range. The time of all others is bounded. */
-  mayTakeLong(payload: Uint8Array): boolean {
-    if (this.size <= limits.transactionItemsMax || payload[0] === WRITE_COMMAND_TAG) return false;
+  /**
+   * Whether this command may delete a large range, with more than `share` of all items. The time of
+   * all other commands is bounded.
+   */
+  mayTakeLong(payload: Uint8Array, share = 0): boolean {
+    const countMax = Math.max(limits.transactionItemsMax, share * this.size);
+    if (this.size <= countMax || payload[0] === WRITE_COMMAND_TAG) return false;
     const command = decodeCommand(payload);
     return command.ok && rangesDeletedBy(command.value)
-      .some((range) => this.#data.items.count(range) > limits.transactionItemsMax);
+      .some((range) => this.#data.items.count(range) > countMax);
   }
 
   /** A place for the stored values that one command needs. */

@@ -2,6 +2,8 @@
  * Keeps the leader while a large range is deleted, which pauses each node for up to seconds. Nodes
  * that paused one after another would each be replaced as leader. So the leader lets all begin
  * together, and those that finish first wait longer than usual for the others.
+ *
+ * A snapshot that is being written would keep all the deleted items in memory, so it begins anew.
  */
 
 import { limits } from "../base/mod.ts";
@@ -11,8 +13,12 @@ import type { NodeContext } from "./context.ts";
 /** Within this time, a message has left the process. */
 const SEND_MS = 5;
 const LOGGED_MS_MIN = 500;
+/** A snapshot goes on if it has to keep at most this share of the items. */
+const KEPT_SHARE_MAX = 1 / 4;
 
-type Context = Pick<NodeContext, "self" | "clock" | "log" | "raft" | "state" | "input">;
+type Context = Pick<NodeContext, "self" | "clock" | "log" | "raft" | "state" | "input"> & {
+  readonly snapshots: { readonly canRestart: boolean; restart(): void };
+};
 
 export class LargeDeletes {
   readonly #context: Context;
@@ -30,8 +36,17 @@ export class LargeDeletes {
     return this.#context.clock.now() < this.#recentUntil;
   }
 
+  /** Prepares for `entry` to be applied, or returns true if it has to wait. */
+  holdsBack(entry: Entry): boolean {
+    if (this.#announces(entry)) return true;
+    const { snapshots, state } = this.#context;
+    const mayRestart = entry.kind === "command" && snapshots.canRestart;
+    if (mayRestart && state().mayTakeLong(entry.payload, KEPT_SHARE_MAX)) snapshots.restart();
+    return false;
+  }
+
   /** Whether the leader must not apply `entry` yet, because it first tells the followers to. */
-  holdsBack({ index, kind, payload }: Entry): boolean {
+  #announces({ index, kind, payload }: Entry): boolean {
     const { clock, raft, state, input } = this.#context;
     if (this.#isSending) return true;
     if (raft.role !== "leader" || index <= this.#announcedCommit) return false;

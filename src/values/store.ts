@@ -41,6 +41,8 @@ export type ValueStoreOptions = {
 
 type Values = Result<Uint8Array[], Unreadable>;
 
+/** `makeRoomNow` writes when this share of the limit on unwritten bytes is reached. */
+const BLOCKING_SHARE = 1 / 4;
 const DEFAULT_SETTINGS: ValueSettings = { fileBytes: limits.valueFileBytesMax, cacheBytes: 0 };
 
 export class ValueStore {
@@ -191,6 +193,13 @@ export class ValueStore {
       await this.#nextProgress();
     }
     return ok();
+  }
+
+  /** Frees memory for a caller that appends much and cannot wait for `room`. It blocks meanwhile. */
+  makeRoomNow(): void {
+    if (this.unwrittenBytes > BLOCKING_SHARE * limits.unwrittenValueBytesMax) {
+      this.#writer?.writeNow();
+    }
   }
 
   /** Whether repaired values of `file` have yet to become durable. */

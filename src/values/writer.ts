@@ -14,6 +14,8 @@ import type { ValueFolder } from "./types.ts";
 const MIB = 1024 * 1024;
 /** How many bytes are written between two syncs, and how many while further chunks wait. */
 const SYNC_BYTES = { usual: 1 * MIB, behind: 8 * MIB };
+/** A file stays open until it is synced, so `writeNow` stops at this many. */
+const OPEN_FILES_MAX = 64;
 
 export type WriterEvents = {
   onFailure(error: DiskError): void;
@@ -28,10 +30,14 @@ export class FileWriter {
   /** The files that may have something to write or sync. */
   readonly #due = new Set<ValueFile>();
   readonly #handles = new Map<ValueFile, DiskFile>();
-  #hasNewNames = false;
+  /** How many files were opened for writing, and how many of their names are durable. */
+  #createdFiles = 0;
+  #durableNames = 0;
   /** Why nothing is written at present. Only a full disk is not final. */
   #obstacle: DiskError | null = null;
   #running: Promise<void> | undefined;
+  /** The file with which another thread is busy. */
+  #current: ValueFile | undefined;
 
   constructor(folder: ValueFolder, events: WriterEvents) {
     this.#folder = folder;
@@ -45,6 +51,20 @@ export class FileWriter {
   schedule(file: ValueFile): void {
     this.#due.add(file);
     this.#start();
+  }
+
+  /** Writes the waiting chunks on this thread. What fails is left to the usual way, which reports it. */
+  writeNow(): void {
+    try {
+      for (const file of this.#due) {
+        if (this.#obstacle !== null || this.#handles.size >= OPEN_FILES_MAX) return;
+        for (let bytes; file !== this.#current && (bytes = file.nextToWrite); file.wrote()) {
+          this.#handleOf(file).writeAt(file.writtenBytes, bytes);
+        }
+      }
+    } catch (error) {
+      if (!(error instanceof DiskError)) throw error;
+    }
   }
 
   /** Goes on after the disk was full. */
@@ -84,7 +104,7 @@ export class FileWriter {
       // A sealed file is finished first, so that few files are open. One that still grows goes to
       // the end of the queue, so that no other waits for it.
       if (!file.isSealed) this.#due.delete(file);
-      file.hold();
+      this.#current = file.hold();
       try {
         if (await this.#step(file)) this.#due.add(file);
       } catch (error) {
@@ -92,6 +112,7 @@ export class FileWriter {
         this.#due.add(file);
         this.#stop(error);
       }
+      this.#current = undefined;
       file.release();
       this.#events.onProgress();
     }
@@ -121,8 +142,10 @@ export class FileWriter {
     const { disk, path } = this.#folder;
     const handle = this.#handleOf(file);
     await handle.sync();
-    if (this.#hasNewNames) await disk.syncDirectory(path);
-    this.#hasNewNames = false;
+    // `writeNow` may create further files while the folder is synced.
+    const created = this.#createdFiles;
+    if (created > this.#durableNames) await disk.syncDirectory(path);
+    this.#durableNames = created;
     if (handle.isAtPath?.() === false) {
       throw new DiskError("missing", handle.path, "sync", "the file was deleted or replaced");
     }
@@ -152,7 +175,8 @@ export class FileWriter {
     const { disk, path } = this.#folder;
     const name = `${path}/${valueFileName(file.number)}`;
     const handle = disk.open(name, file.exists ? "write" : "create");
-    file.exists = this.#hasNewNames = true;
+    file.exists = true;
+    this.#createdFiles++;
     this.#handles.set(file, handle);
     return handle;
   }

@@ -56,3 +56,47 @@ for (const [name, command] of Object.entries(DELETES)) {
       }));
   }
 }
+
+Deno.test("a large delete writes its history while it runs, instead of keeping it in memory", () =>
+  withLimits({ transactionItemsMax: 500, unwrittenValueBytesMax: 1024 * 1024 }, async () => {
+    const cluster = await SimCluster.started({ nodes: 1 });
+    const node = cluster.node("n1");
+    for (let round = 0; round < 80; round++) {
+      const mutations = Array.from({ length: 100 }, (_, at) => {
+        const key = utf8(`k${round} ${at}`.padEnd(400));
+        return { kind: "put", key, value: utf8("x"), contentType: "" } as const;
+      });
+      assert.ok((await cluster.wait(node.execute({ checks: [], mutations }, Infinity))).ok);
+    }
+    await cluster.clock.advance(1_000);
+    const { applied, changes, values } = node.state;
+    let unwrittenBytes = 0;
+    node.advances.listen(() => unwrittenBytes = Math.max(unwrittenBytes, values.unwrittenBytes));
+    assert.ok((await cluster.wait(node.execute(DELETES["a transaction"]!, Infinity))).ok);
+    assert.ok(unwrittenBytes > 0 && unwrittenBytes < 1024 * 1024, `${unwrittenBytes} bytes`);
+    const query = { countMax: 1, bytesMax: Infinity };
+    const first = await changes.since({ revision: applied, position: Infinity }, query);
+    assert.deepEqual(first?.changes[0]?.key, utf8("k0 0".padEnd(400)));
+  }));
+
+Deno.test("a snapshot begins anew instead of keeping the items of a large delete", () =>
+  withLimits({ transactionItemsMax: 5, snapshotBlockBytes: 100 }, async () => {
+    const cluster = await SimCluster.started({ nodes: 1, snapshotEntries: 100 });
+    const node = cluster.node("n1");
+    let keptBytes = 0;
+    cluster.clock.onSettled = () => {
+      keptBytes = Math.max(keptBytes, node.state.viewBytes);
+      // Otherwise the snapshot would take no time.
+      if (node.parts.snapshots.canRestart) cluster.clock.stall(1);
+    };
+    await cluster.put("n1", "other", "x");
+    for (let at = 0; !node.parts.snapshots.canRestart; at++) await cluster.put("n1", `k${at}`, "x");
+    const deleted = await cluster.wait(node.execute(DELETES["a transaction"]!, Infinity));
+    assert.ok(deleted.ok);
+    await cluster.clock.until(() => node.consensus.snapshot.index > 0);
+    assert.deepEqual([node.consensus.snapshot.index, keptBytes], [node.applied, 0]);
+    cluster.crash("n1");
+    await cluster.start("n1");
+    await cluster.ready();
+    assert.deepEqual([await cluster.get("n1", "other"), cluster.node("n1").state.size], ["x", 1]);
+  }));

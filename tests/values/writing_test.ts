@@ -192,3 +192,23 @@ Deno.test("a closed store deletes nothing, because another process may have the 
   file.release();
   assert.deepEqual(folder.names, [1]);
 });
+
+Deno.test("makeRoomNow() writes at once, but leaves the file that another thread is writing", () =>
+  withLimits({ unwrittenValueBytesMax: 4 }, async () => {
+    const folder = new Folder().begin();
+    const [busy, other] = [folder.store.create(), folder.store.create()];
+    folder.disk.holdSyncs();
+    append(busy, A);
+    busy.requestSync();
+    await folder.clock.settle();
+    for (const file of [busy, other]) {
+      append(file, B);
+      file.seal();
+    }
+    folder.store.makeRoomNow();
+    assert.deepEqual([busy.writtenBytes, other.writtenBytes], [A.length, B.length]);
+    folder.disk.releaseSyncs();
+    valueOf(await folder.store.sync([busy, other]));
+    const durable = folder.disk.afterCrash("drop");
+    assert.deepEqual([1, 2].map((one) => durable.read(pathOf(one), Infinity)), [concat([A, B]), B]);
+  }));

@@ -250,7 +250,8 @@ export class History {
     const stored = { file, offset, length, check, revision, position, timeMs, changeBytes };
     this.#blocks.push(stored);
     this.#latestMs = Math.max(this.#latestMs, timeMs);
-    this.#remember(stored, block);
+    // The blocks of one huge entry would pass through the cache, and pile up as old garbage.
+    if (position === Infinity) this.#remember(stored, block);
     // A buffer that grew by doubling would take twice the memory, as a block ends just past 64 KiB.
     const expectedBytes = Math.ceil(Math.min(length, limits.historyBlockBytes) * 17 / 16);
     [this.#open, this.#openBytes] = [new ChangeBlock(expectedBytes), 0];

@@ -12,12 +12,10 @@
 
 import { assert, compareBytes, invariant } from "../../base/mod.ts";
 import type { Items } from "./items.ts";
+import { KeptItems } from "./kept_items.ts";
 import { ascendingSlots, type SortedSlotRuns } from "./key_order.ts";
 import type { Slot } from "./slots.ts";
 import type { StoredItem } from "../types.ts";
-
-/** The memory that an old version takes, besides its key. */
-const KEPT_BYTES = 300;
 
 export class PointInTimeViews {
   readonly #items: Items;
@@ -42,12 +40,11 @@ export class PointInTimeViews {
     if (newest.kept.has(slot)) return; // saved already, when its value or expiry time was moved
     // A single open view need not keep an item that it has already read (invariant S13).
     if (this.#open.length === 1 && newest.hasPassed(stored)) return;
-    // The key of `stored` may be a part of a long command, which must not stay in memory.
-    newest.kept.set(slot, this.#items.at(slot));
+    newest.kept.add(slot, stored);
   }
 
   get keptBytes(): number {
-    return this.#open.reduce((sum, view) => sum + KEPT_BYTES * view.kept.size, 0);
+    return this.#open.reduce((sum, view) => sum + view.kept.sizeBytes, 0);
   }
 }
 
@@ -55,7 +52,7 @@ export class PointInTimeView {
   /** The index of the last log entry whose changes the view shows. */
   readonly revision: number;
   /** The old versions of items that changed while this was the newest view. */
-  readonly kept = new Map<Slot, StoredItem>();
+  readonly kept = new KeptItems();
   readonly #items: Items;
   readonly #runs: SortedSlotRuns;
   readonly #open: PointInTimeView[];
@@ -90,7 +87,9 @@ export class PointInTimeView {
     this.#open.splice(at, 1);
     const older = this.#open[at - 1];
     if (older === undefined) return;
-    for (const [slot, stored] of this.kept) if (!older.kept.has(slot)) older.kept.set(slot, stored);
+    for (const slot of this.kept.slots()) {
+      if (!older.kept.has(slot)) older.kept.add(slot, this.kept.get(slot) as StoredItem);
+    }
   }
 
   #at(slot: Slot): StoredItem {

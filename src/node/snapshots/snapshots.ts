@@ -108,6 +108,9 @@ export class Snapshots {
   #free = { at: -Infinity, bytes: 0 };
   /** The last entry that a follower needed, and that could not be read from disk. */
   #unreadable: Index = 0;
+  /** Whether nobody waits for the snapshot that is being written, and it has replaced no other. */
+  #isRoutine = false;
+  #isRestartDue = false;
 
   constructor(context: Context) {
     const { node, clock, log, directory, links, raft, input } = context;
@@ -144,9 +147,19 @@ export class Snapshots {
 
   /** Starts a snapshot if enough entries have been applied since the last one. */
   takeWhenDue(): void {
-    const due = this.#lacksEntry ||
+    const due = this.#lacksEntry || this.#isRestartDue ||
       (isSnapshotDue(this.#growth(this.#costBytes)) && this.isIdle && this.#isDueForFollowers);
-    if (due && this.#mayTake()) void this.#take();
+    if (due && this.#mayTake()) void this.#take({ isRoutine: true });
+  }
+
+  get canRestart(): boolean {
+    return this.#isRoutine && this.#snapshotter.isReading;
+  }
+
+  /** Gives up the snapshot that is being written, and takes another one as soon as possible. */
+  restart(): void {
+    this.#snapshotter.abandon();
+    this.#isRestartDue = true;
   }
 
   /** Many changes only make a start slow, which matters less than a follower that needs the log. */
@@ -181,7 +194,7 @@ export class Snapshots {
     const since = now - this.#seen.at >= QUIET_MS ? this.#takenAt : this.#longLogSince;
     if (now - since < affordableAfterMs(growth) || !this.#mayTake()) return;
     const isCaughtUp = raft.commit - applier.applied < limits.logTailEntries;
-    if (isCaughtUp && this.#followersBehind().length === 0) void this.#take();
+    if (isCaughtUp && this.#followersBehind().length === 0) void this.#take({ isRoutine: true });
   }
 
   /** About the size of the next snapshot. */
@@ -279,7 +292,9 @@ export class Snapshots {
     this.#freeingAt = clock.now() + FREEING.intervalMs;
     const isInPlace = applier.applied === this.#newest;
     // A snapshot at the position of the last one replaces its file, and the log gets no reference.
-    void this.#take().then((durable) => void (durable && isInPlace && this.#retire(this.#newest)));
+    void this.#take({ isRoutine: true }).then((durable) =>
+      void (durable && isInPlace && this.#retire(this.#newest))
+    );
   }
 
   get #keepsUnusedValues(): boolean {
@@ -502,17 +517,18 @@ export class Snapshots {
   }
 
   /** Takes a snapshot and compacts the log. Returns whether the snapshot is durable. */
-  async #take(): Promise<boolean> {
+  async #take({ isRoutine = false } = {}): Promise<boolean> {
     const { raft, applier, input } = this.#context;
     const ref = raft.snapshotAt(applier.applied);
-    const durable = await this.#write(ref);
+    const durable = await this.#write(ref, isRoutine);
     if (durable) input(() => raft.compact(ref));
     return durable;
   }
 
   /** Writes the present state as the snapshot `ref`. Returns whether that is durable. */
-  #write(ref: SnapshotRef): Promise<boolean> {
+  #write(ref: SnapshotRef, isRoutine = false): Promise<boolean> {
     const { clock, applier, space } = this.#context;
+    [this.#isRoutine, this.#isRestartDue] = [isRoutine && !this.#isRestartDue, false];
     this.#takenAt = clock.now();
     space.claim(this.#nextBytes);
     this.#logBytes = applier.sinceSnapshot.bytes;

@@ -42,6 +42,8 @@ export class Snapshotter {
   readonly #log: Log;
   readonly #store: SnapshotStore;
   #writing: Promise<unknown> | undefined;
+  /** The data whose blocks are being written. Taking it away ends the work. */
+  #reading: SnapshotData | undefined;
   #isClosed = false;
   /** Quicker attempts, as on a full disk, would flood the log with their failures. */
   #warnAt = -Infinity;
@@ -64,6 +66,11 @@ export class Snapshotter {
 
   get isWriting(): boolean {
     return this.#writing !== undefined;
+  }
+
+  /** Whether a snapshot still needs the items as they were when it began. */
+  get isReading(): boolean {
+    return this.#reading !== undefined;
   }
 
   /** Whether the last snapshot has failed. */
@@ -108,13 +115,19 @@ export class Snapshotter {
     return true;
   }
 
+  /** Gives up a snapshot that is still reading, and frees its old items at once. */
+  abandon(): void {
+    this.#reading?.close();
+    this.#reading = undefined;
+  }
+
   /** Aborts the snapshot being written, so that the directory's lock can be released. */
   async close(): Promise<void> {
     this.#isClosed = true;
     await this.#writing;
   }
 
-  /** Writes the snapshot file. Returns its size, or null if the node was closed meanwhile. */
+  /** Writes the snapshot file. Returns its size, or null if it was given up. */
   async #write(
     ref: SnapshotRef,
     snapshotData: SnapshotData,
@@ -127,11 +140,14 @@ export class Snapshotter {
     const writer = created.value;
     try {
       const syncing = values.sync(isCheckpoint ? files : []);
-      const blocks = snapshotData.blocks();
+      const blocks = (this.#reading = snapshotData).blocks();
       const bytes = await this.#writeBlocks(
         writer,
         isCheckpoint ? blocks : imageBlocks(blocks, values),
       );
+      // The blocks of closed data end early, and must not become a snapshot.
+      if (!this.isReading) return null;
+      this.#reading = undefined;
       if (!bytes?.ok) return bytes;
       const synced = await syncing;
       if (!synced.ok) return err(fromDiskError(synced.error));
@@ -139,8 +155,9 @@ export class Snapshotter {
       return finished.ok ? bytes : finished;
     } catch (error) {
       if (!(error instanceof UnreadableError)) throw error;
-      return err(damagedValueError(error.unreadable));
+      return this.isReading ? err(damagedValueError(error.unreadable)) : null;
     } finally {
+      this.#reading = undefined;
       writer.abort();
     }
   }
@@ -152,7 +169,7 @@ export class Snapshotter {
     let [bytes, pausedAtBytes] = [0, 0];
     const pace = new Pacer(this.#clock);
     for await (const block of blocks) {
-      if (this.#isClosed) return null;
+      if (this.#isClosed || !this.isReading) return null;
       const appended = await writer.append(...block);
       if (!appended.ok) return appended;
       bytes += lengthOf(block);

@@ -288,7 +288,7 @@ Deno.test("A view that is read once keeps only what it or an older view has yet 
     const changed = new Set<Slot>();
     for (let i = 0; i < 2_000; i++) changed.add(overwrite((at) => views.keep(at, items.at(at))));
     const unread = [...reading].map(({ key }) => items.find(key)).filter((at) => changed.has(at));
-    assert.deepEqual(new Set(view.kept.keys()), hasOlder ? changed : new Set(unread));
+    assert.deepEqual(new Set(view.kept.slots()), hasOlder ? changed : new Set(unread));
     view.close();
     assert.equal(views.keptBytes > 0, hasOlder);
   }

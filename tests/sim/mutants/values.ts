@@ -37,7 +37,7 @@ export const VALUE_MUTANTS: readonly Mutant[] = [
     name: "values-name-not-synced",
     story: "A checkpoint names a value file whose name is not durable in the directory.",
     ...of("values/writer.ts", () => true),
-    find: "    if (this.#hasNewNames) await disk.syncDirectory(path);\n",
+    find: "    if (created > this.#durableNames) await disk.syncDirectory(path);\n",
     replace: "",
     expects: /the checkpoint \d+ of \w+ lacks the value/,
   },
