@@ -7,7 +7,7 @@ import { exploreCrashes } from "../../crash/explore.ts";
 import { explore } from "../../raft/explore/explore.ts";
 import { runReplicas } from "../replicas/run.ts";
 import { runSeed } from "../run.ts";
-import { drawSwarm } from "../swarm.ts";
+import { drawSwarm, type Swarm } from "../swarm.ts";
 import { type Harness, isFound, LOADED, type Mutant } from "./mutant.ts";
 import { MUTANTS } from "./mutants.ts";
 
@@ -16,7 +16,9 @@ const TEST_FILE_MS_MAX = 900_000;
 
 const [name, firstSeed, seedsMax] = Deno.args as [string, string, string];
 const mutant = MUTANTS.find((mutant) => mutant.name === name) as Mutant;
-const { net, suits = () => true } = mutant;
+/** A long seed takes ten times as long as a short one, and seldom finds more. */
+const isShort = ({ safetyMs }: Swarm) => safetyMs <= 60_000;
+const { net, suits = net === "sim" && !mutant.firstSeed ? isShort : () => true } = mutant;
 
 /** Why the seed fails, or null. */
 const harnesses: Record<Harness, (seed: number) => Promise<string | null>> = {

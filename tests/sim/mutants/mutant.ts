@@ -29,7 +29,7 @@ export type Mutant = {
   readonly expects: RegExp;
   /** The seed with which the search begins, if the first ones do not find it. Default: 1. */
   readonly firstSeed?: number;
-  /** For a mistake that only few seeds of the simulator can show: which ones to try. Default: all. */
+  /** For a mistake that only few seeds of the simulator can show: which ones to try. Default: short ones. */
   readonly suits?: (swarm: Swarm) => boolean;
 };
 

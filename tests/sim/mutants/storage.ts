@@ -37,6 +37,11 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
       "      await new Promise<void>((next) => clock.after(10, next));\n" +
       "    }",
     expects: /but its disk (says|ends)|only the disks of/,
+    scenario: "faults",
+    // The disk must work again within the retries, and before a value file ends the node.
+    suits: ({ faults, faultEveryMs, snapshotEntries, safetyMs }) =>
+      faults.includes("failedSync") && faultEveryMs <= 1_000 && snapshotEntries >= 500 &&
+      safetyMs <= 60_000,
   },
   {
     name: "new-file-name-not-synced",
