@@ -40,12 +40,20 @@ export function backupFindings(members: readonly Member[], state?: BackupState):
       (problem === undefined
         ? ", and needs a leader with the section [backup] in its keva.toml."
         : `, and the last attempt failed: ${problem}.`),
-    fix: 'Mend the place in backup.to; "keva check-config" tests it on each machine, but ' +
-      "cannot see whether a systemd unit lacks it in ReadWritePaths. The cluster tries again by " +
-      "itself. Until then, save a backup yourself:",
-    command: "keva backup keva.snap",
+    ...members.some(({ status }) => status?.damage?.isValueLost) ? AFTER_LOST_VALUE : MEND_PLACE,
   }];
 }
+
+const AFTER_LOST_VALUE = {
+  fix: "Deal with the lost value first. The cluster tries again by itself.",
+};
+
+const MEND_PLACE = {
+  fix: 'Mend the place in backup.to; "keva check-config" tests it on each machine, but ' +
+    "cannot see whether a systemd unit lacks it in ReadWritePaths. The cluster tries again by " +
+    "itself. Until then, save a backup yourself:",
+  command: "keva backup keva.snap",
+};
 
 const NO_BACKUPS: Finding = {
   kind: "noBackups",

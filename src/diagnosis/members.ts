@@ -143,7 +143,10 @@ function dataReplaced({ id, status }: Member): Found | undefined {
     kind: "dataReplaced",
     severity: "warning",
     problem: `the ${text}`,
-    cause: "It was replaced since. This comes from a fault of the machine, or from a bug.",
+    cause: status.damage === undefined
+      ? "It was replaced since. This comes from a fault of the machine, or from a bug."
+      : "It was replaced since. This comes from a damaged value that an entry needed, from " +
+        "another fault of the machine, or from a bug.",
     fix: "Keep the node's log, test the machine's memory, and restart the node. See " +
       '"A node has wrong data" in docs/runbooks.md.',
     brief: `The ${text}. It was replaced by that of the leader.`,

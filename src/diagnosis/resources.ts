@@ -11,6 +11,8 @@ type Rule = (id: string, status: Status) => Found | undefined;
 
 /** Event loop delay is not reported this long after a start, as one pause can dominate its p99. */
 const WARM_UP_MS = 60_000;
+/** The least memory that the manual recommends for a node. */
+const MEMORY_MIB_MIN = 384;
 const REPLACE_CERTIFICATE = {
   fix: "Replace the files of the certificate and its key, and send the node SIGHUP; with systemd:",
   command: "systemctl reload keva",
@@ -158,7 +160,7 @@ function memory(id: string, status: Status): Found | undefined {
   const held = usedKeyBytes === undefined
     ? `all items in memory, now ${bytesText(dataBytes)}`
     : `all keys in memory, now about ${bytesText(usedKeyBytes)}, and a cache of values`;
-  const wanted = `${Math.ceil(2 * used / 2 ** 20)}M`;
+  const wanted = `${Math.max(MEMORY_MIB_MIN, Math.ceil(2 * used / 2 ** 20))}M`;
   return {
     kind: "memory",
     problem: `${id} uses ${bytesText(used)} of its ${bytesText(limit)} of memory`,

@@ -1,7 +1,9 @@
 /** The messages about bytes that cannot be read. */
 
-import { printable } from "../base/mod.ts";
+import { printable, printedKey } from "../base/mod.ts";
 import type { Unreadable } from "./types.ts";
+
+const SHOWN_KEY_BYTES_MAX = 1024;
 
 export const LOST_VALUE_ADVICE = "if no other node has it, write that key again or delete it";
 
@@ -10,8 +12,14 @@ export function describeUnreadable(
   { wanted: { key, offset }, path, reason }: Unreadable,
   namesFile = true,
 ): string {
-  const what = key === undefined ? "a part of the history" : `the value of "${printable(key)}"`;
+  const what = key === undefined ? "a part of the history" : `the value of ${keyText(key)}`;
   return `${what} cannot be read${namesFile ? ` from ${path} at byte ${offset}` : ""}: ${reason}`;
+}
+
+/** The key as a command takes it, so that it can be deleted. */
+function keyText(key: Uint8Array): string {
+  const text = key.length > SHOWN_KEY_BYTES_MAX ? printable(key) : printedKey(key);
+  return /^"?\$'/.test(text) ? text : `"${text}"`;
 }
 
 /** Ends a stream of values, which could otherwise be taken for complete. */

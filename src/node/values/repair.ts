@@ -141,7 +141,8 @@ export class ValueRepair {
     // Until the upgrade is finished, snapshot and log have every value.
     if (state().level < CHECKPOINT_FORMAT_LEVEL) {
       halt(`${reason}; start the node again, which writes this file anew`);
-    } else if (this.lost === undefined) {
+    } else if (this.lost === undefined && this.#lackingAt <= state().applied) {
+      // A node that is further may lack the value only because the key has been written since.
       this.#lost = { ...damage, wanted: { ...wanted, key: key.slice() } };
       log.error("no node has supplied a damaged value; write its key again, or delete it", {
         reason,

@@ -163,6 +163,7 @@ Deno.test("a node gets a snapshot if an entry needs a value that the others have
   await cluster.start(id);
   await cluster.clock.until(() => hasLogged(cluster, id, "data replaced by that of the leader"));
   assert.equal(await read(cluster, id, "k3"), "swapped");
+  assert.ok(!hasLogged(cluster, id, "no node has supplied"));
   await untilRepaired(cluster, id);
   cluster.crash(id);
   await cluster.start(id);
@@ -266,6 +267,17 @@ Deno.test("a value that one entry has written and replaced is not called lost", 
   flip(cluster.disk("n1"), `${VALUES}/${valueFileName(file)}`, offset - length + 1);
   await untilRepaired(cluster, "n1");
   assert.ok(!hasLogged(cluster, "n1", "no node has supplied"));
+});
+
+Deno.test("a lost value is named as a command takes its key", async () => {
+  const cluster = await withData({ nodes: 1 });
+  const key = `deno/\x02${"long".repeat(20)}\x00`;
+  await put(cluster, key, textOf("value"));
+  for (let at = 0; at < 30; at++) await put(cluster, "filler", textOf("filler"));
+  damage(cluster, "n1", key);
+  assert.equal(await read(cluster, "n1", key), "dataWrong");
+  const { reason = "" } = cluster.node("n1").status().damage ?? {};
+  assert.ok(reason.includes(`"$'deno/\\x02${"long".repeat(20)}\\x00'"`), reason);
 });
 
 Deno.test("nobody is told to write a key again because an earlier value is lost", async () => {
