@@ -44,7 +44,6 @@ export const PROTOCOL_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "vote-for-outdated-log",
-    firstSeed: 12,
     story: "A node votes for a candidate with an older log.",
     ...of("election.ts"),
     find: "  const granted = upToDate && free;",
@@ -61,7 +60,7 @@ export const PROTOCOL_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "accepted-without-space",
-    firstSeed: 12,
+    suits: ({ faults, safetyMs }) => faults.includes("fullDisk") && safetyMs <= 60_000,
     story: "A follower on a full disk acknowledges entries that it has only applied.",
     ...of("raft.ts"),
     find: 'one.kind !== "accepted" || one.matched <= to)',

@@ -8,6 +8,14 @@ function of(file: string, net: Mutant["net"]): Pick<Mutant, "file" | "net"> {
   return { file: `src/storage/${file}`, net };
 }
 
+/** The disk must work again soon, and before the failed sync of a value file halts the node. */
+const WITH_FAILED_SYNCS: Pick<Mutant, "scenario" | "suits"> = {
+  scenario: "faults",
+  suits: ({ faults, faultEveryMs, snapshotEntries, safetyMs }) =>
+    faults.includes("failedSync") && faultEveryMs <= 1_000 && snapshotEntries >= 500 &&
+    safetyMs <= 60_000,
+};
+
 export const STORAGE_MUTANTS: readonly Mutant[] = [
   {
     name: "ack-before-sync",
@@ -24,6 +32,7 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     find: "    await this.#file.sync();",
     replace: "    await this.#file.sync().catch(() => {});",
     expects: /but its disk (says|ends)|only the disks of/,
+    ...WITH_FAILED_SYNCS,
   },
   {
     name: "sync-error-retried",
@@ -37,11 +46,7 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
       "      await new Promise<void>((next) => clock.after(10, next));\n" +
       "    }",
     expects: /but its disk (says|ends)|only the disks of/,
-    scenario: "faults",
-    // The disk must work again within the retries, and before a value file ends the node.
-    suits: ({ faults, faultEveryMs, snapshotEntries, safetyMs }) =>
-      faults.includes("failedSync") && faultEveryMs <= 1_000 && snapshotEntries >= 500 &&
-      safetyMs <= 60_000,
+    ...WITH_FAILED_SYNCS,
   },
   {
     name: "new-file-name-not-synced",
@@ -127,7 +132,8 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "damaged-frame-cut",
-    firstSeed: 19,
+    scenario: "faults",
+    suits: ({ faults, safetyMs }) => faults.includes("bitFlip") && safetyMs <= 60_000,
     story: "A damaged frame and the sound ones after it are cut off like a torn tail.",
     ...of("decision.ts", "sim"),
     find: '    action: "refuse",\n    code: "corrupt",\n' +
