@@ -1,9 +1,7 @@
 /** The messages about bytes that cannot be read. */
 
-import { printable, printedKey } from "../base/mod.ts";
+import { printedKey } from "../base/mod.ts";
 import type { Unreadable } from "./types.ts";
-
-const SHOWN_KEY_BYTES_MAX = 1024;
 
 export const LOST_VALUE_ADVICE = "if no other node has it, write that key again or delete it";
 
@@ -18,7 +16,7 @@ export function describeUnreadable(
 
 /** The key as a command takes it, so that it can be deleted. */
 function keyText(key: Uint8Array): string {
-  const text = key.length > SHOWN_KEY_BYTES_MAX ? printable(key) : printedKey(key);
+  const text = printedKey(key);
   return /^"?\$'/.test(text) ? text : `"${text}"`;
 }
 

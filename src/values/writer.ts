@@ -53,7 +53,7 @@ export class FileWriter {
     this.#start();
   }
 
-  /** Writes the waiting chunks on this thread. What fails is left to the usual way, which reports it. */
+  /** Writes the waiting chunks on this thread. A full disk is left to the other thread. */
   writeNow(): void {
     try {
       for (const file of this.#due) {
@@ -64,6 +64,10 @@ export class FileWriter {
       }
     } catch (error) {
       if (!(error instanceof DiskError)) throw error;
+      if (error.code === "full" || error.operation === "open") return;
+      this.#obstacle = error;
+      // The caller is in the middle of an entry.
+      void Promise.resolve().then(() => this.#events.onFailure(error));
     }
   }
 

@@ -212,3 +212,17 @@ Deno.test("makeRoomNow() writes at once, but leaves the file that another thread
     const durable = folder.disk.afterCrash("drop");
     assert.deepEqual([1, 2].map((one) => durable.read(pathOf(one), Infinity)), [concat([A, B]), B]);
   }));
+
+Deno.test("makeRoomNow() reports a failed write, and nothing more is written", () =>
+  withLimits({ unwrittenValueBytesMax: 4 }, async () => {
+    const folder = new Folder().begin();
+    const file = folder.store.create();
+    append(file, A);
+    file.seal();
+    let calls = 0;
+    folder.disk.faults.failWrite = () => ++calls === 1;
+    folder.store.makeRoomNow();
+    await folder.clock.settle();
+    assert.deepEqual([folder.failures.length, file.writtenBytes], [1, 0]);
+    assert.ok(!(await folder.store.sync([file])).ok);
+  }));

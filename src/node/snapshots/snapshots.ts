@@ -189,12 +189,23 @@ export class Snapshots {
     const { applier, clock, raft } = this.#context;
     const [now, growth] = [clock.now(), this.#growth(this.#nextBytes)];
     if (applier.applied !== this.#seen.applied) this.#seen = { applied: applier.applied, at: now };
-    this.#longLogSince = slowsStart(growth) ? this.#longLogSince ?? now : null;
+    const isWorthwhile = slowsStart(growth) || this.#startNeedsUncheckedValues;
+    this.#longLogSince = isWorthwhile ? this.#longLogSince ?? now : null;
     if (this.#longLogSince === null || applier.kv.level < CHECKPOINT_FORMAT_LEVEL) return;
     const since = now - this.#seen.at >= QUIET_MS ? this.#takenAt : this.#longLogSince;
     if (now - since < affordableAfterMs(growth) || !this.#mayTake()) return;
     const isCaughtUp = raft.commit - applier.applied < limits.logTailEntries;
     if (isCaughtUp && this.#followersBehind().length === 0) void this.#take({ isRoutine: true });
+  }
+
+  /**
+   * A start applies the log again, with values that it has replaced. Once these have left the history,
+   * nothing checks them, and a node without peers could not repair them.
+   */
+  get #startNeedsUncheckedValues(): boolean {
+    const { applier, clock, raft } = this.#context;
+    return raft.membership.voters.length === 1 && applier.sinceSnapshot.entries > 0 &&
+      applier.kv.history.floor > this.#newest && clock.now() >= this.#takenAt + EARLY_INTERVAL_MS;
   }
 
   /** About the size of the next snapshot. */

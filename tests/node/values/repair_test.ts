@@ -379,6 +379,20 @@ Deno.test("a single node starts again although its log has an entry that compare
   assert.equal(await read(cluster, "n1", "k3"), "swapped");
 });
 
+Deno.test("a single node does not keep a log that needs values which nothing checks", async () => {
+  const cluster = await withData({ nodes: 1 });
+  const { file, offset } = placeOf(cluster, "n1", "k3");
+  assert.equal(await execute(cluster, "n1", swap("k3")), "writeApplied");
+  const { history, applied } = cluster.node("n1").state;
+  assert.ok(cluster.node("n1").status().snapshotIndex < applied);
+  history.dropUntil(applied);
+  await cluster.clock.advance(70_000);
+  flip(cluster.disk("n1"), `${VALUES}/${valueFileName(file)}`, offset);
+  cluster.crash("n1");
+  await cluster.start("n1");
+  assert.equal(await read(cluster, "n1", "k3"), "swapped");
+});
+
 Deno.test("a damaged block only shortens the history", async () => {
   const cluster = await withData({ nodes: 1 });
   const { history, changes } = cluster.node("n1").state;
