@@ -51,6 +51,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "answer-of-another-entry",
+    firstSeed: 5656,
     story: "A write gets the outcome of another leader's entry at its index.",
     ...of("node/writes/proposals.ts"),
     find: `    if (entry.term > this.#appliedTerm) {
@@ -68,6 +69,11 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     if (proposal === undefined) return;
     const own = outcome !== null;`,
     expects: /two transfers were number|not linearizable/,
+    scenario: "faults",
+    // A deposed leader must catch up by the log while its clients still wait.
+    suits: ({ faults, nodes, snapshotEntries, electionTimeoutMs, thinkMsMax, safetyMs }) =>
+      faults.includes("isolate") && nodes === 3 && snapshotEntries >= 500 &&
+      electionTimeoutMs <= 500 && thinkMsMax <= 50 && safetyMs <= 20_000,
   },
   {
     name: "skipped-outcome-reported-as-failure",
@@ -80,11 +86,14 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "drained-without-the-others",
+    firstSeed: 123,
     story: "A node is called safe to stop although other nodes lack acknowledged writes.",
     ...of("node/cluster_view.ts"),
     find: "  return missing > 0 ?",
     replace: "  return missing > 1_000_000 ?",
     expects: /is drained, but/,
+    scenario: "faults",
+    suits: ({ drains, nodes, safetyMs }) => drains && nodes >= 3 && safetyMs <= 60_000,
   },
   {
     name: "majority-drained",
