@@ -189,8 +189,8 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     name: "reference-before-snapshot",
     story: "The log is marked with a snapshot that is still being written.",
     ...of("node/snapshots/snapshots.ts"),
-    find: "    const durable = await this.#write(ref);\n    if (durable) input",
-    replace: "    const durable = true;\n    void this.#write(ref);\n    input",
+    find: "    const durable = await this.#write(ref, isRoutine);\n    if (durable) input",
+    replace: "    const durable = true;\n    void this.#write(ref, isRoutine);\n    input",
     scenario: "faults",
     suits: (swarm) =>
       swarm.snapshotEntries === 4 && swarm.syncMsMax === 20 && swarm.safetyMs <= 60_000 &&
