@@ -220,7 +220,7 @@ Deno.test("makeRoomNow() reports a failed write, and nothing more is written", (
     append(file, A);
     file.seal();
     let calls = 0;
-    folder.disk.faults.failWrite = () => ++calls === 1;
+    folder.disk.faults.failWrite = () => ++calls === 1 ? 0 : undefined;
     folder.store.makeRoomNow();
     await folder.clock.settle();
     assert.deepEqual([folder.failures.length, file.writtenBytes], [1, 0]);
