@@ -23,6 +23,12 @@ const OTHER_LIFETIMES_MS = 5_000;
 export async function bearSlowLinks(options: TrialOptions, bytesPerMs: number): Promise<void> {
   const { cluster, random } = options;
   const { running, network, electionTimeoutMs } = cluster;
+  // A leader that still takes its disk for full hands over to the first node with space.
+  const isAnyFull = () => running.some((id) => cluster.node(id).status().diskFull);
+  if (isAnyFull()) {
+    await cluster.clock.until(() => !isAnyFull());
+    await cluster.clock.advance(electionTimeoutMs);
+  }
   const leader = cluster.node(await cluster.leader());
   const { term } = leader;
   const value = "x".repeat(3 * electionTimeoutMs * bytesPerMs);
