@@ -469,6 +469,7 @@ export class KvState {
    * Reads the values that `command` may need, so that applying it neither waits for them nor finds
    * them lost. Earlier entries may still change its branch, so single keys are read for all
    * branches. Ranges are too with `isThorough`, which may read far more than the command will.
+   * The result is a promise only if something has to be waited for, and only then can it fail.
    */
   prefetch(command: Command, { isThorough = false } = {}): MaybePromise<Result<void, Unreadable>> {
     const keys = keysReadBy(command);

@@ -66,7 +66,7 @@ export class FileWriter {
       if (!(error instanceof DiskError)) throw error;
       if (error.code === "full" || error.operation === "open") return;
       this.#obstacle = error;
-      // The caller is in the middle of an entry.
+      // The report halts the node, so it waits until the caller has applied its whole entry.
       void Promise.resolve().then(() => this.#events.onFailure(error));
     }
   }

@@ -108,7 +108,7 @@ export class Snapshots {
   #free = { at: -Infinity, bytes: 0 };
   /** The last entry that a follower needed, and that could not be read from disk. */
   #unreadable: Index = 0;
-  /** Whether nobody waits for the snapshot that is being written, and it has replaced no other. */
+  /** Whether the running snapshot may be given up: nobody waits for it, and it is no second try. */
   #isRoutine = false;
   #isRestartDue = false;
 
@@ -199,8 +199,8 @@ export class Snapshots {
   }
 
   /**
-   * A start applies the log again, with values that it has replaced. Once these have left the history,
-   * nothing checks them, and a node without peers could not repair them.
+   * A start applies the log again, and entries may read values that were overwritten later. Once
+   * these have left the history, nothing checks them, and a node without peers cannot repair them.
    */
   get #startNeedsUncheckedValues(): boolean {
     const { applier, clock, raft } = this.#context;

@@ -42,7 +42,7 @@ export class Snapshotter {
   readonly #log: Log;
   readonly #store: SnapshotStore;
   #writing: Promise<unknown> | undefined;
-  /** The data whose blocks are being written. Taking it away ends the work. */
+  /** The data whose blocks are being written. `abandon` clears it, which ends the writing. */
   #reading: SnapshotData | undefined;
   #isClosed = false;
   /** Quicker attempts, as on a full disk, would flood the log with their failures. */
