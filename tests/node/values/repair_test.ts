@@ -182,7 +182,7 @@ Deno.test("a leader that needs a value which the others have dropped gives way, 
   // The node that receives a command would repair the value before it proposes the command.
   assert.match(
     await execute(cluster, await cluster.follower(), swap("k3")),
-    /writeApplied| unknown$/,
+    / unknown$/,
   );
   await cluster.clock.until(() => hasLogged(cluster, id, "data replaced by that of the leader"));
   await cluster.ready();
