@@ -38,11 +38,6 @@ export class FileReader {
     this.#paidAt = neverBlocks ? Infinity : -Infinity;
   }
 
-  /** Whether reads have lately been too slow or too many to block the event loop. */
-  get isBusy(): boolean {
-    return this.#paidAt > this.#folder.clock.now() + QUICK.burstMs;
-  }
-
   pathOf(file: number): string {
     return `${this.#folder.path}/${valueFileName(file)}`;
   }

@@ -242,11 +242,6 @@ export class ValueStore {
     return this.#loader.counts;
   }
 
-  /** Whether a value that is not in the cache would have to be waited for. */
-  get isBusy(): boolean {
-    return this.#reader?.isBusy ?? false;
-  }
-
   /**
    * Caches a value that was just appended, because watches and clients are about to read it. One
    * that would need a buffer of its own is left out, since that costs more than reading it.

@@ -55,7 +55,7 @@ export function valueIn({ values }: Pick<KvState, "values">, stored: Place): Uin
         Boolean,
       );
     if (value !== undefined) return value;
-    if (direct !== undefined || !values.isBusy) break;
+    if (direct !== undefined) break;
   }
   assert.fail("a value is not at hand");
 }

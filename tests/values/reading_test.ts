@@ -55,7 +55,7 @@ Deno.test("after a slow read none blocks for a while, and cached values are stil
   const [a, b] = (await folder.fileWith(A, B)).places as [Place, Place];
   folder.readMs = 10;
   assert.deepEqual(store.readNow(a), A);
-  assert.deepEqual([store.isBusy, store.readNow(b), store.readNow(a)], [true, undefined, A]);
+  assert.deepEqual([store.readNow(b), store.readNow(a)], [undefined, A]);
   assert.deepEqual(await folder.read([b], "bulk"), [B]);
   assert.deepEqual(folder.reads, { blocking: 1, background: 1 });
   await clock.advance(250);
