@@ -11,7 +11,7 @@ export type FolderCoverage = {
   readonly missed: string[];
 };
 
-export const FOLDERS = ["raft", "kv", "storage", "peers", "service", "api"] as const;
+export const FOLDERS = ["raft", "kv", "storage", "values", "peers", "service", "api"] as const;
 const TESTS = [
   ...FOLDERS,
   "node",
