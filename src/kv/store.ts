@@ -492,6 +492,11 @@ export class KvState {
     );
   }
 
+  /** Whether the key of an unreadable value has been written again or deleted. */
+  isReplaced({ wanted: { key, revision } }: Unreadable): boolean {
+    return key !== undefined && this.find(key)?.revision !== revision;
+  }
+
   /** Reads the values that `command` would need if it were applied next. */
   #prefetchPlan(command: Command, values: NeededValues): MaybePromise<Result<void, Unreadable>> {
     if (this.isClosed) return ok();

@@ -24,6 +24,7 @@ import {
   encodeLongCommand,
   type Outcome,
   outcomeBytesMax,
+  type Unreadable,
 } from "../kv/mod.ts";
 import { isDuplicateProcessRefusal } from "../peers/mod.ts";
 import type { LogDamage, Message } from "../raft/mod.ts";
@@ -99,8 +100,22 @@ export class Loop implements LoopControl {
       if (read === undefined) return err(failures.valuesTimedOut(raft.leader));
       return read.ok || read.error.kind !== "damaged"
         ? encode()
-        : err(failures.valueLost(read.error, raft.leader));
+        : this.#refuseIfStillLost(command, read.error, deadlineAt);
     });
+  }
+
+  /** The key may have been written meanwhile, which a node that lags behind has yet to learn. */
+  async #refuseIfStillLost(
+    command: Command,
+    lost: Unreadable,
+    deadlineAt: number,
+  ): Promise<Result<Outcome, Failure>> {
+    const caughtUp = await this.linearize(deadlineAt);
+    if (!caughtUp.ok) return caughtUp;
+    const { applier, raft } = this.parts;
+    return applier.kv.isReplaced(lost)
+      ? await this.execute(command, deadlineAt)
+      : err(failures.valueLost(lost, raft.leader));
   }
 
   linearize(deadlineAt: number): Promise<Result<void, Failure>> {

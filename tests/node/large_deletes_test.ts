@@ -100,3 +100,22 @@ Deno.test("a snapshot begins anew instead of keeping the items of a large delete
     await cluster.ready();
     assert.deepEqual([await cluster.get("n1", "other"), cluster.node("n1").state.size], ["x", 1]);
   }));
+
+Deno.test("a snapshot that has begun anew frees the log from before the first attempt", () =>
+  withLimits({ transactionItemsMax: 5, snapshotBlockBytes: 100, logTailEntries: 1 }, async () => {
+    const cluster = await SimCluster.started({
+      nodes: 1,
+      snapshotBytes: 100_000,
+      segmentBytes: 2_048,
+    });
+    const node = cluster.node("n1");
+    const { snapshots, directory: { wal } } = node.parts;
+    cluster.clock.onSettled = () => void (snapshots.canRestart && cluster.clock.stall(1));
+    for (let at = 0; !snapshots.canRestart; at++) {
+      await cluster.put("n1", `k${at}`, "x".repeat(1_000));
+    }
+    const { segments } = wal.status();
+    assert.ok((await cluster.wait(node.execute(DELETES["a transaction"]!, Infinity))).ok);
+    await cluster.clock.advance(1_000);
+    assert.ok(wal.status().segments < segments / 4);
+  }));

@@ -39,7 +39,7 @@ import { Snapshotter } from "./snapshotter.ts";
 type Context = IntakeContext & {
   readonly room: ClusterRoom;
   readonly scrubber: Scrubber;
-  readonly cleaner: { readonly hasBorrowed: boolean };
+  readonly cleaner: { readonly hasBorrowed: boolean; readonly cleanedFiles: number };
 };
 
 /**
@@ -96,6 +96,8 @@ export class Snapshots {
   /** The size of the log between the newest snapshot and the one that is being taken. */
   #logBytes = 0;
   #takenAt = -Infinity;
+  /** The cleaner's count when the last durable snapshot began. */
+  #cleanedFiles = 0;
   /** The applied index at the last tick, and since when it has been that. */
   #seen = { applied: -1, at: 0 };
   #longLogSince: number | null = null;
@@ -199,13 +201,15 @@ export class Snapshots {
   }
 
   /**
-   * A start applies the log again, and entries may read values that were overwritten later. Once
-   * these have left the history, nothing checks them, and a node without peers cannot repair them.
+   * A start applies the log again, and entries read values where the checkpoint has them. Nothing
+   * checks a place whose value has left the history or was moved by cleaning, and a node without
+   * peers cannot repair it.
    */
   get #startNeedsUncheckedValues(): boolean {
-    const { applier, clock, raft } = this.#context;
-    return raft.membership.voters.length === 1 && applier.sinceSnapshot.entries > 0 &&
-      applier.kv.history.floor > this.#newest && clock.now() >= this.#takenAt + EARLY_INTERVAL_MS;
+    const { applier, cleaner, clock, raft } = this.#context;
+    return raft.membership.voters.length === 1 && applier.applied > this.#newest &&
+      (applier.kv.history.floor > this.#newest || cleaner.cleanedFiles > this.#cleanedFiles) &&
+      clock.now() >= this.#takenAt + EARLY_INTERVAL_MS;
   }
 
   /** About the size of the next snapshot. */
@@ -537,14 +541,17 @@ export class Snapshots {
   }
 
   /** Writes the present state as the snapshot `ref`. Returns whether that is durable. */
-  #write(ref: SnapshotRef, isRoutine = false): Promise<boolean> {
-    const { clock, applier, space } = this.#context;
+  async #write(ref: SnapshotRef, isRoutine = false): Promise<boolean> {
+    const { clock, applier, cleaner: { cleanedFiles }, space } = this.#context;
     [this.#isRoutine, this.#isRestartDue] = [isRoutine && !this.#isRestartDue, false];
     this.#takenAt = clock.now();
     space.claim(this.#nextBytes);
-    this.#logBytes = applier.sinceSnapshot.bytes;
+    // An earlier attempt may have failed or been given up, and its part of the log is still there.
+    this.#logBytes += applier.sinceSnapshot.bytes;
     const snapshotData = applier.kv.freeze();
     applier.snapshotStarted();
-    return this.#snapshotter.take(ref, snapshotData);
+    const durable = await this.#snapshotter.take(ref, snapshotData);
+    if (durable) this.#cleanedFiles = cleanedFiles;
+    return durable;
   }
 }

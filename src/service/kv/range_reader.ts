@@ -91,8 +91,7 @@ export class RangeReader {
       }
       if (loaded.ok) return loaded.value;
       // The advice to write the key again would destroy a newer value.
-      const { key, revision } = loaded.error.wanted;
-      const isReplaced = key !== undefined && this.#state.find(key)?.revision !== revision;
+      const isReplaced = this.#state.isReplaced(loaded.error);
       this.failure = isReplaced ? UNREADABLE_HISTORY : unreadableValue(loaded.error);
       return null;
     });

@@ -243,6 +243,17 @@ Deno.test("a command is refused if it is the first to need a value that all node
   for (const id of cluster.ids) assert.equal(await read(cluster, id, "k3"), "new");
 });
 
+Deno.test("a follower that lags behind does not call a value lost that was written again", async () => {
+  const cluster = await withData({ nodes: 3 });
+  for (const id of cluster.ids) damage(cluster, id, "k3");
+  const id = await cluster.follower();
+  cluster.host(id).pause();
+  await put(cluster, "k3", "new");
+  const executing = execute(cluster, id, swap("k3"));
+  cluster.host(id).resume();
+  assert.equal(await executing, "checkFailed");
+});
+
 Deno.test("a command is refused if a write in flight could make it need a lost value", async () => {
   const cluster = await withData({ nodes: 3 });
   for (const id of cluster.ids) damage(cluster, id, "k3");
@@ -391,6 +402,23 @@ Deno.test("a single node does not keep a log that needs values which nothing che
   cluster.crash("n1");
   await cluster.start("n1");
   assert.equal(await read(cluster, "n1", "k3"), "swapped");
+});
+
+Deno.test("a single node does not keep a log that needs the old place of a moved value", async () => {
+  const cluster = await withData({ nodes: 1, snapshotEntries: 1_000 });
+  const { state, parts } = cluster.node("n1");
+  state.history.dropUntil(state.applied);
+  assert.ok(await cluster.wait(parts.snapshots.renew(state.applied)));
+  const { file, offset } = placeOf(cluster, "n1", "k3");
+  const elseSteps = [{ kind: "get", key: utf8("k3") }] as const;
+  await execute(cluster, "n1", { checks: [], steps: elseSteps, elseSteps });
+  for (let at = 0; at < KEYS; at++) if (at % 8 !== 3) await put(cluster, `k${at}`, "x");
+  await cluster.clock.until(() => placeOf(cluster, "n1", "k3").file !== file);
+  await cluster.clock.advance(70_000);
+  flip(cluster.disk("n1"), `${VALUES}/${valueFileName(file)}`, offset);
+  cluster.crash("n1");
+  await cluster.start("n1");
+  assert.equal(await read(cluster, "n1", "k3"), textOf("k3"));
 });
 
 Deno.test("a damaged block only shortens the history", async () => {
