@@ -38,26 +38,10 @@ export async function checkHistory(state: KvState, pause: Pause, file?: number):
   const sound = new FileRanges();
   const isWanted = (item: StoredItem | null): item is StoredItem =>
     item !== null && (file === undefined || item.file === file);
-  const last = file === undefined ? Infinity : files.lastUse(file);
-  // The latest changes may refer to the file too, so they are stored as a block first.
-  const blocks = last > history.floor && file !== undefined
-    ? history.freeze().blocks
-    : history.blocks;
-  let reached = history.floor;
-  for (const stored of [...blocks]) {
-    if (stored.revision <= history.floor) continue;
-    if (last <= history.floor || last < reached) return;
-    reached = stored.revision;
-    if (!await pause()) return;
-    const read = await values.readAll([stored], "check");
-    if (!read.ok) {
-      history.lose(read.error, stored.revision);
-      continue;
-    }
-    const block = new ChangeBlock(read.value[0]);
-    let at = block.firstAfter({ revision: history.floor, position: Infinity });
-    while (at < block.length) {
-      if (!await pause()) return;
+  const checkValues = async (block: ChangeBlock) => {
+    for (let at = 0; at < block.length && await pause();) {
+      at = Math.max(at, block.firstAfter({ revision: history.floor, position: Infinity }));
+      if (at === block.length) return;
       const piece: { readonly item: StoredItem; readonly changedAt: number }[] = [];
       const first = block.revision(at);
       for (let bytes = 0; at < block.length && !isFull(piece.length, bytes); at++) {
@@ -75,7 +59,20 @@ export async function checkHistory(state: KvState, pause: Pause, file?: number):
         else if (item.revision === changedAt) sound.add(item);
       }
     }
+  };
+  const last = file === undefined ? Infinity : files.lastUse(file);
+  const { openBlock } = history;
+  let reached = history.floor;
+  for (const stored of [...history.blocks]) {
+    if (stored.revision <= history.floor) continue;
+    if (last <= history.floor || last < reached) return;
+    reached = stored.revision;
+    if (!await pause()) return;
+    const read = await values.readAll([stored], "check");
+    if (read.ok) await checkValues(new ChangeBlock(read.value[0]));
+    else history.lose(read.error, stored.revision);
   }
+  if (last >= reached) await checkValues(openBlock);
 }
 
 /** Parts of files, which are added in the order of their offsets. Neighbours are merged. */

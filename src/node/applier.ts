@@ -70,6 +70,8 @@ export type ApplierOptions = {
 };
 
 export class Applier {
+  /** The last entry that has read a stored value. */
+  lastReader: Index = 0;
   readonly #options: ApplierOptions;
   #kv: KvState;
   /** Committed entries that did not fit on this node's full disk, so its Raft log lacks them. */
@@ -235,6 +237,7 @@ export class Applier {
         this.#wait(this.#fetch(needed));
         return false;
       }
+      if (needed.isUsed) this.lastReader = entry.index;
     }
     if (entry.kind !== "command" || entry.term !== this.#ref.position.term) {
       this.#ref = snapshotRefAt(entry, this.#ref);

@@ -227,7 +227,14 @@ export class Loop implements LoopControl {
     const isUnfit = parts.outage.failure !== null && !members.isJoining &&
       !isShared && raft.role === "leader";
     if (isUnfit) this.input(() => parts.drain.handOver());
-    parts.reads.expire(now, raft.leader, members.problem);
+    parts.reads.expire(
+      now,
+      parts.repair.isBlocked
+        ? failures.blocked(raft.leader)
+        : raft.leader === null
+        ? failures.noLeader(null, members.problem)
+        : failures.readTimedOut(raft.leader),
+    );
     parts.space.tick();
     parts.replacedValues.tick();
     parts.snapshots.tick({ to, from });
@@ -268,11 +275,13 @@ export class Loop implements LoopControl {
 
   /** Hands leadership over, finishes open requests for at most `timeoutMs`, and closes the node. */
   async stop(timeoutMs: number): Promise<void> {
-    const { backups, raft } = this.parts;
+    const { backups, clock, raft, snapshots } = this.parts;
     if (this.#stopping) return await this.#closed.promise;
     this.#stopping = true;
     void backups?.close(); // early, because aborting an upload takes time
+    const deadlineAt = clock.now() + timeoutMs;
     await finishRequests(this.parts, () => void raft.transfer(), timeoutMs);
+    await snapshots.takeBeforeStop(deadlineAt);
     await this.#close();
   }
 

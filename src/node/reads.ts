@@ -7,7 +7,7 @@
  */
 
 import { err, Histogram, limits, ok, type Result } from "../base/mod.ts";
-import type { ConfirmedReads, Index, NodeId, ReadBatchId } from "../raft/mod.ts";
+import type { ConfirmedReads, Index, ReadBatchId } from "../raft/mod.ts";
 import { failures } from "./writes/submission.ts";
 import type { Failure } from "./types.ts";
 
@@ -66,14 +66,8 @@ export class Reads {
     }
   }
 
-  /**
-   * Fails the reads whose deadline has passed. `problem` says why there is no leader, if that is
-   * known.
-   */
-  expire(nowMs: number, leader: NodeId | null, problem: string | null): void {
-    const failure = leader === null
-      ? failures.noLeader(null, problem)
-      : failures.readTimedOut(leader);
+  /** Fails the reads whose deadline has passed. */
+  expire(nowMs: number, failure: Failure): void {
     for (const batch of this.#batches) {
       const late = batch.readers.filter((reader) => reader.deadlineAt <= nowMs);
       if (late.length === 0) continue;

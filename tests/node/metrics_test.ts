@@ -124,7 +124,7 @@ Deno.test("a node whose next entry needs a lost value says so in its status", as
   const checks = [{ kind: "value", key: utf8("key"), value: utf8("value") }] as const;
   const mutations = [{ kind: "delete", key: utf8("other") }] as const;
   await cluster.wait(cluster.node("n1").execute({ checks, mutations }, Infinity));
-  await cluster.stop("n1");
+  cluster.crash("n1");
   const disk = cluster.disk("n1");
   disk.corrupt(`data/values/${disk.list("data/values")[0]}`, 0, 1);
   await cluster.start("n1");

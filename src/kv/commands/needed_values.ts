@@ -13,6 +13,8 @@ import { placeName, type Unreadable, type ValueStore, type Wanted } from "../../
 import type { StoredItem } from "../types.ts";
 
 export class NeededValues {
+  /** Whether the command has asked for any stored value. */
+  isUsed = false;
   readonly #store: ValueStore;
   /** The values that `load` has read. They stay here, because the cache could drop them. */
   #loaded: Map<string, Uint8Array> | undefined;
@@ -37,6 +39,7 @@ export class NeededValues {
   get(stored: StoredItem, bytesMax = Infinity): Uint8Array {
     const length = Math.min(stored.length, bytesMax);
     if (length === 0) return EMPTY;
+    this.isUsed = true;
     const loaded = this.#loaded?.get(placeName(stored));
     if (loaded !== undefined && loaded.length >= length) return loaded;
     const value = this.#store.readNow(stored);

@@ -95,6 +95,11 @@ export class History {
     return this.#blocks;
   }
 
+  /** The changes after the last of `blocks`. */
+  get openBlock(): ChangeBlock {
+    return this.#open;
+  }
+
   hasAllAfter({ revision, position }: Cursor): boolean {
     return revision > this.#floor || (revision === this.#floor && position === Infinity);
   }

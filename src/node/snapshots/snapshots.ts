@@ -3,7 +3,16 @@
  * replace, and sending and receiving them.
  */
 
-import { assert, DiskError, err, hex, limits, type Result, sleep } from "../../base/mod.ts";
+import {
+  assert,
+  DiskError,
+  err,
+  hex,
+  limits,
+  pollUntil,
+  type Result,
+  sleep,
+} from "../../base/mod.ts";
 import { CHECKPOINT_FORMAT_LEVEL, imageBlocks } from "../../kv/mod.ts";
 import {
   type Index,
@@ -39,7 +48,7 @@ import { Snapshotter } from "./snapshotter.ts";
 type Context = IntakeContext & {
   readonly room: ClusterRoom;
   readonly scrubber: Scrubber;
-  readonly cleaner: { readonly hasBorrowed: boolean; readonly cleanedFiles: number };
+  readonly cleaner: { readonly hasBorrowed: boolean };
 };
 
 /**
@@ -83,6 +92,7 @@ const FREE_BYTES_KEPT_MS = 1_000;
 /** How long a backup waits for a snapshot that is being taken, and how often it looks. */
 const UP_TO_DATE_MS_MAX = 600_000;
 const UP_TO_DATE_POLL_MS = 200;
+const STOP_POLL_MS = 5;
 
 export class Snapshots {
   readonly sender: SnapshotSender;
@@ -96,8 +106,6 @@ export class Snapshots {
   /** The size of the log between the newest snapshot and the one that is being taken. */
   #logBytes = 0;
   #takenAt = -Infinity;
-  /** The cleaner's count when the last durable snapshot began. */
-  #cleanedFiles = 0;
   /** The applied index at the last tick, and since when it has been that. */
   #seen = { applied: -1, at: 0 };
   #longLogSince: number | null = null;
@@ -191,7 +199,8 @@ export class Snapshots {
     const { applier, clock, raft } = this.#context;
     const [now, growth] = [clock.now(), this.#growth(this.#nextBytes)];
     if (applier.applied !== this.#seen.applied) this.#seen = { applied: applier.applied, at: now };
-    const isWorthwhile = slowsStart(growth) || this.#startNeedsUncheckedValues;
+    const isWorthwhile = slowsStart(growth) ||
+      (this.#startNeedsValues && now >= this.#takenAt + EARLY_INTERVAL_MS);
     this.#longLogSince = isWorthwhile ? this.#longLogSince ?? now : null;
     if (this.#longLogSince === null || applier.kv.level < CHECKPOINT_FORMAT_LEVEL) return;
     const since = now - this.#seen.at >= QUIET_MS ? this.#takenAt : this.#longLogSince;
@@ -201,15 +210,25 @@ export class Snapshots {
   }
 
   /**
-   * A start applies the log again, and entries read values where the checkpoint has them. Nothing
-   * checks a place whose value has left the history or was moved by cleaning, and a node without
-   * peers cannot repair it.
+   * Whether a start would apply an entry again that reads a stored value. If that value were damaged
+   * by then, a node without peers could get no further, even though it was overwritten long ago.
    */
-  get #startNeedsUncheckedValues(): boolean {
-    const { applier, cleaner, clock, raft } = this.#context;
-    return raft.membership.voters.length === 1 && applier.applied > this.#newest &&
-      (applier.kv.history.floor > this.#newest || cleaner.cleanedFiles > this.#cleanedFiles) &&
-      clock.now() >= this.#takenAt + EARLY_INTERVAL_MS;
+  get #startNeedsValues(): boolean {
+    const { applier: { kv, lastReader }, raft } = this.#context;
+    return lastReader > this.#newest && raft.membership.voters.length === 1 &&
+      kv.level >= CHECKPOINT_FORMAT_LEVEL;
+  }
+
+  /** Takes a last checkpoint if the next start would otherwise depend on old values. */
+  async takeBeforeStop(deadlineAt: number): Promise<void> {
+    const { applier, clock, isStopped, raft } = this.#context;
+    await pollUntil(clock, () => {
+      if (!this.#startNeedsValues || this.isFailing || !this.#hasPlace() || isStopped()) {
+        return true;
+      }
+      if (this.isIdle && raft.status.snapshot.index < applier.lastReader) void this.#take();
+      return false;
+    }, { pollMs: STOP_POLL_MS, deadlineAt });
   }
 
   /** About the size of the next snapshot. */
@@ -541,8 +560,8 @@ export class Snapshots {
   }
 
   /** Writes the present state as the snapshot `ref`. Returns whether that is durable. */
-  async #write(ref: SnapshotRef, isRoutine = false): Promise<boolean> {
-    const { clock, applier, cleaner: { cleanedFiles }, space } = this.#context;
+  #write(ref: SnapshotRef, isRoutine = false): Promise<boolean> {
+    const { clock, applier, space } = this.#context;
     [this.#isRoutine, this.#isRestartDue] = [isRoutine && !this.#isRestartDue, false];
     this.#takenAt = clock.now();
     space.claim(this.#nextBytes);
@@ -550,8 +569,6 @@ export class Snapshots {
     this.#logBytes += applier.sinceSnapshot.bytes;
     const snapshotData = applier.kv.freeze();
     applier.snapshotStarted();
-    const durable = await this.#snapshotter.take(ref, snapshotData);
-    if (durable) this.#cleanedFiles = cleanedFiles;
-    return durable;
+    return this.#snapshotter.take(ref, snapshotData);
   }
 }

@@ -87,7 +87,8 @@ export class ValueRepair {
     // A file may fail to open for a moment, because the process has too many open files.
     const isLasting = unreadable.kind === "damaged" || count >= ATTEMPTS.untilLasting;
     if (isLasting && !this.isBlocked) {
-      const next = 'if all nodes log this, stop them and run "keva recover --salvage"';
+      const next = "if this lasts on all nodes while all are running, stop them and run " +
+        '"keva recover --salvage"';
       log.error("no entry is applied until a damaged value is repaired", { reason, next });
       input(() => this.#blockedAt = applied);
     }
@@ -120,7 +121,7 @@ export class ValueRepair {
   }
 
   async #repair(damage: Unreadable, cached?: Uint8Array): Promise<Uint8Array | null> {
-    const { log, state, halt, isStopped, isDiverged } = this.#context;
+    const { log, raft, state, halt, isStopped, isDiverged } = this.#context;
     const { key, revision } = damage.wanted;
     if (isStopped() || isDiverged()) return null;
     this.#report(damage);
@@ -141,8 +142,10 @@ export class ValueRepair {
     // Until the upgrade is finished, snapshot and log have every value.
     if (state().level < CHECKPOINT_FORMAT_LEVEL) {
       halt(`${reason}; start the node again, which writes this file anew`);
-    } else if (this.lost === undefined && this.#lackingAt <= state().applied) {
-      // A node that is further may lack the value only because the key has been written since.
+    } else if (
+      this.lost === undefined && Math.max(this.#lackingAt, raft.commit) <= state().applied
+    ) {
+      // Otherwise the key may have been written again, by an entry that is not applied here yet.
       this.#lost = { ...damage, wanted: { ...wanted, key: key.slice() } };
       log.error("no node has supplied a damaged value; write its key again, or delete it", {
         reason,

@@ -36,6 +36,11 @@ export const failures = {
     rejected("leaderChanged", `the leader cannot read the forwarded command: ${problem}`, null),
   timedOut: fixed("timeout", "unknown", "the command was sent but not answered in time"),
   valuesTimedOut: fixed("timeout", "none", "the disk did not deliver the needed values in time"),
+  blocked: fixed(
+    "timeout",
+    "none",
+    "this node is held up by a value that it cannot read; see its log",
+  ),
   readTimedOut: fixed("timeout", "none", "the leader did not confirm the read in time"),
   connectionLost: fixed(
     "leaderChanged",

@@ -421,6 +421,43 @@ Deno.test("a single node does not keep a log that needs the old place of a moved
   assert.equal(await read(cluster, "n1", "k3"), textOf("k3"));
 });
 
+Deno.test("after a clean stop, a single node needs no overwritten value to start", async () => {
+  const cluster = await withData({ nodes: 1 });
+  const { file, offset } = placeOf(cluster, "n1", "k3");
+  assert.equal(await execute(cluster, "n1", swap("k3")), "writeApplied");
+  await cluster.stop("n1");
+  flip(cluster.disk("n1"), `${VALUES}/${valueFileName(file)}`, offset);
+  await cluster.start("n1");
+  assert.equal(await read(cluster, "n1", "k3"), "swapped");
+});
+
+Deno.test("a node that an entry holds up says so, and does not call an overwritten value lost", async () => {
+  const cluster = await withData({ nodes: 1 });
+  const { file, offset } = placeOf(cluster, "n1", "k3");
+  assert.equal(await execute(cluster, "n1", swap("k3")), "writeApplied");
+  await put(cluster, "later", "x");
+  cluster.crash("n1");
+  flip(cluster.disk("n1"), `${VALUES}/${valueFileName(file)}`, offset);
+  await cluster.start("n1");
+  const failure = await cluster.get("n1", "later");
+  assert.match(typeof failure === "object" ? failure.reason : "", /a value that it cannot read/);
+  await cluster.clock.advance(PASS_MS);
+  assert.ok(hasLogged(cluster, "n1", "no entry is applied"));
+  assert.ok(!hasLogged(cluster, "n1", "no node has supplied"));
+});
+
+Deno.test("the background check reads the values that the latest changes have replaced", async () => {
+  const cluster = await withData({ nodes: 3 });
+  const { state } = cluster.node("n1");
+  state.history.dropUntil(state.applied);
+  const place = placeOf(cluster, "n1", "k3");
+  await put(cluster, "k3", "new");
+  await cluster.converged();
+  flip(cluster.disk("n1"), `${VALUES}/${valueFileName(place.file)}`, place.offset);
+  await untilRepaired(cluster, "n1");
+  assert.ok(bytesOnDisk(cluster.disk("n1"), VALUES, place));
+});
+
 Deno.test("a damaged block only shortens the history", async () => {
   const cluster = await withData({ nodes: 1 });
   const { history, changes } = cluster.node("n1").state;
