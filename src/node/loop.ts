@@ -104,7 +104,7 @@ export class Loop implements LoopControl {
     });
   }
 
-  /** The key may have been written meanwhile, which a node that lags behind has yet to learn. */
+  /** A node that lagged or was cut off may have missed a new value, or the answers of its peers. */
   async #refuseIfStillLost(
     command: Command,
     lost: Unreadable,
@@ -112,8 +112,9 @@ export class Loop implements LoopControl {
   ): Promise<Result<Outcome, Failure>> {
     const caughtUp = await this.linearize(deadlineAt);
     if (!caughtUp.ok) return caughtUp;
-    const { applier, raft } = this.parts;
-    return applier.kv.isReplaced(lost)
+    const { applier: { kv }, clock, raft } = this.parts;
+    const readAgain = async () => (await kv.values.readAll([lost.wanted], "client")).ok;
+    return kv.isReplaced(lost) || await untilDeadline(clock, readAgain(), deadlineAt)
       ? await this.execute(command, deadlineAt)
       : err(failures.valueLost(lost, raft.leader));
   }

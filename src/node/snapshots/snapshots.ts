@@ -200,7 +200,7 @@ export class Snapshots {
     const [now, growth] = [clock.now(), this.#growth(this.#nextBytes)];
     if (applier.applied !== this.#seen.applied) this.#seen = { applied: applier.applied, at: now };
     const isWorthwhile = slowsStart(growth) ||
-      (this.#startNeedsValues && now >= this.#takenAt + EARLY_INTERVAL_MS);
+      (this.#startNeedsValues && (this.isFailing || now >= this.#takenAt + EARLY_INTERVAL_MS));
     this.#longLogSince = isWorthwhile ? this.#longLogSince ?? now : null;
     if (this.#longLogSince === null || applier.kv.level < CHECKPOINT_FORMAT_LEVEL) return;
     const since = now - this.#seen.at >= QUIET_MS ? this.#takenAt : this.#longLogSince;
@@ -221,14 +221,17 @@ export class Snapshots {
 
   /** Takes a last checkpoint if the next start would otherwise depend on old values. */
   async takeBeforeStop(deadlineAt: number): Promise<void> {
-    const { applier, clock, isStopped, raft } = this.#context;
+    const { applier, clock, isStopped, log, raft } = this.#context;
+    if (!this.#startNeedsValues) return;
+    this.#snapshotter.hurry();
+    const { failed } = this.metrics;
     await pollUntil(clock, () => {
-      if (!this.#startNeedsValues || this.isFailing || !this.#hasPlace() || isStopped()) {
-        return true;
-      }
+      if (this.metrics.failed > failed || !this.#hasPlace() || isStopped()) return true;
       if (this.isIdle && raft.status.snapshot.index < applier.lastReader) void this.#take();
-      return false;
+      return !this.#startNeedsValues;
     }, { pollMs: STOP_POLL_MS, deadlineAt });
+    if (!this.#startNeedsValues) return;
+    log.warn("stopping without a last checkpoint; the next start needs the log and older values");
   }
 
   /** About the size of the next snapshot. */

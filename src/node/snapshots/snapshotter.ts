@@ -45,6 +45,7 @@ export class Snapshotter {
   /** The data whose blocks are being written. `abandon` clears it, which ends the writing. */
   #reading: SnapshotData | undefined;
   #isClosed = false;
+  #isHurried = false;
   /** Quicker attempts, as on a full disk, would flood the log with their failures. */
   #warnAt = -Infinity;
   #retryAt = -Infinity;
@@ -115,6 +116,12 @@ export class Snapshotter {
     return true;
   }
 
+  /** Ends the pacing and the pause after a failure, because no client is served any more. */
+  hurry(): void {
+    this.#isHurried = true;
+    this.#retryAt = Math.min(this.#retryAt, this.#clock.now());
+  }
+
   /** Gives up a snapshot that is still reading, and frees its old items at once. */
   abandon(): void {
     this.#reading?.close();
@@ -175,7 +182,7 @@ export class Snapshotter {
       bytes += lengthOf(block);
       if (bytes - pausedAtBytes < limits.snapshotBlockBytes / 8) continue;
       pausedAtBytes = bytes;
-      await pace.pause();
+      await (this.#isHurried ? this.#clock.yield() : pace.pause());
     }
     return ok(bytes);
   }

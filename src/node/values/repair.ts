@@ -147,9 +147,8 @@ export class ValueRepair {
     ) {
       // Otherwise the key may have been written again, by an entry that is not applied here yet.
       this.#lost = { ...damage, wanted: { ...wanted, key: key.slice() } };
-      log.error("no node has supplied a damaged value; write its key again, or delete it", {
-        reason,
-      });
+      const next = "if all nodes are up, write its key again or delete it";
+      log.error("no node has supplied a damaged value", { reason, next });
     }
     return null;
   }

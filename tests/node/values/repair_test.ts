@@ -254,6 +254,19 @@ Deno.test("a follower that lags behind does not call a value lost that was writt
   assert.equal(await executing, "checkFailed");
 });
 
+Deno.test("a command is not refused for a damaged value if the peers answer only late", async () => {
+  const cluster = await withData({ nodes: 3 });
+  const id = await cluster.follower();
+  damage(cluster, id, "k3");
+  const peers = cluster.ids.filter((one) => one !== id).map((one) => cluster.host(one));
+  for (const peer of peers) peer.pause();
+  const executing = cluster.node(id).execute(swap("k3"), cluster.clock.now() + 30_000);
+  await cluster.clock.until(() => hasLogged(cluster, id, "no node has supplied"));
+  for (const peer of peers) peer.resume();
+  const done = await cluster.wait(executing);
+  assert.equal(done.ok ? done.value.kind : done.error.code, "writeApplied");
+});
+
 Deno.test("a command is refused if a write in flight could make it need a lost value", async () => {
   const cluster = await withData({ nodes: 3 });
   for (const id of cluster.ids) damage(cluster, id, "k3");
@@ -429,6 +442,19 @@ Deno.test("after a clean stop, a single node needs no overwritten value to start
   flip(cluster.disk("n1"), `${VALUES}/${valueFileName(file)}`, offset);
   await cluster.start("n1");
   assert.equal(await read(cluster, "n1", "k3"), "swapped");
+});
+
+Deno.test("a single node tries a last checkpoint after an earlier failure, and warns without one", async () => {
+  for (const isHealed of [true, false]) {
+    const cluster = await withData({ nodes: 1 });
+    const { faults } = cluster.disk("n1");
+    faults.failSync = (path) => path.includes("snapshots/");
+    assert.equal(await execute(cluster, "n1", swap("k3")), "writeApplied");
+    assert.ok(!await cluster.wait(cluster.node("n1").parts.snapshots.renew(0)));
+    if (isHealed) faults.failSync = undefined;
+    await cluster.stop("n1");
+    assert.equal(hasLogged(cluster, "n1", "stopping without a last checkpoint"), !isHealed);
+  }
 });
 
 Deno.test("a node that an entry holds up says so, and does not call an overwritten value lost", async () => {
