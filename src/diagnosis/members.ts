@@ -155,7 +155,18 @@ function dataReplaced({ id, status }: Member): Found | undefined {
 
 function fileDamaged({ id, status }: Member): Found | undefined {
   if (status?.damage === undefined) return;
-  const { found, unrepaired, reason, isValueLost, agoMs } = status.damage;
+  const { found, unrepaired, reason, isValueLost, isBlocking, agoMs } = status.damage;
+  if (isBlocking) {
+    return {
+      kind: "fileDamaged",
+      severity: "critical",
+      problem: `${id} cannot apply its next write, which needs a damaged value`,
+      cause: `On ${id}, ${reason}. No other node has supplied it.`,
+      fix: "If other nodes are down, start them. If no node accepts writes even then, stop them, " +
+        'and save the data with "keva recover --salvage".',
+      brief: `${id} is held up by a damaged value; see "keva doctor".`,
+    };
+  }
   if (isValueLost) {
     return {
       kind: "fileDamaged",
@@ -163,8 +174,7 @@ function fileDamaged({ id, status }: Member): Found | undefined {
       problem: `${id} has lost a value, and cannot make backups or send snapshots`,
       cause: `On ${id}, ${reason}. No other node has supplied it.`,
       fix: "If other nodes are down, start them. Otherwise write that key again or delete it, " +
-        "and run the doctor again, which then names the next lost value. If no node accepts " +
-        'writes, stop them, and save the data with "keva recover --salvage".',
+        "and run the doctor again, which then names the next lost value.",
       brief: `${id} has lost a value; see "keva doctor".`,
     };
   }

@@ -141,7 +141,9 @@ function diskLow(id: string, status: Status): Found | undefined {
   if (free === undefined || size === undefined || diskFull) return;
   const wanted = Math.min(size * thresholds.diskFreeShare, thresholds.diskFreeBytesEnough);
   if (free >= Math.max(wanted, dataBytes)) return;
-  const snapshot = free < dataBytes ? `, and a snapshot needs up to ${bytesText(dataBytes)}` : "";
+  const snapshot = free < dataBytes
+    ? `, and one snapshot from another node needs up to ${bytesText(dataBytes)}`
+    : "";
   return {
     kind: "diskLow",
     problem: `the disk of ${id} is nearly full`,

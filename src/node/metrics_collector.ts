@@ -192,12 +192,13 @@ export class NodeMetricsCollector {
       this.#context;
     const { registry, links, writes, reads, space } = this.#context;
     const backup = this.#context.backups?.status;
-    const [found, { lost }] = [this.#context.scrubber.status, this.#context.repair];
-    const damage = found && lost
-      ? { ...found, reason: describeUnreadable(lost), isValueLost: true as const }
-      : found;
-    const outage = this.#context.outage.failure ??
-      (this.#context.repair.isBlocked ? BLOCKED : null);
+    const [found, { lost, isBlocked }] = [this.#context.scrubber.status, this.#context.repair];
+    const damage = found && {
+      ...found,
+      ...lost && { reason: describeUnreadable(lost), isValueLost: true as const },
+      ...isBlocked && { isBlocking: true as const },
+    };
+    const outage = this.#context.outage.failure ?? (isBlocked ? BLOCKED : null);
     const erasure = this.#context.eraser.status;
     const { pendingSyncMs } = this.#context.directory.wal.status();
     const { unheard } = raft;

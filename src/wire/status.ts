@@ -215,6 +215,8 @@ export type DamageStatus = {
   readonly reason: string;
   /** Set if `reason` names an item whose value no node has supplied. */
   readonly isValueLost?: true;
+  /** Set if the node applies no entries, because the next one needs a damaged value. */
+  readonly isBlocking?: true;
   /** The time since the last damaged file was found. */
   readonly agoMs: number;
 };

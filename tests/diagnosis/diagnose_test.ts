@@ -364,3 +364,9 @@ Deno.test("diagnose: a seed with the address of a member is no finding", () => {
   }));
   assert.deepEqual(diagnose({ ...cluster, members }).findings, []);
 });
+
+Deno.test("diagnose: a node that a damaged value holds up is not told to wait for a repair", () => {
+  const damage = { found: 1, unrepaired: 1, reason: "f", agoMs: 0, isBlocking: true } as const;
+  const [finding] = diagnose(clusterOf({ n1: { damage } })).findings;
+  assert.match(finding?.fix ?? "", /keva recover --salvage/);
+});

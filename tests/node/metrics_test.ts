@@ -131,5 +131,5 @@ Deno.test("a node whose next entry needs a lost value says so in its status", as
   await cluster.clock.until(() => cluster.node("n1").status().outage !== undefined);
   const { outage, damage } = cluster.node("n1").status();
   assert.match(outage?.reason ?? "", /needs a value that it cannot read/);
-  assert.deepEqual([outage?.isPlanned, damage?.unrepaired], [false, 1]);
+  assert.deepEqual([outage?.isPlanned, damage?.unrepaired, damage?.isBlocking], [false, 1, true]);
 });

@@ -54,6 +54,7 @@ const statusFields = () => ({
     unrepaired: count,
     reason: text,
     isValueLost: z.literal(true).optional(),
+    isBlocking: z.literal(true).optional(),
     agoMs: ms,
   }).optional(),
   erasure: z.looseObject({ revision: count, doneRevision: count, step: text.optional() })
