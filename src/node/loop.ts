@@ -104,7 +104,10 @@ export class Loop implements LoopControl {
     });
   }
 
-  /** A node that lagged or was cut off may have missed a new value, or the answers of its peers. */
+  /**
+   * Catches up and reads again before it refuses. The key may have been written meanwhile, or peers
+   * with a sound copy may answer now.
+   */
   async #refuseIfStillLost(
     command: Command,
     lost: Unreadable,

@@ -92,6 +92,7 @@ const FREE_BYTES_KEPT_MS = 1_000;
 /** How long a backup waits for a snapshot that is being taken, and how often it looks. */
 const UP_TO_DATE_MS_MAX = 600_000;
 const UP_TO_DATE_POLL_MS = 200;
+/** How often a stopping node looks whether its last checkpoint is durable. */
 const STOP_POLL_MS = 5;
 
 export class Snapshots {

@@ -145,7 +145,7 @@ export class ValueRepair {
     } else if (
       this.lost === undefined && Math.max(this.#lackingAt, raft.commit) <= state().applied
     ) {
-      // Otherwise the key may have been written again, by an entry that is not applied here yet.
+      // A node that is behind calls no value lost, because a later entry may write the key again.
       this.#lost = { ...damage, wanted: { ...wanted, key: key.slice() } };
       const next = "if all nodes are up, write its key again or delete it";
       log.error("no node has supplied a damaged value", { reason, next });
