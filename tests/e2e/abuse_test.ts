@@ -49,8 +49,8 @@ clusterTest("abuse: thousands of slow and silent connections do not disturb othe
   const regularClients = new RegularClients([target, other], 3);
   const usual = rssBytes(pid);
   let p99MsMax = P99_MS_MAX;
-  const show = (what: string): void => {
-    const { count, p50Ms, p99Ms } = regularClients.latencies();
+  const show = async (what: string): Promise<void> => {
+    const { count, p50Ms, p99Ms } = await regularClients.latencies();
     const grown = (rssBytes(pid) - usual) / 1024 / 1024;
     console.log(
       `${what}: ${count} requests, p50 ${p50Ms.toFixed(1)} ms, p99 ${p99Ms.toFixed(1)} ms, ` +
@@ -68,7 +68,7 @@ clusterTest("abuse: thousands of slow and silent connections do not disturb othe
       addresses: addressesOf(rank, addresses),
     });
   await pause(BASELINE_MS);
-  show("before");
+  await show("before");
   const before = regularClients.allLatencies();
   p99MsMax = Math.max(P99_MS_MAX, P99_TIMES_MAX * before.p99Ms);
 
@@ -77,21 +77,21 @@ clusterTest("abuse: thousands of slow and silent connections do not disturb othe
   await Promise.all([heads.attempted(), bodies.attempted()]);
   await bodies.until("all slow bodies connected", ({ open }) => open === SLOW);
   await assertServes(target);
-  show("500 slow heads and 500 slow bodies arrive");
+  await show("500 slow heads and 500 slow bodies arrive");
   const timedOut = await heads.until("all slow heads disconnected", ({ open }) => open === 0);
   assert.deepEqual(timedOut.statuses, { "408": SLOW });
   await Promise.all([heads.stop(), bodies.stop()]);
-  show("500 slow heads and bodies stay, until the heads time out");
+  await show("500 slow heads and bodies stay, until the heads time out");
 
   const silent = attack("silent", SILENT, 3, SILENT_ADDRESSES);
   const { opened, unreachable } = await silent.attempted();
   assert.equal(opened, SILENT, `${unreachable} connections were not accepted`);
   assert.ok(openFiles(pid) < OPEN_FILES);
-  show(`${SILENT} silent connections arrive`);
+  await show(`${SILENT} silent connections arrive`);
   await third.stop();
   third.start();
   await until("links of a node that starts meanwhile", () => linked(target, third));
-  show(`${SILENT} silent connections stay, and a node restarts`);
+  await show(`${SILENT} silent connections stay, and a node restarts`);
   await silent.until("all silent connections closed", ({ open }) => open === 0);
   await silent.stop();
   const during = regularClients.allLatencies();
@@ -101,8 +101,9 @@ clusterTest("abuse: thousands of slow and silent connections do not disturb othe
   );
   await assertServes(target);
   await cluster.ready();
+  await show("afterwards");
   await regularClients.stop();
-  show("afterwards");
+  assert.deepEqual(regularClients.failures, []);
   assert.equal(target.running.pid, pid);
   assert.ok(target.isRunning);
 });
@@ -123,7 +124,7 @@ clusterTest("abuse: floods and unread responses over HTTP/2 do not disturb other
       await assertServes(target);
       grown = Math.max(grown, rssBytes(target.running.pid) - usual);
     }
-    const { p99Ms } = regularClients.latencies();
+    const { p99Ms } = await regularClients.latencies();
     console.log(`${what}: p99 ${p99Ms.toFixed(1)} ms, RSS +${(grown / 2 ** 20).toFixed(0)} MiB`);
     // Without limits, the unread responses would take 2 GB.
     assert.ok(grown < 2 * GROWTH_BYTES_MAX, what);

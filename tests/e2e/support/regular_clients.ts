@@ -6,7 +6,7 @@
 import type { Node } from "./cluster.ts";
 import { HttpClient } from "./http.ts";
 import { bytesOf, get, put, textOf } from "./kv.ts";
-import { pause } from "../../support/wait.ts";
+import { pause, until } from "../../support/wait.ts";
 
 const INTERVAL_MS = 200;
 
@@ -23,16 +23,22 @@ export class RegularClients {
   #tookMs: number[] = [];
   /** All latencies, including those in `#tookMs`. */
   #all: number[] = [];
+  /** The clients that have finished a request since the last call of `latencies()`. */
+  readonly #served = new Set<string>();
+  readonly #count: number;
   #stopped = false;
   readonly #done: Promise<unknown>;
 
   constructor(nodes: readonly Node[], each: number) {
     const all = nodes.flatMap((node) => Array.from({ length: each }, (_, i) => ({ node, i })));
+    this.#count = all.length;
     this.#done = Promise.all(all.map(({ node, i }) => this.#serve(node, `${node.name}/${i}`)));
   }
 
-  /** Latencies since the last call. */
-  latencies(): Latencies {
+  /** Latencies since the last call. A short phase is extended until each client has had a turn. */
+  async latencies(): Promise<Latencies> {
+    await until("a request of each regular client", () => this.#served.size === this.#count);
+    this.#served.clear();
     const latest = latenciesOf(this.#tookMs);
     this.#tookMs = [];
     return latest;
@@ -59,6 +65,7 @@ export class RegularClients {
         const tookMs = performance.now() - startedAt;
         this.#tookMs.push(tookMs);
         this.#all.push(tookMs);
+        this.#served.add(name);
         await pause(Math.max(0, INTERVAL_MS - tookMs));
       }
     } finally {
