@@ -287,7 +287,7 @@ function inspectValues({ disk, path, print }: InspectOptions): void {
     const size = sizeOf(disk, `${path}/${name}`);
     print(
       size.ok
-        ? `value file ${path}/${name}, ${size.value} bytes`
+        ? `value file ${path}/${name}, ${size.value} bytes, contents not checked`
         : describeStorageError(size.error),
     );
   }

@@ -11,8 +11,9 @@ import { CommandError, usageError } from "../error.ts";
 
 const EPILOGUE = `
 This only reads and takes no lock, so the node may be running. Keys are shown, but not values. For
-damaged data, the output says what is wrong and what a starting node would do. The position 5@2
-means index 5 of term 2.
+damaged data, the output says what is wrong and what a starting node would do. Of value files it
+checks only the sizes: their contents are checked by a running node, and by "keva recover". The
+position 5@2 means index 5 of term 2.
 
 Examples:
   keva inspect

@@ -110,7 +110,7 @@ Deno.test("recover counts the items of a missing value file, and inspect shows t
   const path = damage(disk, "/n1", 0);
   assert.match(await inspect(), /at 0: snapshot at \d+@\d+, cluster \w+, a checkpoint/);
   assert.ok((await inspect()).includes(`bytes of ${path}: present\n`));
-  assert.match(await inspect(), new RegExp(`^value file ${path}, \\d+ bytes$`, "m"));
+  assert.match(await inspect(), new RegExp(`^value file ${path}, \\d+ bytes, `, "m"));
   disk.open(path, "write").truncate(5);
   assert.ok((await inspect()).includes(`bytes of ${path}: TOO SHORT, it has 5\n`));
   disk.remove(path);
