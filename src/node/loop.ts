@@ -116,10 +116,13 @@ export class Loop implements LoopControl {
     const caughtUp = await this.linearize(deadlineAt);
     if (!caughtUp.ok) return caughtUp;
     const { applier: { kv }, clock, raft } = this.parts;
-    const readAgain = async () => (await kv.values.readAll([lost.wanted], "client")).ok;
-    return kv.isReplaced(lost) || await untilDeadline(clock, readAgain(), deadlineAt)
-      ? await this.execute(command, deadlineAt)
-      : err(failures.valueLost(lost, raft.leader));
+    if (!kv.isReplaced(lost)) {
+      const reading = kv.values.readAll([lost.wanted], "client");
+      const read = await untilDeadline(clock, reading, deadlineAt);
+      if (read === undefined) return err(failures.valuesTimedOut(raft.leader));
+      if (!read.ok && !kv.isReplaced(lost)) return err(failures.valueLost(lost, raft.leader));
+    }
+    return await this.execute(command, deadlineAt);
   }
 
   linearize(deadlineAt: number): Promise<Result<void, Failure>> {

@@ -85,6 +85,12 @@ export class EntryReader {
     return err(storageError("missing", this.#options.path, `entry ${from} is in no segment`));
   }
 
+  /** Looks for `index` only where it was first written, so that a miss costs a single read. */
+  find(index: Index): Entry[] {
+    const [span] = spansOf(this.#options.segments, index);
+    return span ? this.#load(span).entries.filter((entry) => entry.index === index) : [];
+  }
+
   clearCache(): void {
     this.#cached = undefined;
   }

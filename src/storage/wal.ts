@@ -159,6 +159,10 @@ export class SegmentedWal implements Wal {
     return this.#reader.read(from, terms, purpose);
   }
 
+  find(index: Index): Entry[] {
+    return this.#reader.find(index);
+  }
+
   clearReadCache(): void {
     this.#reader.clearCache();
   }

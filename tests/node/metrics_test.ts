@@ -118,9 +118,9 @@ Deno.test("the status says how far the history reaches, and the metrics count cl
 });
 
 Deno.test("a node whose next entry needs a lost value says so in its status", async () => {
-  const cluster = await SimCluster.started({ nodes: 1, snapshotEntries: 20 });
+  const cluster = await SimCluster.started({ nodes: 1 });
   await cluster.put("n1", "key", "value");
-  while (cluster.node("n1").status().snapshotIndex === 0) await cluster.put("n1", "other", "");
+  await cluster.dropLog("n1");
   const checks = [{ kind: "value", key: utf8("key"), value: utf8("value") }] as const;
   const mutations = [{ kind: "delete", key: utf8("other") }] as const;
   await cluster.wait(cluster.node("n1").execute({ checks, mutations }, Infinity));

@@ -357,6 +357,16 @@ export class SimCluster {
     this.ended(id);
   }
 
+  /** Replaces the whole log of `id` by a snapshot, so that it has no second copy of any value. */
+  async dropLog(id: string): Promise<void> {
+    const { directory, snapshots } = this.node(id).parts;
+    const drop = directory.scrub.dropPresentLog();
+    const needSnapshot = (index: number) => void snapshots.renew(index);
+    while (!await this.wait(drop({ pause: () => Promise.resolve(true), needSnapshot }))) {
+      await this.clock.advance(100);
+    }
+  }
+
   /** Records that the process of `id` has ended. */
   ended(id: string): void {
     this.#hosts.get(id)?.end();

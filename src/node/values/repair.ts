@@ -16,7 +16,7 @@ import {
   type Unreadable,
 } from "../../kv/mod.ts";
 import type { ValueReply, ValueRequest } from "../../peers/mod.ts";
-import { type Entry, type Index, memberIds, type NodeId } from "../../raft/mod.ts";
+import { type Index, memberIds, type NodeId } from "../../raft/mod.ts";
 import { damagedValueError, type FileDamage, type ScrubPause } from "../../storage/mod.ts";
 import { placeName } from "../../values/mod.ts";
 import type { NodeContext } from "../context.ts";
@@ -171,17 +171,14 @@ export class ValueRepair {
     return undefined;
   }
 
-  /** Takes the value from the command that wrote it, unless a snapshot has replaced that. */
+  /** Takes the value from the command that wrote it, if that is still on the disk. */
   async #fromLog(wanted: NamedValue): Promise<Uint8Array | undefined> {
-    const { clock, raft, directory, isStopped } = this.#context;
+    const { clock, directory: { wal }, isStopped } = this.#context;
     await clock.yield(); // because reading the log blocks
-    const { snapshot, stable, applied } = raft.status;
-    const { revision } = wanted;
-    if (isStopped() || revision <= snapshot.index || revision > Math.min(stable, applied)) return;
-    const read = directory.wal.read(revision, [raft.snapshotAt(revision).position.term], "send");
-    const command = read.ok ? decodeCommand((read.value[0] as Entry).payload) : read;
-    if (!command.ok) return undefined;
-    return bytesIn(command.value).find((bytes) => this.#matches(bytes, wanted));
+    if (isStopped()) return undefined;
+    const commands = wal.find(wanted.revision).map(({ payload }) => decodeCommand(payload));
+    return bytesIn(commands.map((command) => command.ok && command.value))
+      .find((bytes) => this.#matches(bytes, wanted));
   }
 
   #matches(bytes: Uint8Array, { length, check }: NamedValue): boolean {
@@ -206,7 +203,9 @@ export class ValueRepair {
       repair: async ({ pause, needSnapshot }) => {
         if (clock.now() < checkAt) return false;
         const unreadable = await check(pause);
-        if (!hasCheckedHistory) await checkHistory(state(), pause, file);
+        // A lost value becomes part of the history when its key is written again.
+        const isReplaced = lostKey !== undefined && unreadable === null;
+        if (!hasCheckedHistory || isReplaced) await checkHistory(state(), pause, file);
         hasCheckedHistory = true;
         lostKey = unreadable?.wanted.key?.slice();
         checkAt = unreadable === null ? 0 : clock.now() + RECHECK_MS;

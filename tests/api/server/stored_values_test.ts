@@ -255,6 +255,7 @@ diskTest("a caller that loses its rights during a read gets no value", {}, async
 
 diskTest("a lost value is an error, and never an old revision", {}, async (cluster) => {
   await write(cluster, pairsOf(4, KIB));
+  await cluster.dropLog("n1");
   const node = await restarted(cluster);
   const { file, offset } = cluster.node("n1").state.find(utf8(`${PREFIX}k1002`)) ?? assert.fail();
   cluster.disk("n1").corrupt(`${VALUES}/${valueFileName(file)}`, offset, 1);

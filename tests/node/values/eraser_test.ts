@@ -166,7 +166,7 @@ Deno.test("erasing does not fill the disk, and goes on when there is space", asy
 Deno.test("erasing names a value that nobody can read, and goes on once it is deleted", async () => {
   const cluster = await leaked({ nodes: 1, cacheBytes: 0 });
   await cluster.put("n1", "lost", "value");
-  await snapshot(cluster, "n1");
+  await cluster.dropLog("n1");
   const { file, offset } = cluster.node("n1").state.find(utf8("lost"))!;
   cluster.disk("n1").corrupt(`data/values/${valueFileName(file)}`, offset, 1);
   const revision = await erase(cluster);

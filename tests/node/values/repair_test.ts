@@ -334,6 +334,17 @@ Deno.test("a file counts as replaced only when its earlier values are repaired t
   assert.deepEqual(bytesOnDisk(cluster.disk("n1"), VALUES, old), utf8(textOf("k3")));
 });
 
+Deno.test("a lost value counts as one damage, also when its key is written again", async () => {
+  const cluster = await withData({ nodes: 1 });
+  damage(cluster, "n1", "k3");
+  assert.equal(await read(cluster, "n1", "k3"), "dataWrong");
+  await cluster.clock.advance(1_000);
+  await put(cluster, "k3", "new");
+  await untilRepaired(cluster, "n1");
+  await cluster.clock.advance(PASS_MS);
+  assert.equal(cluster.node("n1").status().damage?.found, 1);
+});
+
 Deno.test("a single node names its lost values one after the other, and refuses backups", async () => {
   const cluster = await withData({ nodes: 1 });
   const node = cluster.node("n1");
@@ -388,6 +399,17 @@ Deno.test("a single node takes a recent value from its log", async () => {
   assert.equal(await read(cluster, "n1", "k3"), textOf("k3"));
   await untilRepaired(cluster, "n1");
   assert.ok(isDurable(cluster, "n1", "k3"));
+});
+
+Deno.test("a single node takes a value from the log before its newest checkpoint", async () => {
+  const cluster = await withData({ nodes: 1, snapshotEntries: 1_000 });
+  assert.equal(await execute(cluster, "n1", swap("k4")), "writeApplied");
+  const { file, offset, revision } = placeOf(cluster, "n1", "k3");
+  await cluster.stop("n1");
+  flip(cluster.disk("n1"), `${VALUES}/${valueFileName(file)}`, offset);
+  valueOf(await cluster.start("n1"));
+  assert.ok(cluster.node("n1").status().snapshotIndex > revision);
+  assert.equal(await read(cluster, "n1", "k3"), textOf("k3"));
 });
 
 Deno.test("a single node starts again although its log has an entry that compared a lost value", async () => {
