@@ -229,6 +229,9 @@ async function recover(
   // The closures below must not capture `log` or `state`, which hold all recovered entries.
   const settled = await prepareWriting(options, log, identity);
   if (!settled.ok) return settled;
+  // A snapshot that the log never referred to would take the room of the next one on a full disk.
+  const discarded = state.fellBack ? ok() : await snapshots.discardUnreferenced();
+  if (!discarded.ok) return discarded;
   for (const { row, path, offset, reason } of [...log.decisions, ...state.decisions]) {
     options.log.warn("recovery decision", { row, path, offset, reason });
   }

@@ -137,10 +137,11 @@ export class SnapshotFiles implements SnapshotStore {
     );
   }
 
-  async discardAfter(index: Index): Promise<Result<void, StorageError>> {
+  /** Deletes the snapshots that a crash has left before the log referred to them. */
+  async discardUnreferenced(): Promise<Result<void, StorageError>> {
     const positions = this.positions();
     if (!positions.ok) return positions;
-    const last = Math.max(index, this.#latest?.position.index ?? 0);
+    const last = this.#latest?.position.index ?? 0;
     const left = positions.value.filter((position) => position.index > last);
     return left.length === 0 ? ok() : await this.#removeDurably(left);
   }

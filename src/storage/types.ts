@@ -235,8 +235,6 @@ export interface SnapshotStore {
   receive(ref: SnapshotRef, sizeBytes: number): Result<SnapshotReceiver, StorageError>;
   /** Deletes the received part of a transfer that is suspended. */
   discardIncoming(): void;
-  /** Deletes the snapshots after `index` that a crash has left before the log referred to them. */
-  discardAfter(index: Index): Promise<Result<void, StorageError>>;
 }
 
 export interface SnapshotWriter {

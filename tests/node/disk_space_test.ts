@@ -1,8 +1,9 @@
 /** Disks of a known size that fill up: the history gives way, and deletes free space. */
 
 import assert from "node:assert/strict";
-import { limits, sleep, utf8 } from "../../src/base/mod.ts";
+import { limits, ok, sleep, utf8 } from "../../src/base/mod.ts";
 import type { Mutation } from "../../src/kv/mod.ts";
+import { nobody, Service } from "../../src/service/mod.ts";
 import { incompleteIndexes, writeMarkerFile } from "../../src/storage/marker_files.ts";
 import { SimCluster } from "../support/sim_cluster.ts";
 import { valueOf } from "../support/value_of.ts";
@@ -11,18 +12,18 @@ const MIB = 2 ** 20;
 const DISK_BYTES = 32 * MIB;
 const VALUE = "v".repeat(MIB / 4);
 
-async function started(nodes: number, options = {}): Promise<SimCluster> {
+async function started(nodes: number, options = {}, diskBytes = DISK_BYTES): Promise<SimCluster> {
   const cluster = new SimCluster({
     nodes,
     segmentBytes: 64 * MIB,
     prepareDisk: (disk) => {
-      disk.faults.capacityBytes = DISK_BYTES;
-      Object.assign(disk, { sizeBytes: () => DISK_BYTES });
+      disk.faults.capacityBytes = diskBytes;
+      Object.assign(disk, { sizeBytes: () => diskBytes });
     },
     ...options,
   });
   for (const id of cluster.ids) {
-    cluster.quotaBytes.set(id, 2 * DISK_BYTES);
+    cluster.quotaBytes.set(id, 2 * diskBytes);
     await cluster.start(id);
   }
   await cluster.ready();
@@ -103,6 +104,76 @@ for (const nodes of [1, 3]) {
     for (let at = 0; at < 64; at += 2) await remove(cluster, `key ${at}`);
     await untilRoom(cluster);
     assert.ok(await fill(cluster, "again") >= 8);
+  });
+}
+
+Deno.test("an erasure that lacks space gets that of deleted values", async () => {
+  const cluster = await started(1);
+  const count = await fill(cluster);
+  const node = cluster.node("n1");
+  const { admin } = new Service({ replica: node, clock: cluster.clock });
+  for (let at = 0; at < count; at += 3) await remove(cluster, `key ${at}`);
+  await untilRoom(cluster);
+  const { revision } = valueOf(await cluster.wait(admin.eraseHistory(nobody)));
+  await cluster.clock.until(() => node.status().erasure?.doneRevision === revision);
+});
+
+/** A full node whose checkpoint is so large that the reserve has room for only one more. */
+async function fullWithManyKeys(): Promise<SimCluster> {
+  const cluster = await started(1, {}, 3 * DISK_BYTES);
+  for (let round = 0; round < 150; round++) {
+    const mutations = Array.from({ length: 100 }, (_, at) => {
+      const key = utf8(`long ${round} ${at}`.padEnd(1_000));
+      return { kind: "put", key, value: utf8("v"), contentType: "" } as const;
+    });
+    valueOf(await cluster.wait(cluster.node("n1").execute({ checks: [], mutations }, Infinity)));
+    await cluster.clock.advance(100);
+  }
+  await fill(cluster);
+  return cluster;
+}
+
+async function removeValues(cluster: SimCluster): Promise<void> {
+  const steps = [{ kind: "deleteRange", range: { start: utf8("k"), end: utf8("l") } }] as const;
+  const command = { checks: [], steps, elseSteps: [] };
+  valueOf(await cluster.wait(cluster.node("n1").execute(command, Infinity)));
+}
+
+for (const isStopped of [false, true]) {
+  const when = isStopped ? "at a stop" : "after a while";
+  Deno.test(`a checkpoint ${when} that frees nothing leaves the reserve for deletes`, async () => {
+    const cluster = await fullWithManyKeys();
+    const key = utf8("long 0 0".padEnd(1_000));
+    const checks = [{ kind: "value", key, value: utf8("v") }] as const;
+    const node = cluster.node("n1");
+    const command = { checks, mutations: [{ kind: "delete", key }] } as const;
+    valueOf(await cluster.wait(node.execute(command, Infinity)));
+    const { applied } = node.state;
+    if (isStopped) {
+      await cluster.stop("n1");
+      valueOf(await cluster.start("n1"));
+    }
+    await cluster.clock.advance(90_000);
+    assert.ok(cluster.node("n1").status().snapshotIndex >= applied);
+    await removeValues(cluster);
+    await untilRoom(cluster);
+  });
+}
+
+for (const when of ["before", "after"]) {
+  Deno.test(`a node killed just ${when} its log refers to a checkpoint still frees space`, async () => {
+    const cluster = await fullWithManyKeys();
+    const { directory, raft } = cluster.node("n1").parts;
+    if (when === "before") raft.compact = () => {};
+    directory.retire = () => Promise.resolve(ok());
+    await removeValues(cluster);
+    const { applied } = cluster.node("n1");
+    await cluster.clock.until(() => directory.snapshots.latest()!.position.index >= applied);
+    await cluster.clock.advance(50);
+    cluster.kill("n1");
+    valueOf(await cluster.start("n1"));
+    await cluster.ready();
+    await untilRoom(cluster);
   });
 }
 

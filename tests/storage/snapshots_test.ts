@@ -126,7 +126,7 @@ Deno.test("SnapshotReader detects a cut at any byte and a flip of any bit", asyn
 });
 
 Deno.test("SnapshotStore.open() refuses another cluster's file, and another position's", async () => {
-  const { disk } = await withSnapshot(someBlocks(1));
+  const { disk, directory: moved } = await withSnapshot(someBlocks(1));
   const other = new SimDisk();
   const directory = await openOn(other, { cluster: utf8("another-16-bytes") });
   const place = (path: string): void => {
@@ -139,7 +139,6 @@ Deno.test("SnapshotStore.open() refuses another cluster's file, and another posi
   const same = await openOn(new SimDisk());
   assert.equal(failure(same.snapshots.open(REF.position)).code, "missing");
   disk.rename(PATH, "data/snapshots/0000000000000008-3.snap");
-  const moved = await openOn(disk.afterCrash("keep"));
   const error = failure(moved.snapshots.open({ index: 8, term: 3 }));
   assert.match(error.reason, /holds the snapshot at 7@3/);
 });
@@ -314,8 +313,7 @@ Deno.test("SnapshotReceiver.finish() does not block the event loop while it veri
 });
 
 Deno.test("SnapshotReceiver writes the part of an earlier transfer again", async () => {
-  const { disk: peerDisk } = await withSnapshot(someBlocks(4));
-  const peer = await openOn(peerDisk.afterCrash("drop"));
+  const { directory: peer } = await withSnapshot(someBlocks(4));
   const reader = value(peer.snapshots.open(REF.position));
   const bytes = value(reader.readRaw(0, reader.sizeBytes));
   const disk = new SimDisk();
@@ -328,6 +326,5 @@ Deno.test("SnapshotReceiver writes the part of an earlier transfer again", async
   const second = value(directory.snapshots.receive(REF, bytes.length));
   assert.equal(second.offset, bytes.length, "all of it can be read");
   value(await second.finish());
-  const left = await openOn(disk.afterCrash("drop"));
-  assert.deepEqual(readBlocks(value(left.snapshots.open(REF.position))), someBlocks(4));
+  assert.deepEqual(disk.afterCrash("drop").read(PATH, Infinity), bytes);
 });

@@ -114,6 +114,8 @@ export class Snapshots {
   #freeingAt = 0;
   /** The number of snapshots whose predecessors are being deleted. */
   #retiring = 0;
+  /** Whether the previous snapshot and its log may still be on the disk. */
+  #mayHaveFallback = true;
   /** Whether the newest snapshot is an image. */
   #isImage = false;
   #free = { at: -Infinity, bytes: 0 };
@@ -207,7 +209,10 @@ export class Snapshots {
     const since = now - this.#seen.at >= QUIET_MS ? this.#takenAt : this.#longLogSince;
     if (now - since < affordableAfterMs(growth) || !this.#mayTake()) return;
     const isCaughtUp = raft.commit - applier.applied < limits.logTailEntries;
-    if (isCaughtUp && this.#followersBehind().length === 0) void this.#take({ isRoutine: true });
+    const isLogNeeded = this.#startNeedsValues
+      ? this.#isLogAwaited
+      : this.#followersBehind().length > 0;
+    if (isCaughtUp && !isLogNeeded) void this.#take({ isRoutine: true });
   }
 
   /**
@@ -449,6 +454,12 @@ export class Snapshots {
     await this.#retire(previous);
   }
 
+  /** Gives up the fallback on a nearly full disk, whose reserve fits only one more snapshot. */
+  #retireWhenTight(): void {
+    const isDue = this.#mayHaveFallback && this.#newest > 0 && this.#context.space.isTight;
+    if (isDue && this.#retiring === 0) void this.#retire(this.#newest);
+  }
+
   /** Deletes what is older than the snapshot at `previous`, and that too if it takes much space. */
   async #retire(previous: Index): Promise<void> {
     this.#retiring++;
@@ -461,13 +472,15 @@ export class Snapshots {
     const freedBytes = this.#bytes + this.#logBytes;
     this.#measure();
     this.#logBytes = 0;
+    this.#mayHaveFallback = previous < index;
     const isWaste = previous === index || this.#keepsUnusedValues ||
       this.#isMostlyWaste(freedBytes, this.#bytes);
-    const isFreeing = this.#takesRoom;
+    const isFreeing = this.#takesRoom || this.#context.space.isTight;
     if (isFreeing) await this.#followersReach(index);
     const mayGo = (isWaste || isFreeing) && await this.#isReadable(index);
     if (this.#context.isStopped()) return; // another process may have the directory by now
     if (!mayGo && previous === index) return;
+    if (mayGo && index === this.#newest) this.#mayHaveFallback = false;
     const retired = await this.#context.directory.retire(mayGo ? index : previous);
     if (!retired.ok) this.#context.halt(describeStorageError(retired.error));
   }
@@ -543,6 +556,7 @@ export class Snapshots {
   tick({ to, from }: { readonly to: readonly NodeId[]; readonly from: readonly NodeId[] }): void {
     // The log goes on growing, and takes the space that was released for the snapshot.
     if (this.#snapshotter.isWriting) this.#context.space.claim(this.#nextBytes);
+    this.#retireWhenTight();
     this.#takeEarly();
     this.#takeWhenWorthwhile();
     this.sender.tick(to);

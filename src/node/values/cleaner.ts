@@ -5,7 +5,10 @@ import type { ValueFile } from "../../values/mod.ts";
 import type { NodeContext } from "../context.ts";
 import type { DiskSpace } from "../disk/space.ts";
 
-type Context = NodeContext & { readonly space: DiskSpace };
+type Context = NodeContext & {
+  readonly space: DiskSpace;
+  readonly eraser: { readonly lacksSpace: boolean };
+};
 
 /** A file with a value that cannot be read is left alone for this long. */
 const RETRY_MS = 60_000;
@@ -60,8 +63,8 @@ export class Cleaner {
   }
 
   #next({ files, values }: KvState): number | undefined {
-    const { space } = this.#context;
-    const { cleanableBytes, unpromisedBytes, isTight: isDiskTight } = space;
+    const { eraser, space } = this.#context;
+    const { cleanableBytes, unpromisedBytes } = space;
     // The reserve has room for copies of one file. They are paid back when their files are deleted.
     const present = new Set(this.#borrowed.size > 0 ? values.numbers : []);
     for (const file of this.#borrowed.keys()) if (!present.has(file)) this.#borrowed.delete(file);
@@ -70,7 +73,7 @@ export class Cleaner {
     const bytesMax = Math.max(unpromisedBytes, Math.min(cleanableBytes, lendableBytes));
     const next = files.nextToClean(
       (file, liveBytes) => liveBytes <= bytesMax && this.#mayClean(file),
-      { isDiskTight },
+      { isDiskTight: space.isTight || eraser.lacksSpace },
     );
     if (next === undefined) return undefined;
     const { file, liveBytes } = next;

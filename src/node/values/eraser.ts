@@ -29,6 +29,8 @@ const MIB = 1024 * 1024;
 const NEEDS_SPACE = "it needs more free space on its disk";
 
 export class Eraser {
+  /** Whether the erasure waits for room to copy a file, which the cleaner may be able to make. */
+  lacksSpace = false;
   readonly #context: Context;
   readonly #files: DirectoryErasure;
   /** The last erasure that was looked up in the data directory, and the last complete one. */
@@ -65,7 +67,9 @@ export class Eraser {
     const revision = this.#wanted();
     const state = this.#context.state();
     if (this.#running !== undefined || revision <= this.#done || this.#context.isDiverged()) return;
-    this.#running = this.#erase(state, revision).finally(() => this.#running = undefined);
+    this.#running = this.#erase(state, revision).finally(() => {
+      [this.#running, this.lacksSpace] = [undefined, false];
+    });
   }
 
   /** Waits for the work to end, which it does because the node has stopped. */
@@ -114,7 +118,8 @@ export class Eraser {
     let obstacle: string | null = null;
     for (const file of state.files.live().filter(isOld)) {
       const lackingBytes = this.#lackingBytes(state, file);
-      if (lackingBytes > 0) {
+      this.lacksSpace = lackingBytes > 0;
+      if (this.lacksSpace) {
         return `it needs ${Math.ceil(lackingBytes / MIB)} MiB more free space on its disk`;
       }
       const unreadable = await cleanFile(state, file, pause);

@@ -107,10 +107,7 @@ export class SnapshotIntake {
 
   /** Deletes what earlier transfers have left. */
   #discardUnused(): void {
-    const { directory: { snapshots }, raft } = this.#context;
-    if (this.#storing.finishing) return;
-    this.#storing.discard();
-    this.#awaitAtClose(snapshots.discardAfter(raft.commit));
+    if (!this.#storing.finishing) this.#storing.discard();
   }
 
   #awaitAtClose(work: Promise<unknown>): void {
