@@ -233,6 +233,7 @@ export class KvState {
     | "nextToClean"
     | "sealAll"
     | "fileBytes"
+    | "copiedBytesMax"
     | "lastUse"
     | "neededUntil"
   > {

@@ -5,6 +5,7 @@ import { limits, ok, sleep, utf8 } from "../../src/base/mod.ts";
 import type { Mutation } from "../../src/kv/mod.ts";
 import { nobody, Service } from "../../src/service/mod.ts";
 import { incompleteIndexes, writeMarkerFile } from "../../src/storage/marker_files.ts";
+import { valueFileName } from "../../src/values/mod.ts";
 import { SimCluster } from "../support/sim_cluster.ts";
 import { valueOf } from "../support/value_of.ts";
 
@@ -176,6 +177,40 @@ for (const when of ["before", "after"]) {
     await untilRoom(cluster);
   });
 }
+
+Deno.test("lost values do not make the cleaner use up the reserve", async () => {
+  const cluster = await started(1, { cacheBytes: 0 });
+  const count = await fill(cluster);
+  await cluster.dropLog("n1");
+  const damaged = new Set<number>();
+  for (let at = 1; damaged.size < 3; at += 10) {
+    const { file, offset } = cluster.node("n1").state.find(utf8(`key ${at}`))!;
+    if (!damaged.has(file)) {
+      cluster.disk("n1").corrupt(`data/values/${valueFileName(file)}`, offset, 1);
+    }
+    damaged.add(file);
+  }
+  for (let at = 0; at < count; at += 4) await remove(cluster, `key ${at}`);
+  await untilRoom(cluster);
+  assert.ok(await fill(cluster, "again") >= 4);
+});
+
+Deno.test("the reserve can clean the large files of a time with more data", async () => {
+  const cluster = await started(1, {}, 16 * DISK_BYTES);
+  await store(cluster, 900);
+  const { state } = cluster.node("n1");
+  const { file } = state.find(utf8("key 800"))!;
+  const keys = Array.from({ length: 900 }, (_, at) => `key ${at}`);
+  const kept = keys.filter((key) => state.find(utf8(key))!.file === file);
+  for (const key of keys) if (!kept.includes(key)) await remove(cluster, key);
+  for (let round = 0; round < 10; round++) {
+    takeFreeSpace(cluster);
+    await cluster.clock.advance(2_000);
+  }
+  await squeeze(cluster, "n1");
+  for (const key of kept.filter((_, at) => at % 3 === 0)) await remove(cluster, key);
+  await cluster.clock.until(() => !state.files.uses(file));
+});
 
 Deno.test("a program that is still filling the disk does not get the whole spare file", async () => {
   const cluster = await started(1);

@@ -78,6 +78,13 @@ export class StateFiles {
     return Math.min(wanted, this.store.settings.fileBytes);
   }
 
+  /** The most that cleaning one file may copy. Files from a time with more data are larger. */
+  get copiedBytesMax(): number {
+    let bytes = Math.min(this.fileBytes, this.#liveBytes);
+    for (const { liveBytes } of this.#uses.values()) bytes = Math.max(bytes, liveBytes);
+    return bytes;
+  }
+
   uses(file: number): boolean {
     return this.#uses.has(file);
   }

@@ -162,8 +162,7 @@ export class DiskSpace {
     if (!this.#hasReserve) return void (this.#roomBytes = this.#freeBytes);
     const exemptBytes = STORED_BYTES_MIN - values.sizeBytes() - wal.status().sizeBytes -
       comingBytes;
-    const neededBytes = RESERVE_TO_CHECKPOINT * checkpointBytes +
-      Math.min(files.fileBytes, files.liveBytes) + MIB;
+    const neededBytes = RESERVE_TO_CHECKPOINT * checkpointBytes + files.copiedBytesMax + MIB;
     this.#reserveBytes = exemptBytes > 0 ? 0 : Math.ceil(neededBytes / MIB) * MIB;
     const roomBytes = this.#freeBytes + (this.#spare?.sizeBytes ?? 0) - neededBytes - MARGIN_BYTES;
     this.#roomBytes = exemptBytes > 0 ? Math.max(roomBytes, exemptBytes) : roomBytes;

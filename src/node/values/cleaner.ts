@@ -1,6 +1,6 @@
 /** Frees the space of dead values, by moving the live ones out of files that are mostly dead. */
 
-import { cleanFile, type KvState } from "../../kv/mod.ts";
+import { checkFile, cleanFile, type KvState } from "../../kv/mod.ts";
 import type { ValueFile } from "../../values/mod.ts";
 import type { NodeContext } from "../context.ts";
 import type { DiskSpace } from "../disk/space.ts";
@@ -49,7 +49,9 @@ export class Cleaner {
       return !isStopped() && !state.isClosed;
     };
     for (let file: number | undefined = first; file !== undefined;) {
-      const unreadable = await cleanFile(state, file, pause);
+      // A lost value would keep the file, and the copies would never give the reserve back.
+      const damage = this.#borrowed.has(file) ? await checkFile(state, file, pause) : null;
+      const unreadable = damage ?? await cleanFile(state, file, pause);
       if (unreadable === undefined) return;
       if (unreadable === null) this.cleanedFiles++;
       else {
