@@ -26,6 +26,7 @@ export { leasesNamedBy } from "./commands/named_leases.ts";
 export { PREFIX_QUOTAS, prefixQuotaName, type PrefixUsage } from "./prefix_quotas.ts";
 export {
   deletesAtLeast,
+  valuesPutAt,
   type ValueUse,
   valueUseOf,
   writesValues,
@@ -34,6 +35,7 @@ export { describeCommand } from "./commands/describe.ts";
 export type { NeededValues } from "./commands/needed_values.ts";
 export { keysReadBy } from "./commands/read_keys.ts";
 export type { Cursor } from "./history/change_block.ts";
+export type { FoundBlock } from "./history/history.ts";
 export type {
   Change,
   ChangeBatch,

@@ -60,6 +60,8 @@ export class EntryReader {
   readonly #options: ReaderOptions;
   /** The segment range that was last read for the state machine, which applies it bit by bit. */
   #cached: LoadedSpan | undefined;
+  /** `find` has seen that the log begins at this index or later. */
+  #firstIndex: Index = 0;
 
   constructor(options: ReaderOptions) {
     this.#options = options;
@@ -85,10 +87,13 @@ export class EntryReader {
     return err(storageError("missing", this.#options.path, `entry ${from} is in no segment`));
   }
 
-  /** Looks for `index` only where it was first written, so that a miss costs a single read. */
-  find(index: Index): Entry[] {
+  /** Looks for `index` only where it was first written, so that a miss costs at most one read. */
+  find(index: Index, term: Term): Entry | undefined {
+    if (index < this.#firstIndex) return undefined;
     const [span] = spansOf(this.#options.segments, index);
-    return span ? this.#load(span).entries.filter((entry) => entry.index === index) : [];
+    const entries = span ? this.#load(span).entries : [];
+    if (entries[0] !== undefined && entries[0].index > index) this.#firstIndex = entries[0].index;
+    return entries.find((entry) => entry.index === index && entry.term === term);
   }
 
   clearCache(): void {

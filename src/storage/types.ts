@@ -167,11 +167,8 @@ export interface Wal {
    * fewer than were asked for, but at least one.
    */
   read(from: Index, terms: readonly Term[], purpose: ReadPurpose): Result<Entry[], StorageError>;
-  /**
-   * The entries that were written with this index, also before the snapshot. It may miss some, and
-   * return truncated ones, so the caller must verify what it takes from them.
-   */
-  find(index: Index): Entry[];
+  /** Looks for a durable entry, also before the snapshot. Unlike `read`, it gives up early. */
+  find(index: Index, term: Term): Entry | undefined;
   /** Frees the memory that `read` keeps for the next entries to apply. */
   clearReadCache(): void;
   /** Calls `onSpace` if the disk has at least `bytesNeeded` free. */

@@ -159,8 +159,8 @@ export class SegmentedWal implements Wal {
     return this.#reader.read(from, terms, purpose);
   }
 
-  find(index: Index): Entry[] {
-    return this.#reader.find(index);
+  find(index: Index, term: Term): Entry | undefined {
+    return this.#reader.find(index, term);
   }
 
   clearReadCache(): void {

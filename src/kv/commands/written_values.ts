@@ -1,7 +1,7 @@
 /** Tells from a command, before it is applied, whether and how much it may write to the disk. */
 
-import { latin1Text, limits } from "../../base/mod.ts";
-import type { Command, KeyRange, StoredItem } from "../types.ts";
+import { bytesEqual, latin1Text, limits } from "../../base/mod.ts";
+import type { ActionStep, Command, KeyRange, Mutation, Step, StoredItem } from "../types.ts";
 import { forEachStep, isStep } from "./action_codec.ts";
 
 type Items = {
@@ -21,6 +21,24 @@ export function writesValues(command: Command): boolean {
     forEachStep(command.action, ({ kind }) => void (hasPut ||= kind === "put"));
   }
   return hasPut;
+}
+
+/**
+ * All values that the command may store under `key`, in any branch. None if one of them is computed
+ * from a stored value, because the list would then be incomplete.
+ */
+export function valuesPutAt(command: Command, key: Uint8Array): Uint8Array[] {
+  const steps: (Mutation | Step | ActionStep)[] = [];
+  if ("mutations" in command) steps.push(...command.mutations);
+  else if ("steps" in command) steps.push(...command.steps, ...command.elseSteps);
+  else if (isStep(command.action)) forEachStep(command.action, (step) => void steps.push(step));
+  const values: Uint8Array[] = [];
+  for (const step of steps) {
+    if (!("key" in step) || !bytesEqual(step.key, key)) continue;
+    if (step.kind === "put" && step.value !== null) values.push(step.value);
+    else if (step.kind !== "get" && step.kind !== "delete") return [];
+  }
+  return values;
 }
 
 /** Upper bounds for what a command does with stored values, which its own length does not tell. */

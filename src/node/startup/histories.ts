@@ -69,6 +69,12 @@ export function findLogForkIndex(one: RaftLogSummary, other: RaftLogSummary): In
     .find((fork) => forkViolatesRaftSafety(fork, one, other))?.index;
 }
 
+/** The first index at which two logs differ, also in entries that were never committed. */
+export function firstUnsharedIndex(one: RaftLogSummary, other: RaftLogSummary): Index {
+  const forks = [findFork(one.termStarts, other.termStarts), forkOfEntries(one, other)];
+  return Math.min(...forks.map(({ index }) => index));
+}
+
 /** Whether only `one` has changed its members since the two logs have parted at `index`. */
 export function onlyFirstLogChangedMembers(
   one: RaftLogSummary,

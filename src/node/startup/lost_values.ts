@@ -10,7 +10,7 @@ import {
   type StoredItem,
   type Unreadable,
 } from "../../kv/mod.ts";
-import type { Entry } from "../../raft/mod.ts";
+import type { Entry, Index } from "../../raft/mod.ts";
 import type { Repairer } from "../../values/mod.ts";
 import { findVersion } from "../values/repair.ts";
 
@@ -27,15 +27,22 @@ export type LostValues = {
 const NAMED_KEYS_MAX = 5;
 const PIECE = { itemsMax: 4_096, bytesMax: 16 * limits.turnBytesMax };
 
+type OtherState = {
+  /** From this index on, its log has other entries. */
+  readonly unsharedFrom: Index;
+  load(): Promise<KvState | undefined>;
+};
+
 /** Finds values in other states. Each is loaded when it is first needed, and may fail to load. */
 export function repairFrom(
-  others: readonly (() => Promise<KvState | undefined>)[],
+  others: readonly OtherState[],
   { clock, hash }: { readonly clock: Clock; readonly hash: Hash },
 ): Repairer {
   const states: Promise<KvState | undefined>[] = [];
   return async ({ wanted: { key, revision, check } }, cached) => {
     if (cached !== undefined || key === undefined || revision === undefined) return cached ?? null;
-    for (const [at, load] of others.entries()) {
+    for (const [at, { unsharedFrom, load }] of others.entries()) {
+      if (revision >= unsharedFrom) continue;
       const state = await (states[at] ??= load());
       if (state === undefined || state.applied < revision) continue;
       const version = { key, revision, asOf: revision };

@@ -30,6 +30,7 @@ import { decodePeerBootRecords } from "../members/peer_starts.ts";
 import { clusterId, type Ports } from "../options.ts";
 import {
   findLogForkIndex,
+  firstUnsharedIndex,
   onlyFirstLogChangedMembers,
   type RaftLogSummary,
   summarizeRaftLog,
@@ -185,7 +186,8 @@ export function openRecovery(
   const hasMajority = ({ directory }: Candidate) =>
     2 * missingIn(trusted, directory).length < latestMembership(directory).voters.length;
   // A log without known faults is still an old copy if it lacks entries committed in another.
-  const logOf = ({ node }: Candidate) => (opened.find((one) => one.node === node) as Opened).log;
+  const logOf = ({ node }: Pick<Candidate, "node">) =>
+    (opened.find((one) => one.node === node) as Opened).log;
   const isBehind = (one: Candidate, other: Candidate) =>
     logOf(other).commit > one.node.last.index &&
     findLogForkIndex(logOf(one), logOf(other)) === undefined;
@@ -231,9 +233,11 @@ export function openRecovery(
       const { hash, clock } = ports;
       const loadFrom = (directory: ReadDirectory, own: SurvivingDataDirectory) => {
         // The others are read again, because their logs were not kept. A repair must not throw.
-        const spares = [used, ...others].filter((node) => node !== own).map(({ path }) => () =>
-          loadSpareState({ ...ports, path }, { hash, pause: () => clock.yield() })
-        );
+        const spares = [used, ...others].filter((node) => node !== own).map((node) => ({
+          unsharedFrom: firstUnsharedIndex(logOf({ node }), logOf({ node: own })),
+          load: () =>
+            loadSpareState({ ...ports, path: node.path }, { hash, pause: () => clock.yield() }),
+        }));
         directory.snapshots.values.repair = repairFrom(spares, ports);
         return load(directory, { hash, pause, maySalvage: maySalvage ?? false });
       };

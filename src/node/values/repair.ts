@@ -2,23 +2,29 @@
  * Gets damaged values from other nodes, and gives them theirs. A value is named by its key and its
  * revision, because each node has its own files. The store accepts an answer only if it matches the
  * checksum in its index, and writes it back to the damaged place. A recent value is also in the log.
+ *
+ * The checksum must not choose between values: all records of one length that end in their own
+ * CRC-32 have the same one.
  */
 
-import { type Clock, sleep } from "../../base/mod.ts";
+import { bytesEqual, type Clock, sleep } from "../../base/mod.ts";
 import {
   checkFile,
   checkHistory,
   CHECKPOINT_FORMAT_LEVEL,
+  type Cursor,
   decodeCommand,
   describeUnreadable,
+  type FoundBlock,
   type KvState,
   type StoredItem,
   type Unreadable,
+  valuesPutAt,
 } from "../../kv/mod.ts";
 import type { ValueReply, ValueRequest } from "../../peers/mod.ts";
 import { type Index, memberIds, type NodeId } from "../../raft/mod.ts";
 import { damagedValueError, type FileDamage, type ScrubPause } from "../../storage/mod.ts";
-import { placeName } from "../../values/mod.ts";
+import { type Place, placeName } from "../../values/mod.ts";
 import type { NodeContext } from "../context.ts";
 
 type Context = NodeContext & {
@@ -27,7 +33,7 @@ type Context = NodeContext & {
   readonly digests: { replaceState(reason: string): void };
 };
 
-type NamedValue = Pick<StoredItem, "key" | "revision" | "length" | "check">;
+type NamedValue = Place & Pick<StoredItem, "key" | "revision">;
 
 /** How long a node waits for a value, and how long another searches its history for it. */
 const ANSWER_MS = 4_000;
@@ -156,6 +162,7 @@ export class ValueRepair {
   async #fromPeers(wanted: NamedValue): Promise<Uint8Array | undefined> {
     const { self, raft, links, state } = this.#context;
     const { key, revision } = wanted;
+    if (await isReplacedByOwnEntry(state(), wanted)) return undefined;
     const asOf = state().find(key)?.revision === revision ? state().applied : revision;
     const peers = memberIds(raft.membership).filter((peer) =>
       peer !== self && (links.levelOf(peer) ?? 0) >= CHECKPOINT_FORMAT_LEVEL
@@ -173,12 +180,18 @@ export class ValueRepair {
 
   /** Takes the value from the command that wrote it, if that is still on the disk. */
   async #fromLog(wanted: NamedValue): Promise<Uint8Array | undefined> {
-    const { clock, directory: { wal }, isStopped } = this.#context;
+    const { clock, raft, directory: { wal }, isStopped } = this.#context;
     await clock.yield(); // because reading the log blocks
-    if (isStopped()) return undefined;
-    const commands = wal.find(wanted.revision).map(({ payload }) => decodeCommand(payload));
-    return bytesIn(commands.map((command) => command.ok && command.value))
-      .find((bytes) => this.#matches(bytes, wanted));
+    const { snapshot, applied } = raft.status;
+    const { key, revision } = wanted;
+    if (isStopped() || revision > applied) return undefined;
+    // Before the snapshot, only the entries of its own term are known to be committed.
+    const { term } = revision > snapshot.index ? raft.snapshotAt(revision).position : snapshot;
+    const entry = wal.find(revision, term);
+    const command = entry && decodeCommand(entry.payload);
+    const [value, ...others] = (command?.ok ? valuesPutAt(command.value, key) : [])
+      .filter((bytes) => this.#matches(bytes, wanted));
+    return value && others.every((other) => bytesEqual(other, value)) ? value : undefined;
   }
 
   #matches(bytes: Uint8Array, { length, check }: NamedValue): boolean {
@@ -256,10 +269,21 @@ export async function findVersion(
   return undefined;
 }
 
-/** All byte strings in a command. The values that it writes as they are must be among them. */
-function* bytesIn(part: unknown): Generator<Uint8Array> {
-  if (part instanceof Uint8Array) yield part;
-  else if (typeof part === "object" && part !== null) {
-    for (const one of Object.values(part)) yield* bytesIn(one);
+/** Whether the entry that wrote a value has replaced it too. Peers would name its last value. */
+async function isReplacedByOwnEntry(state: KvState, wanted: NamedValue): Promise<boolean> {
+  const isWanted = (item: StoredItem | null | undefined) =>
+    item?.file === wanted.file && item.offset === wanted.offset;
+  if (isWanted(state.find(wanted.key))) return false;
+  let cursor: Cursor | null = { revision: wanted.revision - 1, position: Infinity };
+  while (cursor !== null && !state.isClosed) {
+    const found: FoundBlock | null = await state.history.blockAfter(cursor);
+    if (found === null) return false;
+    const { block, end } = found;
+    for (let at = block.firstAfter(cursor); at < block.length; at++) {
+      if (block.revision(at) > wanted.revision) return false;
+      if (isWanted(block.change(at).previous)) return true;
+    }
+    cursor = end;
   }
+  return false;
 }

@@ -5,8 +5,10 @@ import { type Disk, utf8 } from "../../../src/base/mod.ts";
 import { CHECKPOINT_FORMAT_LEVEL } from "../../../src/kv/mod.ts";
 import { openRecovery, type Recovery } from "../../../src/node/mod.ts";
 import { nativeHash, systemClock } from "../../../src/platform/mod.ts";
+import { valueFileName } from "../../../src/values/mod.ts";
 import { cutTo, overwrite } from "../../storage/support.ts";
 import { disksOf } from "../../support/disks_of.ts";
+import { checkedRecord } from "../../support/same_checksum.ts";
 import { SimCluster } from "../../support/sim_cluster.ts";
 
 function stopped(cluster: SimCluster): Disk {
@@ -373,6 +375,38 @@ Deno.test("recovery uses another directory if the log of the first needs a lost 
   assert.ok(!(await alone.load(() => Promise.resolve())).ok);
   alone.close();
   assert.equal(await digestOf(open(stopped(cluster), ["/n1", "/n2", "/n3"])), digest);
+});
+
+Deno.test("recovery takes no value from a write that another directory never committed", async () => {
+  const cluster = await SimCluster.started({ nodes: 3 });
+  await cluster.converged();
+  const cut = await cluster.leader();
+  const others = cluster.ids.filter((id) => id !== cut);
+  const write = (id: string, text: string) => {
+    const put = {
+      kind: "put",
+      key: utf8("a"),
+      value: checkedRecord(text),
+      contentType: "",
+    } as const;
+    return cluster.node(id).execute({ checks: [], mutations: [put] }, cluster.clock.now() + 500);
+  };
+  const [near] = others as [string];
+  cluster.network.partition([cut], others);
+  // The next leader begins its term with one entry, so the second writes get the same index.
+  await cluster.wait(Promise.all([write(cut, "lost"), write(cut, "lost")]));
+  await cluster.clock.until(() => others.includes(cluster.node(near).status().leader ?? ""));
+  assert.ok((await cluster.wait(write(near, "committed"))).ok);
+  await cluster.clock.advance(100);
+  const { file, offset, revision } = cluster.node(near).state.find(utf8("a")) ?? assert.fail();
+  assert.equal(revision, cluster.node(cut).status().lastIndex);
+  await cluster.dropLog(near);
+  for (const id of cluster.ids) cluster.kill(id);
+  cluster.disk(near).corrupt(`data/values/${valueFileName(file)}`, offset, 1);
+  const loaded = await open(stopped(cluster), [`/${cut}`, `/${near}`]).load(() =>
+    Promise.resolve()
+  );
+  assert.match(loaded.ok ? "" : loaded.error.reason, /the value of "a" cannot be read/);
 });
 
 Deno.test("a lost value does not make a salvage use the longer log of an earlier leader", async () => {

@@ -6,6 +6,7 @@ import type { Command, StoredItem } from "../../../src/kv/mod.ts";
 import { nobody, Service } from "../../../src/service/mod.ts";
 import { valueFileName } from "../../../src/values/mod.ts";
 import { cutTo, overwrite } from "../../storage/support.ts";
+import { checkedRecord } from "../../support/same_checksum.ts";
 import { SimCluster, type SimClusterOptions, VALUES } from "../../support/sim_cluster.ts";
 import type { SimDisk } from "../../support/sim_disk.ts";
 import { bytesOnDisk } from "../../support/state.ts";
@@ -410,6 +411,62 @@ Deno.test("a single node takes a value from the log before its newest checkpoint
   valueOf(await cluster.start("n1"));
   assert.ok(cluster.node("n1").status().snapshotIndex > revision);
   assert.equal(await read(cluster, "n1", "k3"), textOf("k3"));
+});
+
+function putRecord(key: string, text: string) {
+  return { kind: "put", key: utf8(key), value: checkedRecord(text), contentType: "" } as const;
+}
+
+/** What a read on `id` gets for the value at `place`, after it was damaged there. */
+async function readDamaged(cluster: SimCluster, id: string, place: StoredItem) {
+  await cluster.wait(cluster.node(id).parts.snapshots.renew(1));
+  await cluster.clock.advance(100);
+  flip(cluster.disk(id), `${VALUES}/${valueFileName(place.file)}`, place.offset);
+  const read = await cluster.wait(cluster.node(id).state.values.readAll([place], "client"));
+  return read.ok ? read.value[0] : read.error.kind;
+}
+
+Deno.test("the log does not supply another value that has the same checksum", async () => {
+  const cluster = await withData({ nodes: 1, snapshotEntries: 1_000, segmentBytes: 1_048_576 });
+  await execute(cluster, "n1", {
+    checks: [{ kind: "exists", key: utf8("none") }],
+    steps: [putRecord("c", "not taken")],
+    elseSteps: [putRecord("a", "alice"), putRecord("b", "bob"), putRecord("c", "carol")],
+  });
+  const [b, c] = ["b", "c"].map((key) => placeOf(cluster, "n1", key));
+  assert.deepEqual(await readDamaged(cluster, "n1", b!), checkedRecord("bob"));
+  assert.equal(await readDamaged(cluster, "n1", c!), "damaged");
+});
+
+Deno.test("the log does not supply a value that was never committed", async () => {
+  const cluster = await withData({ nodes: 3, snapshotEntries: 1_000, segmentBytes: 1_048_576 });
+  const cut = await cluster.leader();
+  const others = cluster.ids.filter((id) => id !== cut);
+  const write = (id: string, text: string) =>
+    execute(cluster, id, { checks: [], mutations: [putRecord("a", text)] });
+  cluster.network.partition([cut], others);
+  const lost = { checks: [], mutations: [putRecord("a", "lost")] };
+  const deadlineAt = cluster.clock.now() + 500;
+  await cluster.wait(
+    Promise.all(Array.from({ length: 9 }, () => cluster.node(cut).execute(lost, deadlineAt))),
+  );
+  await cluster.clock.until(() => others.includes(cluster.node(others[0]!).status().leader ?? ""));
+  assert.equal(await write(others[0]!, "committed"), "writeApplied");
+  cluster.network.heal();
+  await cluster.converged();
+  for (const id of others) cluster.crash(id);
+  const value = await readDamaged(cluster, cut, placeOf(cluster, cut, "a"));
+  assert.deepEqual(value, checkedRecord("committed"));
+});
+
+Deno.test("a peer's value does not stand in for one that the same entry has replaced", async () => {
+  const cluster = await withData({ nodes: 3 });
+  const steps = [putRecord("a", "first"), putRecord("a", "second")];
+  await execute(cluster, "n1", { checks: [], steps, elseSteps: [] });
+  await cluster.converged();
+  const second = placeOf(cluster, "n1", "a");
+  const first = { ...second, offset: second.offset - second.length };
+  assert.equal(await readDamaged(cluster, "n1", first), "damaged");
 });
 
 Deno.test("a single node starts again although its log has an entry that compared a lost value", async () => {
