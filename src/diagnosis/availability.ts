@@ -223,12 +223,16 @@ function diskFull(cluster: ClusterHealthView, member: Member): Finding {
       brief: `${problem}: delete items, or free or add space; reads still work`,
     };
   }
+  const isFollower = cluster.leader !== undefined && cluster.leader !== member;
+  const replace = `keva member replace ${shellWord(member.id)}`;
   return {
     kind: "diskFull",
     ...about(cluster, member),
     problem,
     cause: `The node stores no writes, but still answers reads${consequence(cluster)}.`,
-    fix: "Free or add space, but delete nothing in the data directory. The node goes on by itself.",
+    fix:
+      "Free or add space, but delete nothing in the data directory. The node goes on by itself." +
+      (isFollower ? ` If its files are far larger than the leader's, run "${replace}".` : ""),
     ...suggestDataDirectoryCommand("df -h", member),
     brief: `${problem}: free or add space; reads still work`,
   };

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { limits, ok, sleep, utf8 } from "../../src/base/mod.ts";
-import type { Mutation } from "../../src/kv/mod.ts";
+import type { Command, Mutation } from "../../src/kv/mod.ts";
 import { nobody, Service } from "../../src/service/mod.ts";
 import { incompleteIndexes, writeMarkerFile } from "../../src/storage/marker_files.ts";
 import { valueFileName } from "../../src/values/mod.ts";
@@ -51,9 +51,12 @@ async function fill(cluster: SimCluster, prefix = "key"): Promise<number> {
   }
 }
 
-async function remove(cluster: SimCluster, key: string): Promise<void> {
-  const command = { checks: [], mutations: [{ kind: "delete", key: utf8(key) }] } as const;
+async function execute(cluster: SimCluster, command: Command): Promise<void> {
   valueOf(await cluster.wait(cluster.node("n1").execute(command, cluster.clock.now() + 5_000)));
+}
+
+function remove(cluster: SimCluster, key: string): Promise<void> {
+  return execute(cluster, { checks: [], mutations: [{ kind: "delete", key: utf8(key) }] });
 }
 
 /** Lets another program take all free space. */
@@ -119,15 +122,15 @@ Deno.test("an erasure that lacks space gets that of deleted values", async () =>
   await cluster.clock.until(() => node.status().erasure?.doneRevision === revision);
 });
 
-/** A full node whose checkpoint is so large that the reserve has room for only one more. */
-async function fullWithManyKeys(): Promise<SimCluster> {
-  const cluster = await started(1, {}, 3 * DISK_BYTES);
+/** Full nodes whose checkpoint is so large that the reserve has room for only one more. */
+async function fullWithManyKeys(nodes = 1): Promise<SimCluster> {
+  const cluster = await started(nodes, {}, 3 * DISK_BYTES);
   for (let round = 0; round < 150; round++) {
     const mutations = Array.from({ length: 100 }, (_, at) => {
       const key = utf8(`long ${round} ${at}`.padEnd(1_000));
       return { kind: "put", key, value: utf8("v"), contentType: "" } as const;
     });
-    valueOf(await cluster.wait(cluster.node("n1").execute({ checks: [], mutations }, Infinity)));
+    await execute(cluster, { checks: [], mutations });
     await cluster.clock.advance(100);
   }
   await fill(cluster);
@@ -136,8 +139,7 @@ async function fullWithManyKeys(): Promise<SimCluster> {
 
 async function removeValues(cluster: SimCluster): Promise<void> {
   const steps = [{ kind: "deleteRange", range: { start: utf8("k"), end: utf8("l") } }] as const;
-  const command = { checks: [], steps, elseSteps: [] };
-  valueOf(await cluster.wait(cluster.node("n1").execute(command, Infinity)));
+  await execute(cluster, { checks: [], steps, elseSteps: [] });
 }
 
 for (const isStopped of [false, true]) {
@@ -177,6 +179,20 @@ for (const when of ["before", "after"]) {
     await untilRoom(cluster);
   });
 }
+
+Deno.test("a follower with room for a snapshot's values, but not its keys, replaces its old values", async () => {
+  const cluster = await fullWithManyKeys(3);
+  await cluster.converged();
+  await cluster.stop("n3");
+  await cluster.ready();
+  await removeValues(cluster);
+  await cluster.clock.advance(15_000);
+  await store(cluster, 90);
+  const { lastIndex } = cluster.node(await cluster.leader()).status();
+  await cluster.start("n3");
+  await cluster.clock.until(() => cluster.node("n3").status().lastIndex >= lastIndex);
+  assert.equal(await cluster.get("n3", "key 89"), VALUE);
+});
 
 Deno.test("lost values do not make the cleaner use up the reserve", async () => {
   const cluster = await started(1, { cacheBytes: 0 });

@@ -143,10 +143,10 @@ export class Snapshots {
       isVoter: (id) => isVoter(raft.membership, id),
       timeoutMs: TRANSFER_TIMEOUTS * node.timing.electionTimeoutMs,
     });
-    this.intake = new SnapshotIntake(
-      context,
-      (ref) => this.#snapshotter.idle ? this.#write(ref) : null,
-    );
+    this.intake = new SnapshotIntake(context, {
+      write: (ref) => this.#snapshotter.idle ? this.#write(ref) : null,
+      failure: () => this.#snapshotter.failure,
+    });
   }
 
   get metrics(): SnapshotMetrics {
@@ -365,7 +365,7 @@ export class Snapshots {
 
   /** Whether the last snapshot has failed. */
   get isFailing(): boolean {
-    return this.#snapshotter.isFailing;
+    return this.#snapshotter.failure !== undefined;
   }
 
   /** Whether the log and old snapshots take space that the disk is about to lack. */

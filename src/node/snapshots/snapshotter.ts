@@ -38,6 +38,8 @@ const RETRY_MS = 10_000;
 const FULL_RETRY = { msMin: 500, toDuration: 10 };
 
 export class Snapshotter {
+  /** Why the last snapshot has failed, if it has. */
+  failure: StorageError | undefined;
   readonly #clock: Clock;
   readonly #log: Log;
   readonly #store: SnapshotStore;
@@ -74,11 +76,6 @@ export class Snapshotter {
     return this.#reading !== undefined;
   }
 
-  /** Whether the last snapshot has failed. */
-  get isFailing(): boolean {
-    return this.#retryAt > -Infinity;
-  }
-
   get metrics(): Omit<SnapshotMetrics, "received"> {
     const durationMs = this.#durationMs.snapshot();
     return { durationMs, failed: this.#failed, lastBytes: this.#lastBytes };
@@ -98,6 +95,7 @@ export class Snapshotter {
     if (written === null) return false;
     const { index } = ref.position;
     const ms = this.#clock.now() - startedAt;
+    this.failure = written.ok ? undefined : written.error;
     if (!written.ok) {
       const isUrgent = written.error.code === "full" &&
         snapshotData.level >= CHECKPOINT_FORMAT_LEVEL;

@@ -12,13 +12,16 @@ import { limits } from "../../../base/mod.ts";
 import { CHECKPOINT_FORMAT_LEVEL } from "../../../kv/mod.ts";
 import type { SnapshotChunk } from "../../../peers/mod.ts";
 import type { Index, NodeId, SnapshotRef } from "../../../raft/mod.ts";
-import { snapshotLevelOf } from "../../../storage/mod.ts";
+import { snapshotLevelOf, type StorageError } from "../../../storage/mod.ts";
 import { LoadingIntake } from "./loading.ts";
 import { type IntakeContext, Replies } from "./replies.ts";
 import { StoringIntake } from "./storing.ts";
 
-/** Writes the present state as a snapshot, and tells whether it is durable. Null if none can begin. */
-type WriteState = (ref: SnapshotRef) => Promise<boolean> | null;
+type StateWriter = {
+  /** Writes the present state as a snapshot, and tells whether it is durable. Null if none can begin. */
+  write(ref: SnapshotRef): Promise<boolean> | null;
+  failure(): StorageError | undefined;
+};
 
 export class SnapshotIntake {
   readonly #context: IntakeContext;
@@ -27,14 +30,14 @@ export class SnapshotIntake {
   readonly #loading: LoadingIntake;
   /** The loads and deletions that were begun. */
   #work = Promise.resolve();
-  readonly #writeState: WriteState;
+  readonly #writer: StateWriter;
   #isWritingState = false;
   /** The index of the last state of which a checkpoint has failed. */
   #failedAt: Index = 0;
 
-  constructor(context: IntakeContext, writeState: WriteState) {
+  constructor(context: IntakeContext, writer: StateWriter) {
     this.#context = context;
-    this.#writeState = writeState;
+    this.#writer = writer;
     const replies = this.#replies = new Replies(context, () => this.#storing.suspend());
     this.#storing = new StoringIntake(context, replies);
     this.#loading = new LoadingIntake(context, replies, (from, chunk) => {
@@ -128,7 +131,7 @@ export class SnapshotIntake {
     const isEnough = index >= chunk.snapshot.position.index;
     if (!isEnough && index === this.#failedAt) return false;
     if (level.raise(applier.kv.level)) onLevelRaised();
-    const writing = this.#writeState(snapshot);
+    const writing = this.#writer.write(snapshot);
     if (writing === null) return false;
     this.#storing.discard();
     this.#isWritingState = true;
@@ -137,6 +140,9 @@ export class SnapshotIntake {
       if (isStopped()) return;
       if (!isDurable || applier.isDiverged) {
         this.#failedAt = index;
+        // With a full disk the node follows the leader in memory, and gives up its old values.
+        const failure = this.#writer.failure();
+        if (failure?.code === "full") return this.#replies.failed(from, chunk, failure);
         return this.#replies.refuse(from, chunk, "it could not store its own state");
       }
       this.#replies.deliver(from, { ...chunk, snapshot });
