@@ -25,8 +25,8 @@ export {
 export { leasesNamedBy } from "./commands/named_leases.ts";
 export { PREFIX_QUOTAS, prefixQuotaName, type PrefixUsage } from "./prefix_quotas.ts";
 export {
+  candidateValues,
   deletesAtLeast,
-  valuesPutAt,
   type ValueUse,
   valueUseOf,
   writesValues,

@@ -66,13 +66,15 @@ function planStep(step: Step, draft: TransactionDraft): Planned {
       );
       return result.ok ? planStep({ kind: "put", key: step.key, ...result.value }, draft) : result;
     }
-    case "putStamped": {
-      const stamp = latin1Bytes(`\x02${versionstampOf(draft.revision).toHex()}\x00`);
-      return planStep({ ...step, kind: "put", key: concat([step.key, stamp]) }, draft);
-    }
+    case "putStamped":
+      return planStep({ ...step, kind: "put", key: stampedKey(step.key, draft.revision) }, draft);
     default:
       return calculate(step, draft);
   }
+}
+
+export function stampedKey(key: Uint8Array, revision: number): Uint8Array {
+  return concat([key, latin1Bytes(`\x02${versionstampOf(revision).toHex()}\x00`)]);
 }
 
 /** Reads an item for a `get` step, without the fields that the outcome cannot encode. */

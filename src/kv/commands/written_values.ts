@@ -3,6 +3,7 @@
 import { bytesEqual, latin1Text, limits } from "../../base/mod.ts";
 import type { ActionStep, Command, KeyRange, Mutation, Step, StoredItem } from "../types.ts";
 import { forEachStep, isStep } from "./action_codec.ts";
+import { stampedKey } from "./transaction.ts";
 
 type Items = {
   find(key: Uint8Array): StoredItem | undefined;
@@ -24,19 +25,26 @@ export function writesValues(command: Command): boolean {
 }
 
 /**
- * All values that the command may store under `key`, in any branch. None if one of them is computed
- * from a stored value, because the list would then be incomplete.
+ * The values among which that of `item` must be, given the command that wrote it. None if it may
+ * have been computed from a stored value.
  */
-export function valuesPutAt(command: Command, key: Uint8Array): Uint8Array[] {
+export function candidateValues(
+  command: Command,
+  item: Pick<StoredItem, "key" | "revision" | "length">,
+): Uint8Array[] {
   const steps: (Mutation | Step | ActionStep)[] = [];
   if ("mutations" in command) steps.push(...command.mutations);
   else if ("steps" in command) steps.push(...command.steps, ...command.elseSteps);
   else if (isStep(command.action)) forEachStep(command.action, (step) => void steps.push(step));
   const values: Uint8Array[] = [];
   for (const step of steps) {
-    if (!("key" in step) || !bytesEqual(step.key, key)) continue;
-    if (step.kind === "put" && step.value !== null) values.push(step.value);
-    else if (step.kind !== "get" && step.kind !== "delete") return [];
+    if (!("key" in step) || step.kind === "get" || step.kind === "delete") continue;
+    const key = step.kind === "putStamped" ? stampedKey(step.key, item.revision) : step.key;
+    if (!bytesEqual(key, item.key)) continue;
+    const isVerbatim = step.kind === "put" || step.kind === "putStamped" ||
+      (step.kind === "append" && step.value.length >= item.length);
+    if (!isVerbatim || step.value === null) return [];
+    values.push(step.value);
   }
   return values;
 }

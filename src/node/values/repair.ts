@@ -9,6 +9,7 @@
 
 import { bytesEqual, type Clock, sleep } from "../../base/mod.ts";
 import {
+  candidateValues,
   checkFile,
   checkHistory,
   CHECKPOINT_FORMAT_LEVEL,
@@ -19,10 +20,9 @@ import {
   type KvState,
   type StoredItem,
   type Unreadable,
-  valuesPutAt,
 } from "../../kv/mod.ts";
 import type { ValueReply, ValueRequest } from "../../peers/mod.ts";
-import { type Index, memberIds, type NodeId } from "../../raft/mod.ts";
+import { type Entry, type Index, memberIds, type NodeId } from "../../raft/mod.ts";
 import { damagedValueError, type FileDamage, type ScrubPause } from "../../storage/mod.ts";
 import { type Place, placeName } from "../../values/mod.ts";
 import type { NodeContext } from "../context.ts";
@@ -180,18 +180,23 @@ export class ValueRepair {
 
   /** Takes the value from the command that wrote it, if that is still on the disk. */
   async #fromLog(wanted: NamedValue): Promise<Uint8Array | undefined> {
-    const { clock, raft, directory: { wal }, isStopped } = this.#context;
+    const { clock, isStopped } = this.#context;
     await clock.yield(); // because reading the log blocks
-    const { snapshot, applied } = raft.status;
-    const { key, revision } = wanted;
-    if (isStopped() || revision > applied) return undefined;
-    // Before the snapshot, only the entries of its own term are known to be committed.
-    const { term } = revision > snapshot.index ? raft.snapshotAt(revision).position : snapshot;
-    const entry = wal.find(revision, term);
+    const entry = isStopped() ? undefined : this.#committedEntry(wanted.revision);
     const command = entry && decodeCommand(entry.payload);
-    const [value, ...others] = (command?.ok ? valuesPutAt(command.value, key) : [])
+    const [value, ...others] = (command?.ok ? candidateValues(command.value, wanted) : [])
       .filter((bytes) => this.#matches(bytes, wanted));
     return value && others.every((other) => bytesEqual(other, value)) ? value : undefined;
+  }
+
+  #committedEntry(index: Index): Entry | undefined {
+    const { raft, directory: { wal } } = this.#context;
+    const { snapshot, stable, applied } = raft.status;
+    // Before the snapshot, only the entries of its own term are known to be committed.
+    if (index <= snapshot.index) return wal.find(index, snapshot.term);
+    if (index > Math.min(stable, applied)) return undefined;
+    const read = wal.read(index, [raft.snapshotAt(index).position.term], "send");
+    return read.ok ? read.value[0] : undefined;
   }
 
   #matches(bytes: Uint8Array, { length, check }: NamedValue): boolean {

@@ -438,6 +438,24 @@ Deno.test("the log does not supply another value that has the same checksum", as
   assert.equal(await readDamaged(cluster, "n1", c!), "damaged");
 });
 
+Deno.test("the log supplies the values of stamped keys, and of appends that create a key", async () => {
+  const cluster = await withData({ nodes: 1, snapshotEntries: 1_000, segmentBytes: 1_048_576 });
+  const append = { ...putRecord("b", "bob"), kind: "append", bytesMax: 100 } as const;
+  await execute(cluster, "n1", {
+    checks: [{ kind: "exists", key: utf8("b") }],
+    steps: [append],
+    elseSteps: [
+      { ...putRecord("a", "alice"), kind: "putStamped" },
+      putRecord("b", "bob"),
+      { ...append, key: utf8("c") },
+    ],
+  });
+  const items = [...cluster.node("n1").state.range({ start: utf8("a"), end: utf8("d") }, false)];
+  const values = [];
+  for (const item of items) values.push(await readDamaged(cluster, "n1", item));
+  assert.deepEqual(values, ["alice", "bob", "bob"].map(checkedRecord));
+});
+
 Deno.test("the log does not supply a value that was never committed", async () => {
   const cluster = await withData({ nodes: 3, snapshotEntries: 1_000, segmentBytes: 1_048_576 });
   const cut = await cluster.leader();
