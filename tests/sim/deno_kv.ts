@@ -18,6 +18,7 @@ import {
   utf8,
   V8_CONTENT_TYPE,
 } from "../../src/base/mod.ts";
+import type { Node } from "../../src/node/mod.ts";
 import { type KeyValue, nobody, type Service, type StepRequest } from "../../src/service/mod.ts";
 import type { KeyWatch } from "../../src/service/watch/key_watch.ts";
 import type { SeededRandom } from "../support/seeded_random.ts";
@@ -89,16 +90,17 @@ export class DenoKvClient {
     while (this.#active && this.#writes < WRITES_MAX) {
       const id = cluster.ids[random.below(cluster.ids.length)] as string;
       if (cluster.isRunning(id)) {
+        const node = cluster.node(id);
         await this.#asking.ask(
           id,
-          async (service) => ok(await this.#increment(service).catch(onWrong)),
+          async (service) => ok(await this.#increment(service, node).catch(onWrong)),
         );
       }
       if (random.chance(2, 3)) await sleep(cluster.clock, 1 + random.below(REST_MS_MAX));
     }
   }
 
-  async #increment(service: Service): Promise<void> {
+  async #increment(service: Service, node: Node): Promise<void> {
     const known = this.#revision;
     const read = await service.readRanges(nobody, RANGES);
     if (!read.ok) return;
@@ -112,7 +114,9 @@ export class DenoKvClient {
     assert.ok(revision >= known, `a read of ranges has revision ${revision} after ${known}`);
     const watch = await service.watchKeys(nobody, [COUNTER]);
     if (!watch.ok || !this.#active) return;
-    const [first] = await watch.value.next() ?? [];
+    const states = await watch.value.next();
+    if (hasEndedWith(node, states)) return;
+    const [first] = states ?? [];
     assert.ok(first?.changed && (first.item?.revision ?? 0) >= revision, "a watch goes back");
     const done = await service.transact(nobody, {
       checks: [{ kind: "revision", key: COUNTER, revision }],
@@ -125,15 +129,22 @@ export class DenoKvClient {
     if (done.value.failedCheck !== null) return;
     this.#writes++;
     this.#revision = Math.max(this.#revision, done.value.revision);
-    void this.#awaitChange(watch.value, done.value.revision).catch(this.#options.onWrong);
+    void this.#awaitChange(watch.value, node, done.value.revision).catch(this.#options.onWrong);
   }
 
-  async #awaitChange(watch: KeyWatch, written: number): Promise<void> {
-    const [state] = await watch.next() ?? [];
+  async #awaitChange(watch: KeyWatch, node: Node, written: number): Promise<void> {
+    const states = await watch.next();
+    if (hasEndedWith(node, states)) return;
+    const [state] = states ?? [];
     const hasIt = (state?.item?.revision ?? 0) >= written;
     assert.equal(state?.changed, hasIt, `a watch is wrong about the write of revision ${written}`);
     watch.end();
   }
+}
+
+/** A watch ends if its node stops while a value is being read. */
+function hasEndedWith(node: Node, states: unknown): boolean {
+  return states === null && node.parts.isStopped();
 }
 
 /** Returns the revision of the counter. */

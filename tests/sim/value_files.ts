@@ -34,6 +34,8 @@ export type ValueFilesOptions = {
 const EVERY_MS = 1_000;
 const BYTES_PER_MS = 30;
 const FREEING_MS = 60_000;
+/** Tiny blocks are read one at a time, so the history of a busy run takes minutes. */
+const READING_MS = 1_200_000;
 /** Two files are open, and cleaning and the history each leave one. */
 const SLACK_FILES = 4;
 const hash = nativeHash();
@@ -86,7 +88,7 @@ export class ValueFiles {
     const sound = cluster.running.filter((id) => !isDamaged(id));
     if (sound.length === 0) return;
     const id = sound[this.#random.below(sound.length)] as string;
-    const read = () => cluster.wait(historyOf(cluster.node(id).state, id));
+    const read = () => cluster.wait(historyOf(cluster.node(id).state, id), READING_MS);
     const before = await read();
     const hasCheckpoint = cluster.node(id).parts.directory.snapshots.valueFiles().size > 0;
     const { applied, history: { floor } } = cluster.node(id).state;

@@ -440,12 +440,12 @@ export class SimCluster {
   }
 
   /** Advances virtual time until `promise` settles. */
-  async wait<T>(promise: Promise<T>): Promise<T> {
+  async wait<T>(promise: Promise<T>, limitMs?: number): Promise<T> {
     let settled = false;
     void promise.finally(() => {
       settled = true;
     }).catch(() => {});
-    await this.clock.until(() => settled);
+    await this.clock.until(() => settled, limitMs);
     return await promise;
   }
 

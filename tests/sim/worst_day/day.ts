@@ -283,7 +283,12 @@ class Operator {
     const { cluster } = site;
     const id = site.pick(site.members);
     const saved = [...site.acknowledged];
-    await site.until("a backup", async () => await cluster.get(id, "none") === undefined);
+    // A node makes no backup of a state that it has received but not stored yet.
+    const isStored = () => cluster.node(id).consensus.applied === cluster.node(id).applied;
+    await site.until(
+      "a backup",
+      async () => await cluster.get(id, "none") === undefined && isStored(),
+    );
     const backup = await StoredBackup.of(cluster, id);
     for (const one of cluster.running) cluster.crash(one);
     site.replaceCluster(survivors, saved);
