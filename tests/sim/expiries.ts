@@ -157,7 +157,7 @@ export class Expiries {
       : [seen.items, seen.timeMs];
     for (const change of stretch ?? []) {
       if (!latin1Text(change.key).startsWith(PREFIX)) continue;
-      if (change.item === null) this.#went(change, items, state.timeMs);
+      if (change.item === null) this.#went(change, items);
       else this.#written(change.item, items, { state, fromMs });
     }
     this.#seen.set(id, { node, cursor: state.now, timeMs: state.timeMs, items });
@@ -197,8 +197,8 @@ export class Expiries {
     this.#due.set(revision, expiresMs);
   }
 
-  #went(change: StoredChange, items: Items, timeMs: number): void {
-    const { revision } = change;
+  #went(change: StoredChange, items: Items): void {
+    const { revision, timeMs } = change;
     const key = latin1Text(change.key);
     const item = items.get(key);
     assert.ok(item !== undefined, `${key} expired at ${revision}, but did not exist`);

@@ -166,6 +166,7 @@ class Run {
         }
       },
       onSend: (from, to, bytes) => this.#guard(() => this.#audit.sent(from, to, bytes)),
+      onStart: () => this.#etcd?.check(),
       onHalt: (id, reason) => {
         this.#trace.add(id, `halted: ${reason}`);
         this.#nemesis.halted(id, reason);

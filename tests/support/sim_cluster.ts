@@ -64,6 +64,8 @@ export type SimClusterOptions = {
   readonly prepareDisk?: (disk: SimDisk, clock: VirtualClock) => void;
   /** Called when a node has stopped by itself. */
   readonly onHalt?: (id: string, reason: string) => void;
+  /** Called when a node has started, and before it applies an entry. */
+  readonly onStart?: () => void;
   /** Receives every log line of a node. */
   readonly onLog?: (id: string, line: string) => void;
   /** Receives all bytes that a node sends. */
@@ -239,6 +241,7 @@ export class SimCluster {
       this.#nodes.set(id, node.value);
       const disks = () => [this.disk(id), ...this.soundCopies.get(id) ?? []];
       readDirectly(node.value.state.values, disks, VALUES);
+      this.#options.onStart?.();
     } else host.end();
     return node;
   }
