@@ -73,9 +73,13 @@ export class ValueFiles {
 
   /** Call it when clients have stopped. */
   async awaitFreedSpace(advance: (ms: number) => Promise<void>): Promise<void> {
-    const { cluster } = this.#options;
-    const endMs = cluster.clock.now() + FREEING_MS;
+    const { cluster, swarm } = this.#options;
+    const startMs = cluster.clock.now();
     for (const id of cluster.running) {
+      if (!cluster.isRunning(id)) continue;
+      // A checkpoint holds all files while it writes and syncs each, and tiny ones are many.
+      const files = [...cluster.node(id).parts.directory.values.numbers].length;
+      const endMs = startMs + FREEING_MS + 3 * swarm.syncMsMax * files;
       for (let waste; (waste = this.#wasteOf(id)) !== undefined; await advance(EVERY_MS)) {
         assert.ok(cluster.clock.now() < endMs, `${id} never frees its value files: ${waste}`);
       }

@@ -164,6 +164,7 @@ export class EtcdClients {
     );
     assert.ok(revision <= model.applied, `${what} is answered at the unknown revision ${revision}`);
     assert.ok(old === 0 || (old >= compacted && old <= revision), `${what} is not refused`);
+    if (answer === null && node.parts.isStopped()) return;
     if (answer === null) return this.#assertGone(node, old || revision, 0);
     assert.deepEqual(answer, model.read(operation, old || revision), `${what} has wrong items`);
     tally[old > 0 && old < model.lastChange ? "old reads" : "reads"]++;
@@ -212,7 +213,7 @@ async function answered(done: Awaited<ReturnType<Service["actions"]["run"]>>): P
   return ok({ revision: done.value.revision, answer: await answerOf(done.value.result) });
 }
 
-/** Null: the history has dropped the revision while a long result was read. */
+/** Null: while a long result was read, the history has dropped the revision or the node stopped. */
 async function answerOf(result: ReadResult): Promise<Answer | null> {
   if (result.kind === "branch") {
     const answers = await Promise.all(result.results.map(answerOf));
