@@ -19,8 +19,8 @@ export const DENO_KV_MUTANTS: readonly Mutant[] = [
     name: "deno-stamp-of-earlier-entry",
     story: "A key gets the versionstamp of the write before.",
     ...of("kv/commands/transaction.ts"),
-    find: "versionstampOf(draft.revision)",
-    replace: "versionstampOf(draft.revision - 1)",
+    find: "stampedKey(step.key, draft.revision)",
+    replace: "stampedKey(step.key, draft.revision - 1)",
     expects: /wrong versionstamp/,
   },
   {
