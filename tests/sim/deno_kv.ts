@@ -135,6 +135,8 @@ export class DenoKvClient {
   async #awaitChange(watch: KeyWatch, node: Node, written: number): Promise<void> {
     const states = await watch.next();
     if (hasEndedWith(node, states)) return;
+    // A node that has forwarded the write may be cut off before it has applied it.
+    if (states?.length === 0 && node.applied < written) return watch.end();
     const [state] = states ?? [];
     const hasIt = (state?.item?.revision ?? 0) >= written;
     assert.equal(state?.changed, hasIt, `a watch is wrong about the write of revision ${written}`);
