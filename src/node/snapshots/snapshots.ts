@@ -209,6 +209,7 @@ export class Snapshots {
     const since = now - this.#seen.at >= QUIET_MS ? this.#takenAt : this.#longLogSince;
     if (now - since < affordableAfterMs(growth) || !this.#mayTake()) return;
     const isCaughtUp = raft.commit - applier.applied < limits.logTailEntries;
+    // A learner that is down can repair no value, so it must not delay this checkpoint.
     const isLogNeeded = this.#startNeedsValues
       ? this.#isLogAwaited
       : this.#followersBehind().length > 0;

@@ -28,7 +28,7 @@ export class SnapshotIntake {
   readonly #replies: Replies;
   readonly #storing: StoringIntake;
   readonly #loading: LoadingIntake;
-  /** The loads and deletions that were begun. */
+  /** The loads that were begun. */
   #work = Promise.resolve();
   readonly #writer: StateWriter;
   #isWritingState = false;
