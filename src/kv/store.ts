@@ -231,6 +231,7 @@ export class KvState {
     | "uses"
     | "live"
     | "nextToClean"
+    | "sealIfWasteful"
     | "sealAll"
     | "fileBytes"
     | "copiedBytesMax"

@@ -194,6 +194,16 @@ Deno.test("a follower with room for a snapshot's values, but not its keys, repla
   assert.equal(await cluster.get("n3", "key 89"), VALUE);
 });
 
+Deno.test("deletes of the newest values free space, although their file is not full", async () => {
+  const cluster = await started(1);
+  await store(cluster, 30);
+  await squeeze(cluster, "n1");
+  const { state } = cluster.node("n1");
+  const { file } = state.find(utf8("key 29")) ?? assert.fail();
+  for (let at = 29; at > 16; at--) await remove(cluster, `key ${at}`);
+  await cluster.clock.until(() => !cluster.disk("n1").exists(`data/values/${valueFileName(file)}`));
+});
+
 Deno.test("lost values do not make the cleaner use up the reserve", async () => {
   const cluster = await started(1, { cacheBytes: 0 });
   const count = await fill(cluster);
@@ -209,6 +219,20 @@ Deno.test("lost values do not make the cleaner use up the reserve", async () => 
   for (let at = 0; at < count; at += 4) await remove(cluster, `key ${at}`);
   await untilRoom(cluster);
   assert.ok(await fill(cluster, "again") >= 4);
+});
+
+Deno.test("a full disk gets the space of a file as soon as its lost value is deleted", async () => {
+  const cluster = await started(1, { cacheBytes: 0 });
+  await fill(cluster);
+  await cluster.dropLog("n1");
+  const { file, offset } = cluster.node("n1").state.find(utf8("key 0")) ?? assert.fail();
+  const path = `data/values/${valueFileName(file)}`;
+  cluster.disk("n1").corrupt(path, offset, 1);
+  for (let at = 1; at < 9; at++) await remove(cluster, `key ${at}`);
+  await cluster.clock.advance(5_000);
+  assert.ok(cluster.disk("n1").exists(path));
+  await remove(cluster, "key 0");
+  await cluster.clock.until(() => !cluster.disk("n1").exists(path), 20_000);
 });
 
 Deno.test("the reserve can clean the large files of a time with more data", async () => {

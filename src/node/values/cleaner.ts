@@ -10,7 +10,7 @@ type Context = NodeContext & {
   readonly eraser: { readonly lacksSpace: boolean };
 };
 
-/** A file with a value that cannot be read is left alone for this long. */
+/** A file with a value that cannot be read is left alone for this long, or until its key changes. */
 const RETRY_MS = 60_000;
 
 export class Cleaner {
@@ -18,7 +18,7 @@ export class Cleaner {
   cleanedFiles = 0;
   isRunning = false;
   readonly #context: Context;
-  readonly #retryAt = new Map<number, number>();
+  readonly #postponed = new Map<number, { retryAt: number; key: Uint8Array | undefined }>();
   /** The bytes of the disk's reserve that the copies of each cleaned file take. */
   readonly #borrowed = new Map<number, number>();
 
@@ -55,7 +55,8 @@ export class Cleaner {
       if (unreadable === undefined) return;
       if (unreadable === null) this.cleanedFiles++;
       else {
-        this.#retryAt.set(file, clock.now() + RETRY_MS);
+        const key = unreadable.wanted.key?.slice();
+        this.#postponed.set(file, { retryAt: clock.now() + RETRY_MS, key });
         this.#borrowed.delete(file);
       }
       if (isStopped()) return;
@@ -73,9 +74,11 @@ export class Cleaner {
     const owedBytes = this.#borrowed.values().reduce((sum, bytes) => sum + bytes, 0);
     const lendableBytes = owedBytes === 0 ? Infinity : files.fileBytes - owedBytes;
     const bytesMax = Math.max(unpromisedBytes, Math.min(cleanableBytes, lendableBytes));
+    const isDiskTight = space.isTight || eraser.lacksSpace;
+    if (isDiskTight) files.sealIfWasteful();
     const next = files.nextToClean(
       (file, liveBytes) => liveBytes <= bytesMax && this.#mayClean(file),
-      { isDiskTight: space.isTight || eraser.lacksSpace },
+      { isDiskTight },
     );
     if (next === undefined) return undefined;
     const { file, liveBytes } = next;
@@ -89,9 +92,10 @@ export class Cleaner {
    * memory, because one on the disk stays there until the next checkpoint.
    */
   readonly #mayClean = ({ number, writtenBytes, length }: ValueFile): boolean => {
-    const { clock, directory: { values } } = this.#context;
-    if (clock.now() < (this.#retryAt.get(number) ?? 0)) return false;
-    this.#retryAt.delete(number);
+    const { clock, state, directory: { values } } = this.#context;
+    const { retryAt = 0, key } = this.#postponed.get(number) ?? {};
+    if (clock.now() < retryAt && (!key || state().find(key)?.file === number)) return false;
+    this.#postponed.delete(number);
     return !values.isFull || writtenBytes < length;
   };
 }
