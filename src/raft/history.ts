@@ -44,6 +44,17 @@ export function latestTermStarts(starts: readonly TermStart[], index = Infinity)
   return starts.filter((start) => start.index <= index).slice(-TERM_STARTS_MAX);
 }
 
+/**
+ * An entry with `index`, which is not after the snapshot, is committed if it has the returned term.
+ * A log file may also hold entries of other terms, which were truncated.
+ */
+export function committedTerm(
+  { position, termStarts }: Pick<SnapshotRef, "position" | "termStarts">,
+  index: Index,
+): Term {
+  return termStarts?.findLast((start) => start.index <= index)?.term ?? position.term;
+}
+
 /** The point at which two logs diverge. */
 export type Fork = {
   /** The logs share no entry from this index on. Infinity if one log is a prefix of the other. */

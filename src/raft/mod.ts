@@ -11,6 +11,7 @@ export * from "./codec.ts";
 export type { LogDamage, RaftOptions } from "./core.ts";
 export {
   canBothReachQuorum,
+  committedTerm,
   findFork,
   findRestoredCopy,
   type Fork,

@@ -1,6 +1,6 @@
 /**
- * The values that a recovered state cannot read. They are taken from other data directories, and if
- * none has them, their items are removed.
+ * The values that a recovered state cannot read. They are taken from its log or from other data
+ * directories, and if none has them, their items are removed.
  */
 
 import { type Clock, err, type Hash, limits, ok, type Result } from "../../base/mod.ts";
@@ -11,8 +11,9 @@ import {
   type Unreadable,
 } from "../../kv/mod.ts";
 import type { Entry, Index } from "../../raft/mod.ts";
+import type { StoppedDirectory } from "../../storage/mod.ts";
 import type { Repairer } from "../../values/mod.ts";
-import { findVersion } from "../values/repair.ts";
+import { findVersion, valueWrittenBy } from "../values/repair.ts";
 
 export type LostValues = {
   /** The number of keys whose values were lost, and the first few of them. */
@@ -33,14 +34,19 @@ type OtherState = {
   load(): Promise<KvState | undefined>;
 };
 
-/** Finds values in other states. Each is loaded when it is first needed, and may fail to load. */
+/** Finds values in the own log, and in other states. Each of those is loaded when it is first needed. */
 export function repairFrom(
+  own: Pick<StoppedDirectory, "earlierEntry">,
   others: readonly OtherState[],
   { clock, hash }: { readonly clock: Clock; readonly hash: Hash },
 ): Repairer {
   const states: Promise<KvState | undefined>[] = [];
-  return async ({ wanted: { key, revision, check } }, cached) => {
+  return async ({ wanted }, cached) => {
+    const { key, revision, check } = wanted;
     if (cached !== undefined || key === undefined || revision === undefined) return cached ?? null;
+    const entry = own.earlierEntry?.(revision);
+    const logged = entry && valueWrittenBy(entry, { ...wanted, key, revision }, hash);
+    if (logged !== undefined) return logged.slice();
     for (const [at, { unsharedFrom, load }] of others.entries()) {
       if (revision >= unsharedFrom) continue;
       const state = await (states[at] ??= load());

@@ -238,7 +238,7 @@ export function openRecovery(
           load: () =>
             loadSpareState({ ...ports, path: node.path }, { hash, pause: () => clock.yield() }),
         }));
-        directory.snapshots.values.repair = repairFrom(spares, ports);
+        directory.snapshots.values.repair = repairFrom(directory, spares, ports);
         return load(directory, { hash, pause, maySalvage: maySalvage ?? false });
       };
       let loaded = await loadFrom(directory, used);
@@ -393,6 +393,7 @@ async function loadSpareState(
   const start = directory.ok ? await loadStart(directory.value, options) : directory;
   if (!directory.ok || !start.ok) return undefined;
   const { state } = start.value;
+  state.values.repair = repairFrom(directory.value, [], place);
   const salvage = new ValueSalvage(state, { maySalvage: true });
   await salvage.applyAll(directory.value.recovered.entries, options.pause);
   return state;

@@ -7,7 +7,7 @@
  * CRC-32 have the same one.
  */
 
-import { bytesEqual, type Clock, sleep } from "../../base/mod.ts";
+import { bytesEqual, type Clock, type Hash, sleep } from "../../base/mod.ts";
 import {
   candidateValues,
   checkFile,
@@ -22,7 +22,7 @@ import {
   type Unreadable,
 } from "../../kv/mod.ts";
 import type { ValueReply, ValueRequest } from "../../peers/mod.ts";
-import { type Entry, type Index, memberIds, type NodeId } from "../../raft/mod.ts";
+import { committedTerm, type Entry, type Index, memberIds, type NodeId } from "../../raft/mod.ts";
 import { damagedValueError, type FileDamage, type ScrubPause } from "../../storage/mod.ts";
 import { type Place, placeName } from "../../values/mod.ts";
 import type { NodeContext } from "../context.ts";
@@ -160,16 +160,16 @@ export class ValueRepair {
   }
 
   async #fromPeers(wanted: NamedValue): Promise<Uint8Array | undefined> {
-    const { self, raft, links, state } = this.#context;
+    const { self, clock, node, raft, links, state } = this.#context;
     const { key, revision } = wanted;
-    if (await isReplacedByOwnEntry(state(), wanted)) return undefined;
+    if (!await isLastOfItsEntry(state(), wanted, clock)) return undefined;
     const asOf = state().find(key)?.revision === revision ? state().applied : revision;
     const peers = memberIds(raft.membership).filter((peer) =>
       peer !== self && (links.levelOf(peer) ?? 0) >= CHECKPOINT_FORMAT_LEVEL
     ).sort((a, b) => Number(b === this.#supplier) - Number(a === this.#supplier));
     for (const peer of peers) {
       const reply = await this.#ask(peer, { key, revision, asOf });
-      if (reply?.value && this.#matches(reply.value, wanted)) {
+      if (reply?.value && matches(reply.value, wanted, node.ports.hash)) {
         this.#supplier = peer;
         return reply.value;
       }
@@ -180,27 +180,22 @@ export class ValueRepair {
 
   /** Takes the value from the command that wrote it, if that is still on the disk. */
   async #fromLog(wanted: NamedValue): Promise<Uint8Array | undefined> {
-    const { clock, isStopped } = this.#context;
+    const { clock, node, isStopped } = this.#context;
     await clock.yield(); // because reading the log blocks
     const entry = isStopped() ? undefined : this.#committedEntry(wanted.revision);
-    const command = entry && decodeCommand(entry.payload);
-    const [value, ...others] = (command?.ok ? candidateValues(command.value, wanted) : [])
-      .filter((bytes) => this.#matches(bytes, wanted));
-    return value && others.every((other) => bytesEqual(other, value)) ? value : undefined;
+    return entry && valueWrittenBy(entry, wanted, node.ports.hash);
   }
 
   #committedEntry(index: Index): Entry | undefined {
     const { raft, directory: { wal } } = this.#context;
     const { snapshot, stable, applied } = raft.status;
-    // Before the snapshot, only the entries of its own term are known to be committed.
-    if (index <= snapshot.index) return wal.find(index, snapshot.term);
+    if (index <= snapshot.index) {
+      const { termStarts } = raft;
+      return wal.find(index, committedTerm({ position: snapshot, termStarts }, index));
+    }
     if (index > Math.min(stable, applied)) return undefined;
     const read = wal.read(index, [raft.snapshotAt(index).position.term], "send");
     return read.ok ? read.value[0] : undefined;
-  }
-
-  #matches(bytes: Uint8Array, { length, check }: NamedValue): boolean {
-    return bytes.length === length && this.#context.node.ports.hash.crc32(bytes) === check;
   }
 
   /** Shows the damage in the status, and has the rest of its file checked. */
@@ -253,6 +248,22 @@ export class ValueRepair {
   }
 }
 
+/** The value in the command that wrote it, unless the command has several that it might be. */
+export function valueWrittenBy(
+  entry: Entry,
+  wanted: NamedValue,
+  hash: Hash,
+): Uint8Array | undefined {
+  const command = decodeCommand(entry.payload);
+  const [value, ...others] = (command.ok ? candidateValues(command.value, wanted) : [])
+    .filter((bytes) => matches(bytes, wanted, hash));
+  return value && others.every((other) => bytesEqual(other, value)) ? value : undefined;
+}
+
+function matches(bytes: Uint8Array, { length, check }: NamedValue, hash: Hash): boolean {
+  return bytes.length === length && hash.crc32(bytes) === check;
+}
+
 /** The item that `key` got at `revision`, also from the history. It was still there at `asOf`. */
 export async function findVersion(
   state: KvState,
@@ -274,21 +285,32 @@ export async function findVersion(
   return undefined;
 }
 
-/** Whether the entry that wrote a value has replaced it too. Peers would name its last value. */
-async function isReplacedByOwnEntry(state: KvState, wanted: NamedValue): Promise<boolean> {
+/** Whether a value is known to be the last that its entry gave the key. Peers send only that one. */
+async function isLastOfItsEntry(
+  state: KvState,
+  wanted: NamedValue,
+  clock: Clock,
+): Promise<boolean> {
+  const { key, revision } = wanted;
   const isWanted = (item: StoredItem | null | undefined) =>
     item?.file === wanted.file && item.offset === wanted.offset;
-  if (isWanted(state.find(wanted.key))) return false;
-  let cursor: Cursor | null = { revision: wanted.revision - 1, position: Infinity };
-  while (cursor !== null && !state.isClosed) {
+  if (isWanted(state.find(key))) return true;
+  let cursor: Cursor | null = { revision: revision - 1, position: Infinity };
+  while (cursor !== null) {
+    if (state.isClosed) return false;
     const found: FoundBlock | null = await state.history.blockAfter(cursor);
-    if (found === null) return false;
+    if (found === null) {
+      // The history has dropped the entry, but may still show that the value has outlived it.
+      const version = { key, revision, asOf: revision };
+      return !state.isClosed &&
+        isWanted(await findVersion(state, version, { clock, searchMs: SEARCH_MS }));
+    }
     const { block, end } = found;
     for (let at = block.firstAfter(cursor); at < block.length; at++) {
-      if (block.revision(at) > wanted.revision) return false;
-      if (isWanted(block.change(at).previous)) return true;
+      if (block.revision(at) > revision) return true;
+      if (isWanted(block.change(at).previous)) return false;
     }
     cursor = end;
   }
-  return false;
+  return true;
 }

@@ -14,13 +14,18 @@ const ITEMS = 30;
 const FOLDERS = ["", "/wal", "/snapshots", "/values"];
 
 /**
- * The directories /n1 to /n3, each with a checkpoint that has k0 to k9. In the log after it, "+" is
+ * The directories /n1 to /n3, each with k0 to k15 only in a checkpoint. In the log after it, "+" is
  * appended to k3. /n3 lacks that write.
  */
 async function stoppedNodes(options = {}): Promise<MemoryDisk> {
   const cluster = await SimCluster.started({ nodes: 3, snapshotEntries: 20, ...options });
   await cluster.clock.until(() => cluster.node("n1").state.level === 4);
-  for (let at = 0; at < ITEMS; at++) await cluster.put("n1", `k${at}`, `<value ${at}>`);
+  for (let at = 0; at < ITEMS; at++) {
+    await cluster.put("n1", `k${at}`, `<value ${at}>`);
+    if (at !== ITEMS / 2) continue;
+    await cluster.converged();
+    for (const id of cluster.ids) await cluster.dropLog(id);
+  }
   await cluster.converged();
   await cluster.clock.advance(1_000);
   await cluster.stop("n3");

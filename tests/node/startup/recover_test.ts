@@ -358,7 +358,7 @@ Deno.test("recovery prefers a halted node to old copies that lack what it has co
 Deno.test("recovery uses another directory if the log of the first needs a lost value", async () => {
   const cluster = await SimCluster.started({ nodes: 3, snapshotEntries: 20, historyBytes: 1 });
   await cluster.put("n1", "key", "value");
-  while (cluster.node("n1").status().snapshotIndex === 0) await cluster.put("n1", "other", "");
+  await cluster.dropLog("n1");
   const checks = [{ kind: "value", key: utf8("key"), value: utf8("value") }] as const;
   const mutations = [{ kind: "delete", key: utf8("key") }] as const;
   await cluster.wait(cluster.node("n1").execute({ checks, mutations }, Infinity));
@@ -375,6 +375,18 @@ Deno.test("recovery uses another directory if the log of the first needs a lost 
   assert.ok(!(await alone.load(() => Promise.resolve())).ok);
   alone.close();
   assert.equal(await digestOf(open(stopped(cluster), ["/n1", "/n2", "/n3"])), digest);
+});
+
+Deno.test("recovery takes a damaged value from the log before the snapshot", async () => {
+  const cluster = await SimCluster.started({ nodes: 1, segmentBytes: 1_048_576 });
+  await cluster.put("n1", "key", "value");
+  await cluster.wait(cluster.node("n1").parts.snapshots.renew(1));
+  await cluster.clock.advance(1_000);
+  const { digest, state } = cluster.node("n1");
+  const { file, offset } = state.find(utf8("key")) ?? assert.fail();
+  cluster.kill("n1");
+  cluster.disk("n1").corrupt(`data/values/${valueFileName(file)}`, offset, 1);
+  assert.equal(await digestOf(open(stopped(cluster), ["/n1"])), digest);
 });
 
 Deno.test("recovery takes no value from a write that another directory never committed", async () => {
@@ -411,9 +423,8 @@ Deno.test("recovery takes no value from a write that another directory never com
 
 Deno.test("a lost value does not make a salvage use the longer log of an earlier leader", async () => {
   const { cluster, cut, leader } = await divergent();
-  const { snapshotIndex } = cluster.node(leader).status();
   await cluster.put(leader, "key", "value");
-  await cluster.wait(cluster.node(leader).parts.snapshots.renew(snapshotIndex + 1));
+  await cluster.dropLog(leader);
   const checks = [{ kind: "value", key: utf8("key"), value: utf8("value") }] as const;
   const mutations = [{ kind: "delete", key: utf8("key") }] as const;
   const { file, offset } = cluster.node(leader).state.find(utf8("key")) ?? assert.fail();

@@ -413,6 +413,17 @@ Deno.test("a single node takes a value from the log before its newest checkpoint
   assert.equal(await read(cluster, "n1", "k3"), textOf("k3"));
 });
 
+Deno.test("a single node takes a value from the log of an earlier term", async () => {
+  const cluster = await withData({ nodes: 1, snapshotEntries: 1_000, segmentBytes: 1_048_576 });
+  await cluster.stop("n1");
+  valueOf(await cluster.start("n1"));
+  await put(cluster, "later", "in the next term");
+  assert.deepEqual(
+    await readDamaged(cluster, "n1", placeOf(cluster, "n1", "k3")),
+    utf8(textOf("k3")),
+  );
+});
+
 function putRecord(key: string, text: string) {
   return { kind: "put", key: utf8(key), value: checkedRecord(text), contentType: "" } as const;
 }
@@ -477,14 +488,29 @@ Deno.test("the log does not supply a value that was never committed", async () =
   assert.deepEqual(value, checkedRecord("committed"));
 });
 
-Deno.test("a peer's value does not stand in for one that the same entry has replaced", async () => {
+for (const isDropped of [false, true]) {
+  const entry = isDropped ? "an entry before the history" : "the same entry";
+
+  Deno.test(`a peer's value does not stand in for one that ${entry} has replaced`, async () => {
+    const cluster = await withData({ nodes: 3 });
+    const steps = [putRecord("a", "first"), putRecord("a", "second")];
+    await execute(cluster, "n1", { checks: [], steps, elseSteps: [] });
+    await cluster.converged();
+    const second = placeOf(cluster, "n1", "a");
+    const first = { ...second, offset: second.offset - second.length };
+    if (isDropped) cluster.node("n1").state.history.dropUntil(second.revision);
+    assert.equal(await readDamaged(cluster, "n1", first), "damaged");
+  });
+}
+
+Deno.test("a peer supplies a replaced value that was written before the history begins", async () => {
   const cluster = await withData({ nodes: 3 });
-  const steps = [putRecord("a", "first"), putRecord("a", "second")];
-  await execute(cluster, "n1", { checks: [], steps, elseSteps: [] });
+  const replaced = placeOf(cluster, "n1", "k3");
+  cluster.node("n1").state.history.dropUntil(replaced.revision);
+  await put(cluster, "k3", "new");
   await cluster.converged();
-  const second = placeOf(cluster, "n1", "a");
-  const first = { ...second, offset: second.offset - second.length };
-  assert.equal(await readDamaged(cluster, "n1", first), "damaged");
+  await cluster.dropLog("n1");
+  assert.deepEqual(await readDamaged(cluster, "n1", replaced), utf8(textOf("k3")));
 });
 
 Deno.test("a single node starts again although its log has an entry that compared a lost value", async () => {
