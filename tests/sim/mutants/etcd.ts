@@ -70,7 +70,7 @@ export const ETCD_MUTANTS: readonly Mutant[] = [
     find: "changes = this.#permissions.filter(batch.changes);",
     replace:
       "changes = batch.changes.filter((one) => one.item !== null || one.revision !== state.compacted);",
-    firstSeed: 217,
+    firstSeed: 552,
     expects: /events up to .* of the model/,
   },
   {
