@@ -51,6 +51,9 @@ type ReaderOptions = {
 /** The least distance between two indexed offsets of a segment, and so the usual size of a read. */
 const STEP_BYTES = 128 * 1024;
 
+/** A search for one entry blocks the node, so it reads at most this many steps. */
+const FIND_SPANS_MAX = 64;
+
 /** Appends a seek point for the frame at `offset`, unless the previous point is close to it. */
 export function addSeekPoint(places: SeekPoint[], offset: number, indexMax: Index): void {
   if (offset >= (places.at(-1)?.offset ?? 0) + STEP_BYTES) places.push({ offset, indexMax });
@@ -87,13 +90,20 @@ export class EntryReader {
     return err(storageError("missing", this.#options.path, `entry ${from} is in no segment`));
   }
 
-  /** Looks for `index` only where it was first written, so that a miss costs at most one read. */
+  /** Looks for an entry where its index was first written, and a little further if it was replaced. */
   find(index: Index, term: Term): Entry | undefined {
     if (index < this.#firstIndex) return undefined;
-    const [span] = spansOf(this.#options.segments, index);
-    const entries = span ? this.#load(span).entries : [];
-    if (entries[0] !== undefined && entries[0].index > index) this.#firstIndex = entries[0].index;
-    return entries.find((entry) => entry.index === index && entry.term === term);
+    let isReplaced = false;
+    for (const span of spansOf(this.#options.segments, index).take(FIND_SPANS_MAX)) {
+      const { entries } = this.#load(span);
+      const found = entries.find((entry) => entry.index === index && entry.term === term);
+      if (found !== undefined) return found;
+      isReplaced ||= entries.some((entry) => entry.index === index);
+      if (isReplaced) continue;
+      if (entries[0] !== undefined && entries[0].index > index) this.#firstIndex = entries[0].index;
+      break;
+    }
+    return undefined;
   }
 
   clearCache(): void {

@@ -6,6 +6,7 @@
 
 import { bytesEqual, type DiskFile, EMPTY, err, LEVELS, ok, type Result } from "../base/mod.ts";
 import {
+  committedTerm,
   type Entry,
   type Index,
   isSnapshotOfForkedLog,
@@ -73,7 +74,7 @@ export type SalvageReport = {
 export function salvageDirectory(place: DirectoryContext): Result<SalvagedDirectory, StorageError> {
   const { disk, hash, path } = place;
   const listed = tryDisk(() => ({
-    segments: segmentSequences(disk, `${path}/wal`).map((one) => `${path}/wal/${segmentName(one)}`),
+    segments: segmentPaths(place),
     positions: disk.list(`${path}/snapshots`).flatMap((name) => snapshotPosition(name) ?? [])
       .reverse(),
   }));
@@ -121,6 +122,38 @@ export function salvageDirectory(place: DirectoryContext): Result<SalvagedDirect
   const hasIdentity = stored !== undefined;
   const salvage = { hasIdentity, knownThrough, isEndLost, ...partial && { partial } };
   return ok({ identity, recovered: { hard, snapshot, entries }, snapshots, salvage });
+}
+
+/** Finds the committed entries up to the snapshot. The log is read only when the first is needed. */
+export function earlierEntryFinder(
+  place: DirectoryContext,
+  { identity, recovered: { snapshot } }: Pick<SalvagedDirectory, "identity" | "recovered">,
+): (index: Index) => Entry | undefined {
+  const read = () => {
+    const entries = new Map<Index, Entry>();
+    const keep = (record: LogRecord) => {
+      if (record.kind !== "entry") return;
+      const { index, term } = record.entry;
+      const isCommitted = index <= snapshot.position.index &&
+        term === committedTerm(snapshot, index);
+      if (isCommitted) entries.set(index, record.entry);
+    };
+    const seed = recordsChecksumSeed(place.hash, identity.directory);
+    const listed = tryDisk(() => segmentPaths(place));
+    for (const path of listed.ok ? listed.value : []) {
+      for (const frame of validFrames(place, path, seed)) {
+        if (frame === null || frame.header.kind === "segment") continue;
+        readRecords(frame.payload, (record) => ok(keep(record)));
+      }
+    }
+    return entries;
+  };
+  let found: Map<Index, Entry> | undefined;
+  return (index) => (found ??= read()).get(index);
+}
+
+function segmentPaths({ disk, path }: DirectoryContext): string[] {
+  return segmentSequences(disk, `${path}/wal`).map((one) => `${path}/wal/${segmentName(one)}`);
 }
 
 const NOTHING = "neither a snapshot nor the beginning of the log can be read";

@@ -1,22 +1,20 @@
 /** Reads the data directory of a stopped node, for a recovery. Nothing in it is changed. */
 
 import { err, ok, type Result } from "../base/mod.ts";
-import { committedTerm, type Entry, type Index, type RecoveredLog } from "../raft/mod.ts";
-import { EntryReader } from "./entry_reader.ts";
+import type { Entry, Index, RecoveredLog } from "../raft/mod.ts";
 import { type StorageError, storageError, tryDisk } from "./errors.ts";
 import { identityPath, readIdentity } from "./identity.ts";
 import { incompleteIndexes, readMarkerFile } from "./marker_files.ts";
 import { type DirectoryContext, recoverLogAndSnapshots } from "./recovery.ts";
-import { salvageDirectory, type SalvageReport } from "./salvage.ts";
-import { recordsChecksumSeed } from "./segment.ts";
+import { earlierEntryFinder, salvageDirectory, type SalvageReport } from "./salvage.ts";
 import type { Identity, SnapshotStore } from "./types.ts";
 
 export type StoppedDirectory = {
   readonly identity: Identity;
   readonly recovered: RecoveredLog;
   readonly snapshots: SnapshotStore;
-  /** Finds a committed entry up to the snapshot, if the log still has it. Absent if that is damaged. */
-  readonly earlierEntry?: (index: Index) => Entry | undefined;
+  /** Finds a committed entry up to the snapshot, if a valid frame of the log still has it. */
+  earlierEntry(index: Index): Entry | undefined;
   /** Why the node must never start again, or undefined if it may. */
   readonly halted: string | undefined;
   /** Whether the node's state differed from that of a majority, and has not been replaced yet. */
@@ -71,13 +69,15 @@ export function readStoppedDirectory(
   const marked = tryDisk(() => incompleteIndexes(place));
   const { index } = read.value.recovered.snapshot.position;
   const isIncomplete = marked.ok && marked.value.some((one) => one >= index);
-  return ok({ ...read.value, halted: readMarkerFile(place, "halted"), isDiverged, isIncomplete });
+  const halted = readMarkerFile(place, "halted");
+  const earlierEntry = earlierEntryFinder(place, read.value);
+  return ok({ ...read.value, halted, isDiverged, isIncomplete, earlierEntry });
 }
 
 function readStopped(
   place: DirectoryContext,
 ): Result<
-  Omit<StoppedDirectory, "halted" | "isDiverged" | "isIncomplete" | "release">,
+  Pick<StoppedDirectory, "identity" | "recovered" | "snapshots" | "salvage">,
   StorageError
 > {
   const { disk, hash, path } = place;
@@ -93,13 +93,6 @@ function readStopped(
   }
   const found = recoverLogAndSnapshots(place, identity.value);
   if (!found.ok) return found;
-  const { log: { segments }, state: { recovered }, snapshots } = found.value;
-  const seed = recordsChecksumSeed(hash, identity.value.directory);
-  const reader = new EntryReader({ disk, hash, path: `${path}/wal`, seed, segments });
-  const { snapshot } = recovered;
-  const earlierEntry = (index: Index) =>
-    index > snapshot.position.index
-      ? undefined
-      : reader.find(index, committedTerm(snapshot, index));
-  return ok({ identity: identity.value, recovered, snapshots, earlierEntry });
+  const { state, snapshots } = found.value;
+  return ok({ identity: identity.value, recovered: state.recovered, snapshots });
 }

@@ -70,7 +70,7 @@ export class ValueLoader {
       await Promise.all(Array.from({ length }, work));
     };
     await (purpose === "apply" ? readAll() : (isShort ? this.#short : this.#long).run(readAll));
-    if (purpose !== "peer") await this.#repairAll(job);
+    if (purpose !== "peer") await this.#repairAll(job, purpose);
     for (const file of held) file?.release();
     return job.outcomes;
   }
@@ -147,14 +147,14 @@ export class ValueLoader {
     }
   }
 
-  async #repairAll({ outcomes }: Job): Promise<void> {
+  async #repairAll({ outcomes }: Job, purpose: ReadPurpose): Promise<void> {
     const { files, cache, hash, repair, onRepaired } = this.#options;
     const queue = outcomes.entries();
     const work = async () => {
       for (const [at, outcome] of queue) {
         if (outcome instanceof Uint8Array || outcome.kind !== "damaged") continue;
         const { wanted } = outcome;
-        const bytes = await repair(outcome, cache.get(wanted));
+        const bytes = await repair(outcome, cache.get(wanted), purpose);
         if (bytes?.length !== wanted.length || hash.crc32(bytes) !== wanted.check) continue;
         const file = files.get(wanted.file);
         if (file !== undefined) onRepaired(file, wanted, bytes);

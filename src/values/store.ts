@@ -83,7 +83,7 @@ export class ValueStore {
       files: this.#files,
       cache: this.#cache,
       reader: this.#reader,
-      repair: (damage, cached) => this.repair(damage, cached),
+      repair: (damage, cached, purpose) => this.repair(damage, cached, purpose),
       onRepaired: (file, { offset }, bytes) => {
         // Without a writer, the repairs of all missing files would pile up in memory.
         if (this.#writer === undefined) return;

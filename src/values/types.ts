@@ -62,4 +62,8 @@ export type ValueSettings = {
  * Is told of damage, and returns the right bytes, or null. `cached` has them if they are still in
  * the cache. It must not reject.
  */
-export type Repairer = (damage: Unreadable, cached?: Uint8Array) => Promise<Uint8Array | null>;
+export type Repairer = (
+  damage: Unreadable,
+  cached: Uint8Array | undefined,
+  purpose: ReadPurpose,
+) => Promise<Uint8Array | null>;

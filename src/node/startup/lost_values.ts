@@ -44,7 +44,7 @@ export function repairFrom(
   return async ({ wanted }, cached) => {
     const { key, revision, check } = wanted;
     if (cached !== undefined || key === undefined || revision === undefined) return cached ?? null;
-    const entry = own.earlierEntry?.(revision);
+    const entry = own.earlierEntry(revision);
     const logged = entry && valueWrittenBy(entry, { ...wanted, key, revision }, hash);
     if (logged !== undefined) return logged.slice();
     for (const [at, { unsharedFrom, load }] of others.entries()) {

@@ -24,7 +24,7 @@ import {
 import type { ValueReply, ValueRequest } from "../../peers/mod.ts";
 import { committedTerm, type Entry, type Index, memberIds, type NodeId } from "../../raft/mod.ts";
 import { damagedValueError, type FileDamage, type ScrubPause } from "../../storage/mod.ts";
-import { type Place, placeName } from "../../values/mod.ts";
+import { type Place, placeName, type ReadPurpose } from "../../values/mod.ts";
 import type { NodeContext } from "../context.ts";
 
 type Context = NodeContext & {
@@ -62,7 +62,8 @@ export class ValueRepair {
     this.#context = context;
     // A late reply to an earlier process then matches no request of this one.
     this.#lastId = context.directory.identity.boot * 2 ** 32 % 2 ** 52;
-    context.directory.values.repair = (damage, cached) => this.#repair(damage, cached);
+    context.directory.values.repair = (damage, cached, purpose) =>
+      this.#repair(damage, cached, purpose);
   }
 
   /** Whether the next entry cannot be applied, because a value that it needs is lost. */
@@ -126,14 +127,18 @@ export class ValueRepair {
     for (const { settle } of this.#asked.values()) settle(null);
   }
 
-  async #repair(damage: Unreadable, cached?: Uint8Array): Promise<Uint8Array | null> {
+  async #repair(
+    damage: Unreadable,
+    cached: Uint8Array | undefined,
+    purpose: ReadPurpose,
+  ): Promise<Uint8Array | null> {
     const { log, raft, state, halt, isStopped, isDiverged } = this.#context;
     const { key, revision } = damage.wanted;
     if (isStopped() || isDiverged()) return null;
     this.#report(damage);
     if (cached !== undefined || key === undefined || revision === undefined) return cached ?? null;
     const wanted = { ...damage.wanted, key, revision };
-    const value = await this.#fromPeers(wanted) ?? await this.#fromLog(wanted);
+    const value = await this.#fromPeers(wanted, purpose) ?? await this.#fromLog(wanted);
     if (value !== undefined) {
       this.repairedValues++;
       if (this.#lost && placeName(this.#lost.wanted) === placeName(wanted)) this.#lost = undefined;
@@ -159,10 +164,11 @@ export class ValueRepair {
     return null;
   }
 
-  async #fromPeers(wanted: NamedValue): Promise<Uint8Array | undefined> {
+  async #fromPeers(wanted: NamedValue, purpose: ReadPurpose): Promise<Uint8Array | undefined> {
     const { self, clock, node, raft, links, state } = this.#context;
     const { key, revision } = wanted;
-    if (!await isLastOfItsEntry(state(), wanted, clock)) return undefined;
+    // Images and cleaning read the items of a state, which has only the last value of each entry.
+    if (purpose !== "bulk" && !await isLastOfItsEntry(state(), wanted, clock)) return undefined;
     const asOf = state().find(key)?.revision === revision ? state().applied : revision;
     const peers = memberIds(raft.membership).filter((peer) =>
       peer !== self && (links.levelOf(peer) ?? 0) >= CHECKPOINT_FORMAT_LEVEL

@@ -386,7 +386,13 @@ Deno.test("recovery takes a damaged value from the log before the snapshot", asy
   const { file, offset } = state.find(utf8("key")) ?? assert.fail();
   cluster.kill("n1");
   cluster.disk("n1").corrupt(`data/values/${valueFileName(file)}`, offset, 1);
-  assert.equal(await digestOf(open(stopped(cluster), ["/n1"])), digest);
+  const whole = open(stopped(cluster), ["/n1"]);
+  assert.equal(await digestOf(whole), digest);
+  whole.close();
+  cluster.disk("n1").remove("data/identity");
+  const ports = { disk: stopped(cluster), hash: nativeHash(), clock: systemClock() };
+  const salvaged = openRecovery({ ports, paths: ["/n1"], maySalvage: true });
+  assert.equal(salvaged.ok && await digestOf(salvaged.value), digest);
 });
 
 Deno.test("recovery takes no value from a write that another directory never committed", async () => {

@@ -1,8 +1,8 @@
 /** A damaged value is never served and never changes an outcome, and is repaired if a copy is left. */
 
 import assert from "node:assert/strict";
-import { DiskError, utf8 } from "../../../src/base/mod.ts";
-import type { Command, StoredItem } from "../../../src/kv/mod.ts";
+import { DiskError, ok, utf8 } from "../../../src/base/mod.ts";
+import { cleanFile, type Command, type StoredItem } from "../../../src/kv/mod.ts";
 import { nobody, Service } from "../../../src/service/mod.ts";
 import { valueFileName } from "../../../src/values/mod.ts";
 import { cutTo, overwrite } from "../../storage/support.ts";
@@ -467,14 +467,16 @@ Deno.test("the log supplies the values of stamped keys, and of appends that crea
   assert.deepEqual(values, ["alice", "bob", "bob"].map(checkedRecord));
 });
 
-Deno.test("the log does not supply a value that was never committed", async () => {
+Deno.test("the log supplies the committed value, and not the one that it has replaced", async () => {
   const cluster = await withData({ nodes: 3, snapshotEntries: 1_000, segmentBytes: 1_048_576 });
   const cut = await cluster.leader();
   const others = cluster.ids.filter((id) => id !== cut);
   const write = (id: string, text: string) =>
     execute(cluster, id, { checks: [], mutations: [putRecord("a", text)] });
   cluster.network.partition([cut], others);
-  const lost = { checks: [], mutations: [putRecord("a", "lost")] };
+  // The entries that will be truncated take more than one read of the log.
+  const padding = { ...putRecord("padding", ""), value: new Uint8Array(40_000) };
+  const lost = { checks: [], mutations: [putRecord("a", "lost"), padding] };
   const deadlineAt = cluster.clock.now() + 500;
   await cluster.wait(
     Promise.all(Array.from({ length: 9 }, () => cluster.node(cut).execute(lost, deadlineAt))),
@@ -502,6 +504,23 @@ for (const isDropped of [false, true]) {
     assert.equal(await readDamaged(cluster, "n1", first), "damaged");
   });
 }
+
+Deno.test("a peer supplies a value for a backup, although it was moved since that began", async () => {
+  const cluster = await withData({ nodes: 3 });
+  await cluster.dropLog("n1");
+  const { state } = cluster.node("n1");
+  const place = placeOf(cluster, "n1", "k3");
+  const held = state.values.open({ number: place.file, length: place.offset + place.length });
+  await cluster.wait(cleanFile(state, place.file, () => Promise.resolve(true)));
+  assert.notEqual(placeOf(cluster, "n1", "k3").file, place.file);
+  state.history.dropUntil(state.applied);
+  flip(cluster.disk("n1"), `${VALUES}/${valueFileName(place.file)}`, place.offset);
+  assert.deepEqual(
+    await cluster.wait(state.values.readAll([place], "bulk")),
+    ok([utf8(textOf("k3"))]),
+  );
+  held.release();
+});
 
 Deno.test("a peer supplies a replaced value that was written before the history begins", async () => {
   const cluster = await withData({ nodes: 3 });
