@@ -51,7 +51,7 @@ type ReaderOptions = {
 /** The least distance between two indexed offsets of a segment, and so the usual size of a read. */
 const STEP_BYTES = 128 * 1024;
 
-/** A search for one entry blocks the node, so it reads at most this many steps. */
+/** A search for one entry blocks the node, so it reads at most this many spans. */
 const FIND_SPANS_MAX = 64;
 
 /** Appends a seek point for the frame at `offset`, unless the previous point is close to it. */

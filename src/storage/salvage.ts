@@ -124,7 +124,7 @@ export function salvageDirectory(place: DirectoryContext): Result<SalvagedDirect
   return ok({ identity, recovered: { hard, snapshot, entries }, snapshots, salvage });
 }
 
-/** Finds the committed entries up to the snapshot. The log is read only when the first is needed. */
+/** Returns a lookup of the committed entries up to the snapshot. Its first call reads the log. */
 export function earlierEntryFinder(
   place: DirectoryContext,
   { identity, recovered: { snapshot } }: Pick<SalvagedDirectory, "identity" | "recovered">,

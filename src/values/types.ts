@@ -28,6 +28,7 @@ export type Wanted = Place & {
  * - `apply`: the same, but the read waits for no other, because all later entries wait for it.
  * - `peer`: another node wants to repair its copy, so damage is not repaired in turn.
  * - `bulk`: the bytes are read once, as for a backup, and would only push others out of the cache.
+ *   It must not be used for replaced values, because its repair does not consult the history.
  * - `check`: like `bulk`, but the file is read even if the cache has the bytes.
  */
 export type ReadPurpose = "client" | "apply" | "peer" | "bulk" | "check";

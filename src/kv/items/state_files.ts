@@ -25,7 +25,7 @@ const FILE = { shareOfData: 1 / 16, bytesMin: 4 * 1024 * 1024 };
 const SIZE_TO_LIVE_MAX = 1.85;
 /** On a nearly full disk, every file is cleaned whose live values take less than this share. */
 const LIVE_SHARE_WHEN_TIGHT = 0.9;
-/** The open file is cleaned only for this much, because a few hot keys would make it due all the time. */
+/** The open file needs this many dead bytes to be cleaned, or a few hot keys would keep it due. */
 const OPEN_DEAD_BYTES_MIN = FILE.bytesMin / 8;
 const NO_PLACE: Place = { file: 0, offset: 0, length: 0, check: 0 };
 
@@ -160,7 +160,7 @@ export class StateFiles {
     return isDue ? { file: emptiest.file.number, liveBytes: emptiest.liveBytes } : undefined;
   }
 
-  /** Lets the open file be cleaned if that is worth it. A full disk gets no values that would fill it. */
+  /** Seals the open file if it is worth cleaning. On a full disk it would never reach its size. */
   sealIfWasteful(): void {
     const use = this.#open.values;
     if (use === null || liveShare(use) >= LIVE_SHARE_WHEN_TIGHT) return;

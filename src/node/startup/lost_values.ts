@@ -34,7 +34,7 @@ type OtherState = {
   load(): Promise<KvState | undefined>;
 };
 
-/** Finds values in the own log, and in other states. Each of those is loaded when it is first needed. */
+/** Finds values in the log of `own`, and then in other states, which are loaded on demand. */
 export function repairFrom(
   own: Pick<StoppedDirectory, "earlierEntry">,
   others: readonly OtherState[],
