@@ -169,13 +169,13 @@ function fileDamaged({ id, status }: Member): Found | undefined {
   }
   if (isValueLost) {
     return {
-      kind: "fileDamaged",
+      kind: "valueLost",
       severity: "critical",
       problem: `${id} has lost a value, and cannot make backups or send snapshots`,
       cause: `On ${id}, ${reason}. No other node has supplied it.`,
       fix: "If other nodes are down, start them. Otherwise write that key again or delete it, " +
         "and run the doctor again, which then names the next lost value.",
-      brief: `${id} has lost a value; see "keva doctor".`,
+      brief: `${id} has lost a value; see "keva doctor"`,
     };
   }
   if (unrepaired > 0) {

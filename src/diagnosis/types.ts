@@ -60,6 +60,7 @@ export type FindingKind =
   | "seed"
   | "dataReplaced"
   | "fileDamaged"
+  | "valueLost"
   | "memberChange"
   | "drained"
   | "clockSet"

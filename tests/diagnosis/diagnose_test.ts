@@ -1,6 +1,8 @@
 /** Each rule on both sides of its threshold, and the picture of the cluster. */
 
 import assert from "node:assert/strict";
+import { ClusterHealthSummary } from "../../src/cli/commands/status.ts";
+import type { ClusterStatus } from "../../src/client/mod.ts";
 import { type Cluster, diagnose } from "../../src/diagnosis/mod.ts";
 import { type Change, clusterOf, everywhere, GIB, NOW_MS, withMember } from "./support.ts";
 
@@ -363,6 +365,15 @@ Deno.test("diagnose: a seed with the address of a member is no finding", () => {
     ...one.status && { status: { ...one.status, seedProblems } },
   }));
   assert.deepEqual(diagnose({ ...cluster, members }).findings, []);
+});
+
+Deno.test("diagnose: a lost value makes keva status fail, unlike one that is being repaired", () => {
+  const problemsWith = (more: object) => {
+    const damage = { found: 1, unrepaired: 1, reason: "f", agoMs: 0, ...more };
+    return new ClusterHealthSummary(clusterOf({ n1: { damage } }) as ClusterStatus).problems;
+  };
+  assert.deepEqual(problemsWith({}), []);
+  assert.deepEqual(problemsWith({ isValueLost: true }), ['n1 has lost a value; see "keva doctor"']);
 });
 
 Deno.test("diagnose: a node that a damaged value holds up is not told to wait for a repair", () => {

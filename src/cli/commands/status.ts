@@ -21,10 +21,11 @@ import { table } from "../io/table.ts";
 
 const EPILOGUE = `
 The exit code is 1 if there is no leader, or if a node is unreachable, lacks a link with another one,
-has a disk that is full or does not answer, or serves no clients although it is not drained, joining
-or leaving. LAG is the number of committed entries that a node has not applied yet. FSYNC is the
-duration of disk syncs, and DELAY the delay of the event loop, both as the 99th percentile of the
-last one to two minutes. "keva upgrade --help" explains the format version. "keva doctor" checks more.
+has a disk that is full or does not answer, has lost a value, or serves no clients although it is not
+drained, joining or leaving. LAG is the number of committed entries that a node has not applied yet.
+FSYNC is the duration of disk syncs, and DELAY the delay of the event loop, both as the 99th
+percentile of the last one to two minutes. "keva upgrade --help" explains the format version. "keva
+doctor" checks more.
 
 Examples:
   keva status
@@ -34,6 +35,7 @@ Examples:
 /** The kinds of findings that make `keva status` exit with 1. Scripts rely on this list. */
 const FAILING: readonly FindingKind[] = [
   ...["noLeader", "wrongData", "disputedData", "outage", "diskStalled", "diskFull"] as const,
+  "valueLost",
   ...["fork", "cutOff", "unreachable", "wrongAddress", "oneWayLink", "brokenLink"] as const,
 ];
 /** Findings that `keva status` omits, as its notes on fault tolerance and backups cover them. */
