@@ -7,7 +7,7 @@
 import { type Disk, err, type Hash, limits, ok, type Result } from "../base/mod.ts";
 import type { Entry, Index, ReadPurpose, Term } from "../raft/mod.ts";
 import { type StorageError, storageError, tryDisk } from "./errors.ts";
-import { parseFrame } from "./frame.ts";
+import { ALIGNMENT, frameBytes, parseFrame, parseHeader } from "./frame.ts";
 import { readRecords } from "./records.ts";
 import { HEAD_CHECKSUM_SEED, segmentName } from "./segment.ts";
 
@@ -33,7 +33,7 @@ export type SeekPoint = { readonly offset: number; readonly indexMax: Index };
 /** The byte range of a segment between two seek points, which is read from disk in one piece. */
 type Span = { readonly firstSequence: number; readonly offset: number; readonly end: number };
 
-/** The entries read from a byte range of a segment, up to the first damage (`fault`). */
+/** The entries in the valid frames of a byte range of a segment, and its first damage. */
 type LoadedSpan = Span & {
   readonly entries: readonly Entry[];
   readonly fault: StorageError | undefined;
@@ -93,13 +93,13 @@ export class EntryReader {
   /** Looks for an entry where its index was first written, and a little further if it was replaced. */
   find(index: Index, term: Term): Entry | undefined {
     if (index < this.#firstIndex) return undefined;
-    let isReplaced = false;
+    let mayBeLater = false;
     for (const span of spansOf(this.#options.segments, index).take(FIND_SPANS_MAX)) {
-      const { entries } = this.#load(span);
+      const { entries, fault } = this.#load(span);
       const found = entries.find((entry) => entry.index === index && entry.term === term);
       if (found !== undefined) return found;
-      isReplaced ||= entries.some((entry) => entry.index === index);
-      if (isReplaced) continue;
+      mayBeLater ||= fault !== undefined || entries.some((entry) => entry.index === index);
+      if (mayBeLater) continue;
       if (entries[0] !== undefined && entries[0].index > index) this.#firstIndex = entries[0].index;
       break;
     }
@@ -132,24 +132,26 @@ export class EntryReader {
       }
     });
     if (!bytes.ok) return { ...span, entries, fault: bytes.error };
+    let fault: StorageError | undefined;
     for (let at = 0; at < buffer.length;) {
       const isHead = span.offset + at === 0;
-      const parsed = parseFrame(bytes.value, at, {
-        hash,
-        seed: isHead ? HEAD_CHECKSUM_SEED : seed,
-      });
+      const checks = { hash, seed: isHead ? HEAD_CHECKSUM_SEED : seed };
+      const parsed = parseFrame(bytes.value, at, checks);
       const isValid = parsed.state === "valid" &&
         (isHead || readRecords(parsed.frame.payload, (record) => {
           if (record.kind === "entry") entries.push(record.entry);
           return ok();
         }).ok);
-      if (!isValid) {
-        const fault = storageError("corrupt", path, "a frame is damaged", span.offset + at);
-        return { ...span, entries, fault };
+      if (isValid) {
+        at = parsed.frame.endOffset;
+        continue;
       }
-      at = parsed.frame.endOffset;
+      // Later frames are still read, because one may have the last sound copy of a value.
+      fault ??= storageError("corrupt", path, "a frame is damaged", span.offset + at);
+      const header = parseHeader(bytes.value, at, checks);
+      at += header === undefined ? ALIGNMENT : frameBytes(header.lengthBytes);
     }
-    return { ...span, entries, fault: undefined };
+    return { ...span, entries, fault };
   }
 }
 

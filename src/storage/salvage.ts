@@ -124,12 +124,14 @@ export function salvageDirectory(place: DirectoryContext): Result<SalvagedDirect
   return ok({ identity, recovered: { hard, snapshot, entries }, snapshots, salvage });
 }
 
-/** Returns a lookup of the committed entries up to the snapshot. Its first call reads the log. */
-export function earlierEntryFinder(
+export type EntryLookup = (index: Index) => Entry | undefined;
+
+/** Makes lookups of the committed entries up to a snapshot. Each reads the log at its first call. */
+export function committedEntries(
   place: DirectoryContext,
-  { identity, recovered: { snapshot } }: Pick<SalvagedDirectory, "identity" | "recovered">,
-): (index: Index) => Entry | undefined {
-  const read = () => {
+  { directory }: Identity,
+): (snapshot: SnapshotRef) => EntryLookup {
+  const read = (snapshot: SnapshotRef) => {
     const entries = new Map<Index, Entry>();
     const keep = (record: LogRecord) => {
       if (record.kind !== "entry") return;
@@ -138,7 +140,7 @@ export function earlierEntryFinder(
         term === committedTerm(snapshot, index);
       if (isCommitted) entries.set(index, record.entry);
     };
-    const seed = recordsChecksumSeed(place.hash, identity.directory);
+    const seed = recordsChecksumSeed(place.hash, directory);
     const listed = tryDisk(() => segmentPaths(place));
     for (const path of listed.ok ? listed.value : []) {
       for (const frame of validFrames(place, path, seed)) {
@@ -148,8 +150,10 @@ export function earlierEntryFinder(
     }
     return entries;
   };
-  let found: Map<Index, Entry> | undefined;
-  return (index) => (found ??= read()).get(index);
+  return (snapshot) => {
+    let found: Map<Index, Entry> | undefined;
+    return (index) => (found ??= read(snapshot)).get(index);
+  };
 }
 
 function segmentPaths({ disk, path }: DirectoryContext): string[] {

@@ -1,20 +1,25 @@
 /** Reads the data directory of a stopped node, for a recovery. Nothing in it is changed. */
 
 import { err, ok, type Result } from "../base/mod.ts";
-import type { Entry, Index, RecoveredLog } from "../raft/mod.ts";
+import type { RecoveredLog, SnapshotRef } from "../raft/mod.ts";
 import { type StorageError, storageError, tryDisk } from "./errors.ts";
 import { identityPath, readIdentity } from "./identity.ts";
 import { incompleteIndexes, readMarkerFile } from "./marker_files.ts";
 import { type DirectoryContext, recoverLogAndSnapshots } from "./recovery.ts";
-import { earlierEntryFinder, salvageDirectory, type SalvageReport } from "./salvage.ts";
+import {
+  committedEntries,
+  type EntryLookup,
+  salvageDirectory,
+  type SalvageReport,
+} from "./salvage.ts";
 import type { Identity, SnapshotStore } from "./types.ts";
 
 export type StoppedDirectory = {
   readonly identity: Identity;
   readonly recovered: RecoveredLog;
   readonly snapshots: SnapshotStore;
-  /** Finds a committed entry up to the snapshot, if a valid frame of the log still has it. */
-  earlierEntry(index: Index): Entry | undefined;
+  /** Looks up the entries up to a snapshot, which may be another node's, in the log's valid frames. */
+  entriesBefore(snapshot: SnapshotRef): EntryLookup;
   /** Why the node must never start again, or undefined if it may. */
   readonly halted: string | undefined;
   /** Whether the node's state differed from that of a majority, and has not been replaced yet. */
@@ -70,8 +75,8 @@ export function readStoppedDirectory(
   const { index } = read.value.recovered.snapshot.position;
   const isIncomplete = marked.ok && marked.value.some((one) => one >= index);
   const halted = readMarkerFile(place, "halted");
-  const earlierEntry = earlierEntryFinder(place, read.value);
-  return ok({ ...read.value, halted, isDiverged, isIncomplete, earlierEntry });
+  const entriesBefore = committedEntries(place, read.value.identity);
+  return ok({ ...read.value, halted, isDiverged, isIncomplete, entriesBefore });
 }
 
 function readStopped(

@@ -28,29 +28,38 @@ export type LostValues = {
 const NAMED_KEYS_MAX = 5;
 const PIECE = { itemsMax: 4_096, bytesMax: 16 * limits.turnBytesMax };
 
-type OtherState = {
+type OtherDirectory = Pick<StoppedDirectory, "entriesBefore"> & {
   /** From this index on, its log has other entries. */
   readonly unsharedFrom: Index;
   load(): Promise<KvState | undefined>;
 };
 
-/** Finds values in the log of `own`, and then in other states, which are loaded on demand. */
+/** Finds values in the log of `own`, and then in other logs and states, which are read on demand. */
 export function repairFrom(
-  own: Pick<StoppedDirectory, "earlierEntry">,
-  others: readonly OtherState[],
+  own: Pick<StoppedDirectory, "entriesBefore" | "recovered">,
+  others: readonly OtherDirectory[],
   { clock, hash }: { readonly clock: Clock; readonly hash: Hash },
 ): Repairer {
+  const { snapshot } = own.recovered;
+  const ownLog = own.entriesBefore(snapshot);
+  const logs = others.map(({ entriesBefore }) => entriesBefore(snapshot));
   const states: Promise<KvState | undefined>[] = [];
   return async ({ wanted }, cached) => {
     const { key, revision, check } = wanted;
     if (cached !== undefined || key === undefined || revision === undefined) return cached ?? null;
-    const entry = own.earlierEntry(revision);
-    const logged = entry && valueWrittenBy(entry, { ...wanted, key, revision }, hash);
-    if (logged !== undefined) return logged.slice();
+    const valueIn = (entry: Entry | undefined) =>
+      entry && valueWrittenBy(entry, { ...wanted, key, revision }, hash)?.slice();
+    const logged = valueIn(ownLog(revision));
+    if (logged !== undefined) return logged;
     for (const [at, { unsharedFrom, load }] of others.entries()) {
       if (revision >= unsharedFrom) continue;
       const state = await (states[at] ??= load());
-      if (state === undefined || state.applied < revision) continue;
+      // Damage may have stopped that state before an entry that its log still has.
+      if (state === undefined || state.applied < revision) {
+        const value = valueIn(logs[at]?.(revision));
+        if (value !== undefined) return value;
+        continue;
+      }
       const version = { key, revision, asOf: revision };
       const stored = await findVersion(state, version, { clock, searchMs: Infinity });
       const read = stored && await state.values.readAll([stored], "bulk");

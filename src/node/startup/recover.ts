@@ -136,6 +136,7 @@ type Opened = {
   readonly id: string;
   readonly voters: readonly string[];
   readonly log: RaftLogSummary;
+  readonly entriesBefore: StoppedDirectory["entriesBefore"];
   readonly release: () => void;
 };
 
@@ -186,8 +187,9 @@ export function openRecovery(
   const hasMajority = ({ directory }: Candidate) =>
     2 * missingIn(trusted, directory).length < latestMembership(directory).voters.length;
   // A log without known faults is still an old copy if it lacks entries committed in another.
-  const logOf = ({ node }: Pick<Candidate, "node">) =>
-    (opened.find((one) => one.node === node) as Opened).log;
+  const openedOf = (node: SurvivingDataDirectory) =>
+    opened.find((one) => one.node === node) as Opened;
+  const logOf = ({ node }: Pick<Candidate, "node">) => openedOf(node).log;
   const isBehind = (one: Candidate, other: Candidate) =>
     logOf(other).commit > one.node.last.index &&
     findLogForkIndex(logOf(one), logOf(other)) === undefined;
@@ -235,6 +237,7 @@ export function openRecovery(
         // The others are read again, because their logs were not kept. A repair must not throw.
         const spares = [used, ...others].filter((node) => node !== own).map((node) => ({
           unsharedFrom: firstUnsharedIndex(logOf({ node }), logOf({ node: own })),
+          entriesBefore: openedOf(node).entriesBefore,
           load: () =>
             loadSpareState({ ...ports, path: node.path }, { hash, pause: () => clock.yield() }),
         }));
@@ -310,7 +313,7 @@ function describe(
   directory: StoppedDirectory,
   { place, seen }: { place: Parameters<typeof readSideFile>[0]; seen: readonly PeerBootRecord[] },
 ): Opened {
-  const { identity, halted, isDiverged, salvage, release } = directory;
+  const { identity, halted, isDiverged, salvage, entriesBefore, release } = directory;
   const file = readSideFile(place, "members");
   const registry = file.ok && file.value !== undefined ? decodeRegistry(file.value) : undefined;
   const last = lastOf(directory);
@@ -339,6 +342,7 @@ function describe(
       hash: place.hash,
       registryRevision: registry?.ok ? registry.value.revision : 0,
     }),
+    entriesBefore,
     release,
   };
 }

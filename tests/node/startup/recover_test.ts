@@ -395,6 +395,29 @@ Deno.test("recovery takes a damaged value from the log before the snapshot", asy
   assert.equal(salvaged.ok && await digestOf(salvaged.value), digest);
 });
 
+Deno.test("recovery takes a value from another log, behind an entry that needs a lost one", async () => {
+  const cluster = await SimCluster.started({ nodes: 3, snapshotEntries: 1_000 });
+  const append = { kind: "append", key: utf8("x"), value: utf8("+"), bytesMax: 100 } as const;
+  await cluster.put("n1", "x", "first");
+  await cluster.converged();
+  const first = cluster.node("n2").state.find(utf8("x")) ?? assert.fail();
+  await cluster.dropLog("n2");
+  const command = { checks: [], steps: [{ ...append, contentType: "" }], elseSteps: [] };
+  await cluster.wait(cluster.node("n1").execute(command, Infinity));
+  await cluster.put("n1", "y", "value");
+  await cluster.converged();
+  await cluster.clock.advance(1_000);
+  cluster.kill("n2");
+  await cluster.dropLog("n1");
+  const { digest, state } = cluster.node("n1");
+  const y = state.find(utf8("y")) ?? assert.fail();
+  cluster.kill("n1");
+  for (const [id, { file, offset }] of [["n1", y], ["n2", first]] as const) {
+    cluster.disk(id).corrupt(`data/values/${valueFileName(file)}`, offset, 1);
+  }
+  assert.equal(await digestOf(open(stopped(cluster), ["/n1", "/n2"])), digest);
+});
+
 Deno.test("recovery takes no value from a write that another directory never committed", async () => {
   const cluster = await SimCluster.started({ nodes: 3 });
   await cluster.converged();

@@ -449,6 +449,17 @@ Deno.test("the log does not supply another value that has the same checksum", as
   assert.equal(await readDamaged(cluster, "n1", c!), "damaged");
 });
 
+Deno.test("the log supplies a value from behind a damaged frame", async () => {
+  const cluster = await withData({ nodes: 1, snapshotEntries: 1_000, segmentBytes: 1_048_576 });
+  const disk = cluster.disk("n1");
+  const segment = `data/wal/${disk.list("data/wal")[0]}`;
+  disk.corrupt(segment, 2_000, 1);
+  assert.deepEqual(
+    await readDamaged(cluster, "n1", placeOf(cluster, "n1", "k50")),
+    utf8(textOf("k50")),
+  );
+});
+
 Deno.test("the log supplies the values of stamped keys, and of appends that create a key", async () => {
   const cluster = await withData({ nodes: 1, snapshotEntries: 1_000, segmentBytes: 1_048_576 });
   const append = { ...putRecord("b", "bob"), kind: "append", bytesMax: 100 } as const;
