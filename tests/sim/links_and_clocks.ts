@@ -29,6 +29,8 @@ export async function bearSlowLinks(options: TrialOptions, bytesPerMs: number): 
     await cluster.clock.until(() => !isAnyFull());
     await cluster.clock.advance(electionTimeoutMs);
   }
+  // After a power failure in an earlier trial, a node may have no link to the leader yet.
+  await cluster.ready();
   const leader = cluster.node(await cluster.leader());
   const { term } = leader;
   const value = "x".repeat(3 * electionTimeoutMs * bytesPerMs);
