@@ -11,7 +11,12 @@
 
 import { bytesEqual, err, hex, ok, type Result } from "../../base/mod.ts";
 import { describeUnreadable, type KvState, SnapshotLoader, type Unreadable } from "../../kv/mod.ts";
-import { decodeRegistry, hasChangedMembers, storedRegistry } from "../../members/mod.ts";
+import {
+  decodeRegistry,
+  deriveUniqueClusterId,
+  hasChangedMembers,
+  storedRegistry,
+} from "../../members/mod.ts";
 import type { PeerBootRecord } from "../../peers/mod.ts";
 import { majority, type NodeId, type Position } from "../../raft/mod.ts";
 import {
@@ -132,6 +137,8 @@ type Opened = {
   readonly epoch: Uint8Array | undefined;
   /** The cluster's unique id. Undefined if the directory has no member registry. */
   readonly origin: string | undefined;
+  /** The unique id of a cluster that the voters in its log would have founded. */
+  readonly originOfVoters: string | null;
   /** The id of the data directory, and those of the voters in its log, in hexadecimal. */
   readonly id: string;
   readonly voters: readonly string[];
@@ -336,6 +343,7 @@ function describe(
     cluster: identity.cluster,
     epoch: salvage?.hasIdentity === false ? undefined : identity.epoch,
     origin: registry?.ok ? registry.value.origin : undefined,
+    originOfVoters: deriveUniqueClusterId(place.hash, latestMembership(directory)),
     id: hex(identity.directory),
     voters: latestMembership(directory).voters.map(({ directory }) => directory).filter(Boolean),
     log: summarizeRaftLog(directory.recovered, {
@@ -354,6 +362,8 @@ function describe(
 function isSameCluster(one: Opened, other: Opened): boolean {
   if (!bytesEqual(one.cluster, other.cluster)) return false;
   if (one.origin !== undefined && other.origin !== undefined) return one.origin === other.origin;
+  // A founder that stopped before there was a registry may share no voter with later members.
+  if (one.origin === other.originOfVoters || other.origin === one.originOfVoters) return true;
   if (one.voters.length === 0 || other.voters.length === 0) return true;
   return [one.id, ...one.voters].some((id) => id === other.id || other.voters.includes(id));
 }

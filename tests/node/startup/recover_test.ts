@@ -238,6 +238,19 @@ for (const levelMax of [1, 3]) {
   });
 }
 
+Deno.test("recovery knows a founder without a registry, although all voters were replaced", async () => {
+  const cluster = await SimCluster.started({ nodes: 1 });
+  await cluster.put("n1", "key", "value");
+  const founder = cluster.disk("n1").afterCrash("drop");
+  if (founder.exists("data/members")) founder.remove("data/members");
+  await cluster.grow("n2", "n1");
+  await cluster.wait(cluster.node("n2").memberOperations.remove("n1", cluster.terms()));
+  await cluster.clock.until(() => cluster.node("n2").memberList().members.length === 1);
+  cluster.kill("n2");
+  const disk = disksOf(new Map([["n1", founder], ["n2", cluster.disk("n2")]]));
+  assert.equal(open(disk, ["/n1", "/n2"]).found[0].id, "n2");
+});
+
 function salvage(cluster: SimCluster, ids: readonly string[]): Recovery {
   const ports = { disk: stopped(cluster), hash: nativeHash(), clock: systemClock() };
   const opened = openRecovery({ ports, paths: ids.map((id) => `/${id}`), maySalvage: true });
