@@ -103,7 +103,7 @@ export const SUBFOLDERS: Readonly<Record<string, string[][]>> = {
   ],
   cli: [
     ["io"],
-    ["config", "formats"],
+    ["config", "formats", "history"],
     ["connect"],
     ["setup", "backup", "programs", "completion"],
     [
@@ -112,7 +112,7 @@ export const SUBFOLDERS: Readonly<Record<string, string[][]>> = {
   ],
   kv: [["items"], ["commands", "history"], ["snapshot"]],
   platform: [["workarounds"], ["process", "net"], ["disk", "tls"]],
-  service: [["sharing"], ["kv", "auth"], ["watch", "admin"], ["locks"]],
+  service: [["sharing"], ["kv", "auth"], ["watch", "admin", "history"], ["locks"]],
   ui: [["common"], ["overview", "keys", "leases"]],
 };
 

@@ -216,6 +216,11 @@ export const limits = {
   /** The history is stored in blocks of about this size. So many bytes of them stay in memory. */
   historyBlockBytes: 64 * KIB,
   historyMemoryBytes: 4 * MIB,
+  /** One request searches this much of the history. Then it returns a page, even an empty one. */
+  historySearchBytesMax: 64 * MIB,
+  /** The keys and values that one transaction of a revert writes. More take several. */
+  revertKeysMax: 500,
+  revertBytesMax: 8 * MIB,
   /**
    * Memory in which all reads of earlier revisions together note the keys that have changed since.
    * More: the largest of them goes through its range in several parts, which takes longer.

@@ -23,6 +23,7 @@ export * from "./invitation_text.ts";
 export * from "./levels.ts";
 export * from "./limits.ts";
 export * from "./meters.ts";
+export * from "./moment.ts";
 export * from "./order.ts";
 export * from "./output.ts";
 export * from "./outside_files.ts";

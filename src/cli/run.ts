@@ -42,6 +42,11 @@ const GROUPS: Readonly<Record<string, Loaders>> = {
     txn: async () => (await import("./commands/txn.ts")).txnCommand,
     watch: async () => (await import("./commands/watch.ts")).watchCommand,
   },
+  "Undo a mistake:": {
+    history: async () => (await import("./commands/history.ts")).historyCommand,
+    diff: async () => (await import("./commands/diff.ts")).diffCommand,
+    revert: async () => (await import("./commands/revert.ts")).revertCommand,
+  },
   "Configure programs:": {
     import: async () => (await import("./commands/import.ts")).importCommand,
     export: async () => (await import("./commands/export.ts")).exportCommand,
@@ -101,6 +106,8 @@ const COMMANDS: Loaders = Object.assign({}, ...Object.values(GROUPS));
 
 /** Commands of etcd, Consul and Redis, with the similar one here. The longest match applies. */
 const OTHER_COMMANDS: Readonly<Record<string, string>> = {
+  "undo": "keva revert",
+  "rollback": "keva revert",
   "members": "keva member list",
   "force-leave": "keva member remove",
   "endpoint": "keva status",

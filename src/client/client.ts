@@ -6,10 +6,11 @@ import { Discovery } from "./discovery.ts";
 import { requestDrain } from "./drain.ts";
 import { parseEndpoint } from "./endpoint.ts";
 import { KevaError, notKevaError } from "./error.ts";
+import { diff, history, revert } from "./history.ts";
 import { base64, bytesFromJsonField } from "./json_fields.ts";
 import { LeaseKeeper, Stopwatch } from "./kept_lease.ts";
 import { bytesOf, bytesParameter, keyTarget, withParameters } from "./key_target.ts";
-import { currentRevision, list, type ListPageFetcher, queryParametersForRead } from "./list.ts";
+import { list, type ListPageFetcher, queryParametersForRead, revisionAt } from "./list.ts";
 import { acquireLock, holder, watchHolder } from "./lock.ts";
 import { EndpointSelector } from "./node_order.ts";
 import {
@@ -27,6 +28,8 @@ import type {
   CertificateList,
   ClusterStatus,
   DeleteAnswer,
+  Difference,
+  DiffOptions,
   DrainAnswer,
   EndpointList,
   FinishedUpgrade,
@@ -34,6 +37,7 @@ import type {
   FolderListOptions,
   GetOptions,
   GrantOptions,
+  HistoryOptions,
   Holder,
   Invitation,
   InviteOptions,
@@ -55,8 +59,10 @@ import type {
   Login,
   MemberList,
   MemberUpdate,
+  Moment,
   NewToken,
   OpenInvitation,
+  PastChange,
   PolicyAddOptions,
   PolicyChange,
   PolicyQuestion,
@@ -66,6 +72,9 @@ import type {
   PutAnswer,
   PutOptions,
   Removal,
+  RevertAnswer,
+  RevertOptions,
+  RevisionOptions,
   Revocation,
   Rotation,
   TokenChange,
@@ -223,9 +232,36 @@ export class KevaClient {
     return list(this.#pageRequests(options), options);
   }
 
-  /** Returns the newest revision. Pass it to several reads to make them see the same state. */
-  revision(options: CallOptions = {}): Promise<number> {
-    return currentRevision(this.#pageRequests(options));
+  /**
+   * Returns the newest revision, or the one that was the newest `at` a moment. Pass it to several
+   * reads to make them see the same state.
+   */
+  revision(options: RevisionOptions = {}): Promise<number> {
+    return revisionAt(this.#pageRequests(options), options);
+  }
+
+  /**
+   * The changes of a key or under a prefix with their times and authors, the newest first. At the
+   * end of the history, the generator returns the revision after which the changes are complete.
+   */
+  history(options: HistoryOptions): AsyncGenerator<PastChange, number | undefined, void> {
+    return history(this.#historyRequests(options), options);
+  }
+
+  /** The keys whose items differ between two moments, in order. */
+  diff(options: DiffOptions): AsyncGenerator<Difference, void, void> {
+    return diff(this.#historyRequests(options), options);
+  }
+
+  /**
+   * Undoes the differences that {@link diff} shows for the same moments. Fails with
+   * `conditionFailed` if one of those keys has changed after `until`. The timeout is for each part.
+   */
+  async revert(options: RevertOptions): Promise<RevertAnswer> {
+    const resolve = async (at: Moment | undefined) =>
+      typeof at === "number" ? at : await this.revision({ ...options, at });
+    const [since, until] = [await resolve(options.since), await resolve(options.until)];
+    return await revert(this.#historyRequests(options), { ...options, since, until });
   }
 
   /**
@@ -250,6 +286,7 @@ export class KevaClient {
    */
   watch(options: WatchOptions = {}): AsyncGenerator<WatchEvent, void, void> {
     const { prefix = "", initial = false, from, timeoutMs = this.#timeoutMs, signal } = options;
+    if (typeof from === "object") return this.#watchAfter(from, options);
     this.#discovery?.begin();
     const parameters = {
       ...bytesParameter("prefix", prefix.length === 0 ? undefined : prefix),
@@ -258,7 +295,8 @@ export class KevaClient {
     };
     const target = withParameters("/v1/storage/watch", parameters);
     const { onInterrupted } = options;
-    const after = options.after ?? (from === undefined ? undefined : String(from - 1));
+    const after = options.after ??
+      (from === undefined ? undefined : String(from - 1));
     return watch(this.#transport, { target, initial, after, timeoutMs, signal, onInterrupted });
   }
 
@@ -687,6 +725,17 @@ export class KevaClient {
   }
 
   /** Sends a request whose answer is a JSON object. The node is trusted to send a `T`. */
+  /** The time becomes a revision first, or an age would mean a later one after a reconnection. */
+  async *#watchAfter(at: Moment, options: WatchOptions): AsyncGenerator<WatchEvent, void, void> {
+    const revision = options.after === undefined ? await this.revision({ ...options, at }) : 0;
+    yield* this.watch({ ...options, from: revision + 1 });
+  }
+
+  #historyRequests(options: CallOptions): Parameters<typeof history>[0] {
+    return (method, target) =>
+      this.#json({ method, target, sendsTimeout: true, isRepeatable: true }, options);
+  }
+
   async #json<T = Record<string, unknown>>(request: Call, options: CallOptions): Promise<T> {
     return json(await this.#send(request, options)) as T;
   }

@@ -2,7 +2,7 @@
 
 import { utf8 } from "../base/mod.ts";
 import { base64 } from "./json_fields.ts";
-import type { Bytes } from "./types.ts";
+import type { Bytes, Moment } from "./types.ts";
 
 const KEY_ROUTE = "/v1/storage/key/";
 const UNRESERVED = /[A-Za-z0-9_~.-]/;
@@ -33,6 +33,15 @@ export function bytesParameter(name: string, bytes: Bytes | undefined): Record<s
   if (typeof bytes === "string") return { [name]: encodeURIComponent(bytes) };
   const base64url = base64(bytes).replaceAll("+", "-").replaceAll("/", "_").replaceAll("=", "");
   return { [`${name}64`]: base64url };
+}
+
+/** A query parameter with a revision, a time or an age. */
+export function momentParameter(name: string, moment: Moment | undefined): Record<string, string> {
+  if (moment === undefined) return {};
+  if (typeof moment !== "object") return { [name]: String(moment) };
+  if ("ageMs" in moment) return { [name]: `${Math.round(moment.ageMs)}ms` };
+  // The node refuses an invalid date with a message, where `toISOString` would throw.
+  return { [name]: String(new Date("timeMs" in moment ? moment.timeMs : moment).toJSON()) };
 }
 
 /** Appends query parameters, whose values must already be encoded. */

@@ -3,8 +3,8 @@
 import { compareBytes, EMPTY, folderOf, latin1Bytes, prefixEnd } from "../base/mod.ts";
 import { KevaError, notKevaError } from "./error.ts";
 import { bytesFromJsonField, pickLeaseOrExpiry } from "./json_fields.ts";
-import { bytesOf, bytesParameter, withParameters } from "./key_target.ts";
-import type { FolderListOptions, ListEntry, ListOptions } from "./types.ts";
+import { bytesOf, bytesParameter, momentParameter, withParameters } from "./key_target.ts";
+import type { FolderListOptions, ListEntry, ListOptions, RevisionOptions } from "./types.ts";
 
 export type ListPageFetcher = (target: string) => Promise<Record<string, unknown>>;
 
@@ -39,7 +39,7 @@ export async function* list(
     yield* entries;
     if (next === undefined) return;
     left -= entries.length;
-    rest = { ...rest, after: next, ...rest.revision === "now" && { revision } };
+    rest = { ...rest, after: next, ...rest.revision !== undefined && { revision } };
   }
 }
 
@@ -97,8 +97,16 @@ async function pageOf(
   }
 }
 
-export async function currentRevision(requestPage: ListPageFetcher): Promise<number> {
-  return Number((await pageOf(requestPage, { keys_only: "true", limit: "1" }))["revision"]);
+export async function revisionAt(
+  requestPage: ListPageFetcher,
+  { at, consistency = "linearizable" }: RevisionOptions,
+): Promise<number> {
+  const read = queryParametersForRead({ consistency, revision: at ?? "now" });
+  // The range is empty, so that the node need not find the items of an earlier moment.
+  const range = at !== undefined && { start: "a", end: "a" };
+  return Number(
+    (await pageOf(requestPage, { keys_only: "true", limit: "1", ...read, ...range }))["revision"],
+  );
 }
 
 /** The query parameters that `list` and `get` share. Unset ones are omitted for older nodes. */
@@ -107,7 +115,7 @@ export function queryParametersForRead(
 ): Record<string, string> {
   return {
     ...consistency === "stale" && { consistency },
-    ...revision !== undefined && revision !== "now" && { revision: String(revision) },
+    ...revision !== "now" && momentParameter("revision", revision),
     ...versions === true && { versions: "true" },
   };
 }

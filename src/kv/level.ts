@@ -14,6 +14,9 @@ export const ETCD_API_FORMAT_LEVEL = 3;
 /** The first format level with owners of leases, quotas of prefixes, and requests by caller. */
 export const SHARING_FORMAT_LEVEL = 4;
 
+/** The first format level whose commands name their author. */
+export const AUTHOR_FORMAT_LEVEL = 4;
+
 /** The first format level whose snapshots are checkpoints, and whose nodes exchange values. */
 export const CHECKPOINT_FORMAT_LEVEL = 4;
 

@@ -34,8 +34,10 @@ export {
 export { describeCommand } from "./commands/describe.ts";
 export type { NeededValues } from "./commands/needed_values.ts";
 export { keysReadBy } from "./commands/read_keys.ts";
-export type { Cursor } from "./history/change_block.ts";
+export type { Cursor, StoredChange } from "./history/change_block.ts";
 export type { FoundBlock } from "./history/history.ts";
+export { revisionAtTime } from "./history/revision_at_time.ts";
+export { type ChangeSearch, searchChanges } from "./history/search.ts";
 export type {
   Change,
   ChangeBatch,
@@ -63,6 +65,7 @@ export type { ItemVisitor } from "./snapshot/summary.ts";
 export { type SnapshotDataHead, SnapshotDataWriter } from "./snapshot/writer.ts";
 export { KvState } from "./store.ts";
 export {
+  AUTHOR_FORMAT_LEVEL,
   checkCommandSupported,
   CHECKPOINT_FORMAT_LEVEL,
   ETCD_API_FORMAT_LEVEL,
@@ -87,6 +90,5 @@ export {
   recentClockJumpsTotalMs,
   recordTimeJumpCommand,
   TIME_CORRECTION_FORMAT_LEVEL,
-  type TimeJump,
 } from "./time_setting.ts";
 export type * from "./types.ts";

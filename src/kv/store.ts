@@ -32,8 +32,8 @@ import {
   decodeCommand,
   decodeOriginalOutcome,
   type IdempotentRequest,
+  isEncodedWrite,
   type TimestampedCommand,
-  WRITE_COMMAND_TAG,
   writeOutcome,
 } from "./commands/command.ts";
 import { ReplicatedData } from "./data.ts";
@@ -77,6 +77,7 @@ import type {
   Action,
   ActionResult,
   ActionStep,
+  Attribution,
   Check,
   Command,
   CommandRefusalReason,
@@ -124,6 +125,9 @@ export class KvState {
   #hasOwners = false;
   #timeSetting: TimeCorrectionState;
   #changesOfEntry = 0;
+  /** Who or what makes the changes of the entry that is being applied. */
+  #author: string | undefined;
+  #cause: Attribution["cause"];
 
   /** An empty state whose values are in `values`. */
   static empty(hash: Hash, values: ValueStore): KvState {
@@ -150,7 +154,8 @@ export class KvState {
       const { applied: revision, timeMs } = data;
       const [position, { key }] = [this.#changesOfEntry++, (item ?? previous) as StoredItem];
       this.#prefixQuotas.changed(item, previous);
-      this.history.add({ revision, position, timeMs, key, item, previous });
+      const [author, cause] = [this.#author, this.#cause];
+      this.history.add({ revision, position, timeMs, key, item, previous, author, cause });
     };
   }
 
@@ -310,6 +315,11 @@ export class KvState {
     return this.#revisionViews.at(revision);
   }
 
+  /** Keeps views between the pages of a long read. */
+  get views(): Pick<RevisionViews, "park" | "resume"> {
+    return this.#revisionViews;
+  }
+
   /** Clients of etcd's API cannot read or watch revisions before this one. */
   get compacted(): Revision {
     return this.#data.compacted;
@@ -433,7 +443,7 @@ export class KvState {
    */
   mayTakeLong(payload: Uint8Array, share = 0): boolean {
     const countMax = Math.max(limits.transactionItemsMax, share * this.size);
-    if (this.size <= countMax || payload[0] === WRITE_COMMAND_TAG) return false;
+    if (this.size <= countMax || isEncodedWrite(payload)) return false;
     const command = decodeCommand(payload);
     return command.ok && rangesDeletedBy(command.value)
       .some((range) => this.#data.items.count(range) > countMax);
@@ -463,6 +473,7 @@ export class KvState {
     if (values.isLacking) return null;
     this.#advance(index);
     this.#data.timeMs = timeMs;
+    this.#author = command.author;
     if (command.named !== undefined) return this.#executeOnce(command, command.named, execute);
     return this.#namesUncheckedLease(command) ? UNCHECKED : execute();
   }
@@ -524,6 +535,7 @@ export class KvState {
     invariant("S2", index === this.applied + 1, () => `entry ${index} after ${this.applied}`);
     this.#data.applied = index;
     this.#changesOfEntry = 0;
+    this.#author = this.#cause = undefined;
   }
 
   /** Executes a command with an idempotency key. A repetition only gets the first outcome. */
@@ -744,6 +756,7 @@ export class KvState {
   }
 
   #endLease(id: LeaseId): void {
+    this.#cause = "leaseEnd";
     for (const key of this.#data.leases.keys(id).toArray()) this.#mutate({ kind: "delete", key });
     this.#data.leases.delete(id);
   }
@@ -818,7 +831,9 @@ export class KvState {
         }
         const keys = this.#data.expiries.due(this.timeMs, mutation.countMax);
         this.#work += keys.length;
+        this.#cause = "expiry";
         for (const key of keys) this.#data.delete(key);
+        this.#cause = undefined;
         return keys.length > 0;
       }
       case "setRecord": {

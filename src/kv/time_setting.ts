@@ -5,7 +5,7 @@
  *
  * ```
  * setting  sum of corrections i64 (ms), set back u64 (ms), count u16, then jumps, is moving u8,
- *          then a move
+ *          then a move; if time was ever set back, count u16, then those steps as jumps
  * jump     revision u64, from u64 (ms), to u64 (ms)
  * move     by i64 (ms), after revision u64, since u64 (ms), until revision u64, reached u64 (ms)
  * ```
@@ -15,19 +15,9 @@ import type { ByteReader, ByteWriter } from "../base/mod.ts";
 import type { ReplicatedData } from "./data.ts";
 import { readList, writeBoolean, writeList } from "./items/item_codec.ts";
 import { SettingRecord } from "./record_table.ts";
-import type { RecordSource, Revision, Write } from "./types.ts";
+import type { RecordSource, Revision, TimeJump, Write } from "./types.ts";
 
 export const TIME_CORRECTION_FORMAT_LEVEL = 4;
-
-/**
- * A step forward of the replicated clock, made when all nodes restarted after the entry `revision`.
- * A clock correction can make one too: `revision` is then 0, as all expiry times moved with it.
- */
-export type TimeJump = {
-  readonly revision: Revision;
-  readonly fromMs: number;
-  readonly toMs: number;
-};
 
 /**
  * The progress of shifting expiry times by `byMs` after a correction, so that lifetimes keep their
@@ -52,6 +42,8 @@ export type TimeCorrectionState = {
   readonly jumps: readonly TimeJump[];
   /** The shift of expiry times that is under way, or null. No item expires until it is complete. */
   readonly move: Move | null;
+  /** The steps back. The times between the ends of one have occurred twice. */
+  readonly reversals?: readonly TimeJump[] | undefined;
 };
 
 const TIME = new SettingRecord<TimeCorrectionState>({
@@ -98,6 +90,7 @@ export function correctTimeCommand(state: RecordSource, nowMs: number, byMs: num
     correctionMs: old.correctionMs + byMs,
     setBackMs: Math.max(0, old.setBackMs - byMs),
     jumps,
+    reversals: old.reversals,
     move: { byMs, afterRevision, sinceMs, untilRevision: 0, reachedMs },
   });
 }
@@ -122,14 +115,24 @@ export function applyTimeCorrection(
   if (setting.move?.untilRevision !== 0) return setting;
   const { byMs, sinceMs } = setting.move;
   const moved = (timeMs: number) => timeMs < sinceMs ? timeMs : movedBy(byMs, timeMs);
-  data.timeMs = movedBy(byMs, data.timeMs);
+  const step = { revision: data.applied, fromMs: data.timeMs, toMs: movedBy(byMs, data.timeMs) };
+  const reversals = byMs < 0 ? withReversal(setting.reversals ?? [], step) : setting.reversals;
+  data.timeMs = step.toMs;
   data.requests.moveTimes(moved);
   for (const lease of data.leases.frozen()) {
     if (lease.expiresMs - lease.ttlMs < sinceMs) continue;
     data.leases.set({ ...lease, expiresMs: moved(lease.expiresMs) });
   }
   const move = { ...setting.move, untilRevision: data.applied };
-  return shiftItemExpiryTimes(data, { ...setting, move }, FIRST_BATCH_ITEMS);
+  return shiftItemExpiryTimes(data, { ...setting, move, reversals }, FIRST_BATCH_ITEMS);
+}
+
+/** If there are too many, the oldest two become one that covers the times of both. */
+function withReversal(reversals: readonly TimeJump[], step: TimeJump): TimeJump[] {
+  const [first, second, ...rest] = reversals;
+  if (!first || !second || reversals.length < JUMPS_MAX) return [...reversals, step];
+  const [fromMs, toMs] = [Math.max(first.fromMs, second.fromMs), Math.min(first.toMs, second.toMs)];
+  return [{ revision: second.revision, fromMs, toMs }, ...rest, step];
 }
 
 /** Shifts the expiry times of about `count` more items, and returns the updated setting. */
@@ -166,31 +169,40 @@ function movedBy(byMs: number, timeMs: number): number {
 }
 
 function writeSetting(writer: ByteWriter, setting: TimeCorrectionState): void {
-  const { correctionMs, setBackMs, jumps, move } = setting;
-  writer.i64(BigInt(correctionMs)).u64(setBackMs);
-  writeList(writer, jumps, (_, { revision, fromMs, toMs }) => {
-    writer.u64(revision).u64(fromMs).u64(toMs);
-  });
+  const { correctionMs, setBackMs, jumps, move, reversals } = setting;
+  writeJumps(writer.i64(BigInt(correctionMs)).u64(setBackMs), jumps);
   writeBoolean(writer, move !== null);
-  if (move === null) return;
-  writer.i64(BigInt(move.byMs)).u64(move.afterRevision).u64(move.sinceMs);
-  writer.u64(move.untilRevision).u64(move.reachedMs);
+  if (move !== null) {
+    writer.i64(BigInt(move.byMs)).u64(move.afterRevision).u64(move.sinceMs);
+    writer.u64(move.untilRevision).u64(move.reachedMs);
+  }
+  if (reversals !== undefined) writeJumps(writer, reversals);
 }
 
 function readSetting(reader: ByteReader): TimeCorrectionState {
   const correctionMs = Number(reader.i64());
   const setBackMs = reader.u64();
-  const jumps = readList(
-    reader,
-    () => ({ revision: reader.u64(), fromMs: reader.u64(), toMs: reader.u64() }),
-  );
-  if (!reader.flag()) return { correctionMs, setBackMs, jumps, move: null };
-  const move = {
+  const jumps = readJumps(reader);
+  const move = !reader.flag() ? null : {
     byMs: Number(reader.i64()),
     afterRevision: reader.u64(),
     sinceMs: reader.u64(),
     untilRevision: reader.u64(),
     reachedMs: reader.u64(),
   };
-  return { correctionMs, setBackMs, jumps, move };
+  const reversals = reader.rest.length > 0 && { reversals: readJumps(reader) };
+  return { correctionMs, setBackMs, jumps, move, ...reversals };
+}
+
+function writeJumps(writer: ByteWriter, jumps: readonly TimeJump[]): void {
+  writeList(writer, jumps, (_, { revision, fromMs, toMs }) => {
+    writer.u64(revision).u64(fromMs).u64(toMs);
+  });
+}
+
+function readJumps(reader: ByteReader): TimeJump[] {
+  return readList(
+    reader,
+    () => ({ revision: reader.u64(), fromMs: reader.u64(), toMs: reader.u64() }),
+  );
 }

@@ -70,6 +70,17 @@ export type Lifetime =
   | { readonly atMs: number }
   | { readonly lease: LeaseId };
 
+/**
+ * A step of the replicated clock. One forward is made when all nodes restarted after the entry
+ * `revision`, or by a correction: `revision` is then 0, as all expiry times moved with it. One back
+ * is made by the correction at `revision`.
+ */
+export type TimeJump = {
+  readonly revision: Revision;
+  readonly fromMs: number;
+  readonly toMs: number;
+};
+
 /** The keys from `start` (inclusive) to `end` (exclusive). A null `end` means no upper limit. */
 export type KeyRange = { readonly start: Uint8Array; readonly end: Uint8Array | null };
 
@@ -305,6 +316,14 @@ export type Command = (Write | Transaction | { readonly action: Action }) & {
   /** A name (idempotency key) with which a repeated command is applied only once. */
   readonly request?: string;
   readonly sender?: Sender;
+  /** The name of the caller, which the history keeps with each change (format level 4). */
+  readonly author?: string;
+};
+
+/** Who or what has made a change. The author of a revoked lease's deletions has revoked it. */
+export type Attribution = {
+  readonly author?: string | undefined;
+  readonly cause?: "expiry" | "leaseEnd" | undefined;
 };
 
 /** The result of one step. */

@@ -14,6 +14,7 @@ import {
 import {
   type Action,
   type ActionResult,
+  AUTHOR_FORMAT_LEVEL,
   type Command,
   commandBytes,
   type CommandRefusalReason,
@@ -66,6 +67,7 @@ export type ExecutedCommand = {
 const REPLAYED = { replayed: true } as const;
 const NOT_REPLAYED = {};
 const RETRY_MS = 20;
+const AUTHOR_LENGTH_MAX = 256;
 /** How long to retry after `diskFull`, while the leader hands over to a node that has space. */
 const HAND_OVER_MS = 500;
 
@@ -234,8 +236,10 @@ export class Commands {
       // The check must see the very state that `sender.asOf` names.
       const denied = sender && check();
       if (denied) return err(denied);
+      const author = this.#authorOf(caller, command);
+      const signed = author === null ? command : { ...command, author };
       const executed = await this.#replica.execute(
-        sender ? { ...command, sender } : command,
+        sender ? { ...signed, sender } : signed,
         deadlineAt,
       );
       if (!executed.ok) return err(writeFailure(executed.error));
@@ -245,6 +249,13 @@ export class Commands {
       const failed = await linearize(this.#replica, deadlineAt);
       if (failed !== null) return err(failed);
     }
+  }
+
+  /** The name that the history keeps. Renewals are frequent and change no item, so they have none. */
+  #authorOf({ name, shortName }: Caller, command: Command): string | null {
+    if (name === null || !this.hasLevel(AUTHOR_FORMAT_LEVEL)) return null;
+    if ("action" in command && command.action.kind === "renew") return null;
+    return name.length > AUTHOR_LENGTH_MAX ? shortName ?? name.slice(0, AUTHOR_LENGTH_MAX) : name;
   }
 
   /** The sender of a grant, or of a command about leases by a caller that may not use them all. */

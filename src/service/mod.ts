@@ -67,6 +67,8 @@ export {
   type ReloadableNodeKeys,
 } from "./admin/key_ring.ts";
 export type { ListAnswer, ListEntry, ListRequest } from "./kv/list.ts";
+export { KEPT_REASONS } from "./history/differences.ts";
+export type { Version } from "./history/history_service.ts";
 export { MEMBER_EVENTS, MEMBER_ROLES } from "../members/mod.ts";
 export { type ActionStepRequest, actionStepsMax } from "./kv/actions.ts";
 export { type Contender, PLACE_LOST } from "./locks/contender.ts";

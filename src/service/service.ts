@@ -50,6 +50,7 @@ import { Policies, type PoliciesOptions } from "./auth/policies.ts";
 import { Tokens, type TokensOptions } from "./auth/tokens.ts";
 import { callerScopedIdempotencyKey, Commands } from "./commands.ts";
 import { type Answer, readFailure, refusal, REFUSALS, type ServiceError } from "./errors.ts";
+import { HistoryService } from "./history/history_service.ts";
 import { KeyWatch } from "./watch/key_watch.ts";
 import { LeaseService } from "./kv/leases.ts";
 import { LockService } from "./locks/lock_service.ts";
@@ -149,6 +150,7 @@ export class Service {
   readonly members: MemberService;
   readonly authority: AuthorityService;
   readonly leases: LeaseService;
+  readonly history: HistoryService;
   readonly quotas: QuotaService;
   readonly scheduler: Scheduler;
   readonly requestTimeoutMs: number;
@@ -194,6 +196,7 @@ export class Service {
     const waker = new Waker({ replica, rules: this.#access.changes });
     this.#watchParts = { replica, clock, waker };
     this.leases = new LeaseService({ ...parts, gate });
+    this.history = new HistoryService({ ...parts, leases: this.leases });
     this.quotas = new QuotaService({ ...parts, gate });
     this.actions = new ActionService({ ...parts, leases: this.leases });
     this.rangeWatches = new RangeWatches({ ...parts, waker, pool: this.#watches });
@@ -312,7 +315,9 @@ export class Service {
     const isShort = present !== null && present.length < limits.longReadBytes;
     const value = isShort ? state.values.readNow(present) : undefined;
     if (isShort && value !== undefined) return ok({ item: withValue(present, value), consistency });
-    const item = await this.#readWaiting(permission, key, revision);
+    const { moments } = this.history;
+    const past = revision === undefined ? ok(undefined) : await moments.resolve(revision);
+    const item = past.ok ? await this.#readWaiting(permission, key, past.value) : past;
     const denied = permission.recheck();
     if (denied !== null) return err(denied);
     return item.ok ? ok({ item: item.value, consistency }) : item;
@@ -360,17 +365,26 @@ export class Service {
     assert(request.limit > 0 && request.limit <= limits.listItemsMax, "a limit that is allowed");
     const failed = await this.#catchUp(options);
     if (failed !== null) return err(failed);
+    const { moments } = this.history;
+    const past = options.revision === undefined
+      ? ok(undefined)
+      : await moments.resolve(options.revision);
+    if (!past.ok) return past;
     // The first keys of the range do not tell what follows a folder, or what an earlier revision had.
     await (options.revision === undefined && request.delimiter === undefined
       ? this.#awaitTurnIfLong(caller, [request])
       : this.turnsOf(caller).beginLongRead());
     const readable = this.#access.readable(caller, "read");
     if (!readable.ok) return readable;
-    const { consistency, revision = this.#replica.state.applied } = options;
-    const reader = this.#readerAt(revision, caller);
-    if (!reader.ok) return reader;
-    const page = await readPage(reader.value, request, { visible: readable.value.ranges() });
-    return page === null ? err(reader.value.failure) : ok({ ...page, revision, consistency });
+    const [{ state }, turns] = [this.#replica, this.turnsOf(caller)];
+    const revision = past.value ?? state.applied;
+    const reader = past.value === undefined
+      ? new RangeReader(state, revision, turns)
+      : RangeReader.resumed(state, revision, { turns, range: rangeOfPage(request) });
+    const page = await readPage(reader, request, { visible: readable.value.ranges() });
+    if (page === null) return err(await moments.explain(reader.failure));
+    if (page.next !== null && past.value !== undefined) reader.park();
+    return ok({ ...page, revision, consistency: options.consistency });
   }
 
   /**
@@ -516,6 +530,9 @@ export class Service {
     const refused = (prefix.length === 0 ? null : checkKey(prefix)) ??
       await this.#catchUp({ ...options, consistency });
     if (refused !== null) return err(refused);
+    const since = request.since && await this.history.moments.resolve(request.since);
+    if (since && !since.ok) return since;
+    if (since) request = { ...request, after: { revision: since.value, position: Infinity } };
     const { revision } = this.#replica.state.now;
     const { after, resumes = false } = request;
     if (after !== undefined && after.revision > revision && !resumes) {

@@ -1,5 +1,6 @@
 /** The requests and answers of the service. */
 
+import type { Moment } from "../base/mod.ts";
 import type { Item, Revision } from "../kv/mod.ts";
 
 /**
@@ -16,8 +17,8 @@ export type RequestOptions = {
 export type ReadOptions = RequestOptions & { readonly consistency: Consistency };
 
 export type RevisionReadOptions = ReadOptions & {
-  /** Reads this earlier revision instead of the newest one, if the node's history still has it. */
-  readonly revision?: Revision | undefined;
+  /** Reads the state of this moment instead of the newest one, if the node's history still has it. */
+  readonly revision?: Moment | undefined;
 };
 
 /** Conditions on the existing item; all must hold. */

@@ -100,6 +100,7 @@ export function world(options: WorldOptions = {}): World {
     configDirectory: undefined,
     readLine: () => assert.fail("a command waits at the terminal"),
     hostname: () => "thishost",
+    timeZone: () => "Europe/Berlin",
     openLog: (settings) => log(settings, (line) => stderr.output.write(line)),
     onSignal: (name, run) => {
       const listeners = signals.get(name) ?? new Set();

@@ -211,21 +211,28 @@ machinesTest("docs/runbooks.md: one failure after the other", async (machines) =
 });
 
 async function undoDeletion(page: Page, { reader, nodes: [host1] }: Site): Promise<void> {
-  const heading = "Data was deleted by mistake";
+  const guide = readPage("docs/undo.md");
   const items = "keva list app/ --values && keva get other";
   await host1.run("mkdir /backup; for key in app/a app/b other; do keva put $key saved; done");
   await host1.run("keva backup /backup");
-  await host1.run("keva put app/a later && keva put other later && keva delete --prefix app/");
+  await host1.run("keva put app/a later && keva put other later");
+  const revisionOf = async (command: string) => Number(/\d+/.exec(await host1.run(command))?.[0]);
+  const right = await revisionOf("keva put app/db/url postgres://live");
+  await host1.run("keva put app/db/url postgres://test");
 
-  await reader.next(page, heading);
-  const watched = await reader.interrupt();
-  const deletedAt = Number(/^(\d+) delete app\/a/m.exec(watched)?.[1]);
-  const fill = (command: string) => command.replace(/(?<=--revision )\d+/, `${deletedAt - 1}`);
-  for (const _ of ["list", "import"]) await reader.next(page, heading, { fill });
-  assert.equal(await host1.run(items), "app/a later\napp/b saved\nlater");
+  await reader.follow(guide, "One key", { fill: (line) => line.replace("27", `${right}`) });
+  for (const _ of ["history", "diff", "dry run", "delete"]) await reader.next(guide, "Many keys");
+  const deletedAt = await revisionOf("keva history app/ --limit 1");
+  const fill = (line: string) =>
+    line.replace("31 --from 32", `${deletedAt - 1} --from ${deletedAt}`);
+  await reader.next(guide, "Many keys", { fill });
+  assert.equal(
+    await host1.run(items),
+    "app/a later\napp/b saved\napp/db/url postgres://live\nlater",
+  );
 
   await host1.run("keva delete --prefix app/");
-  await reader.follow(page, heading, { fill: withBackupOf(host1) });
+  await reader.follow(guide, "The history is too short", { fill: withBackupOf(host1) });
   assert.equal(await host1.run(items), "app/a saved\napp/b saved\nlater");
 
   const damaged = "A backup is damaged";

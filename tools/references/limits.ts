@@ -77,6 +77,7 @@ function groups(): Record<string, readonly (readonly [what: string, limit: strin
         "data",
         `${size(l.transactionBytesMax)} written, ${size(l.transactionResultBytesMax)} returned`,
       ],
+      ["of a revert", `${l.revertKeysMax} keys and ${size(l.revertBytesMax)}`],
     ],
     "A cluster": [
       ["members", count(l.nodesMax)],

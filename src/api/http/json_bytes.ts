@@ -28,6 +28,7 @@ function jsonBytes(name: string, bytes: Uint8Array): Record<string, string> {
 }
 
 type Fields = Readonly<Record<string, unknown>>;
+type LongField = [name: string, value: Uint8Array | Map<string, unknown>];
 
 /** A JSON object with `fields`, followed by a named array that may be very long. */
 export async function encodeJsonWithLongArray(
@@ -62,13 +63,14 @@ export class JsonWriter {
     return this;
   }
 
-  /** Writes an object whose fields are bytes or anything that `JSON.stringify` accepts. */
+  /** Writes an object whose fields are bytes, maps of such fields, or what `JSON.stringify` accepts. */
   async object(fields: Fields): Promise<void> {
     const short: Record<string, unknown> = {};
-    const long: [string, Uint8Array][] = [];
+    const long: LongField[] = [];
     for (const name in fields) {
       const value = fields[name];
-      if (!(value instanceof Uint8Array)) short[name] = value;
+      if (value instanceof Map) long.push([name, value]);
+      else if (!(value instanceof Uint8Array)) short[name] = value;
       else if (value.length > PIECE_BYTES) long.push([name, value]);
       else Object.assign(short, jsonBytes(name, value));
     }
@@ -123,13 +125,14 @@ export class JsonWriter {
   }
 
   /** Writes the JSON object `json` with `fields` added, whose long values are written in pieces. */
-  async #longer(json: string, fields: readonly [string, Uint8Array][]): Promise<void> {
+  async #longer(json: string, fields: readonly LongField[]): Promise<void> {
     this.raw(json.slice(0, -1));
     let comma = json === "{}" ? "" : ",";
     for (const [name, bytes] of fields) {
       this.raw(comma);
       comma = ",";
-      if (await this.isText(bytes)) await this.raw(`"${name}":`).text(bytes);
+      if (bytes instanceof Map) await this.raw(`"${name}":`).object(Object.fromEntries(bytes));
+      else if (await this.isText(bytes)) await this.raw(`"${name}":`).text(bytes);
       else await this.raw(`"${name}Base64":`).base64(bytes);
     }
     this.raw("}");

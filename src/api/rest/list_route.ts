@@ -22,10 +22,9 @@ import {
   base64url,
   bytes,
   consistency,
-  disallowedValueError,
   flag,
   invalidParameter,
-  optional,
+  limit,
   prefixParameters,
   revision,
   REVISION_ERRORS,
@@ -54,25 +53,6 @@ const page = () =>
     })),
     next64: z.string().optional(),
   });
-
-const LIMIT = /^[1-9][0-9]{0,8}$/;
-
-const limit = optional(
-  {
-    description: "So many items at most on the page.",
-    schema: {
-      type: "integer",
-      minimum: 1,
-      maximum: limits.listItemsMax,
-      default: limits.listItemsMax,
-    },
-    example: 10,
-  },
-  (text, name) =>
-    LIMIT.test(text) && Number(text) <= limits.listItemsMax
-      ? ok(Number(text))
-      : disallowedValueError(name, text, `1 to ${limits.listItemsMax}`),
-);
 
 export const listRoute: Route = defineRoute({
   method: "GET",

@@ -1,6 +1,15 @@
 /** Query parameters and headers that several routes have, each with its description and parser. */
 
-import { err, limits, ok, type Result, utf8 } from "../../base/mod.ts";
+import {
+  err,
+  limits,
+  type Moment,
+  MOMENT_FORMS,
+  ok,
+  parseMoment,
+  type Result,
+  utf8,
+} from "../../base/mod.ts";
 import type { Consistency, RequestOptions, Service } from "../../service/mod.ts";
 import type { HeaderParameters, Parsed, QueryParameter } from "../http/define_route.ts";
 import { type HttpError, refusal } from "../http/errors.ts";
@@ -8,8 +17,6 @@ import { type ParameterDoc, textParameter } from "../http/route.ts";
 import { type Parameters, quoteForErrorMessage } from "../http/target.ts";
 
 const SECONDS = /^[0-9]{1,6}(?:\.[0-9]{1,3})?$/;
-/** A revision above 0, with at most 15 digits so that the number is exact. */
-export const REVISION = /^[1-9][0-9]{0,14}$/;
 
 type ParseText<T> = (text: string, name: string) => Parsed<T>;
 
@@ -126,15 +133,44 @@ export const consistency: QueryParameter<Consistency> = choice(
   ["linearizable", "stale"],
 );
 
-export const revision = optional(
+const LIMIT = /^[1-9][0-9]{0,8}$/;
+
+export const limit = optional(
   {
-    description: "Read the state of this revision, if the node still has the changes since then.",
-    schema: { type: "integer", minimum: 1 },
-    example: 1,
+    description: "So many items at most on the page.",
+    schema: {
+      type: "integer",
+      minimum: 1,
+      maximum: limits.listItemsMax,
+      default: limits.listItemsMax,
+    },
+    example: 10,
   },
   (text, name) =>
-    REVISION.test(text) ? ok(Number(text)) : disallowedValueError(name, text, "a revision above 0"),
+    LIMIT.test(text) && Number(text) <= limits.listItemsMax
+      ? ok(Number(text))
+      : disallowedValueError(name, text, `1 to ${limits.listItemsMax}`),
 );
+
+/** A revision, a time or an age. `meaning` is a sentence without its full stop. */
+export function moment(meaning: string): QueryParameter<Moment | undefined> {
+  const doc = {
+    description: `${meaning}: ${MOMENT_FORMS}.`,
+    schema: { anyOf: [{ type: "integer", minimum: 1 }, { type: "string" }] },
+    example: 1,
+  };
+  return optional(doc, parseMomentParameter);
+}
+
+export function parseMomentParameter(text: string, name: string): Parsed<Moment> {
+  // An offset whose plus sign was not encoded arrives with a space.
+  const parsed = parseMoment(text.replace(/(T\d\d:\d\d\S*) (?=\d)/i, "$1+"));
+  return parsed.ok
+    ? parsed
+    : invalidParameter(`${name} is ${quoteForErrorMessage(text)}; it ${parsed.error}.`);
+}
+
+export const revision = moment("Read the state of this moment, if the node's history has it");
 
 export const REVISION_ERRORS = ["revisionCompacted", "revisionFuture"] as const;
 

@@ -20,21 +20,22 @@ import type {
   WatchRequest,
 } from "../../service/mod.ts";
 import { Accept } from "../http/accept.ts";
-import { defineRoute, type Parsed } from "../http/define_route.ts";
+import { defineRoute, mapOk, type Parsed } from "../http/define_route.ts";
 import { describeError } from "../http/errors.ts";
 import { JsonWriter } from "../http/json_bytes.ts";
 import type { Request } from "../http/request.ts";
 import { EVENT_STREAM_HEADERS, type ResponseStream } from "../http/response.ts";
 import { READ_ERRORS, type Route, success, textParameter } from "../http/route.ts";
-import { quoteForErrorMessage } from "../http/target.ts";
 import { itemFields } from "./item_fields.ts";
 import {
   consistency,
   flag,
   invalidParameter,
+  moment,
   optional,
+  parseMomentParameter,
   prefixParameters,
-  REVISION,
+  REVISION_ERRORS,
 } from "./parameters.ts";
 
 export const watchRoute: Route = defineRoute({
@@ -48,11 +49,10 @@ export const watchRoute: Route = defineRoute({
   query: {
     ...prefixParameters,
     // `from` is validated later, and only if no Last-Event-ID overrides it.
-    from: optional({
-      description: "Begin with the changes of this revision.",
-      schema: { type: "integer", minimum: 1 },
-      example: 1,
-    }, (text) => ok(text)),
+    from: optional(
+      moment("Begin with the changes of this revision, or those after this time"),
+      (text) => ok(text),
+    ),
     initial: flag("Begin with the items that there are."),
     consistency: {
       ...consistency,
@@ -64,13 +64,15 @@ export const watchRoute: Route = defineRoute({
     "Last-Event-ID": textParameter("The id of the last event that was seen: go on behind it.", "1"),
   },
   responses: success("Events, without an end.", { "text/event-stream": null }),
-  errors: [...READ_ERRORS, "keyTooLong"],
+  errors: [...READ_ERRORS, ...REVISION_ERRORS, "keyTooLong"],
   async run({ request, service, caller, query: { prefix = EMPTY, from, initial, consistency } }) {
     const lastEventId = request.header("last-event-id") || null;
-    const after = lastEventId === null ? startOf(from) : resumed(lastEventId);
-    if (!after.ok) return after;
+    const start = lastEventId === null
+      ? startOf(from)
+      : mapOk(resumed(lastEventId), (after) => ({ after }));
+    if (!start.ok) return start;
     const resumes = lastEventId !== null;
-    const watch = { prefix, initial, after: after.value, resumes, consistency };
+    const watch = { prefix, initial, ...start.value, resumes, consistency };
     // A client that loses its connection during the initial items must get them again. Without an
     // event id it would resume at `from` and skip them, so they are preceded by the id 0.
     const idBeforeItems = from === undefined ? "" : "0";
@@ -78,7 +80,7 @@ export const watchRoute: Route = defineRoute({
     const waits = waitsForLeader(request);
     const refused = await stream.begin();
     if (refused !== null && !(isRetryable(refused) && waits)) return err(refused);
-    const headers = initial || after.value !== undefined || refused !== null
+    const headers = initial || from !== undefined || resumes || refused !== null
       ? EVENT_STREAM_HEADERS
       : { ...EVENT_STREAM_HEADERS, "Keva-Revision": String(stream.revision) };
     return ok({ status: 200, headers, body: null, stream });
@@ -236,15 +238,16 @@ function idText({ revision, position }: Cursor): string {
   return position === Infinity ? `${revision}` : `${revision}.${position}`;
 }
 
-/** Converts `?from=`, the first revision whose changes are sent, to a cursor. */
-function startOf(from: string | undefined): Parsed<Cursor | undefined> {
-  if (from === undefined) return ok(undefined);
-  if (!REVISION.test(from)) {
-    return invalidParameter(
-      `from is ${quoteForErrorMessage(from)}; it must be a revision above 0.`,
-    );
-  }
-  return ok({ revision: Number(from) - 1, position: Infinity });
+/** Converts `?from=`: the first revision whose changes are sent, or the time after which they are. */
+function startOf(from: string | undefined): Parsed<Pick<WatchRequest, "after" | "since">> {
+  if (from === undefined) return ok({});
+  return mapOk(
+    parseMomentParameter(from, "from"),
+    (moment) =>
+      typeof moment === "number"
+        ? { after: { revision: moment - 1, position: Infinity } }
+        : { since: moment },
+  );
 }
 
 function resumed(lastEventId: string): Parsed<Cursor> {

@@ -8,6 +8,7 @@ import { drainRoutes } from "../rest/drain_routes.ts";
 import { distkvRoutes } from "../distkv/routes.ts";
 import { dkvRoutes } from "../dkv/routes.ts";
 import { healthRoutes } from "./health_routes.ts";
+import { historyRoutes } from "../rest/history_routes.ts";
 import { keyRoutes } from "../rest/key_routes.ts";
 import { leaseRoutes } from "../rest/lease_routes.ts";
 import { listRoute } from "../rest/list_route.ts";
@@ -31,6 +32,7 @@ export const routes: readonly Route[] = [
   transactRoute,
   writeOutcomeRoute,
   watchRoute,
+  ...historyRoutes,
   ...leaseRoutes,
   backupRoute,
   ...clusterRoutes,

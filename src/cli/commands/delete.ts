@@ -1,8 +1,10 @@
 /** `keva delete`: removes one key, or all keys with a prefix. */
 
+import { printedKey } from "../../base/mod.ts";
 import { type KevaClient, KevaError } from "../../client/mod.ts";
 import { connect } from "../connect/connect.ts";
 import type { Context } from "../context.ts";
+import { printUndo } from "../history/selection.ts";
 import { itemCountText } from "../io/counter.ts";
 import { CommandError, describeError, usageError } from "../error.ts";
 import { keyBase64Option, keyHexOption, parseKey, parsePrefix } from "../io/key_argument.ts";
@@ -16,12 +18,13 @@ import {
 
 const EPILOGUE = `
 Deleting a key that does not exist succeeds. With --prefix, all items are removed in one
-transaction. Before "keva upgrade finish", more than about 10,000 take several.
+transaction. Before "keva upgrade finish", more than about 10,000 take several. The command
+that undoes it goes to standard error.
 
 Examples:
   keva delete greeting
   keva delete greeting --if-revision 42
-  keva delete --prefix users/
+  keva delete --prefix users/ --dry-run
   keva delete --prefix '' --all`;
 
 /** Keys deleted per transaction. It is below the limit, because other clients may add keys. */
@@ -35,6 +38,7 @@ export function deleteCommand(context: Context) {
     .addOption(ifRevisionOption().conflicts("prefix"))
     .addOption(idempotencyKeyOption().conflicts("prefix"))
     .option("--prefix", "remove all keys that begin with KEY")
+    .option("--dry-run", "with --prefix: print the keys, and delete nothing")
     .option("--all", "with --prefix and an empty KEY: confirm that every item is to be removed")
     .option(
       "--json",
@@ -47,15 +51,20 @@ export function deleteCommand(context: Context) {
     .action(async (text, options) => {
       if (options.prefix) {
         const prefix = parsePrefix(text, options);
-        if (prefix.length === 0 && !options.all) {
+        if (prefix.length === 0 && !options.all && !options.dryRun) {
           throw usageError("every key begins with an empty prefix; add --all to remove every item");
         }
         const client = await connect(context, options);
-        const deleted = await deleteAll(client, prefix);
-        return context.stdout.write(
+        if (options.dryRun) {
+          return await listKeys(context, client, { prefix, ...options.json && { json: true } });
+        }
+        const { deleted, ...revisions } = await deleteAll(client, prefix);
+        context.stdout.write(
           options.json ? `${JSON.stringify({ deleted })}\n` : `deleted ${itemCountText(deleted)}\n`,
         );
+        return deleted > 0 ? printUndo(context, { prefix }, revisions) : undefined;
       }
+      if (options.dryRun) throw usageError("--dry-run needs --prefix");
       if (options.all) throw usageError("--all needs --prefix and an empty key");
       const key = parseKey(text, options);
       const client = await connect(context, options);
@@ -65,18 +74,39 @@ export function deleteCommand(context: Context) {
     });
 }
 
+async function listKeys(
+  { stdout }: Context,
+  keva: KevaClient,
+  { prefix, json }: { readonly prefix: Uint8Array; readonly json?: true },
+): Promise<void> {
+  let count = 0;
+  for await (const { key } of keva.list({ prefix })) {
+    count++;
+    if (!json) await stdout.send(`- ${printedKey(key)}\n`);
+  }
+  stdout.write(
+    json
+      ? `${JSON.stringify({ wouldDelete: count })}\n`
+      : `would delete ${itemCountText(count)} (dry run; nothing was deleted)\n`,
+  );
+}
+
+/** The number of deleted items, and the revisions of the first and the last transaction. */
+type Deletion = { readonly deleted: number; readonly first: number; readonly last: number };
+
 /** Deletes all keys with `prefix`, in several transactions if they are too many for one. */
-async function deleteAll(keva: KevaClient, prefix: Uint8Array): Promise<number> {
+async function deleteAll(keva: KevaClient, prefix: Uint8Array): Promise<Deletion> {
   try {
     return await deleteRange(keva, { prefix });
   } catch (error) {
     if (!(error instanceof KevaError) || error.code !== "stepFailed") throw error;
   }
-  for (let deleted = 0;;) {
+  for (let [deleted, first] = [0, Infinity];;) {
     try {
       const end = await endOfPart(keva, prefix);
-      deleted += await deleteRange(keva, { prefix, ...end && { end } });
-      if (end === null) return deleted;
+      const part = await deleteRange(keva, { prefix, ...end && { end } });
+      [deleted, first] = [deleted + part.deleted, Math.min(first, part.first)];
+      if (end === null) return { deleted, first, last: part.last };
     } catch (error) {
       if (!(error instanceof KevaError)) throw error;
       const { text } = describeError(error, false);
@@ -99,8 +129,12 @@ async function endOfPart(keva: KevaClient, prefix: Uint8Array): Promise<Uint8Arr
 async function deleteRange(
   keva: KevaClient,
   range: { readonly prefix: Uint8Array; readonly end?: Uint8Array },
-): Promise<number> {
-  const { results } = await keva.txn({ then: [{ op: "delete-range", ...range }] });
+): Promise<Deletion> {
+  const { results, revision } = await keva.txn({ then: [{ op: "delete-range", ...range }] });
   const [result] = results;
-  return result?.kind === "deleted" ? result.count : 0;
+  return {
+    deleted: result?.kind === "deleted" ? result.count : 0,
+    first: revision,
+    last: revision,
+  };
 }

@@ -1,7 +1,7 @@
 /** `keva export`: writes items as lines of JSON, or as configuration. */
 
 import { DiskError, printableText, shellPath } from "../../base/mod.ts";
-import { type Consistency, type KevaClient, KevaError } from "../../client/mod.ts";
+import { type Consistency, type KevaClient, KevaError, type Moment } from "../../client/mod.ts";
 import type { Context } from "../context.ts";
 import { CommandError, usageError } from "../error.ts";
 import { connect, type ConnectOptions } from "../connect/connect.ts";
@@ -14,7 +14,12 @@ import { isStandardOutput } from "../io/given_path.ts";
 import { runInterruptibly } from "../io/interruption.ts";
 import { keyBase64Option, keyHexOption, parsePrefix, prefixArgument } from "../io/key_argument.ts";
 import { warn } from "../io/messages.ts";
-import { clientCommand, consistencyOption, timeoutOption } from "../io/options.ts";
+import {
+  clientCommand,
+  consistencyOption,
+  pastRevisionOption,
+  timeoutOption,
+} from "../io/options.ts";
 
 const EPILOGUE = `
 All items are from the same moment, without those that the caller may not read and watch. A file or
@@ -30,6 +35,7 @@ The latest writes may be missing; "keva status" shows which node has applied the
 Examples:
   keva export > all.jsonl
   keva export shop/ --format env > .env
+  keva export shop/ --revision 2h
   keva export shop/ --format dir --file shop
   keva export --stale --endpoints host1:3801 --file rest.jsonl`;
 
@@ -41,6 +47,7 @@ export function exportCommand(context: Context) {
     .addOption(formatOption("the format to write (default: jsonl)"))
     .option("-f, --file <path>", "write to this file or new directory instead of standard output")
     .option("--prefix <prefix>", "the same as PREFIX")
+    .addOption(pastRevisionOption(context))
     .option("--stale", "read from one node only, which may lag behind")
     .addOption(consistencyOption().hideHelp())
     .addOption(keyBase64Option("PREFIX"))
@@ -73,6 +80,7 @@ type ExportOptions = ConnectOptions & {
   readonly file?: string | undefined;
   readonly format: Format;
   readonly consistency: Consistency;
+  readonly revision?: Moment | "now" | undefined;
 };
 
 async function exportItems(
@@ -85,7 +93,8 @@ async function exportItems(
   const counter = new ProgressCounter(context, { verb: "exported" });
   try {
     const client = await connect(context, options);
-    const revision = await writeAll(client, { ...options, context, sink, counter, signal });
+    const [job, at] = [{ ...options, context, sink, counter, signal }, options.revision ?? "now"];
+    const revision = await (at === "now" ? writeAll(client, job) : writeEarlier(client, at, job));
     await sink.finish();
     counter.clear();
     if (counter.items === 0 && file === undefined && FILE_NAME.test(text)) {
@@ -158,4 +167,17 @@ async function writeAll(keva: KevaClient, job: Job): Promise<number> {
     }
   }
   throw new CommandError("the watch ended before all items were sent; run it again");
+}
+
+/** Like {@link writeAll}, for an earlier moment, which a watch cannot begin with. */
+async function writeEarlier(keva: KevaClient, at: Moment, job: Job): Promise<number> {
+  const { prefix, consistency, format, sink, counter, signal } = job;
+  const leaseEnd = leaseEnds(job.context, keva);
+  const revision = await keva.revision({ at, signal, consistency });
+  for await (const item of keva.list({ prefix, revision, consistency, values: true, signal })) {
+    const end = item.lease && format === "jsonl" ? await leaseEnd(item.lease) : {};
+    await sink.add({ ...item, value: item.value as Uint8Array, ...end });
+    counter.add(item.key.length + item.bytes);
+  }
+  return revision;
 }

@@ -40,7 +40,7 @@ export function getCommand(context: Context) {
     .addOption(staleOption())
     .option("--prefix", "print a line for each item whose key begins with KEY")
     .option("--json", "print key, value, content type and revision as JSON")
-    .addOption(pastRevisionOption())
+    .addOption(pastRevisionOption(context))
     .addOption(itemVersionsOption())
     .addOption(keyBase64Option())
     .addOption(keyHexOption())
@@ -58,7 +58,8 @@ export function getCommand(context: Context) {
       const revision = options.revision === "now" ? undefined : options.revision;
       const item = await client.get(key, clientReadOptions({ ...options, revision }));
       if (item === null) {
-        const when = revision === undefined ? "" : ` at revision ${revision}`;
+        const moment = typeof revision === "number" ? `revision ${revision}` : "that time";
+        const when = revision === undefined ? "" : ` at ${moment}`;
         throw new CommandError(`the key ${printedKey(key)} does not exist${when}`);
       }
       const { stdout } = context;

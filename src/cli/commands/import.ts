@@ -11,6 +11,7 @@ import { type Format, formatOfFile, formatOption } from "../formats/format_optio
 import { changeLines, compare, store } from "../formats/import_changes.ts";
 import type { ImportSource, SourceItem } from "../formats/import_changes.ts";
 import { ItemImporter } from "../formats/item_importer.ts";
+import { printUndo } from "../history/selection.ts";
 import { itemCountText, ProgressCounter } from "../io/counter.ts";
 import { ImportItemParser, ITEM_ENCODINGS, type ItemEncoding } from "../formats/foreign_items.ts";
 import { openInput } from "../io/input.ts";
@@ -32,7 +33,8 @@ value64 (base64), contentType and expiresMs. The output of "keva list --values -
 --prefix '' -w json" and "consul kv export" is accepted too. Items are stored one by one; those that
 have expired, or whose lease has ended, are dropped.
 
-If an import fails, the message says what was stored. It is safe to run it again.
+If an import fails, the message says what was stored. It is safe to run it again. If it succeeds, the
+command that undoes it goes to standard error.
 
 Examples:
   keva import .env --prefix shop/
@@ -160,6 +162,8 @@ async function importChanges(
   const parts = revisions.length > 1 ? `, in ${revisions.length} transactions` : "";
   const when = revisions.length === 0 ? "" : ` (revision ${revisions.at(-1)}${parts})`;
   stdout.write(`${counts}${when}\n`);
+  const [first, last] = [revisions[0], revisions.at(-1)];
+  if (first && last) printUndo(context, { prefix }, { first, last });
 }
 
 async function importItems(context: Context, options: ImportOptions): Promise<void> {
@@ -181,8 +185,12 @@ async function importItems(context: Context, options: ImportOptions): Promise<vo
     warn(context, warning);
   });
   const items: SourceItem[] = [];
-  const put = ({ key, value, ...about }: ExportedItem, place: string) =>
-    client ? client.put(key, value, about) : items.push({ key, value, ...about, place });
+  let written: Written | undefined;
+  const put = async ({ key, value, ...about }: ExportedItem, place: string) => {
+    if (client === undefined) return items.push({ key, value, ...about, place });
+    const { revision } = await client.put(key, value, about);
+    return written = withWrite(written, key, revision);
+  };
   const importer = new ItemImporter({ put, parallel, counter, reader, dryRun });
   try {
     await importer.run(readJsonValues(lines, ITEM_LINE_BYTES_MAX));
@@ -200,4 +208,16 @@ async function importItems(context: Context, options: ImportOptions): Promise<vo
     warn(context, `left out, because the lease has ended: ${itemCountText(importer.leaseEnded)}`);
   }
   context.stdout.write(`stored ${itemCountText(counter.items)}\n`);
+  if (written) printUndo(context, { prefix: written.prefix }, written);
+}
+
+/** The folder that has all stored keys, and the revisions of the first and the last write. */
+type Written = { readonly prefix: Uint8Array; readonly first: number; readonly last: number };
+
+function withWrite(written: Written | undefined, key: Uint8Array, revision: number): Written {
+  const { prefix = key, first = revision, last = revision } = written ?? {};
+  const differsAt = prefix.findIndex((byte, at) => byte !== key[at]);
+  const shared = differsAt === -1 ? prefix : prefix.subarray(0, differsAt);
+  const folder = shared.slice(0, shared.lastIndexOf(0x2f) + 1);
+  return { prefix: folder, first: Math.min(first, revision), last: Math.max(last, revision) };
 }

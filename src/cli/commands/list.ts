@@ -61,7 +61,7 @@ export function listCommand(context: Context) {
     .addOption(consistencyOption())
     .addOption(staleOption())
     .option("--json", "print a line of JSON for each item or folder")
-    .addOption(pastRevisionOption())
+    .addOption(pastRevisionOption(context))
     .addOption(itemVersionsOption())
     .addOption(keyBase64Option("PREFIX"))
     .addOption(keyHexOption("PREFIX"))

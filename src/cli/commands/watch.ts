@@ -10,12 +10,7 @@ import { runUntilSignal } from "../io/interruption.ts";
 import { keyValueJsonLine } from "../io/json_line.ts";
 import { keyBase64Option, keyHexOption, parsePrefix, prefixArgument } from "../io/key_argument.ts";
 import { printNotice } from "../io/messages.ts";
-import {
-  clientCommand,
-  impliedPrefixOption,
-  timeoutOption,
-  wholeNumberParser,
-} from "../io/options.ts";
+import { clientCommand, impliedPrefixOption, momentOption, timeoutOption } from "../io/options.ts";
 import { SIGKILL_GRACE_SECONDS, WatchProgramRunner } from "../programs/event_program.ts";
 
 const EPILOGUE = `
@@ -52,8 +47,11 @@ export function watchCommand(context: Context) {
     .addOption(impliedPrefixOption())
     .option("--initial", "begin with the existing items")
     .addOption(
-      new Option("--from <revision>", "begin with the changes of this revision")
-        .argParser(wholeNumberParser("It must be a revision above 0.", { min: 1 })),
+      momentOption(
+        context,
+        "--from",
+        "begin with the changes of this revision, or after this time or age",
+      ),
     )
     .addOption(
       new Option("--after <id>", "continue after the change with this id").conflicts("from"),

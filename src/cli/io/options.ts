@@ -4,10 +4,12 @@ import { Command, Help, InvalidArgumentError, Option } from "@commander-js/extra
 import {
   formatLeaseId,
   limits,
+  type Moment,
   parseDuration,
   parseHost,
   parseLeaseIdHex,
   parseLocation,
+  parseMoment,
 } from "../../base/mod.ts";
 import { withCompletionKind } from "./value_kind.ts";
 
@@ -217,15 +219,25 @@ export function impliedPrefixOption() {
   return new Option("--prefix", "has no effect, because the argument is always a prefix");
 }
 
-export function pastRevisionOption() {
+type Zoned = { timeZone(): string };
+
+/** An option for a revision, a time or an age. */
+export function momentOption<const Flag extends string>(context: Zoned, flag: Flag, what: string) {
+  return new Option(`${flag} <moment>` as const, what).argParser((text) => momentOf(context, text));
+}
+
+export function pastRevisionOption(context: Zoned) {
   return new Option(
-    "--revision <revision>",
-    "read the state of this revision; now: one state for all items",
-  ).argParser((text): number | "now" => {
-    if (text.toLowerCase() === "now") return "now";
-    if (/^\d{1,15}$/.test(text) && Number(text) > 0) return Number(text);
-    throw new InvalidArgumentError("It must be a revision above 0, or now.");
-  });
+    "--revision <moment>",
+    "read the state of a revision, a time, or an age such as 10m; now: one state for all items",
+  ).argParser((text) => text.toLowerCase() === "now" ? "now" as const : momentOf(context, text));
+}
+
+function momentOf(context: Zoned, text: string): Moment {
+  // Revisions have always been accepted with leading zeros.
+  const moment = parseMoment(text.replace(/^0+(?=\d+$)/, ""), context.timeZone());
+  if (moment.ok) return moment.value;
+  throw new InvalidArgumentError(`It ${moment.error}.`);
 }
 
 export function afterRevisionOption() {

@@ -3,7 +3,8 @@
  * command once. The same bytes are then sent to other nodes, stored in the log, and applied.
  *
  * ```
- * command   named, or kind u8 (17), time u64, account (u16 length), is admin u8, as of u64, named
+ * command   sent, or kind u8 (18), time u64, author (u16 length), sent with a time of 0 (level 4)
+ * sent      named, or kind u8 (17), time u64, account (u16 length), is admin u8, as of u64, named
  *           with a time of 0 (level 4)
  * named     plain, or kind u8 (16), time u64, name of the request, plain with a time of 0
  * plain     kind u8 (1 write, 3 transaction, 4 action), time u64 (ms since 1970; 0 until the leader
@@ -115,8 +116,10 @@ const ACTION = 4;
 const PLAIN_COMMANDS = [WRITE_COMMAND_TAG, TRANSACTION, ACTION];
 const NAMED = 16;
 const WITH_SENDER = 17;
+const WITH_AUTHOR = 18;
 const NAMED_COMMANDS = [...PLAIN_COMMANDS, NAMED];
-const COMMANDS = [...NAMED_COMMANDS, WITH_SENDER];
+const SENT_COMMANDS = [...NAMED_COMMANDS, WITH_SENDER];
+const COMMANDS = [...SENT_COMMANDS, WITH_AUTHOR];
 
 /** Kinds of mutations and steps. */
 const PUT = 1;
@@ -127,6 +130,8 @@ const EXPIRE = 18;
 const PUT_IN_LEASE = 19;
 const KEY_MUTATIONS: readonly number[] = [PUT, DELETE, PUT_FOR, PUT_UNTIL, PUT_IN_LEASE];
 const MUTATIONS = [...KEY_MUTATIONS, EXPIRE, 32, 33];
+/** The author comes on top of the limit, so that a command still fits if it did without one. */
+const AUTHOR_BYTES_MAX = 1024;
 /** Where the time is in an encoded command. */
 const TIME_OFFSET = 1;
 const NO_CHECK = 0xffff;
@@ -191,7 +196,7 @@ export type IdempotentRequest = { readonly name: Uint8Array; readonly plain: Uin
  * logged.
  */
 export function encodeCommand(command: Command): Uint8Array {
-  const writer = new ByteWriter(pooledBytes(64 + commandBytes(command)));
+  const writer = new ByteWriter(pooledBytes(96 + commandBytes(command)));
   writeCommand(writer, command);
   return writer.finish();
 }
@@ -236,7 +241,8 @@ export function commandBytes(command: Command): number {
 }
 
 function writeCommand(writer: ByteWriter, command: Command): void {
-  const { request, sender } = command;
+  const { request, sender, author } = command;
+  if (author !== undefined) writer.u8(WITH_AUTHOR).u64(0).text(author);
   if (sender !== undefined) {
     writeBoolean(writer.u8(WITH_SENDER).u64(0).text(sender.account), sender.isAdmin);
     writer.u64(sender.asOf);
@@ -262,20 +268,30 @@ export function outcomeBytesMax(command: Command): number {
 
 /** Decodes a command. Its keys and values are views of `bytes`, not copies. */
 export function decodeCommand(bytes: Uint8Array): Result<TimestampedCommand, string> {
-  if (bytes.length > limits.commandBytesMax) return err(`command of ${bytes.length} bytes`);
+  const bytesMax = limits.commandBytesMax + (bytes[0] === WITH_AUTHOR ? AUTHOR_BYTES_MAX : 0);
+  if (bytes.length > bytesMax) return err(`command of ${bytes.length} bytes`);
   return decode(bytes, readCommand);
 }
 
 /** Tells a transaction from other commands without decoding it. */
 export function isEncodedTransaction(command: Uint8Array): boolean {
+  return plainKindOf(command) === TRANSACTION;
+}
+
+export function isEncodedWrite(command: Uint8Array): boolean {
+  return plainKindOf(command) === WRITE_COMMAND_TAG;
+}
+
+function plainKindOf(command: Uint8Array): number | undefined {
   let at = 0;
   const skipName = (): number => {
     const lengthAt = at + TIME_OFFSET + 8;
     return lengthAt + 2 + (command[lengthAt] ?? 0) + 256 * (command[lengthAt + 1] ?? 0);
   };
+  if (command[at] === WITH_AUTHOR) at = skipName();
   if (command[at] === WITH_SENDER) at = skipName() + 1 + 8;
   if (command[at] === NAMED) at = skipName();
-  return command[at] === TRANSACTION;
+  return command[at];
 }
 
 /** Writes the leader's time into an encoded command. */
@@ -401,6 +417,12 @@ function readReason<T>(reader: ByteReader, reasons: readonly T[]): T {
 function readCommand(reader: ByteReader): TimestampedCommand {
   const kind = reader.tag(COMMANDS, "command");
   const timeMs = reader.u64();
+  if (kind !== WITH_AUTHOR) return readSent(reader, kind, timeMs);
+  const author = reader.text();
+  return Object.assign(readSent(reader, readInnerKind(reader, SENT_COMMANDS), timeMs), { author });
+}
+
+function readSent(reader: ByteReader, kind: number, timeMs: number): TimestampedCommand {
   if (kind !== WITH_SENDER) return readNamed(reader, kind, timeMs);
   const sender = { account: reader.text(), isAdmin: readBoolean(reader), asOf: reader.u64() };
   return { ...readNamed(reader, readInnerKind(reader, NAMED_COMMANDS), timeMs), sender };

@@ -9,9 +9,9 @@ import type { Action, Check, KeyOrRange, Lifetime, Mutation, Step } from "../typ
 export function describeCommand(bytes: Uint8Array): string {
   const command = decodeCommand(bytes);
   if (!command.ok) return `unreadable command (${command.error})`;
-  const { named, sender } = command.value;
+  const { named, sender, author = sender?.account } = command.value;
   const once = [
-    ...sender === undefined ? [] : [`by ${printableText(sender.account)}`],
+    ...author === undefined ? [] : [`by ${printableText(author)}`],
     ...named === undefined ? [] : [`once as ${printedKey(named.name)}`],
   ];
   if ("action" in command.value) return [...once, describeAction(command.value.action)].join(", ");

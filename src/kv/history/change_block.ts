@@ -4,15 +4,17 @@
  *
  * ```
  * change   length u32 of all of it, revision u64, position u32, time u64, flags u8,
- *          key (u16 length), then the written item and the replaced item, if there is one
+ *          key (u16 length), then the written item and the replaced item, if there is one,
+ *          and the author (u16 length)
  * item     with flag 4 (written) or 8 (replaced) its expiry time u64, then as in a checkpoint
- * flags    1 there is a written item, 2 there is a replaced item
+ * flags    1 there is a written item, 2 there is a replaced item, 16 there is an author, 32 the
+ *          item has expired, 64 its lease has ended
  * ```
  */
 
 import { ByteReader, ByteWriter, partitionPoint, u32At } from "../../base/mod.ts";
 import { readStoredItem, writeStoredItem } from "../items/item_codec.ts";
-import type { KeyRange, Revision, StoredItem } from "../types.ts";
+import type { Attribution, KeyRange, Revision, StoredItem } from "../types.ts";
 
 /**
  * A position in the history, just after the change with number `position` of the log entry
@@ -21,7 +23,7 @@ import type { KeyRange, Revision, StoredItem } from "../types.ts";
 export type Cursor = { readonly revision: Revision; readonly position: number };
 
 /** One change of one key. `item` is null for a deletion, and `previous` for a new key. */
-export type StoredChange = Cursor & {
+export type StoredChange = Cursor & Attribution & {
   readonly timeMs: number;
   readonly key: Uint8Array;
   readonly item: StoredItem | null;
@@ -31,6 +33,8 @@ export type StoredChange = Cursor & {
 const [REVISION_AT, POSITION_AT, TIME_AT, KEY_LENGTH_AT, KEY_AT] = [4, 12, 16, 25, 27];
 const WRITTEN = { exists: 1, expires: 4 };
 const REPLACED = { exists: 2, expires: 8 };
+const HAS_AUTHOR = 16;
+const CAUSES = { expiry: 32, leaseEnd: 64 };
 
 export function isAfter(a: Cursor, b: Cursor): boolean {
   return a.revision === b.revision ? a.position > b.position : a.revision > b.revision;
@@ -65,16 +69,18 @@ export class ChangeBlock {
   }
 
   /** Appends a change, and returns its size. */
-  push({ revision, position, timeMs, key, item, previous }: StoredChange): number {
+  push({ revision, position, timeMs, key, item, previous, author, cause }: StoredChange): number {
+    const attribution = (author === undefined ? 0 : HAS_AUTHOR) | (cause ? CAUSES[cause] : 0);
     const writer = this.#writer as ByteWriter;
     const start = writer.length;
     this.#offsets.push(start);
     this.#bytes = null;
     writer.u32(0).u64(revision).u32(position).u64(timeMs)
-      .u8(flagsOf(item, WRITTEN) | flagsOf(previous, REPLACED))
+      .u8(flagsOf(item, WRITTEN) | flagsOf(previous, REPLACED) | attribution)
       .u16(key.length).raw(key);
     if (item !== null) writeItem(writer, item);
     if (previous !== null) writeItem(writer, previous);
+    if (author !== undefined) writer.text(author);
     writer.patchU32(start, writer.length - start);
     return writer.length - start;
   }
@@ -88,8 +94,11 @@ export class ChangeBlock {
   }
 
   revision(at: number): Revision {
-    const start = this.#start(at) + REVISION_AT;
-    return u32At(this.bytes, start) + u32At(this.bytes, start + 4) * 2 ** 32;
+    return this.#u64(this.#start(at) + REVISION_AT);
+  }
+
+  timeMs(at: number): number {
+    return this.#u64(this.#start(at) + TIME_AT);
   }
 
   position(at: number): number {
@@ -106,6 +115,14 @@ export class ChangeBlock {
     return this.#compare(start, at) <= 0 && (end === null || this.#compare(end, at) > 0);
   }
 
+  /** Compares from the end, because the keys of one application often begin alike. */
+  isOf(at: number, key: Uint8Array): boolean {
+    if (this.#keyBytes(at) !== key.length) return false;
+    const [{ bytes }, start] = [this, this.#start(at) + KEY_AT];
+    for (let i = key.length - 1; i >= 0; i--) if (key[i] !== bytes[start + i]) return false;
+    return true;
+  }
+
   change(at: number): StoredChange {
     const reader = new ByteReader(
       this.bytes.subarray(this.#start(at) + TIME_AT, this.#offsets[at + 1]),
@@ -115,7 +132,18 @@ export class ChangeBlock {
     const read = ({ exists, expires }: typeof WRITTEN) =>
       flags & exists ? readStoredItem(reader, key, flags & expires ? reader.u64() : 0) : null;
     const [revision, position] = [this.revision(at), this.position(at)];
-    return { revision, position, timeMs, key, item: read(WRITTEN), previous: read(REPLACED) };
+    const [item, previous] = [read(WRITTEN), read(REPLACED)];
+    const author = flags & HAS_AUTHOR ? reader.text() : undefined;
+    const cause = flags & CAUSES.expiry
+      ? "expiry"
+      : flags & CAUSES.leaseEnd
+      ? "leaseEnd"
+      : undefined;
+    return { revision, position, timeMs, key, item, previous, author, cause };
+  }
+
+  #u64(start: number): number {
+    return u32At(this.bytes, start) + u32At(this.bytes, start + 4) * 2 ** 32;
   }
 
   #start(at: number): number {

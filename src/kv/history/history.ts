@@ -215,6 +215,27 @@ export class History {
     return { block: this.#remember(stored, block), end: stored };
   }
 
+  /**
+   * The block with the change at `cursor`, or with the next one, and the position before that block.
+   * It is not cached, so that a long search does not displace the blocks that watches need. Null if
+   * it cannot be read.
+   */
+  blockWith(cursor: Cursor): MaybePromise<{ block: ChangeBlock; start: Cursor } | null> {
+    const blocks = this.#blocks;
+    const at = partitionPoint(0, blocks.length, (at) => isAfter(cursor, blocks[at] as StoredBlock));
+    const { revision = this.#floor, position = Infinity } = blocks[at - 1] ?? {};
+    const [start, stored] = [{ revision, position }, blocks[at]];
+    const block = stored === undefined ? this.#open : this.#cached.get(stored);
+    if (block !== undefined || stored === undefined) return { block: block as ChangeBlock, start };
+    const bytes = this.#files.store.readNow(stored, "bulk");
+    if (bytes !== undefined) return { block: new ChangeBlock(bytes), start };
+    return andThen(this.#files.store.readAll([stored], "bulk"), (read) => {
+      if (read.ok) return { block: new ChangeBlock(read.value[0]), start };
+      this.lose(read.error, stored.revision);
+      return null;
+    });
+  }
+
   /** Ends the history after damage that nobody could repair, so that it has no gap (S9). */
   lose({ kind }: Unreadable, revision: Revision): void {
     if (kind === "damaged") this.dropUntil(revision);

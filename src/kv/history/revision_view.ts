@@ -39,6 +39,7 @@ const CHANGED_BYTES = 240;
 const UNCOUNTED_BYTES = 64 * 1024;
 /** Nobody closes a view, so its memory is freed when it was not read for this long. */
 const UNUSED_MS = 10_000;
+const PARKED_MAX = 16;
 
 /** Keeps the memory of all views of one state within a limit. */
 export class RevisionViews {
@@ -46,6 +47,8 @@ export class RevisionViews {
   readonly #history: History;
   /** The views whose memory counts, and when each was last seen to be in use. */
   readonly #large = new Map<RevisionView, number | null>();
+  /** The views whose readers may ask for another page, oldest first. */
+  readonly #parked: RevisionView[] = [];
   #sizeBytes = 0;
 
   constructor(data: PresentItems, history: History) {
@@ -60,6 +63,17 @@ export class RevisionViews {
   at(revision: Revision): RevisionView {
     const onUsed = (view: RevisionView) => this.#used(view);
     return new RevisionView(revision, { data: this.#data, history: this.#history, onUsed });
+  }
+
+  /** Keeps a view that nobody uses any more, or each page would go through the history again. */
+  park(view: RevisionView): void {
+    if (this.#parked.push(view) > PARKED_MAX) this.#parked.shift();
+  }
+
+  /** Takes out a parked view of `revision` that has noted the changes at the start of `range`. */
+  resume(revision: Revision, range: KeyRange): RevisionView | undefined {
+    const at = this.#parked.findIndex((one) => one.revision === revision && one.continues(range));
+    return at === -1 ? undefined : this.#parked.splice(at, 1)[0];
   }
 
   tidy(nowMs: number): void {
@@ -140,6 +154,30 @@ export class RevisionView {
     if (stored !== undefined && stored.revision <= this.revision) return stored;
     const before = this.#changed?.get(latin1Text(key))?.before;
     return before ? { ...before, key } : undefined;
+  }
+
+  /** Whether `key` was written or deleted after the view's revision. */
+  hasChanged(key: Uint8Array): boolean {
+    const stored = this.#sources.data.find(key);
+    return stored ? stored.revision > this.revision : this.#changed?.has(latin1Text(key)) ?? false;
+  }
+
+  /** The first keys of `range` that have changed since, with the items that they had. */
+  changes(
+    range: KeyRange,
+    countMax: number,
+  ): Part<{ readonly keys: { readonly key: Uint8Array; readonly before: StoredItem | null }[] }> {
+    const { changed, rest } = this.#changedIn(range, false, countMax);
+    const keys = changed.map(([text, { before }]) => {
+      const key = latin1Bytes(text);
+      return { key, before: before && { ...before, key } };
+    });
+    return { keys, rest };
+  }
+
+  /** Whether reading `range` can use what the view has noted. */
+  continues(range: KeyRange): boolean {
+    return !this.#isLost && this.#covers(range);
   }
 
   /** Counts the items in a bounded first part of `range`, and returns the rest of the range. */

@@ -32,6 +32,7 @@ export type ThisProcess = {
   readonly configDirectory: string | undefined;
   readonly readLine: (request: LineRequest) => Promise<string | null>;
   hostname(): string;
+  timeZone(): string;
   readonly stdin: {
     readonly isTerminal: boolean;
     /** The whole input, or null if it is longer than `sizeBytesMax`. */
@@ -98,6 +99,7 @@ export function thisProcess(): ThisProcess {
     configDirectory: configDirectory(Deno.build.os, (name) => Deno.env.get(name)),
     readLine,
     hostname,
+    timeZone: () => Temporal.Now.timeZoneId(),
     stdin: {
       isTerminal: Deno.stdin.isTerminal(),
       read: readStdin,

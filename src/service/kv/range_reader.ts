@@ -46,8 +46,9 @@ export class RangeReader {
   readonly revision: Revision;
   /** Why a method has returned null. */
   failure: ServiceError = REFUSALS.compacted;
+  hasFailed = false;
   readonly #state: KvState;
-  readonly #view: RevisionView;
+  #view: RevisionView;
   readonly #turns: Turns;
   /** The items examined since the last pause. The readers of one request share this count. */
   #work = { items: 0 };
@@ -57,6 +58,22 @@ export class RangeReader {
     this.revision = revision;
     this.#view = state.at(revision);
     this.#turns = turns;
+  }
+
+  /** A reader for a page of `range`, which goes on where that of the previous page was parked. */
+  static resumed(
+    state: KvState,
+    revision: Revision,
+    { turns, range }: { readonly turns: Turns; readonly range: KeyRange },
+  ): RangeReader {
+    const reader = new RangeReader(state, revision, turns);
+    reader.#view = state.views.resume(revision, range) ?? reader.#view;
+    return reader;
+  }
+
+  /** Leaves what this reader has found out to that of the next page. It must not be used again. */
+  park(): void {
+    this.#state.views.park(this.#view);
   }
 
   /** A reader of an earlier revision, for the same request. */
@@ -69,6 +86,31 @@ export class RangeReader {
   /** The item under `key`: undefined if there was none, null if the revision is not kept. */
   find(key: Uint8Array): MaybePromise<StoredItem | undefined | null> {
     return this.#use(key, false, (view) => view.get(key));
+  }
+
+  /** Whether `key` was written or deleted after this revision. */
+  hasChanged(key: Uint8Array): MaybePromise<boolean | null> {
+    return this.#use(key, false, (view) => view.hasChanged(key));
+  }
+
+  /** The keys in sorted `ranges` that have changed since, some at a time. A failure yields null. */
+  async *changes(
+    ranges: readonly KeyRange[],
+  ): AsyncGenerator<ReturnType<RevisionView["changes"]>["keys"] | null, void> {
+    for (const range of ranges) {
+      for (let rest: KeyRange | null = range; rest !== null;) {
+        const next: KeyRange = rest;
+        const part = await this.#use(
+          next,
+          false,
+          (view) => view.changes(next, limits.rangeItemsPerTurnMax),
+        );
+        if (part === null) return yield null;
+        rest = part.rest;
+        this.#work.items += part.keys.length;
+        yield part.keys;
+      }
+    }
   }
 
   /** Reads the values of items of this revision. The caller limits their size. */
@@ -93,6 +135,7 @@ export class RangeReader {
       // The advice to write the key again would destroy a newer value.
       const isReplaced = this.#state.isReplaced(loaded.error);
       this.failure = isReplaced ? UNREADABLE_HISTORY : unreadableValue(loaded.error);
+      this.hasFailed = true;
       return null;
     });
   }
@@ -222,6 +265,7 @@ export class RangeReader {
     const readiness = this.#view.prepare(keys, reverse);
     if (readiness === "forgotten") {
       if (this.revision >= this.#state.history.floor) this.failure = UNREADABLE_HISTORY;
+      this.hasFailed = true;
       return null;
     }
     this.#work.items += readiness === "ready" ? CALL_WORK : Infinity;

@@ -8,7 +8,14 @@
  * Invariant: `next` gives every change under the prefix once and in order, or a `reset`.
  */
 
-import { type Clock, limits, type MaybePromise, ok, type Result } from "../../base/mod.ts";
+import {
+  type Clock,
+  limits,
+  type MaybePromise,
+  type Moment,
+  ok,
+  type Result,
+} from "../../base/mod.ts";
 import type { Change, ChangeBatch, Cursor, Item, KeyValue, Revision } from "../../kv/mod.ts";
 import type { Replica } from "../../node/mod.ts";
 import type { Access, Caller } from "../access.ts";
@@ -35,6 +42,8 @@ export type WatchEvent =
   | { kind: "closed"; error: ServiceError };
 
 export type WatchRequest = {
+  /** A time or an age, which the service turns into `after`. */
+  readonly since?: Exclude<Moment, number> | undefined;
   /** Only keys with this prefix are watched. The empty prefix matches all keys. */
   readonly prefix: Uint8Array;
   /** The watch begins after this cursor. By default it begins now. */

@@ -108,7 +108,8 @@ Deno.test("every route states the permission that the service checks", async () 
     if (id === "logIn") continue; // It checks a secret instead.
     asked.clear();
     const parameters = Object.entries(query).filter(([, { required }]) => required)
-      .map(([name, { example }]) => `${name}=${encodeURIComponent(example)}`);
+      .map(([name, { example }]) => `${name}=${encodeURIComponent(example)}`)
+      .concat(id === "revert" ? ["key=a"] : []); // It needs either a key or a prefix.
     const target = `${path.replace("{key}", String(key?.example))}?${parameters.join("&")}`;
     const example = body?.example ?? "";
     const text = typeof example === "string" ? example : JSON.stringify(example);

@@ -169,7 +169,7 @@ Deno.test("wrong arguments for leases and locks are refused before anything is s
     "lease revoke 1 --owner a": /either the id of a lease, or --owner/,
     "lease revoke --owner=": /the name of a caller/,
     "put a b --lease 1 --ttl 1": /cannot be used with/,
-    "list --revision 0": /a revision above 0, or now/,
+    "list --revision 0": /a revision above 0, an age/,
     "lock a ls": /write -- before the command/,
     "lock a --": /no command after --/,
     "lock -- ls": /the name is missing/,

@@ -137,9 +137,13 @@ Deno.test("import stores an export of the first release as it is, and warns once
     const stdin = items.map((item) => `${JSON.stringify(item)}\n`).join("");
     const { exit, stdout, stderr } = await on(cluster, ["import"], { stdin });
     assert.deepEqual([exit, stdout], [0, "stored 2 items\n"]);
-    assert.match(stderr, /^keva: warning: the first key and value look like base64, [^\n]*\n$/);
+    assert.match(
+      stderr,
+      /^keva: warning: the first key and value look like base64, .*\nkeva: to undo .*\n$/,
+    );
     assert.equal((await on(cluster, ["get", NAME?.key ?? ""])).stdout, NAME?.value);
-    assert.equal((await on(cluster, ["import", "--encoding", "text"], { stdin })).stderr, "");
+    const told = await on(cluster, ["import", "--encoding", "text"], { stdin });
+    assert.doesNotMatch(told.stderr, /warning/);
   }));
 
 Deno.test("import accepts the JSON of list and get, and names the item that fails", () =>

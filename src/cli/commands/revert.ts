@@ -1,0 +1,163 @@
+/** `keva revert`: shows what going back to a moment would change, asks, and does it. */
+
+import { limits } from "../../base/mod.ts";
+import { type KevaClient, KevaError, type RevertAnswer } from "../../client/mod.ts";
+import type { Context } from "../context.ts";
+import { connect } from "../connect/connect.ts";
+import { CommandError, describeError, usageError } from "../error.ts";
+import { differenceLines, keptLine } from "../history/difference_lines.ts";
+import {
+  exactOption,
+  MOMENT_HELP,
+  parseSelection,
+  prefixOption,
+  printUndo,
+  revertCommandText,
+  type Selection,
+  SELECTION_HELP,
+  selectionArgument,
+} from "../history/selection.ts";
+import { runInterruptibly } from "../io/interruption.ts";
+import { keyBase64Option, keyHexOption } from "../io/key_argument.ts";
+import { printNotice } from "../io/messages.ts";
+import { clientCommand, momentOption, timeoutOption } from "../io/options.ts";
+
+const EPILOGUE = `
+${SELECTION_HELP}
+You need the permissions to read and to write all of them.
+
+A revert is an ordinary write: watchers see it, and it can be reverted. It fails if one of its keys has
+changed since it was shown. With --from, it undoes only the changes up to that moment, and fails if
+one of those keys has changed later. Locks, and items whose lease or lifetime has ended, stay away.
+
+Up to ${limits.revertKeysMax} keys and about ${
+  limits.revertBytesMax / 2 ** 20
+} MiB are reverted at once. More are reverted in parts, which other clients
+can see. If that stops half way, the message has the command that continues it.
+
+${MOMENT_HELP}
+
+Examples:
+  keva revert app/ --to 10m
+  keva revert app/db/url --to 4711 --yes
+  keva revert app/ --to "2026-03-01 14:02:10" --dry-run`;
+
+/** A question follows at most so many keys, because nobody reads more. */
+const SHOWN_KEYS_MAX = 200;
+
+export function revertCommand(context: Context) {
+  return clientCommand("revert")
+    .summary("undo the changes since a moment")
+    .description("Gives keys the items that they had at a moment. It shows the changes, and asks.")
+    .addArgument(selectionArgument())
+    .addOption(prefixOption())
+    .addOption(exactOption())
+    .addOption(momentOption(context, "--to", "the moment to go back to").makeOptionMandatory())
+    .addOption(momentOption(context, "--from", "undo only the changes up to this moment"))
+    .option("--dry-run", "show all changes, and make none")
+    .option("-y, --yes", "do not ask")
+    .addOption(keyBase64Option())
+    .addOption(keyHexOption())
+    .addOption(timeoutOption())
+    .addHelpText("after", EPILOGUE)
+    .action(async (text, options) => {
+      const { dryRun = false, yes = false } = options;
+      const { stdin, stdout } = context;
+      const selection = parseSelection(text, options);
+      if (!dryRun && !yes && !(stdin.isTerminal && stdout.isTerminal)) {
+        throw usageError("add --yes or --dry-run, because no terminal can be asked");
+      }
+      const client = await connect(context, options);
+      const since = await client.revision({ at: options.to });
+      const job = { ...selection, since, until: await client.revision({ at: options.from }) };
+      const count = await show(context, client, {
+        job,
+        keysMax: dryRun ? Infinity : SHOWN_KEYS_MAX,
+      });
+      if (count === 0) return stdout.write(`There is nothing to revert to revision ${since}.\n`);
+      if (dryRun) return printNotice(context, `to do exactly this: ${revertCommandText(job, job)}`);
+      const ask = (question: string) =>
+        yes ? stdout.write(`${question}\n`) : confirm(context, question);
+      const question = `Revert ${keyCountText(count)} to revision ${since}`;
+      const isLarge = count > limits.revertKeysMax;
+      if (!isLarge && !yes) await ask(`${question}.`);
+      // Only the node knows whether long values fit into one transaction.
+      let done = isLarge ? null : await revert(context, client, { job, inParts: false });
+      if (done === null) {
+        await ask(`${question} in several transactions. Clients will see the states between them.`);
+        done = await revert(context, client, { job, inParts: true }) as Done;
+      }
+      report(context, selection, done);
+    });
+}
+
+type Job = Selection & { readonly since: number; readonly until: number };
+/** `first` is a revision at or before the first write. */
+type Done = RevertAnswer & { readonly first: number };
+
+/** Prints the changes, and returns their number. */
+async function show(
+  context: Context,
+  client: KevaClient,
+  { job, keysMax }: { readonly job: Job; readonly keysMax: number },
+): Promise<number> {
+  const [{ stdout }, zone] = [context, context.timeZone()];
+  let [count, all] = [0, 0];
+  for await (const { key, before, after, kept } of client.diff({ ...job, values: true })) {
+    if (kept === undefined) count++;
+    if (all++ >= keysMax) continue;
+    const reversed = { key, before: after, after: before };
+    await stdout.send(kept ? keptLine(key, kept) : differenceLines(reversed, zone));
+  }
+  if (all > keysMax) stdout.write(`… and ${all - keysMax} more; --dry-run shows all.\n`);
+  return count;
+}
+
+async function confirm({ readLine }: Context, question: string): Promise<void> {
+  const answer = await readLine({
+    prompt: `${question} Go on? [y/N] `,
+    history: [],
+    complete: () => [],
+  });
+  if (!/^y(es)?$/i.test(answer?.trim() ?? "")) throw new CommandError("nothing was changed");
+}
+
+/** Null if the revert needs several transactions, and `inParts` does not allow them. */
+function revert(
+  context: Context,
+  client: KevaClient,
+  { job, inParts }: { readonly job: Job; readonly inParts: boolean },
+): Promise<Done | null> {
+  const again = `some keys may be reverted; to go on: ${revertCommandText(job, job)}`;
+  return runInterruptibly(context, again, async (signal) => {
+    let first: number | undefined;
+    const onProgress = ({ revision }: RevertAnswer) => void (first ??= revision);
+    try {
+      const done = await client.revert({ ...job, inParts, onProgress, signal });
+      return { ...done, first: first ?? done.revision };
+    } catch (error) {
+      if (!(error instanceof KevaError) || signal.aborted) throw error;
+      if (error.code === "stepFailed" && error.effect === "none" && !inParts) return null;
+      const outcome = error.effect === "none" ? "nothing was changed" : again;
+      if (error.code !== "conditionFailed") {
+        throw new CommandError(`${describeError(error, false).text}\n${outcome}`);
+      }
+      const [stop] = outcome.split(";");
+      throw new CommandError(
+        `${error.message}\n${stop}; run it again without --from to see the changes up to now`,
+      );
+    }
+  });
+}
+
+function report(context: Context, selection: Selection, done: Done): void {
+  const { reverted, revision, transactions, first } = done;
+  if (reverted === 0) return context.stdout.write("These keys have been reverted already.\n");
+  const parts = transactions > 1 ? `, in ${transactions} transactions` : "";
+  context.stdout.write(`Reverted ${keyCountText(reverted)} at revision ${revision}${parts}.\n`);
+  printUndo(context, selection, { first, last: revision });
+}
+
+function keyCountText(count: number): string {
+  return count === 1 ? "1 key" : `${count} keys`;
+}

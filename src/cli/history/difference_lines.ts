@@ -1,0 +1,47 @@
+/** Shows how an item differs between two moments. Values are escaped, and shown whole. */
+
+import {
+  bytesEqual,
+  escapedValuePreview,
+  printableText,
+  printedKey,
+  timeText,
+} from "../../base/mod.ts";
+import type { Difference, Version } from "../../client/mod.ts";
+import { keyValueJsonLine } from "../io/json_line.ts";
+
+const KEPT: Readonly<Record<NonNullable<Difference["kept"]>, string>> = {
+  lock: "it belongs to a lock or an election",
+  leaseEnded: "its lease has ended",
+  leased: "it has a lease of a running program now",
+  expired: "it would have expired by now",
+};
+
+/** A line with - for the item that goes, and one with + for the item that comes. */
+export function differenceLines({ key, before, after }: Difference, zone: string): string {
+  const isSameValue = before?.value && after?.value && bytesEqual(before.value, after.value);
+  const line = (sign: string, item: Version | null) => {
+    if (item?.value === undefined) return "";
+    const note = isSameValue ? ` (${propertiesText(item, zone)})` : "";
+    return `${sign} ${printedKey(key)} ${escapedValuePreview(item.value, Infinity)}${note}\n`;
+  };
+  return line("-", before) + line("+", after);
+}
+
+export function keptLine(key: Uint8Array, reason: keyof typeof KEPT): string {
+  return `= ${printedKey(key)} stays as it is: ${KEPT[reason]}\n`;
+}
+
+export function differenceJsonLine({ before, after, ...rest }: Difference): string {
+  const [old, now] = [before, after].map((item) => item && JSON.parse(keyValueJsonLine(item)));
+  return keyValueJsonLine({ ...rest, before: old, after: now });
+}
+
+function propertiesText({ contentType, lease, expiresMs }: Version, zone: string): string {
+  const lifetime = lease !== undefined
+    ? `lease ${lease}`
+    : expiresMs !== undefined
+    ? `until ${timeText(expiresMs, zone)}`
+    : "permanent";
+  return printableText(`${contentType || "no content type"}, ${lifetime}`);
+}

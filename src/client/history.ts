@@ -1,0 +1,152 @@
+/** Reads the changes of keys and the differences between two moments, and reverts them. */
+
+import { KevaError, notKevaError } from "./error.ts";
+import { bytesFromJsonField, pickLeaseOrExpiry } from "./json_fields.ts";
+import { bytesParameter, momentParameter, withParameters } from "./key_target.ts";
+import type {
+  Difference,
+  DiffOptions,
+  HistoryOptions,
+  KeySelection,
+  PastChange,
+  RevertAnswer,
+  RevertOptions,
+  Version,
+} from "./types.ts";
+
+type Fields = Record<string, unknown>;
+type Send = (method: "GET" | "POST", target: string) => Promise<Fields>;
+
+const ROUTE = "/v1/history";
+const PAGE_ITEMS_MAX = 1_000;
+
+/** Returns the revision after which all changes were listed, unless the limit came first. */
+export async function* history(
+  send: Send,
+  options: HistoryOptions,
+): AsyncGenerator<PastChange, number | undefined, void> {
+  let rest = { ...readParameters(options), ...momentParameter("since", options.since) };
+  for (let left = options.limit ?? Infinity; left > 0;) {
+    const limit = String(Math.min(left, PAGE_ITEMS_MAX));
+    const { changes, since, next } = await send("GET", withParameters(ROUTE, { ...rest, limit }));
+    yield* (changes as Fields[]).map(changeOf);
+    if (next === undefined) return Number(since);
+    left -= (changes as Fields[]).length;
+    // An age would mean a later moment with each page.
+    rest = {
+      ...rest,
+      next: String(next),
+      ...options.since !== undefined && { since: String(since) },
+    };
+  }
+  return undefined;
+}
+
+export async function* diff(
+  send: Send,
+  options: DiffOptions,
+): AsyncGenerator<Difference, void, void> {
+  for (let rest = spanParameters(options);;) {
+    const target = withParameters(`${ROUTE}/diff`, { ...readParameters(options), ...rest });
+    const page = await send("GET", target);
+    yield* (page["differences"] as Fields[]).map(differenceOf);
+    if (page["next64"] === undefined) return;
+    rest = nextPage(page);
+  }
+}
+
+/** `since` and `until` are revisions, so that a request which is sent again means the same. */
+export async function revert(
+  send: Send,
+  options: RevertOptions & { readonly since: number; readonly until: number },
+): Promise<RevertAnswer> {
+  const fixed = { ...keyParameters(options), ...options.inParts === true && { in_parts: "true" } };
+  let done = { revision: options.until, reverted: 0, kept: 0, transactions: 0 };
+  for (let rest = spanParameters(options);;) {
+    const target = withParameters(`${ROUTE}/revert`, { ...fixed, ...rest });
+    const part = await send("POST", target).catch((error) => {
+      if (!(error instanceof KevaError) || done.reverted === 0) throw error;
+      const next =
+        `${done.reverted} keys were reverted before that; the same revert goes on with the rest.`;
+      throw new KevaError({
+        ...error,
+        message: error.message,
+        effect: "unknown",
+        next,
+        cause: error,
+      });
+    });
+    done = {
+      revision: Number(part["revision"]),
+      reverted: done.reverted + Number(part["reverted"]),
+      kept: done.kept + Number(part["kept"]),
+      transactions: done.transactions + Number(part["reverted"] !== 0),
+    };
+    if (part["next64"] === undefined) return done;
+    options.onProgress?.(done);
+    rest = nextPage(part);
+  }
+}
+
+function keyParameters({ key, prefix }: KeySelection): Record<string, string> {
+  return { ...bytesParameter("key", key), ...bytesParameter("prefix", prefix) };
+}
+
+function readParameters(options: HistoryOptions | DiffOptions): Record<string, string> {
+  const { values, consistency } = options;
+  return {
+    ...keyParameters(options),
+    ...values === true && { values: "true" },
+    ...consistency === "stale" && { consistency },
+  };
+}
+
+function spanParameters({ since, until }: DiffOptions | RevertOptions): Record<string, string> {
+  return { ...momentParameter("since", since), ...momentParameter("until", until) };
+}
+
+function nextPage({ since, until, next64 }: Fields): Record<string, string> {
+  return { since: String(since), until: String(until), after64: String(next64) };
+}
+
+function changeOf(fields: Fields): PastChange {
+  const { author, cause } = fields as Pick<PastChange, "author" | "cause">;
+  const about = {
+    key: keyOf(fields),
+    revision: Number(fields["revision"]),
+    timeMs: Number(fields["timeMs"]),
+    ...author !== undefined && { author },
+    ...cause !== undefined && { cause },
+  };
+  return fields["kind"] === "put"
+    ? { kind: "put", ...about, ...versionOf(fields) }
+    : { kind: "delete", ...about };
+}
+
+function differenceOf(fields: Fields): Difference {
+  const { before, after } = fields as { before?: Fields; after?: Fields };
+  const { kept } = fields as Pick<Difference, "kept">;
+  return {
+    key: keyOf(fields),
+    before: before ? versionOf(before) : null,
+    after: after ? versionOf(after) : null,
+    ...kept !== undefined && { kept },
+  };
+}
+
+function keyOf(fields: Fields): Uint8Array {
+  const key = bytesFromJsonField(fields, "key");
+  if (key === undefined) throw notKevaError("the node listed a change without a key");
+  return key;
+}
+
+function versionOf(fields: Fields): Version {
+  const value = bytesFromJsonField(fields, "value");
+  return {
+    revision: Number(fields["revision"]),
+    contentType: String(fields["contentType"]),
+    ...pickLeaseOrExpiry(fields),
+    bytes: Number(fields["bytes"]),
+    ...value && { value },
+  };
+}

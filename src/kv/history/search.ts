@@ -1,0 +1,70 @@
+/**
+ * Lists the changes of a key or a range, the newest first. A change names the revision of the item
+ * that it has replaced, so the versions of one key are found without reading the blocks between
+ * them. Only before the key's creation must all blocks be searched, for an earlier deletion.
+ */
+
+import { limits } from "../../base/mod.ts";
+import type { KeyOrRange, Revision, StoredItem } from "../types.ts";
+import { type Cursor, isAfter, type StoredChange } from "./change_block.ts";
+import type { History } from "./history.ts";
+
+type State = {
+  readonly history: History;
+  readonly now: Cursor;
+  find(key: Uint8Array): StoredItem | undefined;
+};
+
+export type ChangeSearch = {
+  readonly keys: KeyOrRange;
+  /** The search begins with this change, or the one before it. By default with the newest. */
+  readonly from?: Cursor | undefined;
+  /** The changes of this revision and of earlier ones are left out. */
+  readonly since: Revision;
+  /** Returns false if it has no room for the change, which ends the search. */
+  readonly visit: (change: StoredChange) => boolean;
+  readonly pause: () => Promise<void>;
+};
+
+/** The search pauses after this much of the history. */
+const TURN_BYTES = 512 * 1024;
+
+/** Returns the `from` with which to go on, or null at the end of the history. */
+export async function searchChanges(
+  state: State,
+  { keys, from, since, visit, pause }: ChangeSearch,
+): Promise<Cursor | null | "unreadable"> {
+  const { history } = state;
+  const isOne = keys instanceof Uint8Array;
+  const present = isOne && from === undefined ? state.find(keys) : undefined;
+  let cursor = present ? endOf(present.revision) : from ?? state.now;
+  const isLeft = () => cursor.revision > Math.max(since, history.floor);
+  for (let [bytes, pausedAtBytes] = [0, 0]; isLeft();) {
+    if (bytes >= limits.historySearchBytesMax) return cursor;
+    if (bytes - pausedAtBytes >= TURN_BYTES) {
+      pausedAtBytes = bytes;
+      await pause();
+      continue;
+    }
+    const found = await history.blockWith(cursor);
+    if (found === null) return isLeft() ? "unreadable" : null;
+    const { block, start } = found;
+    bytes += block.sizeBytes;
+    let next = start;
+    for (let at = block.firstAfter(cursor) - 1; at >= 0; at--) {
+      if (!(isOne ? block.isOf(at, keys) : block.isIn(at, keys))) continue;
+      const change = block.change(at);
+      const { revision, position, previous } = change;
+      if (revision <= Math.max(since, history.floor)) return null;
+      if (!visit(change)) return { revision, position };
+      const earlier = isOne && previous ? endOf(previous.revision) : start;
+      next = isAfter(start, earlier) ? earlier : start;
+    }
+    cursor = next;
+  }
+  return null;
+}
+
+function endOf(revision: Revision): Cursor {
+  return { revision, position: Infinity };
+}

@@ -1,0 +1,276 @@
+/** The changes of keys with their times and authors, differences between revisions, and reverts. */
+
+import { err, limits, type Moment, ok, successor } from "../../base/mod.ts";
+import {
+  type Attribution,
+  type Cursor,
+  type Item,
+  type KeyOrRange,
+  type KeyRange,
+  rangeOfKeys,
+  type Revision,
+  searchChanges,
+  type StoredChange,
+  type StoredItem,
+  withValue,
+} from "../../kv/mod.ts";
+import { type Access, type Caller, PermissionCheck } from "../access.ts";
+import { type Answer, readFailure, type ServiceError, UNREADABLE_HISTORY } from "../errors.ts";
+import { intersection, rangeBeyond } from "../key_ranges.ts";
+import { keyOnly } from "../kv/item_stream.ts";
+import type { LeaseService } from "../kv/leases.ts";
+import { RangeReader } from "../kv/range_reader.ts";
+import { linearize } from "../linearize.ts";
+import type { ReadOptions, RequestOptions } from "../types.ts";
+import { checkKeys } from "../validation.ts";
+import { type Comparison, type Difference, differencesIn } from "./differences.ts";
+import { Moments, type MomentsOptions } from "./moments.ts";
+import { checkRevertAllowed, executeRevert, planRevert, type RevertAnswer } from "./revert.ts";
+
+type Options = MomentsOptions & { readonly access: Access; readonly leases: LeaseService };
+
+/** An item whose value is empty unless values were asked for. */
+export type Version = Item & { readonly bytes: number };
+
+type PageRequest = { readonly keys: KeyOrRange; readonly limit: number; readonly values: boolean };
+
+export type ChangesRequest = PageRequest & {
+  /** Only the changes after this moment are listed. By default all that the node has. */
+  readonly since?: Moment | undefined;
+  readonly from?: Cursor | undefined;
+};
+
+export type PastChange = Attribution & {
+  readonly key: Uint8Array;
+  readonly revision: Revision;
+  readonly timeMs: number;
+  /** Null for a deletion. */
+  readonly item: Version | null;
+};
+
+export type ChangesAnswer = {
+  /** All changes after this revision are on this or a later page. */
+  readonly since: Revision;
+  readonly changes: readonly PastChange[];
+  readonly next: Cursor | null;
+};
+
+type Span = {
+  readonly since: Moment;
+  /** By default the newest revision. */
+  readonly until?: Moment | undefined;
+  /** The key after which the page begins. */
+  readonly after?: Uint8Array | undefined;
+};
+
+export type DifferencesAnswer = {
+  readonly since: Revision;
+  readonly until: Revision;
+  readonly differences: readonly Difference<Version>[];
+  readonly next: Uint8Array | null;
+};
+
+export type RevertRequest = Span & {
+  readonly keys: KeyOrRange;
+  /** Whether to write the first part of a revert that is too large for one transaction. */
+  readonly inParts: boolean;
+};
+
+/** A page ends after so many changed keys, also if most of them have changed back. */
+const EXAMINED_KEYS_MAX = 10_000;
+
+export class HistoryService {
+  readonly moments: Moments;
+  readonly #options: Options;
+
+  constructor(options: Options) {
+    this.#options = options;
+    this.moments = new Moments(options);
+  }
+
+  /** A page of changes, the newest first. Keys that the caller may not read are left out. */
+  async changes(
+    caller: Caller,
+    request: ChangesRequest,
+    options: ReadOptions,
+  ): Answer<ChangesAnswer> {
+    const { access, commands, replica } = this.#options;
+    const { keys, from, limit, values } = request;
+    const permission = this.#readPermission(caller, keys);
+    const refused = await this.#begin(permission, keys, options);
+    if (refused !== null) return err(refused);
+    const since = request.since === undefined ? ok(0) : await this.moments.resolve(request.since);
+    const readable = access.readable(caller, "read");
+    if (!since.ok) return since;
+    if (!readable.ok) return readable;
+    const [{ state }, turns] = [replica, commands.turnsOf(caller)];
+    const found: StoredChange[] = [];
+    let bytes = 0;
+    const visit = (change: StoredChange): boolean => {
+      if (readable.value.includes?.(change.key) === false) return true;
+      bytes += change.key.length + (values ? change.item?.length ?? 0 : 0);
+      if (found.length === limit || (found.length > 0 && bytes > limits.listBytesMax)) return false;
+      // The key is a part of a block, which must not stay in memory.
+      const key = change.key.slice();
+      found.push({ ...change, key, item: change.item && { ...change.item, key }, previous: null });
+      return true;
+    };
+    const search = { keys, from, since: since.value, visit, pause: turns.pause };
+    const next = await searchChanges(state, search);
+    const items = values ? found.flatMap(({ item }) => item ?? []) : [];
+    const read = await turns.awaitDisk(Promise.resolve(state.values.get(items)), bytes);
+    if (next === "unreadable" || !read.ok || state.isClosed) return err(UNREADABLE_HISTORY);
+    // The history may have become shorter meanwhile.
+    const reached = request.since === undefined
+      ? ok(state.history.floor)
+      : await this.moments.resolve(since.value);
+    const denied = permission.recheck();
+    if (denied !== null) return err(denied);
+    if (!reached.ok) return reached;
+    let at = 0;
+    const changes = found.map(({ key, revision, timeMs, author, cause, item }) => {
+      const version = item && versionOf(item, values ? read.value[at++] : undefined);
+      return { key, revision, timeMs, author, cause, item: version };
+    });
+    return ok({ since: reached.value, changes, next });
+  }
+
+  /** A page of the keys whose items differ. Keys that the caller may not read are left out. */
+  async differences(
+    caller: Caller,
+    request: PageRequest & Span,
+    options: ReadOptions,
+  ): Answer<DifferencesAnswer> {
+    const permission = this.#readPermission(caller, request.keys);
+    const refused = await this.#begin(permission, request.keys, options);
+    if (refused !== null) return err(refused);
+    const answer = await this.#compare(caller, request, async (range, comparison) => {
+      const readable = this.#options.access.readable(caller, "read");
+      if (!readable.ok) return readable;
+      const page = await pageOf(intersection(range, readable.value.ranges()), comparison, request);
+      const { earlier, later } = comparison;
+      return page && ok({ since: earlier.revision, until: later.revision, ...page });
+    });
+    const denied = permission.recheck();
+    return denied === null ? answer : err(denied);
+  }
+
+  /**
+   * Gives the keys that differ between `since` and `until` their earlier items again. It changes
+   * nothing if one of them has changed after `until`, unless that gave it the earlier item. So a
+   * repeated request does no harm.
+   */
+  async revert(
+    caller: Caller,
+    request: RevertRequest,
+    options: RequestOptions,
+  ): Answer<RevertAnswer> {
+    const { access, commands, leases, replica } = this.#options;
+    const deadlineAt = commands.deadline(options);
+    const check = () => checkRevertAllowed(access, caller, request.keys);
+    const permission = new PermissionCheck(access, caller, check);
+    const consistency = "linearizable";
+    const refused = await this.#begin(permission, request.keys, { ...options, consistency });
+    if (refused !== null) return err(refused);
+    const plan = await this.#compare(caller, request, (range, comparison) => {
+      const present = comparison.later.at(replica.state.applied);
+      return planRevert(range, { ...comparison, present, inParts: request.inParts });
+    });
+    if (!plan.ok) return plan;
+    const writing = commands.until(deadlineAt, options);
+    return await executeRevert(plan.value, { commands, leases, access, permission, writing });
+  }
+
+  #readPermission(caller: Caller, keys: KeyOrRange): PermissionCheck {
+    const { access } = this.#options;
+    return new PermissionCheck(access, caller, () => {
+      if (keys instanceof Uint8Array) return access.check(caller, "read", keys);
+      const readable = access.readable(caller, "read");
+      return readable.ok ? null : readable.error;
+    });
+  }
+
+  /** Checks the request, and waits until the state is current and the caller has its turn. */
+  async #begin(
+    permission: PermissionCheck,
+    keys: KeyOrRange,
+    options: ReadOptions,
+  ): Promise<ServiceError | null> {
+    const { commands, replica } = this.#options;
+    const refused = checkKeys(keys) ?? permission.check() ??
+      (options.consistency === "stale"
+        ? replica.outage && readFailure(replica.outage)
+        : await linearize(replica, commands.deadline(options)));
+    if (refused !== null) return refused;
+    await commands.turnsOf(permission.caller).beginLongRead();
+    return permission.recheck();
+  }
+
+  /** Calls `use` with readers of both revisions. It returns null if one of them has failed. */
+  async #compare<T extends { readonly next: Uint8Array | null }>(
+    caller: Caller,
+    { keys, since, until, after }: Span & { readonly keys: KeyOrRange },
+    use: (range: KeyRange, comparison: Comparison) => Promise<Awaited<Answer<T>> | null>,
+  ): Answer<T> {
+    const { commands, replica } = this.#options;
+    const first = await this.moments.resolve(since);
+    if (!first.ok) return first;
+    const last = await this.moments.resolve(until ?? replica.state.applied);
+    if (!last.ok) return last;
+    if (first.value > last.value) {
+      const detail = `Revision ${first.value} must not be after revision ${last.value}.`;
+      return err({ code: "parameterInvalid", effect: "none", detail });
+    }
+    const all = rangeOfKeys(keys);
+    const range = after ? rangeBeyond(all, { start: after, end: successor(after) }, false) : all;
+    const [{ state, clusterTimeMs: nowMs }, turns] = [replica, commands.turnsOf(caller)];
+    const earlier = RangeReader.resumed(state, first.value, { turns, range });
+    const later = RangeReader.resumed(state, last.value, { turns, range });
+    const answer = await use(range, { earlier, later, state, nowMs });
+    if (answer === null) {
+      return err(await this.moments.explain(earlier.hasFailed ? earlier.failure : later.failure));
+    }
+    if (answer.ok && answer.value.next !== null) { for (const one of [earlier, later]) one.park(); }
+    return answer;
+  }
+}
+
+async function pageOf(
+  ranges: readonly KeyRange[],
+  comparison: Comparison,
+  { limit, values }: PageRequest,
+): Promise<Pick<DifferencesAnswer, "differences" | "next"> | null> {
+  const found: Difference<StoredItem>[] = [];
+  let [bytes, examined] = [0, 0];
+  let [last, next]: (Uint8Array | null)[] = [null, null];
+  for await (const one of differencesIn(ranges, comparison)) {
+    if (one === null) return null;
+    const { key, before, after } = one;
+    const differs = before !== null || after !== null;
+    if (differs) bytes += key.length + (values ? (before?.length ?? 0) + (after?.length ?? 0) : 0);
+    const isFull = found.length === limit || (found.length > 0 && bytes > limits.listBytesMax);
+    if ((differs && isFull) || examined++ === EXAMINED_KEYS_MAX) {
+      next = last;
+      break;
+    }
+    if (differs) found.push(one);
+    last = key;
+  }
+  const load = (reader: RangeReader, side: "before" | "after") =>
+    values ? reader.load(found.flatMap((one) => one[side] ?? [])) : [];
+  const [before, after] = [
+    await load(comparison.earlier, "before"),
+    await load(comparison.later, "after"),
+  ];
+  if (before === null || after === null) return null;
+  const differences = found.map((one) => ({
+    ...one,
+    before: one.before && versionOf(one.before, before.shift()?.item.value),
+    after: one.after && versionOf(one.after, after.shift()?.item.value),
+  }));
+  return { differences, next: next ?? null };
+}
+
+function versionOf(stored: StoredItem, value: Uint8Array | undefined): Version {
+  return { ...value ? withValue(stored, value) : keyOnly(stored).item, bytes: stored.length };
+}

@@ -1,0 +1,98 @@
+/** Turns times and ages into revisions, and explains why a moment is out of reach. */
+
+import { type Clock, err, type Moment, ok, sleep, timeText } from "../../base/mod.ts";
+import { type Revision, revisionAtTime, type TimeJump } from "../../kv/mod.ts";
+import type { Replica } from "../../node/mod.ts";
+import type { ClusterView, HistoryStatus } from "../../wire/mod.ts";
+import type { Commands } from "../commands.ts";
+import {
+  type Answer,
+  refusal,
+  REFUSALS,
+  type ServiceError,
+  UNREADABLE_HISTORY,
+} from "../errors.ts";
+import { linearize } from "../linearize.ts";
+
+export type MomentsOptions = {
+  readonly replica: Replica;
+  readonly clock: Clock;
+  readonly commands: Commands;
+  readonly clusterView: () => Promise<ClusterView>;
+};
+
+type Reach = Pick<HistoryStatus, "oldestRevision" | "sinceMs">;
+
+/** A client's clock may be ahead by this much, so a time so near in the future is waited for. */
+const AHEAD_MS_MAX = 2_000;
+
+export class Moments {
+  readonly #options: MomentsOptions;
+
+  constructor(options: MomentsOptions) {
+    this.#options = options;
+  }
+
+  /** The revision at `moment`. The state must be as current as the request needs it. */
+  async resolve(moment: Moment): Answer<Revision> {
+    const { replica, clock, commands } = this.#options;
+    if (typeof moment === "number") {
+      if (moment > replica.state.applied) return err(REFUSALS.futureRevision);
+      return moment < replica.state.history.floor ? err(await this.#tooOld()) : ok(moment);
+    }
+    const nowMs = replica.clusterTimeMs;
+    const isAge = "ageMs" in moment;
+    const timeMs = isAge ? Math.max(0, nowMs - moment.ageMs) : moment.timeMs;
+    if (timeMs > nowMs + AHEAD_MS_MAX) {
+      const detail = `${timeText(timeMs)} is in the future; the cluster's time is ${
+        timeText(nowMs)
+      }.`;
+      return err(refusal("revisionFuture", detail));
+    }
+    if (timeMs > nowMs) {
+      await sleep(clock, timeMs - nowMs);
+      const failed = await linearize(replica, commands.deadline());
+      if (failed !== null) return err(failed);
+    }
+    const found = await revisionAtTime(replica.state, { timeMs, isAge });
+    if (found.ok) return found;
+    if (found.error === "forgotten") return err(await this.#tooOld());
+    return err(found.error === "unreadable" ? UNREADABLE_HISTORY : ambiguous(found.error));
+  }
+
+  /** Adds to the error for a revision that is too old how far the nodes reach back. */
+  async explain(error: ServiceError): Promise<ServiceError> {
+    return error.code === "revisionCompacted" ? await this.#tooOld() : error;
+  }
+
+  async #tooOld(): Promise<ServiceError> {
+    const { replica, clusterView } = this.#options;
+    if (replica.state.isClosed) return REFUSALS.compacted;
+    const { floor, floorTimeMs } = replica.state.history;
+    const own: Reach = { oldestRevision: floor, ...floorTimeMs > 0 && { sinceMs: floorTimeMs } };
+    let [longest, other] = [own, ""];
+    for (const { id, clientAddress, status } of (await clusterView()).members) {
+      if (
+        status?.history === undefined || status.history.oldestRevision >= longest.oldestRevision
+      ) {
+        continue;
+      }
+      longest = status.history;
+      other = `, and that of ${id} at ${clientAddress} to ${reachText(longest)}`;
+    }
+    const detail = `The history of ${replica.id} reaches back to ${reachText(own)}${other}.`;
+    return refusal("revisionCompacted", detail);
+  }
+}
+
+function reachText({ oldestRevision, sinceMs }: Reach): string {
+  return `revision ${oldestRevision}${sinceMs === undefined ? "" : ` (${timeText(sinceMs)})`}`;
+}
+
+function ambiguous({ revision, fromMs, toMs }: TimeJump): ServiceError {
+  return refusal(
+    "parameterInvalid",
+    `The cluster's time was set back from ${timeText(fromMs)} to ${timeText(toMs)} at revision ` +
+      `${revision}, so this time does not name one moment; give a revision.`,
+  );
+}

@@ -1,0 +1,152 @@
+/** `keva history`, `diff` and `revert`, and the commands that print how to undo them. */
+
+import assert from "node:assert/strict";
+import { utf8 } from "../../../src/base/mod.ts";
+import { run } from "../../../src/cli/mod.ts";
+import type { Fetch, KevaClient } from "../../../src/mod.ts";
+import { clientOf, textOf } from "../../client/real_client.ts";
+import { until } from "../../support/wait.ts";
+import { withLimits } from "../../support/with_limits.ts";
+import { type Transcript, world } from "../fake_context.ts";
+import { withCluster } from "../machines.ts";
+
+type Options = {
+  readonly stdin?: string;
+  /** Answers the questions. With it, there is a terminal. */
+  readonly answer?: (prompt: string) => string | Promise<string>;
+  readonly intercept?: (url: string) => Response | undefined;
+};
+type Keva = (line: string, options?: Options) => Promise<Transcript>;
+
+function withKeva(test: (keva: Keva, client: KevaClient) => Promise<void>): Promise<void> {
+  return withCluster((cluster) =>
+    test(async (line, { stdin = "", answer, intercept } = {}) => {
+      const fetch: Fetch = async (url, init) =>
+        intercept?.(String(url)) ?? await cluster.node("n1").fetch(url, init);
+      const [name = "", ...rest] = line.split(" ").map((word) => word === '""' ? "" : word);
+      const given = world({
+        args: [name, "--endpoints", "n1:2", ...rest],
+        stdin: answer ? "terminal" : utf8(stdin),
+        overrides: { fetch, ...answer && { readLine: async ({ prompt }) => await answer(prompt) } },
+      });
+      Object.assign(given.context.stdout, { isTerminal: answer !== undefined });
+      return { exit: await run(given.context), stdout: given.stdout(), stderr: given.stderr() };
+    }, clientOf(cluster))
+  );
+}
+
+async function itemsOf(client: KevaClient): Promise<string> {
+  const items = await Array.fromAsync(client.list({ values: true }));
+  return items.map(({ key, value }) => `${textOf(key)}=${textOf(value)}`).join(" ");
+}
+
+/** The command that a message ends with. */
+function commandIn({ stderr }: Transcript): string {
+  return /: keva (revert .*)\n$/.exec(stderr)?.[1] ?? assert.fail(stderr);
+}
+
+Deno.test("history and diff escape what could control a terminal", () =>
+  withKeva(async (keva, client) => {
+    const { revision } = await client.put("app/a\n", Uint8Array.of(0xff, 0x1b));
+    const later = await client.put("app/a\n", "two\nlines");
+    const { stdout } = await keva("history app/");
+    const times = / \d{4}-\d\d-\d\d \d\d:\d\d:\d\d\.\d{3}\+0[12]:00 /g;
+    assert.equal(
+      stdout.replace(times, " TIME "),
+      `${later.revision} TIME - put $'app/a\\n' two\\nlines\n${revision} TIME - put $'app/a\\n' \\xff\\x1b\n`,
+    );
+    assert.equal(
+      (await keva(`diff app/ --since ${revision}`)).stdout,
+      "- $'app/a\\n' \\xff\\x1b\n+ $'app/a\\n' two\\nlines\n",
+    );
+  }));
+
+Deno.test("the history of a key ends with the item from before it", () =>
+  withKeva(async (keva, client) => {
+    await client.put("a", "erased");
+    const { revision } = await client.put("a", "old");
+    await client.eraseHistory();
+    await until(
+      "the erasure",
+      () => client.revision({ at: revision - 1 }).then(() => false, () => true),
+    );
+    await client.delete("a");
+    const { stdout } = await keva("history a");
+    assert.match(stdout, RegExp(`^\\d+ \\S+ \\S+ - delete a\\n${revision} - - - put a old\\n$`));
+    const refused = await keva(`revert a --to ${revision - 1} --yes`);
+    assert.match(refused.stderr, /history of n1 reaches back to revision \d+ .*keva backup print/s);
+  }));
+
+Deno.test("revert asks, and fails if a key changes before the answer", () =>
+  withKeva(async (keva, client) => {
+    const { revision } = await client.put("app/a", "1");
+    await client.put("app/a", "2");
+    const line = `revert app/ --to ${revision}`;
+    assert.equal((await keva(line)).exit, 2);
+    const declined = await keva(line, { answer: () => "" });
+    assert.deepEqual([declined.exit, declined.stdout], [1, "- app/a 2\n+ app/a 1\n"]);
+    const late = await keva(line, { answer: () => client.put("app/a", "3").then(() => "y") });
+    assert.match(late.stderr, /app\/a has changed since revision \d+\.\n.*nothing was changed/);
+    assert.equal(await itemsOf(client), "app/a=3");
+    const done = await keva(line, { answer: () => "yes" });
+    assert.equal(await itemsOf(client), "app/a=1");
+    await keva(`${commandIn(done)} --yes`);
+    assert.equal(await itemsOf(client), "app/a=3");
+  }));
+
+Deno.test("a revert in parts says so, and can be continued after a failure", () =>
+  withLimits({ revertKeysMax: 2 }, () =>
+    withKeva(async (keva, client) => {
+      for (const key of "abcde") await client.put(`app/${key}`, key);
+      const undo = commandIn(await keva("delete --prefix app/"));
+      const intercept = (url: string) =>
+        url.includes("revert") && url.includes("after64")
+          ? new Response("", { status: 418 })
+          : undefined;
+      const stopped = await keva(`${undo} --yes`, { intercept });
+      assert.match(stopped.stdout, /Revert 5 keys .* in several transactions/);
+      assert.deepEqual([stopped.exit, await itemsOf(client)], [1, "app/a=a app/b=b"]);
+      const rest = await keva(`${commandIn(stopped)} --yes`);
+      assert.match(rest.stdout, /Reverted 3 keys at revision \d+, in 2 transactions/);
+      assert.equal(await itemsOf(client), "app/a=a app/b=b app/c=c app/d=d app/e=e");
+    })));
+
+Deno.test("the commands that delete and import print undo exactly their changes", () =>
+  withKeva(async (keva, client) => {
+    for (const key of ["app/a", "apple", "-x"]) await client.put(key, "1");
+    const before = await itemsOf(client);
+    assert.equal(
+      (await keva("delete --prefix app --dry-run")).stdout,
+      "- app/a\n- apple\nwould delete 2 items (dry run; nothing was deleted)\n",
+    );
+    const items = '{"key":"app/a","value":"2"}\n{"key":"app/b/c","value":"2"}\n';
+    const runs = [
+      ["delete --prefix app", ""],
+      ['delete --prefix "" --all', ""],
+      ["delete --prefix -- -", ""],
+      ["import --prefix app/ --format env --prune", "B=2\n"],
+      ["import", items],
+    ] as const;
+    for (const [line, stdin] of runs) {
+      const undo = commandIn(await keva(line, { stdin }));
+      assert.notEqual(await itemsOf(client), before);
+      await client.put("app/later", "stays");
+      assert.equal((await keva(undo.replace("revert", "revert --yes"))).exit, 0, undo);
+      assert.ok((await client.delete("app/later")).existed);
+      assert.equal(await itemsOf(client), before, line);
+    }
+  }));
+
+Deno.test("get, list, export and watch take an age", () =>
+  withKeva(async (keva, client) => {
+    const { revision } = await client.put("a", "1");
+    assert.equal((await keva("get a --revision 0s")).stdout, "1");
+    assert.match((await keva("get a --revision 1h")).stderr, /does not exist at that time/);
+    assert.equal((await keva("list --revision 1h")).stdout, "");
+    await client.delete("a");
+    assert.match((await keva(`export --revision ${revision}`)).stdout, /^{"key":"a","value":"1"/);
+    for await (const event of client.watch({ from: { ageMs: 3_600_000 } })) {
+      assert.deepEqual([event.kind, event.revision], ["put", revision]);
+      break;
+    }
+  }));
