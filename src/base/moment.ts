@@ -45,9 +45,9 @@ function timeIn(time: Temporal.PlainDateTime, zone: string): Result<Moment, stri
   );
 }
 
-/** Formats a time so that {@link parseMoment} reads it, as in `2026-03-01 14:02:10.500+01:00`. */
+/** Formats a time so that {@link parseMoment} reads it, as in `2026-03-01T14:02:10.500+01:00`. */
 export function timeText(timeMs: number, zone = "UTC"): string {
   const time = Temporal.Instant.fromEpochMilliseconds(timeMs).toZonedDateTimeISO(zone);
   return time.toString({ fractionalSecondDigits: 3, timeZoneName: "never" })
-    .replace("T", " ").replace("+00:00", "Z");
+    .replace("+00:00", "Z");
 }

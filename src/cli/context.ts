@@ -138,8 +138,8 @@ export type Context = {
   /** Reads a line from the terminal. Returns "" after Ctrl-C, and null at the end of the input. */
   readonly readLine: (request: ReadLineOptions) => Promise<string | null>;
   hostname(): string;
-  /** The zone of times that are typed and shown, such as `Europe/Berlin`. */
-  timeZone(): string;
+  /** The zone of times that are typed and shown, such as `Europe/Berlin`, if it is known. */
+  timeZone(): string | undefined;
   /** Lowers the CPU priority of this process. */
   lowerPriority(): void;
   /** Tells systemd that the service has started, if it waits for that. Logs a failure. */

@@ -61,7 +61,7 @@ export async function revert(
   options: RevertOptions & { readonly since: number; readonly until: number },
 ): Promise<RevertAnswer> {
   const fixed = { ...keyParameters(options), ...options.inParts === true && { in_parts: "true" } };
-  let done = { revision: options.until, reverted: 0, kept: 0, transactions: 0 };
+  let done: RevertAnswer = { reverted: 0, kept: 0, revisions: [] };
   for (let rest = spanParameters(options);;) {
     const target = withParameters(`${ROUTE}/revert`, { ...fixed, ...rest });
     const part = await send("POST", target).catch((error) => {
@@ -77,13 +77,11 @@ export async function revert(
       });
     });
     done = {
-      revision: Number(part["revision"]),
       reverted: done.reverted + Number(part["reverted"]),
       kept: done.kept + Number(part["kept"]),
-      transactions: done.transactions + Number(part["reverted"] !== 0),
+      revisions: done.revisions.concat(part["reverted"] === 0 ? [] : Number(part["revision"])),
     };
     if (part["next64"] === undefined) return done;
-    options.onProgress?.(done);
     rest = nextPage(part);
   }
 }

@@ -151,7 +151,7 @@ const TABLE = {
   revisionCompacted: row(
     410,
     "The revision is too old",
-    'Use a later moment, or get earlier data from a backup with "keva backup print".',
+    'Ask a node that reaches further, or get the data from a backup with "keva backup print".',
   ),
   revisionFuture: row(400, "The revision is in the future", FIX),
   nodeElsewhere: row(

@@ -4,7 +4,7 @@ import { printedKey } from "../../base/mod.ts";
 import { type KevaClient, KevaError } from "../../client/mod.ts";
 import { connect } from "../connect/connect.ts";
 import type { Context } from "../context.ts";
-import { printUndo } from "../history/selection.ts";
+import { printUndo, writesAt } from "../history/selection.ts";
 import { itemCountText } from "../io/counter.ts";
 import { CommandError, describeError, usageError } from "../error.ts";
 import { keyBase64Option, keyHexOption, parseKey, parsePrefix } from "../io/key_argument.ts";
@@ -58,11 +58,11 @@ export function deleteCommand(context: Context) {
         if (options.dryRun) {
           return await listKeys(context, client, { prefix, ...options.json && { json: true } });
         }
-        const { deleted, ...revisions } = await deleteAll(client, prefix);
+        const { deleted, revisions } = await deleteAll(client, prefix);
         context.stdout.write(
           options.json ? `${JSON.stringify({ deleted })}\n` : `deleted ${itemCountText(deleted)}\n`,
         );
-        return deleted > 0 ? printUndo(context, { prefix }, revisions) : undefined;
+        return printUndo(context, { prefix, flags: options }, writesAt(revisions));
       }
       if (options.dryRun) throw usageError("--dry-run needs --prefix");
       if (options.all) throw usageError("--all needs --prefix and an empty key");
@@ -91,8 +91,8 @@ async function listKeys(
   );
 }
 
-/** The number of deleted items, and the revisions of the first and the last transaction. */
-type Deletion = { readonly deleted: number; readonly first: number; readonly last: number };
+/** The number of deleted items, and the revisions at which there were some. */
+type Deletion = { readonly deleted: number; readonly revisions: readonly number[] };
 
 /** Deletes all keys with `prefix`, in several transactions if they are too many for one. */
 async function deleteAll(keva: KevaClient, prefix: Uint8Array): Promise<Deletion> {
@@ -101,12 +101,14 @@ async function deleteAll(keva: KevaClient, prefix: Uint8Array): Promise<Deletion
   } catch (error) {
     if (!(error instanceof KevaError) || error.code !== "stepFailed") throw error;
   }
-  for (let [deleted, first] = [0, Infinity];;) {
+  const revisions: number[] = [];
+  for (let deleted = 0;;) {
     try {
       const end = await endOfPart(keva, prefix);
       const part = await deleteRange(keva, { prefix, ...end && { end } });
-      [deleted, first] = [deleted + part.deleted, Math.min(first, part.first)];
-      if (end === null) return { deleted, first, last: part.last };
+      deleted += part.deleted;
+      revisions.push(...part.revisions);
+      if (end === null) return { deleted, revisions };
     } catch (error) {
       if (!(error instanceof KevaError)) throw error;
       const { text } = describeError(error, false);
@@ -132,9 +134,6 @@ async function deleteRange(
 ): Promise<Deletion> {
   const { results, revision } = await keva.txn({ then: [{ op: "delete-range", ...range }] });
   const [result] = results;
-  return {
-    deleted: result?.kind === "deleted" ? result.count : 0,
-    first: revision,
-    last: revision,
-  };
+  const deleted = result?.kind === "deleted" ? result.count : 0;
+  return { deleted, revisions: deleted > 0 ? [revision] : [] };
 }

@@ -1,6 +1,6 @@
 /** `keva doctor`: asks all nodes, and lists what is wrong with its cause and its fix. */
 
-import { printableText, shellWord, sleep } from "../../base/mod.ts";
+import { printableText, sleep } from "../../base/mod.ts";
 import type { KevaError } from "../../client/mod.ts";
 import {
   diagnose,
@@ -16,6 +16,7 @@ import {
   type ConnectOptions,
   resolveConnectionSettings,
 } from "../connect/connect.ts";
+import { connectionWords } from "../io/connection_flags.ts";
 import { clientCommand, timeoutOption } from "../io/options.ts";
 
 const EPILOGUE = `
@@ -113,23 +114,11 @@ function unknown(context: Context, error: unknown): never {
   );
 }
 
-/**
- * Adds this run's connection flags, except the secret `--token`, to the command that a finding
- * suggests. Without them, that command could change another cluster.
- */
+/** Adds this run's connection flags to the command that a finding suggests. */
 function forUser({ brief: _, ...finding }: Finding, options: ConnectOptions): Finding {
   const isLocal = finding.kind === "notDirect" || finding.kind === "fork";
   if (!finding.command?.startsWith("keva ") || isLocal) return finding;
-  const { endpoints, profile, workingDirectory, tokenFile, cacert, cert, key } = options;
-  const paths = {
-    "working-directory": workingDirectory,
-    "token-file": tokenFile,
-    cacert,
-    cert,
-    key,
-  };
-  const flags = Object.entries({ endpoints, profile, ...paths })
-    .flatMap(([name, value]) => value === undefined ? [] : [`--${name}`, shellWord(value)]);
+  const flags = connectionWords(options);
   return { ...finding, command: printableText([finding.command, ...flags].join(" ")) };
 }
 

@@ -77,11 +77,17 @@ export function historyCommand(context: Context) {
       if (key && revision > 0) {
         await printEarlierItem(context, client, { key, revision, consistency });
       }
-      if (isEmpty) {
+      if (since === undefined && revision > 0) {
+        printNotice(
+          context,
+          `the history of this node begins after revision ${revision}; other nodes may have more`,
+        );
+      } else if (isEmpty) {
         const hint = key ? "; for all keys that begin like this, add --prefix" : "";
-        printNotice(context, `there are no changes after revision ${revision}${hint}`);
-      } else if (since === undefined && revision > 0) {
-        printNotice(context, `the history of this node begins after revision ${revision}`);
+        printNotice(
+          context,
+          `there are no changes${since === undefined ? "" : " since then"}${hint}`,
+        );
       }
     });
 }
@@ -113,7 +119,7 @@ async function printEarlierItem(
   });
   if (item === null) return;
   context.stdout.write(
-    `${item.revision} - - - put ${printedKey(key)} ${valueText(context, item.value)}\n`,
+    `${item.revision} - - put ${printedKey(key)} ${valueText(context, item.value)}\n`,
   );
 }
 

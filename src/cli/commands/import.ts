@@ -11,7 +11,7 @@ import { type Format, formatOfFile, formatOption } from "../formats/format_optio
 import { changeLines, compare, store } from "../formats/import_changes.ts";
 import type { ImportSource, SourceItem } from "../formats/import_changes.ts";
 import { ItemImporter } from "../formats/item_importer.ts";
-import { printUndo } from "../history/selection.ts";
+import { printUndo, type Writes, writesAt } from "../history/selection.ts";
 import { itemCountText, ProgressCounter } from "../io/counter.ts";
 import { ImportItemParser, ITEM_ENCODINGS, type ItemEncoding } from "../formats/foreign_items.ts";
 import { openInput } from "../io/input.ts";
@@ -162,8 +162,7 @@ async function importChanges(
   const parts = revisions.length > 1 ? `, in ${revisions.length} transactions` : "";
   const when = revisions.length === 0 ? "" : ` (revision ${revisions.at(-1)}${parts})`;
   stdout.write(`${counts}${when}\n`);
-  const [first, last] = [revisions[0], revisions.at(-1)];
-  if (first && last) printUndo(context, { prefix }, { first, last });
+  printUndo(context, { prefix, flags: options }, writesAt(revisions));
 }
 
 async function importItems(context: Context, options: ImportOptions): Promise<void> {
@@ -208,16 +207,21 @@ async function importItems(context: Context, options: ImportOptions): Promise<vo
     warn(context, `left out, because the lease has ended: ${itemCountText(importer.leaseEnded)}`);
   }
   context.stdout.write(`stored ${itemCountText(counter.items)}\n`);
-  if (written) printUndo(context, { prefix: written.prefix }, written);
+  if (written) printUndo(context, { prefix: written.prefix, flags: options }, written);
 }
 
-/** The folder that has all stored keys, and the revisions of the first and the last write. */
-type Written = { readonly prefix: Uint8Array; readonly first: number; readonly last: number };
+/** `prefix` is the folder that has all stored keys. */
+type Written = Writes & { readonly prefix: Uint8Array };
 
 function withWrite(written: Written | undefined, key: Uint8Array, revision: number): Written {
-  const { prefix = key, first = revision, last = revision } = written ?? {};
+  const { prefix = key, first = revision, last = revision, count = 0 } = written ?? {};
   const differsAt = prefix.findIndex((byte, at) => byte !== key[at]);
   const shared = differsAt === -1 ? prefix : prefix.subarray(0, differsAt);
   const folder = shared.slice(0, shared.lastIndexOf(0x2f) + 1);
-  return { prefix: folder, first: Math.min(first, revision), last: Math.max(last, revision) };
+  return {
+    prefix: folder,
+    first: Math.min(first, revision),
+    last: Math.max(last, revision),
+    count: count + 1,
+  };
 }

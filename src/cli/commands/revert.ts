@@ -1,7 +1,13 @@
 /** `keva revert`: shows what going back to a moment would change, asks, and does it. */
 
-import { limits } from "../../base/mod.ts";
-import { type KevaClient, KevaError, type RevertAnswer } from "../../client/mod.ts";
+import { bytesEqual, compareBytes, EMPTY, limits, printedKey } from "../../base/mod.ts";
+import {
+  type Difference,
+  type KevaClient,
+  KevaError,
+  type RevertAnswer,
+  type Version,
+} from "../../client/mod.ts";
 import type { Context } from "../context.ts";
 import { connect } from "../connect/connect.ts";
 import { CommandError, describeError, usageError } from "../error.ts";
@@ -13,13 +19,13 @@ import {
   prefixOption,
   printUndo,
   revertCommandText,
-  type Selection,
   SELECTION_HELP,
   selectionArgument,
+  type Target,
+  writesAt,
 } from "../history/selection.ts";
 import { runInterruptibly } from "../io/interruption.ts";
 import { keyBase64Option, keyHexOption } from "../io/key_argument.ts";
-import { printNotice } from "../io/messages.ts";
 import { clientCommand, momentOption, timeoutOption } from "../io/options.ts";
 
 const EPILOGUE = `
@@ -44,6 +50,7 @@ Examples:
 
 /** A question follows at most so many keys, because nobody reads more. */
 const SHOWN_KEYS_MAX = 200;
+const AFTER_CONFLICT = "revert fewer keys, or run it without --from to undo the later changes too";
 
 export function revertCommand(context: Context) {
   return clientCommand("revert")
@@ -69,13 +76,20 @@ export function revertCommand(context: Context) {
       }
       const client = await connect(context, options);
       const since = await client.revision({ at: options.to });
-      const job = { ...selection, since, until: await client.revision({ at: options.from }) };
+      const job = {
+        ...selection,
+        flags: options,
+        since,
+        until: await client.revision({ at: options.from }),
+      };
       const count = await show(context, client, {
         job,
         keysMax: dryRun ? Infinity : SHOWN_KEYS_MAX,
       });
       if (count === 0) return stdout.write(`There is nothing to revert to revision ${since}.\n`);
-      if (dryRun) return printNotice(context, `to do exactly this: ${revertCommandText(job, job)}`);
+      if (dryRun) {
+        return context.stderr.write(`to do exactly this: ${revertCommandText(job, job)}\n`);
+      }
       const ask = (question: string) =>
         yes ? stdout.write(`${question}\n`) : confirm(context, question);
       const question = `Revert ${keyCountText(count)} to revision ${since}`;
@@ -85,15 +99,13 @@ export function revertCommand(context: Context) {
       let done = isLarge ? null : await revert(context, client, { job, inParts: false });
       if (done === null) {
         await ask(`${question} in several transactions. Clients will see the states between them.`);
-        done = await revert(context, client, { job, inParts: true }) as Done;
+        done = await revert(context, client, { job, inParts: true }) as RevertAnswer;
       }
-      report(context, selection, done);
+      report(context, job, done);
     });
 }
 
-type Job = Selection & { readonly since: number; readonly until: number };
-/** `first` is a revision at or before the first write. */
-type Done = RevertAnswer & { readonly first: number };
+type Job = Target & { readonly since: number; readonly until: number };
 
 /** Prints the changes, and returns their number. */
 async function show(
@@ -103,14 +115,41 @@ async function show(
 ): Promise<number> {
   const [{ stdout }, zone] = [context, context.timeZone()];
   let [count, all] = [0, 0];
+  const laterChange = laterChanges(client, job);
   for await (const { key, before, after, kept } of client.diff({ ...job, values: true })) {
     if (kept === undefined) count++;
+    // A revert in parts would meet this only after it has written the parts before.
+    const later = kept === undefined ? await laterChange(key) : undefined;
+    if (later !== undefined && !isSameItem(later.after, before)) {
+      const problem = `the key ${printedKey(key)} has changed since revision ${job.until}`;
+      throw new CommandError(`${problem}\nnothing was changed; ${AFTER_CONFLICT}`);
+    }
     if (all++ >= keysMax) continue;
     const reversed = { key, before: after, after: before };
     await stdout.send(kept ? keptLine(key, kept) : differenceLines(reversed, zone));
   }
   if (all > keysMax) stdout.write(`… and ${all - keysMax} more; --dry-run shows all.\n`);
   return count;
+}
+
+/** Returns a lookup of the changes after `job.until`. Keys must be asked for in ascending order. */
+function laterChanges(
+  client: KevaClient,
+  job: Job,
+): (key: Uint8Array) => Promise<Difference | undefined> {
+  const changes = client.diff({ ...job, since: job.until, until: undefined, values: true });
+  let next: IteratorResult<Difference, void> | undefined;
+  return async (key) => {
+    next ??= await changes.next();
+    while (!next.done && compareBytes(next.value.key, key) < 0) next = await changes.next();
+    return !next.done && bytesEqual(next.value.key, key) ? next.value : undefined;
+  };
+}
+
+function isSameItem(a: Version | null, b: Version | null): boolean {
+  if (a === null || b === null) return a === b;
+  return bytesEqual(a.value ?? EMPTY, b.value ?? EMPTY) && a.contentType === b.contentType &&
+    a.lease === b.lease && a.expiresMs === b.expiresMs;
 }
 
 async function confirm({ readLine }: Context, question: string): Promise<void> {
@@ -127,35 +166,33 @@ function revert(
   context: Context,
   client: KevaClient,
   { job, inParts }: { readonly job: Job; readonly inParts: boolean },
-): Promise<Done | null> {
+): Promise<RevertAnswer | null> {
   const again = `some keys may be reverted; to go on: ${revertCommandText(job, job)}`;
   return runInterruptibly(context, again, async (signal) => {
-    let first: number | undefined;
-    const onProgress = ({ revision }: RevertAnswer) => void (first ??= revision);
     try {
-      const done = await client.revert({ ...job, inParts, onProgress, signal });
-      return { ...done, first: first ?? done.revision };
+      return await client.revert({ ...job, inParts, signal });
     } catch (error) {
       if (!(error instanceof KevaError) || signal.aborted) throw error;
       if (error.code === "stepFailed" && error.effect === "none" && !inParts) return null;
-      const outcome = error.effect === "none" ? "nothing was changed" : again;
-      if (error.code !== "conditionFailed") {
-        throw new CommandError(`${describeError(error, false).text}\n${outcome}`);
-      }
-      const [stop] = outcome.split(";");
+      const isNone = error.effect === "none";
       throw new CommandError(
-        `${error.message}\n${stop}; run it again without --from to see the changes up to now`,
+        error.code === "conditionFailed"
+          ? `${error.message}\n${
+            isNone ? "nothing was changed" : "some keys may be reverted"
+          }; ${AFTER_CONFLICT}`
+          : `${describeError(error, false).text}\n${isNone ? "nothing was changed" : again}`,
       );
     }
   });
 }
 
-function report(context: Context, selection: Selection, done: Done): void {
-  const { reverted, revision, transactions, first } = done;
+function report(context: Context, target: Target, { reverted, revisions }: RevertAnswer): void {
   if (reverted === 0) return context.stdout.write("These keys have been reverted already.\n");
-  const parts = transactions > 1 ? `, in ${transactions} transactions` : "";
-  context.stdout.write(`Reverted ${keyCountText(reverted)} at revision ${revision}${parts}.\n`);
-  printUndo(context, selection, { first, last: revision });
+  const parts = revisions.length > 1 ? `, in ${revisions.length} transactions` : "";
+  context.stdout.write(
+    `Reverted ${keyCountText(reverted)} at revision ${revisions.at(-1)}${parts}.\n`,
+  );
+  printUndo(context, target, writesAt(revisions));
 }
 
 function keyCountText(count: number): string {

@@ -18,7 +18,7 @@ const KEPT: Readonly<Record<NonNullable<Difference["kept"]>, string>> = {
 };
 
 /** A line with - for the item that goes, and one with + for the item that comes. */
-export function differenceLines({ key, before, after }: Difference, zone: string): string {
+export function differenceLines({ key, before, after }: Difference, zone?: string): string {
   const isSameValue = before?.value && after?.value && bytesEqual(before.value, after.value);
   const line = (sign: string, item: Version | null) => {
     if (item?.value === undefined) return "";
@@ -37,7 +37,7 @@ export function differenceJsonLine({ before, after, ...rest }: Difference): stri
   return keyValueJsonLine({ ...rest, before: old, after: now });
 }
 
-function propertiesText({ contentType, lease, expiresMs }: Version, zone: string): string {
+function propertiesText({ contentType, lease, expiresMs }: Version, zone?: string): string {
   const lifetime = lease !== undefined
     ? `lease ${lease}`
     : expiresMs !== undefined

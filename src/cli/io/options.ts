@@ -219,7 +219,7 @@ export function impliedPrefixOption() {
   return new Option("--prefix", "has no effect, because the argument is always a prefix");
 }
 
-type Zoned = { timeZone(): string };
+type Zoned = { timeZone(): string | undefined };
 
 /** An option for a revision, a time or an age. */
 export function momentOption<const Flag extends string>(context: Zoned, flag: Flag, what: string) {

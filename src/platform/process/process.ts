@@ -9,6 +9,7 @@ import { createLog, type LogLevel, type LogSettings, textAsLogLines } from "./lo
 import { NonBlockingLogWriter, sleepSync } from "./log_lines.ts";
 import { notifyReady } from "./systemd.ts";
 import { type LineRequest, readLine } from "./terminal.ts";
+import { timeZoneOf } from "./time_zone.ts";
 
 export type Child = {
   readonly pid: number;
@@ -32,7 +33,7 @@ export type ThisProcess = {
   readonly configDirectory: string | undefined;
   readonly readLine: (request: LineRequest) => Promise<string | null>;
   hostname(): string;
-  timeZone(): string;
+  timeZone(): string | undefined;
   readonly stdin: {
     readonly isTerminal: boolean;
     /** The whole input, or null if it is longer than `sizeBytesMax`. */
@@ -99,7 +100,7 @@ export function thisProcess(): ThisProcess {
     configDirectory: configDirectory(Deno.build.os, (name) => Deno.env.get(name)),
     readLine,
     hostname,
-    timeZone: () => Temporal.Now.timeZoneId(),
+    timeZone: () => timeZoneOf(Deno.env.get("TZ")),
     stdin: {
       isTerminal: Deno.stdin.isTerminal(),
       read: readStdin,

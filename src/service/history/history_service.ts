@@ -15,7 +15,13 @@ import {
   withValue,
 } from "../../kv/mod.ts";
 import { type Access, type Caller, PermissionCheck } from "../access.ts";
-import { type Answer, readFailure, type ServiceError, UNREADABLE_HISTORY } from "../errors.ts";
+import {
+  type Answer,
+  readFailure,
+  refusal,
+  type ServiceError,
+  UNREADABLE_HISTORY,
+} from "../errors.ts";
 import { intersection, rangeBeyond } from "../key_ranges.ts";
 import { keyOnly } from "../kv/item_stream.ts";
 import type { LeaseService } from "../kv/leases.ts";
@@ -78,6 +84,7 @@ export type RevertRequest = Span & {
 
 /** A page ends after so many changed keys, also if most of them have changed back. */
 const EXAMINED_KEYS_MAX = 10_000;
+const RULES_CHANGED = refusal("overloaded", "The permissions have changed during the request.");
 
 export class HistoryService {
   readonly moments: Moments;
@@ -124,7 +131,7 @@ export class HistoryService {
     const reached = request.since === undefined
       ? ok(state.history.floor)
       : await this.moments.resolve(since.value);
-    const denied = permission.recheck();
+    const denied = this.#recheck(permission, found);
     if (denied !== null) return err(denied);
     if (!reached.ok) return reached;
     let at = 0;
@@ -151,7 +158,7 @@ export class HistoryService {
       const { earlier, later } = comparison;
       return page && ok({ since: earlier.revision, until: later.revision, ...page });
     });
-    const denied = permission.recheck();
+    const denied = this.#recheck(permission, answer.ok ? answer.value.differences : []);
     return denied === null ? answer : err(denied);
   }
 
@@ -174,7 +181,8 @@ export class HistoryService {
     if (refused !== null) return err(refused);
     const plan = await this.#compare(caller, request, (range, comparison) => {
       const present = comparison.later.at(replica.state.applied);
-      return planRevert(range, { ...comparison, present, inParts: request.inParts });
+      const isLate = () => this.#options.clock.now() >= deadlineAt;
+      return planRevert(range, { ...comparison, present, inParts: request.inParts, isLate });
     });
     if (!plan.ok) return plan;
     const writing = commands.until(deadlineAt, options);
@@ -188,6 +196,17 @@ export class HistoryService {
       const readable = access.readable(caller, "read");
       return readable.ok ? null : readable.error;
     });
+  }
+
+  /** A rule may have changed while the page was read. */
+  #recheck(
+    permission: PermissionCheck,
+    page: readonly { readonly key: Uint8Array }[],
+  ): ServiceError | null {
+    const readable = this.#options.access.readable(permission.caller, "read");
+    const isHidden = readable.ok &&
+      page.some(({ key }) => readable.value.includes?.(key) === false);
+    return permission.recheck() ?? (isHidden ? RULES_CHANGED : null);
   }
 
   /** Checks the request, and waits until the state is current and the caller has its turn. */
@@ -219,7 +238,7 @@ export class HistoryService {
     if (!last.ok) return last;
     if (first.value > last.value) {
       const detail = `Revision ${first.value} must not be after revision ${last.value}.`;
-      return err({ code: "parameterInvalid", effect: "none", detail });
+      return err(refusal("parameterInvalid", detail));
     }
     const all = rangeOfKeys(keys);
     const range = after ? rangeBeyond(all, { start: after, end: successor(after) }, false) : all;

@@ -1,6 +1,6 @@
 /** Turns times and ages into revisions, and explains why a moment is out of reach. */
 
-import { type Clock, err, type Moment, ok, sleep, timeText } from "../../base/mod.ts";
+import { type Clock, err, type Moment, ok, pollUntil, sleep, timeText } from "../../base/mod.ts";
 import { type Revision, revisionAtTime, type TimeJump } from "../../kv/mod.ts";
 import type { Replica } from "../../node/mod.ts";
 import type { ClusterView, HistoryStatus } from "../../wire/mod.ts";
@@ -25,6 +25,7 @@ type Reach = Pick<HistoryStatus, "oldestRevision" | "sinceMs">;
 
 /** A client's clock may be ahead by this much, so a time so near in the future is waited for. */
 const AHEAD_MS_MAX = 2_000;
+const POLL_MS = 5;
 
 export class Moments {
   readonly #options: MomentsOptions;
@@ -35,7 +36,7 @@ export class Moments {
 
   /** The revision at `moment`. The state must be as current as the request needs it. */
   async resolve(moment: Moment): Answer<Revision> {
-    const { replica, clock, commands } = this.#options;
+    const { replica } = this.#options;
     if (typeof moment === "number") {
       if (moment > replica.state.applied) return err(REFUSALS.futureRevision);
       return moment < replica.state.history.floor ? err(await this.#tooOld()) : ok(moment);
@@ -49,11 +50,8 @@ export class Moments {
       }.`;
       return err(refusal("revisionFuture", detail));
     }
-    if (timeMs > nowMs) {
-      await sleep(clock, timeMs - nowMs);
-      const failed = await linearize(replica, commands.deadline());
-      if (failed !== null) return err(failed);
-    }
+    const failed = await this.#awaitWritesUntil(timeMs);
+    if (failed !== null) return err(failed);
     const found = await revisionAtTime(replica.state, { timeMs, isAge });
     if (found.ok) return found;
     if (found.error === "forgotten") return err(await this.#tooOld());
@@ -63,6 +61,25 @@ export class Moments {
   /** Adds to the error for a revision that is too old how far the nodes reach back. */
   async explain(error: ServiceError): Promise<ServiceError> {
     return error.code === "revisionCompacted" ? await this.#tooOld() : error;
+  }
+
+  /**
+   * A write gets its time before it is committed. So unless a later one is applied already, the
+   * writes up to `timeMs` may still be on their way, or this node may have missed them.
+   */
+  async #awaitWritesUntil(timeMs: number): Promise<ServiceError | null> {
+    const { replica, clock, commands } = this.#options;
+    const hasLater = () => replica.state.timeMs > timeMs;
+    if (hasLater()) return null;
+    if (timeMs >= replica.clusterTimeMs) await sleep(clock, timeMs + 1 - replica.clusterTimeMs);
+    const deadlineAt = commands.deadline();
+    const failed = await linearize(replica, deadlineAt);
+    if (failed !== null) return failed;
+    const { lastIndex } = replica.status();
+    const isApplied = () => hasLater() || replica.state.applied >= lastIndex;
+    return await pollUntil(clock, isApplied, { pollMs: POLL_MS, deadlineAt })
+      ? null
+      : refusal("timeout", "The writes of that time have not been applied yet.");
   }
 
   async #tooOld(): Promise<ServiceError> {

@@ -39,7 +39,11 @@ type Plan = RevertAnswer & {
   readonly mutations: readonly KeyMutation[];
 };
 
-type Planning = Comparison & { readonly present: RangeReader; readonly inParts: boolean };
+type Planning = Comparison & {
+  readonly present: RangeReader;
+  readonly inParts: boolean;
+  readonly isLate: () => boolean;
+};
 
 /** What a key takes in a command besides its bytes, with the longest content type. */
 const OVERHEAD_BYTES = 300;
@@ -73,6 +77,7 @@ export async function planRevert(
   let [last, next]: (Uint8Array | null)[] = [null, null];
   for await (const one of differencesIn([range], planning)) {
     if (one === null) return null;
+    if (planning.isLate()) return err(TOO_SLOW);
     const { key, before, after } = one;
     const isWanted = one.kept === undefined && (before !== null || after !== null);
     const hasChanged = isWanted && await later.hasChanged(key);
@@ -155,6 +160,8 @@ const TOO_LARGE = refusal(
   `The revert changes more than ${limits.revertKeysMax} keys or ${limits.revertBytesMax} bytes, ` +
     "so it cannot be atomic; allow it in parts, or revert fewer keys.",
 );
+
+const TOO_SLOW = refusal("timeout", "The keys could not be compared in time; allow more time.");
 
 function changedSince(key: Uint8Array, revision: Revision): ServiceError {
   return refusal(

@@ -14,7 +14,7 @@ type Options = {
   readonly stdin?: string;
   /** Answers the questions. With it, there is a terminal. */
   readonly answer?: (prompt: string) => string | Promise<string>;
-  readonly intercept?: (url: string) => Response | undefined;
+  readonly intercept?: (url: string) => Response | undefined | Promise<undefined>;
 };
 type Keva = (line: string, options?: Options) => Promise<Transcript>;
 
@@ -22,7 +22,7 @@ function withKeva(test: (keva: Keva, client: KevaClient) => Promise<void>): Prom
   return withCluster((cluster) =>
     test(async (line, { stdin = "", answer, intercept } = {}) => {
       const fetch: Fetch = async (url, init) =>
-        intercept?.(String(url)) ?? await cluster.node("n1").fetch(url, init);
+        await intercept?.(String(url)) ?? await cluster.node("n1").fetch(url, init);
       const [name = "", ...rest] = line.split(" ").map((word) => word === '""' ? "" : word);
       const given = world({
         args: [name, "--endpoints", "n1:2", ...rest],
@@ -50,7 +50,7 @@ Deno.test("history and diff escape what could control a terminal", () =>
     const { revision } = await client.put("app/a\n", Uint8Array.of(0xff, 0x1b));
     const later = await client.put("app/a\n", "two\nlines");
     const { stdout } = await keva("history app/");
-    const times = / \d{4}-\d\d-\d\d \d\d:\d\d:\d\d\.\d{3}\+0[12]:00 /g;
+    const times = / \d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}\+0[12]:00 /g;
     assert.equal(
       stdout.replace(times, " TIME "),
       `${later.revision} TIME - put $'app/a\\n' two\\nlines\n${revision} TIME - put $'app/a\\n' \\xff\\x1b\n`,
@@ -72,7 +72,7 @@ Deno.test("the history of a key ends with the item from before it", () =>
     );
     await client.delete("a");
     const { stdout } = await keva("history a");
-    assert.match(stdout, RegExp(`^\\d+ \\S+ \\S+ - delete a\\n${revision} - - - put a old\\n$`));
+    assert.match(stdout, RegExp(`^\\d+ \\S+ - delete a\\n${revision} - - put a old\\n$`));
     const refused = await keva(`revert a --to ${revision - 1} --yes`);
     assert.match(refused.stderr, /history of n1 reaches back to revision \d+ .*keva backup print/s);
   }));
@@ -110,6 +110,29 @@ Deno.test("a revert in parts says so, and can be continued after a failure", () 
       assert.match(rest.stdout, /Reverted 3 keys at revision \d+, in 2 transactions/);
       assert.equal(await itemsOf(client), "app/a=a app/b=b app/c=c app/d=d app/e=e");
     })));
+
+Deno.test("a revert in parts does not begin if a later change is in its way", () =>
+  withLimits({ revertKeysMax: 2 }, () =>
+    withKeva(async (keva, client) => {
+      for (const key of "abcde") await client.put(`app/${key}`, key);
+      const undo = commandIn(await keva("delete --prefix app/"));
+      assert.match(undo, / --endpoints n1:2$/);
+      await client.put("app/e", "later");
+      assert.match(
+        (await keva(`${undo} --yes`)).stderr,
+        /app\/e has changed .*\n.*nothing was changed/,
+      );
+      assert.equal(await itemsOf(client), "app/e=later");
+    })));
+
+Deno.test("the undo of an import says so if others have written meanwhile", () =>
+  withKeva(async (keva, client) => {
+    const stdin = '{"key":"a","value":"1"}\n{"key":"b","value":"1"}\n';
+    const intercept = (url: string) =>
+      url.includes("/key/b") ? client.put("other", "1").then(() => undefined) : undefined;
+    const { stderr } = await keva("import --parallel 1", { stdin, intercept });
+    assert.match(stderr, /^to undo revisions \d+ to \d+, including what others changed/);
+  }));
 
 Deno.test("the commands that delete and import print undo exactly their changes", () =>
   withKeva(async (keva, client) => {

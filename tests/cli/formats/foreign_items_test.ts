@@ -139,7 +139,7 @@ Deno.test("import stores an export of the first release as it is, and warns once
     assert.deepEqual([exit, stdout], [0, "stored 2 items\n"]);
     assert.match(
       stderr,
-      /^keva: warning: the first key and value look like base64, .*\nkeva: to undo .*\n$/,
+      /^keva: warning: the first key and value look like base64, .*\nto undo .*\n$/,
     );
     assert.equal((await on(cluster, ["get", NAME?.key ?? ""])).stdout, NAME?.value);
     const told = await on(cluster, ["import", "--encoding", "text"], { stdin });

@@ -390,6 +390,25 @@ Deno.test("a moment before the history names its reach, and a node that has more
   );
 });
 
+Deno.test("a time includes the writes that were on their way, or is refused by a node that is cut off", async () => {
+  const site = await Site.started({ nodes: 3 });
+  const { cluster, cluster: { clock } } = site;
+  await site.put("a", "old");
+  await clock.advance(15_000);
+  for (let count = 0; count < 10; count++) {
+    const writing = cluster.offer(await cluster.leader(), "a", "new");
+    await clock.advance(count % 3);
+    const moment = { timeMs: cluster.node("n1").clusterTimeMs };
+    const first = await site.resolve(moment);
+    await cluster.wait(writing);
+    await cluster.converged();
+    assert.equal(await site.resolve(moment), first);
+  }
+  cluster.network.partition(["n1"], ["n2", "n3"]);
+  await clock.advance(10_000);
+  assert.match(String(await site.resolve({ ageMs: 1_000 })), /^(noLeader|timeout)/);
+});
+
 Deno.test("a time that occurred twice, because the cluster's time was set back, is refused", async () => {
   const site = await Site.started();
   const { cluster, cluster: { clock } } = site;
