@@ -164,7 +164,7 @@ const UNSHARED: Record<string, string> = {
     keptItemsMax keptBytesMax sortedItemsMax sortedBytesMax comparedBytesMax listItemsMax listBytesMax
     targetBytesMax headerBytesMax headerFieldsMax requestTimeoutMsMax
     transactionOperationsMax revisionChangesMax revisionBytesMax passwordBytesMax listFoldersMax
-    delimiterBytesMax`,
+    delimiterBytesMax historySearchBytesMax revertKeysMax revertBytesMax`,
   "for each user and address": "wrongPasswordsMax",
   "for each connection or stream": `
     watchesPerStreamMax leaderlessMsMax clientChainCertificatesMax clientChainSignaturesMax
