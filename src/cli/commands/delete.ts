@@ -4,7 +4,7 @@ import { printedKey } from "../../base/mod.ts";
 import { type KevaClient, KevaError } from "../../client/mod.ts";
 import { connect } from "../connect/connect.ts";
 import type { Context } from "../context.ts";
-import { printUndo, writesAt } from "../history/selection.ts";
+import { printUndo, writesAt } from "../history/undo_command.ts";
 import { itemCountText } from "../io/counter.ts";
 import { CommandError, describeError, usageError } from "../error.ts";
 import { keyBase64Option, keyHexOption, parseKey, parsePrefix } from "../io/key_argument.ts";

@@ -11,7 +11,7 @@ import { type Format, formatOfFile, formatOption } from "../formats/format_optio
 import { changeLines, compare, store } from "../formats/import_changes.ts";
 import type { ImportSource, SourceItem } from "../formats/import_changes.ts";
 import { ItemImporter } from "../formats/item_importer.ts";
-import { printUndo, type Writes, writesAt } from "../history/selection.ts";
+import { printUndo, type Writes, writesAt } from "../history/undo_command.ts";
 import { itemCountText, ProgressCounter } from "../io/counter.ts";
 import { ImportItemParser, ITEM_ENCODINGS, type ItemEncoding } from "../formats/foreign_items.ts";
 import { openInput } from "../io/input.ts";

@@ -17,13 +17,10 @@ import {
   MOMENT_HELP,
   parseSelection,
   prefixOption,
-  printUndo,
-  revertCommandText,
   SELECTION_HELP,
   selectionArgument,
-  type Target,
-  writesAt,
 } from "../history/selection.ts";
+import { printUndo, revertCommandText, type Target, writesAt } from "../history/undo_command.ts";
 import { runInterruptibly } from "../io/interruption.ts";
 import { keyBase64Option, keyHexOption } from "../io/key_argument.ts";
 import { clientCommand, momentOption, timeoutOption } from "../io/options.ts";
@@ -48,7 +45,7 @@ Examples:
   keva revert app/db/url --to 4711 --yes
   keva revert app/ --to "2026-03-01 14:02:10" --dry-run`;
 
-/** A question follows at most so many keys, because nobody reads more. */
+/** At most this many keys are shown before the question; `--dry-run` shows all. */
 const SHOWN_KEYS_MAX = 200;
 const AFTER_CONFLICT = "revert fewer keys, or run it without --from to undo the later changes too";
 
@@ -118,7 +115,7 @@ async function show(
   const laterChange = laterChanges(client, job);
   for await (const { key, before, after, kept } of client.diff({ ...job, values: true })) {
     if (kept === undefined) count++;
-    // A revert in parts would meet this only after it has written the parts before.
+    // A revert in parts would find this conflict only after writing its earlier parts.
     const later = kept === undefined ? await laterChange(key) : undefined;
     if (later !== undefined && !isSameItem(later.after, before)) {
       const problem = `the key ${printedKey(key)} has changed since revision ${job.until}`;

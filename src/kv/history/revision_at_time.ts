@@ -30,7 +30,7 @@ export async function revisionAtTime(
   if (reversal !== undefined && !isSinceLast) return err(reversal);
   const after = isSinceLast ? last.revision : 0;
   const isLater = (revision: Revision, atMs: number) => revision > after && atMs > timeMs;
-  // The time of the floor says nothing about a time after a later step back.
+  // The floor can move while a block is read, so this is checked before and after.
   const isForgotten = () => isLater(history.floor, history.floorTimeMs);
   if (isForgotten()) return err("forgotten");
   const { blocks } = history;

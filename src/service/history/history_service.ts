@@ -249,7 +249,10 @@ export class HistoryService {
     if (answer === null) {
       return err(await this.moments.explain(earlier.hasFailed ? earlier.failure : later.failure));
     }
-    if (answer.ok && answer.value.next !== null) { for (const one of [earlier, later]) one.park(); }
+    if (answer.ok && answer.value.next !== null) {
+      earlier.park();
+      later.park();
+    }
     return answer;
   }
 }

@@ -1,0 +1,41 @@
+/** The `keva revert` command that undoes what another command has written. */
+
+import { printedKey } from "../../base/mod.ts";
+import type { Context } from "../context.ts";
+import { type ConnectionFlags, connectionWords } from "../io/connection_flags.ts";
+import { isFolder, type Selection } from "./selection.ts";
+
+/** Keys, and the flags with which this run has reached their cluster. */
+export type Target = Selection & { readonly flags: ConnectionFlags };
+
+/** The command that undoes the changes after `since` up to `until`. */
+export function revertCommandText(
+  { key, prefix, flags: connection }: Target,
+  { since, until }: { readonly since: number; readonly until: number },
+): string {
+  const bytes = key ?? prefix;
+  const kind = key ? (isFolder(key) ? " --exact" : "") : isFolder(bytes) ? "" : " --prefix";
+  const name = bytes.length === 0 ? '""' : printedKey(bytes);
+  const flags = [`${kind} --to ${since} --from ${until}`, ...connectionWords(connection)].join(" ");
+  return name.startsWith("-") ? `keva revert${flags} -- ${name}` : `keva revert ${name}${flags}`;
+}
+
+/** The revisions of the first and the last write of a command, and the number of its writes. */
+export type Writes = { readonly first: number; readonly last: number; readonly count: number };
+
+export function writesAt(revisions: readonly number[]): Writes {
+  return { first: revisions[0] ?? 0, last: revisions.at(-1) ?? 0, count: revisions.length };
+}
+
+/** Says how to undo `writes`, on standard error, because scripts read standard output. */
+export function printUndo(
+  { stderr }: Context,
+  target: Target,
+  { first, last, count }: Writes,
+): void {
+  if (count === 0) return;
+  const command = revertCommandText(target, { since: first - 1, until: last });
+  const revisions = first === last ? `revision ${last}` : `revisions ${first} to ${last}`;
+  const others = count > last - first ? "" : ", including what others changed there meanwhile";
+  stderr.write(`to undo ${revisions}${others}: ${command}\n`);
+}
