@@ -3,13 +3,7 @@
  * majority that has room, only commands that write no values are accepted, so that deletes work.
  */
 
-import {
-  decodeCommand,
-  deletesAtLeast,
-  isEncodedTransaction,
-  type ValueUse,
-  valueUseOf,
-} from "../../kv/mod.ts";
+import { decodeCommand, isEncodedTransaction, type ValueUse, valueUseOf } from "../../kv/mod.ts";
 import type { Index } from "../../raft/mod.ts";
 import type { NodeContext } from "../context.ts";
 import type { Failure } from "../types.ts";
@@ -17,6 +11,7 @@ import { failures } from "../writes/submission.ts";
 import { type ClusterRoom, disksOf } from "./cluster_room.ts";
 import { hasValues, REPORTED_ROOM_BYTES_MAX } from "./full_disk.ts";
 import { PendingLengths } from "./pending_lengths.ts";
+import { ReserveAdmission } from "./reserve_admission.ts";
 import { COPIES, type DiskSpace, REMEMBERED_COPIES } from "./space.ts";
 
 type Context = NodeContext & {
@@ -30,34 +25,23 @@ const NO_USE: ValueUse = { rewritten: 0, returned: 0, added: new Map() };
 const HIDDEN_KEPT_MS = 10_000;
 /** Commands within this time share a record, so that the list stays short. */
 const HIDDEN_MERGED_MS = 10;
-/** Short commands, such as renewals of leases, have a part of the reserve that long ones cannot take. */
-const SHORT = { bytesMax: 4 * 1024, ownBytes: 512 * 1024 };
-/** How much the remembered requests and leases may grow while there is no room. */
-const GROWTH_BYTES_MAX = 256 * 1024;
-/** What a remembered delete takes in a checkpoint, besides its name. */
-const REQUEST_BYTES = 32;
 
 export class DiskAdmission {
   readonly #context: Context;
   /** The latest admitted commands that write more than their size tells, oldest first. */
   #hidden: { index: Index; bytes: number; readonly at: number }[] = [];
   readonly #pending = new PendingLengths();
-  /** The size of the commands that were admitted without room since the log was last short. */
-  #reserveUsed = { bytes: 0, shortBytes: 0 };
-  /** The size of the remembered requests and leases when the room ran out. */
-  #growthBaseBytes = Infinity;
+  readonly #reserve: ReserveAdmission;
 
   constructor(context: Context) {
     this.#context = context;
+    this.#reserve = new ReserveAdmission(context);
   }
 
   tick(): void {
-    const { clock, raft, snapshots, space, state } = this.#context;
+    const { clock, raft, state } = this.#context;
     this.#pending.dropUntil(raft.role === "leader" ? state().applied : Infinity);
-    if (raft.role !== "leader" && !space.isLow) this.#growthBaseBytes = Infinity;
-    if (this.#reserveUsed.bytes > 0 && !snapshots.isFreeing) {
-      this.#reserveUsed = { bytes: 0, shortBytes: 0 };
-    }
+    this.#reserve.tick();
     this.#hidden = this.#hidden.filter(({ at }) => clock.now() < at + HIDDEN_KEPT_MS);
   }
 
@@ -79,59 +63,20 @@ export class DiskAdmission {
       (remembered === 0 || !space.lacks(neededBytes));
     if (fits && space.admit(bytes)) {
       room.take(bytes);
-      this.#growthBaseBytes = Infinity;
+      this.#reserve.sawRoom();
       this.#pending.add(index, added);
       if (hiddenBytes > 0) this.#addHidden(index, hiddenBytes);
       return null;
     }
     return remembered > 0 || hasValues({ kind: "command", payload: command })
       ? this.#refusal(bytes, neededBytes)
-      : this.#admitToReserve(command);
+      : this.#reserve.admit(command);
   }
 
   /** The disk space of the remembered results, with what is still to be applied. */
   get #rememberedBytes(): number {
     const { applied, uncountedBytes } = this.#context.state();
     return REMEMBERED_COPIES * uncountedBytes + this.hiddenBytesAfter(applied);
-  }
-
-  /**
-   * Admits a command without values although there is no room. The next checkpoint must still fit,
-   * so this limits how much that checkpoint and the log grow.
-   */
-  #admitToReserve(command: Uint8Array): Failure | null {
-    const { raft, snapshots, space, state } = this.#context;
-    const { uncountedBytes } = state();
-    this.#growthBaseBytes = Math.min(this.#growthBaseBytes, uncountedBytes);
-    if (uncountedBytes > this.#growthBaseBytes + GROWTH_BYTES_MAX && this.#onlyGrows(command)) {
-      const reason = "the disks are too full for more leases and idempotency keys, " +
-        "but deletes of whole prefixes or of large items still work, and free space";
-      return failures.diskFull(reason, raft.leader);
-    }
-    const [used, isShort] = [this.#reserveUsed, command.length <= SHORT.bytesMax];
-    const fits = used.bytes + command.length <= space.deleteBytesMax ||
-      (isShort && used.shortBytes < SHORT.ownBytes) ||
-      (used.bytes === 0 && command.length <= space.cleanableBytes);
-    // If checkpoints fail anyway, only deletes can still make them small enough.
-    if (!fits && !snapshots.isFailing) {
-      return failures.overloaded("deletes on a full disk", raft.leader);
-    }
-    used.bytes += command.length;
-    if (isShort) used.shortBytes += command.length;
-    return null;
-  }
-
-  /** Whether the command adds to a checkpoint, and may free less. Administration is exempt. */
-  #onlyGrows(encoded: Uint8Array): boolean {
-    const decoded = decodeCommand(encoded);
-    if (!decoded.ok) return false;
-    const command = decoded.value;
-    if ("action" in command) return command.action.kind === "grant";
-    const isOfRecords = "mutations" in command &&
-      command.mutations.some(({ kind }) => kind === "setRecord" || kind === "deleteRecord");
-    if (command.named === undefined || isOfRecords) return false;
-    const bytes = REMEMBERED_COPIES * (command.named.name.length + REQUEST_BYTES);
-    return !deletesAtLeast(command, bytes, this.#context.state());
   }
 
   #refusal(bytes: number, neededBytes: number): Failure {
