@@ -43,6 +43,13 @@ export class LogMetadata {
     return copy;
   }
 
+  /** This log as if it ended at `snapshotRef`. It still knows the terms of earlier entries. */
+  upTo(snapshotRef: SnapshotRef): LogMetadata {
+    const log = new LogMetadata({ hard: this.#hard, snapshotRef, last: snapshotRef.position });
+    log.#runs = this.#runs.filter(({ from }) => from <= snapshotRef.position.index);
+    return log;
+  }
+
   get startIndex(): Index {
     return this.#startIndex;
   }
@@ -52,7 +59,7 @@ export class LogMetadata {
   }
 
   get state(): LogState {
-    const term = this.#termAt(this.#lastIndex);
+    const term = this.termAt(this.#lastIndex);
     assert(term !== undefined, `the term at the end of the log, ${this.#lastIndex}, is known`);
     const last = { index: this.#lastIndex, term };
     return { hard: this.#hard, snapshotRef: this.#snapshotRef, last };
@@ -90,7 +97,7 @@ export class LogMetadata {
     if (hard.term !== before.term || hard.vote !== before.vote) {
       return err(`the hard state is of term ${hard.term}, expected ${before.term}`);
     }
-    const term = this.#termAt(this.#lastIndex) ?? last.term;
+    const term = this.termAt(this.#lastIndex) ?? last.term;
     if (last.index !== this.#lastIndex || last.term !== term) {
       return err(`it continues a log that ends at ${last.index}, expected ${this.#lastIndex}`);
     }
@@ -132,7 +139,7 @@ export class LogMetadata {
     if (index < this.#snapshotRef.position.index) {
       return err(`snapshot mark ${index} follows mark ${this.#snapshotRef.position.index}`);
     }
-    const known = this.#termAt(index);
+    const known = this.termAt(index);
     this.#snapshotRef = snapshotRef;
     if (index > this.#lastIndex || (known !== undefined && known !== term)) {
       this.#restart(index, term);
@@ -145,7 +152,7 @@ export class LogMetadata {
     const { index, term } = entry;
     if (index <= this.#snapshotRef.position.index) return ok(); // superseded by the snapshot
     if (index !== this.#lastIndex + 1) return err(`entry ${index} follows ${this.#lastIndex}`);
-    const before = this.#termAt(this.#lastIndex);
+    const before = this.termAt(this.#lastIndex);
     if (before !== undefined && term < before) return err(`term ${term} follows term ${before}`);
     if (this.#runs.at(-1)?.term !== term) this.#runs.push({ from: index, term });
     this.#lastIndex = index;
@@ -159,7 +166,7 @@ export class LogMetadata {
   }
 
   /** The term of the entry at `index`. Undefined if the records seen so far do not tell it. */
-  #termAt(index: Index): Term | undefined {
+  termAt(index: Index): Term | undefined {
     for (let i = this.#runs.length - 1; i >= 0; i--) {
       const run = this.#runs[i] as TermRun;
       if (run.from <= index) return index <= this.#lastIndex ? run.term : undefined;

@@ -25,7 +25,7 @@ import {
 import { addSeekPoint, type SeekPoint, type Segment } from "./entry_reader.ts";
 import { type StorageError, storageError, tryDisk } from "./errors.ts";
 import { FRAME_BYTES_MAX } from "./frame.ts";
-import { LogMetadata } from "./log_shape.ts";
+import type { LogMetadata } from "./log_shape.ts";
 import { Replay } from "./replay.ts";
 import { type DataFileOwner, segmentName, segmentSequence } from "./segment.ts";
 import { snapshotName } from "./snapshot_file.ts";
@@ -379,7 +379,7 @@ function startAt(
   const { hard } = replay.shape;
   const { index } = snapshot.position;
   const { entries, terms, lengths } = replay.after(index);
-  const shape = new LogMetadata({ hard, snapshotRef: snapshot, last: snapshot.position });
+  const shape = replay.shape.upTo(snapshot);
   terms.forEach((term, at) => shape.append({ index: index + 1 + at, term }));
   for (const entry of entries) if (entry.index > shape.lastIndex) shape.append(entry);
   if (terms.length === 0) return { recovered: { hard, snapshot, entries }, shape };

@@ -129,24 +129,25 @@ export type EntryLookup = (index: Index) => Entry | undefined;
 /** Makes lookups of the committed entries up to a snapshot. Each reads the log at its first call. */
 export function committedEntries(
   place: DirectoryContext,
-  { directory }: Identity,
+  owner: DataFileOwner,
 ): (snapshot: SnapshotRef) => EntryLookup {
   const read = (snapshot: SnapshotRef) => {
-    const entries = new Map<Index, Entry>();
-    const keep = (record: LogRecord) => {
-      if (record.kind !== "entry") return;
-      const { index, term } = record.entry;
-      const isCommitted = index <= snapshot.position.index &&
-        term === committedTerm(snapshot, index);
-      if (isCommitted) entries.set(index, record.entry);
-    };
-    const seed = recordsChecksumSeed(place.hash, directory);
     const listed = tryDisk(() => segmentPaths(place));
-    for (const path of listed.ok ? listed.value : []) {
-      for (const frame of validFrames(place, path, seed)) {
-        if (frame === null || frame.header.kind === "segment") continue;
-        readRecords(frame.payload, (record) => ok(keep(record)));
+    const records = [...readableLog(place, listed.ok ? listed.value : [], owner)];
+    const entries = new Map<Index, Entry>();
+    // A snapshot knows only the latest terms. But the entry to which a committed one was appended
+    // is committed too, unless a snapshot or an unreadable record has replaced it meanwhile.
+    let preceding: Index | undefined;
+    for (const record of records.reverse()) {
+      if (record.kind === "gap") preceding = undefined;
+      if (record.kind === "snapshotRef" && record.snapshotRef.position.index >= (preceding ?? 0)) {
+        preceding = undefined;
       }
+      if (record.kind !== "entry" || record.entry.index > snapshot.position.index) continue;
+      const { index, term } = record.entry;
+      if (index !== preceding && term !== committedTerm(snapshot, index)) continue;
+      entries.set(index, record.entry);
+      preceding = index - 1;
     }
     return entries;
   };
@@ -222,30 +223,57 @@ function readLog(
   },
 ): ValidLog {
   const log = new ValidLog(start);
-  let before: Frame["header"] | undefined;
-  for (const path of segments) {
-    for (
-      const frame of validFrames(place, path, recordsChecksumSeed(place.hash, owner.directory))
-    ) {
-      const head = segmentHeadOf(frame ?? undefined);
-      if (frame === null || (head !== undefined && compareOwner(head, owner) !== "same")) {
-        log.gap();
-        continue;
-      }
-      const { sequence, previous } = frame.header;
-      if (sequence <= (before?.sequence ?? 0)) continue;
-      if (previous !== before?.check) log.gap();
-      before = frame.header;
-      if (head !== undefined) log.head(head);
-      else if (!readRecords(frame.payload, (record) => ok(log.apply(record))).ok) log.gap();
-    }
+  let sequence = 0;
+  for (const record of readableLog(place, segments, owner)) {
+    if (record.kind === "frame") sequence = record.sequence;
+    else if (record.kind === "gap") log.gap();
+    else if (record.kind === "head") log.head(record.head);
+    else log.apply(record);
   }
   const synced = readDurableLogEnd(place, owner);
-  if ((before?.sequence ?? 0) < synced.sequence) {
+  if (sequence < synced.sequence) {
     log.gap();
     log.end = Math.max(log.end, synced.lastIndex);
   }
   return log;
+}
+
+type LogPart =
+  | LogRecord
+  | { readonly kind: "frame"; readonly sequence: number }
+  | { readonly kind: "head"; readonly head: SegmentHead }
+  | { readonly kind: "gap" };
+
+/** What can be read of a log, in the order of writing, and the gaps where something cannot. */
+function* readableLog(
+  place: DirectoryContext,
+  segments: readonly string[],
+  owner: DataFileOwner,
+): Generator<LogPart> {
+  const seed = recordsChecksumSeed(place.hash, owner.directory);
+  let before: Frame["header"] | undefined;
+  for (const path of segments) {
+    for (const frame of validFrames(place, path, seed)) {
+      const head = segmentHeadOf(frame ?? undefined);
+      if (frame === null || (head !== undefined && compareOwner(head, owner) !== "same")) {
+        yield { kind: "gap" };
+        continue;
+      }
+      const { sequence, previous } = frame.header;
+      if (sequence <= (before?.sequence ?? 0)) continue;
+      if (previous !== before?.check) yield { kind: "gap" };
+      before = frame.header;
+      yield { kind: "frame", sequence };
+      if (head !== undefined) {
+        yield { kind: "head", head };
+        continue;
+      }
+      const records: LogRecord[] = [];
+      const read = readRecords(frame.payload, (record) => ok(void records.push(record)));
+      yield* records;
+      if (!read.ok) yield { kind: "gap" };
+    }
+  }
 }
 
 /** Collects the readable entries that follow the snapshot `start` without a gap. */

@@ -163,6 +163,11 @@ export class SegmentedWal implements Wal {
     return this.#reader.find(index, term);
   }
 
+  termBeforeSnapshot(index: Index): Term | undefined {
+    const shape = this.#shapeStored;
+    return index <= shape.snapshotRef.position.index ? shape.termAt(index) : undefined;
+  }
+
   clearReadCache(): void {
     this.#reader.clearCache();
   }

@@ -196,8 +196,9 @@ export class ValueRepair {
     const { raft, directory: { wal } } = this.#context;
     const { snapshot, stable, applied } = raft.status;
     if (index <= snapshot.index) {
-      const { termStarts } = raft;
-      return wal.find(index, committedTerm({ position: snapshot, termStarts }, index));
+      const term = wal.termBeforeSnapshot(index) ??
+        committedTerm({ position: snapshot, termStarts: raft.termStarts }, index);
+      return wal.find(index, term);
     }
     if (index > Math.min(stable, applied)) return undefined;
     const read = wal.read(index, [raft.snapshotAt(index).position.term], "send");

@@ -5,6 +5,7 @@ import { type Disk, utf8 } from "../../../src/base/mod.ts";
 import { CHECKPOINT_FORMAT_LEVEL } from "../../../src/kv/mod.ts";
 import { openRecovery, type Recovery } from "../../../src/node/mod.ts";
 import { nativeHash, systemClock } from "../../../src/platform/mod.ts";
+import { TERM_STARTS_MAX } from "../../../src/raft/mod.ts";
 import { valueFileName } from "../../../src/values/mod.ts";
 import { cutTo, overwrite } from "../../storage/support.ts";
 import { disksOf } from "../../support/disks_of.ts";
@@ -406,6 +407,23 @@ Deno.test("recovery takes a damaged value from the log before the snapshot", asy
   const ports = { disk: stopped(cluster), hash: nativeHash(), clock: systemClock() };
   const salvaged = openRecovery({ ports, paths: ["/n1"], maySalvage: true });
   assert.equal(salvaged.ok && await digestOf(salvaged.value), digest);
+});
+
+Deno.test("recovery takes a value from a term that the snapshot has forgotten", async () => {
+  const cluster = await SimCluster.started({ nodes: 1, segmentBytes: 1_048_576 });
+  await cluster.put("n1", "key", "value");
+  for (let term = 0; term <= TERM_STARTS_MAX; term++) {
+    cluster.kill("n1");
+    await cluster.start("n1");
+    await cluster.ready();
+  }
+  await cluster.wait(cluster.node("n1").parts.snapshots.renew(1));
+  await cluster.clock.advance(1_000);
+  const { digest, state } = cluster.node("n1");
+  const { file, offset } = state.find(utf8("key")) ?? assert.fail();
+  cluster.kill("n1");
+  cluster.disk("n1").corrupt(`data/values/${valueFileName(file)}`, offset, 1);
+  assert.equal(await digestOf(open(stopped(cluster), ["/n1"])), digest);
 });
 
 Deno.test("recovery takes a value from another log, behind an entry that needs a lost one", async () => {

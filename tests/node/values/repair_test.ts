@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { DiskError, ok, utf8 } from "../../../src/base/mod.ts";
 import { cleanFile, type Command, type StoredItem } from "../../../src/kv/mod.ts";
+import { TERM_STARTS_MAX } from "../../../src/raft/mod.ts";
 import { nobody, Service } from "../../../src/service/mod.ts";
 import { valueFileName } from "../../../src/values/mod.ts";
 import { cutTo, overwrite } from "../../storage/support.ts";
@@ -454,6 +455,21 @@ Deno.test("the log supplies a value from behind a damaged frame", async () => {
   const disk = cluster.disk("n1");
   const segment = `data/wal/${disk.list("data/wal")[0]}`;
   disk.corrupt(segment, 2_000, 1);
+  assert.deepEqual(
+    await readDamaged(cluster, "n1", placeOf(cluster, "n1", "k50")),
+    utf8(textOf("k50")),
+  );
+});
+
+Deno.test("the log supplies a value from a term that the snapshot has forgotten", async () => {
+  const cluster = await withData({ nodes: 1, snapshotEntries: 1_000, segmentBytes: 1_048_576 });
+  for (let term = 0; term <= TERM_STARTS_MAX + 1; term++) {
+    if (term > TERM_STARTS_MAX) await cluster.wait(cluster.node("n1").parts.snapshots.renew(1));
+    await cluster.clock.advance(100);
+    cluster.kill("n1");
+    await cluster.start("n1");
+    await cluster.ready();
+  }
   assert.deepEqual(
     await readDamaged(cluster, "n1", placeOf(cluster, "n1", "k50")),
     utf8(textOf("k50")),
