@@ -42,8 +42,11 @@ function evenVoters({ voters, members }: ClusterHealthView): Finding[] {
 
 /** Members that run, but do not answer at the address that clients are given. */
 function clientAddresses(members: readonly Member[]): Finding[] {
-  // Members with an expired certificate are skipped, because their address may well be right.
-  const asked = members.filter((one) => one.status && one.direct && !hasExpiredCertificate(one));
+  // A member's address may well be right if its certificate has expired, or if it is still joining
+  // and gets its certificate with the data.
+  const asked = members.filter((one) =>
+    one.status && one.direct && one.role !== "joining" && !hasExpiredCertificate(one)
+  );
   // Members that report conflicting logs are skipped: they may have been taken for another cluster.
   const wrong = asked.filter(({ id, direct, status }) =>
     !status?.forks?.length && !(direct && "answeredBy" in direct && direct.answeredBy === id)

@@ -58,6 +58,8 @@ export type Failure = {
   /** One sentence for users. */
   readonly reason: string;
   readonly leader: NodeId | null;
+  /** Set if the request needs a value that the other nodes have not supplied either. */
+  readonly isValueLost?: true;
 };
 
 export type FailureCode =

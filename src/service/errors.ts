@@ -187,6 +187,7 @@ export function writeFailure(failure: Failure | MemberError): ServiceError {
 }
 
 function withLeader(failure: Failure | MemberError, effect: Effect): ServiceError {
-  const error: ServiceError = { code: failure.code, effect, detail: failure.reason };
+  const lost = "isValueLost" in failure && { isValueLost: true } as const;
+  const error: ServiceError = { code: failure.code, effect, detail: failure.reason, ...lost };
   return failure.leader === null ? error : { ...error, leader: failure.leader };
 }

@@ -224,6 +224,8 @@ Deno.test("diagnose: an address for clients is wrong only if those of other node
   assert.equal(found(asked("n1", "n2", "n3")), "");
   assert.equal(found(asked("n1", null, "n3")), "warning clientAddress n2");
   assert.equal(found(asked("n1", "n1", "n3")), "warning clientAddress n2");
+  const joining = withMember(asked("n1", null, "n3"), "n2", { role: "joining" });
+  assert.doesNotMatch(found(joining), /clientAddress/);
   assert.equal(found(asked(null, null, null)), "hint notDirect n1 n2 n3");
 });
 

@@ -130,6 +130,8 @@ export function errorTranslator(request: Request): TranslateError {
     if (error.effect === "unknown") {
       return repeatsWrite ? { ...error, grpcCode: GrpcCode.dataLoss } : error;
     }
+    // This node has asked the others for the value, and the user needs to know which key it is.
+    if (error.isValueLost) return error;
     const isOfThisNode = error.code === "noLeader"
       ? !wantsNoLeader
       : describeError(error).status === 503 || error.detail === TOKEN_UNKNOWN_ON_STALE_NODE.detail;

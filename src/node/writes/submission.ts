@@ -30,8 +30,10 @@ export const failures = {
     rejected("overloaded", `too many ${what} are waiting`, leader),
   invalid: (problem: string, leader: NodeId | null) =>
     rejected("parameterInvalid", `the cluster cannot store this change: ${problem}`, leader),
-  valueLost: (lost: Unreadable, leader: NodeId | null) =>
-    rejected("dataWrong", `${describeUnreadable(lost, false)}; ${LOST_VALUE_ADVICE}`, leader),
+  valueLost: (lost: Unreadable, leader: NodeId | null): Failure => ({
+    ...rejected("dataWrong", `${describeUnreadable(lost, false)}; ${LOST_VALUE_ADVICE}`, leader),
+    isValueLost: true,
+  }),
   unreadable: (problem: string) =>
     rejected("leaderChanged", `the leader cannot read the forwarded command: ${problem}`, null),
   timedOut: fixed("timeout", "unknown", "the command was sent but not answered in time"),

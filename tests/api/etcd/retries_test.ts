@@ -81,6 +81,13 @@ etcdTest(
   },
 );
 
+etcdTest("the Go client is told which value is lost", {}, async (etcd, { replica }) => {
+  replica.failure = { ...failure("dataWrong", "none"), reason: "a is lost", isValueLost: true };
+  for (const name of ["KV/Put", "KV/Range"] as const) {
+    assert.equal(await etcd.with(GO).statusOf(name, KEY), "14 keva: a is lost");
+  }
+});
+
 etcdTest(
   "a write waits for the next leader if the disk of this one is full",
   {},
