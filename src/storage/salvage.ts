@@ -14,6 +14,7 @@ import {
   type Position,
   type RecoveredLog,
   type SnapshotRef,
+  type Term,
 } from "../raft/mod.ts";
 import { type StorageError, storageError, tryDisk } from "./errors.ts";
 import {
@@ -137,17 +138,20 @@ export function committedEntries(
     const entries = new Map<Index, Entry>();
     // A snapshot knows only the latest terms. But the entry to which a committed one was appended
     // is committed too, unless a snapshot or an unreadable record has replaced it meanwhile.
-    let preceding: Index | undefined;
+    let preceding: { readonly index: Index; readonly term?: Term } | undefined;
     for (const record of records.reverse()) {
       if (record.kind === "gap") preceding = undefined;
-      if (record.kind === "snapshotRef" && record.snapshotRef.position.index >= (preceding ?? 0)) {
-        preceding = undefined;
+      if (record.kind === "snapshotRef" && preceding !== undefined) {
+        const { position } = record.snapshotRef;
+        if (position.index === preceding.index) preceding = position;
+        else if (position.index > preceding.index) preceding = undefined;
       }
       if (record.kind !== "entry" || record.entry.index > snapshot.position.index) continue;
       const { index, term } = record.entry;
-      if (index !== preceding && term !== committedTerm(snapshot, index)) continue;
+      const isPreceding = index === preceding?.index && term === (preceding.term ?? term);
+      if (!isPreceding && term !== committedTerm(snapshot, index)) continue;
       entries.set(index, record.entry);
-      preceding = index - 1;
+      preceding = { index: index - 1 };
     }
     return entries;
   };

@@ -131,7 +131,7 @@ export function errorTranslator(request: Request): TranslateError {
       return repeatsWrite ? { ...error, grpcCode: GrpcCode.dataLoss } : error;
     }
     // This node has asked the others for the value, and the user needs to know which key it is.
-    if (error.isValueLost) return error;
+    if (error.isValueLost) return { ...error, grpcCode: GrpcCode.dataLoss };
     const isOfThisNode = error.code === "noLeader"
       ? !wantsNoLeader
       : describeError(error).status === 503 || error.detail === TOKEN_UNKNOWN_ON_STALE_NODE.detail;

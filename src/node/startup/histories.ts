@@ -69,10 +69,13 @@ export function findLogForkIndex(one: RaftLogSummary, other: RaftLogSummary): In
     .find((fork) => forkViolatesRaftSafety(fork, one, other))?.index;
 }
 
-/** The first index at which two logs differ, also in entries that were never committed. */
+/** The first index at which `one` may differ from `other`, also in uncommitted entries. */
 export function firstUnsharedIndex(one: RaftLogSummary, other: RaftLogSummary): Index {
   const forks = [findFork(one.termStarts, other.termStarts), forkOfEntries(one, other)];
-  return Math.min(...forks.map(({ index }) => index));
+  // Uncommitted entries cannot be compared with a log that has forgotten their terms.
+  const knownTerm = other.termStarts[0]?.term ?? other.terms[0] as Term;
+  const doubtfulFrom = (one.terms.at(-1) as Term) < knownTerm ? one.commit + 1 : Infinity;
+  return Math.min(doubtfulFrom, ...forks.map(({ index }) => index));
 }
 
 /** Whether only `one` has changed its members since the two logs have parted at `index`. */

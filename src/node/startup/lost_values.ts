@@ -10,7 +10,7 @@ import {
   type StoredItem,
   type Unreadable,
 } from "../../kv/mod.ts";
-import type { Entry, Index } from "../../raft/mod.ts";
+import { type Entry, type Index, termStartFromEntry } from "../../raft/mod.ts";
 import type { StoppedDirectory } from "../../storage/mod.ts";
 import type { Repairer } from "../../values/mod.ts";
 import { findVersion, valueWrittenBy } from "../values/repair.ts";
@@ -51,15 +51,16 @@ export function repairFrom(
       entry && valueWrittenBy(entry, { ...wanted, key, revision }, hash)?.slice();
     const logged = valueIn(ownLog(revision));
     if (logged !== undefined) return logged;
+    const start = snapshot.termStarts?.findLast(({ index }) => index <= revision);
     for (const [at, { unsharedFrom, load }] of others.entries()) {
-      if (revision >= unsharedFrom) continue;
-      const state = await (states[at] ??= load());
-      // Damage may have stopped that state before an entry that its log still has.
-      if (state === undefined || state.applied < revision) {
-        const value = valueIn(logs[at]?.(revision));
-        if (value !== undefined) return value;
-        continue;
-      }
+      // Behind damage, only the unique id of its term shows that an entry is of the same history.
+      const first = start && logs[at]?.(start.index);
+      const hasSameTerm = first !== undefined && termStartFromEntry(first)?.id === start?.id;
+      const isShared = revision < unsharedFrom;
+      const logged = isShared || hasSameTerm ? valueIn(logs[at]?.(revision)) : undefined;
+      if (logged !== undefined) return logged;
+      const state = isShared ? await (states[at] ??= load()) : undefined;
+      if (state === undefined || state.applied < revision) continue;
       const version = { key, revision, asOf: revision };
       const stored = await findVersion(state, version, { clock, searchMs: Infinity });
       const read = stored && await state.values.readAll([stored], "bulk");

@@ -84,7 +84,7 @@ etcdTest(
 etcdTest("the Go client is told which value is lost", {}, async (etcd, { replica }) => {
   replica.failure = { ...failure("dataWrong", "none"), reason: "a is lost", isValueLost: true };
   for (const name of ["KV/Put", "KV/Range"] as const) {
-    assert.equal(await etcd.with(GO).statusOf(name, KEY), "14 keva: a is lost");
+    assert.equal(await etcd.with(GO).statusOf(name, KEY), "15 keva: a is lost");
   }
 });
 

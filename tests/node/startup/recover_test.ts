@@ -1,7 +1,7 @@
 /** Which data a recovery uses after the loss of a majority, and what it knows about the rest. */
 
 import assert from "node:assert/strict";
-import { type Disk, utf8 } from "../../../src/base/mod.ts";
+import { type Disk, latin1Text, utf8 } from "../../../src/base/mod.ts";
 import { CHECKPOINT_FORMAT_LEVEL } from "../../../src/kv/mod.ts";
 import { openRecovery, type Recovery } from "../../../src/node/mod.ts";
 import { nativeHash, systemClock } from "../../../src/platform/mod.ts";
@@ -412,6 +412,8 @@ Deno.test("recovery takes a damaged value from the log before the snapshot", asy
 Deno.test("recovery takes a value from a term that the snapshot has forgotten", async () => {
   const cluster = await SimCluster.started({ nodes: 1, segmentBytes: 1_048_576 });
   await cluster.put("n1", "key", "value");
+  await cluster.wait(cluster.node("n1").parts.snapshots.renew(1));
+  await cluster.clock.advance(1_000);
   for (let term = 0; term <= TERM_STARTS_MAX; term++) {
     cluster.kill("n1");
     await cluster.start("n1");
@@ -424,6 +426,28 @@ Deno.test("recovery takes a value from a term that the snapshot has forgotten", 
   cluster.kill("n1");
   cluster.disk("n1").corrupt(`data/values/${valueFileName(file)}`, offset, 1);
   assert.equal(await digestOf(open(stopped(cluster), ["/n1"])), digest);
+});
+
+Deno.test("a salvage takes a value from another log, behind damage and an election", async () => {
+  const cluster = await SimCluster.started({ nodes: 3, snapshotEntries: 1_000 });
+  await cluster.put("n1", "pad", "padding");
+  await cluster.converged();
+  for (const id of cluster.ids) cluster.kill(id);
+  for (const id of cluster.ids) await cluster.start(id);
+  await cluster.ready();
+  await cluster.put("n1", "key", "value");
+  await cluster.converged();
+  await cluster.clock.advance(1_000);
+  cluster.kill("n2");
+  await cluster.dropLog("n1");
+  const { digest, state } = cluster.node("n1");
+  const { file, offset } = state.find(utf8("key")) ?? assert.fail();
+  cluster.kill("n1");
+  cluster.disk("n1").corrupt(`data/values/${valueFileName(file)}`, offset, 1);
+  const segment = "data/wal/0000000000000001.wal";
+  const at = latin1Text(cluster.disk("n2").read(segment, 1e7)).indexOf("padding");
+  cluster.disk("n2").corrupt(segment, at, 1);
+  assert.equal(await digestOf(salvage(cluster, ["n1", "n2"])), digest);
 });
 
 Deno.test("recovery takes a value from another log, behind an entry that needs a lost one", async () => {
@@ -449,37 +473,45 @@ Deno.test("recovery takes a value from another log, behind an entry that needs a
   assert.equal(await digestOf(open(stopped(cluster), ["/n1", "/n2"])), digest);
 });
 
-Deno.test("recovery takes no value from a write that another directory never committed", async () => {
-  const cluster = await SimCluster.started({ nodes: 3 });
-  await cluster.converged();
-  const cut = await cluster.leader();
-  const others = cluster.ids.filter((id) => id !== cut);
-  const write = (id: string, text: string) => {
-    const put = {
-      kind: "put",
-      key: utf8("a"),
-      value: checkedRecord(text),
-      contentType: "",
-    } as const;
-    return cluster.node(id).execute({ checks: [], mutations: [put] }, cluster.clock.now() + 500);
-  };
-  const [near] = others as [string];
-  cluster.network.partition([cut], others);
-  // The next leader begins its term with one entry, so the second writes get the same index.
-  await cluster.wait(Promise.all([write(cut, "lost"), write(cut, "lost")]));
-  await cluster.clock.until(() => others.includes(cluster.node(near).status().leader ?? ""));
-  assert.ok((await cluster.wait(write(near, "committed"))).ok);
-  await cluster.clock.advance(100);
-  const { file, offset, revision } = cluster.node(near).state.find(utf8("a")) ?? assert.fail();
-  assert.equal(revision, cluster.node(cut).status().lastIndex);
-  await cluster.dropLog(near);
-  for (const id of cluster.ids) cluster.kill(id);
-  cluster.disk(near).corrupt(`data/values/${valueFileName(file)}`, offset, 1);
-  const loaded = await open(stopped(cluster), [`/${cut}`, `/${near}`]).load(() =>
-    Promise.resolve()
-  );
-  assert.match(loaded.ok ? "" : loaded.error.reason, /the value of "a" cannot be read/);
-});
+for (const terms of [0, TERM_STARTS_MAX + 2]) {
+  Deno.test(`recovery takes no value that another directory never committed, ${terms} terms ago`, async () => {
+    const cluster = await SimCluster.started({ nodes: 3 });
+    await cluster.converged();
+    const cut = await cluster.leader();
+    const others = cluster.ids.filter((id) => id !== cut);
+    const write = (id: string, text: string) => {
+      const put = {
+        kind: "put",
+        key: utf8("a"),
+        value: checkedRecord(text),
+        contentType: "",
+      } as const;
+      return cluster.node(id).execute({ checks: [], mutations: [put] }, cluster.clock.now() + 500);
+    };
+    const [near] = others as [string];
+    cluster.network.partition([cut], others);
+    // The next leader begins its term with one entry, so the second writes get the same index.
+    await cluster.wait(Promise.all([write(cut, "lost"), write(cut, "lost")]));
+    await cluster.clock.until(() => others.includes(cluster.node(near).status().leader ?? ""));
+    assert.ok((await cluster.wait(write(near, "committed"))).ok);
+    await cluster.clock.advance(100);
+    const { file, offset, revision } = cluster.node(near).state.find(utf8("a")) ?? assert.fail();
+    assert.equal(revision, cluster.node(cut).status().lastIndex);
+    for (let term = 0; term < terms; term++) {
+      for (const id of others) cluster.kill(id);
+      for (const id of others) await cluster.start(id);
+      await cluster.clock.until(() => others.includes(cluster.node(near).status().leader ?? ""));
+      await cluster.put(near, "other", "x");
+    }
+    await cluster.dropLog(near);
+    for (const id of cluster.ids) cluster.kill(id);
+    cluster.disk(near).corrupt(`data/values/${valueFileName(file)}`, offset, 1);
+    const loaded = await open(stopped(cluster), [`/${cut}`, `/${near}`]).load(() =>
+      Promise.resolve()
+    );
+    assert.match(loaded.ok ? "" : loaded.error.reason, /the value of "a" cannot be read/);
+  });
+}
 
 Deno.test("a lost value does not make a salvage use the longer log of an earlier leader", async () => {
   const { cluster, cut, leader } = await divergent();
