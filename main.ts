@@ -9,6 +9,7 @@ import {
   run,
 } from "./src/cli/mod.ts";
 import {
+  age,
   browserOpener,
   createDeadlineProgramRunner,
   createProgramFinder,
@@ -51,6 +52,7 @@ const context: Context = {
   tlsDialer,
   outside: s3FetchAndEnvironment(),
   gunzip,
+  age,
   prepareProgram,
   findProgram,
   runEditor,

@@ -25,7 +25,7 @@ export const LAYERS: Layer[] = [
   // storage and peers use only the types of raft and their encoding (`raft/codec.ts`).
   { folder: "storage", imports: ["base", "raft", "values"] },
   { folder: "peers", imports: ["base", "raft"] },
-  { folder: "backup", imports: ["base", "kv", "storage"] },
+  { folder: "backup", imports: ["base", "values", "kv", "storage"] },
   { folder: "members", imports: ["base", "raft", "kv"], types: ["wire"] },
   {
     folder: "node",

@@ -300,6 +300,15 @@ groups:
           action: '"keva status" says why the last attempt failed.'
           runbook: docs/backup.md#scheduled-backups
 
+      - alert: KevaBackupBehind
+        expr: max by (cluster) (keva_backup_loss_seconds{job="keva"}) > 60
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.cluster }} has saved no write for {{ $value | humanizeDuration }}."
+          action: '"keva status" says why the continuous backup is behind.'
+          runbook: docs/backup.md#continuous-backup
+
       # The wait leaves time to try a new version while the way back is open.
       - alert: KevaUpgradeUnfinished
         expr: |

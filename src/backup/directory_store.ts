@@ -15,6 +15,7 @@ import {
   discardAfterError,
   type StoredFile,
   StoreError,
+  StoreFullError,
   TEMP_SUFFIX,
   type UnverifiedFile,
 } from "./store.ts";
@@ -24,8 +25,16 @@ const READ_BYTES = 1024 * 1024;
 const PIPE_TIMEOUT_MS = 24 * 3_600_000;
 const INTERRUPTED_TIMEOUT_MS = BACKUP_CLEANUP_TIMEOUT_MS - 500;
 
+type Options = {
+  readonly mayReadPipes?: boolean;
+  /** Set for a subfolder, which need not exist yet. */
+  readonly parent?: string;
+};
+
 export class DirectoryStore implements BackupStore {
   readonly location: string;
+  readonly #ports: TimeLimitedFilesPorts;
+  readonly #parent: string | undefined;
   readonly #files: TimeLimitedFiles;
   /** The file access for reading. Its time limit is longer if the source may be a pipe. */
   readonly #sources: TimeLimitedFiles;
@@ -33,8 +42,14 @@ export class DirectoryStore implements BackupStore {
   readonly #prefix: string;
 
   /** An empty `directory` means the current directory. */
-  constructor(ports: TimeLimitedFilesPorts, directory: string, { mayReadPipes = false } = {}) {
+  constructor(
+    ports: TimeLimitedFilesPorts,
+    directory: string,
+    { mayReadPipes, parent }: Options = {},
+  ) {
     this.location = directory || ".";
+    this.#ports = ports;
+    this.#parent = parent;
     this.#files = new TimeLimitedFiles(ports);
     this.#sources = mayReadPipes ? new TimeLimitedFiles(ports, PIPE_TIMEOUT_MS) : this.#files;
     this.#prefix = directory === "" ? "" : directory.replace(/\/*$/, "/");
@@ -51,11 +66,18 @@ export class DirectoryStore implements BackupStore {
     });
   }
 
-  list(): Promise<string[]> {
+  folder(name: string): BackupStore {
+    return new DirectoryStore(this.#ports, this.#prefix + name, { parent: this.location });
+  }
+
+  list(after = ""): Promise<string[]> {
     return guard(`cannot read the directory ${this.location}`, async () => {
       const names = await this.#files.list(this.location);
-      if (names.length > 0 || await this.#files.exists(this.location)) return names;
-      throw new StoreError(`there is no directory ${printableText(this.location)}; create it`);
+      const needed = this.#parent ?? this.location;
+      if (names.length > 0 || await this.#files.exists(needed)) {
+        return names.filter((name) => name > after);
+      }
+      throw new StoreError(`there is no directory ${printableText(needed)}; create it`);
     });
   }
 
@@ -64,6 +86,9 @@ export class DirectoryStore implements BackupStore {
     const temporary = path + TEMP_SUFFIX;
     const what = `cannot write ${path}`;
     await guard(what, async () => {
+      if (this.#parent !== undefined && !await this.#files.exists(this.location)) {
+        await this.#files.makeDirectory(this.location);
+      }
       await this.#checkAbsent(path);
       if (!await this.#files.exists(temporary)) return;
       throw new StoreError(
@@ -99,6 +124,8 @@ export class DirectoryStore implements BackupStore {
           written = path;
           // Without this sync, a power failure could bring back the temporary name.
           await this.#files.syncDirectory(this.location);
+          // Another process may have created this folder, and crashed before it was durable.
+          if (this.#parent !== undefined) await this.#files.syncDirectory(this.#parent);
         }),
     };
   }
@@ -199,6 +226,7 @@ async function guard<T>(what: string, run: () => Promise<T>): Promise<T> {
     const advice = /^read-only/i.test(error.reason)
       ? '; under systemd, add the directory to ReadWritePaths with "systemctl edit keva"'
       : "";
-    throw new StoreError(`${printableText(what)}: ${error.reason}${advice}`);
+    const message = `${printableText(what)}: ${error.reason}${advice}`;
+    throw error.code === "full" ? new StoreFullError(message) : new StoreError(message);
   }
 }

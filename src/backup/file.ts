@@ -3,7 +3,13 @@
 import { err, type Hash, ok, printableText, type Result } from "../base/mod.ts";
 import { checkSnapshotData, type ItemVisitor, type KvState, type RecordSource } from "../kv/mod.ts";
 import { BackupReader, type BackupSource, type StorageError } from "../storage/mod.ts";
-import { type BackupStore, LeftoverError, StoreError } from "./store.ts";
+import {
+  type BackupStore,
+  DamagedFileError,
+  LeftoverError,
+  StoreError,
+  StoreFullError,
+} from "./store.ts";
 
 export type CheckedBackup = {
   readonly head: BackupReader["head"];
@@ -28,6 +34,7 @@ export type BackupFault = {
   readonly isDamaged: boolean;
   /** Names what could not be removed after the failure. `reason` ends with this text. */
   readonly left?: string;
+  readonly isStoreFull?: true;
 };
 
 /** Says why a backup cannot be restored. It keeps no items, because they may not fit in memory. */
@@ -102,7 +109,11 @@ export async function catchStoreErrors<T>(
     return await run();
   } catch (error) {
     if (!(error instanceof StoreError)) throw error;
-    const fault = { reason: error.message, isDamaged: false };
+    const fault: BackupFault = {
+      reason: error.message,
+      isDamaged: error instanceof DamagedFileError,
+      ...error instanceof StoreFullError && { isStoreFull: true },
+    };
     return err(error instanceof LeftoverError ? { ...fault, left: error.left } : fault);
   }
 }

@@ -5,7 +5,11 @@
  */
 
 import { err, type Hash, type Log, ok, type Result } from "../base/mod.ts";
+import { type FullFile, fullFilesAmong } from "./chain.ts";
+import { ChangeKeeper } from "./change_keeper.ts";
+import { checkEncryptedFile, CHECKSUM_SUFFIX, type Encryption, storedName } from "./encryption.ts";
 import {
+  type BackupFault,
   checkBackup,
   type CheckedBackup,
   listFiles,
@@ -13,8 +17,15 @@ import {
   pathInStore,
   tryStore,
 } from "./file.ts";
-import { type BackupName, backupName, parseBackupName, sanitiseClusterName } from "./name.ts";
-import { expiredBackups, type RetentionPeriods } from "./retention.ts";
+import {
+  type BackupName,
+  backupName,
+  isEncryptedName,
+  parseBackupName,
+  sanitiseClusterName,
+  withoutFurtherSuffixes,
+} from "./name.ts";
+import { expiredFiles, type RetentionPeriods } from "./retention.ts";
 import { saveBackup } from "./save.ts";
 import { type BackupStore, TEMP_SUFFIX } from "./store.ts";
 
@@ -23,6 +34,9 @@ export type ScheduledBackupSettings = {
   readonly store: BackupStore;
   readonly everyMs: number;
   readonly keep: RetentionPeriods;
+  /** Whether the changes between the backups are stored too. */
+  readonly isContinuous?: boolean;
+  readonly encryption?: Encryption;
 };
 
 export type BackupManagerOptions = {
@@ -51,10 +65,28 @@ export class ScheduledBackupManager {
   readonly #options: BackupManagerOptions;
   /** Caches whether a backup of version 0.1.0, whose name does not tell, is this cluster's. */
   readonly #isOwnByContent = new Map<string, boolean>();
+  readonly #changes: ChangeKeeper;
   #hasReportedOthers = false;
+  /** Whether the last backup has failed for lack of space. */
+  #isStoreFull = false;
 
   constructor(options: BackupManagerOptions) {
+    const { store, encryption } = options.plan;
     this.#options = options;
+    this.#changes = new ChangeKeeper({ ...options, store, encryption });
+  }
+
+  /** Makes calls that wait for the store fail soon. */
+  interrupt(): void {
+    this.#options.plan.store.interrupt?.();
+    this.#changes.interrupt();
+  }
+
+  /** This cluster's backups, oldest first. They are not checked. */
+  async list(): Promise<Result<FullFile[], string>> {
+    const names = await listFiles(this.#options.plan.store);
+    if (!names.ok) return names;
+    return ok(fullFilesAmong(names.value).filter(({ file }) => this.hasOwnName(file)));
   }
 
   /** Whether the name of the file at `path` contains this cluster's name and unique id. */
@@ -69,7 +101,7 @@ export class ScheduledBackupManager {
     if (!names.ok) return names;
     // A name has the revision before the time, so sorting names sorts the backups by age.
     for (const file of names.value.filter((one) => this.hasOwnName(one)).sort().reverse()) {
-      const valid = await this.#isValid(file);
+      const valid = await this.#isValid(file, names.value);
       if (!valid.ok) return valid;
       const { atMs, revision } = parseBackupName(file) as BackupName;
       if (valid.value) return ok({ atMs, revision, path: pathInStore(store, file) });
@@ -85,14 +117,15 @@ export class ScheduledBackupManager {
       readonly chunks: AsyncIterable<Uint8Array>;
     },
   ): Promise<Result<StoredBackup, string>> {
-    const { plan: { store }, cluster, origin, hash, pause } = this.#options;
-    const name = backupName({ cluster, id: origin(), revision, atMs });
-    const saved = await saveBackup(store, { name, chunks }, { hash, pause });
+    const { plan: { store, encryption }, cluster, origin, hash, pause } = this.#options;
+    const name = storedName(backupName({ cluster, id: origin(), revision, atMs }), encryption);
+    const saved = await saveBackup(store, { name, chunks }, { hash, pause, encryption });
+    this.#isStoreFull = !saved.ok && saved.error.isStoreFull === true;
     if (!saved.ok) return err(saved.error.reason);
     return ok({ revision, atMs, path: pathInStore(store, name) });
   }
 
-  /** Deletes the backups that are not kept any longer, and returns how many. */
+  /** Deletes the backups and change files that are not kept any longer, and returns how many. */
   async prune(
     nowMs: number,
     doubtfulSince?: (atMs: number) => number,
@@ -102,14 +135,22 @@ export class ScheduledBackupManager {
     if (!names.ok) return names;
     const own = await this.#ownAmong(names.value, nowMs);
     if (!own.ok) return own;
-    const isValid = (name: string) => this.#isValid(name);
-    const expired = await expiredBackups(own.value, { keep, nowMs, doubtfulSince, isValid });
+    const changes = await this.#changes.all();
+    if (!changes.ok) return changes;
+    const isValid = (name: string) => this.#isValid(name, names.value);
+    const rules = { keep, nowMs, doubtfulSince, isValid, isStoreFull: this.#isStoreFull };
+    const expired = await expiredFiles({ full: own.value, changes: changes.value }, rules);
     if (!expired.ok) return expired;
-    const all = [...expired.value, ...names.value.filter((name) => this.#isAbandoned(name, nowMs))];
-    return await tryStore(async () => {
-      for (const name of all) await store.remove(name);
-      return all.length;
+    const abandoned = names.value.filter((name) => this.#isAbandoned(name, names.value, nowMs));
+    const all = [...expired.value.full, ...abandoned];
+    const removed = await tryStore(async () => {
+      for (const name of all) {
+        await store.remove(name);
+        if (isEncryptedName(name)) await store.remove(name + CHECKSUM_SUFFIX);
+      }
     });
+    const done = removed.ok ? await this.#changes.remove(expired.value.changes) : removed;
+    return done.ok ? ok(all.length + expired.value.changes.length) : done;
   }
 
   /**
@@ -149,7 +190,15 @@ export class ScheduledBackupManager {
   }
 
   /** Whether a backup is intact and this cluster's. It is read each time, to notice new damage. */
-  async #isValid(name: string): Promise<Result<boolean, string>> {
+  async #isValid(name: string, listed: readonly string[]): Promise<Result<boolean, string>> {
+    if (isEncryptedName(name)) {
+      const { plan: { store, encryption }, pause } = this.#options;
+      if (encryption === undefined || !listed.includes(name + CHECKSUM_SUFFIX)) return ok(false);
+      const checked = await checkEncryptedFile(store, name, { age: encryption.age, pause });
+      if (checked.ok) return ok(true);
+      const noted = this.#noteDamage(checked.error);
+      return noted.ok ? ok(false) : noted;
+    }
     const read = await this.#read(name);
     if (!read.ok) return read;
     const own = this.#options.origin();
@@ -160,13 +209,16 @@ export class ScheduledBackupManager {
   async #read(
     name: string,
   ): Promise<Result<{ readonly origin: string | undefined } | undefined, string>> {
-    const { plan: { store }, hash, log, originIn, pause } = this.#options;
+    const { plan: { store }, hash, originIn, pause } = this.#options;
     const source = { path: pathInStore(store, name), chunks: store.read(name) };
     const checked = await checkBackup(source, { hash, pause });
-    if (checked.ok) return ok({ origin: originIn(checked.value) });
-    const { reason, isDamaged } = checked.error;
+    return checked.ok ? ok({ origin: originIn(checked.value) }) : this.#noteDamage(checked.error);
+  }
+
+  /** Logs damage, and returns any other fault as an error. */
+  #noteDamage({ reason, isDamaged }: BackupFault): Result<undefined, string> {
     if (!isDamaged) return err(reason);
-    log.warn("damaged backup found", { reason });
+    this.#options.log.warn("damaged backup found", { reason });
     return ok(undefined);
   }
 
@@ -175,10 +227,11 @@ export class ScheduledBackupManager {
     return name?.cluster === sanitiseClusterName(this.#options.cluster) && id.startsWith(name.id);
   }
 
-  /** Whether `name` is the unfinished file of a process that was killed. */
-  #isAbandoned(name: string, nowMs: number): boolean {
-    const file = name.slice(0, -TEMP_SUFFIX.length);
-    if (!name.endsWith(TEMP_SUFFIX) || !this.hasOwnName(file)) return false;
+  /** Whether a killed process has left `name`: an unfinished file, or a checksum without its file. */
+  #isAbandoned(name: string, listed: readonly string[], nowMs: number): boolean {
+    const file = withoutFurtherSuffixes(name);
+    const isLeft = name.endsWith(TEMP_SUFFIX) || !listed.includes(file);
+    if (!isLeft || !this.hasOwnName(file)) return false;
     return nowMs - (parseBackupName(file) as BackupName).atMs > ABANDONED_MS;
   }
 }

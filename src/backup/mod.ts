@@ -1,13 +1,27 @@
 /**
- * Layer 2: backups, which are snapshot files outside of a data directory, for a new cluster.
+ * Layer 2: backups, from which a new cluster is made. A full backup is a snapshot file outside of a
+ * data directory, and change files have the log entries after it.
  *
- * Duty: write, read back, list and delete backups in a directory or in a bucket of an S3-compatible
- * store.
+ * Duty: write, encrypt, read back, list and delete these files in a directory or in a bucket of an
+ * S3-compatible store, and rebuild the state of a moment from them.
  * Invariants: a backup counts only after it was read back and checked; no file is replaced, and
  * none is deleted that Keva did not write.
- * May import: base, kv, storage.
+ * May import: base, values, kv, storage.
  */
 
+export { chainsOf, type ClusterFiles, listClusters, unbrokenSince } from "./chain.ts";
+export { CHANGES_FORMAT_LEVEL } from "./change_file.ts";
+export { ChangeKeeper } from "./change_keeper.ts";
+export {
+  type Age,
+  checkEncryptedFile,
+  type Encryption,
+  recipientsProblem,
+  storedName,
+} from "./encryption.ts";
+export { type ReplayedState, replayTo, type RestoreTarget } from "./replay.ts";
+export { Scratch } from "./scratch.ts";
+export { type Verification, verifyCluster } from "./verify.ts";
 export { BackupToSnapshotConverter, readBackupTrailer, type RestorableBackup } from "./copy.ts";
 export {
   type BackupFault,
@@ -24,7 +38,7 @@ export {
   type ScheduledBackupSettings,
   type StoredBackup,
 } from "./keeper.ts";
-export { BACKUP_SUFFIX, backupName } from "./name.ts";
+export { BACKUP_SUFFIX, backupName, ENCRYPTED_SUFFIX, parseChangeFileName } from "./name.ts";
 export { openStore, splitLocation } from "./open.ts";
 export type { S3Environment } from "./s3_access.ts";
 export { saveBackup } from "./save.ts";
@@ -35,4 +49,4 @@ export {
   type StoredFile,
   StoreError,
 } from "./store.ts";
-export { type Gunzip, unpackBackup } from "./unpack.ts";
+export { type Gunzip, unpackBackup, type Unpacking } from "./unpack.ts";

@@ -1,7 +1,7 @@
 /**
  * The names of backups, as in `shop-7f3a9c21-0000000000004711-20260131T201753Z.snap`: cluster name,
  * unique cluster id, revision and time. They are unique, and in the order of their age for one
- * cluster.
+ * cluster. A change file has its first and last revision in place of the one revision.
  */
 
 export type BackupName = {
@@ -14,16 +14,59 @@ export type BackupName = {
   readonly atMs: number;
 };
 
+export type ChangeFileName = Omit<BackupName, "revision"> & {
+  readonly first: number;
+  readonly last: number;
+  /** Whether its writer knew of no change file before it, so that none is missing there. */
+  readonly isStart: boolean;
+};
+
 export const BACKUP_SUFFIX = ".snap";
+export const ENCRYPTED_SUFFIX = ".age";
+/** The subfolder of the change files. */
+export const CHANGES_FOLDER = "changes";
 const ID_LENGTH = 8;
-const NAME = /^(.+)-([0-9a-f]{8})-(\d{16})-(\d{8}T\d{6}Z)\.snap$/;
+const NAME = /^(.+)-([0-9a-f]{8})-(\d{16})-(\d{8}T\d{6}Z)\.snap(?:\.age)?$/;
+const CHANGES_NAME =
+  /^(.+)-([0-9a-f]{8})-(\d{16})-(\d{16})-(\d{8}T\d{6}Z)(-start)?\.changes(?:\.age)?$/;
 const DAY_MS = 86_400_000;
 
 export function backupName({ cluster, id, revision, atMs }: BackupName): string {
-  const digits = String(revision).padStart(16, "0");
-  return `${sanitiseClusterName(cluster)}-${id.slice(0, ID_LENGTH)}-${digits}-${
-    compactUtcTime(atMs)
-  }${BACKUP_SUFFIX}`;
+  return `${nameUpTo({ cluster, id }, revision)}-${compactUtcTime(atMs)}${BACKUP_SUFFIX}`;
+}
+
+export function changeFileName(name: ChangeFileName): string {
+  const { first, last, atMs, isStart } = name;
+  const time = compactUtcTime(atMs);
+  return `${nameUpTo(name, first)}-${digitsOf(last)}-${time}${isStart ? "-start" : ""}.changes`;
+}
+
+/** The beginning of a name, up to and including its first revision. */
+export function nameUpTo(
+  { cluster, id }: Pick<BackupName, "cluster" | "id">,
+  revision: number,
+): string {
+  return `${sanitiseClusterName(cluster)}-${id.slice(0, ID_LENGTH)}-${digitsOf(revision)}`;
+}
+
+function digitsOf(revision: number): string {
+  return String(revision).padStart(16, "0");
+}
+
+export function parseChangeFileName(name: string): ChangeFileName | null {
+  const [, cluster, id, first, last, time, start] = CHANGES_NAME.exec(name) ?? [];
+  if (cluster === undefined || id === undefined || time === undefined) return null;
+  const revisions = { first: Number(first), last: Number(last) };
+  return { cluster, id, ...revisions, atMs: timeOf(time), isStart: start !== undefined };
+}
+
+/** The name of the file to which a checksum file or an unfinished file belongs. */
+export function withoutFurtherSuffixes(name: string): string {
+  return name.replace(/(\.sha256)?(\.tmp)?$/, "");
+}
+
+export function isEncryptedName(name: string): boolean {
+  return name.endsWith(ENCRYPTED_SUFFIX);
 }
 
 /** Returns null if `name` is not the name of a backup of Keva. */

@@ -4,10 +4,12 @@
  *
  * - A backup is deleted only if the one that is kept in its place can be restored.
  * - The newest one that can be restored is kept for ever.
+ * - Change files are kept for the first period, with the backup from which they continue.
  */
 
 import { ok, type Result } from "../base/mod.ts";
-import { type BackupName, compactUtcTime, parseBackupName } from "./name.ts";
+import { type FullFile, fullFilesAmong } from "./chain.ts";
+import { compactUtcTime } from "./name.ts";
 
 /** How long all backups, daily backups and monthly backups are kept. 0 keeps none of that kind. */
 export type RetentionPeriods = {
@@ -25,13 +27,20 @@ export type RetentionOptions = {
   readonly isValid: (name: string) => Promise<Result<boolean, string>>;
 };
 
-type Backup = BackupName & { readonly file: string };
+export type StoredFiles = {
+  readonly full: readonly string[];
+  /** The change files, with their last revisions. */
+  readonly changes: readonly { readonly name: string; readonly last: number }[];
+};
 
-/** Selects the files to delete among `files`, which are the backups of one cluster. */
-export async function expiredBackups(
-  files: readonly string[],
-  { isValid, ...rest }: RetentionOptions,
-): Promise<Result<string[], string>> {
+/**
+ * Selects the files to delete among those of one cluster. With `isStoreFull`, only the changes after
+ * the newest backup are kept, to make room for the next one.
+ */
+export async function expiredFiles(
+  { full, changes }: StoredFiles,
+  { isValid, isStoreFull, ...rest }: RetentionOptions & { readonly isStoreFull?: boolean },
+): Promise<Result<{ full: string[]; changes: string[] }, string>> {
   const verdicts = new Map<string, ReturnType<typeof isValid>>();
   const readOnce = (file: string) => {
     if (!verdicts.has(file)) verdicts.set(file, isValid(file));
@@ -39,8 +48,29 @@ export async function expiredBackups(
   };
   const options = { ...rest, isValid: readOnce };
   // Backups are sorted by revision, because a clock can be set back.
-  const sorted = files.map((file): Backup => ({ ...parseBackupName(file) as BackupName, file }))
-    .sort((a, b) => a.revision - b.revision || a.atMs - b.atMs);
+  const sorted = fullFilesAmong(full);
+  const expired = await expiredBackups(sorted, options);
+  if (!expired.ok) return expired;
+  const before = sorted.findLast((backup) => periodOf(backup, options) !== RECENT);
+  let base = isStoreFull ? sorted.at(-1) : before ?? sorted[0];
+  if (base === undefined) return ok({ full: expired.value, changes: [] });
+  const endsBy = ({ revision }: FullFile) => changes.filter(({ last }) => last <= revision);
+  if (endsBy(base).length > 0) {
+    // If all later backups are damaged, the changes after an earlier one are the only way to now.
+    const newest = await firstValid(sorted.toReversed(), options);
+    if (!newest.ok) return newest;
+    if (newest.value === undefined) return ok({ full: expired.value, changes: [] });
+    if (newest.value.revision < base.revision) base = newest.value;
+  }
+  const names = endsBy(base).map(({ name }) => name);
+  const needed = names.length < changes.length ? base.file : undefined;
+  return ok({ full: expired.value.filter((file) => file !== needed), changes: names });
+}
+
+async function expiredBackups(
+  sorted: readonly FullFile[],
+  options: RetentionOptions,
+): Promise<Result<string[], string>> {
   const expired: string[] = [];
   for (const [period, group] of Map.groupBy(sorted, (backup) => periodOf(backup, options))) {
     if (period === RECENT) continue;
@@ -62,7 +92,7 @@ const RECENT = "recent";
 const OVER = "over";
 
 /** The day or month for which one backup is kept. `RECENT` means keep all, `OVER` keep none. */
-function periodOf({ atMs }: Backup, { keep, nowMs, doubtfulSince }: RetentionOptions): string {
+function periodOf({ atMs }: FullFile, { keep, nowMs, doubtfulSince }: RetentionOptions): string {
   const ageMs = nowMs - atMs - (doubtfulSince?.(atMs) ?? 0);
   if (ageMs <= keep.allMs) return RECENT;
   const time = compactUtcTime(atMs);
@@ -75,9 +105,9 @@ function periodOf({ atMs }: Backup, { keep, nowMs, doubtfulSince }: RetentionOpt
  * deleted in its favour.
  */
 async function firstValid(
-  backups: readonly Backup[],
+  backups: readonly FullFile[],
   { isValid }: RetentionOptions,
-): Promise<Result<Backup | undefined, string>> {
+): Promise<Result<FullFile | undefined, string>> {
   if (backups.length === 1) return ok(backups[0]);
   for (const backup of backups) {
     const valid = await isValid(backup.file);

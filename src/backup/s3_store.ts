@@ -13,6 +13,7 @@ import {
   type StoredFile,
   StoreError,
   type UnverifiedFile,
+  type WriteOptions,
 } from "./store.ts";
 
 const READ_BYTES = 2 * 1024 * 1024;
@@ -40,15 +41,24 @@ export class S3Store implements BackupStore {
     await this.#client();
   }
 
-  async list(): Promise<string[]> {
-    return await namesAt(await this.#client(), this.#prefix);
+  folder(name: string): BackupStore {
+    return new S3Store({ ...this.#place, prefix: this.#prefix + name });
   }
 
-  async write(name: string, chunks: AsyncIterable<Uint8Array>): Promise<UnverifiedFile> {
+  async list(after = ""): Promise<string[]> {
+    const from = after === "" ? {} : { "start-after": this.#prefix + after };
+    return await namesAt(await this.#client(), this.#prefix, from);
+  }
+
+  async write(
+    name: string,
+    chunks: AsyncIterable<Uint8Array>,
+    { isNameUnique = false }: WriteOptions = {},
+  ): Promise<UnverifiedFile> {
     const client = await this.#client();
     const [key, path] = [this.#prefix + name, `${this.location}/${name}`];
     // An upload would silently replace an existing file, so the name is looked up first.
-    if ((await namesAt(client, key)).includes(name)) {
+    if (!isNameUnique && (await namesAt(client, key)).includes(name)) {
       throw new StoreError(`${path} exists already, and a backup replaces no file`);
     }
     const upload = new Upload(client, { key, path });
@@ -120,10 +130,14 @@ export class S3Store implements BackupStore {
 }
 
 /** Lists the file names (the part after the last slash) of all keys that begin with `start`. */
-async function namesAt(client: S3Client, start: string): Promise<string[]> {
+async function namesAt(
+  client: S3Client,
+  start: string,
+  first: Page["next"] = {},
+): Promise<string[]> {
   const keys = new Set<string>();
   const asked = new Set<string>();
-  for (let from: Page["next"] = {}; from !== undefined;) {
+  for (let from: Page["next"] = first; from !== undefined;) {
     const position = JSON.stringify(from);
     if (asked.has(position)) {
       throw new StoreError(`${client.host} does not continue its list of files`);

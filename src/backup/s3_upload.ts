@@ -168,9 +168,15 @@ type Part = { readonly bytes: Uint8Array<ArrayBuffer>; readonly isLast: boolean 
  * part is valid until the next one is asked for.
  */
 async function* inParts(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Part, void, void> {
-  const buffer = new Uint8Array(PART_BYTES);
+  let buffer = new Uint8Array(0);
   let length = 0;
   for await (const chunk of chunks) {
+    // The buffer grows as needed, because most files of a continuous backup are small.
+    if (length + chunk.length > buffer.length && buffer.length < PART_BYTES) {
+      const larger = new Uint8Array(Math.min(PART_BYTES, 4 * (length + chunk.length)));
+      larger.set(buffer.subarray(0, length));
+      buffer = larger;
+    }
     for (let taken = 0; taken < chunk.length;) {
       if (length === PART_BYTES) {
         yield { bytes: buffer, isLast: false };

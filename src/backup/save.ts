@@ -4,6 +4,7 @@
  */
 
 import { type Hash, printableText, type Result } from "../base/mod.ts";
+import { CHECKSUM_SUFFIX, checksumFileContent, type Encryption } from "./encryption.ts";
 import {
   type BackupFault,
   catchStoreErrors,
@@ -12,13 +13,16 @@ import {
   type LoadOptions,
   pathInStore,
 } from "./file.ts";
-import { type BackupStore, discardAfterError, StoreError } from "./store.ts";
+import { type BackupStore, discardAfterError, StoreError, type WriteOptions } from "./store.ts";
 
-export type NewBackup = {
+export type NewFile = WriteOptions & {
+  /** The name in the store, as `storedName` gives it. */
   readonly name: string;
   /** The content of the file. An error that this iterable throws cancels the backup. */
   readonly chunks: AsyncIterable<Uint8Array>;
 };
+
+export type SaveOptions = LoadOptions & { readonly encryption?: Encryption | undefined };
 
 /**
  * Writes a backup, checks it and reads it back, calling `pause` after each piece. After a failure,
@@ -27,28 +31,56 @@ export type NewBackup = {
  */
 export async function saveBackup(
   store: BackupStore,
-  { name, chunks }: NewBackup,
-  { hash, pause }: LoadOptions,
+  { name, chunks }: NewFile,
+  options: SaveOptions,
 ): Promise<Result<CheckedBackup, BackupFault>> {
+  const { hash, pause } = options;
   return await catchStoreErrors(async () => {
-    const path = pathInStore(store, name);
     const copy = new ChunkCopy();
-    const checking = checkBackup({ path, chunks: copy }, { hash, pause: () => pause(0) });
+    const source = { path: pathInStore(store, name), chunks: copy };
+    const checking = checkBackup(source, { hash, pause: () => pause(0) });
     checking.catch(() => {}); // a failure is reported at the `await` below
-    const written = new Sum(hash);
-    const file = await store.write(name, written.of(copy.filledBy(chunks)));
-    try {
+    const check = async () => {
       const checked = await checking;
       if (!checked.ok) throw new StoreError(checked.error.reason);
-      const stored = new Sum(hash);
-      for await (const { length } of stored.of(file.read())) await pause(length);
-      if (!stored.equals(written)) throw otherBytes(path);
-      await file.accept();
-      return checked;
-    } catch (error) {
-      throw await discardAfterError(file, error);
-    }
+    };
+    await saveFile(store, { name, chunks: copy.filledBy(chunks) }, { ...options, check });
+    return await checking;
   });
+}
+
+/** Writes a file and reads it back. `check` may reject it in between. Throws like the store. */
+export async function saveFile(
+  store: BackupStore,
+  { name, chunks, ...how }: NewFile,
+  { hash, pause, encryption, check }: SaveOptions & { readonly check?: () => Promise<void> },
+): Promise<void> {
+  const { age, recipients = [] } = encryption ?? {};
+  const sha256 = recipients.length > 0 ? age?.sha256() : undefined;
+  const content = age && sha256 ? age.encrypt(chunks, recipients) : chunks;
+  const written = new Sum(hash);
+  const file = await store.write(name, written.of(content), how);
+  try {
+    await check?.();
+    const stored = new Sum(hash);
+    for await (const chunk of stored.of(file.read())) {
+      sha256?.update(chunk);
+      await pause(chunk.length);
+    }
+    if (!stored.equals(written)) throw otherBytes(pathInStore(store, name));
+    if (sha256 !== undefined) {
+      const line = checksumFileContent(name, sha256.hex());
+      const checksum = { ...how, name: name + CHECKSUM_SUFFIX, chunks: once(line) };
+      await saveFile(store, checksum, { hash, pause });
+    }
+    await file.accept();
+  } catch (error) {
+    throw await discardAfterError(file, error);
+  }
+}
+
+async function* once(bytes: Uint8Array): AsyncGenerator<Uint8Array, void, void> {
+  yield await Promise.resolve(bytes);
 }
 
 function otherBytes(path: string): StoreError {

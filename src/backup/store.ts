@@ -14,13 +14,19 @@ export interface BackupStore {
   readonly location: string;
   /** Rejects if it is certain that nothing can be stored. Sends no request to another machine. */
   check(): Promise<void>;
-  /** The names of all files in this location, without those in subfolders. */
-  list(): Promise<string[]>;
+  /** The names of the files here that sort after `after`, without those in subfolders. */
+  list(after?: string): Promise<string[]>;
+  /** The store of a subfolder, which is created by its first write. */
+  folder(name: string): BackupStore;
   /**
    * Stores a new file, which counts only after `accept`. The file must not exist yet. After a
    * failure nothing is left of it, unless the error is a {@link LeftoverError}.
    */
-  write(name: string, chunks: AsyncIterable<Uint8Array>): Promise<UnverifiedFile>;
+  write(
+    name: string,
+    chunks: AsyncIterable<Uint8Array>,
+    options?: WriteOptions,
+  ): Promise<UnverifiedFile>;
   read(name: string): StoredFile;
   /** Removes a file. A missing file is not an error. */
   remove(name: string): Promise<void>;
@@ -31,6 +37,11 @@ export interface BackupStore {
    */
   interrupt?(): void;
 }
+
+export type WriteOptions = {
+  /** Spares a store the request that looks for an existing file of this name. */
+  readonly isNameUnique?: boolean | undefined;
+};
 
 /**
  * The content of a file, which can be read once. Reading fails with a {@link StoreError}. Each
@@ -56,6 +67,15 @@ export interface UnverifiedFile {
 /** A failure of a store. Its message says where, what went wrong, and what to do. */
 export class StoreError extends Error {
   override readonly name: string = "StoreError";
+}
+
+/** A file that will never be usable, unlike one that cannot be read at the moment. */
+export class DamagedFileError extends StoreError {
+  override readonly name = "DamagedFileError";
+}
+
+export class StoreFullError extends StoreError {
+  override readonly name = "StoreFullError";
 }
 
 /** A failure after which not everything that was written could be removed. */

@@ -1,13 +1,21 @@
-/** Decompresses backups in gzip. Other compression formats get an error that names them. */
+/** Decrypts backups, and decompresses gzip. Other formats get an error that names them. */
 
 import { concat, DecodeError, latin1Text, printableText } from "../base/mod.ts";
 import type { BackupSource } from "../storage/mod.ts";
-import { StoreError } from "./store.ts";
+import type { Age } from "./encryption.ts";
+import { DamagedFileError, StoreError } from "./store.ts";
 
 type Chunks = AsyncIterable<Uint8Array>;
 
 /** Decompresses gzip. It passes on errors of `chunks`; damage is a {@link DecodeError}. */
 export type Gunzip = (chunks: Chunks) => Chunks;
+
+export type Unpacking = {
+  readonly gunzip: Gunzip;
+  readonly age: Age;
+  /** The private keys that the user has given. */
+  readonly identities: readonly string[];
+};
 
 type Format = {
   /** The first bytes of a file, in hexadecimal. */
@@ -18,6 +26,7 @@ type Format = {
 };
 
 const GZIP = /^1f8b/;
+const AGE_START = "age-encryption.org/";
 const FORMATS: readonly Format[] = [
   // The second pattern is the skippable frame with which files from pzstd begin.
   { start: /^(28b52ffd|502a4d18)/, is: "compressed with zstd", command: "zstd -dc" },
@@ -29,6 +38,8 @@ const FORMATS: readonly Format[] = [
   { start: /^894c5a4f/, is: "compressed with lzop", command: "lzop -dc" },
   { start: /^1f9d/, is: "compressed with compress", command: "gzip -dc" },
   { start: GZIP, is: "compressed with gzip", command: "gzip -dc" },
+  { start: /^(2d){5}424547494e20414745/, is: "encrypted as text", command: "age -d -i KEY" },
+  { start: /^6167652d656e6372797074696f6e/, is: "encrypted", command: "age -d -i KEY" },
   { start: /^504b0304/, is: "a zip archive", command: "unzip -p" },
   { start: /^377abcaf271c/, is: "a 7z archive", command: "7z e -so" },
   { start: /^.{514}7573746172/, is: "a tar archive", command: "tar -xOf" },
@@ -38,15 +49,45 @@ const START_BYTES = 262;
 /** The magic bytes of an uncompressed backup. No other format is looked for if they match. */
 const BACKUP_START = "KEVA";
 
-/** Decompresses the source if needed. Reading an unsupported format throws {@link StoreError}. */
-export function unpackBackup({ path, chunks }: BackupSource, gunzip: Gunzip): BackupSource {
+/** Unpacks the source if needed. Reading an unsupported format throws {@link StoreError}. */
+export function unpackBackup({ path, chunks }: BackupSource, unpacking: Unpacking): BackupSource {
   const name = printableText(path);
+  const plain = byStart(
+    chunks,
+    (start, all) => latin1Text(start).startsWith(AGE_START) ? decrypted(all, name, unpacking) : all,
+  );
   const choose = (start: Uint8Array, all: Chunks): Chunks => {
-    if (GZIP.test(start.toHex())) return decompressed(gunzip(all), name);
+    if (GZIP.test(start.toHex())) return decompressed(unpacking.gunzip(all), name);
     rejectOtherFormats(start, { name, isInGzip: false });
     return all;
   };
-  return { path, chunks: byStart(chunks, choose) };
+  return { path, chunks: byStart(plain, choose) };
+}
+
+async function* decrypted(
+  chunks: Chunks,
+  name: string,
+  { age, identities }: Unpacking,
+): AsyncGenerator<Uint8Array, void, void> {
+  if (identities.length === 0) {
+    throw new StoreError(
+      `${name} is encrypted; name the file of its private key with --age-identity`,
+    );
+  }
+  try {
+    const plain = await age.decrypt(chunks, identities);
+    if (plain === null) {
+      throw new StoreError(`${name} is encrypted for another key than that of --age-identity`);
+    }
+    yield* plain;
+  } catch (error) {
+    if (!(error instanceof DecodeError)) throw error;
+    throw new DamagedFileError(
+      `${name} is damaged or incomplete: age says "${
+        printableText(error.message)
+      }"; use another backup`,
+    );
+  }
 }
 
 async function* decompressed(
@@ -60,7 +101,7 @@ async function* decompressed(
     });
   } catch (error) {
     if (!(error instanceof DecodeError)) throw error;
-    throw new StoreError(
+    throw new DamagedFileError(
       `${name} is damaged or incomplete: gzip says "${error.message}"; use another backup`,
     );
   }

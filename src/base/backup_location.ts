@@ -1,4 +1,4 @@
-/** Parses backup locations (a path or `s3://bucket/prefix`) and the URLs of S3 stores. */
+/** Parses what says where and how backups are stored: places, URLs of S3 stores, and public keys. */
 
 import { pathProblem, pathWarning } from "./path.ts";
 import { err, ok, type Result } from "./result.ts";
@@ -49,4 +49,12 @@ export function parseS3EndpointUrl(text: string): string | null {
   const isPlain = url !== null && /^https?:$/.test(url.protocol) && url.username === "" &&
     url.search === "" && url.hash === "";
   return isPlain ? text.trim().replace(/\/+$/, "") : null;
+}
+
+/** Why `text` does not look like a public key of age, or null. The text is not repeated. */
+export function ageRecipientProblem(text: string): string | null {
+  if (/^age1[a-z0-9]{58}$/i.test(text)) return null;
+  return /AGE-SECRET-KEY-/i.test(text)
+    ? 'is a private key, which must stay secret; "age-keygen -y FILE" prints its public key'
+    : 'must be a public key from "age-keygen": age1 and 58 more characters';
 }

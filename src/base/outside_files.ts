@@ -80,6 +80,10 @@ export class TimeLimitedFiles implements BackgroundDisk {
     return this.#call({ path, operation: "stat" }, () => this.#disk.permissions(path));
   }
 
+  makeDirectory(path: string): Promise<void> {
+    return this.#call({ path, operation: "make directory" }, () => this.#disk.makeDirectory(path));
+  }
+
   rename(from: string, to: string): Promise<void> {
     return this.#call({ path: from, operation: "rename" }, () => this.#disk.rename(from, to));
   }
@@ -160,6 +164,7 @@ export function asBackground(
     list: (path) => before(path).then(() => disk.list(path)),
     exists: (path) => before(path).then(() => disk.exists(path)),
     permissions: (path) => before(path).then(() => disk.permissions(path)),
+    makeDirectory: (path) => before(path).then(() => disk.makeDirectory(path)),
     rename: (from, to) => before(from).then(() => disk.rename(from, to)),
     remove: (path) => before(path).then(() => disk.remove(path)),
     syncDirectory: (path) => before(path).then(() => disk.syncDirectory(path)),

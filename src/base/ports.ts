@@ -188,6 +188,8 @@ export interface BackgroundDisk {
   read(path: string, sizeBytesMax: number): Promise<Uint8Array>;
   list(path: string): Promise<string[]>;
   exists(path: string): Promise<boolean>;
+  /** Creates the directory, whose parent must exist. No error when it exists. */
+  makeDirectory(path: string): Promise<void>;
   permissions(path: string): Promise<FilePermissions>;
   rename(from: string, to: string): Promise<void>;
   remove(path: string): Promise<void>;

@@ -19,7 +19,7 @@ import type {
   TlsCredentials,
   TlsNetwork,
 } from "../base/mod.ts";
-import type { Gunzip, S3Environment } from "../backup/mod.ts";
+import type { Age, Gunzip, S3Environment } from "../backup/mod.ts";
 import type { Fetch, KevaClient } from "../client/mod.ts";
 import type { Config } from "../config/mod.ts";
 import type { Node, Ports, StartError } from "../node/mod.ts";
@@ -125,12 +125,15 @@ export type Context = {
   /** Access to external stores for backups. */
   readonly outside: S3Environment;
   readonly gunzip: Gunzip;
+  readonly age: Age;
   readonly stdin: StandardInput;
   readonly stdout: Output;
   readonly stderr: Output;
   readonly startNode: StartNode;
   /** The directory for the history of `keva shell`. Undefined if there is no home directory. */
   readonly stateDirectory: string | undefined;
+  /** The directory for large temporary files. */
+  readonly temporaryDirectory: string;
   /** The directory for profiles. Undefined if there is no home directory. */
   readonly configDirectory: string | undefined;
   /** Functions that are awaited before the command exits, as to finish a profile update. */

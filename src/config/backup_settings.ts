@@ -1,13 +1,14 @@
 /** The types of the settings under `[backup]`, and of other durations such as `30d`. */
 
 import {
+  ageRecipientProblem,
   ok,
   parseBackupLocation,
   parseDuration,
   parseS3EndpointUrl,
   S3_URL_REQUIREMENT_TEXT,
 } from "../base/mod.ts";
-import { optionalSetting, setting, type SettingType, textType } from "./fields.ts";
+import { listSetting, optionalSetting, setting, type SettingType, textType } from "./fields.ts";
 import { expectedValueError, valueError, type ValueType } from "./value_types.ts";
 
 /** Retention: every backup is kept for `allMs`, daily ones for `daysMs`, monthly for `monthsMs`. */
@@ -17,6 +18,7 @@ export type BackupRetention = {
   readonly monthsMs: number;
 };
 
+const RECIPIENTS_MAX = 16;
 const MINUTE_MS = 60_000;
 const EVERY_MS_MAX = 365 * 86_400_000;
 const KEEP_MS_MAX = 100 * 365 * 86_400_000;
@@ -31,6 +33,18 @@ export function backupLocationSetting(absent: string): SettingType<string | unde
     },
   };
   return optionalSetting(type, absent, { unit: "place", allowed });
+}
+
+export function ageRecipientsSetting(): SettingType<string[]> {
+  const allowed = "public keys of age, which begin with age1";
+  const recipient: ValueType<string> = {
+    read: (given) => {
+      if (typeof given !== "string") return expectedValueError(allowed, given);
+      const problem = ageRecipientProblem(given.trim());
+      return problem === null ? ok(given.trim().toLowerCase()) : valueError(problem);
+    },
+  };
+  return listSetting(recipient, { allowed, max: RECIPIENTS_MAX });
 }
 
 export function intervalSetting(defaultValue: string): SettingType<string> {

@@ -193,7 +193,7 @@ export function seedsSetting(): SettingType<string[]> {
   return listSetting(seed, { allowed, max: HOST_NAMES_MAX });
 }
 
-function listSetting<T>(
+export function listSetting<T>(
   element: ValueType<T>,
   { allowed, max }: { readonly allowed: string; readonly max: number },
 ): SettingType<T[]> {

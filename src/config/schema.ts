@@ -5,6 +5,7 @@
 
 import { limits, S3_ADDRESSING_STYLES } from "../base/mod.ts";
 import {
+  ageRecipientsSetting,
   backupLocationSetting,
   intervalSetting,
   optionalIntervalSetting,
@@ -135,6 +136,8 @@ const tables = {
     to: backupLocationSetting("none, so that there are no scheduled backups"),
     every: intervalSetting("1h"),
     keep: retentionSetting("48h, 30d"),
+    continuous: booleanSetting(true),
+    age_recipients: ageRecipientsSetting(),
     endpoint: urlSetting("Amazon S3, or $AWS_ENDPOINT_URL"),
     region: optionalNameSetting("$AWS_REGION, or us-east-1"),
     addressing: choiceSetting(S3_ADDRESSING_STYLES, "auto"),

@@ -94,6 +94,10 @@ export type BackupConfig = {
   readonly to?: BackupLocation;
   readonly everyMs: number;
   readonly keep: BackupRetention;
+  /** Whether the changes between the backups are stored too. */
+  readonly isContinuous?: boolean;
+  /** The public keys for which backups are encrypted. */
+  readonly ageRecipients?: readonly string[];
   /** Settings for S3-compatible stores. Absent ones come from the `AWS_…` variables. */
   readonly store: {
     readonly endpoint?: string;

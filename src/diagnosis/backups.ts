@@ -1,6 +1,6 @@
 /** Rules about scheduled backups. */
 
-import { isLoopback, parseAddress, printableText } from "../base/mod.ts";
+import { isLoopback, listText, parseAddress, printableText } from "../base/mod.ts";
 import { durationText } from "./text.ts";
 import { thresholds } from "./thresholds.ts";
 import type { BackupState, Finding, Member } from "./types.ts";
@@ -12,7 +12,8 @@ export function backupState(members: readonly Member[]): BackupState | undefined
   );
   if (newest?.backup === undefined) return undefined;
   const { last, everyMs } = newest.backup;
-  const problem = known.find(({ role }) => role === "leader")?.backup?.problem;
+  const leaders = known.filter(({ role }) => role === "leader").sort((a, b) => b.term - a.term);
+  const { problem, continuous } = leaders[0]?.backup ?? {};
   // Without any backup, the age counts from the latest start of a node.
   const ageMs = last === undefined
     ? Math.min(...known.map(({ uptimeMs }) => uptimeMs ?? 0))
@@ -22,11 +23,57 @@ export function backupState(members: readonly Member[]): BackupState | undefined
     ...last && { last: { ...last, path: printableText(last.path), ageMs } },
     isOverdue: ageMs > thresholds.backupIntervals * everyMs,
     ...problem !== undefined && { problem: printableText(problem) },
+    ...continuous && {
+      continuous: {
+        ...continuous,
+        ...continuous.problem !== undefined && { problem: printableText(continuous.problem) },
+      },
+    },
   };
 }
 
 export function backupFindings(members: readonly Member[], state?: BackupState): Finding[] {
   if (state === undefined) return isTrial(members) ? [] : [NO_BACKUPS];
+  return [...overdue(members, state), ...behind(state), ...unencrypted(members)];
+}
+
+function behind({ continuous }: BackupState): Finding[] {
+  if (continuous === undefined) return [];
+  const { lossMs, problem = "the place has not answered yet" } = continuous;
+  if (lossMs === undefined) {
+    return [{
+      kind: "backupNotShared",
+      severity: "hint",
+      nodes: [],
+      problem: "the changes between the backups are not saved",
+      cause: `All nodes must see the same place, but ${problem}.`,
+      fix: "Set backup.to to object storage or a shared directory, or backup.continuous to false.",
+    }];
+  }
+  return lossMs <= thresholds.backupLossMs ? [] : [{
+    kind: "backupBehind",
+    severity: "warning",
+    nodes: [],
+    problem: `the writes of the last ${durationText(lossMs)} are in no backup`,
+    cause: `They should be saved every few seconds, but ${problem}.`,
+    ...MEND_PLACE,
+  }];
+}
+
+function unencrypted(members: readonly Member[]): Finding[] {
+  const scheduled = members.filter(({ status }) => status?.backup !== undefined);
+  const nodes = scheduled.filter(({ status }) => !status?.backup?.isEncrypted).map(({ id }) => id);
+  return nodes.length === 0 || nodes.length === scheduled.length ? [] : [{
+    kind: "backupUnencrypted",
+    severity: "warning",
+    nodes,
+    problem: `backups by ${listText(nodes)} are not encrypted`,
+    cause: "Only other nodes have the setting backup.age_recipients.",
+    fix: "Add it to the keva.toml of all nodes, and restart them one at a time.",
+  }];
+}
+
+function overdue(members: readonly Member[], state: BackupState): Finding[] {
   const { last, everyMs, isOverdue, problem } = state;
   if (!isOverdue && problem === undefined) return [];
   return [{

@@ -35,6 +35,8 @@ export const thresholds = {
   certificateLeftMs: 14 * DAY_MS,
   /** A backup is overdue after this many intervals: more than 1, because making one takes time. */
   backupIntervals: 1.5,
+  /** Writes reach the continuous backup within seconds, also across an election. */
+  backupLossMs: 30_000,
   /** The lag in entries for a hint and for a warning. Under load, every node lags a little. */
   lagEntriesHint: 1_000,
   lagEntries: 50_000,

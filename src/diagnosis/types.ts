@@ -1,7 +1,13 @@
 /** The input and the results of the rules that diagnose a cluster. */
 
 import type { HealthProblem } from "../base/mod.ts";
-import type { ClusterView, LastBackup, MemberView, NodeStatus } from "../wire/mod.ts";
+import type {
+  ClusterView,
+  ContinuousBackupStatus,
+  LastBackup,
+  MemberView,
+  NodeStatus,
+} from "../wire/mod.ts";
 
 type AlwaysReported = "term" | "leader" | "diskFull";
 
@@ -54,6 +60,8 @@ export type FindingKind =
   | "clientAddress"
   | "clockSkew"
   | "backupMissing"
+  | "backupBehind"
+  | "backupUnencrypted"
   | "lagging"
   | "upgrade"
   | "evenVoters"
@@ -66,6 +74,7 @@ export type FindingKind =
   | "clockSet"
   | "clusterTime"
   | "notDirect"
+  | "backupNotShared"
   | "noBackups";
 
 export type Finding = {
@@ -105,6 +114,7 @@ export type BackupState = {
   readonly isOverdue: boolean;
   /** Why the last attempt failed. */
   readonly problem?: string;
+  readonly continuous?: ContinuousBackupStatus;
 };
 
 export type Diagnosis = {

@@ -449,6 +449,16 @@ export class KvState {
       .some((range) => this.#data.items.count(range) > countMax);
   }
 
+  /** The cluster time that a command would have if it were applied next. */
+  timeOf(payload: Uint8Array): number {
+    const command = decodeCommand(payload);
+    return command.ok ? this.#timeOf(command.value) : this.timeMs;
+  }
+
+  #timeOf({ timeMs }: TimestampedCommand): number {
+    return Math.max(this.timeMs, timeMs + this.#timeSetting.correctionMs);
+  }
+
   /** A place for the stored values that one command needs. */
   neededValues(): NeededValues {
     return new NeededValues(this.values);
@@ -464,7 +474,7 @@ export class KvState {
     // damaged or from a newer version.
     invariant("S1", decoded.ok, () => `unreadable command at ${index}`);
     const command = decoded.value;
-    const timeMs = Math.max(this.timeMs, command.timeMs + this.#timeSetting.correctionMs);
+    const timeMs = this.#timeOf(command);
     values.begin();
     // A repeated request only gets its first outcome, so it must not wait for values.
     const isRepeated = command.named !== undefined &&

@@ -285,9 +285,10 @@ export class Loop implements LoopControl {
     const { backups, clock, raft, snapshots } = this.parts;
     if (this.#stopping) return await this.#closed.promise;
     this.#stopping = true;
-    void backups?.close(); // early, because aborting an upload takes time
+    backups?.beginStop();
     const deadlineAt = clock.now() + timeoutMs;
     await finishRequests(this.parts, () => void raft.transfer(), timeoutMs);
+    await backups?.continuous?.saveLast();
     await snapshots.takeBeforeStop(deadlineAt);
     await this.#close();
   }

@@ -38,6 +38,7 @@ export * from "./disk/disk.ts";
 export * from "./ed25519.ts";
 export * from "./process/guarded_program.ts";
 export { createProgramFinder } from "./process/input_program.ts";
+export * from "./age.ts";
 export * from "./gunzip.ts";
 export * from "./hash.ts";
 export { relaunchAsChildIfPid1 } from "./process/launcher.ts";

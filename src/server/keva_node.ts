@@ -2,7 +2,7 @@
 
 import manifest from "../../deno.json" with { type: "json" };
 import type { InProcessFetch } from "../api/mod.ts";
-import { openStore, type ScheduledBackupSettings } from "../backup/mod.ts";
+import { openStore, recipientsProblem, type ScheduledBackupSettings } from "../backup/mod.ts";
 import { type Address, err, limits, type Log, ok, type Process, type Result } from "../base/mod.ts";
 import {
   bootstrapQuorum,
@@ -16,7 +16,7 @@ import {
 } from "../config/mod.ts";
 import { KevaClient, type MemberList } from "../client/mod.ts";
 import { privateKeyPem } from "../keys/mod.ts";
-import { ed25519, s3FetchAndEnvironment } from "../platform/mod.ts";
+import { age, ed25519, s3FetchAndEnvironment } from "../platform/mod.ts";
 import { embeddedOptions, type OpenOptions } from "./embedded_options.ts";
 import {
   type ClientApi,
@@ -93,6 +93,8 @@ export class KevaNode {
     const endpoint = keys && ports.secureNetwork.as(keys.privateKeyPem);
     let privateKey = keys?.privateKeyPem ?? "";
     const backup = backupPlan(options);
+    const keyFault = backup?.encryption && await recipientsProblem(backup.encryption);
+    if (keyFault) return err({ reason: `backup.age_recipients: ${keyFault}` });
     const loading = new LoadProgress({
       clock: ports.clock,
       log,
@@ -267,9 +269,10 @@ function affordable(
 function backupPlan(options: KevaNodeOptions): ScheduledBackupSettings | undefined {
   const { config: { backup }, ports } = options;
   if (backup?.to === undefined) return undefined;
-  const { everyMs, keep, store: settings } = backup;
+  const { everyMs, keep, store: settings, isContinuous = true, ageRecipients = [] } = backup;
   const reached = { ports, settings, outside: options.outside ?? s3FetchAndEnvironment() };
-  return { store: openStore(backup.to, reached), everyMs, keep };
+  const encryption = { age, recipients: ageRecipients };
+  return { store: openStore(backup.to, reached), everyMs, keep, isContinuous, encryption };
 }
 
 function member({ identity, address, peerPort, userPort }: NodeConfig): NodeMember {

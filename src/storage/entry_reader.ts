@@ -90,6 +90,19 @@ export class EntryReader {
     return err(storageError("missing", this.#options.path, `entry ${from} is in no segment`));
   }
 
+  /** Reads the entries from `from` on that one span has, as far as `termAt` names their terms. */
+  readSpan(from: Index, termAt: (index: Index) => Term | undefined): Entry[] {
+    const found: Entry[] = [];
+    for (const span of spansOf(this.#options.segments, from).take(FIND_SPANS_MAX)) {
+      for (const entry of this.#load(span).entries) {
+        const { index, term } = entry;
+        if (index === from + found.length && term === termAt(index)) found.push(entry);
+      }
+      if (found.length > 0) break;
+    }
+    return found;
+  }
+
   /** Looks for an entry where its index was first written, and a little further if it was replaced. */
   find(index: Index, term: Term): Entry | undefined {
     if (index < this.#firstIndex) return undefined;

@@ -169,6 +169,8 @@ export interface Wal {
   read(from: Index, terms: readonly Term[], purpose: ReadPurpose): Result<Entry[], StorageError>;
   /** Looks for a durable entry, also before the snapshot. Unlike `read`, it gives up early. */
   find(index: Index, term: Term): Entry | undefined;
+  /** Like `find`, but also returns some following entries, as far as `termAt` names their terms. */
+  readSome(from: Index, termAt: (index: Index) => Term | undefined): Entry[];
   /** The term of the committed entry at `index`, if the log leads from there to its snapshot. */
   termBeforeSnapshot(index: Index): Term | undefined;
   /** Frees the memory that `read` keeps for the next entries to apply. */

@@ -163,6 +163,10 @@ export class SegmentedWal implements Wal {
     return this.#reader.find(index, term);
   }
 
+  readSome(from: Index, termAt: (index: Index) => Term | undefined): Entry[] {
+    return this.#reader.readSpan(from, termAt);
+  }
+
   termBeforeSnapshot(index: Index): Term | undefined {
     const shape = this.#shapeStored;
     return index <= shape.snapshotRef.position.index ? shape.termAt(index) : undefined;

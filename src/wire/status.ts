@@ -257,6 +257,19 @@ export type BackupStatus = {
   readonly job?: { readonly id: string; readonly isRunning: boolean; readonly problem?: string };
   /** Why there is no newer backup. Only the leader reports this. */
   readonly problem?: string;
+  /** Whether this node encrypts its backups. */
+  readonly isEncrypted?: true;
+  /** Only the leader reports this, once there is a full backup. */
+  readonly continuous?: ContinuousBackupStatus;
+};
+
+export type ContinuousBackupStatus = {
+  /** For how long writes have not been saved. Absent if the nodes do not share their place. */
+  readonly lossMs?: number;
+  /** These revisions and all between them can be restored. Earlier ones often can, too. */
+  readonly restorable?: { readonly first: number; readonly last: number };
+  /** Why the newest writes are not saved. */
+  readonly problem?: string;
 };
 
 export type MemberView = {

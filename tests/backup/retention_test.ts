@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { backupName, parseBackupName } from "../../src/backup/name.ts";
-import { expiredBackups, type RetentionPeriods } from "../../src/backup/retention.ts";
+import { expiredFiles, type RetentionPeriods } from "../../src/backup/retention.ts";
 import { err, ok } from "../../src/base/mod.ts";
 
 const HOUR_MS = 3_600_000;
@@ -29,7 +29,7 @@ async function left(
   { keep = KEEP, damaged = [], nowMs = NOW_MS }: Given = {},
 ): Promise<{ readonly left: string[]; readonly read: string[] }> {
   const read: string[] = [];
-  const expired = await expiredBackups(files, {
+  const expired = await expiredFiles({ full: files, changes: [] }, {
     keep,
     nowMs,
     isValid: (file) => {
@@ -38,7 +38,7 @@ async function left(
     },
   });
   assert.ok(expired.ok);
-  return { left: files.filter((file) => !expired.value.includes(file)), read };
+  return { left: files.filter((file) => !expired.value.full.includes(file)), read };
 }
 
 function times(files: readonly string[]): string[] {
@@ -94,10 +94,45 @@ Deno.test("a backup is deleted only if the one that is kept in its place can be 
 
 Deno.test("nothing is read while nothing can be deleted, and nothing is deleted after an error", async () => {
   assert.deepEqual((await left(hourly(40))).read, []);
-  const failed = await expiredBackups(hourly(100), {
+  const failed = await expiredFiles({ full: hourly(100), changes: [] }, {
     keep: KEEP,
     nowMs: NOW_MS,
     isValid: () => Promise.resolve(err("the store does not answer")),
   });
   assert.deepEqual(failed, err("the store does not answer"));
+});
+
+/** One change file after each of the hourly backups, which ends with the next one. */
+async function keptChains(given: Given & { readonly isStoreFull?: boolean }): Promise<number[][]> {
+  const full = hourly(10);
+  const revisions = full.map((file) => parseBackupName(file)?.revision ?? 0);
+  const changes = revisions.map((last, age) => ({ name: String(age), last }));
+  const expired = await expiredFiles({ full, changes }, {
+    keep: { allMs: 3.5 * HOUR_MS, daysMs: 0, monthsMs: 0 },
+    nowMs: NOW_MS,
+    isValid: (file) => Promise.resolve(ok(!given.damaged?.includes(file))),
+    ...given,
+  });
+  assert.ok(expired.ok);
+  return [
+    full.flatMap((file, age) => expired.value.full.includes(file) ? [] : [age]),
+    changes.flatMap(({ name }, age) => expired.value.changes.includes(name) ? [] : [age]),
+  ];
+}
+
+Deno.test("retention: the whole first period stays restorable, from the backup before it", async () => {
+  assert.deepEqual(await keptChains({}), [[0, 1, 2, 3, 4], [0, 1, 2, 3]]);
+});
+
+Deno.test("retention: changes stay as far back as the newest sound backup", async () => {
+  const all = hourly(10);
+  assert.deepEqual(await keptChains({ damaged: all.slice(0, 6) }), [
+    [0, 1, 2, 3, 6],
+    [0, 1, 2, 3, 4, 5],
+  ]);
+  assert.equal((await keptChains({ damaged: all }))[1]?.length, 10);
+});
+
+Deno.test("retention: in a full place, the changes before the newest backup make room", async () => {
+  assert.deepEqual(await keptChains({ isStoreFull: true }), [[0, 1, 2, 3], []]);
 });

@@ -14,6 +14,7 @@ import {
 } from "../../src/base/mod.ts";
 import { type Context, run } from "../../src/cli/mod.ts";
 import {
+  age,
   certificateSigner,
   createLog,
   ed25519,
@@ -92,11 +93,13 @@ export function world(options: WorldOptions = {}): World {
     tlsDialer: () => assert.fail("nobody was to be trusted"),
     outside: { web: () => assert.fail("nothing was to be stored outside"), variables: {} },
     gunzip,
+    age,
     stdin: input(options.stdin ?? new Uint8Array(0)),
     stdout: stdout.output,
     stderr: stderr.output,
     startNode: () => assert.fail("no node was to be started"),
     stateDirectory: undefined,
+    temporaryDirectory: "/tmp",
     configDirectory: undefined,
     readLine: () => assert.fail("a command waits at the terminal"),
     hostname: () => "thishost",

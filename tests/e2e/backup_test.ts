@@ -106,6 +106,9 @@ clusterTest("a backup under writes is restored to three new nodes, byte for byte
     await next.start();
     await compare(next, { expected, revision });
   });
+  for (const heading of ["Continuous backup", "Encryption"]) {
+    page.leaveOut(heading, "continuous_backup_test.ts runs it");
+  }
   assert.deepEqual(page.left, []);
 });
 
@@ -143,7 +146,8 @@ clusterTest("scheduled backups are made once, and all nodes know the last one", 
       return /^keva_backup_age_seconds (\S+)$/m.exec(textOf(body))?.[1];
     }));
   await until("all nodes know a backup", async () => !(await ages()).includes(undefined));
-  const names = [...Deno.readDirSync(directory)].map(({ name }) => name);
+  const names = [...Deno.readDirSync(directory)].map(({ name }) => name)
+    .filter((name) => name.endsWith(".snap"));
   assert.ok(names.length > 0);
   const [node] = cluster.nodes as [Node];
   const status = await new Operator(cluster, node).type("keva status");

@@ -191,6 +191,9 @@ async function followBackups(page: Page, { reader, nodes, laptop }: Site): Promi
   await reader.follow(page, "Restore", { fill });
   assert.equal(await laptop.run("keva get app/greeting"), "hello");
   page.leaveOut("With your own configuration", "backup_test.ts runs it");
+  for (const heading of ["Continuous backup", "Encryption"]) {
+    page.leaveOut(heading, "continuous_backup_test.ts runs it");
+  }
   page.leaveOut("Object storage", "backup_test.ts runs it, with a server of its own");
   assertAllRun(page);
 }
@@ -232,7 +235,11 @@ async function undoDeletion(page: Page, { reader, nodes: [host1] }: Site): Promi
   );
 
   await host1.run("keva delete --prefix app/");
-  await reader.follow(guide, "The history is too short", { fill: withBackupOf(host1) });
+  const fromFile = (line: string) =>
+    line.replace(/backup app\/ --at ".*"/, "backup/FILE.snap app/");
+  await reader.follow(guide, "The history is too short", {
+    fill: (line) => withBackupOf(host1)(fromFile(line)),
+  });
   assert.equal(await host1.run(items), "app/a saved\napp/b saved\nlater");
 
   const damaged = "A backup is damaged";

@@ -296,6 +296,11 @@ const SCENARIOS: Record<string, Omit<Scenario, "name">> = {
     },
     (age) => () => ({ keva_backup_age_seconds: age, keva_backup_interval_seconds: 3_600 }),
   ),
+  ...threshold(
+    "KevaBackupBehind",
+    { minutes: 2, values: [61, 60] },
+    onN2((seconds) => ({ keva_backup_loss_seconds: seconds })),
+  ),
   "the first backup never comes": fires(
     "KevaBackupOverdue",
     thresholds.backupIntervals * 10 + 11,

@@ -9,6 +9,7 @@ import type { Done, Job } from "./worker.ts";
 export type BatchOptions = {
   readonly seeds: Iterable<number>;
   readonly jobs: number;
+  readonly only?: Job["only"];
   /** No seed is started after this time. */
   readonly endsAtMs: number;
   readonly onDone: (done: Done) => void;
@@ -62,7 +63,7 @@ export async function runBatch(options: BatchOptions): Promise<Summary> {
   };
   const nextSeed = () => Date.now() < options.endsAtMs ? seeds.next() : { done: true as const };
   await Promise.all(
-    Array.from({ length: options.jobs }, () => runWorker(nextSeed, done)),
+    Array.from({ length: options.jobs }, () => runWorker(nextSeed, done, options.only)),
   );
   return summary;
 }
@@ -70,13 +71,14 @@ export async function runBatch(options: BatchOptions): Promise<Summary> {
 async function runWorker(
   nextSeed: () => { done?: boolean; value?: number },
   done: (one: Done) => void,
+  only: Job["only"],
 ): Promise<void> {
   let worker = newWorker();
   for (let next = nextSeed(); !next.done; next = nextSeed()) {
     const seed = next.value as number;
     const slow = setTimeout(() => console.log(`  seed ${seed} takes long`), SLOW_SEED_MS);
     try {
-      done(await ask(worker, { seed, traceLinesMax: 300 }));
+      done(await ask(worker, { seed, only, traceLinesMax: 300 }));
     } catch (error) {
       done({ ...NOTHING, swarm: drawSwarm(seed), failure: String(error) });
       worker.terminate();

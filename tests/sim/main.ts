@@ -11,6 +11,7 @@ deno task sim [--seeds N] [--minutes M] runs many seeds (default: for 5 minutes)
               [--from SEED]             the first seed (default: the hash of the commit)
               [--members]               only seeds in which the members change
               [--quick]                 only short seeds without nodes of an older version
+              [--undo]                  only the cluster with continuous backups and reverts
               [--jobs N]                how many run in parallel (default: one on each core)
 deno task sim --replicas …              the same for clusters that form themselves (default: 300 seeds)`;
 
@@ -22,15 +23,18 @@ const flags = taskFlags(USAGE, {
   jobs: "count",
   members: "switch",
   quick: "switch",
+  undo: "switch",
   replicas: "switch",
 });
+
+const only = flags.undo ? "undo" : undefined;
 
 if (flags.replicas) await replicas();
 else if (flags.seed === undefined) await many();
 else await one(flags.seed);
 
 async function one(seed: number): Promise<void> {
-  const verdict = await runSeed(seed, { traceLinesMax: 1_000_000 });
+  const verdict = await runSeed(seed, { traceLinesMax: 1_000_000, only });
   console.log(describeSwarm(verdict.swarm));
   console.log(verdict.trace);
   console.log(verdict.failure ?? `seed ${seed} passes; trace ${verdict.hash}`);
@@ -45,12 +49,13 @@ async function many(): Promise<void> {
     seeds: numbers(from).filter(isWanted).take(
       count,
     ),
+    only,
     jobs: flags.jobs ?? navigator.hardwareConcurrency,
     endsAtMs: Date.now() + minutes * 60_000,
     onDone: ({ swarm, failure }) => {
       if (failure === null) return;
       console.log(`\nseed ${swarm.seed} fails: ${failure.split("\n")[0]}`);
-      console.log(`  deno task sim --seed ${swarm.seed}`);
+      console.log(`  deno task sim --seed ${swarm.seed}${only ? " --undo" : ""}`);
     },
   });
   console.log(`seeds from ${from}: ${summaryText(summary)}`);

@@ -29,6 +29,10 @@ import { MemberChanges } from "./member_changes.ts";
 import { Nemesis, ordinarySyncs } from "./nemesis.ts";
 import { runRacingReads } from "./racing_reads.ts";
 import { runRestores } from "./restores.ts";
+import { Restorable } from "./restorable.ts";
+import { Reverts } from "./reverts.ts";
+import { runUndo } from "./undo.ts";
+import { SimDisk } from "../support/sim_disk.ts";
 import { checkBackups, haveBackup } from "./scheduled_backups.ts";
 import { runSharing } from "./sharing/run.ts";
 import { applyLimits, drawSwarm, type Swarm } from "./swarm.ts";
@@ -61,7 +65,7 @@ export type Verdict = {
 };
 
 /** Each has a cluster of its own. */
-const SCENARIOS = ["faults", "worstDay", "restores", "sharing", "racingReads"] as const;
+const SCENARIOS = ["faults", "worstDay", "restores", "sharing", "racingReads", "undo"] as const;
 
 export type Scenario = typeof SCENARIOS[number];
 
@@ -83,6 +87,9 @@ const UPGRADED_MS = 2_000;
 const BACKUP_MS = 180_000;
 /** All backups of the last minute, and the newest one. */
 const KEEP = { allMs: 60_000, daysMs: 0, monthsMs: 0 };
+
+/** How often the continuous backup is restored while there are faults. */
+const RESTORE_CHECKS = 8;
 
 const WRONG_DATA = /^(the data of this node is wrong|nodes have different data)/;
 
@@ -124,6 +131,9 @@ class Run {
   readonly #tellers: Tellers;
   readonly #drains: Drains;
   readonly #backups: Backups;
+  readonly #backupDisk: SimDisk | undefined;
+  readonly #restorable: Restorable | undefined;
+  readonly #reverts: Reverts;
   readonly #nemesis: Nemesis;
   readonly #damagedFiles: DamagedFiles;
   readonly #damagedValues: DamagedValues;
@@ -138,6 +148,8 @@ class Run {
     this.#swarm = swarm;
     this.#trace = new Trace(() => this.#cluster.clock.now(), traceLinesMax);
     const disks = random.fork();
+    const { isContinuous } = swarm;
+    const backupDisk = this.#backupDisk = isContinuous ? new SimDisk() : undefined;
     this.#cluster = new SimCluster({
       nodes: swarm.nodes,
       seed: random.below(2 ** 32),
@@ -150,7 +162,9 @@ class Run {
       historyMs: swarm.historyMs,
       // So that leaders read entries back from their disks.
       ...swarm.seed % 2 === 1 && { logMemoryBytes: 0 },
-      ...swarm.backupEveryMs > 0 && { backup: { everyMs: swarm.backupEveryMs, keep: KEEP } },
+      ...swarm.backupEveryMs > 0 &&
+        { backup: { everyMs: swarm.backupEveryMs, keep: KEEP, isContinuous } },
+      ...backupDisk && { backupDisk },
       ...swarm.replaceAfterMs > 0 && { replaceAfterMs: swarm.replaceAfterMs },
       conditions: { delayMsMin: 0, delayMsMax: swarm.delayMsMax, fragment: swarm.fragment },
       prepareDisk: (disk, clock) => ordinarySyncs(clock, disk, disks, swarm),
@@ -186,6 +200,7 @@ class Run {
         this.#clients.nodeEnded(id);
         this.#watchers.nodeEnded(id);
         this.#tellers.nodeEnded(id);
+        this.#reverts.nodeEnded(id);
         this.#backups.nodeEnded(id);
         this.#upgrades.nodeEnded(id);
         this.#members.nodeEnded(id);
@@ -270,6 +285,14 @@ class Run {
       onAcknowledged,
       onWrong: (error) => this.wrong(error),
     });
+    const onWrong = (error: unknown) => this.wrong(error);
+    this.#reverts = new Reverts({ ...parts, random: random.fork(), onAcknowledged, onWrong });
+    this.#restorable = backupDisk && new Restorable({
+      ...parts,
+      disk: backupDisk,
+      random: random.fork(),
+      digestAt: (index) => this.#invariants.digestAt(index),
+    });
     this.#cluster.clock.onSettled = () =>
       this.#guard(() => {
         this.#invariants.check();
@@ -302,7 +325,12 @@ class Run {
     this.#members.start();
     this.#denoKv.start();
     this.#etcd?.start();
-    await this.#advance(this.#swarm.safetyMs);
+    if (this.#swarm.reverts) this.#reverts.start();
+    const checks = this.#restorable === undefined ? 1 : RESTORE_CHECKS;
+    for (let count = 0; count < checks; count++) {
+      await this.#advance(this.#swarm.safetyMs / checks);
+      await this.#restorable?.check({ checksLoss: false });
+    }
   }
 
   async #liveness(): Promise<void> {
@@ -314,6 +342,7 @@ class Run {
     this.#clients.finish();
     this.#expiries.finish();
     this.#tellers.finish();
+    this.#reverts.finish();
     this.#drains.finish();
     this.#backups.finish();
     this.#watchers.hurry();
@@ -394,7 +423,9 @@ class Run {
     const endMs = cluster.clock.now() + BACKUP_MS;
     await this.#until("a new backup", endMs, () => haveBackup(cluster, applied));
     const digestAt = (index: number) => this.#invariants.digestAt(index);
-    assert.ok(await checkBackups({ cluster, digestAt }) > 0);
+    const disks = this.#backupDisk ? [this.#backupDisk] : cluster.ids.map((id) => cluster.disk(id));
+    assert.ok(await checkBackups({ disks, digestAt }) > 0);
+    await this.#restorable?.check({ checksLoss: false });
   }
 
   async #linksAndClocks(): Promise<void> {
@@ -512,6 +543,11 @@ class Run {
 
   async racingReads(): Promise<void> {
     await runRacingReads(this.#swarm.seed);
+    this.#throwBroken();
+  }
+
+  async undo(): Promise<void> {
+    await runUndo(new SeededRandom(this.#swarm.seed), this.#trace);
     this.#throwBroken();
   }
 

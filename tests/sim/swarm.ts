@@ -147,6 +147,10 @@ export type Swarm = {
   readonly damagesValues: boolean;
   /** Whether the healed cluster erases its history. */
   readonly erases: boolean;
+  /** Whether scheduled backups go to a shared disk, with the changes between them. */
+  readonly isContinuous: boolean;
+  /** Whether a client reverts its keys. */
+  readonly reverts: boolean;
   readonly limits: { readonly [name in keyof SwarmLimits]: number };
 };
 
@@ -218,7 +222,12 @@ export function drawSwarm(seed: number): Swarm {
     limits: { ...all, ...drawValueLimits(pick) },
     erases: random.chance(1, 2),
   };
-  return { ...drawn, limits: { ...drawn.limits, storedSnapshotCopies: pick([2, Infinity]) } };
+  return {
+    ...drawn,
+    limits: { ...drawn.limits, storedSnapshotCopies: pick([2, Infinity]) },
+    isContinuous: random.chance(2, 3) && swarm.backupEveryMs > 0,
+    reverts: random.chance(1, 3) && !quiet,
+  };
 }
 
 function drawValueLimits(pick: (choices: readonly number[]) => number): Record<ValueLimit, number> {

@@ -2,9 +2,13 @@
  * Runs the seeds that it receives, one at a time.
  */
 
-import { runSeed, type Verdict } from "./run.ts";
+import { runSeed, type Scenario, type Verdict } from "./run.ts";
 
-export type Job = { readonly seed: number; readonly traceLinesMax: number };
+export type Job = {
+  readonly seed: number;
+  readonly traceLinesMax: number;
+  readonly only?: Scenario | undefined;
+};
 export type Done = Omit<Verdict, "trace"> & { readonly trace: string | null };
 
 declare const self: DedicatedWorkerGlobalScope;
@@ -14,7 +18,7 @@ interface DedicatedWorkerGlobalScope {
 }
 
 self.onmessage = async ({ data }) => {
-  const verdict = await runSeed(data.seed, { traceLinesMax: data.traceLinesMax });
+  const verdict = await runSeed(data.seed, data);
   // The trace is needed only after a failure.
   self.postMessage({ ...verdict, trace: verdict.failure === null ? null : verdict.trace });
 };

@@ -126,7 +126,8 @@ export class ObjectStore {
 
   #list(objects: ReadonlyMap<string, Uint8Array>, query: URLSearchParams): Response {
     const prefix = query.get("prefix") ?? "";
-    const after = decodeURIComponent(query.get("continuation-token") ?? "");
+    const after = decodeURIComponent(query.get("continuation-token") ?? "") ||
+      (query.get("start-after") ?? "");
     const keys = [...objects.keys()].sort().filter((key) =>
       key.startsWith(prefix) && !key.slice(prefix.length).includes("/") && key > after
     );

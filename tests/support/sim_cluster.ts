@@ -125,6 +125,8 @@ export class SimCluster {
     this.network = new SimNetwork(this.clock, this.#random, options.conditions);
     this.ids = this.#founders = Array.from({ length: options.nodes }, (_, at) => `n${at + 1}`);
     for (const id of this.ids) this.#setDisk(id, new SimDisk());
+    options.backupDisk?.makeDirectory(BACKUPS);
+    void options.backupDisk?.syncDirectory(".");
   }
 
   /** Starts all nodes, and waits until they serve linearizable reads. */
@@ -186,7 +188,7 @@ export class SimCluster {
     const { clock, disk, network, process } = host;
     const [random, hash, log] = [this.#random, this.#hash, this.#log(id)];
     const { backup, backupDisk } = this.#options;
-    if (backup !== undefined) (backupDisk ?? disk).makeDirectory(BACKUPS);
+    if (backup !== undefined && backupDisk === undefined) disk.makeDirectory(BACKUPS);
     const store = openStore({ kind: "path", path: BACKUPS }, {
       ports: { clock, disk: backupDisk === undefined ? disk : host.mount(backupDisk), hash },
       settings: {},

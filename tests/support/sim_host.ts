@@ -150,6 +150,7 @@ export class SimHost {
       list: (path) => this.#gated(disk.list(path)),
       exists: (path) => this.#gated(disk.exists(path)),
       permissions: (path) => this.#gated(disk.permissions(path)),
+      makeDirectory: (path) => this.#gated(disk.makeDirectory(path)),
       rename: (from, to) => this.#gated(disk.rename(from, to)),
       remove: (path) => this.#gated(disk.remove(path)),
       syncDirectory: (path) => this.#gated(disk.syncDirectory(path)),

@@ -296,7 +296,7 @@ function snapshotFamilies({ status, snapshots }: NodeMetrics): Family[] {
 function backupFamilies({ status }: NodeMetrics): Family[] {
   const { backup, clusterTimeMs, wallTimeMs } = status;
   const nowMs = clusterTimeMs ?? wallTimeMs;
-  const last = backup?.last;
+  const [last, lossMs] = [backup?.last, backup?.continuous?.lossMs];
   return [
     gauge(
       "keva_backup_age_seconds",
@@ -307,6 +307,11 @@ function backupFamilies({ status }: NodeMetrics): Family[] {
       "keva_backup_interval_seconds",
       "The time from one scheduled backup to the next, if this node has a schedule.",
       backup && backup.everyMs / 1000,
+    ),
+    gauge(
+      "keva_backup_loss_seconds",
+      "On the leader: for how long writes have not reached the continuous backup.",
+      lossMs === undefined ? undefined : lossMs / 1000,
     ),
   ];
 }

@@ -70,6 +70,12 @@ const statusFields = () => ({
     task: z.looseObject({ id: text, by: text }).optional(),
     job: z.looseObject({ id: text, isRunning: z.boolean(), problem: text.optional() }).optional(),
     problem: text.optional(),
+    isEncrypted: z.literal(true).optional(),
+    continuous: z.looseObject({
+      lossMs: ms.optional(),
+      restorable: z.looseObject({ first: count, last: count }).optional(),
+      problem: text.optional(),
+    }).optional(),
   }).optional(),
   fsyncP50Ms: ms.optional(),
   lacksVoters: z.boolean().optional(),

@@ -12,7 +12,12 @@ import type { Item } from "../../kv/mod.ts";
 import type { Context } from "../context.ts";
 import { CommandError } from "../error.ts";
 import type { ExportedItem } from "../formats/item_line.ts";
-import { backupDisplayName, checkBackupFrom, mayReadTwice } from "./stored_backup.ts";
+import {
+  backupDisplayName,
+  type BackupReadOptions,
+  checkBackupFrom,
+  mayReadTwice,
+} from "./stored_backup.ts";
 
 /** The items that the first pass keeps of a file, each counted with the size of its objects. */
 const KEPT = { bytesMax: 16 * 1024 * 1024, bytesPerItem: 400 };
@@ -20,7 +25,7 @@ const KEPT = { bytesMax: 16 * 1024 * 1024, bytesPerItem: 400 };
 type Entry = readonly [key: Uint8Array, item: Item];
 
 export type BackupItemsRequest = {
-  readonly argument: string;
+  readonly stored: BackupReadOptions;
   readonly prefix: Uint8Array;
   /** Gets the items in the order of their keys, a batch at a time. */
   readonly emit: (items: Iterable<ExportedItem>) => Promise<void>;
@@ -31,13 +36,13 @@ export async function readBackupItems(
   context: Context,
   request: BackupItemsRequest,
 ): Promise<void> {
-  const { argument, prefix, emit } = request;
+  const { stored, prefix, emit } = request;
   const isWanted = (key: Uint8Array) => bytesEqual(key.subarray(0, prefix.length), prefix);
-  const bytesMax = await mayReadTwice(context, { argument }) ? KEPT.bytesMax : Infinity;
+  const bytesMax = await mayReadTwice(context, stored) ? KEPT.bytesMax : Infinity;
   const expiries = new Map<string, number>();
   let kept: Entry[] = [];
   let [keptBytes, isSorted, last] = [0, true, EMPTY];
-  const first = await checkBackupFrom(context, { argument }, {
+  const first = await checkBackupFrom(context, stored, {
     item(key, item) {
       if (!isWanted(key)) return;
       isSorted &&= compareBytes(last, key) < 0;
@@ -54,12 +59,12 @@ export async function readBackupItems(
   };
   if (keptBytes > bytesMax) {
     kept = [];
-    const second = await checkBackupFrom(context, { argument }, {
+    const second = await checkBackupFrom(context, stored, {
       item: (key, item) => void (isWanted(key) && kept.push(copyOf(key, item))),
       ...isSorted && { afterBlock: flush },
     });
     if (second.digest !== first.digest) {
-      const name = printableText(backupDisplayName(argument));
+      const name = printableText(backupDisplayName(stored.argument));
       throw new CommandError(`${name} was replaced while it was read; discard the output`);
     }
   }

@@ -6,6 +6,8 @@ import {
   type BackupStore,
   checkBackup,
   type CheckedBackup,
+  ENCRYPTED_SUFFIX,
+  type Encryption,
   listFiles,
   openStore,
   pathInStore,
@@ -15,37 +17,35 @@ import {
   splitLocation,
   Spool,
   type StoredFile,
+  storedName,
   StoreError,
   unpackBackup,
+  type Unpacking,
 } from "../../backup/mod.ts";
 import {
   type BackupLocation,
-  bytesText,
   type Clock,
-  DiskError,
   EMPTY,
-  listText,
   parseBackupLocation,
   printableText,
   type Result,
   unlessAborted,
 } from "../../base/mod.ts";
-import type { BackupConfig, Config } from "../../config/mod.ts";
+import type { BackupConfig } from "../../config/mod.ts";
+import type { RecoveredState } from "../../node/mod.ts";
 import {
-  type RecoveredState,
-  type RestoredNode,
-  restoreNode,
-  type RestoreOptions,
-} from "../../node/mod.ts";
-import { imageBlocks, type ItemVisitor, UnreadableError } from "../../kv/mod.ts";
+  imageBlocks,
+  type ItemVisitor,
+  type KvState,
+  type SnapshotData,
+  UnreadableError,
+} from "../../kv/mod.ts";
 import { checkRestorable, describeStorageError, snapshotFrames } from "../../storage/mod.ts";
-import { warn } from "../io/messages.ts";
 import type { Context } from "../context.ts";
-import { CommandError, describeError, orThrow, usageError } from "../error.ts";
+import { CommandError, orThrow, usageError } from "../error.ts";
 import { ProgressCounter } from "../io/counter.ts";
 import { openInput } from "../io/input.ts";
-import { IncompleteCleanupError, runInterruptibly } from "../io/interruption.ts";
-import { nodeHostAndPorts } from "../config/config_file.ts";
+import { IncompleteCleanupError } from "../io/interruption.ts";
 
 /** How long a command may work without yielding, and so how late it may notice a signal. */
 const TURN_MS = 200;
@@ -66,7 +66,7 @@ function seldomYielding(clock: Clock): Clock {
   };
 }
 
-function backupLocation(argument: string): BackupLocation {
+export function backupLocation(argument: string): BackupLocation {
   const location = parseBackupLocation(argument);
   if (location.ok) return location.value;
   throw usageError(`the place of the backup ${location.error}`);
@@ -93,7 +93,15 @@ export type BackupReadOptions = {
   /** The backup as the user named it: a path, an S3 URL, or "-" for standard input. */
   readonly argument: string;
   readonly config?: BackupConfig | undefined;
-  readonly signal?: AbortSignal;
+  readonly signal?: AbortSignal | undefined;
+  /** The private keys for an encrypted backup. */
+  readonly identities?: readonly string[];
+  /** Set if `argument` is a place: the state that was rebuilt from it. */
+  readonly moment?: {
+    readonly revision: number;
+    readonly timeMs: number;
+    open(): RestorableBackup;
+  };
 };
 
 type Source = { readonly path: string; readonly chunks: StoredFile };
@@ -134,150 +142,91 @@ export async function checkBackupFrom(
   stored: BackupReadOptions,
   visitor: ItemVisitor & { afterBlock?(): Promise<void> } = {},
 ): Promise<CheckedBackup> {
-  const source = unpackBackup(await open(context, stored), context.gunzip);
+  const source = stored.moment?.open() ??
+    unpackBackup(await open(context, stored), unpackingOf(context, stored));
   const { afterBlock } = visitor;
+  const clock = seldomYielding(context.ports.clock);
+  const pause = async () => {
+    await afterBlock?.();
+    await clock.yield();
+    stored.signal?.throwIfAborted();
+  };
   // A progress line would get between the lines that `afterBlock` prints.
   const checked = afterBlock === undefined
     ? withCounter(context, stored.signal, (options) => checkBackup(source, { ...options, visitor }))
-    : checkBackup(source, { hash: context.ports.hash, pause: afterBlock, visitor });
+    : checkBackup(source, { hash: context.ports.hash, pause, visitor });
   return valueOf(await checked);
+}
+
+function unpackingOf({ gunzip, age }: Context, { identities = [] }: BackupReadOptions): Unpacking {
+  return { gunzip, age, identities };
 }
 
 /** False for a pipe, and for a file that cannot be read. */
 export async function mayReadTwice(context: Context, stored: BackupReadOptions): Promise<boolean> {
+  if (stored.moment !== undefined) return true;
   if (stored.argument === "-") return false;
   const end = await readBackupTrailer((await open(context, stored)).chunks, context.ports.hash);
   return end.ok && !end.value.mayBePipe;
 }
 
 /** Opens a backup to restore into `directory`. Throws a {@link CommandError} if it is unusable. */
-async function openRestorable(
+export async function openRestorable(
   context: Context,
   stored: BackupReadOptions & { readonly directory: string },
 ): Promise<RestorableBackup> {
-  const { ports, gunzip } = context;
+  if (stored.moment !== undefined) return stored.moment.open();
+  const [{ ports }, unpacking] = [context, unpackingOf(context, stored)];
   const { path, chunks } = await open(context, stored);
   const { digest, mayBePipe } = valueOf(await readBackupTrailer(chunks, ports.hash));
   if (digest !== undefined) return { path, chunks, digest };
   // A restore needs the data's digest in advance. The backup's trailer did not provide it, so a
   // first pass over the data computes it, or finds where the file is damaged.
-  const unused = checkRestorable({ ...ports, path: stored.directory });
-  if (!unused.ok) throw new CommandError(describeStorageError(unused.error));
+  checkUnused(context, stored.directory);
   const spool = mayBePipe ? new Spool(ports, stored.directory) : undefined;
   try {
-    const first = unpackBackup({ path, chunks: spool?.filledBy(chunks) ?? chunks }, gunzip);
+    const first = unpackBackup({ path, chunks: spool?.filledBy(chunks) ?? chunks }, unpacking);
     const checked = valueOf(
       await withCounter(context, stored.signal, (options) => checkBackup(first, options)),
     );
     const again = spool ?? (await open(context, stored)).chunks;
-    return { ...unpackBackup({ path, chunks: again }, gunzip), digest: checked.digest };
+    return { ...unpackBackup({ path, chunks: again }, unpacking), digest: checked.digest };
   } catch (error) {
     spool?.close();
     throw error;
   }
 }
 
-function valueOf<T>(result: Result<T, Pick<BackupFault, "reason" | "left">>): T {
+/** Refuses a directory with data, before anything temporary is stored in it. */
+export function checkUnused({ ports }: Context, directory: string): void {
+  const unused = checkRestorable({ ...ports, path: directory });
+  if (!unused.ok) throw new CommandError(describeStorageError(unused.error));
+}
+
+export function valueOf<T>(result: Result<T, Pick<BackupFault, "reason" | "left">>): T {
   if (result.ok) return result.value;
   const { reason, left } = result.error;
   throw left === undefined ? new CommandError(reason) : new IncompleteCleanupError(reason, left);
 }
 
-type RestoreRequest = Omit<RestoreOptions, "ports" | "pause" | "onLeft"> & {
-  readonly signal: AbortSignal;
-};
-
-/** What a node needs for its log and first checkpoint. */
-const START_ROOM_BYTES = 4 * 1024 * 1024;
-
-const CREDENTIALS_ARE_BACK =
-  "tokens and client certificates that were revoked after this data was " +
-  'saved are valid again. Before clients connect, check "keva token list", "keva ca list" and ' +
-  '"keva policy list", and end them with "keva token revoke" and "keva ca revoke"';
-
-/** Restores a backup into a data directory. Errors name any files that could not be cleaned up. */
-export async function restoreDirectory(
-  context: Context,
-  backup: RestorableBackup,
-  { signal, ...request }: RestoreRequest,
-): Promise<RestoredNode> {
-  const files: string[] = [];
-  const onLeft = (path: string) => void files.push(path);
-  try {
-    const options = { ...request, ports: context.ports, onLeft };
-    let dataBytes = 0;
-    const restored = valueOf(
-      await withCounter(context, signal, (counter) => {
-        const pause = (bytes: number) => {
-          dataBytes += bytes;
-          return counter.pause(bytes);
-        };
-        return restoreNode({ ...options, pause }, backup);
-      }),
-    );
-    if (restored.hasCredentials) warn(context, CREDENTIALS_ARE_BACK);
-    const lackingBytes = dataBytes + START_ROOM_BYTES - freeBytesIn(context, request.directory);
-    if (lackingBytes > 0) {
-      warn(
-        context,
-        `the node copies its values at the first start, and accepts no write until they fit; free ` +
-          `${bytesText(lackingBytes)} more on the disk of ${printableText(request.directory)}`,
-      );
-    }
-    return restored;
-  } catch (error) {
-    if (files.length === 0) throw error;
-    const left = `${listText(files)} could not be removed; do that before you try again`;
-    throw new IncompleteCleanupError(`${describeError(error, false).text}\n${left}`, left);
-  }
-}
-
-function freeBytesIn({ ports: { disk } }: Context, directory: string): number {
-  try {
-    return disk.freeBytes(directory);
-  } catch (error) {
-    // The restore has succeeded, and the node reports what is wrong with its disk.
-    if (error instanceof DiskError) return Infinity;
-    throw error;
-  }
-}
-
-type NodeRestoreRequest =
-  & Pick<RestoreOptions, "asConfigured" | "afterRevision" | "isOfJoinedNode">
-  & { readonly argument: string };
-
-/** Makes the data directory of a configured node from the backup that `argument` names. */
-export function restoreConfiguredNode(
-  context: Context,
-  config: Config,
-  { argument, ...request }: NodeRestoreRequest,
-): Promise<RestoredNode> {
-  return runInterruptibly(context, "nothing was restored", async (signal) => {
-    const directory = config.workingDirectory;
-    const stored = { argument, config: config.backup, signal, directory };
-    return await restoreDirectory(context, await openRestorable(context, stored), {
-      ...request,
-      self: config.self.identity,
-      clusterName: config.cluster.name,
-      members: config.nodes.map((node) => ({
-        id: node.identity,
-        location: nodeHostAndPorts(node),
-      })),
-      directory,
-      signal,
-    });
-  });
-}
-
 /** Encodes a recovered state as a backup, so that it can be saved or restored. */
 export function encodeStateAsBackup(
-  { ports: { hash } }: Context,
+  context: Context,
   { state, head }: RecoveredState,
 ): RestorableBackup {
-  const snapshotData = state.freeze();
+  return encodeImageAsBackup(context, { head, image: state.freeze(), values: state.values });
+}
+
+export function encodeImageAsBackup(
+  { ports: { hash } }: Context,
+  { head, image: snapshotData, values }: Pick<RecoveredState, "head"> & {
+    readonly image: SnapshotData;
+    readonly values: KvState["values"];
+  },
+): RestorableBackup {
   async function* readBlocks() {
     try {
-      yield* imageBlocks(snapshotData.blocks(), state.values);
+      yield* imageBlocks(snapshotData.blocks(), values);
     } catch (error) {
       if (!(error instanceof UnreadableError)) throw error;
       throw new StoreError(`${printableText(error.message)}, although it could before; try again`);
@@ -294,12 +243,17 @@ export function encodeStateAsBackup(
 export async function openBackupDestination(
   context: Context,
   target: string,
-  signal?: AbortSignal,
+  { signal, encryption }: { readonly signal?: AbortSignal; readonly encryption?: Encryption } = {},
 ): Promise<{ readonly store: BackupStore; readonly name: string }> {
-  const location = backupLocation(target);
-  const { place, name } = target.endsWith(BACKUP_SUFFIX)
-    ? splitLocation(location)
-    : { place: location, name: "" };
+  const plain = target.endsWith(BACKUP_SUFFIX + ENCRYPTED_SUFFIX)
+    ? target.slice(0, -ENCRYPTED_SUFFIX.length)
+    : target;
+  if (plain !== target && !encryption?.recipients.length) {
+    throw usageError(`a backup whose name ends in ${ENCRYPTED_SUFFIX} needs --age-recipient`);
+  }
+  const location = backupLocation(plain);
+  const file = plain.endsWith(BACKUP_SUFFIX) ? splitLocation(location) : undefined;
+  const [place, name] = file ? [file.place, storedName(file.name, encryption)] : [location, ""];
   const store = await openBackupStore(context, place);
   interruptBy(signal, store);
   // Detects an unreadable store or a taken name now, not after the whole backup was made.
@@ -309,7 +263,8 @@ export async function openBackupDestination(
   }
   const names = orThrow(listed);
   if (name === "" || !names.includes(name)) return { store, name };
-  throw new CommandError(`${printableText(target)} exists already, and a backup replaces no file`);
+  const path = printableText(file && name !== file.name ? pathInStore(store, name) : target);
+  throw new CommandError(`${path} exists already, and a backup replaces no file`);
 }
 
 export type BackupToSave = {
@@ -317,30 +272,31 @@ export type BackupToSave = {
   readonly name: string;
   readonly chunks: AsyncIterable<Uint8Array>;
   readonly signal: AbortSignal;
+  readonly encryption?: Encryption;
 };
 
 /** Saves a backup, and checks it by reading it back. Throws {@link CommandError}. */
 export async function saveBackupTo(
   context: Context,
-  { store, name, chunks, signal }: BackupToSave,
+  { store, name, chunks, signal, encryption }: BackupToSave,
 ): Promise<CheckedBackup> {
   interruptBy(signal, store);
   const saved = await withCounter(
     context,
     signal,
-    (options) => saveBackup(store, { name, chunks }, options),
+    (options) => saveBackup(store, { name, chunks }, { ...options, encryption }),
   );
   if (saved.ok || saved.error.left !== undefined) return valueOf(saved);
   throw new CommandError(`${saved.error.reason}; nothing is left of the backup`);
 }
 
-function interruptBy(signal: AbortSignal | undefined, store: BackupStore): void {
+export function interruptBy(signal: AbortSignal | undefined, store: BackupStore): void {
   if (signal?.aborted) store.interrupt?.();
   signal?.addEventListener("abort", () => store.interrupt?.());
 }
 
 /** Runs `read` with a progress line for the bytes read, and stops it when `signal` aborts. */
-async function withCounter<T>(
+export async function withCounter<T>(
   context: Context,
   signal: AbortSignal | undefined,
   read: (options: Parameters<typeof checkBackup>[1]) => Promise<T>,

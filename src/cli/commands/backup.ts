@@ -3,18 +3,23 @@
  */
 
 import { Command } from "@commander-js/extra-typings";
-import { BACKUP_SUFFIX, backupName, type CheckedBackup, pathInStore } from "../../backup/mod.ts";
+import {
+  BACKUP_SUFFIX,
+  backupName,
+  type Encryption,
+  pathInStore,
+  storedName,
+} from "../../backup/mod.ts";
 import { OutputError, printableText } from "../../base/mod.ts";
 import type { BackupStream, KevaClient } from "../../client/mod.ts";
 import type { Context } from "../context.ts";
 import { usageError } from "../error.ts";
 import { readBackupItems } from "../backup/backup_items.ts";
-import {
-  backupDisplayName,
-  checkBackupFrom,
-  openBackupDestination,
-  saveBackupTo,
-} from "../backup/stored_backup.ts";
+import { ageIdentityOption, ageRecipientOption, encryptionFor } from "../backup/age_keys.ts";
+import { atOption, clusterIdOption, momentText, withBackup } from "../backup/backup_place.ts";
+import { printNotice } from "../io/messages.ts";
+import { verifyCommand } from "./backup_verify.ts";
+import { openBackupDestination, saveBackupTo } from "../backup/stored_backup.ts";
 import { connect } from "../connect/connect.ts";
 import { itemCountText, ProgressCounter, sizeText } from "../io/counter.ts";
 import { runInterruptibly } from "../io/interruption.ts";
@@ -31,8 +36,8 @@ s3://BUCKET/PREFIX is a directory in S3-compatible object storage. Endpoint, reg
 [backup] in keva.toml, else from AWS_ENDPOINT_URL, AWS_REGION, AWS_ACCESS_KEY_ID and
 AWS_SECRET_ACCESS_KEY, else from the profile AWS_PROFILE in ~/.aws.
 
-Values are in the file as they are, so only its owner may read it. "keva restore" makes a new cluster
-from it.
+Without --age-recipient, values are in the file as they are, so only its owner may read it. "keva restore"
+makes a new cluster from it.
 
 Examples:
   keva backup /backup
@@ -42,23 +47,15 @@ Examples:
   keva backup verify shop.snap
   keva backup print shop.snap app/ | keva import`;
 
-const VERIFY_EPILOGUE = `
-Runs the checks of "keva restore": verifies every checksum, decodes all data, and compares the digest.
-No items are kept in memory. The exit code is 1 when the file cannot be restored.
-
-Examples:
-  keva backup verify shop.snap
-  ssh store "cat shop.snap.gz" | keva backup verify -`;
-
 const PRINT_EPILOGUE = `
 The lines are those of "keva export", so "keva import" stores them. Nothing is printed before the whole
 file is verified. A large file is read twice for that; from a pipe, the printed items are kept in memory.
 
 Examples:
   keva backup print shop.snap
-  keva backup print shop.snap app/ | keva import`;
+  keva backup print shop.snap app/ | keva import
+  keva backup print s3://backups/shop app/ --at "2026-03-01 14:02:10"`;
 
-const FILE_ARGUMENT = "the backup, also with gzip; - for standard input";
 const PRINTED_CHARACTERS = 64 * 1024;
 
 export function backupCommand(context: Context) {
@@ -69,6 +66,7 @@ export function backupCommand(context: Context) {
       "[target]",
       `a directory, a new file that ends in ${BACKUP_SUFFIX}, or -; s3://… for object storage`,
     )
+    .addOption(ageRecipientOption())
     .addOption(timeoutOption())
     .addHelpText("after", EPILOGUE)
     .action(async (target, options) => {
@@ -77,6 +75,7 @@ export function backupCommand(context: Context) {
           `say where to: a directory, a file that ends in ${BACKUP_SUFFIX}, or - for standard output`,
         );
       }
+      const encryption = await encryptionFor(context, options.ageRecipient);
       const keva = await connect(context, options);
       // A node may run on this machine, and the backup should not slow down its answers.
       context.lowerPriority();
@@ -85,7 +84,9 @@ export function backupCommand(context: Context) {
         context,
         left,
         (signal) =>
-          target === "-" ? print(context, keva, signal) : save(context, keva, { target, signal }),
+          target === "-"
+            ? print(context, keva, { signal, encryption })
+            : save(context, keva, { target, signal, encryption }),
       );
     });
   backup.addCommand(verifyCommand(context));
@@ -93,26 +94,15 @@ export function backupCommand(context: Context) {
   return backup;
 }
 
-function verifyCommand(context: Context) {
-  return new Command("verify")
-    .summary("check that a backup can be restored")
-    .description("Checks that a backup can be restored, by reading all of it.")
-    .argument("<file>", FILE_ARGUMENT)
-    .addHelpText("after", VERIFY_EPILOGUE)
-    .action(async (path) => {
-      const checked = await checkBackupFrom(context, { argument: path });
-      context.stdout.write(
-        `${printableText(backupDisplayName(path))} can be restored: ${contentOf(checked)}\n`,
-      );
-    });
-}
-
 function printCommand(context: Context) {
   return new Command("print")
     .summary("write items of a backup as lines of JSON")
     .description("Writes the items of a backup whose keys begin with PREFIX as lines of JSON.")
-    .argument("<file>", FILE_ARGUMENT)
+    .argument("<file>", "the backup, also with gzip, or a place with backups; - for standard input")
     .argument("[prefix]", "what the keys begin with; all keys without it", "")
+    .addOption(atOption(context))
+    .addOption(clusterIdOption())
+    .addOption(ageIdentityOption())
     .addOption(impliedPrefixOption())
     .addOption(keyBase64Option("PREFIX"))
     .addOption(keyHexOption("PREFIX"))
@@ -130,21 +120,29 @@ function printCommand(context: Context) {
           lines = "";
         }
       };
-      await readBackupItems(context, { argument: path, prefix, emit });
+      await runInterruptibly(
+        context,
+        "the output is incomplete",
+        (signal) =>
+          withBackup(context, { ...options, argument: path, signal, copies: 2 }, (stored) => {
+            if (stored.moment) printNotice(context, `as of ${momentText(context, stored.moment)}`);
+            return readBackupItems(context, { stored, prefix, emit });
+          }),
+      );
       await context.stdout.send(lines);
     });
 }
 
-function contentOf({ size: count, sizeBytes, head, digest }: CheckedBackup): string {
-  const [items, size] = [itemCountText(count), sizeText(sizeBytes)];
-  return `${items} as of revision ${head.ref.position.index}, ${size}, digest ${digest}`;
-}
-
-async function print(context: Context, keva: KevaClient, signal: AbortSignal): Promise<void> {
+async function print(
+  context: Context,
+  keva: KevaClient,
+  { signal, encryption }: Omit<Target, "target">,
+): Promise<void> {
   const { stdout, stderr } = context;
   if (stdout.isTerminal) throw usageError("a backup is no text; send it to a file or a program");
   const backup = await keva.backup({ signal });
-  for await (const chunk of received(context, backup)) {
+  const [{ age, recipients }, chunks] = [encryption, received(context, backup)];
+  for await (const chunk of recipients.length > 0 ? age.encrypt(chunks, recipients) : chunks) {
     stdout.write(chunk);
     if (stdout.closed) throw OutputError.unread();
   }
@@ -154,17 +152,21 @@ async function print(context: Context, keva: KevaClient, signal: AbortSignal): P
   );
 }
 
-type Target = { readonly target: string; readonly signal: AbortSignal };
+type Target = {
+  readonly target: string;
+  readonly signal: AbortSignal;
+  readonly encryption: Encryption;
+};
 
-async function save(context: Context, keva: KevaClient, { target, signal }: Target): Promise<void> {
-  const { store, name: given } = await openBackupDestination(context, target, signal);
+async function save(context: Context, keva: KevaClient, { target, ...how }: Target): Promise<void> {
+  const { store, name: given } = await openBackupDestination(context, target, how);
   const atMs = context.ports.clock.wallTime();
-  const backup = await keva.backup({ signal });
+  const backup = await keva.backup({ signal: how.signal });
   const { cluster, revision } = backup;
   const id = backup.origin ?? backup.clusterId;
-  const name = given || backupName({ cluster, id, revision, atMs });
+  const name = given || storedName(backupName({ cluster, id, revision, atMs }), how.encryption);
   const chunks = received(context, backup);
-  const { size, digest, sizeBytes } = await saveBackupTo(context, { store, name, chunks, signal });
+  const { size, digest, sizeBytes } = await saveBackupTo(context, { store, name, chunks, ...how });
   const time = utcTime(atMs);
   const path = printableText(pathInStore(store, name));
   context.stdout.write(

@@ -61,7 +61,7 @@ export function backupEtcdCommand(context: Context) {
       await runInterruptibly(context, "nothing was written", async (signal) => {
         try {
           await saveRepeatedly(context, etcd, {
-            ...await openBackupDestination(context, target, signal),
+            ...await openBackupDestination(context, target, { signal }),
             signal,
           });
         } finally {

@@ -2,7 +2,7 @@
 
 import { Command } from "@commander-js/extra-typings";
 import { readPolicyFiles } from "../../access/mod.ts";
-import { checkStore } from "../../backup/mod.ts";
+import { checkStore, recipientsProblem } from "../../backup/mod.ts";
 import type { CertificateExpiry } from "../../base/mod.ts";
 import {
   CLIENT_THREADS_WARNING,
@@ -117,11 +117,18 @@ async function backupText(
   const store = await openBackupStore(context, backup.to, backup);
   const checked = await checkStore(store);
   if (!checked.ok) throw new CommandError(`backup.to: ${checked.error}`);
+  const { ageRecipients: recipients = [] } = backup;
+  const keyFault = await recipientsProblem({ age: context.age, recipients });
+  if (keyFault !== null) throw new CommandError(`backup.age_recipients: ${keyFault}`);
   const isOutside = backup.to.kind === "path" && isOutsideSandbox(workingDirectory, backup.to.path);
   const need = isOutside
     ? `, which keva.service allows only with ReadWritePaths=${store.location}`
     : "";
-  return [`one node at a time would store backups in ${store.location}${need}`];
+  return [
+    `one node at a time would store ${
+      recipients.length > 0 ? "encrypted " : ""
+    }backups in ${store.location}${need}`,
+  ];
 }
 
 async function certificateWarnings(

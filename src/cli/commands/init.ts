@@ -25,7 +25,9 @@ import {
 } from "../../storage/mod.ts";
 import type { Context } from "../context.ts";
 import { CommandError, usageError } from "../error.ts";
-import { restoreConfiguredNode } from "../backup/stored_backup.ts";
+import { ageIdentityOption } from "../backup/age_keys.ts";
+import { atOption, clusterIdOption, momentText, type PlaceFlags } from "../backup/backup_place.ts";
+import { restoreConfiguredNode } from "../backup/restore_directory.ts";
 import {
   CONFIG_FILE,
   dataDirectoryFromFlagOrEnv,
@@ -46,7 +48,7 @@ import {
 } from "../io/options.ts";
 import { writeTextFile } from "../io/text_file.ts";
 import { addInitialAdminPolicy, allowsLogin, printInvitations } from "../setup/first_access.ts";
-import { readInitState, writeInitState } from "../setup/init_state.ts";
+import { type InitSource, readInitState, writeInitState } from "../setup/init_state.ts";
 import {
   chooseFirstNodeHost,
   DEFAULT_PORTS,
@@ -86,10 +88,18 @@ the "keva serve" that it prints.
 Examples:
   keva init
   keva init --address 10.0.0.1 --working-directory /var/lib/keva --nodes 5
-  keva init --from /backup/shop.snap`;
+  keva init --from /backup/shop.snap
+  keva init --from s3://backups/shop --at "2026-03-01 14:02:10"`;
 
 const DRAFT_FILE = `${CONFIG_FILE}.init`;
 const DEFAULT_NODES = 3;
+
+const RESTORE_FLAGS = {
+  "--after-revision": "afterRevision",
+  "--at": "at",
+  "--cluster-id": "clusterId",
+  "--age-identity": "ageIdentity",
+};
 
 const OTHER_NODE_REMEDY =
   'add a node to its cluster with "keva join", or give --listen with other ports ' +
@@ -113,13 +123,17 @@ export function initCommand(context: Context) {
         .default(DEFAULT_NODES),
     )
     .option("--from <backup>", 'begin with the data of a backup, as for "keva restore"')
+    .addOption(atOption(context))
+    .addOption(clusterIdOption())
+    .addOption(ageIdentityOption())
     .addOption(afterRevisionOption())
     .option("--no-serve", "end after printing, so that a service manager can start the node")
     .addOption(settingOverrideOption())
     .addHelpText("after", EPILOGUE)
     .action(async (flags) => {
-      if (flags.afterRevision !== undefined && flags.from === undefined) {
-        throw usageError("--after-revision is for a restore; give the backup with --from.");
+      const [stray] = Object.entries(RESTORE_FLAGS).find(([, name]) => name in flags) ?? [];
+      if (stray !== undefined && flags.from === undefined) {
+        throw usageError(`${stray} is for a restore; give the backup with --from.`);
       }
       const name = newNodeNameFromFlagOrEnv(context, flags);
       const directory = dataDirectoryFromFlagOrEnv(context, flags) ??
@@ -138,7 +152,7 @@ export function initCommand(context: Context) {
     });
 }
 
-type InitOptions = NewNodeFlags & {
+type InitOptions = NewNodeFlags & PlaceFlags & {
   readonly name: string | undefined;
   readonly directory: string;
   readonly from?: string | undefined;
@@ -181,8 +195,9 @@ async function setUp(context: Context, options: InitOptions): Promise<NodeStartF
  */
 function stageOf(
   context: Context,
-  { directory, from, afterRevision }: InitOptions,
+  options: InitOptions,
 ): "empty" | "begun" | "complete" {
+  const { directory, from } = options;
   const { disk } = context.ports;
   const place = { disk, path: directory };
   const saved = readInitState(context, directory);
@@ -206,10 +221,15 @@ function stageOf(
     );
   }
   if (!hasConfig && !hasData) return "empty";
-  if (from !== undefined && (from !== saved?.from || afterRevision !== saved.afterRevision)) {
+  const isSame = JSON.stringify(sourceOf(options)) === JSON.stringify(sourceOf(saved ?? {}));
+  if (from !== undefined && !isSame) {
     throw refusal("has a cluster already, so nothing was restored", "leave out --from");
   }
   return hasConfig ? "complete" : "begun";
+}
+
+function sourceOf({ from, afterRevision, at, clusterId }: InitSource): InitSource {
+  return { from, afterRevision, at, clusterId };
 }
 
 /** Writes the draft configuration and node key, and restores any backup. Returns notes to print. */
@@ -247,7 +267,7 @@ async function prepare(
   checkAccess(config);
   await checkNodeCanStart(context, config);
   await writeTextFile(context, draftFile, text);
-  await writeInitState(context, directory, { from, afterRevision: options.afterRevision });
+  await writeInitState(context, directory, sourceOf(options));
   await readOrCreateKey(context, config);
   const removed = removeUnfinishedRestore({ disk: context.ports.disk, path: directory });
   if (!removed.ok) throw new CommandError(describeStorageError(removed.error));
@@ -273,12 +293,13 @@ function checkAccess(config: Config): void {
 async function restore(
   context: Context,
   config: Config,
-  { from, afterRevision }: InitOptions & { from: string },
+  { from, afterRevision, ...flags }: InitOptions & { from: string },
 ): Promise<string> {
-  const request = { argument: from, asConfigured: true, afterRevision };
-  const { size, revision } = await restoreConfiguredNode(context, config, request);
+  const request = { argument: from, asConfigured: true, afterRevision, flags };
+  const { size, revision, moment } = await restoreConfiguredNode(context, config, request);
   const items = itemCountText(size);
-  return `It has the ${items} of the backup, and its revisions continue after ${revision}.`;
+  const source = moment ? momentText(context, moment) : "the backup";
+  return `It has the ${items} of ${source}, and its revisions continue after ${revision}.`;
 }
 
 /**

@@ -20,9 +20,9 @@ import {
   type BackupToSave,
   encodeStateAsBackup,
   openBackupDestination,
-  restoreDirectory,
   saveBackupTo,
 } from "../backup/stored_backup.ts";
+import { restoreDirectory } from "../backup/restore_directory.ts";
 import { CONFIG_FILE } from "../config/config_file.ts";
 import { KEY_FILE } from "../config/key_file.ts";
 import { onlyLocalDirectory } from "../connect/local_nodes.ts";

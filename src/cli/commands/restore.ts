@@ -5,9 +5,10 @@
 import { Command } from "@commander-js/extra-typings";
 import { listText, printableText, shellPath } from "../../base/mod.ts";
 import { type Config, isJoinedNodeConfig, usesNodeKeys } from "../../config/mod.ts";
-import type { RestoredNode } from "../../node/mod.ts";
 import type { Context } from "../context.ts";
-import { restoreConfiguredNode } from "../backup/stored_backup.ts";
+import { ageIdentityOption } from "../backup/age_keys.ts";
+import { atOption, clusterIdOption, momentText } from "../backup/backup_place.ts";
+import { restoreConfiguredNode, type RestoredMoment } from "../backup/restore_directory.ts";
 import {
   configPath,
   hasLegacyEnv,
@@ -44,14 +45,17 @@ since this backup was made, give --after-revision, or its revisions are used a s
 Examples:
   keva restore shop.snap --node-identity host1
   zstd -dc shop.snap.zst | keva restore - --node-identity host1
-  keva restore s3://backups/shop/FILE.snap --node-identity host1
+  keva restore s3://backups/shop --at "2026-03-01 14:02:10" --node-identity host1
   keva restore shop.snap --config-file /etc/keva.toml --working-directory /var/lib/keva`;
 
 export function restoreCommand(context: Context) {
   return new Command("restore")
     .summary("make the data directory of a new cluster's node from a backup")
     .description("Makes the data directory of a node of a new cluster from a backup.")
-    .argument("<file>", 'what "keva backup" has written, also with gzip; - for standard input')
+    .argument("<file>", "a backup, also with gzip, or a place with backups; - for standard input")
+    .addOption(atOption(context))
+    .addOption(clusterIdOption())
+    .addOption(ageIdentityOption())
     .addOption(configFileOption())
     .addOption(nodeIdentityOption())
     .addOption(workingDirectoryOption())
@@ -68,6 +72,7 @@ export function restoreCommand(context: Context) {
       const config = selectNodeConfig(context, readConfig(context, options), options);
       const restored = await restoreConfiguredNode(context, config, {
         argument: path,
+        flags: given,
         isOfJoinedNode: isJoinedNodeConfig(config),
         asConfigured: options.asConfigured === true,
         afterRevision: options.afterRevision,
@@ -87,9 +92,9 @@ function checkHasConfig(context: Context, flags: NodeSelectionFlags, backup: str
   );
 }
 
-function resultText(context: Context, config: Config, restored: RestoredNode): string {
+function resultText(context: Context, config: Config, restored: RestoredMoment): string {
   const { self: { identity: self }, cluster: { name }, workingDirectory } = config;
-  const { size, revision, founders, returning, leftOut } = restored;
+  const { size, revision, founders, returning, leftOut, moment } = restored;
   const path = printableText(workingDirectory);
   const members = [...founders, ...returning];
   const others = members.filter((id) => id !== self);
@@ -100,6 +105,7 @@ function resultText(context: Context, config: Config, restored: RestoredNode): s
       : `Prepared ${path} for ${self} of the new cluster ${name}. It gets the ${
         itemCountText(size)
       } from the leader.`,
+    moment !== undefined && `Its data is that of ${momentText(context, moment)}.`,
     `Its revisions continue after ${revision}.`,
     `The new cluster has ${members.length === 1 ? "one member" : "these members"}: ${
       members.join(", ")
@@ -117,7 +123,9 @@ function resultText(context: Context, config: Config, restored: RestoredNode): s
       printableText(keyPath(config))
     }, or the others will not know it.`,
     others.length > 0 &&
-    `Restore the same file for ${others.join(", ")} too, then start all nodes.`,
+    `Restore ${moment ? `with --at ${moment.revision}` : "the same file"} for ${
+      others.join(", ")
+    } too, then start all nodes.`,
   ];
   return lines.flatMap((line) => line === false ? [] : [`${line}\n`]).join("");
 }

@@ -39,7 +39,7 @@ const FAILING: readonly FindingKind[] = [
   ...["fork", "cutOff", "unreachable", "wrongAddress", "oneWayLink", "brokenLink"] as const,
 ];
 /** Findings that `keva status` omits, as its notes on fault tolerance and backups cover them. */
-const IMPLIED: readonly FindingKind[] = ["evenVoters", "backupMissing"];
+const IMPLIED: readonly FindingKind[] = ["evenVoters", "backupMissing", "backupBehind"];
 
 export function statusCommand(context: Context) {
   return clientCommand("status")
@@ -130,7 +130,7 @@ export class ClusterHealthSummary {
       ...others.flatMap(({ brief, severity, problem }) =>
         brief ?? (severity === "hint" ? [] : `Warning: ${problem}. "keva doctor" says what to do.`)
       ),
-      ...backup === undefined ? [] : [backupNote(backup)],
+      ...backup === undefined ? [] : [backupNote(backup), ...lossNote(backup)],
     ].map(printableText);
   }
 
@@ -179,6 +179,17 @@ function outageNote({ id, status }: MemberStatus): string[] {
     return [`The data of ${id} was wrong at entry ${index}, ${durationText(agoMs)} ago.`];
   }
   return outage?.isPlanned && !drained ? [`${id} serves no clients: ${outage.reason}.`] : [];
+}
+
+function lossNote({ continuous }: BackupState): string[] {
+  if (continuous === undefined) return [];
+  const { lossMs, restorable, problem } = continuous;
+  if (lossMs === undefined) return [`Later changes are not saved, because ${problem}.`];
+  const reach = restorable
+    ? `Revisions ${restorable.first} to ${restorable.last} can be restored. `
+    : "";
+  const loss = lossMs === 0 ? "no write" : `the writes of ${durationText(Math.max(lossMs, 1_000))}`;
+  return [`${reach}Losing all nodes now would lose ${loss}${problem ? `: ${problem}` : ""}.`];
 }
 
 function backupNote({ last, everyMs, isOverdue, problem }: BackupState): string {

@@ -1,5 +1,6 @@
 /** What `keva init` remembers in the data directory, so that a repetition changes nothing. */
 
+import type { Moment } from "../../base/mod.ts";
 import type { Context } from "../context.ts";
 import { CommandError } from "../error.ts";
 import { readTextFile, writeTextFile } from "../io/text_file.ts";
@@ -11,10 +12,15 @@ export type PrintedInvitation = {
   readonly location: string;
 };
 
-export type InitState = {
-  /** The argument of `--from`. */
+/** The flags that say what to restore. */
+export type InitSource = {
   readonly from?: string | undefined;
   readonly afterRevision?: number | undefined;
+  readonly at?: Moment | undefined;
+  readonly clusterId?: string | undefined;
+};
+
+export type InitState = InitSource & {
   readonly join?: PrintedInvitation | undefined;
   readonly login?: PrintedInvitation | undefined;
   /** The invitation for nodes was used or withdrawn. */

@@ -14,7 +14,7 @@ import {
   type StoredBackup,
   StoreError,
 } from "../../backup/mod.ts";
-import { err, hex, limits, type Result } from "../../base/mod.ts";
+import { err, hex, limits, type Result, untilDeadline } from "../../base/mod.ts";
 import { recentClockJumpsTotalMs } from "../../kv/mod.ts";
 import { storedRegistry } from "../../members/mod.ts";
 import { memberIds, type NodeId } from "../../raft/mod.ts";
@@ -23,6 +23,7 @@ import type { BackupStatus, LastBackup, NodeStatus } from "../../wire/mod.ts";
 import type { NodeContext } from "../context.ts";
 import type { ClusterTime } from "../cluster_time.ts";
 import { checkReadiness, type ClusterView } from "../cluster_view.ts";
+import { ContinuousBackup } from "./continuous.ts";
 import {
   isNewer,
   readLastBackup,
@@ -47,6 +48,8 @@ const LOOK_INTERVAL_MS = 5_000;
 const BEGIN_MS_MAX = 30_000;
 /** The pause after a failure. It doubles up to the interval of the schedule. */
 const RETRY_MS_MIN = 30_000;
+/** After a backup, one that closes a gap waits so many times as long as that has taken. */
+const GAP_PAUSE_FACTOR = 3;
 /** A follower that lacks more entries than this is still catching up. */
 const LAG_MAX = 1_000;
 /**
@@ -55,10 +58,17 @@ const LAG_MAX = 1_000;
  */
 const CLOSE_TIMEOUT_MS = BACKUP_CLEANUP_TIMEOUT_MS + 250;
 
-type Task = { readonly id: string; readonly by: NodeId; readonly since: number };
+type Task = {
+  readonly id: string;
+  readonly by: NodeId;
+  readonly begunAt: number;
+  /** When the chosen node was last known to work on it. */
+  readonly since: number;
+};
 type Job = NonNullable<BackupStatus["job"]>;
 
 export class Backups {
+  readonly continuous: ContinuousBackup | undefined;
   readonly #context: Context;
   readonly #plan: ScheduledBackupSettings;
   /** The cluster id, which is derived from the name, so other clusters may have it too. */
@@ -66,7 +76,7 @@ export class Backups {
   readonly #keeper: ScheduledBackupManager;
   readonly #pace: Pacer;
   #closed = false;
-  #closing: Promise<void> | undefined;
+  #closeAt: number | undefined;
   #making: Promise<void> | undefined;
   #isLooking = false;
   #lookAt = 0;
@@ -83,6 +93,8 @@ export class Backups {
   #failures = 0;
   #problem: string | undefined;
   #retryAt = 0;
+  /** On the leader: when the next backup may begin, by the schedule and to close a gap. */
+  #notBefore = { scheduled: 0, forGap: 0 };
 
   constructor(context: Context, plan: ScheduledBackupSettings) {
     const { clock, log, directory, node: { ports: { hash }, clusterName: cluster } } = context;
@@ -100,13 +112,23 @@ export class Backups {
       originIn: ({ head, records }) => storedRegistry(records, hex(head.cluster))?.origin,
       pause: () => this.#pause(),
     });
+    this.continuous = !plan.isContinuous ? undefined : new ContinuousBackup(context, {
+      plan,
+      keeper: this.#keeper,
+      last: () => this.#last,
+      nowMs: () => this.#nowMs(),
+      onRecovered: () => this.#retryAt = 0,
+    });
   }
 
   get status(): BackupStatus {
     const last = this.#last;
     const isLeader = this.#context.raft.role === "leader";
+    const continuous = this.continuous?.status;
     return {
       everyMs: this.#plan.everyMs,
+      ...Boolean(this.#plan.encryption?.recipients.length) && { isEncrypted: true },
+      ...continuous && { continuous },
       ...last !== undefined && { last },
       ...this.#job !== undefined && { job: this.#job },
       ...isLeader && this.#task !== undefined && { task: { id: this.#task.id, by: this.#task.by } },
@@ -116,24 +138,26 @@ export class Backups {
 
   tick(): void {
     const now = this.#context.clock.now();
+    this.continuous?.tick();
     if (this.#closed || this.#isLooking || now < this.#lookAt) return;
     this.#lookAt = now + LOOK_INTERVAL_MS;
     this.#isLooking = true;
     void this.#look().finally(() => this.#isLooking = false);
   }
 
-  /** Aborts a running backup, and waits briefly until its incomplete files are removed. */
-  close(): Promise<void> {
+  /** Aborts a running full backup early, because aborting an upload takes time. */
+  beginStop(): void {
     this.#closed = true;
-    this.#plan.store.interrupt?.();
-    return this.#closing ??= new Promise((resolve) => {
-      if (!this.#job?.isRunning) return resolve();
-      const timer = this.#context.clock.after(CLOSE_TIMEOUT_MS, resolve);
-      void this.#making?.finally(() => {
-        timer.cancel();
-        resolve();
-      });
-    });
+    this.#closeAt ??= this.#context.clock.now() + CLOSE_TIMEOUT_MS;
+    this.#keeper.interrupt();
+    this.continuous?.beginStop();
+  }
+
+  /** Aborts all work, and waits briefly until its incomplete files are removed. */
+  async close(): Promise<void> {
+    this.beginStop();
+    const running = Promise.all([this.#making, this.continuous?.close()]);
+    await untilDeadline(this.#context.clock, running, this.#closeAt as number);
   }
 
   async #look(): Promise<void> {
@@ -143,7 +167,8 @@ export class Backups {
     this.#task = undefined;
     this.#problem = undefined;
     const leader = await this.#ask(raft.leader);
-    const task = leader?.backup?.task;
+    const { task, continuous } = leader?.backup ?? {};
+    if (continuous !== undefined) this.continuous?.learn(continuous);
     if (task?.by === self) this.#begin(task.id);
   }
 
@@ -210,7 +235,8 @@ export class Backups {
     const running = nodes.find(({ backup }) => backup?.job?.isRunning);
     const by = running?.id ?? this.#choose(nodes);
     const id = running?.backup?.job?.id ?? `${raft.status.term}.${++this.#taskCount}`;
-    this.#task = { id, by, since: this.#context.clock.now() };
+    const now = this.#context.clock.now();
+    this.#task = { id, by, begunAt: now, since: now };
     if (by === this.#context.self) this.#begin(id);
   }
 
@@ -221,8 +247,10 @@ export class Backups {
     if (!time.isKnown || time.jump !== null) return false;
     const ageMs = this.#nowMs() - (this.#last?.atMs ?? 0);
     // A negative age means that clocks were set back while the cluster was down, and counts as due.
-    const isDue = ageMs >= this.#plan.everyMs || ageMs < 0;
-    return isDue && this.#context.clock.now() >= this.#retryAt;
+    const isOld = ageMs >= this.#plan.everyMs || ageMs < 0;
+    const [now, { scheduled, forGap }] = [this.#context.clock.now(), this.#notBefore];
+    const hasGap = this.continuous?.needsFullBackup ?? false;
+    return now >= this.#retryAt && ((isOld && now >= scheduled) || (hasGap && now >= forGap));
   }
 
   /** Looks in the backup store for the newest backup, which nodes may forget in a restart. */
@@ -260,14 +288,17 @@ export class Backups {
     }
   }
 
-  #ended({ by }: Task, problem: string | undefined): void {
+  #ended({ by, begunAt }: Task, problem: string | undefined): void {
     this.#task = undefined;
     if (problem === undefined) {
       this.#failed.clear();
       this.#failures = 0;
       this.#problem = undefined;
       // The next backup waits half an interval of monotonic time, even if cluster time leaps ahead.
-      this.#retryAt = this.#context.clock.now() + this.#plan.everyMs / 2;
+      const now = this.#context.clock.now();
+      // A store that is too slow for the changes has gaps all the time, and must not get backups only.
+      const forGap = now + GAP_PAUSE_FACTOR * (now - begunAt);
+      this.#notBefore = { scheduled: now + this.#plan.everyMs / 2, forGap };
       return void this.#record();
     }
     this.#failed.add(by);

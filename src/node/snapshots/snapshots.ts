@@ -49,6 +49,9 @@ type Context = IntakeContext & {
   readonly room: ClusterRoom;
   readonly scrubber: Scrubber;
   readonly cleaner: { readonly hasBorrowed: boolean };
+  readonly backups:
+    | { readonly continuous: { needsLog(index: Index): boolean } | undefined }
+    | undefined;
 };
 
 /**
@@ -80,6 +83,8 @@ const QUIET_MS = 200;
 const LONG_LOG_BYTES = 1024 * 1024;
 /** How long such a leader keeps its log for followers, which have no room for an image either. */
 const FOLLOWERS_MS_MAX = 5_000;
+/** How long the log is kept for a continuous backup whose store is away, unless space is short. */
+const BACKUP_WAIT = { msMax: 120_000, pollMs: 200 };
 /** For a follower that is down, the log may grow to this share of the size of a transfer. */
 const ABSENT_FOLLOWER_SHARE = 1 / 4;
 
@@ -479,11 +484,20 @@ export class Snapshots {
     const isFreeing = this.#takesRoom || this.#context.space.isTight;
     if (isFreeing) await this.#followersReach(index);
     const mayGo = (isWaste || isFreeing) && await this.#isReadable(index);
-    if (this.#context.isStopped()) return; // another process may have the directory by now
     if (!mayGo && previous === index) return;
+    await this.#backupReaches(mayGo ? index : previous);
+    if (this.#context.isStopped()) return; // another process may have the directory by now
     if (mayGo && index === this.#newest) this.#mayHaveFallback = false;
     const retired = await this.#context.directory.retire(mayGo ? index : previous);
     if (!retired.ok) this.#context.halt(describeStorageError(retired.error));
+  }
+
+  async #backupReaches(index: Index): Promise<void> {
+    const { backups, clock, isStopped, space } = this.#context;
+    const mayGo = () =>
+      !backups?.continuous?.needsLog(index) || this.#takesRoom || space.isTight || isStopped();
+    const { msMax, pollMs } = BACKUP_WAIT;
+    if (!mayGo()) await pollUntil(clock, mayGo, { pollMs, deadlineAt: clock.now() + msMax });
   }
 
   async #followersReach(index: Index): Promise<void> {

@@ -34,6 +34,8 @@ export function backgroundDisk(pipes: Map<string, Uint8Array>): BackgroundDisk {
     exists: (path) =>
       run(path, "stat", (thread) => thread.call("lookUp", path)).then(() => true, ifMissing(false)),
     permissions: (path) => run(path, "stat", (thread) => thread.call("permissions", path)),
+    makeDirectory: (path) =>
+      run(path, "make directory", (thread) => thread.call("makeDirectory", path)),
     rename: (from, to) => run(from, "rename", (thread) => thread.call("rename", from, to)),
     remove: (path) =>
       run(path, "remove", (thread) => thread.call("remove", path)).catch(ifMissing(undefined)),

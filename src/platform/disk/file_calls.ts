@@ -14,6 +14,7 @@ export type FileCalls = {
   list(path: string): string[];
   lookUp(path: string): void;
   permissions(path: string): FilePermissions;
+  makeDirectory(path: string): void;
   rename(from: string, to: string): void;
   remove(path: string): void;
   open(path: string | null, mode: "read" | "create"): void;
@@ -66,6 +67,13 @@ export function fileCalls(
     list: (path) => Array.from(Deno.readDirSync(path), ({ name }) => name).sort(),
     lookUp: (path) => void Deno.lstatSync(path),
     permissions,
+    makeDirectory(path): void {
+      try {
+        createFor(path, () => Deno.mkdirSync(path, { mode: 0o700 }));
+      } catch (error) {
+        if (!(error instanceof Deno.errors.AlreadyExists)) throw error;
+      }
+    },
     rename: (from, to) => whenNotInUse(() => Deno.renameSync(from, to)),
     remove: (path) => whenNotInUse(() => Deno.removeSync(path)),
     open(path, mode): void {

@@ -29,6 +29,8 @@ export type ThisProcess = {
   env(prefix: string): Readonly<Record<string, string>>;
   /** `$XDG_STATE_HOME/keva` or its default. Undefined without a home directory. */
   readonly stateDirectory: string | undefined;
+  /** `$TMPDIR`, or else one that is on a disk and not in memory. */
+  readonly temporaryDirectory: string;
   /** Keva's folder among the user's settings. Undefined without a home directory. */
   readonly configDirectory: string | undefined;
   readonly readLine: (request: LineRequest) => Promise<string | null>;
@@ -97,6 +99,7 @@ export function thisProcess(): ThisProcess {
         Object.entries(Deno.env.toObject()).filter(([name]) => name.startsWith(prefix)),
       ),
     stateDirectory: stateDirectory(),
+    temporaryDirectory: Deno.env.get("TMPDIR") || Deno.env.get("TEMP") || "/var/tmp",
     configDirectory: configDirectory(Deno.build.os, (name) => Deno.env.get(name)),
     readLine,
     hostname,

@@ -61,5 +61,9 @@ function verdictOf({ findings, leader, voters, failed, tolerates }: Diagnosis): 
 function backupText(backup: BackupState | undefined): string {
   if (backup === undefined) return "not scheduled";
   if (backup.last === undefined) return "none yet";
+  const lossMs = backup.continuous?.lossMs;
+  if (lossMs !== undefined && !backup.isOverdue) {
+    return `continuous, ${lossMs < 1_000 ? "up to date" : `${durationText(lossMs)} behind`}`;
+  }
   return `${durationText(backup.last.ageMs)} ago${backup.isOverdue ? ", overdue" : ""}`;
 }

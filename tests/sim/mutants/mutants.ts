@@ -10,6 +10,7 @@ import { PROTOCOL_MUTANTS } from "./protocol.ts";
 import { REPLICA_MUTANTS } from "./replica.ts";
 import { SHARING_MUTANTS } from "./sharing.ts";
 import { STORAGE_MUTANTS } from "./storage.ts";
+import { UNDO_MUTANTS } from "./undo.ts";
 import { VALUE_MUTANTS } from "./values.ts";
 import { WORST_DAY_MUTANTS } from "./worst_day.ts";
 
@@ -23,6 +24,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...DENO_KV_MUTANTS,
   ...ETCD_MUTANTS,
   ...SHARING_MUTANTS,
+  ...UNDO_MUTANTS,
   ...WORST_DAY_MUTANTS,
   ...AUTOPILOT_MUTANTS,
 ];

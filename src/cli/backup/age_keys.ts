@@ -1,0 +1,69 @@
+/** The keys with which commands encrypt and decrypt backups. */
+
+import { Option } from "@commander-js/extra-typings";
+import { type Encryption, recipientsProblem } from "../../backup/mod.ts";
+import { ageRecipientProblem, decodeTextFile, DiskError, printableText } from "../../base/mod.ts";
+import type { Context } from "../context.ts";
+import { CommandError, usageError } from "../error.ts";
+
+const FILE_BYTES_MAX = 64 * 1024;
+const PRIVATE_KEY = /^AGE-SECRET-KEY-/i;
+
+export function ageIdentityOption() {
+  return new Option(
+    "--age-identity <file>",
+    "the private keys of encrypted backups, from age-keygen",
+  );
+}
+
+export function ageRecipientOption() {
+  return new Option("--age-recipient <public-key>", "encrypt for this key of age; may be repeated")
+    .argParser((text, earlier: string[] = []) => [...earlier, text.trim()]);
+}
+
+export async function encryptionFor(
+  { age }: Context,
+  given: readonly string[] = [],
+): Promise<Encryption> {
+  // The parser of options would print a private key in its error.
+  const malformed = given.map(ageRecipientProblem).find((problem) => problem !== null);
+  if (malformed !== undefined) throw usageError(`--age-recipient ${malformed}`);
+  const encryption = { age, recipients: given.map((key) => key.toLowerCase()) };
+  const problem = await recipientsProblem(encryption);
+  if (problem !== null) throw usageError(`--age-recipient: ${problem}`);
+  return encryption;
+}
+
+/** Reads the private keys in a file. No error contains a key. */
+export async function readIdentities(
+  context: Context,
+  path: string | undefined,
+): Promise<string[]> {
+  if (path === undefined) return [];
+  if (PRIVATE_KEY.test(path)) {
+    throw usageError("--age-identity takes the name of a file, not a key");
+  }
+  const fail = (problem: string) => new CommandError(`${printableText(path)}: ${problem}`);
+  let bytes: Uint8Array;
+  try {
+    bytes = context.ports.disk.read(path, FILE_BYTES_MAX);
+  } catch (error) {
+    throw error instanceof DiskError ? fail(`cannot read the private key: ${error.reason}`) : error;
+  }
+  if (/^(age-encryption|-+BEGIN AGE)/.test(new TextDecoder().decode(bytes))) {
+    throw fail("it is encrypted itself; decrypt it first, as in --age-identity <(age -d FILE)");
+  }
+  const text = decodeTextFile(bytes);
+  if (!text.ok) throw fail(text.error);
+  const keys: string[] = [];
+  for (const [at, line] of text.value.split(/\r\n?|\n/).map((line) => line.trim()).entries()) {
+    if (!PRIVATE_KEY.test(line)) continue;
+    const problem = await context.age.keyProblem(line.toUpperCase());
+    if (problem !== null) throw fail(`line ${at + 1} is no private key, because ${problem}`);
+    keys.push(line.toUpperCase());
+  }
+  if (keys.length > 0) return keys;
+  throw fail(
+    'it has no line that begins with AGE-SECRET-KEY-, as a private key of "age-keygen" does',
+  );
+}

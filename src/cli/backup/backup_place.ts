@@ -1,0 +1,221 @@
+/** Reads a directory or bucket with backups, where a command also takes a single file. */
+
+import { Option } from "@commander-js/extra-typings";
+import {
+  type BackupStore,
+  chainsOf,
+  type ClusterFiles,
+  listClusters,
+  parseChangeFileName,
+  replayTo,
+  type RestoreTarget,
+  Scratch,
+  StoreError,
+  unpackBackup,
+  type Verification,
+  verifyCluster,
+} from "../../backup/mod.ts";
+import { type Moment, printableText, timeText } from "../../base/mod.ts";
+import type { Context } from "../context.ts";
+import { CommandError, ignoreDiskError, orThrow, usageError } from "../error.ts";
+import { warn } from "../io/messages.ts";
+import { momentOption } from "../io/options.ts";
+import { readIdentities } from "./age_keys.ts";
+import {
+  backupLocation,
+  type BackupReadOptions,
+  encodeImageAsBackup,
+  interruptBy,
+  openBackupStore,
+  withCounter,
+} from "./stored_backup.ts";
+
+export type PlaceFlags = {
+  readonly at?: Moment | undefined;
+  readonly clusterId?: string | undefined;
+  readonly ageIdentity?: string | undefined;
+};
+
+export type BackupRequest = PlaceFlags & Pick<BackupReadOptions, "argument" | "config"> & {
+  readonly signal: AbortSignal;
+};
+
+export type Place = { readonly store: BackupStore; readonly clusters: readonly ClusterFiles[] };
+
+export function atOption(context: Context) {
+  return momentOption(
+    context,
+    "--at",
+    "the revision, time or age to restore (default: the newest)",
+  );
+}
+
+export function clusterIdOption() {
+  return new Option("--cluster-id <id>", "the cluster, if the place has backups of several");
+}
+
+/** The place that the argument names, or undefined if it names a file. */
+export async function findPlace(
+  context: Context,
+  { argument, config, signal, at, clusterId }: BackupRequest,
+): Promise<Place | undefined> {
+  const shown = printableText(argument);
+  const name = argument.slice(argument.lastIndexOf("/") + 1);
+  if (parseChangeFileName(name) !== null) {
+    throw usageError(`${shown} has only changes; name the place of the full backups instead`);
+  }
+  const location = argument === "-" ? undefined : backupLocation(argument);
+  const isDirectory = location?.kind === "path" && isDirectoryAt(context, location.path);
+  const mayBePrefix = location?.kind === "s3" && !/\.snap(\.\w+)*$/.test(name);
+  if (location !== undefined && (isDirectory || mayBePrefix)) {
+    const store = await openBackupStore(context, location, config);
+    interruptBy(signal, store);
+    const listed = await listClusters(store);
+    if (listed.ok && listed.value.length > 0) {
+      return { store, clusters: selected(listed.value, clusterId, shown) };
+    }
+    // An object with an unusual name may be a backup, also if it is not allowed to list.
+    if (isDirectory || !name.includes(".")) {
+      orThrow(listed);
+      if (isDirectory || name === "" || at !== undefined) throw new CommandError(noBackups(shown));
+    }
+  }
+  if (at === undefined && clusterId === undefined) return undefined;
+  const flag = at === undefined ? "--cluster-id" : "--at";
+  throw usageError(`${flag} needs the directory or bucket of the backups, and ${shown} is none`);
+}
+
+function isDirectoryAt({ ports: { disk } }: Context, path: string): boolean {
+  return ignoreDiskError(() =>
+    disk.resolve ? disk.resolve(path).kind === "directory" : disk.list(path).length > 0
+  ) ?? false;
+}
+
+function noBackups(place: string): string {
+  return `${place} has no backup with a name that Keva has given it; name one file, or another place`;
+}
+
+function selected(
+  clusters: readonly ClusterFiles[],
+  id: string | undefined,
+  place: string,
+): readonly ClusterFiles[] {
+  const chosen = clusters.filter((one) => id?.toLowerCase().startsWith(one.id) ?? true);
+  if (chosen.length > 0) return chosen;
+  throw new CommandError(`${place} has no backups of that cluster, but of:\n${listOf(clusters)}`);
+}
+
+function listOf(clusters: readonly ClusterFiles[]): string {
+  return clusters.map((files) => {
+    const { from, to } = extentOf(files);
+    return `  --cluster-id ${files.id}  ${
+      printableText(files.cluster)
+    }, revisions ${from.revision} (${timeText(from.atMs)}) to ${to.last} (${timeText(to.atMs)})`;
+  }).join("\n");
+}
+
+function extentOf(files: ClusterFiles) {
+  const chains = chainsOf(files);
+  type Chain = typeof chains[number];
+  return { from: (chains[0] as Chain).base, to: chains.at(-1) as Chain };
+}
+
+/** The only cluster that can be meant. An empty new cluster may well have the newest backups. */
+function clusterAt({ store, clusters }: Place, target: RestoreTarget | undefined): ClusterFiles {
+  const fitting = clusters.length === 1 ? clusters : clusters.filter((files) => {
+    if (target === undefined) return true;
+    const { from, to } = extentOf(files);
+    // Names have only whole seconds.
+    return typeof target === "number"
+      ? from.revision <= target && target <= to.last
+      : from.atMs <= target.timeMs && target.timeMs < to.atMs + 1_000;
+  });
+  if (fitting.length === 1) return fitting[0] as ClusterFiles;
+  throw new CommandError(
+    `${printableText(store.location)} has backups of several clusters; choose one:\n${
+      listOf(clusters)
+    }`,
+  );
+}
+
+type Use = {
+  /** Names a folder for values that do not fit in memory. By default it is a temporary one. */
+  readonly scratchPath?: () => string;
+  /** How often the backup will be read. */
+  readonly copies: number;
+};
+
+/** Calls `use` with the file that the argument names, or with a state rebuilt from a place. */
+export async function withBackup<T>(
+  context: Context,
+  request: BackupRequest & Use,
+  use: (stored: BackupReadOptions) => Promise<T>,
+): Promise<T> {
+  const { argument, config, signal, at, copies, scratchPath } = request;
+  const identities = await readIdentities(context, request.ageIdentity);
+  const stored = { argument, config, signal, identities };
+  const place = await findPlace(context, request);
+  if (place === undefined) return await use(stored);
+  const target = typeof at === "object" && "ageMs" in at
+    ? { timeMs: Math.max(0, context.ports.clock.wallTime() - at.ageMs) }
+    : at;
+  const files = clusterAt(place, target);
+  return await withScratch(context, scratchPath?.(), async (scratch) => {
+    const replayed = await withCounter(context, signal, (options) =>
+      replayTo(target, {
+        ...options,
+        store: place.store,
+        files,
+        unpack: (source) => unpackBackup(source, { ...context, identities }),
+        scratch,
+        copies,
+        onSkipped: (reason) =>
+          warn(context, reason.replace(/use another backup$/, "trying the one before")),
+      }));
+    const { head, timeMs, copies: images } = orThrow(replayed);
+    const open = () => {
+      const image = images.pop() as typeof images[number];
+      return encodeImageAsBackup(context, { head, image, values: scratch.values });
+    };
+    return await use({ ...stored, moment: { revision: head.ref.position.index, timeMs, open } });
+  });
+}
+
+export function verifyFiles(
+  context: Context,
+  { store, files }: { readonly store: BackupStore; readonly files: ClusterFiles },
+  { identities = [], signal }: Pick<BackupReadOptions, "identities" | "signal">,
+): Promise<Verification> {
+  return withCounter(context, signal, (options) =>
+    verifyCluster({
+      ...options,
+      store,
+      files,
+      age: context.age,
+      hasKey: identities.length > 0,
+      unpack: (source) => unpackBackup(source, { ...context, identities }),
+      withScratch: (use) => withScratch(context, undefined, use),
+    }));
+}
+
+async function withScratch<T>(
+  { ports, temporaryDirectory }: Context,
+  given: string | undefined,
+  use: (scratch: Scratch) => Promise<T>,
+): Promise<T> {
+  try {
+    const path = given ?? `${temporaryDirectory}/keva-replay-${ports.random.bytes(8).toHex()}`;
+    const scratch = new Scratch({ ports, path });
+    return await use(scratch).finally(() => scratch.close());
+  } catch (error) {
+    throw error instanceof StoreError ? new CommandError(error.message) : error;
+  }
+}
+
+/** Says which moment was taken from a place. */
+export function momentText(
+  context: Context,
+  { revision, timeMs }: { readonly revision: number; readonly timeMs: number },
+): string {
+  return `revision ${revision}, whose last write was at ${timeText(timeMs, context.timeZone())}`;
+}

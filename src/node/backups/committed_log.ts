@@ -1,0 +1,47 @@
+/** Reads committed entries from the log on disk, also those that a snapshot has replaced. */
+
+import { StoreError } from "../../backup/mod.ts";
+import { sleep } from "../../base/mod.ts";
+import type { Entry, Index } from "../../raft/mod.ts";
+import type { NodeContext } from "../context.ts";
+
+/** The beginning of the error about an entry that the log lacks. */
+export const LOG_GONE = "the log no longer has";
+
+const POLL_MS = 20;
+
+/** Yields applied entries in batches. Throws {@link StoreError} if the log lacks one. */
+export async function* committedEntries(
+  context: NodeContext,
+  { first, last }: { readonly first: Index; readonly last: Index },
+  pause: () => Promise<void>,
+): AsyncGenerator<Entry[], void, void> {
+  for (let next = first; next <= last;) {
+    const entries = await readFrom(context, next, last);
+    if (entries.length === 0) throw new StoreError(`${LOG_GONE} revision ${next}`);
+    yield entries;
+    next += entries.length;
+    await pause();
+  }
+}
+
+/** Whether the log has the entry after `index`, or will get it. */
+export async function hasLogAfter(context: NodeContext, index: Index): Promise<boolean> {
+  return index >= context.state().applied ||
+    (await readFrom(context, index + 1, index + 1)).length > 0;
+}
+
+async function readFrom(context: NodeContext, from: Index, last: Index): Promise<Entry[]> {
+  const { clock, raft, directory: { wal }, isStopped } = context;
+  // An entry may be committed before this node has stored it. And Raft forgets the terms before a
+  // snapshot a moment before the log on disk knows that they are committed.
+  const isAhead = () =>
+    raft.status.stable < from || raft.status.snapshot.index > wal.status().snapshotRef.index;
+  while (isAhead() && !isStopped()) await sleep(clock, POLL_MS);
+  if (isStopped()) return [];
+  const end = Math.min(last, raft.status.stable);
+  return wal.readSome(
+    from,
+    (index) => index > end ? undefined : raft.termAt(index) ?? wal.termBeforeSnapshot(index),
+  );
+}

@@ -1,0 +1,143 @@
+/**
+ * Continuous backup, as each node takes part in it. The leader writes the change files. Every node
+ * keeps the log that is not saved yet for a while, because it may be the next leader.
+ */
+
+import { ChangeKeeper, CHANGES_FORMAT_LEVEL, StoreError } from "../../backup/mod.ts";
+import { untilDeadline } from "../../base/mod.ts";
+import type { Index } from "../../raft/mod.ts";
+import type { ContinuousBackupStatus, LastBackup } from "../../wire/mod.ts";
+import type { ClusterTime } from "../cluster_time.ts";
+import type { NodeContext } from "../context.ts";
+import { ChangeWriter, type ChangeWriterOptions } from "./change_writer.ts";
+
+type Context = NodeContext & { readonly time: ClusterTime };
+
+type Options = Pick<ChangeWriterOptions, "plan" | "keeper" | "nowMs"> & {
+  readonly last: () => LastBackup | undefined;
+  /** Called when the store works again after a failure. */
+  readonly onRecovered: () => void;
+};
+
+/** Each change file costs requests to the store, and this much time is what a disaster can lose. */
+const INTERVAL_MS = 4_000;
+/** How long a stopping node tries to save its last changes. */
+const LAST_SAVE_MS = 2_000;
+
+export class ContinuousBackup {
+  readonly #context: Context;
+  readonly #options: Options;
+  readonly #changes: ChangeKeeper;
+  #leading: { readonly term: number; readonly writer: ChangeWriter } | undefined;
+  #working: Promise<void> | undefined;
+  #workAt = 0;
+  #isClosing = false;
+  #isClosed = false;
+  /** What the leader has reported last. `savedAt` is on the monotonic clock. */
+  #reported = { isUsed: true, revision: 0, savedAt: -Infinity };
+
+  constructor(context: Context, options: Options) {
+    const { ports: { hash }, clusterName: cluster } = context.node;
+    const { store, encryption } = options.plan;
+    const origin = () => context.origin() as string;
+    this.#context = context;
+    this.#options = options;
+    const pause = this.#pause;
+    this.#changes = new ChangeKeeper({ store, encryption, hash, cluster, origin, pause });
+  }
+
+  get status(): ContinuousBackupStatus | undefined {
+    return this.#writer?.status;
+  }
+
+  get needsFullBackup(): boolean {
+    return this.#writer?.needsFullBackup ?? false;
+  }
+
+  /** Whether the log up to `index` has entries that the backup still lacks. */
+  needsLog(index: Index): boolean {
+    const { isUsed, revision } = this.#reported;
+    return isUsed && revision < index && this.#context.state().level >= CHANGES_FORMAT_LEVEL;
+  }
+
+  /** Takes note of the leader's status. */
+  learn({ lossMs, restorable }: ContinuousBackupStatus): void {
+    this.#reported = {
+      isUsed: lossMs !== undefined,
+      revision: restorable?.last ?? this.#reported.revision,
+      savedAt: lossMs === undefined ? -Infinity : this.#context.clock.now() - lossMs,
+    };
+  }
+
+  tick(): void {
+    if (this.#isClosing) return;
+    const writer = this.#writer ?? this.#beginTerm();
+    writer?.tick();
+    const isDue = this.#working === undefined && this.#context.clock.now() >= this.#workAt;
+    if (writer !== undefined && isDue) void this.#work(writer);
+  }
+
+  /** Ends the schedule. The node may hand its leadership over before `close`. */
+  beginStop(): void {
+    if (!this.#isClosing && this.#writer === undefined) this.#leading = undefined;
+    this.#isClosing = true;
+  }
+
+  /** Saves the last changes, because all nodes may be stopping. */
+  async saveLast(): Promise<void> {
+    const { clock } = this.#context;
+    const writer = this.#leading?.writer;
+    if (writer === undefined || writer.isFailing) return;
+    const saving = Promise.resolve(this.#working).then(() => this.#work(writer));
+    await untilDeadline(clock, saving, clock.now() + LAST_SAVE_MS);
+  }
+
+  /** Resolves when the file that is being written, if any, is removed. */
+  close(): Promise<void> | undefined {
+    this.#isClosing = this.#isClosed = true;
+    this.#changes.interrupt();
+    return this.#working;
+  }
+
+  get #writer(): ChangeWriter | undefined {
+    const { raft } = this.#context;
+    const isLeading = raft.role === "leader" && raft.term === this.#leading?.term;
+    return isLeading ? this.#leading?.writer : undefined;
+  }
+
+  /** Begins once this leader has applied all that earlier ones may have saved. */
+  #beginTerm(): ChangeWriter | undefined {
+    const { clock, raft, state, time, origin } = this.#context;
+    const { last: known, nowMs } = this.#options;
+    if (raft.role !== "leader" || !time.isKnown || origin() === null) return undefined;
+    const { level, applied } = state();
+    const first = level >= CHANGES_FORMAT_LEVEL && raft.termAt(applied) === raft.term && known();
+    if (!first) return undefined;
+    const writer = new ChangeWriter(this.#context, {
+      ...this.#options,
+      changes: this.#changes,
+      last: () => known() ?? first,
+      pause: this.#pause,
+      savedAt: Math.max(this.#reported.savedAt, clock.now() - Math.max(0, nowMs() - first.atMs)),
+    });
+    [this.#leading, this.#workAt] = [{ term: raft.term, writer }, 0];
+    return writer;
+  }
+
+  #work(writer: ChangeWriter): Promise<void> {
+    const { clock } = this.#context;
+    if (this.#isClosed) return Promise.resolve();
+    const wasFailing = writer.isFailing;
+    this.#workAt = clock.now() + INTERVAL_MS;
+    return this.#working = writer.work().then(() => {
+      this.#working = undefined;
+      if (writer === this.#writer) this.learn(writer.status);
+      if (wasFailing && !writer.isFailing) this.#options.onRecovered();
+    });
+  }
+
+  readonly #pause = async (): Promise<void> => {
+    await this.#context.clock.yield();
+    if (this.#isClosed) throw new StoreError("the node has stopped");
+  };
+}

@@ -1,0 +1,153 @@
+/** The commands that read a place with backups, and those that encrypt and decrypt. */
+
+import assert from "node:assert/strict";
+import { generateIdentity, identityToRecipient } from "age-encryption";
+import { type Disk, timeText } from "../../../src/base/mod.ts";
+import { BACKUPS, SimCluster } from "../../support/sim_cluster.ts";
+import { SimDisk } from "../../support/sim_disk.ts";
+import { CONFIG, RESTORE, withBackup } from "../backup_on_disk.ts";
+import { keva } from "../fake_context.ts";
+import { on, writeFile } from "../machines.ts";
+
+/** Saves the values 0, 1 and 2 of one key, and returns the revisions and times of these writes. */
+async function saveTo(disk: SimDisk, seed = 1) {
+  const keep = { allMs: 1e9, daysMs: 0, monthsMs: 0 };
+  const backup = { everyMs: 1e9, keep, isContinuous: true };
+  const cluster = await SimCluster.started({ nodes: 1, seed, backup, backupDisk: disk });
+  const writes = [];
+  for (const value of ["0", "1", "2"]) {
+    await cluster.clock.advance(10_000);
+    await cluster.put("n1", "key", value);
+    const { applied, timeMs } = cluster.node("n1").state;
+    writes.push({ revision: String(applied), time: timeText(timeMs + 1) });
+  }
+  await cluster.stop("n1");
+  return writes;
+}
+
+function run(disk: Disk, ...args: string[]) {
+  return keva(args, { disk });
+}
+
+Deno.test("backup print and restore take a place, and a revision or a time", async () => {
+  const disk = new SimDisk();
+  const [first, second] = await saveTo(disk);
+  const valueAt = async (...at: string[]) =>
+    JSON.parse((await run(disk, "backup", "print", BACKUPS, ...at)).stdout).value;
+  assert.deepEqual(
+    [await valueAt(), await valueAt("--at", first!.revision), await valueAt("--at", second!.time)],
+    ["2", "0", "1"],
+  );
+  writeFile(disk, "keva.toml", CONFIG);
+  const restore = ["restore", BACKUPS, "-c", "keva.toml", "-i", "host1", "-w", "data", "--at"];
+  const refused = await run(disk, ...restore, "1");
+  assert.match(refused.stderr, /revision 1 is before the oldest full backup/);
+  assert.deepEqual([refused.exit, disk.list("data")], [1, []]);
+  const { stdout } = await run(disk, ...restore, second!.time);
+  assert.match(
+    stdout,
+    new RegExp(`that of revision ${second!.revision}, [^]*--at ${second!.revision} for host2`),
+  );
+  const snapshot = `data/snapshots/${disk.list("data/snapshots")[0]}`;
+  assert.equal(JSON.parse((await run(disk, "backup", "print", snapshot)).stdout).value, "1");
+});
+
+Deno.test("of several clusters in a place, none is restored unasked", async () => {
+  const disk = new SimDisk();
+  await saveTo(disk, 1);
+  await saveTo(disk, 2);
+  const { exit, stderr } = await run(disk, "backup", "print", BACKUPS);
+  const ids = [...stderr.matchAll(/--cluster-id (\w{8}) /g)].map(([, id]) => id!);
+  assert.deepEqual([exit, ids.length], [1, 2]);
+  assert.equal((await run(disk, "backup", "print", BACKUPS, "--cluster-id", ids[1]!)).exit, 0);
+  const verified = await run(disk, "backup", "verify", BACKUPS);
+  assert.equal(verified.stdout.match(/^Revisions \d+ to \d+ can be restored/gm)?.length, 2);
+});
+
+Deno.test("backup verify fails for a place that lacks a change file", async () => {
+  const disk = new SimDisk();
+  await saveTo(disk);
+  const [, second] = disk.list(`${BACKUPS}/changes`).map((name) => `${BACKUPS}/changes/${name}`);
+  assert.match((await run(disk, "backup", "verify", second!)).stderr, /has only changes/);
+  disk.remove(second!);
+  const { exit, stderr } = await run(disk, "backup", "verify", BACKUPS);
+  assert.equal(exit, 1);
+  assert.match(stderr, /the change files of the revisions \d+ to \d+ are missing/);
+});
+
+Deno.test("--at is refused for a single file", () =>
+  withBackup(async (_, disk) => {
+    const { exit, stderr } = await run(disk, ...RESTORE, "--at", "5");
+    assert.deepEqual([exit, disk.exists("/data")], [2, false]);
+    assert.match(stderr, /--at needs the directory or bucket/);
+  }));
+
+Deno.test("an encrypted backup is checked without its key, and read only with it", () =>
+  withBackup(async (cluster, disk) => {
+    const [key, other] = [await generateIdentity(), await generateIdentity()];
+    const recipient = await identityToRecipient(key);
+    const saved = await on(cluster, ["backup", "/b.snap", "--age-recipient", recipient], { disk });
+    assert.match(saved.stdout, /^Wrote \/b\.snap\.age \(2 items/);
+    assert.match(
+      (await run(disk, "backup", "verify", "/b.snap.age")).stdout,
+      /matches its checksum/,
+    );
+    const print = (content: string | Uint8Array) => {
+      writeFile(disk, "/key", content);
+      return run(disk, "backup", "print", "/b.snap.age", "--age-identity", "/key");
+    };
+    const { stdout: expected } = await run(disk, "backup", "print", "/a.snap");
+    const utf16 = new Uint8Array(
+      Uint16Array.from(`\ufeff# key\r\n${key}\r\n`, (c) => c.charCodeAt(0)).buffer,
+    );
+    for (const content of [`# both\n${other}\n${key}\n`, key.toLowerCase(), utf16]) {
+      assert.equal((await print(content)).stdout, expected);
+    }
+    const refusals = [[other, /another key/], [recipient, /has no line/], [
+      `${key}Q`,
+      /line 1 is no/,
+    ]] as const;
+    for (const [content, message] of refusals) {
+      const { stderr } = await print(content);
+      assert.match(stderr, message);
+      assert.ok(!stderr.includes(key));
+    }
+    assert.match((await run(disk, "backup", "print", "/b.snap.age")).stderr, /is encrypted; name/);
+    const restore = RESTORE.with(1, "/b.snap.age");
+    writeFile(disk, "/key", key);
+    assert.match(
+      (await run(disk, ...restore, "--age-identity", "/key")).stdout,
+      /^Restored 2 items/,
+    );
+    writeFile(disk, "/b.snap.age", disk.read("/b.snap.age", 1e7).slice(0, -70_000));
+    assert.match((await print(key)).stderr, /is damaged or incomplete: age says/);
+    assert.match(
+      (await run(disk, "backup", "verify", "/b.snap.age")).stderr,
+      /is damaged or incomplete/,
+    );
+  }));
+
+Deno.test("a private or mistyped key is refused as a recipient, and a private one is not shown", () =>
+  withBackup(async (cluster, disk) => {
+    const key = await generateIdentity();
+    const mistyped = (await identityToRecipient(key)).replace(
+      /.$/,
+      (last) => last === "q" ? "p" : "q",
+    );
+    disk.makeDirectory("/backup");
+    for (const [given, message] of [[key, /is a private key/], [mistyped, /mistyped/]] as const) {
+      const set = ["--set", "backup.to=/backup", "--set", `backup.age_recipients=${given}`];
+      for (
+        const args of [["backup", "/b.snap", "--age-recipient", given], [
+          "check-config",
+          "-i",
+          "host1",
+          ...set,
+        ]]
+      ) {
+        const { stdout, stderr } = await on(cluster, args, { disk });
+        assert.match(stderr, message);
+        assert.ok(!(stdout + stderr).includes(key));
+      }
+    }
+  }));

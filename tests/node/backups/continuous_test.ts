@@ -1,0 +1,153 @@
+/** Continuous backups: what is saved when, and what happens if the place or the log fails. */
+
+import assert from "node:assert/strict";
+import { hex } from "../../../src/base/mod.ts";
+import type { ContinuousBackupStatus } from "../../../src/wire/mod.ts";
+import { restoredState, verified } from "../../support/backup_place.ts";
+import { BACKUPS, SimCluster, type SimClusterOptions } from "../../support/sim_cluster.ts";
+import { SimDisk } from "../../support/sim_disk.ts";
+import { valueOf } from "../../support/value_of.ts";
+
+const CHANGES = `${BACKUPS}/changes`;
+const KEEP = { allMs: 3_600_000, daysMs: 0, monthsMs: 0 };
+const BACKUP = { everyMs: 3_600_000, keep: KEEP, isContinuous: true };
+
+async function started(options: Partial<SimClusterOptions> = {}): Promise<[SimCluster, SimDisk]> {
+  const backupDisk = new SimDisk();
+  const cluster = await SimCluster.started({ nodes: 3, backup: BACKUP, backupDisk, ...options });
+  await write(cluster, 3);
+  await caughtUp(cluster);
+  return [cluster, backupDisk];
+}
+
+function statusOf(cluster: SimCluster): ContinuousBackupStatus | undefined {
+  return cluster.running.map((id) => cluster.node(id).status().backup?.continuous).find(Boolean);
+}
+
+async function caughtUp(cluster: SimCluster): Promise<void> {
+  await cluster.clock.until(() => statusOf(cluster)?.lossMs === 0, 300_000);
+}
+
+async function write(cluster: SimCluster, count: number, pauseMs = 10): Promise<void> {
+  for (let at = 0; at < count; at++) {
+    valueOf(await cluster.put(await cluster.leader(), `k${at}`, "x".repeat(300)));
+    await cluster.clock.advance(pauseMs);
+  }
+}
+
+async function assertNewestIsRestored(cluster: SimCluster, disk: SimDisk): Promise<void> {
+  const { digest } = cluster.node(await cluster.leader());
+  assert.equal(valueOf(await restoredState(disk)).digest(), digest);
+}
+
+function fullBackups(disk: SimDisk): number {
+  return disk.list(BACKUPS).filter((name) => name.endsWith(".snap")).length;
+}
+
+Deno.test("continuous backup: a write is saved within seconds, and an idle cluster adds nothing", async () => {
+  const [cluster, disk] = await started();
+  await write(cluster, 1);
+  assert.ok((statusOf(cluster)?.lossMs ?? 0) > 0);
+  await cluster.clock.advance(5_000);
+  await assertNewestIsRestored(cluster, disk);
+  const operations = disk.operationCount;
+  await cluster.clock.advance(120_000);
+  assert.deepEqual([disk.operationCount, statusOf(cluster)?.lossMs], [operations, 0]);
+});
+
+Deno.test("continuous backup: no file has the id of a term", async () => {
+  const [cluster, disk] = await started();
+  cluster.crash(await cluster.leader());
+  const { termStarts } = cluster.node(await cluster.leader()).parts.raft;
+  await caughtUp(cluster);
+  const saved = disk.list(CHANGES).map((name) => hex(disk.read(`${CHANGES}/${name}`, 1e6))).join();
+  assert.deepEqual([termStarts.length > 1, termStarts.filter(({ id }) => saved.includes(id))], [
+    true,
+    [],
+  ]);
+});
+
+Deno.test("continuous backup: nodes that stop save their last writes", async () => {
+  const [cluster, disk] = await started();
+  await write(cluster, 2);
+  const { applied, digest } = cluster.node(await cluster.leader());
+  await Promise.all(cluster.ids.map((id) => cluster.stop(id)));
+  assert.equal(valueOf(await restoredState(disk, applied)).digest(), digest);
+});
+
+Deno.test("continuous backup: a minute without the place and a new leader leave no gap", async () => {
+  const [cluster, disk] = await started({ snapshotEntries: 5, segmentBytes: 2_048 });
+  const end = disk.hang(BACKUPS);
+  await write(cluster, 30, 1_000);
+  cluster.crash(await cluster.leader());
+  await write(cluster, 30, 1_000);
+  const { lossMs = 0, problem = "" } = statusOf(cluster) ?? {};
+  assert.ok(lossMs >= 60_000 && lossMs < 75_000, `${lossMs}`);
+  assert.match(problem, /does not answer/);
+  end();
+  await caughtUp(cluster);
+  assert.deepEqual([fullBackups(disk), (await verified(disk)).chains.length], [1, 1]);
+  await assertNewestIsRestored(cluster, disk);
+});
+
+Deno.test("continuous backup: a place that hangs for long keeps no log, and a full backup closes the gap", async () => {
+  const [cluster, disk] = await started({ snapshotEntries: 5, segmentBytes: 2_048 });
+  const saved = statusOf(cluster)?.restorable?.last ?? assert.fail();
+  const end = disk.hang(BACKUPS);
+  await write(cluster, 60, 200);
+  const segments = () => cluster.disk("n1").list("data/wal").length;
+  const held = segments();
+  await cluster.clock.advance(150_000);
+  assert.ok(segments() < held / 2, `${segments()} of ${held}`);
+  assert.equal(statusOf(cluster)?.restorable?.last, saved);
+  end();
+  await caughtUp(cluster);
+  const { chains, faults } = await verified(disk);
+  assert.deepEqual([fullBackups(disk), chains.length, faults], [2, 2, []]);
+  await assertNewestIsRestored(cluster, disk);
+  const inGap = await restoredState(disk, saved + 5);
+  assert.match(inGap.ok ? "" : inGap.error, new RegExp(`can be is ${saved} .*the next ones are`));
+});
+
+Deno.test("continuous backup: a restart of all nodes needs no full backup, also without the log", async () => {
+  const [cluster, disk] = await started({ nodes: 1 });
+  await write(cluster, 3);
+  await caughtUp(cluster);
+  await cluster.dropLog("n1");
+  cluster.crash("n1");
+  await cluster.start("n1");
+  await write(cluster, 1);
+  await caughtUp(cluster);
+  assert.equal(fullBackups(disk), 1);
+  await assertNewestIsRestored(cluster, disk);
+});
+
+Deno.test("continuous backup: the next leader replaces a full backup that is gone", async () => {
+  const [cluster, disk] = await started({ nodes: 1 });
+  for (const name of disk.list(BACKUPS)) {
+    if (name.endsWith(".snap")) disk.remove(`${BACKUPS}/${name}`);
+  }
+  cluster.crash("n1");
+  await cluster.start("n1");
+  await write(cluster, 1);
+  await caughtUp(cluster);
+  await assertNewestIsRestored(cluster, disk);
+});
+
+Deno.test("continuous backup: nodes with directories of their own say so, and save no changes", async () => {
+  const cluster = await SimCluster.started({ nodes: 3, backup: BACKUP });
+  await cluster.clock.until(() => statusOf(cluster)?.problem !== undefined, 60_000);
+  await write(cluster, 3, 20_000);
+  assert.deepEqual(Object.keys(statusOf(cluster) ?? {}), ["problem"]);
+  assert.match(statusOf(cluster)?.problem ?? "", /^n\d does not see backup\/.*which n\d has made$/);
+  assert.equal(cluster.ids.flatMap((id) => cluster.disk(id).list(BACKUPS)).length, 1);
+});
+
+Deno.test("continuous backup: it waits for the end of an upgrade", async () => {
+  const backupDisk = new SimDisk();
+  const cluster = new SimCluster({ nodes: 1, backup: BACKUP, backupDisk });
+  cluster.levelMax.set("n1", 3);
+  await cluster.start("n1");
+  await write(cluster, 3, 10_000);
+  assert.deepEqual([statusOf(cluster), backupDisk.list(BACKUPS).length], [undefined, 1]);
+});

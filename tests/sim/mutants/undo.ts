@@ -1,0 +1,44 @@
+/** Mistakes in continuous backups and reverts. */
+
+import type { Mutant } from "./mutant.ts";
+
+function of(file: string): Pick<Mutant, "file" | "net" | "scenario"> {
+  return { file: `src/${file}`, net: "sim", scenario: "undo" };
+}
+
+const WRITER = of("node/backups/change_writer.ts");
+
+export const UNDO_MUTANTS: readonly Mutant[] = [
+  {
+    name: "changes-after-a-gap-called-restorable",
+    story: "The changes after a gap count as restorable before a full backup has closed it.",
+    ...WRITER,
+    find: "base.revision >= run.since ? run :",
+    replace: "base.revision >= 0 ? run :",
+    expects: /is called restorable/,
+  },
+  {
+    name: "failed-change-file-counted",
+    story: "The entries of a change file that could not be stored are not written again.",
+    ...WRITER,
+    find: "    if (saved.ok) this.#advance(",
+    replace: "    if (index > 0) this.#advance(",
+    expects: /is called restorable/,
+  },
+  {
+    name: "changes-pruned-with-their-base",
+    story: "Retention deletes the change file that has the entries right after a kept backup.",
+    ...of("backup/retention.ts"),
+    find: "({ last }) => last <= revision",
+    replace: "({ last }) => last <= revision + 20",
+    expects: /is called restorable|the backups have faults/,
+  },
+  {
+    name: "revert-leaves-new-keys",
+    story: "A revert does not delete the keys that had no item at the earlier revision.",
+    ...of("service/history/revert.ts"),
+    find: "(before !== null || after !== null)",
+    replace: "before !== null",
+    expects: /a revert to \d+ gives other items/,
+  },
+];

@@ -1,0 +1,163 @@
+/**
+ * A further cluster in each seed, with continuous backups to a shared disk and a client that reverts.
+ * Nodes crash and are cut off, while that disk hangs, fails and fills up, and logs are short.
+ */
+
+import assert from "node:assert/strict";
+import { fakeAge, verified } from "../support/backup_place.ts";
+import type { SeededRandom } from "../support/seeded_random.ts";
+import { BACKUPS, SimCluster } from "../support/sim_cluster.ts";
+import { SimDisk } from "../support/sim_disk.ts";
+import { Restorable } from "./restorable.ts";
+import { Reverts } from "./reverts.ts";
+import type { Trace } from "./trace.ts";
+
+/** After all faults have ended, failed backups are retried within this time. */
+const HEAL_MS = 400_000;
+
+export async function runUndo(random: SeededRandom, trace: Trace): Promise<void> {
+  await new Undo(random, trace).run();
+}
+
+class Undo {
+  readonly #random: SeededRandom;
+  readonly #trace: Trace;
+  readonly #cluster: SimCluster;
+  readonly #disk = new SimDisk();
+  readonly #digests = new Map<number, string>();
+  readonly #restorable: Restorable;
+  readonly #reverts: Reverts;
+  #mendStore = (): void => {};
+  #wrong: unknown = null;
+
+  constructor(random: SeededRandom, trace: Trace) {
+    this.#random = random;
+    this.#trace = trace;
+    const recipients = this.#pick([[], ["key"]]);
+    const cluster = this.#cluster = new SimCluster({
+      nodes: this.#pick([1, 3, 3, 3]),
+      seed: random.below(2 ** 32),
+      electionTimeoutMs: 2_000,
+      snapshotEntries: this.#pick([5, 30, 1_000]),
+      segmentBytes: 2_048,
+      conditions: { delayMsMin: 0, delayMsMax: this.#pick([1, 20]) },
+      backupDisk: this.#disk,
+      backup: {
+        everyMs: this.#pick([20_000, 3_600_000]),
+        keep: { allMs: this.#pick([10_000, 60_000]), daysMs: 0, monthsMs: 0 },
+        isContinuous: true,
+        encryption: { age: fakeAge, recipients },
+      },
+      onLog: (id, line) => this.#note(`${id} ${line}`),
+    });
+    const syncs = random.fork();
+    const syncMsMax = this.#pick([1, 30, 600]);
+    this.#disk.schedule = (complete) => void cluster.clock.after(syncs.below(syncMsMax), complete);
+    cluster.clock.onSettled = () => {
+      for (const id of cluster.running) {
+        const node = cluster.node(id);
+        if (!this.#digests.has(node.applied)) this.#digests.set(node.applied, node.digest);
+      }
+    };
+    const digestAt = (index: number) => this.#digests.get(index);
+    this.#restorable = new Restorable({ cluster, disk: this.#disk, random, digestAt });
+    this.#reverts = new Reverts({
+      cluster,
+      random: random.fork(),
+      onAcknowledged: (index) => this.#restorable.acknowledged(index),
+      onWrong: (error) => this.#wrong ??= error,
+    });
+  }
+
+  async run(): Promise<void> {
+    const cluster = this.#cluster;
+    await this.#heal();
+    this.#reverts.start();
+    for (let steps = this.#random.between(10, 25); steps > 0; steps--) {
+      await this.#fault();
+      await this.#wait(this.#random.below(this.#pick([500, 5_000, 5_000, 20_000])));
+    }
+    this.#reverts.finish();
+    this.#mendStore();
+    await this.#heal();
+    const endsAt = cluster.clock.now() + HEAL_MS;
+    while (this.#restorable.status?.lossMs !== 0) {
+      assert.ok(cluster.clock.now() < endsAt, "the continuous backup does not catch up");
+      await this.#wait(2_000);
+    }
+    await this.#wait(0);
+    for (const id of cluster.running) await cluster.stop(id);
+    const { faults } = await verified(this.#disk.afterCrash("drop"));
+    assert.deepEqual(faults, [], "the backups have faults");
+    assert.deepEqual([...cluster.halted], []);
+  }
+
+  async #fault(): Promise<void> {
+    const [cluster, disk] = [this.#cluster, this.#disk];
+    const leader = cluster.running.find((id) => cluster.node(id).parts.raft.role === "leader");
+    const id = this.#pick([leader, leader, this.#pick(cluster.running)]);
+    const fault = this.#pick(
+      [
+        "heal",
+        "heal",
+        "heal",
+        "crash",
+        "stop",
+        "cut",
+        "dropLog",
+        "hang",
+        "fail",
+        "full",
+        "mend",
+        "mend",
+      ],
+    );
+    this.#note(`${fault} ${id}`);
+    if (["hang", "fail", "full", "mend"].includes(fault)) this.#mendStore();
+    if (fault === "hang") this.#mendStore = disk.hang(BACKUPS);
+    if (fault === "fail") {
+      disk.faults.failSync = () => this.#random.chance(1, 3);
+      this.#mendStore = () => disk.faults.failSync = undefined;
+    }
+    if (fault === "full") {
+      disk.faults.capacityBytes = 0;
+      this.#mendStore = () => disk.faults.capacityBytes = Infinity;
+    }
+    if (fault === "heal") await this.#heal();
+    if (id === undefined) return;
+    if (fault === "crash") cluster.crash(id);
+    if (fault === "stop") await cluster.stop(id);
+    if (fault === "crash" || fault === "stop") this.#reverts.nodeEnded(id);
+    if (fault === "cut") cluster.network.partition([id], cluster.ids.filter((one) => one !== id));
+    // This is what a node does with a damaged log.
+    if (fault === "dropLog" && id === leader && cluster.running.length === cluster.ids.length) {
+      await this.#heal();
+      await cluster.dropLog(id);
+    }
+  }
+
+  async #heal(): Promise<void> {
+    const cluster = this.#cluster;
+    cluster.network.heal();
+    for (const id of cluster.ids) if (!cluster.isRunning(id)) await cluster.start(id);
+    await cluster.ready();
+  }
+
+  async #wait(ms: number): Promise<void> {
+    do {
+      const stepMs = Math.min(ms, 1 + this.#random.below(4_000));
+      await this.#cluster.clock.advance(stepMs);
+      if (this.#wrong !== null) throw this.#wrong;
+      await this.#restorable.check({ checksLoss: true });
+      ms -= stepMs;
+    } while (ms > 0);
+  }
+
+  #note(line: string): void {
+    this.#trace.add("undo", `${this.#cluster.clock.now()} ${line}`);
+  }
+
+  #pick<T>(choices: readonly T[]): T {
+    return choices[this.#random.below(Math.max(1, choices.length))] as T;
+  }
+}
