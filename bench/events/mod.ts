@@ -24,6 +24,7 @@ import { denoKv, http2 } from "./protocols.ts";
 import { restart } from "./restart.ts";
 import { slowDisk } from "./slow_disk.ts";
 import { snapshots } from "./snapshots.ts";
+import { continuousBackup, longHistory } from "./undo.ts";
 import { watching } from "./watching.ts";
 
 /** Those of docs/performance.md. The longest come last. */
@@ -45,6 +46,8 @@ export const EXPERIMENTS: readonly Experiment[] = [
   snapshots,
   backups,
   largeBackups,
+  continuousBackup,
+  longHistory,
   replacement,
   joins,
   http2,

@@ -271,8 +271,8 @@ function backupConfig({ backup }: RawConfig): BackupConfig {
     ...location.ok && { to: location.value },
     everyMs,
     keep: kept,
-    isContinuous: backup.continuous,
-    ageRecipients: backup.age_recipients,
+    ...!backup.continuous && { isContinuous: false },
+    ...backup.age_recipients.length > 0 && { ageRecipients: backup.age_recipients },
     store: {
       ...endpoint !== undefined && { endpoint },
       ...region !== undefined && { region },

@@ -94,7 +94,7 @@ export type BackupConfig = {
   readonly to?: BackupLocation;
   readonly everyMs: number;
   readonly keep: BackupRetention;
-  /** Whether the changes between the backups are stored too. */
+  /** Whether the changes between the backups are stored too. By default they are. */
   readonly isContinuous?: boolean;
   /** The public keys for which backups are encrypted. */
   readonly ageRecipients?: readonly string[];

@@ -455,8 +455,8 @@ export class KvState {
     return command.ok ? this.#timeOf(command.value) : this.timeMs;
   }
 
-  #timeOf({ timeMs }: TimestampedCommand): number {
-    return Math.max(this.timeMs, timeMs + this.#timeSetting.correctionMs);
+  #timeOf(command: TimestampedCommand): number {
+    return Math.max(this.timeMs, command.timeMs + this.#timeSetting.correctionMs);
   }
 
   /** A place for the stored values that one command needs. */

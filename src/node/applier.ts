@@ -25,6 +25,7 @@ import {
   type Append,
   type Entry,
   type Index,
+  isBootstrapping,
   LOG_START,
   type Position,
   type Raft,
@@ -79,6 +80,8 @@ export class Applier {
   #lastUnstored: Position = LOG_START;
   /** The state's position, as of the last entry that was not a command or began a term. */
   #ref: SnapshotRef;
+  /** Whether the state is the empty or restored one of a new cluster, before its first command. */
+  #isUnused: boolean;
   #restoring: SnapshotRef | null = null;
   #loading = false;
   #isWaiting = false;
@@ -95,6 +98,7 @@ export class Applier {
     this.#options = options;
     this.#kv = kv;
     this.#ref = ref;
+    this.#isUnused = isStartOfCluster(ref);
     this.#replayBytes = options.replayBytes ?? 0;
   }
 
@@ -238,6 +242,8 @@ export class Applier {
         return false;
       }
       if (needed.isUsed) this.lastReader = entry.index;
+      if (this.#isUnused) this.#kv.history.beginAt(this.#kv.timeMs - 1);
+      this.#isUnused = false;
     }
     if (entry.kind !== "command" || entry.term !== this.#ref.position.term) {
       this.#ref = snapshotRefAt(entry, this.#ref);
@@ -324,12 +330,17 @@ export class Applier {
     this.#kv.close();
     this.#kv = kv;
     this.#ref = ref;
+    this.#isUnused = isStartOfCluster(ref);
     this.#options.hooks.onDropped(checkpointBytes);
     this.#replayBytes = 0;
     this.#needed = undefined;
     this.#checkLevel();
     this.snapshotStarted();
   }
+}
+
+function isStartOfCluster({ position, membership }: SnapshotRef): boolean {
+  return position.index === 0 || isBootstrapping(membership);
 }
 
 /** Options for loading a snapshot. The loader awaits `pause` often, so that other work can run. */

@@ -257,7 +257,14 @@ Deno.test("diagnose: backups", () => {
     [{ backup: { everyMs }, uptimeMs: 1.5 * everyMs }, ""],
     [{ backup: { everyMs }, uptimeMs: 1.5 * everyMs + 1 }, "warning backupMissing"],
     [{ backup: undefined }, "hint noBackups"],
+    [{ backup: { ...aged(0).backup, continuous: { lossMs: 30_000 } } }, ""],
+    [{ backup: { ...aged(0).backup, continuous: { lossMs: 30_001 } } }, "warning backupBehind"],
+    [{ backup: { ...aged(0).backup, continuous: { problem: "unseen" } } }, "hint backupNotShared"],
+    [{ backup: { ...aged(0).backup, isEncrypted: true } }, ""],
   ];
+  const encrypting = { backup: { ...aged(0).backup, isEncrypted: true } } as const;
+  const mixed = clusterOf({ ...everywhere(encrypting), n3: aged(0) });
+  assert.equal(found(mixed), "warning backupUnencrypted n3");
   for (const [change, wanted] of cases) assert.equal(found(clusterOf(everywhere(change))), wanted);
   const trial = clusterOf(everywhere({ backup: undefined }));
   const members = trial.members.map((one, at) => ({ ...one, peerAddress: `127.0.0.1:381${at}` }));

@@ -36,6 +36,7 @@ testWith("page: in Chromium", [BROWSER], async (t) => {
       const client = clientOf(cluster.nodes);
       const stage = { browser, cluster, client, n1: cluster.node("n1") };
       await t.step("keys are searched, paged and followed", () => browsing(stage));
+      await t.step("a version is restored, unless its key has changed", () => restoring(stage));
       await t.step("an edit never overwrites another one unnoticed", () => editing(stage));
       await t.step("an edit changes nothing else unnoticed", () => sideEffects(stage));
       await t.step("bad keys and values are shown as text, and kept exactly", () => badData(stage));
@@ -98,18 +99,16 @@ async function browsing({ browser, client, n1 }: Stage): Promise<void> {
   await client.put("config/web", json, { contentType: "application/json" });
   await visit.sees('"id": 12345678901234567890', "pre");
   await visit.sees(json, ".changes");
-  await visit.button("Show earlier values").click();
-  await visit.sees("The key was created at revision");
+  await visit.sees(/− +"replicas": 2\+ +"replicas": 3,/, ".differences");
   await visit.check("keys");
-  await visit.link(/write 1/).click();
-  await visit.sees('"replicas": 2', "pre");
+  await page.locator(".history li a").nth(1).click();
+  await visit.sees('"replicas": 2', ".value pre");
   await visit.sees("as it was at revision");
 
   await client.delete("users/007");
   await visit.link(/delete.*users\/007/).click();
   await visit.sees("It does not exist now");
   await visit.button("Restore").click();
-  await visit.button("Save").click();
   await until("it is restored", async () => await valueOf(client, "users/007") === "users/007");
 
   await until("a flood of changes leaves a marked gap", async () => {
@@ -118,6 +117,43 @@ async function browsing({ browser, client, n1 }: Stage): Promise<void> {
   });
   await visit.sees("Changes may be missing here", ".changes");
   assert.ok(await page.locator(".changes li").count() <= 50);
+  await visit.close();
+}
+
+async function restoring({ browser, client, n1 }: Stage): Promise<void> {
+  const lines = Array.from({ length: 12 }, (_, at) => `setting${at}: ${at}\n`).join("");
+  const { id: lease } = await client.grantLease(3_600_000);
+  await client.put("undo/leased", "held", { lease });
+  await client.revokeLease(lease);
+  await client.put("undo/app.yaml", lines, { contentType: "text/yaml" });
+  await client.put("undo/app.yaml", lines.replace(": 6", `: ${MARKUP}\x1b`));
+  const visit = await Visit.open(browser, n1, "#/keys?prefix=undo/");
+  const versions = visit.page.locator(".history li a");
+  await visit.sees(/delete.*leased.*lease ended/, ".changes");
+  await visit.link(/delete.*leased/).click();
+  await visit.button("Restore").click();
+  await visit.sees("Not restored: the lease of this version has ended.");
+
+  await visit.go("#/keys?prefix=undo/&key=undo/app.yaml");
+  await visit.sees(`− setting6: 6+ setting6: ${MARKUP}\\x1b`, ".differences");
+  await versions.nth(1).click();
+  await visit.sees(/Restore would change.*4 unchanged lines.*\+ setting6: 6/, ".differences");
+  await visit.check("restore");
+  // Another client writes while the request is on its way.
+  await visit.page.route("**/v1/history/revert*", async (route) => {
+    await client.put("undo/app.yaml", "newer");
+    await route.continue();
+  }, { times: 1 });
+  await visit.button("Restore").click();
+  await visit.sees("Not restored: this key has changed meanwhile.");
+  await visit.sees("− newer", ".differences");
+  await visit.button("Restore").click();
+  await visit.missing("as it was at revision");
+  const restored = await client.get("undo/app.yaml");
+  assert.deepEqual([restored && textOf(restored.value), restored?.contentType], [
+    lines,
+    "text/yaml",
+  ]);
   await visit.close();
 }
 

@@ -18,8 +18,9 @@ import { staleOption } from "./list.ts";
 const EPILOGUE = `
 ${SELECTION_HELP}
 
-A line with - has the earlier value of a key, and one with + the later one. Line ends and bytes that
-are not printable are escaped. Keys that have changed back, or that you may not read, are left out.
+A line with - has the earlier value of a key, and one with + the later one. A line with ~ is followed
+by the changed lines of a longer text. Bytes that are not printable are escaped. Keys that have changed
+back, or that you may not read, are left out.
 
 ${MOMENT_HELP}
 

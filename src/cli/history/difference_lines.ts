@@ -1,11 +1,13 @@
-/** Shows how an item differs between two moments. Values are escaped, and shown whole. */
+/** Shows how an item differs between two moments. Values are escaped. */
 
 import {
   bytesEqual,
   escapedValuePreview,
+  lineDiff,
   printableText,
   printedKey,
   timeText,
+  utf8,
 } from "../../base/mod.ts";
 import type { Difference, Version } from "../../client/mod.ts";
 import { keyValueJsonLine } from "../io/json_line.ts";
@@ -17,9 +19,25 @@ const KEPT: Readonly<Record<NonNullable<Difference["kept"]>, string>> = {
   expired: "it would have expired by now",
 };
 
-/** A line with - for the item that goes, and one with + for the item that comes. */
+const SIGNS = { removed: "-", added: "+", same: " ", skipped: "…" } as const;
+const NEWLINE = 0x0a;
+
+/**
+ * A line with - for the item that goes, and one with + for the item that comes. Of two texts with
+ * several lines, only the changed ones are shown, indented below the key.
+ */
 export function differenceLines({ key, before, after }: Difference, zone?: string): string {
   const isSameValue = before?.value && after?.value && bytesEqual(before.value, after.value);
+  const [old, now] = [before?.value, after?.value];
+  const isLong = (value: Uint8Array) => value.subarray(0, -1).includes(NEWLINE);
+  const lines = old && now && !isSameValue && isLong(old) && isLong(now) && lineDiff(old, now);
+  // A byte order mark is no part of the lines, but may be the only difference.
+  if (lines && lines.some(({ kind }) => kind === "added" || kind === "removed")) {
+    const shown = lines.map(({ kind, text }) =>
+      `    ${SIGNS[kind]} ${escapedValuePreview(utf8(text), Infinity)}\n`
+    );
+    return `~ ${printedKey(key)}\n${shown.join("")}`;
+  }
   const line = (sign: string, item: Version | null) => {
     if (item?.value === undefined) return "";
     const note = isSameValue ? ` (${propertiesText(item, zone)})` : "";

@@ -164,6 +164,11 @@ export class History {
     }
   }
 
+  /** Marks the times before `timeMs` as unknown, because this cluster did not exist then. */
+  beginAt(timeMs: number): void {
+    this.#floorTimeMs = Math.max(this.#floorTimeMs, timeMs);
+  }
+
   /** Drops the changes up to `revision`. It must not be called while an entry is applied. */
   dropUntil(revision: Revision): void {
     if (revision <= this.#floor) return;

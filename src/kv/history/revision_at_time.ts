@@ -31,7 +31,11 @@ export async function revisionAtTime(
   const after = isSinceLast ? last.revision : 0;
   const isLater = (revision: Revision, atMs: number) => revision > after && atMs > timeMs;
   // The floor can move while a block is read, so this is checked before and after.
-  const isForgotten = () => isLater(history.floor, history.floorTimeMs);
+  // An age beyond the cluster's own means its beginning, but such a time is probably mistyped.
+  const isForgotten = () =>
+    history.floor === 0
+      ? !isAge && after === 0 && timeMs < history.floorTimeMs
+      : isLater(history.floor, history.floorTimeMs);
   if (isForgotten()) return err("forgotten");
   const { blocks } = history;
   const stored = blocks[

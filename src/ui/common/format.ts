@@ -1,8 +1,25 @@
 /** Numbers and times as short text. */
 
+import { printableText } from "../../base/mod.ts";
+import type { PastChange } from "../../client/mod.ts";
+
 const COUNT = new Intl.NumberFormat("en-US");
 const ROUNDED = new Intl.NumberFormat("en-US", { maximumSignificantDigits: 3 });
 const SHORT = new Intl.NumberFormat("en-US", { notation: "compact" });
+const TIME = new Intl.DateTimeFormat(undefined, { timeStyle: "medium", hourCycle: "h23" });
+const DAY = new Intl.DateTimeFormat(undefined, { month: "short", day: "numeric" });
+
+/** The time of day, with the day unless that is today. */
+export function momentText(timeMs: number): string {
+  const isToday = new Date(timeMs).toDateString() === new Date().toDateString();
+  return `${isToday ? "" : `${DAY.format(timeMs)} `}${TIME.format(timeMs)}`;
+}
+
+/** Who or what has made a change. Empty for a caller without a name. */
+export function authorText({ author, cause }: Pick<PastChange, "author" | "cause">): string {
+  const why = cause && (cause === "expiry" ? "expired" : "lease ended");
+  return [author && printableText(author), why].filter(Boolean).join(", ");
+}
 
 export function countText(count: number): string {
   return COUNT.format(count);

@@ -2,11 +2,15 @@
 
 import type {
   Consistency,
+  Difference,
+  DiffOptions,
   FolderListOptions,
+  HistoryOptions,
   KevaClient,
   Listed,
   ListEntry,
   ListOptions,
+  PastChange,
 } from "../../client/mod.ts";
 
 /** How often the key views poll. A tab that has a watch open shows changes sooner. */
@@ -28,6 +32,21 @@ export function listLevel(
   options: FolderListOptions,
 ): Promise<ListEntry[]> {
   return collect(reader.client.list({ consistency: reader.consistency, ...options }));
+}
+
+export function readChanges(
+  reader: KeyReadContext,
+  options: HistoryOptions,
+): Promise<PastChange[]> {
+  return collect(reader.client.history({ consistency: reader.consistency, ...options }));
+}
+
+/** How the item of one key differs between two revisions. Undefined if it does not. */
+export async function readDifference(
+  reader: KeyReadContext,
+  options: DiffOptions,
+): Promise<Difference | undefined> {
+  return (await collect(reader.client.diff({ consistency: reader.consistency, ...options })))[0];
 }
 
 /** Some browsers lack `Array.fromAsync`. */

@@ -4,6 +4,7 @@ import type { VNode } from "preact";
 import { useEffect, useMemo, useReducer, useRef } from "preact/hooks";
 import { printedKey } from "../../base/mod.ts";
 import { useCounter, useIsVisible } from "../common/clock.ts";
+import { momentText } from "../common/format.ts";
 import { keyTextWithin, parseKeyInput } from "../common/key_text.ts";
 import { Card, ErrorNotice } from "../common/parts.tsx";
 import { POLL_MS } from "../common/poll.ts";
@@ -12,8 +13,6 @@ import { ChangeFeed, type Entry } from "./feed.ts";
 import { placeOf } from "./folders.tsx";
 import type { KeyReadContext } from "../common/reader.ts";
 import { useWatchSlot } from "./watch_turn.ts";
-
-const TIME = new Intl.DateTimeFormat(undefined, { timeStyle: "medium", hourCycle: "h23" });
 
 type Props = {
   readonly reader: KeyReadContext;
@@ -30,6 +29,9 @@ export function Changes({ reader, route, onChange }: Props): VNode {
   const canWatch = useIsVisible() && !reader.isPaused && reader.consistency !== "stale";
   const turn = useWatchSlot(canWatch && !isHeld);
   useEffect(() => {
+    if (canWatch) feed.readPast(reader, parseKeyInput(prefix));
+  }, [feed, canWatch]);
+  useEffect(() => {
     if (!turn.isMine) return;
     const ending = new AbortController();
     void feed.follow(reader.client, parseKeyInput(prefix), ending.signal);
@@ -42,9 +44,10 @@ export function Changes({ reader, route, onChange }: Props): VNode {
     const timer = setTimeout(() => {
       reportedAtMs.current = performance.now();
       onChange();
+      void feed.readAuthors(reader, parseKeyInput(prefix));
     }, Math.max(0, reportedAtMs.current + POLL_MS - performance.now()));
     return () => clearTimeout(timer);
-  }, [feed.entries, feed.isSampling]);
+  }, [feed.entries[0]?.id, feed.isSampling]);
 
   const isElsewhere = canWatch && !isHeld && !turn.isMine;
   const isLive = turn.isMine && feed.error === undefined;
@@ -77,15 +80,16 @@ export function Changes({ reader, route, onChange }: Props): VNode {
 
 function Row({ entry, route }: { readonly entry: Entry; readonly route: Route }): VNode {
   if (entry.kind === "gap") return <li class="gap">Changes may be missing here</li>;
-  const { kind, key, revision, preview, atMs } = entry;
+  const { kind, key, revision, preview, author, atMs } = entry;
   const at = String(kind === "put" ? revision : revision - 1);
   return (
     <li>
       <a href={linkToKey(route, printedKey(key), at)}>
-        <span class="quiet time">{TIME.format(atMs)}</span>
+        <span class="quiet time">{momentText(atMs)}</span>
         <span class={`kind ${kind}`}>{kind}</span>
         <span class="key">{keyTextWithin(placeOf(route).within, key)}</span>
         <span class="key quiet preview">{preview}</span>
+        {author && <span class="key quiet author">{author}</span>}
       </a>
     </li>
   );

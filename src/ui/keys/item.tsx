@@ -10,7 +10,9 @@ import { Card, DefinitionList, ErrorNotice, Notice, useFocus } from "../common/p
 import { asKevaError, usePoll } from "../common/poll.ts";
 import { linkTo, navigateInPlace, type Route } from "../common/route.ts";
 import { Editor } from "./editor.tsx";
-import { History } from "./history.tsx";
+import { Differences } from "./differences.tsx";
+import { History, useVersions } from "./history.tsx";
+import { restoreVersion } from "./restore.ts";
 import { KEY_POLL_INTERVAL_MS, type KeyReadContext, readMetadata } from "../common/reader.ts";
 import { Value } from "./value.tsx";
 
@@ -61,6 +63,20 @@ export function Item({ reader, route, changes, onWrite }: Props): VNode {
     heading.current?.focus();
     onWrite();
   };
+  const versions = useVersions(reader, { key, newest: now.value && now.value.revision });
+  // For a deleted key, only the history knows the revision of its last change.
+  const newest = now.value?.revision ?? versions.changes?.[0]?.revision;
+  const at = isPast ? Number(route.at) : newest;
+  const version = versions.changes?.find(({ revision }) => revision <= (at ?? 0));
+  const canRestore = isPast && shown && newest !== undefined && shown.revision < newest;
+  const [refusal, setRefusal] = useState<string | KevaError | null>(null);
+  useEffect(() => setRefusal(null), [route.at]);
+  const restore = async (since: number, until: number): Promise<void> => {
+    const problem = await restoreVersion(reader, { key, since, until }).catch(asKevaError);
+    setRefusal(problem);
+    if (problem === null) navigateInPlace({ ...route, at: undefined });
+    end();
+  };
   return (
     <Card
       title={<span class="key" tabIndex={-1} ref={heading}>{keyText(key)}</span>}
@@ -69,12 +85,22 @@ export function Item({ reader, route, changes, onWrite }: Props): VNode {
       isStale={consistency === "stale"}
       actions={
         <>
+          {canRestore && (
+            <button
+              type="button"
+              class="primary"
+              disabled={!canWrite}
+              onClick={() => restore(Number(route.at), newest)}
+            >
+              Restore
+            </button>
+          )}
           <button
             type="button"
             disabled={!canWrite || shown === undefined}
             onClick={() => setMode("editing")}
           >
-            {shown === null ? "Create" : isPast ? "Restore" : "Edit"}
+            {shown === null ? "Create" : "Edit"}
           </button>
           {now.value && !isPast && (
             <button
@@ -90,6 +116,9 @@ export function Item({ reader, route, changes, onWrite }: Props): VNode {
       }
     >
       {error && !isPaused && <ErrorNotice error={error} />}
+      {typeof refusal === "string"
+        ? <Notice tone="bad">{refusal}</Notice>
+        : refusal && <ErrorNotice error={refusal} />}
       {mode === "editing" && (
         <Editor
           client={client}
@@ -114,7 +143,25 @@ export function Item({ reader, route, changes, onWrite }: Props): VNode {
       {shown === null && <p class="quiet">This key does not exist.</p>}
       {shown && <About item={shown} />}
       {shown && <Value name={keyText(key)} value={shown.value} contentType={shown.contentType} />}
-      {lastSeen.current && <History reader={reader} route={route} newest={lastSeen.current} />}
+      {canRestore && now.value && (
+        <Differences
+          reader={reader}
+          target={key}
+          title="What Restore would change"
+          from={newest}
+          to={Number(route.at)}
+        />
+      )}
+      {version && shown?.version !== 1 && !(canRestore && now.value) && (
+        <Differences
+          reader={reader}
+          target={key}
+          title={`What revision ${version.revision} has changed`}
+          from={version.revision - 1}
+          to={version.revision}
+        />
+      )}
+      <History versions={versions} route={route} shown={version?.revision} />
     </Card>
   );
 }

@@ -61,6 +61,17 @@ Deno.test("history and diff escape what could control a terminal", () =>
     );
   }));
 
+Deno.test("diff shows only the changed lines of a longer text", () =>
+  withKeva(async (keva, client) => {
+    const { revision } = await client.put("a", "1\n2\n3\n4\n5\n6\n");
+    await client.put("a", "1\n2\n3\n4\n5\r\n6\x1b\n");
+    const lines = ["… 2 unchanged lines", "  3", "  4", "- 5", "- 6", "+ 5\\r", "+ 6\\x1b"];
+    assert.equal(
+      (await keva(`diff a --since ${revision}`)).stdout,
+      `~ a\n${lines.map((line) => `    ${line}\n`).join("")}`,
+    );
+  }));
+
 Deno.test("the history of a key ends with the item from before it", () =>
   withKeva(async (keva, client) => {
     await client.put("a", "erased");

@@ -18,6 +18,7 @@ import { MemoryLog } from "../../support/memory_log.ts";
 import { checkedRecord } from "../../support/same_checksum.ts";
 import { SeededRandom } from "../../support/seeded_random.ts";
 import { SimCluster, type SimClusterOptions } from "../../support/sim_cluster.ts";
+import { StoredBackup } from "../../support/stored_backup.ts";
 import { valueOf } from "../../support/value_of.ts";
 import { withLimits } from "../../support/with_limits.ts";
 
@@ -379,7 +380,7 @@ Deno.test("a moment before the history names its reach, and a node that has more
   site.state.history.dropUntil(second);
   const reach =
     `^revisionCompacted: The history of n1 reaches back to revision ${second} \\(.+\\), ` +
-    "and that of n2 at \\S+ to revision 0\\.$";
+    "and that of n2 at \\S+ to revision 0 \\(.+\\)\\.$";
   for (const moment of [first, { timeMs }, { ageMs: HOUR_MS }]) {
     assert.match(String(await site.resolve(moment)), RegExp(reach));
   }
@@ -433,4 +434,27 @@ Deno.test("a time that occurred twice, because the cluster's time was set back, 
   await clock.advance(HOUR_MS);
   assert.match(String(await site.resolve({ timeMs: wrongMs })), /was set back/);
   assert.equal(await site.resolve({ timeMs: wrongMs + 30_000 }), site.state.applied);
+});
+
+Deno.test("a time before the cluster began, or between a backup and its restore, is refused", async () => {
+  const site = await Site.started();
+  const { cluster, cluster: { clock } } = site;
+  await site.put("a", "saved");
+  const savedMs = site.state.timeMs;
+  assert.match(String(await site.resolve({ timeMs: savedMs - HOUR_MS })), /^revisionCompacted/);
+  assert.equal(typeof await site.resolve({ ageMs: HOUR_MS }), "number");
+  const backup = await StoredBackup.of(cluster, "n1");
+  cluster.crash("n1");
+  await clock.advance(30_000);
+  cluster.wipe("n1");
+  await backup.restoreTo(cluster, "n1");
+  for (const _ of ["the first start", "a restart"]) {
+    await cluster.start("n1");
+    await cluster.ready();
+    const revision = await site.put("a", "later");
+    assert.match(String(await site.resolve({ timeMs: savedMs + 10_000 })), /^revisionCompacted/);
+    assert.ok(Number(await site.resolve({ timeMs: site.state.timeMs })) >= revision);
+    await cluster.wait(cluster.node("n1").parts.snapshots.renew(1));
+    await cluster.stop("n1");
+  }
 });
