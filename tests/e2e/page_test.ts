@@ -422,6 +422,9 @@ async function tokens({ browser, client, n1 }: Stage): Promise<void> {
   await visit.sees("app/a", ".list");
   assert.doesNotMatch(await visit.text(".list"), /other/);
   await watching(visit, client, "app/ping");
+  await clientOf([n1], token).put("app/a", "visible again");
+  await visit.sees(/putapp\d+ B/, ".history");
+  await visit.sees("visible againapp", ".changes");
   assert.equal(await visit.page.evaluate("localStorage.length + document.cookie.length"), 0);
 
   await client.revokeToken("app");
