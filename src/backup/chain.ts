@@ -13,7 +13,7 @@ import {
   parseBackupName,
   parseChangeFileName,
 } from "./name.ts";
-import type { BackupStore } from "./store.ts";
+import { type BackupStore, TEMP_SUFFIX } from "./store.ts";
 
 type Listed = { readonly file: string; readonly hasChecksum: boolean };
 export type FullFile = BackupName & Listed;
@@ -25,6 +25,8 @@ export type ClusterFiles = {
   readonly id: string;
   readonly full: readonly FullFile[];
   readonly changes: readonly ChangeFile[];
+  /** A file that shows that there was a later change file, such as its checksum file. */
+  readonly trace?: string | undefined;
 };
 
 export type Chain = {
@@ -43,12 +45,25 @@ export async function listClusters(store: BackupStore): Promise<Result<ClusterFi
   const changeNames = await listFiles(store.folder(CHANGES_FOLDER));
   if (!changeNames.ok) return changeNames;
   const changes = changeFilesAmong(changeNames.value);
+  // A checksum file comes first in a directory, so it says nothing beside an unfinished file.
+  const isWriting = changeNames.value.some((name) => name.endsWith(TEMP_SUFFIX));
+  const others = [...names.value, ...isWriting ? [] : changeNames.value];
   const groups = Map.groupBy(full, ({ cluster, id }) => `${cluster}-${id}`);
   return ok(Array.from(groups.values(), (full) => {
     const { cluster, id } = full[0] as FullFile;
-    const isOwn = (one: ChangeFile) => one.cluster === cluster && one.id === id;
-    return { cluster, id, full, changes: changes.filter(isOwn) };
+    const isOwn = (one: ChangeFileName) => one.cluster === cluster && one.id === id;
+    const files = { cluster, id, full, changes: changes.filter(isOwn) };
+    const newest = newestRevision(files);
+    const trace = others.find((name) => {
+      const lost = parseChangeFileName(name.replace(/(\.changes).*/, "$1"));
+      return lost !== null && isOwn(lost) && lost.last > newest;
+    });
+    return { ...files, trace };
   }));
+}
+
+export function newestRevision({ full, changes }: Pick<ClusterFiles, "full" | "changes">): number {
+  return changes.reduce((max, { last }) => Math.max(max, last), full.at(-1)?.revision ?? 0);
 }
 
 export function fullFilesAmong(names: readonly string[]): FullFile[] {

@@ -3,7 +3,7 @@
  * of a snapshot file, whose head and trailer name the last entry and the digest after it.
  *
  * ```
- * first block   tag 128 u8, origin (u16 length), first index u64, count u16, then steps back
+ * first block   tag 128 u8, backup id (u16 length), first index u64, count u16, then steps back
  * step back     revision u64, from u64 (ms), to u64 (ms)
  * other blocks  entries: term u64, command (u32 length; empty for other kinds of entry)
  * ```
@@ -28,7 +28,8 @@ export type LoggedEntry = {
 
 export type NewChanges = {
   readonly cluster: Uint8Array;
-  readonly origin: string;
+  /** The id in the names of the cluster's backups, in full. */
+  readonly id: string;
   readonly level: number;
   readonly first: number;
   readonly last: { readonly index: number; readonly term: number };
@@ -46,10 +47,10 @@ export function encodeChanges(hash: Hash, changes: NewChanges): AsyncIterable<Ui
 }
 
 async function* blocksOf(
-  { origin, first, reversals, entries }: NewChanges,
+  { id, first, reversals, entries }: NewChanges,
 ): AsyncGenerator<readonly Uint8Array[], void, void> {
   const writer = new ByteWriter(4_096, limits.turnBytesMax);
-  writer.u8(HEADER_TAG).text(origin).u64(first).u16(reversals.length);
+  writer.u8(HEADER_TAG).text(id).u64(first).u16(reversals.length);
   for (const { revision, fromMs, toMs } of reversals) writer.u64(revision).u64(fromMs).u64(toMs);
   yield writer.pieces();
   writer.reset();
@@ -90,9 +91,9 @@ export function readChanges(
     if (!block.ok) return block;
     const header = decodeHeader(block.value ?? EMPTY);
     if (!header.ok) return err("it is no change file");
-    const { origin, first, reversals } = header.value;
+    const { id, first, reversals } = header.value;
     const { index: last } = reader.head.ref.position;
-    if (!origin.startsWith(name.id)) return err("it belongs to another cluster than its name says");
+    if (!id.startsWith(name.id)) return err("it belongs to another cluster than its name says");
     if (first !== name.first || last !== name.last) {
       return err(`it has the revisions ${first} to ${last}, not those in its name`);
     }
@@ -116,11 +117,11 @@ export function readChanges(
 
 function decodeHeader(
   block: Uint8Array,
-): Result<Pick<NewChanges, "origin" | "first" | "reversals">, string> {
+): Result<Pick<NewChanges, "id" | "first" | "reversals">, string> {
   return decode(block, (reader) => {
     reader.tag([HEADER_TAG], "block");
-    const [origin, first, length] = [reader.text(), reader.u64(), reader.u16()];
+    const [id, first, length] = [reader.text(), reader.u64(), reader.u16()];
     const step = () => ({ revision: reader.u64(), fromMs: reader.u64(), toMs: reader.u64() });
-    return { origin, first, reversals: Array.from({ length }, step) };
+    return { id, first, reversals: Array.from({ length }, step) };
   });
 }

@@ -6,6 +6,7 @@ import { encodeChanges, type NewChanges, readChanges } from "./change_file.ts";
 import { checkEncryptedFile, type Encryption, storedName } from "./encryption.ts";
 import { type LoadOptions, pathInStore, tryStore } from "./file.ts";
 import {
+  type ChangeFileName,
   changeFileName,
   CHANGES_FOLDER,
   isEncryptedName,
@@ -22,7 +23,8 @@ export type ChangeKeeperOptions = {
   readonly encryption: Encryption | undefined;
   readonly hash: Hash;
   readonly cluster: string;
-  readonly origin: () => string;
+  /** The id in the names of this cluster's files. */
+  readonly backupId: () => string;
   readonly pause: LoadOptions["pause"];
 };
 
@@ -37,13 +39,13 @@ export class ChangeKeeper {
 
   /** Resolves after the file has been read back and compared. */
   save(
-    changes: Omit<NewChanges, "origin">,
-    { atMs, isStart }: { readonly atMs: number; readonly isStart: boolean },
+    changes: Omit<NewChanges, "id">,
+    about: Pick<ChangeFileName, "atMs" | "termMark" | "isStart">,
   ): Promise<Result<void, string>> {
     const { hash, pause, encryption, cluster } = this.#options;
-    const [origin, first, last] = [this.#options.origin(), changes.first, changes.last.index];
-    const name = changeFileName({ cluster, id: origin, first, last, atMs, isStart });
-    const chunks = encodeChanges(hash, { ...changes, origin });
+    const [id, first, last] = [this.#options.backupId(), changes.first, changes.last.index];
+    const name = changeFileName({ cluster, id, first, last, ...about });
+    const chunks = encodeChanges(hash, { ...changes, id });
     const file = { name: storedName(name, encryption), chunks, isNameUnique: true };
     return tryStore(() => saveFile(this.#folder, file, { hash, pause, encryption }));
   }
@@ -66,14 +68,14 @@ export class ChangeKeeper {
     return (await readChanges(source, file, { hash, onEntries: (_, bytes) => pause(bytes) })).ok;
   }
 
-  /** All files, also checksum files and unfinished ones, with their last revisions. */
-  async all(): Promise<Result<{ name: string; last: number }[], string>> {
+  /** All files, also checksum files and unfinished ones. */
+  async all(): Promise<Result<(ChangeFileName & { name: string })[], string>> {
     const names = await this.#names(0);
     if (!names.ok) return names;
     return ok(
       names.value.sort().flatMap((name) => {
         const parsed = parseChangeFileName(withoutFurtherSuffixes(name));
-        return parsed === null ? [] : [{ name, last: parsed.last }];
+        return parsed === null ? [] : [{ ...parsed, name }];
       }),
     );
   }
@@ -92,7 +94,7 @@ export class ChangeKeeper {
   }
 
   #names(first: number): Promise<Result<string[], string>> {
-    const own = { cluster: this.#options.cluster, id: this.#options.origin() };
+    const own = { cluster: this.#options.cluster, id: this.#options.backupId() };
     const start = nameUpTo(own, 0).replace(/\d+$/, "");
     return tryStore(async () =>
       (await this.#folder.list(nameUpTo(own, first))).filter((name) => name.startsWith(start))

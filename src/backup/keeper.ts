@@ -44,8 +44,10 @@ export type BackupManagerOptions = {
   readonly hash: Hash;
   readonly log: Log;
   readonly cluster: string;
-  /** The unique id of the cluster, in hex. The names of backups contain its first digits. */
+  /** The unique id of the cluster, in hex. */
   readonly origin: () => string;
+  /** The id whose first digits are in the names of its backups. Usually it is the origin. */
+  readonly backupId: () => string;
   /** The id that version 0.1.0 puts into the names of backups. Clusters of one name share it. */
   readonly sharedId: string;
   /** Reads the cluster's unique id from a backup. Backups of format level 1 have none. */
@@ -62,13 +64,13 @@ export type StoredBackup = Pick<BackupName, "atMs" | "revision"> & {
 const ABANDONED_MS = 24 * 3_600_000;
 
 export class ScheduledBackupManager {
+  /** Whether the last backup has failed for lack of space. */
+  isStoreFull = false;
   readonly #options: BackupManagerOptions;
   /** Caches whether a backup of version 0.1.0, whose name does not tell, is this cluster's. */
   readonly #isOwnByContent = new Map<string, boolean>();
   readonly #changes: ChangeKeeper;
   #hasReportedOthers = false;
-  /** Whether the last backup has failed for lack of space. */
-  #isStoreFull = false;
 
   constructor(options: BackupManagerOptions) {
     const { store, encryption } = options.plan;
@@ -91,7 +93,7 @@ export class ScheduledBackupManager {
 
   /** Whether the name of the file at `path` contains this cluster's name and unique id. */
   hasOwnName(path: string): boolean {
-    return this.#isNamedAfter(this.#options.origin(), path.slice(path.lastIndexOf("/") + 1));
+    return this.#isNamedAfter(this.#options.backupId(), path.slice(path.lastIndexOf("/") + 1));
   }
 
   /** The newest backup of this cluster that can be restored. */
@@ -117,10 +119,10 @@ export class ScheduledBackupManager {
       readonly chunks: AsyncIterable<Uint8Array>;
     },
   ): Promise<Result<StoredBackup, string>> {
-    const { plan: { store, encryption }, cluster, origin, hash, pause } = this.#options;
-    const name = storedName(backupName({ cluster, id: origin(), revision, atMs }), encryption);
+    const { plan: { store, encryption }, cluster, backupId, hash, pause } = this.#options;
+    const name = storedName(backupName({ cluster, id: backupId(), revision, atMs }), encryption);
     const saved = await saveBackup(store, { name, chunks }, { hash, pause, encryption });
-    this.#isStoreFull = !saved.ok && saved.error.isStoreFull === true;
+    this.isStoreFull = !saved.ok && saved.error.isStoreFull === true;
     if (!saved.ok) return err(saved.error.reason);
     return ok({ revision, atMs, path: pathInStore(store, name) });
   }
@@ -138,7 +140,7 @@ export class ScheduledBackupManager {
     const changes = await this.#changes.all();
     if (!changes.ok) return changes;
     const isValid = (name: string) => this.#isValid(name, names.value);
-    const rules = { keep, nowMs, doubtfulSince, isValid, isStoreFull: this.#isStoreFull };
+    const rules = { keep, nowMs, doubtfulSince, isValid, isStoreFull: this.isStoreFull };
     const expired = await expiredFiles({ full: own.value, changes: changes.value }, rules);
     if (!expired.ok) return expired;
     const abandoned = names.value.filter((name) => this.#isAbandoned(name, names.value, nowMs));

@@ -9,7 +9,13 @@
  * May import: base, values, kv, storage.
  */
 
-export { chainsOf, type ClusterFiles, listClusters, unbrokenSince } from "./chain.ts";
+export {
+  chainsOf,
+  type ChangeFile,
+  type ClusterFiles,
+  listClusters,
+  unbrokenSince,
+} from "./chain.ts";
 export { CHANGES_FORMAT_LEVEL } from "./change_file.ts";
 export { ChangeKeeper } from "./change_keeper.ts";
 export {
@@ -38,7 +44,14 @@ export {
   type ScheduledBackupSettings,
   type StoredBackup,
 } from "./keeper.ts";
-export { BACKUP_SUFFIX, backupName, ENCRYPTED_SUFFIX, parseChangeFileName } from "./name.ts";
+export {
+  BACKUP_SUFFIX,
+  backupName,
+  CHANGES_FOLDER,
+  ENCRYPTED_SUFFIX,
+  NO_TERM_MARK,
+  parseChangeFileName,
+} from "./name.ts";
 export { openStore, splitLocation } from "./open.ts";
 export type { S3Environment } from "./s3_access.ts";
 export { saveBackup } from "./save.ts";

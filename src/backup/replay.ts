@@ -14,7 +14,13 @@ import {
   type TimeJump,
 } from "../kv/mod.ts";
 import type { BackupReader, BackupSource } from "../storage/mod.ts";
-import { chainFrom, type ChangeFile, type ClusterFiles, type FullFile } from "./chain.ts";
+import {
+  chainFrom,
+  type ChangeFile,
+  type ClusterFiles,
+  type FullFile,
+  newestRevision,
+} from "./chain.ts";
 import { readChanges, type StoredEntry } from "./change_file.ts";
 import {
   type BackupFault,
@@ -57,8 +63,8 @@ export async function replayTo(
   target: RestoreTarget | undefined,
   options: ReplayOptions,
 ): Promise<Result<ReplayedState, string>> {
-  const { files: { full, changes }, onSkipped } = options;
-  const newest = changes.reduce((max, { last }) => Math.max(max, last), full.at(-1)?.revision ?? 0);
+  const { files, files: { full }, onSkipped } = options;
+  const newest = newestRevision(files);
   const wanted = target ?? newest;
   if (typeof wanted === "number" && wanted > newest) {
     return err(`revision ${wanted} is not in the backups, which end at revision ${newest}`);
@@ -81,7 +87,8 @@ export async function replayTo(
     }
     replay.close();
   }
-  const first = `the oldest full backup, which is of revision ${full[0]?.revision}`;
+  const { revision, atMs } = full[0] as FullFile;
+  const first = `the oldest full backup, which is of revision ${revision} (${timeText(atMs)})`;
   return err(`${targetText(wanted)} is before ${first}`);
 }
 
@@ -224,7 +231,7 @@ class Replay {
   #gapText(): string {
     const { revision } = this.#checked;
     const next = this.#options.files.changes.find(({ first }) => first > revision);
-    if (next === undefined) return "the backups have no later change";
+    if (next === undefined) return "the backups end before any later write, and may lack some";
     return `the change files of the revisions ${revision + 1} to ${next.first - 1} are missing`;
   }
 
@@ -238,7 +245,7 @@ class Replay {
         chainFrom(next, changes).last
       }`;
     return `${targetText(target)} cannot be restored: ${cause}; the last revision before it that ` +
-      `can be is ${revision} (${timeText(timeMs)})${later}; choose one with --at`;
+      `can be is ${revision} (${timeText(timeMs)})${later}; give --at a revision`;
   }
 }
 

@@ -4,12 +4,12 @@
  *
  * - A backup is deleted only if the one that is kept in its place can be restored.
  * - The newest one that can be restored is kept for ever.
- * - Change files are kept for the first period, with the backup from which they continue.
+ * - Change files are kept for the first period, back to the sound backup that they continue.
  */
 
 import { ok, type Result } from "../base/mod.ts";
 import { type FullFile, fullFilesAmong } from "./chain.ts";
-import { compactUtcTime } from "./name.ts";
+import { type ChangeFileName, compactUtcTime } from "./name.ts";
 
 /** How long all backups, daily backups and monthly backups are kept. 0 keeps none of that kind. */
 export type RetentionPeriods = {
@@ -29,8 +29,7 @@ export type RetentionOptions = {
 
 export type StoredFiles = {
   readonly full: readonly string[];
-  /** The change files, with their last revisions. */
-  readonly changes: readonly { readonly name: string; readonly last: number }[];
+  readonly changes: readonly (Pick<ChangeFileName, "first" | "last" | "atMs"> & { name: string })[];
 };
 
 /**
@@ -51,19 +50,18 @@ export async function expiredFiles(
   const sorted = fullFilesAmong(full);
   const expired = await expiredBackups(sorted, options);
   if (!expired.ok) return expired;
-  const before = sorted.findLast((backup) => periodOf(backup, options) !== RECENT);
-  let base = isStoreFull ? sorted.at(-1) : before ?? sorted[0];
-  if (base === undefined) return ok({ full: expired.value, changes: [] });
-  const endsBy = ({ revision }: FullFile) => changes.filter(({ last }) => last <= revision);
-  if (endsBy(base).length > 0) {
-    // If all later backups are damaged, the changes after an earlier one are the only way to now.
-    const newest = await firstValid(sorted.toReversed(), options);
-    if (!newest.ok) return newest;
-    if (newest.value === undefined) return ok({ full: expired.value, changes: [] });
-    if (newest.value.revision < base.revision) base = newest.value;
-  }
-  const names = endsBy(base).map(({ name }) => name);
-  const needed = names.length < changes.length ? base.file : undefined;
+  if (changes.length === 0) return ok({ full: expired.value, changes: [] });
+  // The times of change files decide, because a backup may have that of a client's clock.
+  const recent = changes.filter((file) => !isStoreFull && periodOf(file, options) === RECENT);
+  const first = recent.reduce((min, { first }) => Math.min(min, first), Infinity);
+  const base = await firstValid(
+    sorted.filter(({ revision }) => revision < first).reverse(),
+    options,
+  );
+  if (!base.ok) return base;
+  const revision = base.value?.revision ?? sorted[0]?.revision ?? 0;
+  const names = changes.filter(({ last }) => last <= revision).map(({ name }) => name);
+  const needed = names.length < changes.length ? base.value?.file : undefined;
   return ok({ full: expired.value.filter((file) => file !== needed), changes: names });
 }
 
@@ -92,7 +90,10 @@ const RECENT = "recent";
 const OVER = "over";
 
 /** The day or month for which one backup is kept. `RECENT` means keep all, `OVER` keep none. */
-function periodOf({ atMs }: FullFile, { keep, nowMs, doubtfulSince }: RetentionOptions): string {
+function periodOf(
+  { atMs }: { readonly atMs: number },
+  { keep, nowMs, doubtfulSince }: RetentionOptions,
+): string {
   const ageMs = nowMs - atMs - (doubtfulSince?.(atMs) ?? 0);
   if (ageMs <= keep.allMs) return RECENT;
   const time = compactUtcTime(atMs);

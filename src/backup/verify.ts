@@ -1,7 +1,14 @@
 /** Checks all files of one cluster in a place, and finds out which revisions they restore. */
 
 import { printableText, type Result } from "../base/mod.ts";
-import { type Chain, chainsOf, type ChangeFile, type FullFile, missingRanges } from "./chain.ts";
+import {
+  type Chain,
+  chainFrom,
+  chainsOf,
+  type ChangeFile,
+  type FullFile,
+  missingRanges,
+} from "./chain.ts";
 import { readChanges } from "./change_file.ts";
 import { type Age, checkEncryptedFile } from "./encryption.ts";
 import { type BackupFault, checkBackup, listFiles, pathInStore } from "./file.ts";
@@ -66,7 +73,10 @@ export async function verifyCluster(options: VerifyOptions): Promise<Verificatio
   }
   const chains = chainsOf({ full, changes });
   const isByChecksum = [...full, ...changes].some(isOpaque);
-  for (const { base, last } of isByChecksum ? [] : chains) {
+  // A restore of the newest state begins with the newest backup, so that must fit the changes too.
+  const newest = full.slice(-1).filter((base) => chains.at(-1)?.base !== base)
+    .map((base) => chainFrom(base, changes));
+  for (const { base, last } of isByChecksum ? [] : [...chains, ...newest]) {
     const chain = { ...files, full: [base], changes };
     const replayed = await options.withScratch((scratch) =>
       replayTo(last, { ...options, files: chain, scratch, copies: 0 })

@@ -17,7 +17,7 @@ const KEY_LENGTH_MAX = 800;
 /** Parses a path or an `s3://` URL. An error text omits its subject, as in "must be a path". */
 export function parseBackupLocation(text: string): Result<BackupLocation, string> {
   const [, scheme, rest = ""] = SCHEME.exec(text) ?? [];
-  const shown = `"${printableText(text.slice(0, 64))}"`;
+  const shown = `"${printableText(text.replace(/\/\/.*@/s, "//…@").slice(0, 64))}"`;
   if (scheme === undefined) {
     const fault = pathProblem(text) ?? pathWarning(text);
     return fault === null ? ok({ kind: "path", path: text }) : err(fault);

@@ -109,14 +109,20 @@ export function formatUsageError(
     if (safe !== typed) text = text.replaceAll(typed, safe);
   }
   const isAboutOption = /^keva: (?:unknown option|option .* argument missing)/.test(text);
-  return printableLines(text) + (isAboutOption ? hyphenHint(command) : "");
+  return withoutPrivateKeys(printableLines(text)) + (isAboutOption ? hyphenHint(command) : "");
+}
+
+/** Errors quote arguments, and a key of age may have been given in place of its file. */
+export function withoutPrivateKeys(text: string): string {
+  return text.replace(/(AGE-SECRET-KEY-)[\w-]+/gi, "$1…");
 }
 
 /** A hint on how to give a key or value that begins with a hyphen, if the command takes one. */
 function hyphenHint(command: Command): string {
   const names = command.registeredArguments.map((argument) => argument.name());
   if (!names.some((name) => KEY_ARGUMENTS.includes(name))) return "";
-  const usage = `keva ${command.name()} -- ${names.join(" ").toUpperCase()}`;
+  const parent = command.parent?.parent ? `${command.parent.name()} ` : "";
+  const usage = `keva ${parent}${command.name()} -- ${names.join(" ").toUpperCase()}`;
   return `(Write keys and values that begin with a hyphen after --, as in: ${usage})\n`;
 }
 

@@ -12,6 +12,7 @@ import {
   formatUsageError,
   QuietExit,
   usageError,
+  withoutPrivateKeys,
 } from "./error.ts";
 import { ALIASES } from "./io/aliases.ts";
 
@@ -214,7 +215,7 @@ export async function run(given: Context): Promise<number> {
     if (error instanceof CommanderError) return error.exitCode === 0 ? 0 : EXIT_USAGE;
     if (error instanceof QuietExit) return error.exitCode;
     const { text, exitCode } = describeError(error, isTraceEnabled(context));
-    context.stderr.write(`keva: ${text.replaceAll("\n", "\nkeva: ")}\n`);
+    context.stderr.write(`keva: ${withoutPrivateKeys(text).replaceAll("\n", "\nkeva: ")}\n`);
     return exitCode;
   }
 }

@@ -36,7 +36,9 @@ export async function openBackup(
     headers.get(name) ?? ""
   );
   const origin = headers.get("keva-origin");
-  return { cluster, clusterId, ...origin !== null && { origin }, revision, chunks };
+  const backupId = headers.get("keva-backup-id");
+  const ids = { ...origin !== null && { origin }, ...backupId !== null && { backupId } };
+  return { cluster, clusterId, ...ids, revision, chunks };
 }
 
 async function* chunksOf(

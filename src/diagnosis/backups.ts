@@ -34,10 +34,10 @@ export function backupState(members: readonly Member[]): BackupState | undefined
 
 export function backupFindings(members: readonly Member[], state?: BackupState): Finding[] {
   if (state === undefined) return isTrial(members) ? [] : [NO_BACKUPS];
-  return [...overdue(members, state), ...behind(state), ...unencrypted(members)];
+  return [...overdue(members, state), ...behind(members, state), ...otherKeys(members)];
 }
 
-function behind({ continuous }: BackupState): Finding[] {
+function behind(members: readonly Member[], { continuous }: BackupState): Finding[] {
   if (continuous === undefined) return [];
   const { lossMs, problem = "the place has not answered yet" } = continuous;
   if (lossMs === undefined) {
@@ -56,20 +56,21 @@ function behind({ continuous }: BackupState): Finding[] {
     nodes: [],
     problem: `the writes of the last ${durationText(lossMs)} are in no backup`,
     cause: `They should be saved every few seconds, but ${problem}.`,
-    ...MEND_PLACE,
+    ...mendPlace(members),
   }];
 }
 
-function unencrypted(members: readonly Member[]): Finding[] {
+function otherKeys(members: readonly Member[]): Finding[] {
   const scheduled = members.filter(({ status }) => status?.backup !== undefined);
-  const nodes = scheduled.filter(({ status }) => !status?.backup?.isEncrypted).map(({ id }) => id);
-  return nodes.length === 0 || nodes.length === scheduled.length ? [] : [{
-    kind: "backupUnencrypted",
+  const groups = [...Map.groupBy(scheduled, ({ status }) => status?.backup?.keysId).values()];
+  const nodes = groups.sort((a, b) => b.length - a.length).slice(1).flat().map(({ id }) => id);
+  return nodes.length === 0 ? [] : [{
+    kind: "backupKeys",
     severity: "warning",
     nodes,
-    problem: `backups by ${listText(nodes)} are not encrypted`,
-    cause: "Only other nodes have the setting backup.age_recipients.",
-    fix: "Add it to the keva.toml of all nodes, and restart them one at a time.",
+    problem: "the nodes do not encrypt their backups for the same keys",
+    cause: `The setting backup.age_recipients differs on ${listText(nodes)}.`,
+    fix: "Give all nodes the same, and restart them one at a time.",
   }];
 }
 
@@ -87,7 +88,9 @@ function overdue(members: readonly Member[], state: BackupState): Finding[] {
       (problem === undefined
         ? ", and needs a leader with the section [backup] in its keva.toml."
         : `, and the last attempt failed: ${problem}.`),
-    ...members.some(({ status }) => status?.damage?.isValueLost) ? AFTER_LOST_VALUE : MEND_PLACE,
+    ...members.some(({ status }) => status?.damage?.isValueLost)
+      ? AFTER_LOST_VALUE
+      : mendPlace(members),
   }];
 }
 
@@ -95,12 +98,16 @@ const AFTER_LOST_VALUE = {
   fix: "Deal with the lost value first. The cluster tries again by itself.",
 };
 
-const MEND_PLACE = {
-  fix: 'Mend the place in backup.to; "keva check-config" tests it on each machine, but ' +
-    "cannot see whether a systemd unit lacks it in ReadWritePaths. The cluster tries again by " +
-    "itself. Until then, save a backup yourself:",
-  command: "keva backup keva.snap",
-};
+function mendPlace(members: readonly Member[]): Pick<Finding, "fix" | "command"> {
+  const isEncrypted = members.some(({ status }) => status?.backup?.keysId !== undefined);
+  return {
+    fix:
+      'Mend the place in backup.to; "keva check-config" tests a directory on each machine, but ' +
+      "cannot see whether a systemd unit lacks it in ReadWritePaths. The cluster tries again by " +
+      "itself. Until then, save a backup yourself:",
+    command: `keva backup keva.snap${isEncrypted ? " --age-recipient PUBLIC_KEY" : ""}`,
+  };
+}
 
 const NO_BACKUPS: Finding = {
   kind: "noBackups",

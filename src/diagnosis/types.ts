@@ -61,7 +61,7 @@ export type FindingKind =
   | "clockSkew"
   | "backupMissing"
   | "backupBehind"
-  | "backupUnencrypted"
+  | "backupKeys"
   | "lagging"
   | "upgrade"
   | "evenVoters"

@@ -11,6 +11,7 @@ import { type Index, isVoter, type Membership, type NodeId, type RaftStatus } fr
 import type { MemberList, NodeStatus } from "../wire/mod.ts";
 import { Inbox } from "./inbox.ts";
 import { Loop } from "./loop.ts";
+import { backupIdOf } from "./backups/backup_id.ts";
 import type { NodeOptions } from "./options.ts";
 import type { OpenedNodeResources, Parts } from "./parts.ts";
 import type {
@@ -123,7 +124,11 @@ export class Node implements Replica {
     if (this.#loop.isStopped()) return err(failures.stopping(raft.leader));
     if (lost !== undefined) return err(failures.valueLost(lost, raft.leader));
     const backup = snapshots.backup();
-    if (backup !== null) return ok({ ...backup, origin: members.origin ?? backup.clusterId });
+    if (backup !== null) {
+      const origin = members.origin ?? backup.clusterId;
+      const backupId = backupIdOf(this.state, origin);
+      return ok({ ...backup, origin, ...backupId !== origin && { backupId } });
+    }
     const reason = "this node could not store its latest entries: ask another node";
     return err(failures.diskFull(reason, raft.leader));
   }

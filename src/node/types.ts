@@ -32,6 +32,8 @@ export type Backup = {
   readonly clusterId: string;
   /** The unique id of the cluster. During the bootstrap it equals `clusterId`. */
   readonly origin: string;
+  /** The id for the name of the file, if that is not the origin. */
+  readonly backupId?: string;
   /** The revision of the last write that the backup contains. */
   readonly revision: number;
   /**

@@ -12,8 +12,12 @@ export const age = {
   async keyProblem(key: string): Promise<string | null> {
     const { Decrypter, Encrypter } = await import("age-encryption");
     try {
-      if (key.startsWith("age1")) new Encrypter().addRecipient(key);
-      else new Decrypter().addIdentity(key);
+      if (key.startsWith("age1")) {
+        // Some keys are well-formed, and fail only when they are used.
+        const encrypter = new Encrypter();
+        encrypter.addRecipient(key);
+        await encrypter.encrypt("");
+      } else new Decrypter().addIdentity(key);
       return null;
     } catch {
       // The package's message may contain the key.

@@ -244,6 +244,8 @@ export type LastBackup = {
   readonly path: string;
   /** The node that made the backup; empty if that is not known. */
   readonly by: string;
+  /** Set if it is encrypted; see {@link BackupStatus.keysId}. */
+  readonly keysId?: string;
 };
 
 /** The state of scheduled backups. Only nodes with a schedule report it. */
@@ -254,11 +256,16 @@ export type BackupStatus = {
   /** The backup that is due, and the node that should make it. Only the leader reports this. */
   readonly task?: { readonly id: string; readonly by: string };
   /** This node's current or last backup job, with the reason if it failed. */
-  readonly job?: { readonly id: string; readonly isRunning: boolean; readonly problem?: string };
+  readonly job?: {
+    readonly id: string;
+    readonly isRunning: boolean;
+    readonly problem?: string;
+    readonly isStoreFull?: true;
+  };
   /** Why there is no newer backup. Only the leader reports this. */
   readonly problem?: string;
-  /** Whether this node encrypts its backups. */
-  readonly isEncrypted?: true;
+  /** A hash of the public keys for which this node encrypts its backups, if it does. */
+  readonly keysId?: string;
   /** Only the leader reports this, once there is a full backup. */
   readonly continuous?: ContinuousBackupStatus;
 };

@@ -48,6 +48,7 @@ function place() {
     log,
     cluster: "sim",
     origin: () => own.origin,
+    backupId: () => own.origin,
     sharedId: SHARED_ID,
     originIn: ({ head, records }) => storedRegistry(records, hex(head.cluster))?.origin,
     pause: () => Promise.resolve(),

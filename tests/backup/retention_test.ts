@@ -106,7 +106,12 @@ Deno.test("nothing is read while nothing can be deleted, and nothing is deleted 
 async function keptChains(given: Given & { readonly isStoreFull?: boolean }): Promise<number[][]> {
   const full = hourly(10);
   const revisions = full.map((file) => parseBackupName(file)?.revision ?? 0);
-  const changes = revisions.map((last, age) => ({ name: String(age), last }));
+  const changes = revisions.map((last, age) => ({
+    name: String(age),
+    first: (revisions[age + 1] ?? 0) + 1,
+    last,
+    atMs: NOW_MS - age * HOUR_MS,
+  }));
   const expired = await expiredFiles({ full, changes }, {
     keep: { allMs: 3.5 * HOUR_MS, daysMs: 0, monthsMs: 0 },
     nowMs: NOW_MS,
@@ -130,7 +135,17 @@ Deno.test("retention: changes stay as far back as the newest sound backup", asyn
     [0, 1, 2, 3, 6],
     [0, 1, 2, 3, 4, 5],
   ]);
-  assert.equal((await keptChains({ damaged: all }))[1]?.length, 10);
+  assert.equal((await keptChains({ damaged: all }))[1]?.length, 9);
+});
+
+Deno.test("retention: a damaged backup at the start of the period is replaced by the one before", async () => {
+  assert.deepEqual(await keptChains({ damaged: [hourly(10)[4]!] }), [[0, 1, 2, 3, 5], [
+    0,
+    1,
+    2,
+    3,
+    4,
+  ]]);
 });
 
 Deno.test("retention: in a full place, the changes before the newest backup make room", async () => {

@@ -260,11 +260,11 @@ Deno.test("diagnose: backups", () => {
     [{ backup: { ...aged(0).backup, continuous: { lossMs: 30_000 } } }, ""],
     [{ backup: { ...aged(0).backup, continuous: { lossMs: 30_001 } } }, "warning backupBehind"],
     [{ backup: { ...aged(0).backup, continuous: { problem: "unseen" } } }, "hint backupNotShared"],
-    [{ backup: { ...aged(0).backup, isEncrypted: true } }, ""],
+    [{ backup: { ...aged(0).backup, keysId: "a" } }, ""],
   ];
-  const encrypting = { backup: { ...aged(0).backup, isEncrypted: true } } as const;
+  const encrypting = { backup: { ...aged(0).backup, keysId: "a" } } as const;
   const mixed = clusterOf({ ...everywhere(encrypting), n3: aged(0) });
-  assert.equal(found(mixed), "warning backupUnencrypted n3");
+  assert.equal(found(mixed), "warning backupKeys n3");
   for (const [change, wanted] of cases) assert.equal(found(clusterOf(everywhere(change))), wanted);
   const trial = clusterOf(everywhere({ backup: undefined }));
   const members = trial.members.map((one, at) => ({ ...one, peerAddress: `127.0.0.1:381${at}` }));

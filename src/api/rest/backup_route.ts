@@ -15,12 +15,13 @@ export const backupRoute: Route = {
   async handle({ method }, service, caller) {
     const backup = await service.admin.backup(caller);
     if (!backup.ok) return problemResponse(backup.error);
-    const { cluster, clusterId, origin, revision } = backup.value;
+    const { cluster, clusterId, origin, backupId, revision } = backup.value;
     const headers = {
       "Content-Type": "application/octet-stream",
       "Keva-Cluster": cluster,
       "Keva-Cluster-Id": clusterId,
       "Keva-Origin": origin,
+      ...backupId !== undefined && { "Keva-Backup-Id": backupId },
       "Keva-Revision": String(revision),
       ...NO_PROXY_BUFFERING,
     };

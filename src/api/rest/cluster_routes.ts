@@ -70,7 +70,7 @@ const statusFields = () => ({
     task: z.looseObject({ id: text, by: text }).optional(),
     job: z.looseObject({ id: text, isRunning: z.boolean(), problem: text.optional() }).optional(),
     problem: text.optional(),
-    isEncrypted: z.literal(true).optional(),
+    keysId: text.optional(),
     continuous: z.looseObject({
       lossMs: ms.optional(),
       restorable: z.looseObject({ first: count, last: count }).optional(),

@@ -12,8 +12,8 @@ const PRIVATE_KEY = /^AGE-SECRET-KEY-/i;
 export function ageIdentityOption() {
   return new Option(
     "--age-identity <file>",
-    "the private keys of encrypted backups, from age-keygen",
-  );
+    "the private keys of encrypted backups, from age-keygen; may be repeated",
+  ).argParser((path, earlier: string[] = []) => [...earlier, path]);
 }
 
 export function ageRecipientOption() {
@@ -34,13 +34,18 @@ export async function encryptionFor(
   return encryption;
 }
 
-/** Reads the private keys in a file. No error contains a key. */
 export async function readIdentities(
   context: Context,
-  path: string | undefined,
+  paths: readonly string[] = [],
 ): Promise<string[]> {
-  if (path === undefined) return [];
-  if (PRIVATE_KEY.test(path)) {
+  const keys: string[] = [];
+  for (const path of paths) keys.push(...await keysIn(context, path));
+  return keys;
+}
+
+/** Reads the private keys in a file. No error contains a key. */
+async function keysIn(context: Context, path: string): Promise<string[]> {
+  if (/AGE-SECRET-KEY-1/i.test(path)) {
     throw usageError("--age-identity takes the name of a file, not a key");
   }
   const fail = (problem: string) => new CommandError(`${printableText(path)}: ${problem}`);

@@ -4,8 +4,10 @@ import { Option } from "@commander-js/extra-typings";
 import {
   type BackupStore,
   chainsOf,
+  CHANGES_FOLDER,
   type ClusterFiles,
   listClusters,
+  listFiles,
   parseChangeFileName,
   replayTo,
   type RestoreTarget,
@@ -15,7 +17,7 @@ import {
   type Verification,
   verifyCluster,
 } from "../../backup/mod.ts";
-import { type Moment, printableText, timeText } from "../../base/mod.ts";
+import { type BackupLocation, type Moment, printableText, timeText } from "../../base/mod.ts";
 import type { Context } from "../context.ts";
 import { CommandError, ignoreDiskError, orThrow, usageError } from "../error.ts";
 import { warn } from "../io/messages.ts";
@@ -33,14 +35,19 @@ import {
 export type PlaceFlags = {
   readonly at?: Moment | undefined;
   readonly clusterId?: string | undefined;
-  readonly ageIdentity?: string | undefined;
+  readonly ageIdentity?: readonly string[] | undefined;
 };
 
 export type BackupRequest = PlaceFlags & Pick<BackupReadOptions, "argument" | "config"> & {
   readonly signal: AbortSignal;
 };
 
-export type Place = { readonly store: BackupStore; readonly clusters: readonly ClusterFiles[] };
+export type Place = {
+  readonly store: BackupStore;
+  readonly all: readonly ClusterFiles[];
+  /** Those that `--cluster-id` leaves. */
+  readonly clusters: readonly ClusterFiles[];
+};
 
 export function atOption(context: Context) {
   return momentOption(
@@ -72,17 +79,25 @@ export async function findPlace(
     interruptBy(signal, store);
     const listed = await listClusters(store);
     if (listed.ok && listed.value.length > 0) {
-      return { store, clusters: selected(listed.value, clusterId, shown) };
+      return { store, all: listed.value, clusters: selected(listed.value, clusterId, shown) };
     }
     // An object with an unusual name may be a backup, also if it is not allowed to list.
     if (isDirectory || !name.includes(".")) {
       orThrow(listed);
-      if (isDirectory || name === "" || at !== undefined) throw new CommandError(noBackups(shown));
+      const isPlace = isDirectory || name === "" || at !== undefined ||
+        await isPrefix(store, location);
+      if (isPlace) throw new CommandError(noBackups(shown));
     }
   }
   if (at === undefined && clusterId === undefined) return undefined;
   const flag = at === undefined ? "--cluster-id" : "--at";
   throw usageError(`${flag} needs the directory or bucket of the backups, and ${shown} is none`);
+}
+
+async function isPrefix(store: BackupStore, location: BackupLocation): Promise<boolean> {
+  if (location.kind === "s3" && location.key === "") return true;
+  const changes = await listFiles(store.folder(CHANGES_FOLDER));
+  return changes.ok && changes.value.length > 0;
 }
 
 function isDirectoryAt({ ports: { disk } }: Context, path: string): boolean {
@@ -92,7 +107,7 @@ function isDirectoryAt({ ports: { disk } }: Context, path: string): boolean {
 }
 
 function noBackups(place: string): string {
-  return `${place} has no backup with a name that Keva has given it; name one file, or another place`;
+  return `${place} has no full backup with a name that Keva has given it; name one file, or another place`;
 }
 
 function selected(
@@ -120,27 +135,42 @@ function extentOf(files: ClusterFiles) {
   return { from: (chains[0] as Chain).base, to: chains.at(-1) as Chain };
 }
 
-/** The only cluster that can be meant. An empty new cluster may well have the newest backups. */
-function clusterAt({ store, clusters }: Place, target: RestoreTarget | undefined): ClusterFiles {
-  const fitting = clusters.length === 1 ? clusters : clusters.filter((files) => {
-    if (target === undefined) return true;
-    const { from, to } = extentOf(files);
-    // Names have only whole seconds.
-    return typeof target === "number"
-      ? from.revision <= target && target <= to.last
-      : from.atMs <= target.timeMs && target.timeMs < to.atMs + 1_000;
-  });
-  if (fitting.length === 1) return fitting[0] as ClusterFiles;
+/** None is guessed, because an empty new cluster or a neighbour may have the newest backups. */
+function onlyCluster({ store, clusters }: Place): ClusterFiles {
+  if (clusters.length === 1) return clusters[0] as ClusterFiles;
+  const place = printableText(store.location);
   throw new CommandError(
-    `${printableText(store.location)} has backups of several clusters; choose one:\n${
-      listOf(clusters)
-    }`,
+    `${place} has backups of several clusters; choose one:\n${listOf(clusters)}`,
   );
+}
+
+/** Warns of signs that the newest files are not the newest state. */
+export function warnOfLaterState(context: Context, { full, trace }: ClusterFiles): void {
+  if (trace !== undefined) {
+    warn(context, `${trace} shows later changes, but their file is not in the folder changes`);
+  }
+  const newest = full.at(-1);
+  const later = full.find(({ revision, atMs }) =>
+    revision < newest!.revision && atMs > newest!.atMs + 60_000
+  );
+  if (later !== undefined) {
+    warn(context, `${later.file} is dated later than ${newest?.file}, whose revision is higher`);
+  }
+}
+
+function targetOf(
+  { ports: { clock } }: Context,
+  at: Moment | undefined,
+): RestoreTarget | undefined {
+  const isAge = typeof at === "object" && "ageMs" in at;
+  return isAge ? { timeMs: Math.max(0, clock.wallTime() - at.ageMs) } : at;
 }
 
 type Use = {
   /** Names a folder for values that do not fit in memory. By default it is a temporary one. */
   readonly scratchPath?: () => string;
+  /** May refuse the cluster that is taken from a place. */
+  readonly checkChoice?: (chosen: ClusterFiles, all: readonly ClusterFiles[]) => void;
   /** How often the backup will be read. */
   readonly copies: number;
 };
@@ -156,10 +186,9 @@ export async function withBackup<T>(
   const stored = { argument, config, signal, identities };
   const place = await findPlace(context, request);
   if (place === undefined) return await use(stored);
-  const target = typeof at === "object" && "ageMs" in at
-    ? { timeMs: Math.max(0, context.ports.clock.wallTime() - at.ageMs) }
-    : at;
-  const files = clusterAt(place, target);
+  const [target, files] = [targetOf(context, at), onlyCluster(place)];
+  request.checkChoice?.(files, place.all);
+  if (target === undefined) warnOfLaterState(context, files);
   return await withScratch(context, scratchPath?.(), async (scratch) => {
     const replayed = await withCounter(context, signal, (options) =>
       replayTo(target, {
@@ -172,6 +201,10 @@ export async function withBackup<T>(
         onSkipped: (reason) =>
           warn(context, reason.replace(/use another backup$/, "trying the one before")),
       }));
+    const isFuture = typeof target === "object" && target.timeMs > context.ports.clock.wallTime();
+    if (!replayed.ok && isFuture) {
+      throw new CommandError(`that time is in the future\n${replayed.error}`);
+    }
     const { head, timeMs, copies: images } = orThrow(replayed);
     const open = () => {
       const image = images.pop() as typeof images[number];

@@ -1,12 +1,13 @@
 /** Makes a data directory from a backup, for `keva restore`, `init --from` and `recover`. */
 
-import type { RestorableBackup } from "../../backup/mod.ts";
+import type { ClusterFiles, RestorableBackup } from "../../backup/mod.ts";
 import { bytesText, DiskError, listText, printableText } from "../../base/mod.ts";
 import type { Config } from "../../config/mod.ts";
+import { REVISIONS_SKIPPED } from "../../members/mod.ts";
 import { type RestoredNode, restoreNode, type RestoreOptions } from "../../node/mod.ts";
 import { nodeHostAndPorts } from "../config/config_file.ts";
 import type { Context } from "../context.ts";
-import { describeError } from "../error.ts";
+import { CommandError, describeError } from "../error.ts";
 import { IncompleteCleanupError, runInterruptibly } from "../io/interruption.ts";
 import { warn } from "../io/messages.ts";
 import { type PlaceFlags, withBackup } from "./backup_place.ts";
@@ -95,6 +96,7 @@ export function restoreConfiguredNode(
   const source = { argument, at, clusterId, ageIdentity, config: config.backup };
   const scratch = {
     copies: 1,
+    ...request.afterRevision === undefined && { checkChoice: checkNotRestoredBefore },
     scratchPath: () => {
       checkUnused(context, directory);
       return `${directory}/replay.tmp`;
@@ -109,5 +111,19 @@ export function restoreConfiguredNode(
         const restored = await restoreDirectory(context, backup, { ...request, ...node, signal });
         return { ...restored, moment: stored.moment };
       }),
+  );
+}
+
+/** A cluster that was restored from the same backups has used the revisions that come next. */
+function checkNotRestoredBefore(chosen: ClusterFiles, all: readonly ClusterFiles[]): void {
+  const restoresOf = (revision: number) => Math.floor(revision / REVISIONS_SKIPPED);
+  const highestOf = ({ full }: ClusterFiles) => full.at(-1)?.revision ?? 0;
+  const highest = Math.max(
+    ...all.filter(({ cluster }) => cluster === chosen.cluster).map(highestOf),
+  );
+  if (restoresOf(highest) <= restoresOf(highestOf(chosen))) return;
+  throw new CommandError(
+    "the place also has backups of a restored cluster of this name, whose revisions must not be " +
+      `used again; add --after-revision ${highest}`,
   );
 }

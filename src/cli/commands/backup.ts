@@ -10,7 +10,7 @@ import {
   pathInStore,
   storedName,
 } from "../../backup/mod.ts";
-import { OutputError, printableText } from "../../base/mod.ts";
+import { OutputError, printableText, unlessAborted } from "../../base/mod.ts";
 import type { BackupStream, KevaClient } from "../../client/mod.ts";
 import type { Context } from "../context.ts";
 import { usageError } from "../error.ts";
@@ -111,12 +111,12 @@ function printCommand(context: Context) {
       const prefix = parsePrefix(text, options);
       let lines = "";
       let isFirst = true;
-      const emit = async (items: Iterable<ExportedItem>) => {
+      const emit = async (items: Iterable<ExportedItem>, signal: AbortSignal) => {
         for (const item of items) {
           lines += formatItem(item, isFirst);
           isFirst = false;
           if (lines.length < PRINTED_CHARACTERS) continue;
-          await context.stdout.send(lines);
+          await unlessAborted(context.stdout.send(lines), signal);
           lines = "";
         }
       };
@@ -126,7 +126,11 @@ function printCommand(context: Context) {
         (signal) =>
           withBackup(context, { ...options, argument: path, signal, copies: 2 }, (stored) => {
             if (stored.moment) printNotice(context, `as of ${momentText(context, stored.moment)}`);
-            return readBackupItems(context, { stored, prefix, emit });
+            return readBackupItems(context, {
+              stored,
+              prefix,
+              emit: (items) => emit(items, signal),
+            });
           }),
       );
       await context.stdout.send(lines);
@@ -163,7 +167,7 @@ async function save(context: Context, keva: KevaClient, { target, ...how }: Targ
   const atMs = context.ports.clock.wallTime();
   const backup = await keva.backup({ signal: how.signal });
   const { cluster, revision } = backup;
-  const id = backup.origin ?? backup.clusterId;
+  const id = backup.backupId ?? backup.origin ?? backup.clusterId;
   const name = given || storedName(backupName({ cluster, id, revision, atMs }), how.encryption);
   const chunks = received(context, backup);
   const { size, digest, sizeBytes } = await saveBackupTo(context, { store, name, chunks, ...how });

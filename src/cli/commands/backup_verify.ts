@@ -10,7 +10,13 @@ import {
 } from "../../backup/mod.ts";
 import { printableText, timeText } from "../../base/mod.ts";
 import { ageIdentityOption, readIdentities } from "../backup/age_keys.ts";
-import { clusterIdOption, findPlace, type Place, verifyFiles } from "../backup/backup_place.ts";
+import {
+  clusterIdOption,
+  findPlace,
+  type Place,
+  verifyFiles,
+  warnOfLaterState,
+} from "../backup/backup_place.ts";
 import {
   backupDisplayName,
   backupLocation,
@@ -105,6 +111,7 @@ async function verifyPlace(
         `left out for lack of a checksum file or --age-identity: ${unchecked}${others}`,
       );
     }
+    warnOfLaterState(context, files);
     faults.push(...found.faults);
   }
   if (faults.length === 0) return;

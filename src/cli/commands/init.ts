@@ -167,6 +167,9 @@ async function setUp(context: Context, options: InitOptions): Promise<NodeStartF
   openStartupLog(context, { configFile, set });
   const stage = withDataDirectoryErrors(() => stageOf(context, options));
   const news = stage === "empty" ? await prepare(context, options, draftFile) : [];
+  const restored = options.from === undefined
+    ? undefined
+    : readInitState(context, directory)?.restored;
   const file = stage === "complete" ? configFile : draftFile;
   const nodeIdentity = options.name ?? (firstNodeInConfig(context, file) as NewNode).name;
   const start = { configFile, nodeIdentity, workingDirectory: directory, set };
@@ -184,6 +187,7 @@ async function setUp(context: Context, options: InitOptions): Promise<NodeStartF
     serveCommandText(context, start),
     addressesText(config),
     ...news,
+    ...restored === undefined ? [] : [restored],
   ];
   context.stdout.write(lines.map((line) => `${printableText(line)}\n`).join(""));
   return start;
@@ -223,7 +227,8 @@ function stageOf(
   if (!hasConfig && !hasData) return "empty";
   const isSame = JSON.stringify(sourceOf(options)) === JSON.stringify(sourceOf(saved ?? {}));
   if (from !== undefined && !isSame) {
-    throw refusal("has a cluster already, so nothing was restored", "leave out --from");
+    const error = refusal("has a cluster already, so nothing was restored", "leave out --from");
+    throw saved?.restored ? new CommandError(`${error.message}\n${saved.restored}`) : error;
   }
   return hasConfig ? "complete" : "begun";
 }
@@ -271,13 +276,16 @@ async function prepare(
   await readOrCreateKey(context, config);
   const removed = removeUnfinishedRestore({ disk: context.ports.disk, path: directory });
   if (!removed.ok) throw new CommandError(describeStorageError(removed.error));
+  if (from !== undefined) {
+    const restored = await restore(context, config, { ...options, from });
+    await writeInitState(context, directory, { ...sourceOf(options), restored });
+  }
   const change = `For another address, edit ${directory}/${CONFIG_FILE} and repeat this command.`;
   return [
     ...others.length > 0 ? [`This machine also has ${listText(others)}. ${change}`] : [],
     ...given === undefined && isLoopback(host)
       ? [`Only this machine can reach it, because the machine has no other address. ${change}`]
       : [],
-    ...from === undefined ? [] : [await restore(context, config, { ...options, from })],
   ];
 }
 

@@ -83,7 +83,10 @@ export function revertCommand(context: Context) {
         job,
         keysMax: dryRun ? Infinity : SHOWN_KEYS_MAX,
       });
-      if (count === 0) return stdout.write(`There is nothing to revert to revision ${since}.\n`);
+      if (count === 0) {
+        const hint = selection.key ? " For all keys that begin with it, add --prefix." : "";
+        return stdout.write(`There is nothing to revert to revision ${since}.${hint}\n`);
+      }
       if (dryRun) {
         return context.stderr.write(`to do exactly this: ${revertCommandText(job, job)}\n`);
       }

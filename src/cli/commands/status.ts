@@ -188,7 +188,9 @@ function lossNote({ continuous }: BackupState): string[] {
   const reach = restorable
     ? `Revisions ${restorable.first} to ${restorable.last} can be restored. `
     : "";
-  const loss = lossMs === 0 ? "no write" : `the writes of ${durationText(Math.max(lossMs, 1_000))}`;
+  const loss = lossMs === 0
+    ? "no write"
+    : `the writes of up to ${durationText(Math.max(lossMs, 2_000))}`;
   return [`${reach}Losing all nodes now would lose ${loss}${problem ? `: ${problem}` : ""}.`];
 }
 

@@ -21,6 +21,8 @@ export type InitSource = {
 };
 
 export type InitState = InitSource & {
+  /** What was restored, as a sentence. */
+  readonly restored?: string;
   readonly join?: PrintedInvitation | undefined;
   readonly login?: PrintedInvitation | undefined;
   /** The invitation for nodes was used or withdrawn. */

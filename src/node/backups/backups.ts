@@ -14,7 +14,7 @@ import {
   type StoredBackup,
   StoreError,
 } from "../../backup/mod.ts";
-import { err, hex, limits, type Result, untilDeadline } from "../../base/mod.ts";
+import { err, hex, limits, type Result, untilDeadline, utf8 } from "../../base/mod.ts";
 import { recentClockJumpsTotalMs } from "../../kv/mod.ts";
 import { storedRegistry } from "../../members/mod.ts";
 import { memberIds, type NodeId } from "../../raft/mod.ts";
@@ -23,6 +23,7 @@ import type { BackupStatus, LastBackup, NodeStatus } from "../../wire/mod.ts";
 import type { NodeContext } from "../context.ts";
 import type { ClusterTime } from "../cluster_time.ts";
 import { checkReadiness, type ClusterView } from "../cluster_view.ts";
+import { backupIdOf } from "./backup_id.ts";
 import { ContinuousBackup } from "./continuous.ts";
 import {
   isNewer,
@@ -73,6 +74,8 @@ export class Backups {
   readonly #plan: ScheduledBackupSettings;
   /** The cluster id, which is derived from the name, so other clusters may have it too. */
   readonly #clusterId: string;
+  /** Stands for the public keys of this node, if it has any. */
+  readonly #keys: { readonly keysId?: string };
   readonly #keeper: ScheduledBackupManager;
   readonly #pace: Pacer;
   #closed = false;
@@ -101,6 +104,8 @@ export class Backups {
     this.#context = context;
     this.#plan = plan;
     this.#clusterId = hex(directory.identity.cluster);
+    const recipients = plan.encryption?.recipients.toSorted().join() ?? "";
+    this.#keys = recipients ? { keysId: hex(hash.sha256(utf8(recipients)).subarray(0, 4)) } : {};
     this.#pace = new Pacer(clock);
     this.#keeper = new ScheduledBackupManager({
       plan,
@@ -108,6 +113,7 @@ export class Backups {
       log,
       cluster,
       origin: () => context.origin() as string,
+      backupId: this.#backupId,
       sharedId: this.#clusterId,
       originIn: ({ head, records }) => storedRegistry(records, hex(head.cluster))?.origin,
       pause: () => this.#pause(),
@@ -116,6 +122,7 @@ export class Backups {
       plan,
       keeper: this.#keeper,
       last: () => this.#last,
+      backupId: this.#backupId,
       nowMs: () => this.#nowMs(),
       onRecovered: () => this.#retryAt = 0,
     });
@@ -127,7 +134,7 @@ export class Backups {
     const continuous = this.continuous?.status;
     return {
       everyMs: this.#plan.everyMs,
-      ...Boolean(this.#plan.encryption?.recipients.length) && { isEncrypted: true },
+      ...this.#keys,
       ...continuous && { continuous },
       ...last !== undefined && { last },
       ...this.#job !== undefined && { job: this.#job },
@@ -149,13 +156,15 @@ export class Backups {
   beginStop(): void {
     this.#closed = true;
     this.#closeAt ??= this.#context.clock.now() + CLOSE_TIMEOUT_MS;
-    this.#keeper.interrupt();
+    // Otherwise the store is left working, because the last changes may need to list it.
+    if (this.#job?.isRunning) this.#keeper.interrupt();
     this.continuous?.beginStop();
   }
 
   /** Aborts all work, and waits briefly until its incomplete files are removed. */
   async close(): Promise<void> {
     this.beginStop();
+    this.#keeper.interrupt();
     const running = Promise.all([this.#making, this.continuous?.close()]);
     await untilDeadline(this.#context.clock, running, this.#closeAt as number);
   }
@@ -180,14 +189,23 @@ export class Backups {
   }
 
   #learn(last: LastBackup | undefined): void {
-    if (last !== undefined && this.#isOwn(last) && isNewer(last, this.#learned)) {
+    if (last !== undefined && this.#isOwn(last) && isNewer(last, this.#ownLearned)) {
       this.#learned = last;
     }
   }
 
   /** Whether the backup is of this cluster. Keva 0.1.0 also reports those of same-named ones. */
   #isOwn({ by, path }: LastBackup): boolean {
-    return by !== "" || (this.#context.origin() !== null && this.#keeper.hasOwnName(path));
+    const origin = this.#context.origin();
+    if (origin === null) return by !== "";
+    return (by !== "" && this.#backupId() === origin) || this.#keeper.hasOwnName(path);
+  }
+
+  readonly #backupId = (): string =>
+    backupIdOf(this.#context.state(), this.#context.origin() as string);
+
+  get #ownLearned(): LastBackup | undefined {
+    return this.#learned && this.#isOwn(this.#learned) ? this.#learned : undefined;
   }
 
   get #recorded(): LastBackup | undefined {
@@ -197,7 +215,7 @@ export class Backups {
 
   get #last(): LastBackup | undefined {
     const recorded = this.#recorded;
-    const learned = this.#learned;
+    const learned = this.#ownLearned;
     return learned !== undefined && isNewer(learned, recorded) ? learned : recorded;
   }
 
@@ -244,13 +262,15 @@ export class Backups {
     const { time } = this.#context;
     // After a restart, cluster time may leap forward to the wall clocks. Backups wait until the log
     // has recorded that leap, or old backups would be deleted as if the time had really passed.
-    if (!time.isKnown || time.jump !== null) return false;
+    if (!time.isKnown || time.jump !== null || this.continuous?.isLooking) return false;
     const ageMs = this.#nowMs() - (this.#last?.atMs ?? 0);
     // A negative age means that clocks were set back while the cluster was down, and counts as due.
     const isOld = ageMs >= this.#plan.everyMs || ageMs < 0;
     const [now, { scheduled, forGap }] = [this.#context.clock.now(), this.#notBefore];
-    const hasGap = this.continuous?.needsFullBackup ?? false;
-    return now >= this.#retryAt && ((isOld && now >= scheduled) || (hasGap && now >= forGap));
+    // After a change of keys, one key must be enough to restore the newest state.
+    const hasOtherKeys = this.#last?.keysId !== this.#keys.keysId;
+    const isNeeded = this.continuous?.needsFullBackup || hasOtherKeys || !this.#last;
+    return now >= this.#retryAt && ((isOld && now >= scheduled) || (isNeeded && now >= forGap));
   }
 
   /** Looks in the backup store for the newest backup, which nodes may forget in a restart. */
@@ -269,7 +289,8 @@ export class Backups {
     const { self, raft } = this.#context;
     const able = nodes.filter((status) =>
       status.id === self ||
-      (status.backup !== undefined && checkReadiness(status, raft.commit - LAG_MAX) === null)
+      (status.backup !== undefined && status.backup.keysId === this.#keys.keysId &&
+        checkReadiness(status, raft.commit - LAG_MAX) === null)
     );
     if (able.every(({ id }) => this.#failed.has(id))) this.#failed.clear();
     const last = this.#last?.by;
@@ -282,13 +303,16 @@ export class Backups {
     const { job } = (await this.#ask(task.by))?.backup ?? {};
     if (job?.id === task.id) {
       if (job.isRunning) this.#task = { ...task, since: this.#context.clock.now() };
-      else this.#ended(task, job.problem);
+      else this.#ended(task, job);
     } else if (this.#context.clock.now() > task.since + BEGIN_MS_MAX) {
-      this.#ended(task, "it does not answer");
+      this.#ended(task, { problem: "it does not answer" });
     }
   }
 
-  #ended({ by, begunAt }: Task, problem: string | undefined): void {
+  #ended(
+    { by, begunAt }: Task,
+    { problem, isStoreFull }: Pick<Job, "problem" | "isStoreFull">,
+  ): void {
     this.#task = undefined;
     if (problem === undefined) {
       this.#failed.clear();
@@ -301,6 +325,8 @@ export class Backups {
       this.#notBefore = { scheduled: now + this.#plan.everyMs / 2, forGap };
       return void this.#record();
     }
+    // After the first failure, the node has deleted the changes before the last backup.
+    if (isStoreFull && this.#failures > 0) this.continuous?.makeRoom();
     this.#failed.add(by);
     this.#problem = `${by}: ${problem}`;
     const pauseMs = Math.min(RETRY_MS_MIN * 2 ** this.#failures++, this.#plan.everyMs);
@@ -310,7 +336,7 @@ export class Backups {
   /** Writes the last known backup into the replicated state, if the format level allows it. */
   async #record(): Promise<void> {
     const { state, execute } = this.#context;
-    const last = this.#learned;
+    const last = this.#ownLearned;
     if (last === undefined || state().level < SETTINGS_FORMAT_LEVEL) return;
     if (!isNewer(last, this.#recorded)) return;
     // A failure is ignored, because the leader's next periodic check tries again.
@@ -333,7 +359,7 @@ export class Backups {
     if (made.ok) {
       const ms = Math.round(clock.now() - startedAt);
       log.info("backup made", { path: made.value.path, revision: made.value.revision, ms });
-      this.#learn({ ...made.value, by: self });
+      this.#learn({ ...made.value, by: self, ...this.#keys });
     } else log.error("backup failed", { reason: made.error });
     // Old backups are deleted after a failure too, because a full disk may be the reason.
     if (!this.#closed && time.isKnown) {
@@ -341,7 +367,12 @@ export class Backups {
       if (!pruned.ok) log.warn("old backups not deleted", { reason: pruned.error });
       else if (pruned.value > 0) log.info("old backups deleted", { count: pruned.value });
     }
-    this.#job = { id, isRunning: false, ...!made.ok && { problem: made.error } };
+    this.#job = {
+      id,
+      isRunning: false,
+      ...!made.ok && { problem: made.error },
+      ...!made.ok && this.#keeper.isStoreFull && { isStoreFull: true },
+    };
     // Copying and checking a backup takes tens of MiB, so this returns them to the system.
     if (!this.#closed) node.ports.process.returnMemory?.();
   }

@@ -7,16 +7,18 @@
  */
 
 import {
+  type ChangeFile,
   type ChangeKeeper,
   pathInStore,
   type ScheduledBackupManager,
   type ScheduledBackupSettings,
   unbrokenSince,
 } from "../../backup/mod.ts";
-import { err, ok, type Result } from "../../base/mod.ts";
+import { err, limits, ok, type Result } from "../../base/mod.ts";
 import type { Index } from "../../raft/mod.ts";
 import type { ContinuousBackupStatus, LastBackup } from "../../wire/mod.ts";
 import type { NodeContext } from "../context.ts";
+import { isOfOtherHistory, newBackupIdCommand, termMarkAt } from "./backup_id.ts";
 import { committedEntries, hasLogAfter, LOG_GONE } from "./committed_log.ts";
 
 export type ChangeWriterOptions = {
@@ -26,8 +28,8 @@ export type ChangeWriterOptions = {
   readonly last: () => LastBackup;
   readonly nowMs: () => number;
   readonly pause: () => Promise<void>;
-  /** On the monotonic clock, until when all writes are known to be saved. */
-  readonly savedAt: number;
+  /** What earlier leaders have saved. `savedAt` is on the monotonic clock. */
+  readonly reported: { readonly revision: Index; readonly savedAt: number };
 };
 
 /** The change files have the entries after `since` up to `through`, which was the last at `at`. */
@@ -35,7 +37,10 @@ type Run = { readonly since: Index; readonly through: Index; readonly at: number
 
 /** A network share may show a new file late, so the last one that was seen counts for this long. */
 const UNSEEN_MS_MAX = 120_000;
-const LOOK_AGAIN_MS = 20_000;
+/** The change files that lead up to a backup may begin so much earlier. */
+const CHANGES_LAG_MS_MAX = 300_000;
+/** How often the place is listed. A rarer full backup has more change files after it. */
+const LOOK = { msMin: 30_000, perBackup: 120, unseenMs: 20_000 };
 
 export class ChangeWriter {
   readonly #context: NodeContext;
@@ -43,8 +48,12 @@ export class ChangeWriter {
   /** The newest full backup that this node has seen in its place. */
   #base: LastBackup | undefined;
   /** The last backup, if it is not there. `isLost` means that it should be. */
-  #unseen: { path: string; since: number; lookAt: number; isLost: boolean } | undefined;
+  #unseen: { path: string; since: number; isLost: boolean } | undefined;
   #hasFoundLost = false;
+  #hasLooked = false;
+  #lookedFor = "";
+  #lookAt = 0;
+  #mustMakeRoom = false;
   #run: Run | undefined;
   #restorable: Index = 0;
   #savedAt: number;
@@ -53,7 +62,7 @@ export class ChangeWriter {
   constructor(context: NodeContext, options: ChangeWriterOptions) {
     this.#context = context;
     this.#options = options;
-    this.#savedAt = options.savedAt;
+    this.#savedAt = Math.max(options.reported.savedAt, this.#momentOf(options.last().atMs));
   }
 
   get status(): ContinuousBackupStatus {
@@ -69,6 +78,11 @@ export class ChangeWriter {
       ...base && { restorable: { first: base.revision, last: this.#restorable } },
       ...problem !== undefined && { problem },
     };
+  }
+
+  /** Whether the place was searched for another history, or has failed. */
+  get hasLooked(): boolean {
+    return this.#hasLooked;
   }
 
   get isFailing(): boolean {
@@ -96,70 +110,117 @@ export class ChangeWriter {
     if (this.#isComplete) this.#savedAt = this.#context.clock.now();
   }
 
-  /** Saves what is new. Calls must not overlap. */
-  async work(): Promise<void> {
-    const { log, isStopped } = this.#context;
-    const found = await this.#findBase();
-    const saved = found.ok ? await this.#save() : found;
-    if (isStopped()) return;
-    if (!saved.ok && !this.isFailing) log.error("changes not backed up", { reason: saved.error });
-    if (saved.ok && this.isFailing) log.info("changes backed up again");
-    this.#problem = saved.ok ? undefined : saved.error;
+  /** Has the changes deleted if they have stalled, because the place is too full for a backup. */
+  makeRoom(): void {
+    this.#mustMakeRoom = this.isFailing || this.needsFullBackup;
   }
 
-  async #findBase(): Promise<Result<void, string>> {
-    const { clock, self } = this.#context;
-    const { plan: { store }, keeper } = this.#options;
+  /** Saves what is new. `isLast` leaves out all that can wait. Calls must not overlap. */
+  async work({ isLast }: { readonly isLast: boolean }): Promise<void> {
+    const { log, isStopped } = this.#context;
+    let done = isLast && this.#run !== undefined ? ok() : await this.#look();
+    if (done.ok && this.#mustMakeRoom && !isLast) done = await this.#deleteChanges();
+    if (done.ok) done = await this.#save();
+    if (isStopped()) return;
+    if (!done.ok && !this.isFailing) log.error("changes not backed up", { reason: done.error });
+    if (done.ok && this.isFailing) log.info("changes backed up again");
+    this.#problem = done.ok ? undefined : done.error;
+    this.#hasLooked = true;
+  }
+
+  /** Finds the last backup in the place, and checks from time to time that its chain is still there. */
+  async #look(): Promise<Result<void, string>> {
+    const { clock, linearize, state } = this.#context;
+    const { plan, keeper, changes } = this.#options;
     const last = this.#options.last();
-    const unseen = this.#unseen?.path === last.path ? this.#unseen : undefined;
-    if (last.path === this.#base?.path || clock.now() < (unseen?.lookAt ?? 0)) return ok();
-    const listed = await keeper.list();
-    if (!listed.ok) return listed;
-    const name = last.path.slice(last.path.lastIndexOf("/") + 1);
-    const at = listed.value.findIndex(({ file }) => file === name);
-    if (at === -1) {
-      const mayBeLocal = !store.location.startsWith("s3://") && last.by !== self &&
-        last.path === pathInStore(store, name);
-      // Only one backup is replaced, because the nodes may have been given different places.
-      const isLost = unseen?.isLost ?? (!mayBeLocal && !this.#hasFoundLost);
-      this.#hasFoundLost ||= isLost;
-      const since = this.#unseen?.since ?? clock.now();
-      this.#unseen = { path: last.path, since, lookAt: clock.now() + LOOK_AGAIN_MS, isLost };
-      if (isLost || clock.now() >= since + UNSEEN_MS_MAX) this.#base = this.#run = undefined;
-      return ok();
+    if (last.path === this.#lookedFor && clock.now() < this.#lookAt) return ok();
+    const full = await keeper.list();
+    if (!full.ok) return full;
+    const isThere = full.value.some(({ file }) => file === nameOf(last));
+    const earlier = full.value.findLast(({ revision, atMs }) =>
+      revision < last.revision && atMs < last.atMs - CHANGES_LAG_MS_MAX
+    );
+    const files = await changes.after(earlier?.revision ?? 0);
+    if (!files.ok) return files;
+    const isForeign = () =>
+      full.value.some(({ revision }) => revision > state().applied) ||
+      files.value.some((file) => isOfOtherHistory(this.#context, file));
+    if (isForeign()) {
+      // A later leader may have written these files.
+      const current = await linearize(clock.now() + limits.requestTimeoutMs);
+      if (!current.ok) return err(current.error.reason);
+      if (isForeign()) return await this.#leaveOtherHistory();
     }
-    if (this.#run === undefined) {
-      // The change files may lag behind the last backup, so the search begins at the one before.
-      const run = await this.#findRun(last, listed.value[at - 1]?.revision ?? 0);
-      if (!run.ok) return run;
-      this.#run = run.value;
-    }
+    const pauseMs = !isThere ? LOOK.unseenMs : Math.max(LOOK.msMin, plan.everyMs / LOOK.perBackup);
+    [this.#lookedFor, this.#lookAt] = [last.path, clock.now() + pauseMs];
+    if (!isThere) return ok(this.#noteUnseen(last));
+    const run = this.#run ?? await this.#findRun(last, files.value);
+    const since = Math.max(run.since, unbrokenSince(files.value, run.through));
     [this.#base, this.#unseen, this.#hasFoundLost] = [last, undefined, false];
-    this.#advance(this.#run);
+    if (since > Math.max(run.since, last.revision)) this.#forgetChanges();
+    this.#advance(since > last.revision ? { ...run, since } : run);
     return ok();
   }
 
+  async #leaveOtherHistory(): Promise<Result<void, string>> {
+    const { clock, execute, log } = this.#context;
+    [this.#base, this.#run] = [undefined, undefined];
+    const command = newBackupIdCommand(this.#context);
+    const stored = await execute(command, clock.now() + limits.requestTimeoutMs);
+    if (!stored.ok) return err(stored.error.reason);
+    log.warn("the place has backups of another history of this cluster; new ones get another ID");
+    return ok();
+  }
+
+  #noteUnseen(last: LastBackup): void {
+    const { clock, self } = this.#context;
+    const { store } = this.#options.plan;
+    const mayBeLocal = !store.location.startsWith("s3://") && last.by !== self &&
+      last.path === pathInStore(store, nameOf(last)) && last.path !== this.#base?.path;
+    // Only one backup is replaced, because the nodes may have been given different places.
+    const isLost = last.path === this.#unseen?.path
+      ? this.#unseen.isLost
+      : !mayBeLocal && !this.#hasFoundLost;
+    this.#hasFoundLost ||= isLost;
+    const since = this.#unseen?.since ?? clock.now();
+    this.#unseen = { path: last.path, since, isLost };
+    if (!isLost && clock.now() < since + UNSEEN_MS_MAX) return;
+    this.#forgetChanges();
+    this.#base = this.#run = undefined;
+  }
+
   /** Finds out how far earlier leaders have got. */
-  async #findRun(base: LastBackup, after: Index): Promise<Result<Run, string>> {
-    const { changes } = this.#options;
-    const files = await changes.after(after);
-    if (!files.ok) return files;
-    const newest = files.value.at(-1);
+  async #findRun(base: LastBackup, files: readonly ChangeFile[]): Promise<Run> {
+    const { changes, reported } = this.#options;
+    const newest = files.at(-1);
+    if (newest === undefined) return this.#runFrom(base);
     const runTo = (through: Index): Run => {
-      const atMs = files.value.find(({ last }) => last === through)?.atMs ?? 0;
-      return { since: unbrokenSince(files.value, through), through, at: this.#momentOf(atMs) };
+      const atMs = files.find(({ last }) => last === through)?.atMs ?? 0;
+      return { since: unbrokenSince(files, through), through, at: this.#momentOf(atMs) };
     };
-    // Later revisions can only be from a copy of this cluster, or from a leader after this one.
-    if (newest !== undefined && newest.last > this.#context.state().applied) {
-      return ok(this.#runFromNow());
-    }
-    if (newest !== undefined) {
-      // The writer of the newest file may yet remove it, but had checked those before.
-      const checked = newest.first - 1;
-      if (await hasLogAfter(this.#context, checked)) return ok(runTo(checked));
-      if (await changes.isSound(newest)) return ok(runTo(newest.last));
-    }
-    return ok(this.#runFrom(base));
+    // The writer of the newest file may yet remove it, unless it has reported it as saved.
+    const checked = files.some(({ last }) => last === reported.revision)
+      ? Math.max(reported.revision, newest.first - 1)
+      : newest.first - 1;
+    if (await hasLogAfter(this.#context, checked)) return runTo(checked);
+    return await changes.isSound(newest) ? runTo(newest.last) : this.#runFrom(base);
+  }
+
+  async #deleteChanges(): Promise<Result<void, string>> {
+    const { changes } = this.#options;
+    const all = await changes.all();
+    if (!all.ok) return all;
+    this.#context.log.warn("saved changes deleted, to make room for a full backup");
+    this.#mustMakeRoom = false;
+    this.#forgetChanges();
+    this.#run &&= this.#runFromNow();
+    return await changes.remove(all.value.map(({ name }) => name));
+  }
+
+  /** Only the last full backup is left. */
+  #forgetChanges(): void {
+    const { revision, atMs } = this.#base ?? this.#options.last();
+    [this.#restorable, this.#savedAt] = [revision, this.#momentOf(atMs)];
   }
 
   async #save(): Promise<Result<void, string>> {
@@ -186,7 +247,7 @@ export class ChangeWriter {
       digest: kv.digest(),
       reversals: kv.timeSetting.reversals ?? [],
       entries: committedEntries(this.#context, { first: through + 1, last: index }, pause),
-    }, { atMs: nowMs(), isStart: since === through });
+    }, { atMs: nowMs(), termMark: termMarkAt(this.#context, index), isStart: since === through });
     if (saved.ok) this.#advance({ since, through: index, at });
     // An entry in the middle may be damaged, which the check of the first one does not show.
     else if (saved.error.startsWith(LOG_GONE)) this.#run = this.#runFromNow();
@@ -214,4 +275,8 @@ export class ChangeWriter {
   #momentOf(timeMs: number): number {
     return this.#context.clock.now() - Math.max(0, this.#options.nowMs() - timeMs);
   }
+}
+
+function nameOf({ path }: LastBackup): string {
+  return path.slice(path.lastIndexOf("/") + 1);
 }

@@ -15,6 +15,7 @@ type Context = NodeContext & { readonly time: ClusterTime };
 
 type Options = Pick<ChangeWriterOptions, "plan" | "keeper" | "nowMs"> & {
   readonly last: () => LastBackup | undefined;
+  readonly backupId: () => string;
   /** Called when the store works again after a failure. */
   readonly onRecovered: () => void;
 };
@@ -28,7 +29,9 @@ export class ContinuousBackup {
   readonly #context: Context;
   readonly #options: Options;
   readonly #changes: ChangeKeeper;
-  #leading: { readonly term: number; readonly writer: ChangeWriter } | undefined;
+  #leading:
+    | { readonly term: number; readonly id: string; readonly writer: ChangeWriter }
+    | undefined;
   #working: Promise<void> | undefined;
   #workAt = 0;
   #isClosing = false;
@@ -39,11 +42,11 @@ export class ContinuousBackup {
   constructor(context: Context, options: Options) {
     const { ports: { hash }, clusterName: cluster } = context.node;
     const { store, encryption } = options.plan;
-    const origin = () => context.origin() as string;
+    const { backupId } = options;
     this.#context = context;
     this.#options = options;
     const pause = this.#pause;
-    this.#changes = new ChangeKeeper({ store, encryption, hash, cluster, origin, pause });
+    this.#changes = new ChangeKeeper({ store, encryption, hash, cluster, backupId, pause });
   }
 
   get status(): ContinuousBackupStatus | undefined {
@@ -52,6 +55,16 @@ export class ContinuousBackup {
 
   get needsFullBackup(): boolean {
     return this.#writer?.needsFullBackup ?? false;
+  }
+
+  /** Whether a full backup must wait, because the place may have another history under its name. */
+  get isLooking(): boolean {
+    const isUsed = this.#context.state().level >= CHANGES_FORMAT_LEVEL;
+    return isUsed && this.#options.last() !== undefined && !this.#writer?.hasLooked;
+  }
+
+  makeRoom(): void {
+    this.#writer?.makeRoom();
   }
 
   /** Whether the log up to `index` has entries that the backup still lacks. */
@@ -71,15 +84,17 @@ export class ContinuousBackup {
 
   tick(): void {
     if (this.#isClosing) return;
-    const writer = this.#writer ?? this.#beginTerm();
-    writer?.tick();
-    const isDue = this.#working === undefined && this.#context.clock.now() >= this.#workAt;
+    const { clock, raft } = this.#context;
+    // A leader that has lost its majority still saves what it has, until another one takes over.
+    if (this.#writer === undefined && raft.leader !== null) this.#leading = undefined;
+    const writer = this.#leading?.writer ?? this.#beginTerm();
+    this.#writer?.tick();
+    const isDue = this.#working === undefined && clock.now() >= this.#workAt;
     if (writer !== undefined && isDue) void this.#work(writer);
   }
 
   /** Ends the schedule. The node may hand its leadership over before `close`. */
   beginStop(): void {
-    if (!this.#isClosing && this.#writer === undefined) this.#leading = undefined;
     this.#isClosing = true;
   }
 
@@ -101,14 +116,15 @@ export class ContinuousBackup {
 
   get #writer(): ChangeWriter | undefined {
     const { raft } = this.#context;
-    const isLeading = raft.role === "leader" && raft.term === this.#leading?.term;
+    const isLeading = raft.role === "leader" && raft.term === this.#leading?.term &&
+      this.#leading.id === this.#options.backupId();
     return isLeading ? this.#leading?.writer : undefined;
   }
 
   /** Begins once this leader has applied all that earlier ones may have saved. */
   #beginTerm(): ChangeWriter | undefined {
-    const { clock, raft, state, time, origin } = this.#context;
-    const { last: known, nowMs } = this.#options;
+    const { raft, state, time, origin } = this.#context;
+    const { last: known, backupId } = this.#options;
     if (raft.role !== "leader" || !time.isKnown || origin() === null) return undefined;
     const { level, applied } = state();
     const first = level >= CHANGES_FORMAT_LEVEL && raft.termAt(applied) === raft.term && known();
@@ -118,9 +134,9 @@ export class ContinuousBackup {
       changes: this.#changes,
       last: () => known() ?? first,
       pause: this.#pause,
-      savedAt: Math.max(this.#reported.savedAt, clock.now() - Math.max(0, nowMs() - first.atMs)),
+      reported: this.#reported,
     });
-    [this.#leading, this.#workAt] = [{ term: raft.term, writer }, 0];
+    [this.#leading, this.#workAt] = [{ term: raft.term, id: backupId(), writer }, 0];
     return writer;
   }
 
@@ -129,7 +145,8 @@ export class ContinuousBackup {
     if (this.#isClosed) return Promise.resolve();
     const wasFailing = writer.isFailing;
     this.#workAt = clock.now() + INTERVAL_MS;
-    return this.#working = writer.work().then(() => {
+    const isLast = this.#isClosing || writer !== this.#writer;
+    return this.#working = writer.work({ isLast }).then(() => {
       this.#working = undefined;
       if (writer === this.#writer) this.learn(writer.status);
       if (wasFailing && !writer.isFailing) this.#options.onRecovered();

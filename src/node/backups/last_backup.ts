@@ -26,10 +26,12 @@ export function recordBackupCommand(last: LastBackup, clusterId: string): Write 
 
 /** Validates a backup report from another node, which may run another version. */
 export function readLastBackup(given: unknown): LastBackup | undefined {
-  const { atMs, revision, path, by } = (given ?? {}) as Partial<LastBackup>;
+  const { atMs, revision, path, by, keysId } = (given ?? {}) as Partial<LastBackup>;
   const isValid = Number.isSafeInteger(atMs) && Number.isSafeInteger(revision) &&
     typeof path === "string" && typeof by === "string";
-  return isValid ? { atMs, revision, path, by } as LastBackup : undefined;
+  return isValid
+    ? { atMs, revision, path, by, ...typeof keysId === "string" && { keysId } } as LastBackup
+    : undefined;
 }
 
 /** Whether backup `last` is newer. Revisions decide first, because clocks can be set back. */

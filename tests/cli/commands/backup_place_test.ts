@@ -60,6 +60,7 @@ Deno.test("of several clusters in a place, none is restored unasked", async () =
   const ids = [...stderr.matchAll(/--cluster-id (\w{8}) /g)].map(([, id]) => id!);
   assert.deepEqual([exit, ids.length], [1, 2]);
   assert.equal((await run(disk, "backup", "print", BACKUPS, "--cluster-id", ids[1]!)).exit, 0);
+  assert.equal((await run(disk, "backup", "print", BACKUPS, "--at", "8")).exit, 1);
   const verified = await run(disk, "backup", "verify", BACKUPS);
   assert.equal(verified.stdout.match(/^Revisions \d+ to \d+ can be restored/gm)?.length, 2);
 });
@@ -73,6 +74,30 @@ Deno.test("backup verify fails for a place that lacks a change file", async () =
   const { exit, stderr } = await run(disk, "backup", "verify", BACKUPS);
   assert.equal(exit, 1);
   assert.match(stderr, /the change files of the revisions \d+ to \d+ are missing/);
+});
+
+Deno.test("a trace of a later change file is named when the newest state is read", async () => {
+  const disk = new SimDisk();
+  await saveTo(disk);
+  const last = `${BACKUPS}/changes/${disk.list(`${BACKUPS}/changes`).at(-1)}`;
+  disk.rename(last, `${last}.gz`);
+  assert.match((await run(disk, "backup", "print", BACKUPS)).stderr, /\.gz shows later changes/);
+});
+
+Deno.test("no error repeats a private key or a password that was given by mistake", async () => {
+  const key = await generateIdentity();
+  for (
+    const args of [
+      ["a.snap", "--age-identity", `# key\n${key}`],
+      ["a.snap", `--age=${key}`],
+      ["a.snap", "--at", key],
+      [key],
+      ["s3://user:SECRET-KEY-1@backups/shop"],
+    ]
+  ) {
+    const { exit, stderr } = await run(new SimDisk(), "backup", "print", ...args);
+    assert.deepEqual([exit > 0, /SECRET-KEY-1/.test(stderr)], [true, false], stderr);
+  }
 });
 
 Deno.test("--at is refused for a single file", () =>

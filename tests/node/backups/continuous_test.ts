@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { hex } from "../../../src/base/mod.ts";
 import type { ContinuousBackupStatus } from "../../../src/wire/mod.ts";
-import { restoredState, verified } from "../../support/backup_place.ts";
+import { fakeAge, restoredState, verified } from "../../support/backup_place.ts";
 import { BACKUPS, SimCluster, type SimClusterOptions } from "../../support/sim_cluster.ts";
 import { SimDisk } from "../../support/sim_disk.ts";
 import { valueOf } from "../../support/value_of.ts";
@@ -141,6 +141,79 @@ Deno.test("continuous backup: nodes with directories of their own say so, and sa
   assert.deepEqual(Object.keys(statusOf(cluster) ?? {}), ["problem"]);
   assert.match(statusOf(cluster)?.problem ?? "", /^n\d does not see backup\/.*which n\d has made$/);
   assert.equal(cluster.ids.flatMap((id) => cluster.disk(id).list(BACKUPS)).length, 1);
+});
+
+Deno.test("continuous backup: a leader that has lost its followers saves its last writes", async () => {
+  const [cluster, disk] = await started();
+  await write(cluster, 2);
+  const leader = await cluster.leader();
+  const { applied, digest } = cluster.node(leader);
+  for (const id of cluster.ids) if (id !== leader) cluster.kill(id);
+  await cluster.clock.advance(10_000);
+  assert.equal(valueOf(await restoredState(disk, applied)).digest(), digest);
+});
+
+for (const folder of [BACKUPS, CHANGES]) {
+  Deno.test(`continuous backup: files that vanish from ${folder} are noticed, and replaced`, async () => {
+    const [cluster, disk] = await started();
+    await write(cluster, 3, 5_000);
+    disk.remove(`${folder}/${disk.list(folder).find((name) => name.startsWith("sim"))}`);
+    await cluster.clock.until(() => statusOf(cluster)?.problem !== undefined, 40_000);
+    await caughtUp(cluster);
+    await assertNewestIsRestored(cluster, disk);
+  });
+}
+
+for (const writes of [0, 30]) {
+  Deno.test(`continuous backup: a cluster on older disks takes another id, after ${writes} writes`, async () => {
+    const [cluster, disk] = await started({ nodes: 1 });
+    const copy = cluster.disk("n1").afterCrash("drop");
+    await write(cluster, 10, 1_000);
+    await cluster.stop("n1");
+    const before = [disk.list(BACKUPS), disk.list(CHANGES)].flat();
+    cluster.copyTo("n1", copy);
+    const end = disk.hang(BACKUPS);
+    await cluster.start("n1");
+    await write(cluster, writes);
+    end();
+    await caughtUp(cluster);
+    const { backupId = "", close } = valueOf(cluster.node("n1").backup());
+    close();
+    const added = [disk.list(BACKUPS), disk.list(CHANGES)].flat().filter((name) =>
+      !before.includes(name)
+    );
+    assert.ok(
+      added.length > 0 && added.every((name) => name.startsWith(`sim-${backupId.slice(0, 8)}-`)),
+    );
+    for (const name of before) {
+      if (name !== "changes") {
+        disk.remove(`${name.endsWith(".snap") ? BACKUPS : CHANGES}/${name}`);
+      }
+    }
+    await assertNewestIsRestored(cluster, disk);
+  });
+}
+
+Deno.test("continuous backup: other keys get a full backup at once", async () => {
+  const encryption = { age: fakeAge, recipients: ["old"] };
+  const [cluster, disk] = await started({ nodes: 1, backup: { ...BACKUP, encryption } });
+  const count = () => disk.list(BACKUPS).filter((name) => name.endsWith(".age")).length;
+  for (const [key, expected] of [["old", 1], ["new", 2]] as const) {
+    await cluster.stop("n1");
+    encryption.recipients = [key];
+    await cluster.start("n1");
+    await cluster.clock.advance(120_000);
+    assert.equal(count(), expected);
+  }
+});
+
+Deno.test("continuous backup: changes that have filled the place give way to a full backup", async () => {
+  const [cluster, disk] = await started({ nodes: 1, backup: { ...BACKUP, everyMs: 120_000 } });
+  disk.faults.capacityBytes = 40_000;
+  for (let round = 0; round < 40; round++) await write(cluster, 3, 500);
+  assert.match(statusOf(cluster)?.problem ?? "", /space|full/);
+  await caughtUp(cluster);
+  await assertNewestIsRestored(cluster, disk);
 });
 
 Deno.test("continuous backup: it waits for the end of an upgrade", async () => {
