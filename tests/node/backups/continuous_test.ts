@@ -198,6 +198,9 @@ Deno.test("continuous backup: other keys get a full backup at once", async () =>
   const encryption = { age: fakeAge, recipients: ["old"] };
   const [cluster, disk] = await started({ nodes: 1, backup: { ...BACKUP, encryption } });
   const count = () => disk.list(BACKUPS).filter((name) => name.endsWith(".age")).length;
+  await cluster.clock.until(() =>
+    cluster.node("n1").state.record("setting", "backup") !== undefined
+  );
   for (const [key, expected] of [["old", 1], ["new", 2]] as const) {
     await cluster.stop("n1");
     encryption.recipients = [key];
