@@ -57,7 +57,9 @@ export function repairFrom(
       const first = start && logs[at]?.(start.index);
       const hasSameTerm = first !== undefined && termStartFromEntry(first)?.id === start?.id;
       const isShared = revision < unsharedFrom;
-      const logged = isShared || hasSameTerm ? valueIn(logs[at]?.(revision)) : undefined;
+      const entry = isShared || hasSameTerm ? logs[at]?.(revision) : undefined;
+      // A fork may have begun a term at another index than the term with that number here.
+      const logged = start === undefined || entry?.term === start.term ? valueIn(entry) : undefined;
       if (logged !== undefined) return logged;
       const state = isShared ? await (states[at] ??= load()) : undefined;
       if (state === undefined || state.applied < revision) continue;
