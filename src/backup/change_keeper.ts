@@ -40,7 +40,7 @@ export class ChangeKeeper {
   /** Resolves after the file has been read back and compared. */
   save(
     changes: Omit<NewChanges, "id">,
-    about: Pick<ChangeFileName, "atMs" | "termMark" | "isStart">,
+    about: Pick<ChangeFileName, "atMs" | "termMark" | "writer" | "isStart">,
   ): Promise<Result<void, string>> {
     const { hash, pause, encryption, cluster } = this.#options;
     const [id, first, last] = [this.#options.backupId(), changes.first, changes.last.index];

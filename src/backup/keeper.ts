@@ -5,7 +5,7 @@
  */
 
 import { err, type Hash, type Log, ok, type Result } from "../base/mod.ts";
-import { type FullFile, fullFilesAmong } from "./chain.ts";
+import { type ClusterFiles, fullFilesAmong } from "./chain.ts";
 import { ChangeKeeper } from "./change_keeper.ts";
 import { checkEncryptedFile, CHECKSUM_SUFFIX, type Encryption, storedName } from "./encryption.ts";
 import {
@@ -60,12 +60,14 @@ export type StoredBackup = Pick<BackupName, "atMs" | "revision"> & {
   readonly path: string;
 };
 
+export type OwnFiles = Pick<ClusterFiles, "full" | "changes">;
+
+/** The change files that lead up to a backup may begin so much earlier. */
+const CHANGES_LAG_MS_MAX = 300_000;
 /** The age at which an unfinished backup counts as left by a killed process, and is deleted. */
 const ABANDONED_MS = 24 * 3_600_000;
 
 export class ScheduledBackupManager {
-  /** Whether the last backup has failed for lack of space. */
-  isStoreFull = false;
   readonly #options: BackupManagerOptions;
   /** Caches whether a backup of version 0.1.0, whose name does not tell, is this cluster's. */
   readonly #isOwnByContent = new Map<string, boolean>();
@@ -84,11 +86,17 @@ export class ScheduledBackupManager {
     this.#changes.interrupt();
   }
 
-  /** This cluster's backups, oldest first. They are not checked. */
-  async list(): Promise<Result<FullFile[], string>> {
+  /** This cluster's backups, and the change files that lead up to `last` or follow it. */
+  async list(last: StoredBackup | undefined): Promise<Result<OwnFiles, string>> {
     const names = await listFiles(this.#options.plan.store);
     if (!names.ok) return names;
-    return ok(fullFilesAmong(names.value).filter(({ file }) => this.hasOwnName(file)));
+    const full = fullFilesAmong(names.value).filter(({ file }) => this.hasOwnName(file));
+    const earlier = last &&
+      full.findLast(({ revision, atMs }) =>
+        revision < last.revision && atMs < last.atMs - CHANGES_LAG_MS_MAX
+      );
+    const changes = await this.#changes.after(earlier?.revision ?? 0);
+    return changes.ok ? ok({ full, changes: changes.value }) : changes;
   }
 
   /** Whether the name of the file at `path` contains this cluster's name and unique id. */
@@ -118,12 +126,11 @@ export class ScheduledBackupManager {
       readonly atMs: number;
       readonly chunks: AsyncIterable<Uint8Array>;
     },
-  ): Promise<Result<StoredBackup, string>> {
+  ): Promise<Result<StoredBackup, Pick<BackupFault, "reason" | "isStoreFull">>> {
     const { plan: { store, encryption }, cluster, backupId, hash, pause } = this.#options;
     const name = storedName(backupName({ cluster, id: backupId(), revision, atMs }), encryption);
     const saved = await saveBackup(store, { name, chunks }, { hash, pause, encryption });
-    this.isStoreFull = !saved.ok && saved.error.isStoreFull === true;
-    if (!saved.ok) return err(saved.error.reason);
+    if (!saved.ok) return saved;
     return ok({ revision, atMs, path: pathInStore(store, name) });
   }
 
@@ -131,6 +138,7 @@ export class ScheduledBackupManager {
   async prune(
     nowMs: number,
     doubtfulSince?: (atMs: number) => number,
+    isStoreFull = false,
   ): Promise<Result<number, string>> {
     const { store, keep } = this.#options.plan;
     const names = await listFiles(store);
@@ -140,7 +148,7 @@ export class ScheduledBackupManager {
     const changes = await this.#changes.all();
     if (!changes.ok) return changes;
     const isValid = (name: string) => this.#isValid(name, names.value);
-    const rules = { keep, nowMs, doubtfulSince, isValid, isStoreFull: this.isStoreFull };
+    const rules = { keep, nowMs, doubtfulSince, isValid, isStoreFull };
     const expired = await expiredFiles({ full: own.value, changes: changes.value }, rules);
     if (!expired.ok) return expired;
     const abandoned = names.value.filter((name) => this.#isAbandoned(name, names.value, nowMs));

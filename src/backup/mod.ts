@@ -40,6 +40,7 @@ export {
 } from "./file.ts";
 export { encodeImportAsBackup, type ImportedDatabase, type ImportedDataBatch } from "./foreign.ts";
 export {
+  type OwnFiles,
   ScheduledBackupManager,
   type ScheduledBackupSettings,
   type StoredBackup,

@@ -19,6 +19,8 @@ export type ChangeFileName = Omit<BackupName, "revision"> & {
   readonly last: number;
   /** Six digits that differ between two histories of a cluster at `last`, or {@link NO_TERM_MARK}. */
   readonly termMark: string;
+  /** The term in which its writer has led, so that two writers never use the same name. */
+  readonly writer: number;
   /** Whether its writer knew of no change file before it, so that none is missing there. */
   readonly isStart: boolean;
 };
@@ -31,7 +33,7 @@ export const CHANGES_FOLDER = "changes";
 const ID_LENGTH = 8;
 const NAME = /^(.+)-([0-9a-f]{8})-(\d{16})-(\d{8}T\d{6}Z)\.snap(?:\.age)?$/;
 const CHANGES_NAME =
-  /^(.+)-([0-9a-f]{8})-(\d{16})-(\d{16})-(\d{8}T\d{6}Z)-([0-9a-f]{6})(-start)?\.changes(?:\.age)?$/;
+  /^(.+)-([0-9a-f]{8})-(\d{16})-(\d{16})-(\d{8}T\d{6}Z)-([0-9a-f]{6})-(\d+)(-start)?\.changes(?:\.age)?$/;
 const DAY_MS = 86_400_000;
 
 export function backupName({ cluster, id, revision, atMs }: BackupName): string {
@@ -39,10 +41,10 @@ export function backupName({ cluster, id, revision, atMs }: BackupName): string 
 }
 
 export function changeFileName(name: ChangeFileName): string {
-  const { first, last, atMs, termMark, isStart } = name;
+  const { first, last, atMs, termMark, writer, isStart } = name;
   const time = compactUtcTime(atMs);
   const start = isStart ? "-start" : "";
-  return `${nameUpTo(name, first)}-${digitsOf(last)}-${time}-${termMark}${start}.changes`;
+  return `${nameUpTo(name, first)}-${digitsOf(last)}-${time}-${termMark}-${writer}${start}.changes`;
 }
 
 /** The beginning of a name, up to and including its first revision. */
@@ -58,10 +60,11 @@ function digitsOf(revision: number): string {
 }
 
 export function parseChangeFileName(name: string): ChangeFileName | null {
-  const [, cluster, id, first, last, time, termMark = "", start] = CHANGES_NAME.exec(name) ?? [];
+  const [, cluster, id, first, last, time, termMark = "", writer, start] =
+    CHANGES_NAME.exec(name) ?? [];
   if (cluster === undefined || id === undefined || time === undefined) return null;
-  const revisions = { first: Number(first), last: Number(last) };
-  return { cluster, id, ...revisions, atMs: timeOf(time), termMark, isStart: start !== undefined };
+  const numbers = { first: Number(first), last: Number(last), writer: Number(writer) };
+  return { cluster, id, ...numbers, atMs: timeOf(time), termMark, isStart: start !== undefined };
 }
 
 /** The name of the file to which a checksum file or an unfinished file belongs. */

@@ -14,13 +14,7 @@ import {
   type TimeJump,
 } from "../kv/mod.ts";
 import type { BackupReader, BackupSource } from "../storage/mod.ts";
-import {
-  chainFrom,
-  type ChangeFile,
-  type ClusterFiles,
-  type FullFile,
-  newestRevision,
-} from "./chain.ts";
+import { type ChangeFile, type ClusterFiles, type FullFile, newestRevision } from "./chain.ts";
 import { readChanges, type StoredEntry } from "./change_file.ts";
 import {
   type BackupFault,
@@ -88,7 +82,10 @@ export async function replayTo(
     replay.close();
   }
   const { revision, atMs } = full[0] as FullFile;
-  const first = `the oldest full backup, which is of revision ${revision} (${timeText(atMs)})`;
+  const first =
+    `the oldest full backup, which is of revision ${revision} (begun in the second after ${
+      timeText(atMs)
+    })`;
   return err(`${targetText(wanted)} is before ${first}`);
 }
 
@@ -230,20 +227,23 @@ class Replay {
 
   #gapText(): string {
     const { revision } = this.#checked;
-    const next = this.#options.files.changes.find(({ first }) => first > revision);
-    if (next === undefined) return "the backups end before any later write, and may lack some";
+    const { full, changes } = this.#options.files;
+    const next = changes.find(({ first }) => first > revision);
+    if (next === undefined) {
+      return full.some((base) => base.revision > revision)
+        ? "the changes of that time are not in the backups"
+        : "no later write is saved, so writes up to that time may be missing";
+    }
     return `the change files of the revisions ${revision + 1} to ${next.first - 1} are missing`;
   }
 
   #refusal(target: RestoreTarget, cause: string): string {
-    const { full, changes } = this.#options.files;
+    const { full } = this.#options.files;
     const { revision, timeMs } = this.#checked;
     const next = full.find((base) => base.revision > this.#state.applied);
     const later = next === undefined
       ? ""
-      : `, and the next ones are ${next.revision} (${timeText(next.atMs)}) to ${
-        chainFrom(next, changes).last
-      }`;
+      : `, and the next one is ${next.revision} (about ${timeText(next.atMs)})`;
     return `${targetText(target)} cannot be restored: ${cause}; the last revision before it that ` +
       `can be is ${revision} (${timeText(timeMs)})${later}; give --at a revision`;
   }

@@ -54,14 +54,14 @@ export async function expiredFiles(
   // The times of change files decide, because a backup may have that of a client's clock.
   const recent = changes.filter((file) => !isStoreFull && periodOf(file, options) === RECENT);
   const first = recent.reduce((min, { first }) => Math.min(min, first), Infinity);
-  const base = await firstValid(
-    sorted.filter(({ revision }) => revision < first).reverse(),
-    options,
-  );
+  // The leader learns of a new backup a little later, and until then relies on the one before.
+  const candidates = isStoreFull || sorted.length === 1 ? sorted : sorted.slice(0, -1);
+  const earlier = candidates.filter(({ revision }) => revision < first);
+  const base = await firstValid(earlier.reverse(), options);
   if (!base.ok) return base;
   const revision = base.value?.revision ?? sorted[0]?.revision ?? 0;
   const names = changes.filter(({ last }) => last <= revision).map(({ name }) => name);
-  const needed = names.length < changes.length ? base.value?.file : undefined;
+  const needed = base.value?.file;
   return ok({ full: expired.value.filter((file) => file !== needed), changes: names });
 }
 

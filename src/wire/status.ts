@@ -266,6 +266,8 @@ export type BackupStatus = {
   readonly problem?: string;
   /** A hash of the public keys for which this node encrypts its backups, if it does. */
   readonly keysId?: string;
+  /** The path of the last backup, if this node has made it and no longer finds it. */
+  readonly lost?: string;
   /** Only the leader reports this, once there is a full backup. */
   readonly continuous?: ContinuousBackupStatus;
 };

@@ -102,7 +102,7 @@ Deno.test("replay: moments before and after the backups are refused", async () =
     await digestAt(disk, revision + 1),
     new RegExp(`which end at revision ${revision}$`),
   );
-  assert.match(await digestAt(disk, { timeMs }), new RegExp(`may lack some; .* is ${revision} `));
+  assert.match(await digestAt(disk, { timeMs }), new RegExp(`may be missing; .* is ${revision} `));
 });
 
 const HARMS: Record<string, [(one: Saved, path: string) => unknown, RegExp]> = {

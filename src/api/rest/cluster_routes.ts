@@ -71,6 +71,7 @@ const statusFields = () => ({
     job: z.looseObject({ id: text, isRunning: z.boolean(), problem: text.optional() }).optional(),
     problem: text.optional(),
     keysId: text.optional(),
+    lost: text.optional(),
     continuous: z.looseObject({
       lossMs: ms.optional(),
       restorable: z.looseObject({ first: count, last: count }).optional(),

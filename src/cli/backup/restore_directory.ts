@@ -96,7 +96,11 @@ export function restoreConfiguredNode(
   const source = { argument, at, clusterId, ageIdentity, config: config.backup };
   const scratch = {
     copies: 1,
-    ...request.afterRevision === undefined && { checkChoice: checkNotRestoredBefore },
+    // A node that had joined may be restored when the new cluster has its first backups.
+    ...!request.isOfJoinedNode && {
+      checkChoice: (chosen: ClusterFiles, all: readonly ClusterFiles[]) =>
+        checkNotRestoredBefore(chosen, all, request.afterRevision ?? 0),
+    },
     scratchPath: () => {
       checkUnused(context, directory);
       return `${directory}/replay.tmp`;
@@ -115,15 +119,19 @@ export function restoreConfiguredNode(
 }
 
 /** A cluster that was restored from the same backups has used the revisions that come next. */
-function checkNotRestoredBefore(chosen: ClusterFiles, all: readonly ClusterFiles[]): void {
+function checkNotRestoredBefore(
+  chosen: ClusterFiles,
+  all: readonly ClusterFiles[],
+  afterRevision: number,
+): void {
   const restoresOf = (revision: number) => Math.floor(revision / REVISIONS_SKIPPED);
   const highestOf = ({ full }: ClusterFiles) => full.at(-1)?.revision ?? 0;
   const highest = Math.max(
     ...all.filter(({ cluster }) => cluster === chosen.cluster).map(highestOf),
   );
-  if (restoresOf(highest) <= restoresOf(highestOf(chosen))) return;
+  if (restoresOf(highest) <= restoresOf(Math.max(afterRevision, highestOf(chosen)))) return;
   throw new CommandError(
     "the place also has backups of a restored cluster of this name, whose revisions must not be " +
-      `used again; add --after-revision ${highest}`,
+      `used again; give --after-revision ${highest}`,
   );
 }

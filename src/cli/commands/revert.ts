@@ -79,12 +79,14 @@ export function revertCommand(context: Context) {
         since,
         until: await client.revision({ at: options.from }),
       };
-      const count = await show(context, client, {
+      const { count, all } = await show(context, client, {
         job,
         keysMax: dryRun ? Infinity : SHOWN_KEYS_MAX,
       });
       if (count === 0) {
-        const hint = selection.key ? " For all keys that begin with it, add --prefix." : "";
+        const hint = selection.key && all === 0
+          ? " For all keys that begin with it, add --prefix."
+          : "";
         return stdout.write(`There is nothing to revert to revision ${since}.${hint}\n`);
       }
       if (dryRun) {
@@ -107,12 +109,12 @@ export function revertCommand(context: Context) {
 
 type Job = Target & { readonly since: number; readonly until: number };
 
-/** Prints the changes, and returns their number. */
+/** Prints the changes. Returns their number, and that with the keys that stay as they are. */
 async function show(
   context: Context,
   client: KevaClient,
   { job, keysMax }: { readonly job: Job; readonly keysMax: number },
-): Promise<number> {
+): Promise<{ readonly count: number; readonly all: number }> {
   const [{ stdout }, zone] = [context, context.timeZone()];
   let [count, all] = [0, 0];
   const laterChange = laterChanges(client, job);
@@ -129,7 +131,7 @@ async function show(
     await stdout.send(kept ? keptLine(key, kept) : differenceLines(reversed, zone));
   }
   if (all > keysMax) stdout.write(`… and ${all - keysMax} more; --dry-run shows all.\n`);
-  return count;
+  return { count, all };
 }
 
 /** Returns a lookup of the changes after `job.until`. Keys must be asked for in ascending order. */

@@ -185,9 +185,12 @@ function lossNote({ continuous }: BackupState): string[] {
   if (continuous === undefined) return [];
   const { lossMs, restorable, problem } = continuous;
   if (lossMs === undefined) return [`Later changes are not saved, because ${problem}.`];
-  const reach = restorable
-    ? `Revisions ${restorable.first} to ${restorable.last} can be restored. `
-    : "";
+  if (restorable === undefined) {
+    return [
+      `It is not known what can be restored: ${problem ?? "the place has not answered yet"}.`,
+    ];
+  }
+  const reach = `Revisions ${restorable.first} to ${restorable.last} can be restored. `;
   const loss = lossMs === 0
     ? "no write"
     : `the writes of up to ${durationText(Math.max(lossMs, 2_000))}`;

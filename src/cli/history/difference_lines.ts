@@ -28,6 +28,8 @@ const NEWLINE = 0x0a;
  */
 export function differenceLines({ key, before, after }: Difference, zone?: string): string {
   const isSameValue = before?.value && after?.value && bytesEqual(before.value, after.value);
+  const hasOtherLifetime = before !== null && after !== null &&
+    (before.lease !== after.lease || before.expiresMs !== after.expiresMs);
   const [old, now] = [before?.value, after?.value];
   const isLong = (value: Uint8Array) => value.subarray(0, -1).includes(NEWLINE);
   const lines = old && now && !isSameValue && isLong(old) && isLong(now) && lineDiff(old, now);
@@ -36,11 +38,12 @@ export function differenceLines({ key, before, after }: Difference, zone?: strin
     const shown = lines.map(({ kind, text }) =>
       `    ${SIGNS[kind]} ${escapedValuePreview(utf8(text), Infinity)}\n`
     );
-    return `~ ${printedKey(key)}\n${shown.join("")}`;
+    const note = hasOtherLifetime ? ` (${propertiesText(after, zone)})` : "";
+    return `~ ${printedKey(key)}${note}\n${shown.join("")}`;
   }
   const line = (sign: string, item: Version | null) => {
     if (item?.value === undefined) return "";
-    const note = isSameValue ? ` (${propertiesText(item, zone)})` : "";
+    const note = isSameValue || hasOtherLifetime ? ` (${propertiesText(item, zone)})` : "";
     return `${sign} ${printedKey(key)} ${escapedValuePreview(item.value, Infinity)}${note}\n`;
   };
   return line("-", before) + line("+", after);

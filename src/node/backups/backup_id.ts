@@ -4,9 +4,9 @@
  * new id, and the files of the two histories are never mixed. The setting `backup-id` has it.
  */
 
-import { type ChangeFile, NO_TERM_MARK } from "../../backup/mod.ts";
-import { hex, utf8 } from "../../base/mod.ts";
-import { type KvState, SettingRecord, type Write } from "../../kv/mod.ts";
+import { CHANGES_FORMAT_LEVEL, NO_TERM_MARK, type OwnFiles } from "../../backup/mod.ts";
+import { err, hex, limits, ok, type Result, utf8 } from "../../base/mod.ts";
+import { type KvState, SettingRecord } from "../../kv/mod.ts";
 import type { Index } from "../../raft/mod.ts";
 import type { NodeContext } from "../context.ts";
 
@@ -23,9 +23,28 @@ export function backupIdOf(state: KvState, origin: string): string {
   return stored?.origin === origin ? stored.id : origin;
 }
 
-export function newBackupIdCommand({ node, origin, state }: NodeContext): Write {
+/**
+ * Takes a new id if some of `files` are of another history, and returns whether it has. Call it
+ * before writing to their place.
+ */
+export async function leaveOtherHistory(
+  context: NodeContext,
+  files: OwnFiles,
+): Promise<Result<boolean, string>> {
+  const { clock, execute, linearize, log, node, origin, state } = context;
+  const deadlineAt = clock.now() + limits.requestTimeoutMs;
+  if (state().level < CHANGES_FORMAT_LEVEL || !hasOtherHistory(context, files)) return ok(false);
+  // The command fails if another node has taken a new id meanwhile.
   const id = hex(node.ports.random.bytes(16));
-  return BACKUP_ID.update(state(), { origin: origin() as string, id });
+  const command = BACKUP_ID.update(state(), { origin: origin() as string, id });
+  // This node may only be behind the one that has written these files.
+  const current = await linearize(deadlineAt);
+  if (!current.ok) return err(current.error.reason);
+  if (!hasOtherHistory(context, files)) return ok(false);
+  const stored = await execute(command, deadlineAt);
+  if (!stored.ok) return err(stored.error.reason);
+  log.warn("the place has backups of another history of this cluster; new ones get another ID");
+  return ok(true);
 }
 
 /** A hash of the unique id of the term of a committed entry. The id itself must stay secret. */
@@ -34,8 +53,10 @@ export function termMarkAt({ node, raft }: NodeContext, index: Index): string {
   return start ? hex(node.ports.hash.sha256(utf8(start.id)).subarray(0, 3)) : NO_TERM_MARK;
 }
 
-/** This node must have caught up since the file was listed. */
-export function isOfOtherHistory(context: NodeContext, { last, termMark }: ChangeFile): boolean {
-  const marks = [termMark, termMarkAt(context, last)];
-  return last > context.state().applied || (!marks.includes(NO_TERM_MARK) && marks[0] !== marks[1]);
+function hasOtherHistory(context: NodeContext, { full, changes }: OwnFiles): boolean {
+  const { applied } = context.state();
+  return full.some(({ revision }) => revision > applied) || changes.some(({ last, termMark }) => {
+    const marks = [termMark, termMarkAt(context, last)];
+    return last > applied || (!marks.includes(NO_TERM_MARK) && marks[0] !== marks[1]);
+  });
 }

@@ -11,19 +11,23 @@ import {
   BACKUP_CLEANUP_TIMEOUT_MS,
   ScheduledBackupManager,
   type ScheduledBackupSettings,
-  type StoredBackup,
   StoreError,
 } from "../../backup/mod.ts";
-import { err, hex, limits, type Result, untilDeadline, utf8 } from "../../base/mod.ts";
+import { err, hex, limits, untilDeadline, utf8 } from "../../base/mod.ts";
 import { recentClockJumpsTotalMs } from "../../kv/mod.ts";
 import { storedRegistry } from "../../members/mod.ts";
 import { memberIds, type NodeId } from "../../raft/mod.ts";
 import type { SnapshotReader } from "../../storage/mod.ts";
-import type { BackupStatus, LastBackup, NodeStatus } from "../../wire/mod.ts";
+import type {
+  BackupStatus,
+  ContinuousBackupStatus,
+  LastBackup,
+  NodeStatus,
+} from "../../wire/mod.ts";
 import type { NodeContext } from "../context.ts";
 import type { ClusterTime } from "../cluster_time.ts";
 import { checkReadiness, type ClusterView } from "../cluster_view.ts";
-import { backupIdOf } from "./backup_id.ts";
+import { backupIdOf, leaveOtherHistory } from "./backup_id.ts";
 import { ContinuousBackup } from "./continuous.ts";
 import {
   isNewer,
@@ -84,6 +88,8 @@ export class Backups {
   #isLooking = false;
   #lookAt = 0;
   #isSearched = false;
+  /** The last backup that its maker was asked to look for, and whether it is gone. */
+  #sought: { readonly path: string; readonly isLost: boolean } | undefined;
   /** The newest backup that other nodes have reported, or that was found in the backup store. */
   #learned: LastBackup | undefined;
   /** The backup that this node is making, or has made last. */
@@ -135,6 +141,7 @@ export class Backups {
     return {
       everyMs: this.#plan.everyMs,
       ...this.#keys,
+      ...this.#sought?.isLost && this.#sought.path === last?.path && { lost: last.path },
       ...continuous && { continuous },
       ...last !== undefined && { last },
       ...this.#job !== undefined && { job: this.#job },
@@ -179,6 +186,16 @@ export class Backups {
     const { task, continuous } = leader?.backup ?? {};
     if (continuous !== undefined) this.continuous?.learn(continuous);
     if (task?.by === self) this.#begin(task.id);
+    if (isUnshared(continuous) && this.#last?.by === self) await this.#seek(this.#last);
+  }
+
+  /** A leader that does not see the last backup cannot tell if it is gone, or on another machine. */
+  async #seek(last: LastBackup): Promise<void> {
+    if (this.#sought?.path === last.path) return;
+    const listed = await this.#keeper.list(last);
+    if (!listed.ok) return;
+    const isLost = !listed.value.full.some(({ file }) => last.path.endsWith(file));
+    this.#sought = { path: last.path, isLost };
   }
 
   async #ask(member: NodeId): Promise<NodeStatus | undefined> {
@@ -245,6 +262,9 @@ export class Backups {
     if (!this.#isSearched && this.#last === undefined) await this.#search();
     await this.#record();
     if (this.#task !== undefined) return await this.#supervise(this.#task);
+    const maker = isUnshared(this.continuous?.status) ? this.#last?.by : undefined;
+    const lost = maker ? (await this.#ask(maker))?.backup?.lost : undefined;
+    if (lost !== undefined) this.#sought = { path: lost, isLost: true };
     if (!this.#isDue) return;
     const { raft } = this.#context;
     const all = await Promise.all(memberIds(raft.membership).map((id) => this.#ask(id)));
@@ -262,14 +282,15 @@ export class Backups {
     const { time } = this.#context;
     // After a restart, cluster time may leap forward to the wall clocks. Backups wait until the log
     // has recorded that leap, or old backups would be deleted as if the time had really passed.
-    if (!time.isKnown || time.jump !== null || this.continuous?.isLooking) return false;
+    if (!time.isKnown || time.jump !== null) return false;
     const ageMs = this.#nowMs() - (this.#last?.atMs ?? 0);
     // A negative age means that clocks were set back while the cluster was down, and counts as due.
     const isOld = ageMs >= this.#plan.everyMs || ageMs < 0;
     const [now, { scheduled, forGap }] = [this.#context.clock.now(), this.#notBefore];
     // After a change of keys, one key must be enough to restore the newest state.
-    const hasOtherKeys = this.#last?.keysId !== this.#keys.keysId;
-    const isNeeded = this.continuous?.needsFullBackup || hasOtherKeys || !this.#last;
+    const hasOtherKeys = this.#last?.keysId !== this.#keys.keysId && scheduled === 0;
+    const isLost = !this.#last || (this.#sought?.isLost && this.#sought.path === this.#last.path);
+    const isNeeded = Boolean(this.continuous?.needsFullBackup || hasOtherKeys || isLost);
     return now >= this.#retryAt && ((isOld && now >= scheduled) || (isNeeded && now >= forGap));
   }
 
@@ -356,22 +377,27 @@ export class Backups {
     const { clock, log, self, time, node } = this.#context;
     const startedAt = clock.now();
     const made = await this.#save();
+    const isStoreFull = !made.ok && made.error.isStoreFull === true;
     if (made.ok) {
       const ms = Math.round(clock.now() - startedAt);
       log.info("backup made", { path: made.value.path, revision: made.value.revision, ms });
       this.#learn({ ...made.value, by: self, ...this.#keys });
-    } else log.error("backup failed", { reason: made.error });
+    } else log.error("backup failed", { reason: made.error.reason });
     // Old backups are deleted after a failure too, because a full disk may be the reason.
     if (!this.#closed && time.isKnown) {
-      const pruned = await this.#keeper.prune(this.#nowMs(), (atMs) => this.#doubtfulSince(atMs));
+      const pruned = await this.#keeper.prune(
+        this.#nowMs(),
+        (atMs) => this.#doubtfulSince(atMs),
+        isStoreFull,
+      );
       if (!pruned.ok) log.warn("old backups not deleted", { reason: pruned.error });
       else if (pruned.value > 0) log.info("old backups deleted", { count: pruned.value });
     }
     this.#job = {
       id,
       isRunning: false,
-      ...!made.ok && { problem: made.error },
-      ...!made.ok && this.#keeper.isStoreFull && { isStoreFull: true },
+      ...!made.ok && { problem: made.error.reason },
+      ...isStoreFull && { isStoreFull },
     };
     // Copying and checking a backup takes tens of MiB, so this returns them to the system.
     if (!this.#closed) node.ports.process.returnMemory?.();
@@ -381,13 +407,15 @@ export class Backups {
    * Copies the image of an up-to-date snapshot to the backup store. Streaming the live state instead would
    * keep old versions of items in memory for as long as a slow store takes.
    */
-  async #save(): Promise<Result<StoredBackup, string>> {
+  async #save(): ReturnType<ScheduledBackupManager["save"]> {
     const { clock, linearize, snapshots } = this.#context;
     const atMs = this.#nowMs();
     const current = await linearize(clock.now() + limits.requestTimeoutMs);
-    if (!current.ok) return err(current.error.reason);
-    const snapshot = await snapshots.upToDate();
-    if (!snapshot.ok) return snapshot;
+    if (!current.ok) return err({ reason: current.error.reason });
+    const listed = await this.#keeper.list(this.#last);
+    const checked = listed.ok ? await leaveOtherHistory(this.#context, listed.value) : listed;
+    const snapshot = checked.ok ? await snapshots.upToDate() : checked;
+    if (!snapshot.ok) return err({ reason: snapshot.error });
     const reader = snapshot.value;
     try {
       const revision = reader.ref.position.index;
@@ -405,4 +433,8 @@ export class Backups {
       await this.#pause();
     }
   }
+}
+
+function isUnshared(status: ContinuousBackupStatus | undefined): boolean {
+  return status !== undefined && status.lossMs === undefined;
 }

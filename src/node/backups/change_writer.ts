@@ -14,19 +14,20 @@ import {
   type ScheduledBackupSettings,
   unbrokenSince,
 } from "../../backup/mod.ts";
-import { err, limits, ok, type Result } from "../../base/mod.ts";
+import { err, ok, type Result } from "../../base/mod.ts";
 import type { Index } from "../../raft/mod.ts";
 import type { ContinuousBackupStatus, LastBackup } from "../../wire/mod.ts";
 import type { NodeContext } from "../context.ts";
-import { isOfOtherHistory, newBackupIdCommand, termMarkAt } from "./backup_id.ts";
+import { leaveOtherHistory, termMarkAt } from "./backup_id.ts";
 import { committedEntries, hasLogAfter, LOG_GONE } from "./committed_log.ts";
 
 export type ChangeWriterOptions = {
   readonly plan: ScheduledBackupSettings;
-  readonly keeper: Pick<ScheduledBackupManager, "list">;
+  readonly keeper: Pick<ScheduledBackupManager, "list" | "newest">;
   readonly changes: ChangeKeeper;
   readonly last: () => LastBackup;
   readonly nowMs: () => number;
+  readonly term: number;
   readonly pause: () => Promise<void>;
   /** What earlier leaders have saved. `savedAt` is on the monotonic clock. */
   readonly reported: { readonly revision: Index; readonly savedAt: number };
@@ -37,8 +38,6 @@ type Run = { readonly since: Index; readonly through: Index; readonly at: number
 
 /** A network share may show a new file late, so the last one that was seen counts for this long. */
 const UNSEEN_MS_MAX = 120_000;
-/** The change files that lead up to a backup may begin so much earlier. */
-const CHANGES_LAG_MS_MAX = 300_000;
 /** How often the place is listed. A rarer full backup has more change files after it. */
 const LOOK = { msMin: 30_000, perBackup: 120, unseenMs: 20_000 };
 
@@ -50,7 +49,6 @@ export class ChangeWriter {
   /** The last backup, if it is not there. `isLost` means that it should be. */
   #unseen: { path: string; since: number; isLost: boolean } | undefined;
   #hasFoundLost = false;
-  #hasLooked = false;
   #lookedFor = "";
   #lookAt = 0;
   #mustMakeRoom = false;
@@ -72,17 +70,14 @@ export class ChangeWriter {
       const { path, by } = this.#options.last();
       return { problem: `${self} does not see ${path}, which ${by || "another node"} has made` };
     }
+    // Once there is a newer backup, the one that this node has seen may be deleted.
+    const first = this.#options.last().revision;
     const problem = this.#problem ?? (this.needsFullBackup ? this.#gapText : undefined);
     return {
       lossMs: this.#isComplete ? 0 : Math.floor(clock.now() - this.#savedAt) + 1,
-      ...base && { restorable: { first: base.revision, last: this.#restorable } },
+      ...base && { restorable: { first, last: Math.max(first, this.#restorable) } },
       ...problem !== undefined && { problem },
     };
-  }
-
-  /** Whether the place was searched for another history, or has failed. */
-  get hasLooked(): boolean {
-    return this.#hasLooked;
   }
 
   get isFailing(): boolean {
@@ -120,60 +115,40 @@ export class ChangeWriter {
     const { log, isStopped } = this.#context;
     let done = isLast && this.#run !== undefined ? ok() : await this.#look();
     if (done.ok && this.#mustMakeRoom && !isLast) done = await this.#deleteChanges();
+    this.#mustMakeRoom = false;
     if (done.ok) done = await this.#save();
     if (isStopped()) return;
     if (!done.ok && !this.isFailing) log.error("changes not backed up", { reason: done.error });
     if (done.ok && this.isFailing) log.info("changes backed up again");
     this.#problem = done.ok ? undefined : done.error;
-    this.#hasLooked = true;
   }
 
   /** Finds the last backup in the place, and checks from time to time that its chain is still there. */
   async #look(): Promise<Result<void, string>> {
-    const { clock, linearize, state } = this.#context;
-    const { plan, keeper, changes } = this.#options;
+    const { clock } = this.#context;
+    const { plan, keeper } = this.#options;
     const last = this.#options.last();
     if (last.path === this.#lookedFor && clock.now() < this.#lookAt) return ok();
-    const full = await keeper.list();
-    if (!full.ok) return full;
-    const isThere = full.value.some(({ file }) => file === nameOf(last));
-    const earlier = full.value.findLast(({ revision, atMs }) =>
-      revision < last.revision && atMs < last.atMs - CHANGES_LAG_MS_MAX
-    );
-    const files = await changes.after(earlier?.revision ?? 0);
-    if (!files.ok) return files;
-    const isForeign = () =>
-      full.value.some(({ revision }) => revision > state().applied) ||
-      files.value.some((file) => isOfOtherHistory(this.#context, file));
-    if (isForeign()) {
-      // A later leader may have written these files.
-      const current = await linearize(clock.now() + limits.requestTimeoutMs);
-      if (!current.ok) return err(current.error.reason);
-      if (isForeign()) return await this.#leaveOtherHistory();
-    }
+    const listed = await keeper.list(last);
+    if (!listed.ok) return listed;
+    const hasNewId = await leaveOtherHistory(this.#context, listed.value);
+    if (!hasNewId.ok) return hasNewId;
+    if (hasNewId.value) return ok(this.#base = this.#run = undefined);
+    const { full, changes: files } = listed.value;
+    const isThere = full.some(({ file }) => file === nameOf(last));
     const pauseMs = !isThere ? LOOK.unseenMs : Math.max(LOOK.msMin, plan.everyMs / LOOK.perBackup);
     [this.#lookedFor, this.#lookAt] = [last.path, clock.now() + pauseMs];
     if (!isThere) return ok(this.#noteUnseen(last));
-    const run = this.#run ?? await this.#findRun(last, files.value);
-    const since = Math.max(run.since, unbrokenSince(files.value, run.through));
+    const run = this.#run ?? await this.#findRun(last, files);
+    const since = Math.max(run.since, unbrokenSince(files, run.through));
     [this.#base, this.#unseen, this.#hasFoundLost] = [last, undefined, false];
     if (since > Math.max(run.since, last.revision)) this.#forgetChanges();
     this.#advance(since > last.revision ? { ...run, since } : run);
     return ok();
   }
 
-  async #leaveOtherHistory(): Promise<Result<void, string>> {
-    const { clock, execute, log } = this.#context;
-    [this.#base, this.#run] = [undefined, undefined];
-    const command = newBackupIdCommand(this.#context);
-    const stored = await execute(command, clock.now() + limits.requestTimeoutMs);
-    if (!stored.ok) return err(stored.error.reason);
-    log.warn("the place has backups of another history of this cluster; new ones get another ID");
-    return ok();
-  }
-
   #noteUnseen(last: LastBackup): void {
-    const { clock, self } = this.#context;
+    const { clock, log, self } = this.#context;
     const { store } = this.#options.plan;
     const mayBeLocal = !store.location.startsWith("s3://") && last.by !== self &&
       last.path === pathInStore(store, nameOf(last)) && last.path !== this.#base?.path;
@@ -181,6 +156,7 @@ export class ChangeWriter {
     const isLost = last.path === this.#unseen?.path
       ? this.#unseen.isLost
       : !mayBeLocal && !this.#hasFoundLost;
+    if (isLost && !this.#hasFoundLost) log.error("backup is gone", { path: last.path });
     this.#hasFoundLost ||= isLost;
     const since = this.#unseen?.since ?? clock.now();
     this.#unseen = { path: last.path, since, isLost };
@@ -207,11 +183,14 @@ export class ChangeWriter {
   }
 
   async #deleteChanges(): Promise<Result<void, string>> {
-    const { changes } = this.#options;
+    const { changes, keeper } = this.#options;
+    const sound = await keeper.newest();
+    if (!sound.ok) return sound;
+    // If the last backup is damaged, the changes are the only way even to that state.
+    if (this.#base === undefined || (sound.value?.revision ?? 0) < this.#base.revision) return ok();
     const all = await changes.all();
     if (!all.ok) return all;
     this.#context.log.warn("saved changes deleted, to make room for a full backup");
-    this.#mustMakeRoom = false;
     this.#forgetChanges();
     this.#run &&= this.#runFromNow();
     return await changes.remove(all.value.map(({ name }) => name));
@@ -247,7 +226,12 @@ export class ChangeWriter {
       digest: kv.digest(),
       reversals: kv.timeSetting.reversals ?? [],
       entries: committedEntries(this.#context, { first: through + 1, last: index }, pause),
-    }, { atMs: nowMs(), termMark: termMarkAt(this.#context, index), isStart: since === through });
+    }, {
+      atMs: nowMs(),
+      termMark: termMarkAt(this.#context, index),
+      writer: this.#options.term,
+      isStart: since === through,
+    });
     if (saved.ok) this.#advance({ since, through: index, at });
     // An entry in the middle may be damaged, which the check of the first one does not show.
     else if (saved.error.startsWith(LOG_GONE)) this.#run = this.#runFromNow();

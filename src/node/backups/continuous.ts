@@ -57,12 +57,6 @@ export class ContinuousBackup {
     return this.#writer?.needsFullBackup ?? false;
   }
 
-  /** Whether a full backup must wait, because the place may have another history under its name. */
-  get isLooking(): boolean {
-    const isUsed = this.#context.state().level >= CHANGES_FORMAT_LEVEL;
-    return isUsed && this.#options.last() !== undefined && !this.#writer?.hasLooked;
-  }
-
   makeRoom(): void {
     this.#writer?.makeRoom();
   }
@@ -133,6 +127,7 @@ export class ContinuousBackup {
       ...this.#options,
       changes: this.#changes,
       last: () => known() ?? first,
+      term: raft.term,
       pause: this.#pause,
       reported: this.#reported,
     });

@@ -86,6 +86,12 @@ export class Moments {
     const { replica, clusterView } = this.#options;
     if (replica.state.isClosed) return REFUSALS.compacted;
     const { floor, floorTimeMs } = replica.state.history;
+    if (floor === 0) {
+      return refusal(
+        "parameterInvalid",
+        `The cluster did not exist before ${timeText(floorTimeMs)}.`,
+      );
+    }
     const own: Reach = { oldestRevision: floor, ...floorTimeMs > 0 && { sinceMs: floorTimeMs } };
     let [longest, other] = [own, ""];
     for (const { id, clientAddress, status } of (await clusterView()).members) {

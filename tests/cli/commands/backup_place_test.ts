@@ -76,6 +76,34 @@ Deno.test("backup verify fails for a place that lacks a change file", async () =
   assert.match(stderr, /the change files of the revisions \d+ to \d+ are missing/);
 });
 
+Deno.test("a second restore from a place must continue after the revisions of the first", async () => {
+  const disk = new SimDisk();
+  await saveTo(disk);
+  const id = disk.list(BACKUPS).at(-1)?.split("-")[1] ?? "";
+  writeFile(disk, `${BACKUPS}/sim-0000abcd-0001000000000020-20200102T000000Z.snap`, "");
+  writeFile(disk, "keva.toml", CONFIG);
+  const restore = [
+    "restore",
+    BACKUPS,
+    "-c",
+    "keva.toml",
+    "-i",
+    "host1",
+    "-w",
+    "data",
+    "--cluster-id",
+    id,
+  ];
+  for (const flags of [[], ["--after-revision", "30"]]) {
+    assert.match(
+      (await run(disk, ...restore, ...flags)).stderr,
+      /--after-revision 1000000000020\n/,
+    );
+  }
+  const { stdout } = await run(disk, ...restore, "--after-revision", "1000000000020");
+  assert.match(stdout, /continue after 2000000000020/);
+});
+
 Deno.test("a trace of a later change file is named when the newest state is read", async () => {
   const disk = new SimDisk();
   await saveTo(disk);

@@ -106,7 +106,7 @@ Deno.test("continuous backup: a place that hangs for long keeps no log, and a fu
   assert.deepEqual([fullBackups(disk), chains.length, faults], [2, 2, []]);
   await assertNewestIsRestored(cluster, disk);
   const inGap = await restoredState(disk, saved + 5);
-  assert.match(inGap.ok ? "" : inGap.error, new RegExp(`can be is ${saved} .*the next ones are`));
+  assert.match(inGap.ok ? "" : inGap.error, new RegExp(`can be is ${saved} .*the next one is`));
 });
 
 Deno.test("continuous backup: a restart of all nodes needs no full backup, also without the log", async () => {
@@ -193,6 +193,52 @@ for (const writes of [0, 30]) {
     await assertNewestIsRestored(cluster, disk);
   });
 }
+
+for (const isContinuous of [true, false]) {
+  Deno.test(`backups of a cluster on older disks get another id before the first; ${isContinuous}`, async () => {
+    const disk = new SimDisk();
+    const backup = { ...BACKUP, everyMs: 60_000, isContinuous };
+    const cluster = await SimCluster.started({ nodes: 1, backup, backupDisk: disk });
+    await cluster.clock.advance(20_000);
+    const copy = cluster.disk("n1").afterCrash("drop");
+    await write(cluster, 30, 4_000);
+    await cluster.stop("n1");
+    const before = disk.list(BACKUPS);
+    cluster.copyTo("n1", copy);
+    const end = disk.hang(BACKUPS);
+    await cluster.start("n1");
+    await cluster.clock.advance(25_000);
+    end();
+    await cluster.clock.until(() => disk.list(BACKUPS).length > before.length, 120_000);
+    const idsOf = (names: string[]) => new Set(names.flatMap((name) => name.split("-")[1] ?? []));
+    assert.equal(idsOf(disk.list(BACKUPS)).size, idsOf(before).size + 1);
+  });
+}
+
+Deno.test("continuous backup: a place that was emptied gets a backup, also under another leader", async () => {
+  const [cluster, disk] = await started();
+  const maker = cluster.node("n1").status().backup?.last?.by ?? assert.fail();
+  await cluster.clock.advance(10_000);
+  for (const name of disk.list(BACKUPS)) if (name !== "changes") disk.remove(`${BACKUPS}/${name}`);
+  await cluster.stop(maker);
+  for (const id of cluster.running) await cluster.stop(id);
+  for (const id of cluster.ids) if (id !== maker) await cluster.start(id);
+  await cluster.leader();
+  await cluster.start(maker);
+  await caughtUp(cluster);
+  await assertNewestIsRestored(cluster, disk);
+});
+
+Deno.test("continuous backup: changes do not give way while the last full backup is damaged", async () => {
+  const [cluster, disk] = await started({ nodes: 1, backup: { ...BACKUP, everyMs: 60_000 } });
+  await write(cluster, 18, 4_000);
+  await caughtUp(cluster);
+  const { applied, digest } = cluster.node("n1");
+  disk.corrupt(`${BACKUPS}/${disk.list(BACKUPS).at(-1)}`, 200, 1);
+  disk.faults.capacityBytes = 0;
+  await write(cluster, 50, 4_000);
+  assert.equal(valueOf(await restoredState(disk, applied)).digest(), digest);
+});
 
 Deno.test("continuous backup: other keys get a full backup at once", async () => {
   const encryption = { age: fakeAge, recipients: ["old"] };

@@ -441,7 +441,7 @@ Deno.test("a time before the cluster began, or between a backup and its restore,
   const { cluster, cluster: { clock } } = site;
   await site.put("a", "saved");
   const savedMs = site.state.timeMs;
-  assert.match(String(await site.resolve({ timeMs: savedMs - HOUR_MS })), /^revisionCompacted/);
+  assert.match(String(await site.resolve({ timeMs: savedMs - HOUR_MS })), /did not exist before/);
   assert.equal(typeof await site.resolve({ ageMs: HOUR_MS }), "number");
   const backup = await StoredBackup.of(cluster, "n1");
   cluster.crash("n1");
