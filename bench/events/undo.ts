@@ -22,7 +22,8 @@ export const longHistory: Experiment = {
   run: async (stage) => {
     if (!stage.targets.includes("keva")) return [];
     const settings = `storage.history_bytes = ${2 * GIB}\n`;
-    return await stage.with("keva", (target) => search(target, stage), { alone: true, settings });
+    const shape = { alone: true, isGrpc: true, settings } as const;
+    return await stage.with("keva", (target) => search(target, stage), shape);
   },
 };
 
