@@ -3,9 +3,10 @@
 import type { Metrics } from "./target.ts";
 
 /** The metrics of the nodes at these ports of 127.0.0.1. */
-export function metricsOf(ports: readonly number[]): Promise<readonly Metrics[]> {
+export function metricsOf(ports: readonly number[], token?: string): Promise<readonly Metrics[]> {
+  const headers = { ...token !== undefined && { authorization: `Bearer ${token}` } };
   return Promise.all(ports.map(async (port) => {
-    const response = await fetch(`http://127.0.0.1:${port}/metrics`);
+    const response = await fetch(`http://127.0.0.1:${port}/metrics`, { headers });
     return parseMetrics(await response.text());
   }));
 }

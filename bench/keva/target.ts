@@ -113,7 +113,7 @@ class KevaTarget implements Target {
   }
 
   metrics(): Promise<readonly Metrics[]> {
-    return metricsOf(this.ports);
+    return metricsOf(this.ports, this.#token);
   }
 
   kill(name: string): Promise<void> {
