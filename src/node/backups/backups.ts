@@ -13,7 +13,7 @@ import {
   type ScheduledBackupSettings,
   StoreError,
 } from "../../backup/mod.ts";
-import { err, hex, limits, untilDeadline, utf8 } from "../../base/mod.ts";
+import { err, hex, limits, ok, untilDeadline, utf8 } from "../../base/mod.ts";
 import { recentClockJumpsTotalMs } from "../../kv/mod.ts";
 import { storedRegistry } from "../../members/mod.ts";
 import { memberIds, type NodeId } from "../../raft/mod.ts";
@@ -413,7 +413,8 @@ export class Backups {
     const current = await linearize(clock.now() + limits.requestTimeoutMs);
     if (!current.ok) return err({ reason: current.error.reason });
     const listed = await this.#keeper.list(this.#last);
-    const checked = listed.ok ? await leaveOtherHistory(this.#context, listed.value) : listed;
+    // Credentials may allow writing but not listing. Such a place has no change files to mix up.
+    const checked = listed.ok ? await leaveOtherHistory(this.#context, listed.value) : ok();
     const snapshot = checked.ok ? await snapshots.upToDate() : checked;
     if (!snapshot.ok) return err({ reason: snapshot.error });
     const reader = snapshot.value;

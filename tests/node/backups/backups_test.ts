@@ -3,10 +3,11 @@
 import assert from "node:assert/strict";
 import { checkBackup } from "../../../src/backup/file.ts";
 import { parseBackupName } from "../../../src/backup/name.ts";
-import { hex } from "../../../src/base/mod.ts";
+import { DiskError, hex } from "../../../src/base/mod.ts";
 import { nativeHash } from "../../../src/platform/mod.ts";
 import type { LastBackup } from "../../../src/wire/mod.ts";
 import { BACKUPS, SimCluster, type SimClusterOptions } from "../../support/sim_cluster.ts";
+import { SimDisk } from "../../support/sim_disk.ts";
 import { valueOf } from "../../support/value_of.ts";
 
 /** Short, because every virtual hour takes a minute. */
@@ -180,6 +181,18 @@ Deno.test("backups: old ones are deleted, and other files are not", async () => 
   const own = left.filter((name) => parseBackupName(name)?.cluster === "sim");
   assert.ok(own.length === 3 || own.length === 4, `${own.length}`);
   assert.deepEqual(left.filter((name) => !own.includes(name)), ["a.snap", "notes.txt", other]);
+});
+
+Deno.test("backups: a place that cannot be listed still gets them", async () => {
+  const backupDisk = new SimDisk();
+  const list = backupDisk.list.bind(backupDisk);
+  backupDisk.list = (path) => {
+    throw new DiskError("io", path, "list", "access denied");
+  };
+  const backup = { everyMs: EVERY_MS, keep: KEEP, isContinuous: true };
+  const cluster = await started({ backup, backupDisk });
+  await agreed(cluster, await agreed(cluster));
+  assert.equal(list(BACKUPS).length, 2);
 });
 
 Deno.test("backups: a place that hangs stops no node, is reported, and is used again", async () => {
