@@ -140,7 +140,7 @@ export class ScheduledBackupManager {
     doubtfulSince?: (atMs: number) => number,
     isStoreFull = false,
   ): Promise<Result<number, string>> {
-    const { store, keep } = this.#options.plan;
+    const { store, keep, isContinuous } = this.#options.plan;
     const names = await listFiles(store);
     if (!names.ok) return names;
     const own = await this.#ownAmong(names.value, nowMs);
@@ -148,7 +148,7 @@ export class ScheduledBackupManager {
     const changes = await this.#changes.all();
     if (!changes.ok) return changes;
     const isValid = (name: string) => this.#isValid(name, names.value);
-    const rules = { keep, nowMs, doubtfulSince, isValid, isStoreFull };
+    const rules = { keep, nowMs, doubtfulSince, isValid, isContinuous, isStoreFull };
     const expired = await expiredFiles({ full: own.value, changes: changes.value }, rules);
     if (!expired.ok) return expired;
     const abandoned = names.value.filter((name) => this.#isAbandoned(name, names.value, nowMs));

@@ -25,6 +25,9 @@ export type RetentionOptions = {
   readonly doubtfulSince?: ((atMs: number) => number) | undefined;
   /** Whether the backup can be restored. An error means that it cannot be read now. */
   readonly isValid: (name: string) => Promise<Result<boolean, string>>;
+  readonly isContinuous?: boolean | undefined;
+  /** Keeps only the changes after the newest backup, to make room for the next one. */
+  readonly isStoreFull?: boolean;
 };
 
 export type StoredFiles = {
@@ -32,13 +35,10 @@ export type StoredFiles = {
   readonly changes: readonly (Pick<ChangeFileName, "first" | "last" | "atMs"> & { name: string })[];
 };
 
-/**
- * Selects the files to delete among those of one cluster. With `isStoreFull`, only the changes after
- * the newest backup are kept, to make room for the next one.
- */
+/** Selects the files to delete among those of one cluster. */
 export async function expiredFiles(
   { full, changes }: StoredFiles,
-  { isValid, isStoreFull, ...rest }: RetentionOptions & { readonly isStoreFull?: boolean },
+  { isValid, isStoreFull, isContinuous, ...rest }: RetentionOptions,
 ): Promise<Result<{ full: string[]; changes: string[] }, string>> {
   const verdicts = new Map<string, ReturnType<typeof isValid>>();
   const readOnce = (file: string) => {
@@ -50,7 +50,7 @@ export async function expiredFiles(
   const sorted = fullFilesAmong(full);
   const expired = await expiredBackups(sorted, options);
   if (!expired.ok) return expired;
-  if (changes.length === 0) return ok({ full: expired.value, changes: [] });
+  if (changes.length === 0 && !isContinuous) return ok({ full: expired.value, changes: [] });
   // The times of change files decide, because a backup may have that of a client's clock.
   const recent = changes.filter((file) => !isStoreFull && periodOf(file, options) === RECENT);
   const first = recent.reduce((min, { first }) => Math.min(min, first), Infinity);
@@ -61,8 +61,10 @@ export async function expiredFiles(
   if (!base.ok) return base;
   const revision = base.value?.revision ?? sorted[0]?.revision ?? 0;
   const names = changes.filter(({ last }) => last <= revision).map(({ name }) => name);
-  const needed = base.value?.file;
-  return ok({ full: expired.value.filter((file) => file !== needed), changes: names });
+  // Without an earlier backup, the changes continue the first one that was made among them.
+  const needed = base.value ? base : await firstValid(candidates.slice(earlier.length), options);
+  if (!needed.ok) return needed;
+  return ok({ full: expired.value.filter((file) => file !== needed.value?.file), changes: names });
 }
 
 async function expiredBackups(

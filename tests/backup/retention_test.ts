@@ -151,3 +151,17 @@ Deno.test("retention: a damaged backup at the start of the period is replaced by
 Deno.test("retention: in a full place, the changes before the newest backup make room", async () => {
   assert.deepEqual(await keptChains({ isStoreFull: true }), [[0, 1, 2, 3], []]);
 });
+
+for (const hasChanges of [true, false]) {
+  Deno.test(`retention: the old backup that the leader continues stays; changes: ${hasChanges}`, async () => {
+    const full = [name(NOW_MS - DAY_MS, 10), name(NOW_MS, 30)];
+    const changes = hasChanges ? [{ name: "a", first: 8, last: 20, atMs: NOW_MS }] : [];
+    const expired = await expiredFiles({ full, changes }, {
+      keep: { allMs: HOUR_MS, daysMs: 0, monthsMs: 0 },
+      nowMs: NOW_MS,
+      isValid: () => Promise.resolve(ok(true)),
+      isContinuous: true,
+    });
+    assert.deepEqual(expired, ok({ full: [], changes: [] }));
+  });
+}
