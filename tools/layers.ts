@@ -22,6 +22,7 @@ export const LAYERS: Layer[] = [
   { folder: "keys", imports: ["base"] },
   { folder: "access", imports: ["base"] },
   { folder: "diagnosis", imports: ["base"], types: ["wire"] },
+  { folder: "diff", imports: ["base"] },
   // storage and peers use only the types of raft and their encoding (`raft/codec.ts`).
   { folder: "storage", imports: ["base", "raft", "values"] },
   { folder: "peers", imports: ["base", "raft"] },
@@ -50,6 +51,7 @@ export const LAYERS: Layer[] = [
       "base",
       "access",
       "diagnosis",
+      "diff",
       "client",
       "config",
       "keys",
@@ -83,7 +85,7 @@ export const LAYERS: Layer[] = [
     ],
     manifest: true,
   },
-  { folder: "ui", imports: ["base", "client", "diagnosis"], types: ["wire"] },
+  { folder: "ui", imports: ["base", "client", "diagnosis", "diff"], types: ["wire"] },
 ];
 
 /**

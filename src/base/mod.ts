@@ -22,7 +22,6 @@ export * from "./health.ts";
 export * from "./invitation_text.ts";
 export * from "./levels.ts";
 export * from "./limits.ts";
-export * from "./line_diff.ts";
 export * from "./meters.ts";
 export * from "./moment.ts";
 export * from "./order.ts";

@@ -3,13 +3,13 @@
 import {
   bytesEqual,
   escapedValuePreview,
-  lineDiff,
   printableText,
   printedKey,
   timeText,
   utf8,
 } from "../../base/mod.ts";
 import type { Difference, Version } from "../../client/mod.ts";
+import { lineDiff } from "../../diff/mod.ts";
 import { keyValueJsonLine } from "../io/json_line.ts";
 
 const KEPT: Readonly<Record<NonNullable<Difference["kept"]>, string>> = {

@@ -2,7 +2,8 @@
 
 import type { VNode } from "preact";
 import { useEffect, useState } from "preact/hooks";
-import { type DiffLine, EMPTY, escapeForTerminal, lineDiff, utf8 } from "../../base/mod.ts";
+import { EMPTY, escapeForTerminal, utf8 } from "../../base/mod.ts";
+import { type DiffLine, lineDiff } from "../../diff/mod.ts";
 import type { Difference, KevaError, Version } from "../../client/mod.ts";
 import { ErrorNotice } from "../common/parts.tsx";
 import { asKevaError } from "../common/poll.ts";

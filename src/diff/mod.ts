@@ -1,7 +1,12 @@
-/** Compares two texts line by line, for `keva diff` and the web UI. */
+/**
+ * Layer 1: the differences between two values.
+ *
+ * Duty: compare two texts line by line, for `keva diff` and the web UI. Invariants: the work is
+ * limited, whatever the values are. May import: base.
+ */
 
 import { diffArrays } from "diff";
-import { fromUtf8 } from "./bytes.ts";
+import { fromUtf8 } from "../base/mod.ts";
 
 /** `skipped` stands for unchanged lines that are left out. */
 export type DiffLine = {
