@@ -56,13 +56,17 @@ export async function expiredFiles(
   const first = recent.reduce((min, { first }) => Math.min(min, first), Infinity);
   // The leader learns of a new backup a little later, and until then relies on the one before.
   const candidates = isStoreFull || sorted.length === 1 ? sorted : sorted.slice(0, -1);
-  const earlier = candidates.filter(({ revision }) => revision < first);
+  // A restore by time needs a backup from before that time, also if nothing was written since.
+  const earlier = candidates.filter((one) =>
+    one.revision < first && (isStoreFull || periodOf(one, options) !== RECENT)
+  );
+  const later = candidates.filter((one) => !earlier.includes(one));
   const base = await firstValid(earlier.reverse(), options);
   if (!base.ok) return base;
   const revision = base.value?.revision ?? sorted[0]?.revision ?? 0;
   const names = changes.filter(({ last }) => last <= revision).map(({ name }) => name);
-  // Without an earlier backup, the changes continue the first one that was made among them.
-  const needed = base.value ? base : await firstValid(candidates.slice(earlier.length), options);
+  // Without an earlier backup, the changes continue the oldest one.
+  const needed = base.value ? base : await firstValid(later, options);
   if (!needed.ok) return needed;
   return ok({ full: expired.value.filter((file) => file !== needed.value?.file), changes: names });
 }

@@ -165,3 +165,14 @@ for (const hasChanges of [true, false]) {
     assert.deepEqual(expired, ok({ full: [], changes: [] }));
   });
 }
+
+Deno.test("retention: a quiet cluster keeps the backup from before the first period", async () => {
+  const full = hourly(4);
+  const expired = await expiredFiles({ full, changes: [] }, {
+    keep: { allMs: 1.5 * HOUR_MS, daysMs: 0, monthsMs: 0 },
+    nowMs: NOW_MS,
+    isValid: () => Promise.resolve(ok(true)),
+    isContinuous: true,
+  });
+  assert.deepEqual(expired, ok({ full: [full[3]], changes: [] }));
+});

@@ -42,7 +42,9 @@ export async function leaveOtherHistory(
   if (!current.ok) return err(current.error.reason);
   if (!hasOtherHistory(context, files)) return ok(false);
   const stored = await execute(command, deadlineAt);
-  if (!stored.ok) return err(stored.error.reason);
+  // A follower may get the outcome before it has applied the new id.
+  const applied = stored.ok ? await linearize(deadlineAt) : stored;
+  if (!applied.ok) return err(applied.error.reason);
   log.warn("the place has backups of another history of this cluster; new ones get another ID");
   return ok(true);
 }

@@ -66,6 +66,8 @@ const CLOSE_TIMEOUT_MS = BACKUP_CLEANUP_TIMEOUT_MS + 250;
 type Task = {
   readonly id: string;
   readonly by: NodeId;
+  /** The path of the last backup when the task began. */
+  readonly follows: string | undefined;
   readonly begunAt: number;
   /** When the chosen node was last known to work on it. */
   readonly since: number;
@@ -90,6 +92,9 @@ export class Backups {
   #isSearched = false;
   /** The last backup that its maker was asked to look for, and whether it is gone. */
   #sought: { readonly path: string; readonly isLost: boolean } | undefined;
+  #makerAwayAt = Infinity;
+  /** The backup before the last one that this leader had made. It needs no second successor. */
+  #followed: string | undefined;
   /** The newest backup that other nodes have reported, or that was found in the backup store. */
   #learned: LastBackup | undefined;
   /** The backup that this node is making, or has made last. */
@@ -129,6 +134,7 @@ export class Backups {
       keeper: this.#keeper,
       last: () => this.#last,
       backupId: this.#backupId,
+      hasOtherKeys: this.#hasOtherKeys,
       nowMs: () => this.#nowMs(),
       onRecovered: () => this.#retryAt = 0,
     });
@@ -221,6 +227,8 @@ export class Backups {
   readonly #backupId = (): string =>
     backupIdOf(this.#context.state(), this.#context.origin() as string);
 
+  readonly #hasOtherKeys = (): boolean => this.#last?.keysId !== this.#keys.keysId;
+
   get #ownLearned(): LastBackup | undefined {
     return this.#learned && this.#isOwn(this.#learned) ? this.#learned : undefined;
   }
@@ -262,9 +270,7 @@ export class Backups {
     if (!this.#isSearched && this.#last === undefined) await this.#search();
     await this.#record();
     if (this.#task !== undefined) return await this.#supervise(this.#task);
-    const maker = isUnshared(this.continuous?.status) ? this.#last?.by : undefined;
-    const lost = maker ? (await this.#ask(maker))?.backup?.lost : undefined;
-    if (lost !== undefined) this.#sought = { path: lost, isLost: true };
+    await this.#askMaker();
     if (!this.#isDue) return;
     const { raft } = this.#context;
     const all = await Promise.all(memberIds(raft.membership).map((id) => this.#ask(id)));
@@ -274,8 +280,19 @@ export class Backups {
     const by = running?.id ?? this.#choose(nodes);
     const id = running?.backup?.job?.id ?? `${raft.status.term}.${++this.#taskCount}`;
     const now = this.#context.clock.now();
-    this.#task = { id, by, begunAt: now, since: now };
+    this.#task = { id, by, follows: this.#last?.path, begunAt: now, since: now };
     if (by === this.#context.self) this.#begin(id);
+  }
+
+  /** A backup that this leader does not see is lost if its maker says so, or stays away. */
+  async #askMaker(): Promise<void> {
+    const { clock } = this.#context;
+    const last = this.#last;
+    const isUnseen = last !== undefined && isUnshared(this.continuous?.status);
+    const maker = isUnseen ? await this.#ask(last.by) : undefined;
+    this.#makerAwayAt = isUnseen && !maker ? Math.min(this.#makerAwayAt, clock.now()) : Infinity;
+    const lost = clock.now() >= this.#makerAwayAt + BEGIN_MS_MAX ? last?.path : maker?.backup?.lost;
+    if (lost !== undefined) this.#sought = { path: lost, isLost: true };
   }
 
   get #isDue(): boolean {
@@ -288,7 +305,7 @@ export class Backups {
     const isOld = ageMs >= this.#plan.everyMs || ageMs < 0;
     const [now, { scheduled, forGap }] = [this.#context.clock.now(), this.#notBefore];
     // After a change of keys, one key must be enough to restore the newest state.
-    const hasOtherKeys = this.#last?.keysId !== this.#keys.keysId && scheduled === 0;
+    const hasOtherKeys = this.#hasOtherKeys() && this.#last?.path !== this.#followed;
     const isLost = !this.#last || (this.#sought?.isLost && this.#sought.path === this.#last.path);
     const isNeeded = Boolean(this.continuous?.needsFullBackup || hasOtherKeys || isLost);
     return now >= this.#retryAt && ((isOld && now >= scheduled) || (isNeeded && now >= forGap));
@@ -331,7 +348,7 @@ export class Backups {
   }
 
   #ended(
-    { by, begunAt }: Task,
+    { by, follows, begunAt }: Task,
     { problem, isStoreFull }: Pick<Job, "problem" | "isStoreFull">,
   ): void {
     this.#task = undefined;
@@ -339,6 +356,7 @@ export class Backups {
       this.#failed.clear();
       this.#failures = 0;
       this.#problem = undefined;
+      this.#followed = follows;
       // The next backup waits half an interval of monotonic time, even if cluster time leaps ahead.
       const now = this.#context.clock.now();
       // A store that is too slow for the changes has gaps all the time, and must not get backups only.

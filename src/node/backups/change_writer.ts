@@ -26,6 +26,8 @@ export type ChangeWriterOptions = {
   readonly keeper: Pick<ScheduledBackupManager, "list" | "newest">;
   readonly changes: ChangeKeeper;
   readonly last: () => LastBackup;
+  /** Whether the last backup is encrypted for other keys than this node has. */
+  readonly hasOtherKeys: () => boolean;
   readonly nowMs: () => number;
   readonly term: number;
   readonly pause: () => Promise<void>;
@@ -204,8 +206,9 @@ export class ChangeWriter {
 
   async #save(): Promise<Result<void, string>> {
     const { clock, directory, raft, log, state, isDiverged } = this.#context;
-    const { changes, nowMs, pause } = this.#options;
-    if (this.#base === undefined || this.#run === undefined) return ok();
+    const { changes, hasOtherKeys, nowMs, pause } = this.#options;
+    // One key must be enough for a backup and its changes, so these wait for a backup with the new one.
+    if (this.#base === undefined || this.#run === undefined || hasOtherKeys()) return ok();
     if (!await hasLogAfter(this.#context, this.#run.through)) {
       const { through } = this.#run;
       const continues = this.#base.revision > through &&

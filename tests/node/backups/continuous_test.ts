@@ -215,19 +215,23 @@ for (const isContinuous of [true, false]) {
   });
 }
 
-Deno.test("continuous backup: a place that was emptied gets a backup, also under another leader", async () => {
-  const [cluster, disk] = await started();
-  const maker = cluster.node("n1").status().backup?.last?.by ?? assert.fail();
-  await cluster.clock.advance(10_000);
-  for (const name of disk.list(BACKUPS)) if (name !== "changes") disk.remove(`${BACKUPS}/${name}`);
-  await cluster.stop(maker);
-  for (const id of cluster.running) await cluster.stop(id);
-  for (const id of cluster.ids) if (id !== maker) await cluster.start(id);
-  await cluster.leader();
-  await cluster.start(maker);
-  await caughtUp(cluster);
-  await assertNewestIsRestored(cluster, disk);
-});
+for (const makerReturns of [true, false]) {
+  Deno.test(`continuous backup: another leader refills an emptied place; its maker returns: ${makerReturns}`, async () => {
+    const [cluster, disk] = await started();
+    const maker = cluster.node("n1").status().backup?.last?.by ?? assert.fail();
+    await cluster.clock.advance(10_000);
+    for (const name of disk.list(BACKUPS)) {
+      if (name !== "changes") disk.remove(`${BACKUPS}/${name}`);
+    }
+    await cluster.stop(maker);
+    for (const id of cluster.running) await cluster.stop(id);
+    for (const id of cluster.ids) if (id !== maker) await cluster.start(id);
+    await cluster.leader();
+    if (makerReturns) await cluster.start(maker);
+    await caughtUp(cluster);
+    await assertNewestIsRestored(cluster, disk);
+  });
+}
 
 Deno.test("continuous backup: changes do not give way while the last full backup is damaged", async () => {
   const [cluster, disk] = await started({ nodes: 1, backup: { ...BACKUP, everyMs: 60_000 } });
@@ -254,6 +258,21 @@ Deno.test("continuous backup: other keys get a full backup at once", async () =>
     await cluster.clock.advance(120_000);
     assert.equal(count(), expected);
   }
+});
+
+Deno.test("continuous backup: no changes are saved for other keys than their backup has", async () => {
+  const encryption = { age: fakeAge, recipients: ["old"] };
+  const [cluster, disk] = await started({ nodes: 1, backup: { ...BACKUP, encryption } });
+  await cluster.clock.advance(10_000);
+  await cluster.stop("n1");
+  encryption.recipients = ["new"];
+  const saved = disk.list(CHANGES);
+  disk.faults.failSync = (path) => path.includes(".snap");
+  await cluster.start("n1");
+  await write(cluster, 5, 4_000);
+  assert.deepEqual(disk.list(CHANGES), saved);
+  disk.faults.failSync = undefined;
+  await caughtUp(cluster);
 });
 
 Deno.test("continuous backup: changes that have filled the place give way to a full backup", async () => {
