@@ -46,7 +46,9 @@ export class S3Store implements BackupStore {
   }
 
   async list(after = ""): Promise<string[]> {
-    const from = after === "" ? {} : { "start-after": this.#prefix + after };
+    const from: Record<string, string> = after === ""
+      ? {}
+      : { "start-after": this.#prefix + after };
     return await namesAt(await this.#client(), this.#prefix, from);
   }
 
