@@ -72,7 +72,12 @@ export class DirectoryStore implements BackupStore {
 
   list(after = ""): Promise<string[]> {
     return guard(`cannot read the directory ${this.location}`, async () => {
-      const names = await this.#files.list(this.location);
+      const names = await this.#files.list(this.location).catch((error) => {
+        // A file with the name of the folder must not stop the backups beside it.
+        const isFile = error instanceof DiskError && /not a directory/i.test(error.reason);
+        if (isFile && this.#parent !== undefined) return [];
+        throw error;
+      });
       const needed = this.#parent ?? this.location;
       if (names.length > 0 || await this.#files.exists(needed)) {
         return names.filter((name) => name > after);

@@ -244,7 +244,7 @@ export type LastBackup = {
   readonly path: string;
   /** The node that made the backup; empty if that is not known. */
   readonly by: string;
-  /** Set if it is encrypted; see {@link BackupStatus.keysId}. */
+  /** Its {@link BackupStatus.keysId}, or `mixed` if the changes after it have another one. */
   readonly keysId?: string;
 };
 

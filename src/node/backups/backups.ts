@@ -13,7 +13,7 @@ import {
   type ScheduledBackupSettings,
   StoreError,
 } from "../../backup/mod.ts";
-import { err, hex, limits, ok, untilDeadline, utf8 } from "../../base/mod.ts";
+import { err, hex, limits, ok, type Result, untilDeadline, utf8 } from "../../base/mod.ts";
 import { recentClockJumpsTotalMs } from "../../kv/mod.ts";
 import { storedRegistry } from "../../members/mod.ts";
 import { memberIds, type NodeId } from "../../raft/mod.ts";
@@ -62,6 +62,9 @@ const LAG_MAX = 1_000;
  * cleanup, so that the log can say which files were left behind.
  */
 const CLOSE_TIMEOUT_MS = BACKUP_CLEANUP_TIMEOUT_MS + 250;
+
+/** The `keysId` of a backup whose changes are encrypted for other keys. No node has it. */
+const MIXED_KEYS = "mixed";
 
 type Task = {
   readonly id: string;
@@ -134,7 +137,7 @@ export class Backups {
       keeper: this.#keeper,
       last: () => this.#last,
       backupId: this.#backupId,
-      hasOtherKeys: this.#hasOtherKeys,
+      recordKeys: () => this.#recordKeys(),
       nowMs: () => this.#nowMs(),
       onRecovered: () => this.#retryAt = 0,
     });
@@ -227,8 +230,6 @@ export class Backups {
   readonly #backupId = (): string =>
     backupIdOf(this.#context.state(), this.#context.origin() as string);
 
-  readonly #hasOtherKeys = (): boolean => this.#last?.keysId !== this.#keys.keysId;
-
   get #ownLearned(): LastBackup | undefined {
     return this.#learned && this.#isOwn(this.#learned) ? this.#learned : undefined;
   }
@@ -305,7 +306,8 @@ export class Backups {
     const isOld = ageMs >= this.#plan.everyMs || ageMs < 0;
     const [now, { scheduled, forGap }] = [this.#context.clock.now(), this.#notBefore];
     // After a change of keys, one key must be enough to restore the newest state.
-    const hasOtherKeys = this.#hasOtherKeys() && this.#last?.path !== this.#followed;
+    const hasOtherKeys = this.#last?.keysId !== this.#keys.keysId &&
+      this.#last?.path !== this.#followed;
     const isLost = !this.#last || (this.#sought?.isLost && this.#sought.path === this.#last.path);
     const isNeeded = Boolean(this.continuous?.needsFullBackup || hasOtherKeys || isLost);
     return now >= this.#retryAt && ((isOld && now >= scheduled) || (isNeeded && now >= forGap));
@@ -383,6 +385,16 @@ export class Backups {
     await execute(command, this.#context.clock.now() + limits.requestTimeoutMs);
   }
 
+  /** Tells later leaders that no single key restores the last backup and the changes after it. */
+  async #recordKeys(): Promise<Result<void, string>> {
+    const { clock, execute } = this.#context;
+    const last = this.#last;
+    if (last === undefined || [this.#keys.keysId, MIXED_KEYS].includes(last.keysId)) return ok();
+    const command = recordBackupCommand({ ...last, keysId: MIXED_KEYS }, this.#clusterId);
+    const recorded = await execute(command, clock.now() + limits.requestTimeoutMs);
+    return recorded.ok ? ok() : err(recorded.error.reason);
+  }
+
   // --- As the chosen node -----------------------------------------------------------------------
 
   #begin(id: string): void {
@@ -431,8 +443,7 @@ export class Backups {
     const current = await linearize(clock.now() + limits.requestTimeoutMs);
     if (!current.ok) return err({ reason: current.error.reason });
     const listed = await this.#keeper.list(this.#last);
-    // Credentials may allow writing but not listing. Such a place has no change files to mix up.
-    const checked = listed.ok ? await leaveOtherHistory(this.#context, listed.value) : ok();
+    const checked = listed.ok ? await leaveOtherHistory(this.#context, listed.value) : listed;
     const snapshot = checked.ok ? await snapshots.upToDate() : checked;
     if (!snapshot.ok) return err({ reason: snapshot.error });
     const reader = snapshot.value;

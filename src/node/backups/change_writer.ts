@@ -26,8 +26,8 @@ export type ChangeWriterOptions = {
   readonly keeper: Pick<ScheduledBackupManager, "list" | "newest">;
   readonly changes: ChangeKeeper;
   readonly last: () => LastBackup;
-  /** Whether the last backup is encrypted for other keys than this node has. */
-  readonly hasOtherKeys: () => boolean;
+  /** Called before changes are saved, because this node may have other keys than their backup. */
+  readonly recordKeys: () => Promise<Result<void, string>>;
   readonly nowMs: () => number;
   readonly term: number;
   readonly pause: () => Promise<void>;
@@ -118,7 +118,9 @@ export class ChangeWriter {
     let done = isLast && this.#run !== undefined ? ok() : await this.#look();
     if (done.ok && this.#mustMakeRoom && !isLast) done = await this.#deleteChanges();
     this.#mustMakeRoom = false;
-    if (done.ok) done = await this.#save();
+    const keys = done.ok ? await this.#options.recordKeys() : done;
+    // A stopping node may have no majority, and its last writes matter more than their keys.
+    if (done.ok) done = keys.ok || isLast ? await this.#save() : keys;
     if (isStopped()) return;
     if (!done.ok && !this.isFailing) log.error("changes not backed up", { reason: done.error });
     if (done.ok && this.isFailing) log.info("changes backed up again");
@@ -206,9 +208,8 @@ export class ChangeWriter {
 
   async #save(): Promise<Result<void, string>> {
     const { clock, directory, raft, log, state, isDiverged } = this.#context;
-    const { changes, hasOtherKeys, nowMs, pause } = this.#options;
-    // One key must be enough for a backup and its changes, so these wait for a backup with the new one.
-    if (this.#base === undefined || this.#run === undefined || hasOtherKeys()) return ok();
+    const { changes, nowMs, pause } = this.#options;
+    if (this.#base === undefined || this.#run === undefined) return ok();
     if (!await hasLogAfter(this.#context, this.#run.through)) {
       const { through } = this.#run;
       const continues = this.#base.revision > through &&

@@ -13,7 +13,7 @@ import { ChangeWriter, type ChangeWriterOptions } from "./change_writer.ts";
 
 type Context = NodeContext & { readonly time: ClusterTime };
 
-type Options = Pick<ChangeWriterOptions, "plan" | "keeper" | "nowMs" | "hasOtherKeys"> & {
+type Options = Pick<ChangeWriterOptions, "plan" | "keeper" | "nowMs" | "recordKeys"> & {
   readonly last: () => LastBackup | undefined;
   readonly backupId: () => string;
   /** Called when the store works again after a failure. */

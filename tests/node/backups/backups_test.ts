@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { checkBackup } from "../../../src/backup/file.ts";
 import { parseBackupName } from "../../../src/backup/name.ts";
-import { DiskError, hex } from "../../../src/base/mod.ts";
+import { hex } from "../../../src/base/mod.ts";
 import { nativeHash } from "../../../src/platform/mod.ts";
 import type { LastBackup } from "../../../src/wire/mod.ts";
 import { BACKUPS, SimCluster, type SimClusterOptions } from "../../support/sim_cluster.ts";
@@ -183,16 +183,14 @@ Deno.test("backups: old ones are deleted, and other files are not", async () => 
   assert.deepEqual(left.filter((name) => !own.includes(name)), ["a.snap", "notes.txt", other]);
 });
 
-Deno.test("backups: a place that cannot be listed still gets them", async () => {
+Deno.test("backups: a file with the name of the folder of changes does not stop them", async () => {
   const backupDisk = new SimDisk();
-  const list = backupDisk.list.bind(backupDisk);
-  backupDisk.list = (path) => {
-    throw new DiskError("io", path, "list", "access denied");
-  };
+  backupDisk.makeDirectory(BACKUPS);
+  backupDisk.open(`${BACKUPS}/changes`, "create");
   const backup = { everyMs: EVERY_MS, keep: KEEP, isContinuous: true };
   const cluster = await started({ backup, backupDisk });
   await agreed(cluster, await agreed(cluster));
-  assert.equal(list(BACKUPS).length, 2);
+  assert.equal(backupDisk.list(BACKUPS).filter(parseBackupName).length, 2);
 });
 
 Deno.test("backups: a place that hangs stops no node, is reported, and is used again", async () => {

@@ -1,7 +1,7 @@
 /** Continuous backups: what is saved when, and what happens if the place or the log fails. */
 
 import assert from "node:assert/strict";
-import { hex } from "../../../src/base/mod.ts";
+import { DiskError, hex } from "../../../src/base/mod.ts";
 import type { ContinuousBackupStatus } from "../../../src/wire/mod.ts";
 import { fakeAge, restoredState, verified } from "../../support/backup_place.ts";
 import { BACKUPS, SimCluster, type SimClusterOptions } from "../../support/sim_cluster.ts";
@@ -260,19 +260,37 @@ Deno.test("continuous backup: other keys get a full backup at once", async () =>
   }
 });
 
-Deno.test("continuous backup: no changes are saved for other keys than their backup has", async () => {
-  const encryption = { age: fakeAge, recipients: ["old"] };
+Deno.test("continuous backup: changes for other keys are saved, and a full backup follows them", async () => {
+  const encryption = { age: fakeAge, recipients: ["new"] };
   const [cluster, disk] = await started({ nodes: 1, backup: { ...BACKUP, encryption } });
+  const count = () => disk.list(BACKUPS).filter((name) => name.endsWith(".age")).length;
+  const restartWith = async (key: string) => {
+    await cluster.stop("n1");
+    encryption.recipients = [key];
+    await cluster.start("n1");
+  };
   await cluster.clock.advance(10_000);
-  await cluster.stop("n1");
-  encryption.recipients = ["new"];
-  const saved = disk.list(CHANGES);
   disk.faults.failSync = (path) => path.includes(".snap");
-  await cluster.start("n1");
-  await write(cluster, 5, 4_000);
-  assert.deepEqual(disk.list(CHANGES), saved);
-  disk.faults.failSync = undefined;
+  await restartWith("old");
+  await write(cluster, 3, 4_000);
   await caughtUp(cluster);
+  assert.equal(count(), 1);
+  await restartWith("new");
+  disk.faults.failSync = undefined;
+  await cluster.clock.advance(120_000);
+  assert.equal(count(), 2);
+});
+
+Deno.test("continuous backup: no backup is made while the changes of the place cannot be listed", async () => {
+  const [cluster, disk] = await started({ nodes: 1, backup: { ...BACKUP, everyMs: 60_000 } });
+  const list = disk.list.bind(disk);
+  disk.list = (path) => {
+    if (path.endsWith("changes")) throw new DiskError("io", path, "list", "access denied");
+    return list(path);
+  };
+  await write(cluster, 20, 4_000);
+  assert.match(cluster.node("n1").status().backup?.problem ?? "", /access denied/);
+  assert.equal(fullBackups(disk), 1);
 });
 
 Deno.test("continuous backup: changes that have filled the place give way to a full backup", async () => {
