@@ -281,7 +281,9 @@ export class Backups {
     const by = running?.id ?? this.#choose(nodes);
     const id = running?.backup?.job?.id ?? `${raft.status.term}.${++this.#taskCount}`;
     const now = this.#context.clock.now();
-    this.#task = { id, by, follows: this.#last?.path, begunAt: now, since: now };
+    // A job of an earlier leader may have other keys, and its result may be the last backup already.
+    const follows = running ? undefined : this.#last?.path;
+    this.#task = { id, by, follows, begunAt: now, since: now };
     if (by === this.#context.self) this.#begin(id);
   }
 
@@ -309,8 +311,9 @@ export class Backups {
     const hasOtherKeys = this.#last?.keysId !== this.#keys.keysId &&
       this.#last?.path !== this.#followed;
     const isLost = !this.#last || (this.#sought?.isLost && this.#sought.path === this.#last.path);
-    const isNeeded = Boolean(this.continuous?.needsFullBackup || hasOtherKeys || isLost);
-    return now >= this.#retryAt && ((isOld && now >= scheduled) || (isNeeded && now >= forGap));
+    const isNeeded = Boolean(this.continuous?.needsFullBackup || isLost);
+    return now >= this.#retryAt &&
+      (hasOtherKeys || (isOld && now >= scheduled) || (isNeeded && now >= forGap));
   }
 
   /** Looks in the backup store for the newest backup, which nodes may forget in a restart. */

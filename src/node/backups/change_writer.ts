@@ -118,9 +118,9 @@ export class ChangeWriter {
     let done = isLast && this.#run !== undefined ? ok() : await this.#look();
     if (done.ok && this.#mustMakeRoom && !isLast) done = await this.#deleteChanges();
     this.#mustMakeRoom = false;
-    const keys = done.ok ? await this.#options.recordKeys() : done;
     // A stopping node may have no majority, and its last writes matter more than their keys.
-    if (done.ok) done = keys.ok || isLast ? await this.#save() : keys;
+    if (done.ok && !isLast) done = await this.#options.recordKeys();
+    if (done.ok) done = await this.#save();
     if (isStopped()) return;
     if (!done.ok && !this.isFailing) log.error("changes not backed up", { reason: done.error });
     if (done.ok && this.isFailing) log.info("changes backed up again");
