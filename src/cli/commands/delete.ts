@@ -4,10 +4,12 @@ import { printedKey } from "../../base/mod.ts";
 import { type KevaClient, KevaError } from "../../client/mod.ts";
 import { connect } from "../connect/connect.ts";
 import type { Context } from "../context.ts";
+import { permissionError } from "../history/permission.ts";
 import { printUndo, writesAt } from "../history/undo_command.ts";
 import { itemCountText } from "../io/counter.ts";
 import { CommandError, describeError, usageError } from "../error.ts";
 import { keyBase64Option, keyHexOption, parseKey, parsePrefix } from "../io/key_argument.ts";
+import { warn } from "../io/messages.ts";
 import {
   clientCommand,
   clientWriteOptions,
@@ -56,6 +58,8 @@ export function deleteCommand(context: Context) {
         }
         const client = await connect(context, options);
         if (options.dryRun) {
+          const denied = await permissionError(client, { prefix });
+          if (denied) warn(context, `the delete may fail, or remove more keys: ${denied.message}`);
           return await listKeys(context, client, { prefix, ...options.json && { json: true } });
         }
         const { deleted, revisions } = await deleteAll(client, prefix);

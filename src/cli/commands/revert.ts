@@ -12,6 +12,7 @@ import type { Context } from "../context.ts";
 import { connect } from "../connect/connect.ts";
 import { CommandError, describeError, usageError } from "../error.ts";
 import { differenceLines, keptLine } from "../history/difference_lines.ts";
+import { permissionError } from "../history/permission.ts";
 import {
   exactOption,
   MOMENT_HELP,
@@ -23,6 +24,7 @@ import {
 import { printUndo, revertCommandText, type Target, writesAt } from "../history/undo_command.ts";
 import { runInterruptibly } from "../io/interruption.ts";
 import { keyBase64Option, keyHexOption } from "../io/key_argument.ts";
+import { warn } from "../io/messages.ts";
 import { clientCommand, momentOption, timeoutOption } from "../io/options.ts";
 
 const EPILOGUE = `
@@ -72,6 +74,9 @@ export function revertCommand(context: Context) {
         throw usageError("add --yes or --dry-run, because no terminal can be asked");
       }
       const client = await connect(context, options);
+      const denied = await permissionError(client, selection);
+      if (denied && !dryRun) throw denied;
+      if (denied) warn(context, `the revert itself would be refused: ${denied.message}`);
       const since = await client.revision({ at: options.to });
       const job = {
         ...selection,

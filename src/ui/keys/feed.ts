@@ -1,7 +1,7 @@
 /**
- * The latest changes under a prefix, from the history and then from a watch. When they come faster than anybody can read, the watch is
- * ended and begun again later, so that neither node nor browser works for nothing. Every gap is
- * marked.
+ * The latest changes under a prefix, from the history and then from a watch. When they come faster
+ * than anybody can read, the watch is ended and begun again later, so that neither node nor browser
+ * works for nothing. Every gap is marked.
  */
 
 import { bytesEqual, bytesText, escapedValuePreview } from "../../base/mod.ts";

@@ -105,6 +105,29 @@ Deno.test("revert asks, and fails if a key changes before the answer", () =>
     assert.equal(await itemsOf(client), "app/a=3");
   }));
 
+Deno.test("a lacking permission is told before the question, and by dry runs", () =>
+  withKeva(async (keva, client) => {
+    const { revision } = await client.put("app/a", "1");
+    const later = await client.put("app/a", "2");
+    const intercept = (url: string) =>
+      url.includes("/revert")
+        ? Response.json({ code: "forbidden", detail: "ann may not write app/." }, {
+          status: 403,
+          headers: { "Content-Type": "application/problem+json" },
+        })
+        : undefined;
+    const line = `revert app/ --to ${revision}`;
+    const refused = await keva(line, { intercept, answer: () => assert.fail("it has asked") });
+    assert.deepEqual([refused.exit > 0, refused.stdout], [true, ""]);
+    for (const dry of [`${line} --dry-run`, "delete --prefix app/ --dry-run"]) {
+      const { exit, stdout, stderr } = await keva(dry, { intercept });
+      assert.deepEqual([exit, stdout.startsWith("- app/a")], [0, true]);
+      assert.match(stderr, /warning: .*ann may not write app\//);
+      assert.doesNotMatch((await keva(dry)).stderr, /warning/);
+    }
+    assert.equal((await client.get("app/a"))?.revision, later.revision);
+  }));
+
 Deno.test("a revert in parts says so, and can be continued after a failure", () =>
   withLimits({ revertKeysMax: 2 }, () =>
     withKeva(async (keva, client) => {
