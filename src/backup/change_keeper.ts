@@ -3,7 +3,7 @@
 import { type Hash, ok, type Result } from "../base/mod.ts";
 import { type ChangeFile, changeFilesAmong } from "./chain.ts";
 import { encodeChanges, type NewChanges, readChanges } from "./change_file.ts";
-import { checkEncryptedFile, type Encryption, storedName } from "./encryption.ts";
+import { checkEncryptedFile, type Encryption, keysIdOf, storedName } from "./encryption.ts";
 import { type LoadOptions, pathInStore, tryStore } from "./file.ts";
 import {
   type ChangeFileName,
@@ -29,10 +29,13 @@ export type ChangeKeeperOptions = {
 };
 
 export class ChangeKeeper {
+  /** Stands for the public keys of new files. */
+  readonly keysId: string | undefined;
   readonly #options: ChangeKeeperOptions;
   readonly #folder: BackupStore;
 
   constructor(options: ChangeKeeperOptions) {
+    this.keysId = keysIdOf(options.encryption, options.hash);
     this.#options = options;
     this.#folder = options.store.folder(CHANGES_FOLDER);
   }
@@ -44,7 +47,7 @@ export class ChangeKeeper {
   ): Promise<Result<void, string>> {
     const { hash, pause, encryption, cluster } = this.#options;
     const [id, first, last] = [this.#options.backupId(), changes.first, changes.last.index];
-    const name = changeFileName({ cluster, id, first, last, ...about });
+    const name = changeFileName({ cluster, id, first, last, keysId: this.keysId, ...about });
     const chunks = encodeChanges(hash, { ...changes, id });
     const file = { name: storedName(name, encryption), chunks, isNameUnique: true };
     return tryStore(() => saveFile(this.#folder, file, { hash, pause, encryption }));

@@ -4,7 +4,16 @@
  * which it can be checked without the private key.
  */
 
-import { err, latin1Text, ok, printableText, type Result, utf8 } from "../base/mod.ts";
+import {
+  err,
+  type Hash,
+  hex,
+  latin1Text,
+  ok,
+  printableText,
+  type Result,
+  utf8,
+} from "../base/mod.ts";
 import { type BackupFault, catchStoreErrors, type LoadOptions, pathInStore } from "./file.ts";
 import { ENCRYPTED_SUFFIX } from "./name.ts";
 import type { BackupStore } from "./store.ts";
@@ -34,6 +43,12 @@ export async function recipientsProblem({ age, recipients }: Encryption): Promis
     if (problem !== null) return `${key} is no public key, because ${problem}`;
   }
   return null;
+}
+
+/** Eight digits that stand for a set of public keys, or undefined if there is none. */
+export function keysIdOf(encryption: Encryption | undefined, hash: Hash): string | undefined {
+  const keys = encryption?.recipients.toSorted().join();
+  return keys ? hex(hash.sha256(utf8(keys)).subarray(0, 4)) : undefined;
 }
 
 /** The name under which a new file is stored. */

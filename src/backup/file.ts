@@ -7,6 +7,7 @@ import {
   type BackupStore,
   DamagedFileError,
   LeftoverError,
+  OtherKeyError,
   StoreError,
   StoreFullError,
 } from "./store.ts";
@@ -35,6 +36,7 @@ export type BackupFault = {
   /** Names what could not be removed after the failure. `reason` ends with this text. */
   readonly left?: string;
   readonly isStoreFull?: true;
+  readonly isOtherKey?: true;
 };
 
 /** Says why a backup cannot be restored. It keeps no items, because they may not fit in memory. */
@@ -113,6 +115,7 @@ export async function catchStoreErrors<T>(
       reason: error.message,
       isDamaged: error instanceof DamagedFileError,
       ...error instanceof StoreFullError && { isStoreFull: true },
+      ...error instanceof OtherKeyError && { isOtherKey: true },
     };
     return err(error instanceof LeftoverError ? { ...fault, left: error.left } : fault);
   }

@@ -20,6 +20,7 @@ import {
 import {
   type BackupName,
   backupName,
+  fileNameOf,
   isEncryptedName,
   parseBackupName,
   sanitiseClusterName,
@@ -99,9 +100,14 @@ export class ScheduledBackupManager {
     return changes.ok ? ok({ full, changes: changes.value }) : changes;
   }
 
+  async has({ path }: StoredBackup): Promise<Result<boolean, string>> {
+    const names = await listFiles(this.#options.plan.store);
+    return names.ok ? ok(names.value.includes(fileNameOf(path))) : names;
+  }
+
   /** Whether the name of the file at `path` contains this cluster's name and unique id. */
   hasOwnName(path: string): boolean {
-    return this.#isNamedAfter(this.#options.backupId(), path.slice(path.lastIndexOf("/") + 1));
+    return this.#isNamedAfter(this.#options.backupId(), fileNameOf(path));
   }
 
   /** The newest backup of this cluster that can be restored. */

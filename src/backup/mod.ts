@@ -22,6 +22,7 @@ export {
   type Age,
   checkEncryptedFile,
   type Encryption,
+  keysIdOf,
   recipientsProblem,
   storedName,
 } from "./encryption.ts";
@@ -50,6 +51,7 @@ export {
   backupName,
   CHANGES_FOLDER,
   ENCRYPTED_SUFFIX,
+  fileNameOf,
   NO_TERM_MARK,
   parseChangeFileName,
 } from "./name.ts";

@@ -21,6 +21,8 @@ export type ChangeFileName = Omit<BackupName, "revision"> & {
   readonly termMark: string;
   /** The term in which its writer has led, so that two writers never use the same name. */
   readonly writer: number;
+  /** Stands for the public keys for which it is encrypted, if it is. */
+  readonly keysId?: string | undefined;
   /** Whether its writer knew of no change file before it, so that none is missing there. */
   readonly isStart: boolean;
 };
@@ -33,7 +35,7 @@ export const CHANGES_FOLDER = "changes";
 const ID_LENGTH = 8;
 const NAME = /^(.+)-([0-9a-f]{8})-(\d{16})-(\d{8}T\d{6}Z)\.snap(?:\.age)?$/;
 const CHANGES_NAME =
-  /^(.+)-([0-9a-f]{8})-(\d{16})-(\d{16})-(\d{8}T\d{6}Z)-([0-9a-f]{6})-(\d+)(-start)?\.changes(?:\.age)?$/;
+  /^(.+)-([0-9a-f]{8})-(\d{16})-(\d{16})-(\d{8}T\d{6}Z)-([0-9a-f]{6})-(\d+)(?:-([0-9a-f]{8}))?(-start)?\.changes(?:\.age)?$/;
 const DAY_MS = 86_400_000;
 
 export function backupName({ cluster, id, revision, atMs }: BackupName): string {
@@ -41,10 +43,9 @@ export function backupName({ cluster, id, revision, atMs }: BackupName): string 
 }
 
 export function changeFileName(name: ChangeFileName): string {
-  const { first, last, atMs, termMark, writer, isStart } = name;
-  const time = compactUtcTime(atMs);
-  const start = isStart ? "-start" : "";
-  return `${nameUpTo(name, first)}-${digitsOf(last)}-${time}-${termMark}-${writer}${start}.changes`;
+  const { first, last, atMs, termMark, writer, keysId, isStart } = name;
+  const parts = [nameUpTo(name, first), digitsOf(last), compactUtcTime(atMs), termMark, writer];
+  return `${parts.join("-")}${keysId ? `-${keysId}` : ""}${isStart ? "-start" : ""}.changes`;
 }
 
 /** The beginning of a name, up to and including its first revision. */
@@ -60,16 +61,29 @@ function digitsOf(revision: number): string {
 }
 
 export function parseChangeFileName(name: string): ChangeFileName | null {
-  const [, cluster, id, first, last, time, termMark = "", writer, start] =
+  const [, cluster, id, first, last, time, termMark = "", writer, keysId, start] =
     CHANGES_NAME.exec(name) ?? [];
   if (cluster === undefined || id === undefined || time === undefined) return null;
   const numbers = { first: Number(first), last: Number(last), writer: Number(writer) };
-  return { cluster, id, ...numbers, atMs: timeOf(time), termMark, isStart: start !== undefined };
+  const isStart = start !== undefined;
+  return {
+    cluster,
+    id,
+    ...numbers,
+    atMs: timeOf(time),
+    termMark,
+    ...keysId && { keysId },
+    isStart,
+  };
 }
 
 /** The name of the file to which a checksum file or an unfinished file belongs. */
 export function withoutFurtherSuffixes(name: string): string {
   return name.replace(/(\.sha256)?(\.tmp)?$/, "");
+}
+
+export function fileNameOf(path: string): string {
+  return path.slice(path.lastIndexOf("/") + 1);
 }
 
 export function isEncryptedName(name: string): boolean {

@@ -66,21 +66,28 @@ export async function replayTo(
   const bases = full.filter(({ revision, atMs }) =>
     typeof wanted === "number" ? revision <= wanted : atMs <= wanted.timeMs
   ).reverse();
+  // While the keys are changed, backups for the old and for the new ones can alternate.
+  let otherKey: string | undefined;
+  const failed = (reason: string) =>
+    err(otherKey === undefined ? reason : `${otherKey}\nfrom an earlier backup, ${reason}`);
   for (const [at, base] of bases.entries()) {
     const loaded = await Replay.begin(base, options);
     if (!loaded.ok) {
-      const { reason, isDamaged } = loaded.error;
-      if (!isDamaged || at === bases.length - 1) return err(reason);
-      onSkipped?.(reason);
+      const { reason, isDamaged, isOtherKey } = loaded.error;
+      if (isOtherKey) otherKey ??= reason;
+      else if (isDamaged && at < bases.length - 1) onSkipped?.(reason);
+      else return failed(reason);
       continue;
     }
     const replay = loaded.value;
     // The time in a name is that of the backup's beginning, so its data may be a little newer.
     if (typeof wanted === "number" || replay.timeMs <= wanted.timeMs) {
-      return await replay.to(wanted);
+      const replayed = await replay.to(wanted);
+      return replayed.ok ? replayed : failed(replayed.error);
     }
     replay.close();
   }
+  if (otherKey !== undefined) return err(otherKey);
   const { revision, atMs } = full[0] as FullFile;
   const first =
     `the oldest full backup, which is of revision ${revision} (begun in the second after ${

@@ -74,6 +74,11 @@ export class DamagedFileError extends StoreError {
   override readonly name = "DamagedFileError";
 }
 
+/** An encrypted file that none of the given private keys opens. */
+export class OtherKeyError extends StoreError {
+  override readonly name = "OtherKeyError";
+}
+
 export class StoreFullError extends StoreError {
   override readonly name = "StoreFullError";
 }

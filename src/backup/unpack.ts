@@ -3,7 +3,7 @@
 import { concat, DecodeError, latin1Text, printableText } from "../base/mod.ts";
 import type { BackupSource } from "../storage/mod.ts";
 import type { Age } from "./encryption.ts";
-import { DamagedFileError, StoreError } from "./store.ts";
+import { DamagedFileError, OtherKeyError, StoreError } from "./store.ts";
 
 type Chunks = AsyncIterable<Uint8Array>;
 
@@ -77,7 +77,7 @@ async function* decrypted(
   try {
     const plain = await age.decrypt(chunks, identities);
     if (plain === null) {
-      throw new StoreError(`${name} is encrypted for another key than that of --age-identity`);
+      throw new OtherKeyError(`${name} is encrypted for another key than that of --age-identity`);
     }
     yield* plain;
   } catch (error) {

@@ -244,7 +244,7 @@ export type LastBackup = {
   readonly path: string;
   /** The node that made the backup; empty if that is not known. */
   readonly by: string;
-  /** Its {@link BackupStatus.keysId}, or `mixed` if the changes after it have another one. */
+  /** The {@link BackupStatus.keysId} of that node. */
   readonly keysId?: string;
 };
 
@@ -266,7 +266,9 @@ export type BackupStatus = {
   readonly problem?: string;
   /** A hash of the public keys for which this node encrypts its backups, if it does. */
   readonly keysId?: string;
-  /** The path of the last backup, if this node has made it and no longer finds it. */
+  /** The path of the last backup, if this node is the leader and does not find it. */
+  readonly unseen?: string;
+  /** The leader's `unseen`, if this node has made that backup and does not find it either. */
   readonly lost?: string;
   /** Only the leader reports this, once there is a full backup. */
   readonly continuous?: ContinuousBackupStatus;

@@ -188,6 +188,25 @@ Deno.test("verify: without the key, it finds damaged, renamed and missing encryp
   assert.match(await faults(), /is damaged or incomplete.*\n.* was renamed.*\n.* are missing\n/);
 });
 
+Deno.test("a full backup for another key is passed over, and else named with the last revision", async () => {
+  const { cluster, disk, points } = await saved({ recipients: ["key"] });
+  const { revision, digest } = points.at(-1)!;
+  const first = disk.list(BACKUPS).find((name) => name.endsWith(".age")) ?? assert.fail();
+  await cluster.stop("n1");
+  cluster.recipients.set("n1", ["new"]);
+  await cluster.start("n1");
+  await cluster.clock.advance(30_000);
+  const second = disk.list(BACKUPS).findLast((name) => name.endsWith(".age"));
+  assert.match(
+    await digestAt(disk),
+    new RegExp(`${second} is encrypted for another key.*\n.* that can be is ${revision} `),
+  );
+  assert.match(await digestAt(disk, revision, { key: "other" }), /^\S+ is encrypted for [^\n]+$/);
+  const between = first.replace(/\d{16}/, String(revision - 1).padStart(16, "0"));
+  disk.rename(`${BACKUPS}/${second}`, `${BACKUPS}/${between}`);
+  assert.equal(await digestAt(disk, revision), digest);
+});
+
 Deno.test("retention needs no key, and keeps the changes after the oldest backup", async () => {
   const disk = new SimDisk();
   const keep = { allMs: 30_000, daysMs: 0, monthsMs: 0 };

@@ -1,10 +1,14 @@
 /**
  * A further cluster in each seed, with continuous backups to a shared disk and a client that reverts.
  * Nodes crash and are cut off, while that disk hangs, fails and fills up, and logs are short.
+ *
+ * In a second part, an administrator also changes keys, deletes files in the place, and puts the
+ * nodes back to older disks. The cluster must make its newest state restorable again by itself.
  */
 
 import assert from "node:assert/strict";
-import { fakeAge, verified } from "../support/backup_place.ts";
+import { backupIdOf } from "../../src/node/backups/backup_id.ts";
+import { fakeAge, restoredState, verified } from "../support/backup_place.ts";
 import type { SeededRandom } from "../support/seeded_random.ts";
 import { BACKUPS, SimCluster } from "../support/sim_cluster.ts";
 import { SimDisk } from "../support/sim_disk.ts";
@@ -14,6 +18,8 @@ import type { Trace } from "./trace.ts";
 
 /** After all faults have ended, failed backups are retried within this time. */
 const HEAL_MS = 400_000;
+/** The leader looks for missing files more often than this. */
+const NOTICE_MS = 40_000;
 
 export async function runUndo(random: SeededRandom, trace: Trace): Promise<void> {
   await new Undo(random, trace).run();
@@ -29,6 +35,8 @@ class Undo {
   readonly #reverts: Reverts;
   #mendStore = (): void => {};
   #wrong: unknown = null;
+  /** Copies of the nodes' disks from one moment. */
+  #copies: SimDisk[] = [];
 
   constructor(random: SeededRandom, trace: Trace) {
     this.#random = random;
@@ -70,6 +78,12 @@ class Undo {
   }
 
   async run(): Promise<void> {
+    await this.#runFaults();
+    await this.#runMishaps();
+    assert.deepEqual([...this.#cluster.halted], []);
+  }
+
+  async #runFaults(): Promise<void> {
     const cluster = this.#cluster;
     await this.#heal();
     this.#reverts.start();
@@ -89,7 +103,71 @@ class Undo {
     for (const id of cluster.running) await cluster.stop(id);
     const { faults } = await verified(this.#disk.afterCrash("drop"));
     assert.deepEqual(faults, [], "the backups have faults");
-    assert.deepEqual([...cluster.halted], []);
+  }
+
+  async #runMishaps(): Promise<void> {
+    const cluster = this.#cluster;
+    await this.#heal();
+    for (let steps = this.#random.between(3, 10); steps > 0; steps--) {
+      await (this.#random.chance(1, 3) ? this.#fault() : this.#mishap());
+      const writer = this.#pick(cluster.running);
+      if (writer !== undefined) await cluster.put(writer, `k${steps}`, "value");
+      await cluster.clock.advance(this.#random.below(this.#pick([500, 10_000])));
+    }
+    this.#mendStore();
+    await this.#heal();
+    const key = this.#pick(["key", "new"]);
+    for (const id of cluster.ids) {
+      if (cluster.recipients.get(id)?.[0] !== key) await this.#restartWith(id, [key]);
+    }
+    await cluster.clock.advance(NOTICE_MS);
+    const endsAt = cluster.clock.now() + HEAL_MS;
+    for (let problem; (problem = await this.#restoreProblem(key)) !== undefined;) {
+      assert.ok(cluster.clock.now() < endsAt, `the newest state stays lost: ${problem}`);
+      await cluster.clock.advance(3_000);
+    }
+    for (const id of cluster.running) await cluster.stop(id);
+  }
+
+  async #mishap(): Promise<void> {
+    const [cluster, disk] = [this.#cluster, this.#disk];
+    const mishap = this.#pick(["keys", "keys", "delete", "copy", "putBack"]);
+    this.#note(mishap);
+    if (mishap === "keys") {
+      await this.#restartWith(this.#pick(cluster.ids), this.#pick([[], ["key"], ["new"]]));
+    } else if (mishap === "delete") {
+      this.#mendStore();
+      const folder = this.#pick([BACKUPS, `${BACKUPS}/changes`]);
+      const names = disk.list(folder).filter((name) => /\.(snap|changes|age)$/.test(name));
+      if (names.length > 0) disk.remove(`${folder}/${this.#pick(names.slice(-3))}`);
+    } else if (mishap === "copy" || this.#copies.length === 0) {
+      this.#copies = cluster.ids.map((id) => cluster.disk(id).afterCrash("drop"));
+    } else {
+      for (const id of cluster.running) cluster.crash(id);
+      cluster.ids.forEach((id, at) => cluster.copyTo(id, this.#copies[at] as SimDisk));
+      await this.#heal();
+    }
+  }
+
+  async #restartWith(id: string, recipients: readonly string[]): Promise<void> {
+    const cluster = this.#cluster;
+    if (cluster.isRunning(id)) await cluster.stop(id);
+    cluster.recipients.set(id, recipients);
+    await this.#heal();
+  }
+
+  /** Why `key` alone does not restore the leader's state. A restore must never give another one. */
+  async #restoreProblem(key: string): Promise<string | undefined> {
+    const { state, digest, parts } = this.#cluster.node(await this.#cluster.leader());
+    const { status } = parts.backups ?? assert.fail();
+    if (status.continuous?.lossMs !== 0) return JSON.stringify(status);
+    const backupId = backupIdOf(state, parts.origin() as string);
+    const restored = await restoredState(this.#disk.afterCrash("drop"), undefined, {
+      key,
+      backupId,
+    });
+    if (restored.ok) assert.equal(restored.value.digest(), digest, "a restore has other data");
+    return restored.ok ? undefined : restored.error;
   }
 
   async #fault(): Promise<void> {

@@ -22,32 +22,37 @@ import { gunzip, nativeHash, systemClock } from "../../src/platform/mod.ts";
 import { BACKUPS } from "./sim_cluster.ts";
 import { valueOf } from "./value_of.ts";
 
-const HEADER = latin1Bytes("age-encryption.org/fake\n");
+const HEADER = "age-encryption.org/fake\n";
 const hash = nativeHash();
 
-/** Inverts all bits. The real cipher uses other threads, and randomness that no seed repeats. */
+/**
+ * Inverts all bits, after the first letter of the key. The real cipher uses other threads, and
+ * randomness that no seed repeats.
+ */
 export const fakeAge: Age = {
   keyProblem: () => Promise.resolve(null),
-  async *encrypt(chunks) {
-    yield HEADER;
-    yield* inverted(chunks, 0);
+  async *encrypt(chunks, [key = ""]) {
+    yield latin1Bytes(HEADER + key[0]);
+    for await (const chunk of chunks) yield chunk.map((byte) => ~byte);
   },
-  decrypt: (chunks) => Promise.resolve(inverted(chunks, HEADER.length)),
+  async decrypt(chunks, identities) {
+    const bytes = Buffer.concat(await Array.fromAsync(chunks, (chunk) => chunk.slice()));
+    if (!identities.some((key) => key.charCodeAt(0) === bytes[HEADER.length])) return null;
+    return (async function* () {
+      yield Uint8Array.from(bytes.subarray(HEADER.length + 1), (byte) => ~byte);
+    })();
+  },
   sha256() {
     const sum = createHash("sha256");
     return { update: (bytes) => void sum.update(bytes), hex: () => sum.digest("hex") };
   },
 };
 
-async function* inverted(chunks: AsyncIterable<Uint8Array>, skipped: number) {
-  for await (const chunk of chunks) {
-    yield chunk.subarray(skipped).map((byte) => ~byte);
-    skipped = Math.max(0, skipped - chunk.length);
-  }
-}
-
 export type PlaceOptions = {
   readonly hasKey?: boolean;
+  readonly key?: string;
+  /** Chooses among the clusters in the place. */
+  readonly backupId?: string;
   /** From this size on, the values of a replay go to `scratchDisk`. */
   readonly memoryBytesMax?: number;
   readonly scratchDisk?: Disk;
@@ -55,16 +60,21 @@ export type PlaceOptions = {
 };
 
 /** Nothing here waits for a timer or a thread, so a simulated run stays repeatable. */
-async function opened(disk: Disk, { hasKey = true, ...options }: PlaceOptions) {
+async function opened(
+  disk: Disk,
+  { hasKey = true, key = "key", backupId = "", ...options }: PlaceOptions,
+) {
   const clock = { ...systemClock(), after: () => ({ cancel() {} }) };
   const store = openStore({ kind: "path", path: BACKUPS }, {
     ports: { clock, disk, hash },
     settings: {},
     outside: { web: () => Promise.reject(new Error("nothing is outside")), variables: {} },
   });
-  const clusters = valueOf(await listClusters(store));
+  const clusters = valueOf(await listClusters(store)).filter(({ id }) =>
+    id.startsWith(backupId.slice(0, 8))
+  );
   assert.equal(clusters.length, 1, "the place has the backups of one cluster");
-  const unpacking = { gunzip, age: fakeAge, identities: hasKey ? ["key"] : [] };
+  const unpacking = { gunzip, age: fakeAge, identities: hasKey ? [key] : [] };
   const { scratchDisk = new MemoryDisk(systemClock()) } = options;
   const withScratch = async <T>(use: (scratch: Scratch) => Promise<T>) => {
     const ports = { disk: scratchDisk, clock: systemClock(), hash };

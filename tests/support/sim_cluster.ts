@@ -108,6 +108,8 @@ export class SimCluster {
   readonly halted = new Map<string, string>();
   /** Copies of a node's disk from before a test damaged its value files, so that `peek` works. */
   readonly soundCopies = new Map<string, SimDisk[]>();
+  /** The public keys for the backups of a node, if they differ from those in the options. */
+  readonly recipients = new Map<string, readonly string[]>();
   readonly #options: SimClusterOptions;
   readonly #founders: readonly string[];
   /** The names of founders whose machines were replaced, and of all later nodes. */
@@ -194,6 +196,9 @@ export class SimCluster {
       settings: {},
       outside: { web: () => Promise.reject(new Error("nothing is outside")), variables: {} },
     });
+    const recipients = this.recipients.get(id);
+    const encryption = backup?.encryption && recipients &&
+      { encryption: { ...backup.encryption, recipients } };
     const node = await startNode({
       ports: { clock, disk, network, process, random, hash, log },
       self,
@@ -232,7 +237,7 @@ export class SimCluster {
         logMemoryBytes: this.#options.logMemoryBytes,
         quotaBytes: this.quotaBytes.get(id),
       },
-      ...backup && { backup: { ...backup, store } },
+      ...backup && { backup: { ...backup, ...encryption, store } },
       onHalt: (reason) => {
         this.halted.set(id, reason);
         this.ended(id);

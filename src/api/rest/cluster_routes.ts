@@ -71,6 +71,7 @@ const statusFields = () => ({
     job: z.looseObject({ id: text, isRunning: z.boolean(), problem: text.optional() }).optional(),
     problem: text.optional(),
     keysId: text.optional(),
+    unseen: text.optional(),
     lost: text.optional(),
     continuous: z.looseObject({
       lossMs: ms.optional(),

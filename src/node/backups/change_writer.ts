@@ -9,7 +9,7 @@
 import {
   type ChangeFile,
   type ChangeKeeper,
-  pathInStore,
+  fileNameOf,
   type ScheduledBackupManager,
   type ScheduledBackupSettings,
   unbrokenSince,
@@ -26,8 +26,8 @@ export type ChangeWriterOptions = {
   readonly keeper: Pick<ScheduledBackupManager, "list" | "newest">;
   readonly changes: ChangeKeeper;
   readonly last: () => LastBackup;
-  /** Called before changes are saved, because this node may have other keys than their backup. */
-  readonly recordKeys: () => Promise<Result<void, string>>;
+  /** Whether the last backup, which this node does not see, is known to be gone. */
+  readonly isLost: () => boolean;
   readonly nowMs: () => number;
   readonly term: number;
   readonly pause: () => Promise<void>;
@@ -48,11 +48,12 @@ export class ChangeWriter {
   readonly #options: ChangeWriterOptions;
   /** The newest full backup that this node has seen in its place. */
   #base: LastBackup | undefined;
-  /** The last backup, if it is not there. `isLost` means that it should be. */
-  #unseen: { path: string; since: number; isLost: boolean } | undefined;
-  #hasFoundLost = false;
+  /** The backup that was looked for last, and since when the last backup has not been there. */
   #lookedFor = "";
+  #unseenSince: number | undefined;
   #lookAt = 0;
+  /** The last revision in a change file that is encrypted for other keys than this node's. */
+  #otherKeysThrough: Index = 0;
   #mustMakeRoom = false;
   #run: Run | undefined;
   #restorable: Index = 0;
@@ -68,15 +69,18 @@ export class ChangeWriter {
   get status(): ContinuousBackupStatus {
     const { clock, self } = this.#context;
     const base = this.#base;
-    if (base === undefined && this.#unseen?.isLost === false) {
-      const { path, by } = this.#options.last();
+    const { path, by, revision: first } = this.#options.last();
+    const isLost = this.#options.isLost();
+    if (base === undefined && this.#unseenSince !== undefined && !isLost) {
       return { problem: `${self} does not see ${path}, which ${by || "another node"} has made` };
     }
-    // Once there is a newer backup, the one that this node has seen may be deleted.
-    const first = this.#options.last().revision;
-    const problem = this.#problem ?? (this.needsFullBackup ? this.#gapText : undefined);
+    const cause = isLost
+      ? `${path} is gone`
+      : this.#hasGap && "there is a gap in the saved changes";
+    const problem = this.#problem ?? (cause ? `${cause}, so a full backup is due` : undefined);
     return {
       lossMs: this.#isComplete ? 0 : Math.floor(clock.now() - this.#savedAt) + 1,
+      // Once there is a newer backup, the one that this node has seen may be deleted.
       ...base && { restorable: { first, last: Math.max(first, this.#restorable) } },
       ...problem !== undefined && { problem },
     };
@@ -86,17 +90,19 @@ export class ChangeWriter {
     return this.#problem !== undefined;
   }
 
-  /** Whether only a new full backup can make the newest writes restorable. */
-  get needsFullBackup(): boolean {
-    const last = this.#options.last();
-    return last.revision < (this.#run?.since ?? 0) ||
-      (this.#unseen?.isLost === true && this.#unseen.path === last.path);
+  /** The path of the last backup, if this node does not find it in its place. */
+  get unseen(): string | undefined {
+    const { path } = this.#options.last();
+    return this.#unseenSince !== undefined && path === this.#lookedFor ? path : undefined;
   }
 
-  get #gapText(): string {
-    return this.#unseen?.isLost
-      ? `${this.#unseen.path} is gone, so a full backup is due`
-      : "there is a gap in the saved changes, so a full backup is due";
+  /** Whether only a new full backup makes the newest writes restorable with this node's keys. */
+  get needsFullBackup(): boolean {
+    return this.#hasGap || this.#options.last().revision < this.#otherKeysThrough;
+  }
+
+  get #hasGap(): boolean {
+    return this.#options.last().revision < (this.#run?.since ?? 0);
   }
 
   get #isComplete(): boolean {
@@ -109,7 +115,7 @@ export class ChangeWriter {
 
   /** Has the changes deleted if they have stalled, because the place is too full for a backup. */
   makeRoom(): void {
-    this.#mustMakeRoom = this.isFailing || this.needsFullBackup;
+    this.#mustMakeRoom = this.isFailing || this.#hasGap;
   }
 
   /** Saves what is new. `isLast` leaves out all that can wait. Calls must not overlap. */
@@ -118,8 +124,6 @@ export class ChangeWriter {
     let done = isLast && this.#run !== undefined ? ok() : await this.#look();
     if (done.ok && this.#mustMakeRoom && !isLast) done = await this.#deleteChanges();
     this.#mustMakeRoom = false;
-    // A stopping node may have no majority, and its last writes matter more than their keys.
-    if (done.ok && !isLast) done = await this.#options.recordKeys();
     if (done.ok) done = await this.#save();
     if (isStopped()) return;
     if (!done.ok && !this.isFailing) log.error("changes not backed up", { reason: done.error });
@@ -130,7 +134,7 @@ export class ChangeWriter {
   /** Finds the last backup in the place, and checks from time to time that its chain is still there. */
   async #look(): Promise<Result<void, string>> {
     const { clock } = this.#context;
-    const { plan, keeper } = this.#options;
+    const { plan, keeper, changes } = this.#options;
     const last = this.#options.last();
     if (last.path === this.#lookedFor && clock.now() < this.#lookAt) return ok();
     const listed = await keeper.list(last);
@@ -139,34 +143,25 @@ export class ChangeWriter {
     if (!hasNewId.ok) return hasNewId;
     if (hasNewId.value) return ok(this.#base = this.#run = undefined);
     const { full, changes: files } = listed.value;
-    const isThere = full.some(({ file }) => file === nameOf(last));
+    const isListed = (one?: LastBackup) =>
+      full.some(({ file }) => one && file === fileNameOf(one.path));
+    const isThere = isListed(last);
     const pauseMs = !isThere ? LOOK.unseenMs : Math.max(LOOK.msMin, plan.everyMs / LOOK.perBackup);
     [this.#lookedFor, this.#lookAt] = [last.path, clock.now() + pauseMs];
-    if (!isThere) return ok(this.#noteUnseen(last));
+    this.#unseenSince = isThere ? undefined : this.#unseenSince ?? clock.now();
+    if (this.#unseenSince !== undefined) {
+      if (isListed(this.#base) && clock.now() < this.#unseenSince + UNSEEN_MS_MAX) return ok();
+      this.#forgetChanges();
+      return ok(this.#base = this.#run = undefined);
+    }
+    this.#otherKeysThrough = files.filter(({ keysId }) => keysId !== changes.keysId)
+      .reduce((max, { last }) => Math.max(max, last), 0);
     const run = this.#run ?? await this.#findRun(last, files);
     const since = Math.max(run.since, unbrokenSince(files, run.through));
-    [this.#base, this.#unseen, this.#hasFoundLost] = [last, undefined, false];
+    this.#base = last;
     if (since > Math.max(run.since, last.revision)) this.#forgetChanges();
     this.#advance(since > last.revision ? { ...run, since } : run);
     return ok();
-  }
-
-  #noteUnseen(last: LastBackup): void {
-    const { clock, log, self } = this.#context;
-    const { store } = this.#options.plan;
-    const mayBeLocal = !store.location.startsWith("s3://") && last.by !== self &&
-      last.path === pathInStore(store, nameOf(last)) && last.path !== this.#base?.path;
-    // Only one backup is replaced, because the nodes may have been given different places.
-    const isLost = last.path === this.#unseen?.path
-      ? this.#unseen.isLost
-      : !mayBeLocal && !this.#hasFoundLost;
-    if (isLost && !this.#hasFoundLost) log.error("backup is gone", { path: last.path });
-    this.#hasFoundLost ||= isLost;
-    const since = this.#unseen?.since ?? clock.now();
-    this.#unseen = { path: last.path, since, isLost };
-    if (!isLost && clock.now() < since + UNSEEN_MS_MAX) return;
-    this.#forgetChanges();
-    this.#base = this.#run = undefined;
   }
 
   /** Finds out how far earlier leaders have got. */
@@ -263,8 +258,4 @@ export class ChangeWriter {
   #momentOf(timeMs: number): number {
     return this.#context.clock.now() - Math.max(0, this.#options.nowMs() - timeMs);
   }
-}
-
-function nameOf({ path }: LastBackup): string {
-  return path.slice(path.lastIndexOf("/") + 1);
 }

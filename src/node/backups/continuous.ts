@@ -13,7 +13,7 @@ import { ChangeWriter, type ChangeWriterOptions } from "./change_writer.ts";
 
 type Context = NodeContext & { readonly time: ClusterTime };
 
-type Options = Pick<ChangeWriterOptions, "plan" | "keeper" | "nowMs" | "recordKeys"> & {
+type Options = Pick<ChangeWriterOptions, "plan" | "keeper" | "nowMs" | "isLost"> & {
   readonly last: () => LastBackup | undefined;
   readonly backupId: () => string;
   /** Called when the store works again after a failure. */
@@ -55,6 +55,10 @@ export class ContinuousBackup {
 
   get needsFullBackup(): boolean {
     return this.#writer?.needsFullBackup ?? false;
+  }
+
+  get unseen(): string | undefined {
+    return this.#writer?.unseen;
   }
 
   makeRoom(): void {

@@ -281,6 +281,41 @@ Deno.test("continuous backup: changes for other keys are saved, and a full backu
   assert.equal(count(), 2);
 });
 
+Deno.test("continuous backup: a new leader follows up a running backup for other keys", async () => {
+  const encryption = { age: fakeAge, recipients: ["old"] };
+  const backup = { ...BACKUP, everyMs: 300_000, encryption };
+  const [cluster, disk] = await started({ backup });
+  const maker = cluster.node("n1").status().backup?.last?.by ?? assert.fail();
+  const others = cluster.ids.filter((id) => id !== maker);
+  await cluster.clock.until(() => cluster.node(maker).status().backup?.job?.isRunning === false);
+  disk.schedule = (complete) => void cluster.clock.after(5_000, complete);
+  await cluster.clock.until(() => !!cluster.node(maker).status().backup?.job?.isRunning, 400_000);
+  await cluster.clock.advance(1_000);
+  for (const id of others) cluster.crash(id);
+  for (const id of others) cluster.recipients.set(id, ["new"]);
+  cluster.network.partition([maker], others);
+  for (const id of others) await cluster.start(id);
+  await cluster.clock.until(() => others.some((id) => cluster.node(id).status().role === "leader"));
+  cluster.network.heal();
+  await cluster.clock.advance(200_000);
+  const { digest } = cluster.node(await cluster.leader());
+  assert.equal(valueOf(await restoredState(disk, undefined, { key: "new" })).digest(), digest);
+});
+
+Deno.test("continuous backup: a program that moves all backups away gets ever fewer", async () => {
+  const [cluster, disk] = await started({ nodes: 1 });
+  let moved = 0;
+  for (let second = 0; second < 900; second += 5) {
+    for (const name of disk.list(BACKUPS).filter((name) => name.endsWith(".snap"))) {
+      disk.remove(`${BACKUPS}/${name}`);
+      moved++;
+    }
+    await cluster.clock.advance(5_000);
+  }
+  assert.ok(moved >= 3 && moved <= 6, `${moved}`);
+  assert.match(statusOf(cluster)?.problem ?? "", /\.snap is gone, so a full backup is due$/);
+});
+
 Deno.test("continuous backup: no backup is made while the changes of the place cannot be listed", async () => {
   const [cluster, disk] = await started({ nodes: 1, backup: { ...BACKUP, everyMs: 60_000 } });
   const list = disk.list.bind(disk);

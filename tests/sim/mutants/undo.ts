@@ -26,6 +26,22 @@ export const UNDO_MUTANTS: readonly Mutant[] = [
     expects: /is called restorable/,
   },
   {
+    name: "changes-for-other-keys-kept",
+    story: "No full backup follows changes that an earlier leader has encrypted for other keys.",
+    ...WRITER,
+    find: "keysId !== changes.keysId",
+    replace: "keysId === changes.keysId && false",
+    expects: /the newest state stays lost/,
+  },
+  {
+    name: "changes-of-two-histories-mixed",
+    story: "A cluster that was put back to older disks goes on under the same backup id.",
+    ...of("node/backups/backup_id.ts"),
+    find: "state().level < CHANGES_FORMAT_LEVEL ||",
+    replace: "state().level > 0 ||",
+    expects: /the newest state stays lost|a restore has other data/,
+  },
+  {
     name: "changes-pruned-with-their-base",
     story: "Retention deletes the change file that has the entries right after a kept backup.",
     ...of("backup/retention.ts"),

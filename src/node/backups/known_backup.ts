@@ -1,0 +1,96 @@
+/**
+ * The last valid backup of the cluster. It is a record of the kind `setting`, whose body is JSON,
+ * so that every node knows it after a restart. Clusters of format level 1 have no settings; there,
+ * nodes learn it from each other and from the backup store.
+ */
+
+import type { ScheduledBackupManager } from "../../backup/mod.ts";
+import { fromUtf8, hex, limits, utf8 } from "../../base/mod.ts";
+import type { LastBackup } from "../../wire/mod.ts";
+import type { NodeContext } from "../context.ts";
+import { backupIdOf } from "./backup_id.ts";
+
+const RECORD = { of: "setting", name: "backup" } as const;
+const SETTINGS_FORMAT_LEVEL = 2;
+
+export class KnownBackup {
+  readonly #context: NodeContext;
+  readonly #keeper: ScheduledBackupManager;
+  /** The cluster id, which is derived from the name, so other clusters may have it too. */
+  readonly #clusterId: string;
+  /** The newest backup that nodes have reported, or that was found in the backup store. */
+  #learned: LastBackup | undefined;
+  #isSearched = false;
+
+  constructor(context: NodeContext, keeper: ScheduledBackupManager) {
+    this.#context = context;
+    this.#keeper = keeper;
+    this.#clusterId = hex(context.directory.identity.cluster);
+  }
+
+  get last(): LastBackup | undefined {
+    return this.#unrecorded ?? this.#recorded;
+  }
+
+  /** Takes note of a report, which may come from a node of another version. */
+  learn(report: unknown): void {
+    const last = this.#ifOwn(readLastBackup(report));
+    if (isNewer(last, this.#ifOwn(this.#learned))) this.#learned = last;
+  }
+
+  /** Looks once in the backup store for the newest backup, which nodes may forget in a restart. */
+  async search(): Promise<void> {
+    if (this.#isSearched || this.last !== undefined) return;
+    const newest = await this.#keeper.newest();
+    this.#isSearched = true;
+    if (newest.ok) this.learn({ ...newest.value, by: "" });
+    else this.#context.log.warn("backups not found", { reason: newest.error });
+  }
+
+  /** Writes the last backup into the replicated state, if the format level allows it. */
+  async record(): Promise<void> {
+    const { clock, state, execute } = this.#context;
+    const last = this.#unrecorded;
+    if (last === undefined || state().level < SETTINGS_FORMAT_LEVEL) return;
+    const body = utf8(JSON.stringify({ cluster: this.#clusterId, ...last }));
+    const mutations = [{ kind: "setRecord", ...RECORD, body }] as const;
+    // A failure is ignored, because the leader's next periodic check tries again.
+    await execute({ checks: [], mutations }, clock.now() + limits.requestTimeoutMs);
+  }
+
+  get #unrecorded(): LastBackup | undefined {
+    const learned = this.#ifOwn(this.#learned);
+    return isNewer(learned, this.#recorded) ? learned : undefined;
+  }
+
+  get #recorded(): LastBackup | undefined {
+    const record = this.#context.state().record(RECORD.of, RECORD.name);
+    const text = record && fromUtf8(record.body);
+    const { cluster, ...last } = text?.ok ? JSON.parse(text.value) : {};
+    return cluster === this.#clusterId ? this.#ifOwn(readLastBackup(last)) : undefined;
+  }
+
+  /** Keva 0.1.0 also reports the backups of other clusters with the same name. */
+  #ifOwn(last: LastBackup | undefined): LastBackup | undefined {
+    const origin = this.#context.origin();
+    if (last === undefined) return undefined;
+    if (origin === null) return last.by === "" ? undefined : last;
+    const isByMember = last.by !== "" && backupIdOf(this.#context.state(), origin) === origin;
+    return isByMember || this.#keeper.hasOwnName(last.path) ? last : undefined;
+  }
+}
+
+function readLastBackup(given: unknown): LastBackup | undefined {
+  const { atMs, revision, path, by, keysId } = (given ?? {}) as Partial<LastBackup>;
+  const isValid = Number.isSafeInteger(atMs) && Number.isSafeInteger(revision) &&
+    typeof path === "string" && typeof by === "string";
+  return isValid
+    ? { atMs, revision, path, by, ...typeof keysId === "string" && { keysId } } as LastBackup
+    : undefined;
+}
+
+/** Revisions decide first, because clocks can be set back. */
+function isNewer(one: LastBackup | undefined, other: LastBackup | undefined): boolean {
+  if (one === undefined || other === undefined) return one !== undefined;
+  return one.revision === other.revision ? one.atMs > other.atMs : one.revision > other.revision;
+}

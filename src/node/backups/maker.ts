@@ -1,0 +1,141 @@
+/** Makes a full backup when the leader has chosen this node, and then deletes old ones. */
+
+import { type ScheduledBackupManager, StoreError } from "../../backup/mod.ts";
+import { err, limits } from "../../base/mod.ts";
+import { recentClockJumpsTotalMs } from "../../kv/mod.ts";
+import type { SnapshotReader } from "../../storage/mod.ts";
+import type { BackupStatus } from "../../wire/mod.ts";
+import type { ClusterTime } from "../cluster_time.ts";
+import type { NodeContext } from "../context.ts";
+import { imageChunks } from "../snapshots/images.ts";
+import { Pacer } from "../snapshots/pace.ts";
+import type { Snapshots } from "../snapshots/snapshots.ts";
+import { leaveOtherHistory } from "./backup_id.ts";
+import type { KnownBackup } from "./known_backup.ts";
+
+type Context = NodeContext & { readonly snapshots: Snapshots; readonly time: ClusterTime };
+
+type Options = {
+  readonly keeper: ScheduledBackupManager;
+  readonly known: KnownBackup;
+  readonly keysId: string | undefined;
+  readonly nowMs: () => number;
+};
+
+export class BackupMaker {
+  readonly #context: Context;
+  readonly #options: Options;
+  readonly #pace: Pacer;
+  #isClosed = false;
+  #making: Promise<void> | undefined;
+  /** The backup that this node is making, or has made last. */
+  #job: BackupStatus["job"];
+  #lost: string | undefined;
+
+  constructor(context: Context, options: Options) {
+    this.#context = context;
+    this.#options = options;
+    this.#pace = new Pacer(context.clock);
+  }
+
+  get status(): Pick<BackupStatus, "job" | "lost"> {
+    return { ...this.#job && { job: this.#job }, ...this.#lost && { lost: this.#lost } };
+  }
+
+  begin(id: string): void {
+    if (this.#isClosed || this.#job?.id === id || this.#job?.isRunning) return;
+    this.#job = { id, isRunning: true };
+    this.#making = this.#make(id);
+  }
+
+  /** Finds out whether a backup that the leader does not see is gone, if this node has made it. */
+  async lookFor(path: string | undefined): Promise<void> {
+    const { keeper, known: { last } } = this.#options;
+    const isMaker = last?.by === this.#context.self && last.path === path;
+    const isThere = isMaker ? await keeper.has(last) : undefined;
+    this.#lost = isThere?.ok && !isThere.value ? path : undefined;
+  }
+
+  /** Aborts a running backup, and resolves when its file is removed. */
+  close(): Promise<void> | undefined {
+    this.#isClosed = true;
+    // Otherwise the store is left working, because the last changes may need to list it.
+    if (this.#job?.isRunning) this.#options.keeper.interrupt();
+    return this.#making;
+  }
+
+  /** Leaves time to clients, and ends the work of a node that stops. */
+  async pause(): Promise<void> {
+    await this.#pace.pause();
+    if (this.#isClosed) throw new StoreError("the node has stopped");
+  }
+
+  async #make(id: string): Promise<void> {
+    const { clock, log, self, time, node } = this.#context;
+    const { keeper, known, keysId, nowMs } = this.#options;
+    const startedAt = clock.now();
+    const made = await this.#save();
+    const isStoreFull = !made.ok && made.error.isStoreFull === true;
+    if (made.ok) {
+      const ms = Math.round(clock.now() - startedAt);
+      log.info("backup made", { path: made.value.path, revision: made.value.revision, ms });
+      known.learn({ ...made.value, by: self, keysId });
+    } else log.error("backup failed", { reason: made.error.reason });
+    // Old backups are deleted after a failure too, because a full disk may be the reason.
+    if (!this.#isClosed && time.isKnown) {
+      const pruned = await keeper.prune(nowMs(), (atMs) => this.#doubtfulSince(atMs), isStoreFull);
+      if (!pruned.ok) log.warn("old backups not deleted", { reason: pruned.error });
+      else if (pruned.value > 0) log.info("old backups deleted", { count: pruned.value });
+    }
+    this.#job = {
+      id,
+      isRunning: false,
+      ...!made.ok && { problem: made.error.reason },
+      ...isStoreFull && { isStoreFull },
+    };
+    // Copying and checking a backup takes tens of MiB, so this returns them to the system.
+    if (!this.#isClosed) node.ports.process.returnMemory?.();
+  }
+
+  /**
+   * Copies the image of an up-to-date snapshot to the backup store. Streaming the live state instead
+   * would keep old versions of items in memory for as long as a slow store takes.
+   */
+  async #save(): ReturnType<ScheduledBackupManager["save"]> {
+    const { clock, linearize, snapshots } = this.#context;
+    const { keeper, known, nowMs } = this.#options;
+    const atMs = nowMs();
+    const current = await linearize(clock.now() + limits.requestTimeoutMs);
+    if (!current.ok) return err({ reason: current.error.reason });
+    const listed = await keeper.list(known.last);
+    const checked = listed.ok ? await leaveOtherHistory(this.#context, listed.value) : listed;
+    const snapshot = checked.ok ? await snapshots.upToDate() : checked;
+    if (!snapshot.ok) return err({ reason: snapshot.error });
+    const reader = snapshot.value;
+    try {
+      const revision = reader.ref.position.index;
+      return await keeper.save({ revision, atMs, chunks: this.#bytesOf(reader) });
+    } finally {
+      reader.close();
+    }
+  }
+
+  async *#bytesOf(reader: SnapshotReader): AsyncGenerator<Uint8Array, void, void> {
+    const { node: { ports: { hash } }, directory: { values } } = this.#context;
+    for await (const chunk of imageChunks(reader, { hash, values, isForMember: false })) {
+      if (!chunk.ok) throw new StoreError(chunk.error);
+      yield chunk.value.slice(); // the stream reuses its buffer
+      await this.pause();
+    }
+  }
+
+  /**
+   * How far cluster time has jumped forward since `atMs`, if wrong wall clocks may be the cause.
+   * This is subtracted from a backup's age, so that it is not deleted too early.
+   */
+  #doubtfulSince(atMs: number): number {
+    const { timeSetting } = this.#context.state();
+    const jumps = timeSetting.jumps.filter(({ toMs }) => toMs > atMs);
+    return recentClockJumpsTotalMs({ ...timeSetting, jumps }, this.#options.nowMs());
+  }
+}

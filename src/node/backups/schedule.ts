@@ -1,0 +1,198 @@
+/**
+ * The leader decides when a full backup is due, and which node makes it. A new leader finds a running
+ * backup in the status of its maker. In rare cases two nodes make one, which does no harm.
+ */
+
+import { memberIds, type NodeId } from "../../raft/mod.ts";
+import type { BackupStatus, NodeStatus } from "../../wire/mod.ts";
+import type { ClusterTime } from "../cluster_time.ts";
+import { checkReadiness } from "../cluster_view.ts";
+import type { NodeContext } from "../context.ts";
+import type { ContinuousBackup } from "./continuous.ts";
+import type { KnownBackup } from "./known_backup.ts";
+
+type Context = NodeContext & { readonly time: ClusterTime };
+
+type Options = {
+  readonly everyMs: number;
+  readonly keysId: string | undefined;
+  readonly known: KnownBackup;
+  readonly continuous: ContinuousBackup | undefined;
+  readonly nowMs: () => number;
+  readonly ask: (member: NodeId) => Promise<NodeStatus | undefined>;
+};
+
+type Task = {
+  readonly id: string;
+  readonly by: NodeId;
+  readonly begunAt: number;
+  /** When the chosen node was last known to work on it. */
+  readonly since: number;
+};
+type Outcome = Pick<NonNullable<BackupStatus["job"]>, "problem" | "isStoreFull">;
+
+/** How long the leader waits for a node that should make or has made a backup. */
+const ANSWER_MS_MAX = 30_000;
+/** The first pause after a failure or a lost backup. It doubles up to the schedule's interval. */
+const RETRY_MS_MIN = 30_000;
+/** After a backup, one outside the schedule waits so many times as long as that has taken. */
+const EXTRA_PAUSE_FACTOR = 3;
+/** A follower that lacks more entries than this is still catching up. */
+const LAG_MAX = 1_000;
+
+export class BackupSchedule {
+  readonly #context: Context;
+  readonly #options: Options;
+  /** The backup that is due, and the node that was chosen to make it. */
+  #task: Task | undefined;
+  #taskCount = 0;
+  /** The nodes whose attempts have failed since the last successful backup. */
+  readonly #failed = new Set<NodeId>();
+  #failures = 0;
+  #problem: string | undefined;
+  /** The path of the backup that was last found to be gone, and how many in a row were. */
+  #lost: string | undefined;
+  #losses = 0;
+  #makerAwayAt = Infinity;
+  /** When the next backup may begin: at all, by the schedule, outside it, and for a lost one. */
+  readonly #notBefore = { any: 0, scheduled: 0, extra: 0, replacement: 0 };
+
+  constructor(context: Context, options: Options) {
+    this.#context = context;
+    this.#options = options;
+  }
+
+  get status(): Pick<BackupStatus, "task" | "problem" | "unseen"> {
+    const unseen = this.#options.continuous?.unseen;
+    return {
+      ...this.#task && { task: { id: this.#task.id, by: this.#task.by } },
+      ...this.#problem !== undefined && { problem: this.#problem },
+      ...unseen !== undefined && { unseen },
+    };
+  }
+
+  /** Whether the last backup is gone from the place. */
+  get isLost(): boolean {
+    return this.#lost !== undefined && this.#lost === this.#options.continuous?.unseen;
+  }
+
+  retryNow(): void {
+    this.#notBefore.any = 0;
+  }
+
+  /** Called regularly on a node that does not lead. */
+  resign(): void {
+    this.#task = this.#problem = this.#lost = undefined;
+    this.#makerAwayAt = Infinity;
+  }
+
+  /** Called regularly on the leader. */
+  async lead(): Promise<void> {
+    const { clock, raft } = this.#context;
+    const { known, ask } = this.#options;
+    await known.search();
+    await known.record();
+    if (this.#task !== undefined) return await this.#supervise(this.#task);
+    await this.#askMaker();
+    if (!this.#isDue) return;
+    const all = await Promise.all(memberIds(raft.membership).map(ask));
+    if (raft.role !== "leader" || !this.#isDue) return;
+    const nodes = all.filter((status) => status !== undefined);
+    const running = nodes.find(({ backup }) => backup?.job?.isRunning);
+    const by = running?.id ?? this.#choose(nodes);
+    const id = running?.backup?.job?.id ?? `${raft.status.term}.${++this.#taskCount}`;
+    this.#task = { id, by, begunAt: clock.now(), since: clock.now() };
+  }
+
+  /**
+   * A leader that does not see the last backup cannot tell if it is gone, or on another machine. It
+   * counts as gone if its maker says so, or stays away.
+   */
+  async #askMaker(): Promise<void> {
+    const { clock, log } = this.#context;
+    const { known: { last }, continuous, ask } = this.#options;
+    const isInDoubt = last !== undefined && continuous?.unseen === last.path && !this.isLost;
+    const report = isInDoubt ? (await ask(last.by))?.backup : undefined;
+    this.#makerAwayAt = isInDoubt && !report ? Math.min(this.#makerAwayAt, clock.now()) : Infinity;
+    if (!isInDoubt) return;
+    if (report?.lost !== last.path && clock.now() < this.#makerAwayAt + ANSWER_MS_MAX) return;
+    log.error("backup is gone", { path: last.path });
+    this.#lost = last.path;
+  }
+
+  get #isDue(): boolean {
+    const { clock, time } = this.#context;
+    const { known: { last }, continuous, everyMs, keysId, nowMs } = this.#options;
+    // After a restart, cluster time may leap forward to the wall clocks. Backups wait until the log
+    // has recorded that leap, or old backups would be deleted as if the time had really passed.
+    if (!time.isKnown || time.jump !== null) return false;
+    const ageMs = nowMs() - (last?.atMs ?? 0);
+    // A negative age means that clocks were set back while the cluster was down, and counts as due.
+    const isOld = ageMs >= everyMs || ageMs < 0;
+    // After a change of keys, the new ones alone must restore the newest state.
+    const isNeeded = last === undefined || last.keysId !== keysId || continuous?.needsFullBackup;
+    const [now, { any, scheduled, extra, replacement }] = [clock.now(), this.#notBefore];
+    return now >= any && (
+      (isOld && now >= scheduled) || (isNeeded === true && now >= extra) ||
+      (this.isLost && now >= replacement)
+    );
+  }
+
+  /**
+   * Chooses the node for the next backup. It prefers followers, and among them the one that made
+   * the last backup, so that backups to a local directory stay together.
+   */
+  #choose(nodes: readonly NodeStatus[]): NodeId {
+    const { self, raft } = this.#context;
+    const { known: { last }, keysId } = this.#options;
+    const able = nodes.filter((status) =>
+      status.id === self ||
+      (status.backup !== undefined && status.backup.keysId === keysId &&
+        checkReadiness(status, raft.commit - LAG_MAX) === null)
+    );
+    if (able.every(({ id }) => this.#failed.has(id))) this.#failed.clear();
+    const rank = ({ id }: NodeStatus) =>
+      (this.#failed.has(id) ? 4 : 0) + (id === self ? 2 : 0) + (id === last?.by ? 0 : 1);
+    return able.toSorted((a, b) => rank(a) - rank(b))[0]?.id ?? self;
+  }
+
+  async #supervise(task: Task): Promise<void> {
+    const { clock } = this.#context;
+    const { job } = (await this.#options.ask(task.by))?.backup ?? {};
+    if (job?.id !== task.id) {
+      const isOverdue = clock.now() > task.since + ANSWER_MS_MAX;
+      if (isOverdue) this.#noteFailure(task, { problem: "it does not answer" });
+    } else if (job.isRunning) this.#task = { ...task, since: clock.now() };
+    else if (job.problem !== undefined) this.#noteFailure(task, job);
+    else this.#noteSuccess(task);
+  }
+
+  #noteSuccess({ begunAt }: Task): void {
+    const { everyMs, known } = this.#options;
+    const now = this.#context.clock.now();
+    this.#losses = this.#lost === undefined ? 0 : this.#losses + 1;
+    this.#task = this.#problem = this.#lost = undefined;
+    this.#failed.clear();
+    this.#failures = 0;
+    // The next backup waits half an interval of monotonic time, even if cluster time leaps ahead.
+    this.#notBefore.scheduled = now + everyMs / 2;
+    // A store that is too slow for the changes has gaps all the time, and must not get backups only.
+    this.#notBefore.extra = now + EXTRA_PAUSE_FACTOR * (now - begunAt);
+    // Another program may move each new backup away.
+    this.#notBefore.replacement = this.#losses === 0 ? 0 : now + this.#pauseMs(this.#losses);
+    void known.record();
+  }
+
+  #noteFailure({ by }: Task, { problem, isStoreFull }: Outcome): void {
+    // After the first failure, the node has deleted the changes before the last backup.
+    if (isStoreFull && this.#failures > 0) this.#options.continuous?.makeRoom();
+    this.#task = undefined;
+    this.#failed.add(by);
+    this.#problem = `${by}: ${problem}`;
+    this.#notBefore.any = this.#context.clock.now() + this.#pauseMs(++this.#failures);
+  }
+
+  #pauseMs(times: number): number {
+    return Math.min(RETRY_MS_MIN * 2 ** (times - 1), this.#options.everyMs);
+  }
+}
