@@ -295,8 +295,7 @@ export class KevaClient {
     };
     const target = withParameters("/v1/storage/watch", parameters);
     const { onInterrupted } = options;
-    const after = options.after ??
-      (from === undefined ? undefined : String(from - 1));
+    const after = options.after ?? (from === undefined ? undefined : String(from - 1));
     return watch(this.#transport, { target, initial, after, timeoutMs, signal, onInterrupted });
   }
 
@@ -724,7 +723,6 @@ export class KevaClient {
     return this.#send({ method, target, sendsTimeout: true, idempotencyKey, ...more }, options);
   }
 
-  /** Sends a request whose answer is a JSON object. The node is trusted to send a `T`. */
   /** The time becomes a revision first, or an age would mean a later one after a reconnection. */
   async *#watchAfter(at: Moment, options: WatchOptions): AsyncGenerator<WatchEvent, void, void> {
     const revision = options.after === undefined ? await this.revision({ ...options, at }) : 0;
@@ -736,6 +734,7 @@ export class KevaClient {
       this.#json({ method, target, sendsTimeout: true, isRepeatable: true }, options);
   }
 
+  /** Sends a request whose answer is a JSON object. The node is trusted to send a `T`. */
   async #json<T = Record<string, unknown>>(request: Call, options: CallOptions): Promise<T> {
     return json(await this.#send(request, options)) as T;
   }

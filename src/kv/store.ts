@@ -768,6 +768,7 @@ export class KvState {
   #endLease(id: LeaseId): void {
     this.#cause = "leaseEnd";
     for (const key of this.#data.leases.keys(id).toArray()) this.#mutate({ kind: "delete", key });
+    this.#cause = undefined;
     this.#data.leases.delete(id);
   }
 
