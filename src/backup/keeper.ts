@@ -100,9 +100,10 @@ export class ScheduledBackupManager {
     return changes.ok ? ok({ full, changes: changes.value }) : changes;
   }
 
+  /** Whether {@link list} has this backup. */
   async has({ path }: StoredBackup): Promise<Result<boolean, string>> {
     const names = await listFiles(this.#options.plan.store);
-    return names.ok ? ok(names.value.includes(fileNameOf(path))) : names;
+    return names.ok ? ok(this.hasOwnName(path) && names.value.includes(fileNameOf(path))) : names;
   }
 
   /** Whether the name of the file at `path` contains this cluster's name and unique id. */

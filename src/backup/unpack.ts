@@ -70,7 +70,7 @@ async function* decrypted(
   { age, identities }: Unpacking,
 ): AsyncGenerator<Uint8Array, void, void> {
   if (identities.length === 0) {
-    throw new StoreError(
+    throw new OtherKeyError(
       `${name} is encrypted; name the file of its private key with --age-identity`,
     );
   }

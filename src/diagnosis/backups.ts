@@ -39,7 +39,7 @@ export function backupFindings(members: readonly Member[], state?: BackupState):
 
 function behind(members: readonly Member[], { continuous }: BackupState): Finding[] {
   if (continuous === undefined) return [];
-  const { lossMs, problem = "the place has not answered yet" } = continuous;
+  const { lossMs, restorable, problem = "the place has not answered yet" } = continuous;
   if (lossMs === undefined) {
     return [{
       kind: "backupNotShared",
@@ -50,12 +50,15 @@ function behind(members: readonly Member[], { continuous }: BackupState): Findin
       fix: "Set backup.to to object storage or a shared directory, or backup.continuous to false.",
     }];
   }
-  return lossMs <= thresholds.backupLossMs ? [] : [{
+  const hasNone = restorable === undefined && continuous.problem !== undefined;
+  return lossMs <= thresholds.backupLossMs && !hasNone ? [] : [{
     kind: "backupBehind",
     severity: "warning",
     nodes: [],
-    problem: `the writes of the last ${durationText(lossMs)} are in no backup`,
-    cause: `They should be saved every few seconds, but ${problem}.`,
+    problem: hasNone
+      ? "the leader finds no backup to restore from"
+      : `the writes of the last ${durationText(lossMs)} are in no backup`,
+    cause: `Writes should be saved every few seconds, but ${problem}.`,
     ...mendPlace(members),
   }];
 }

@@ -244,7 +244,7 @@ export type LastBackup = {
   readonly path: string;
   /** The node that made the backup; empty if that is not known. */
   readonly by: string;
-  /** The {@link BackupStatus.keysId} of that node. */
+  /** The {@link BackupStatus.keysId} of that node, or `unknown`. */
   readonly keysId?: string;
 };
 
@@ -268,8 +268,8 @@ export type BackupStatus = {
   readonly keysId?: string;
   /** The path of the last backup, if this node is the leader and does not find it. */
   readonly unseen?: string;
-  /** The leader's `unseen`, if this node has made that backup and does not find it either. */
-  readonly lost?: string;
+  /** Whether this node finds the leader's `unseen`, if it has made that backup. */
+  readonly sought?: { readonly path: string; readonly isThere: boolean };
   /** Only the leader reports this, once there is a full backup. */
   readonly continuous?: ContinuousBackupStatus;
 };

@@ -260,6 +260,10 @@ Deno.test("diagnose: backups", () => {
     [{ backup: { ...aged(0).backup, continuous: { lossMs: 30_000 } } }, ""],
     [{ backup: { ...aged(0).backup, continuous: { lossMs: 30_001 } } }, "warning backupBehind"],
     [{ backup: { ...aged(0).backup, continuous: { problem: "unseen" } } }, "hint backupNotShared"],
+    [
+      { backup: { ...aged(0).backup, continuous: { lossMs: 1, problem: "gone" } } },
+      "warning backupBehind",
+    ],
     [{ backup: { ...aged(0).backup, keysId: "a" } }, ""],
   ];
   const encrypting = { backup: { ...aged(0).backup, keysId: "a" } } as const;

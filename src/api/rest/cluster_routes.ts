@@ -72,7 +72,7 @@ const statusFields = () => ({
     problem: text.optional(),
     keysId: text.optional(),
     unseen: text.optional(),
-    lost: text.optional(),
+    sought: z.looseObject({ path: text, isThere: z.boolean() }).optional(),
     continuous: z.looseObject({
       lossMs: ms.optional(),
       restorable: z.looseObject({ first: count, last: count }).optional(),

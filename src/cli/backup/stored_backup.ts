@@ -46,6 +46,7 @@ import { CommandError, orThrow, usageError } from "../error.ts";
 import { ProgressCounter } from "../io/counter.ts";
 import { openInput } from "../io/input.ts";
 import { IncompleteCleanupError } from "../io/interruption.ts";
+import { warn } from "../io/messages.ts";
 
 /** How long a command may work without yielding, and so how late it may notice a signal. */
 const TURN_MS = 200;
@@ -262,6 +263,10 @@ export async function openBackupDestination(
     throw new CommandError(`${listed.error}, or name a file that ends in ${BACKUP_SUFFIX}`);
   }
   const names = orThrow(listed);
+  const hasEncrypted = names.some((one) => one.endsWith(BACKUP_SUFFIX + ENCRYPTED_SUFFIX));
+  if (hasEncrypted && encryption?.recipients.length === 0) {
+    warn(context, "other backups there are encrypted, but this one is not without --age-recipient");
+  }
   if (name === "" || !names.includes(name)) return { store, name };
   const path = printableText(file && name !== file.name ? pathInStore(store, name) : target);
   throw new CommandError(`${path} exists already, and a backup replaces no file`);

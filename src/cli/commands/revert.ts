@@ -92,7 +92,8 @@ export function revertCommand(context: Context) {
         const hint = selection.key && all === 0
           ? " For all keys that begin with it, add --prefix."
           : "";
-        return stdout.write(`There is nothing to revert to revision ${since}.${hint}\n`);
+        const among = denied ? " among the keys that you may read" : "";
+        return stdout.write(`There is nothing to revert to revision ${since}${among}.${hint}\n`);
       }
       if (dryRun) {
         return context.stderr.write(`to do exactly this: ${revertCommandText(job, job)}\n`);

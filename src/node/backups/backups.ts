@@ -22,6 +22,7 @@ import { backupIdOf } from "./backup_id.ts";
 import { ContinuousBackup } from "./continuous.ts";
 import { KnownBackup } from "./known_backup.ts";
 import { BackupMaker } from "./maker.ts";
+import { MissingBackup } from "./missing_backup.ts";
 import { BackupSchedule } from "./schedule.ts";
 
 type Context = NodeContext & {
@@ -46,6 +47,7 @@ export class Backups {
   readonly #keeper: ScheduledBackupManager;
   readonly #known: KnownBackup;
   readonly #maker: BackupMaker;
+  readonly #missing: MissingBackup;
   readonly #schedule: BackupSchedule;
   #closeAt: number | undefined;
   #isLooking = false;
@@ -75,6 +77,12 @@ export class Backups {
     });
     const known = this.#known = new KnownBackup(context, keeper);
     this.#maker = new BackupMaker(context, { keeper, known, keysId, nowMs });
+    const ask = (member: NodeId) => this.#ask(member);
+    const missing: MissingBackup = this.#missing = new MissingBackup(context, {
+      isShared: plan.store.location.startsWith("s3://"),
+      unseen: () => this.continuous?.unseen,
+      ask,
+    });
     const continuous = this.continuous = !plan.isContinuous
       ? undefined
       : new ContinuousBackup(context, {
@@ -83,14 +91,14 @@ export class Backups {
         last: () => known.last,
         backupId,
         nowMs,
-        isLost: () => this.#schedule.isLost,
+        missing,
         onRecovered: () => this.#schedule.retryNow(),
       });
-    const ask = (member: NodeId) => this.#ask(member);
     this.#schedule = new BackupSchedule(context, {
       everyMs: plan.everyMs,
       keysId,
       known,
+      missing,
       continuous,
       nowMs,
       ask,
@@ -99,11 +107,12 @@ export class Backups {
 
   get status(): BackupStatus {
     const { last } = this.#known;
-    const continuous = this.continuous?.status;
+    const { status: continuous, unseen } = this.continuous ?? {};
     return {
       ...this.#settings,
       ...continuous && { continuous },
       ...last && { last },
+      ...unseen && { unseen: unseen.last.path },
       ...this.#maker.status,
       ...this.#context.raft.role === "leader" && this.#schedule.status,
     };
@@ -140,6 +149,7 @@ export class Backups {
     if (raft.role === "leader") await this.#schedule.lead();
     else this.#schedule.resign();
     const { task, unseen, continuous } = (await this.#ask(leader))?.backup ?? {};
+    if (leader !== self) this.#missing.follow(continuous);
     if (continuous !== undefined) this.continuous?.learn(continuous);
     if (task?.by === self) this.#maker.begin(task.id);
     await this.#maker.lookFor(unseen);

@@ -20,14 +20,14 @@ import type { ContinuousBackupStatus, LastBackup } from "../../wire/mod.ts";
 import type { NodeContext } from "../context.ts";
 import { leaveOtherHistory, termMarkAt } from "./backup_id.ts";
 import { committedEntries, hasLogAfter, LOG_GONE } from "./committed_log.ts";
+import type { MissingBackup, Unseen } from "./missing_backup.ts";
 
 export type ChangeWriterOptions = {
   readonly plan: ScheduledBackupSettings;
   readonly keeper: Pick<ScheduledBackupManager, "list" | "newest">;
   readonly changes: ChangeKeeper;
   readonly last: () => LastBackup;
-  /** Whether the last backup, which this node does not see, is known to be gone. */
-  readonly isLost: () => boolean;
+  readonly missing: Pick<MissingBackup, "isLost" | "isElsewhere">;
   readonly nowMs: () => number;
   readonly term: number;
   readonly pause: () => Promise<void>;
@@ -40,6 +40,8 @@ type Run = { readonly since: Index; readonly through: Index; readonly at: number
 
 /** A network share may show a new file late, so the last one that was seen counts for this long. */
 const UNSEEN_MS_MAX = 120_000;
+/** Requests to object storage fail only after minutes, so the status tells of them earlier. */
+const SLOW_MS = 15_000;
 /** How often the place is listed. A rarer full backup has more change files after it. */
 const LOOK = { msMin: 30_000, perBackup: 120, unseenMs: 20_000 };
 
@@ -48,8 +50,9 @@ export class ChangeWriter {
   readonly #options: ChangeWriterOptions;
   /** The newest full backup that this node has seen in its place. */
   #base: LastBackup | undefined;
-  /** The backup that was looked for last, and since when the last backup has not been there. */
+  /** The paths of the backups that were last looked for, and last found. */
   #lookedFor = "";
+  #found = "";
   #unseenSince: number | undefined;
   #lookAt = 0;
   /** The last revision in a change file that is encrypted for other keys than this node's. */
@@ -58,6 +61,7 @@ export class ChangeWriter {
   #run: Run | undefined;
   #restorable: Index = 0;
   #savedAt: number;
+  #workingSince = Infinity;
   #problem: string | undefined;
 
   constructor(context: NodeContext, options: ChangeWriterOptions) {
@@ -67,33 +71,47 @@ export class ChangeWriter {
   }
 
   get status(): ContinuousBackupStatus {
-    const { clock, self } = this.#context;
+    const { last, missing } = this.#options;
     const base = this.#base;
-    const { path, by, revision: first } = this.#options.last();
-    const isLost = this.#options.isLost();
-    if (base === undefined && this.#unseenSince !== undefined && !isLost) {
-      return { problem: `${self} does not see ${path}, which ${by || "another node"} has made` };
+    if (base === undefined && this.#unseenSince !== undefined && missing.isElsewhere) {
+      return { problem: this.#unseenText };
     }
-    const cause = isLost
-      ? `${path} is gone`
-      : this.#hasGap && "there is a gap in the saved changes";
-    const problem = this.#problem ?? (cause ? `${cause}, so a full backup is due` : undefined);
+    // Once there is a newer backup, the one that this node has seen may be deleted.
+    const first = (this.unseen && base ? base : last()).revision;
+    const problem = this.#problem ?? this.#delayText;
     return {
-      lossMs: this.#isComplete ? 0 : Math.floor(clock.now() - this.#savedAt) + 1,
-      // Once there is a newer backup, the one that this node has seen may be deleted.
+      lossMs: this.#isComplete ? 0 : Math.floor(this.#context.clock.now() - this.#savedAt) + 1,
       ...base && { restorable: { first, last: Math.max(first, this.#restorable) } },
       ...problem !== undefined && { problem },
     };
+  }
+
+  /** Why the newest writes are not restorable, although nothing has failed. */
+  get #delayText(): string | undefined {
+    const { last, missing } = this.#options;
+    if (missing.isLost) return `${last().path} is gone, so a full backup is due`;
+    if (this.#hasGap) return "there is a gap in the saved changes, so a full backup is due";
+    if (this.unseen && this.#base === undefined) return this.#unseenText;
+    const isSlow = this.#context.clock.now() > this.#workingSince + SLOW_MS;
+    return isSlow ? "the place is slow, or does not answer" : undefined;
+  }
+
+  get #unseenText(): string {
+    const [{ self }, { path, by }] = [this.#context, this.#options.last()];
+    return `${self} does not see ${path}${
+      by === "" || by === self ? "" : `, which ${by} has made`
+    }`;
   }
 
   get isFailing(): boolean {
     return this.#problem !== undefined;
   }
 
-  /** The path of the last backup, if this node does not find it in its place. */
-  get unseen(): string | undefined {
-    const { path } = this.#options.last();
-    return this.#unseenSince !== undefined && path === this.#lookedFor ? path : undefined;
+  /** The last backup, if this node does not find it in its place. */
+  get unseen(): Unseen | undefined {
+    const last = this.#options.last();
+    const isUnseen = this.#unseenSince !== undefined && last.path === this.#lookedFor;
+    return isUnseen ? { last, wasSeen: last.path === this.#found } : undefined;
   }
 
   /** Whether only a new full backup makes the newest writes restorable with this node's keys. */
@@ -120,11 +138,13 @@ export class ChangeWriter {
 
   /** Saves what is new. `isLast` leaves out all that can wait. Calls must not overlap. */
   async work({ isLast }: { readonly isLast: boolean }): Promise<void> {
-    const { log, isStopped } = this.#context;
+    const { clock, log, isStopped } = this.#context;
+    this.#workingSince = clock.now();
     let done = isLast && this.#run !== undefined ? ok() : await this.#look();
     if (done.ok && this.#mustMakeRoom && !isLast) done = await this.#deleteChanges();
     this.#mustMakeRoom = false;
     if (done.ok) done = await this.#save();
+    this.#workingSince = Infinity;
     if (isStopped()) return;
     if (!done.ok && !this.isFailing) log.error("changes not backed up", { reason: done.error });
     if (done.ok && this.isFailing) log.info("changes backed up again");
@@ -134,7 +154,7 @@ export class ChangeWriter {
   /** Finds the last backup in the place, and checks from time to time that its chain is still there. */
   async #look(): Promise<Result<void, string>> {
     const { clock } = this.#context;
-    const { plan, keeper, changes } = this.#options;
+    const { plan, keeper, changes, reported } = this.#options;
     const last = this.#options.last();
     if (last.path === this.#lookedFor && clock.now() < this.#lookAt) return ok();
     const listed = await keeper.list(last);
@@ -158,8 +178,12 @@ export class ChangeWriter {
       .reduce((max, { last }) => Math.max(max, last), 0);
     const run = this.#run ?? await this.#findRun(last, files);
     const since = Math.max(run.since, unbrokenSince(files, run.through));
-    this.#base = last;
-    if (since > Math.max(run.since, last.revision)) this.#forgetChanges();
+    // Files may have vanished that this leader has saved, or that an earlier one has reported.
+    const hasVanished = this.#run === undefined
+      ? since > last.revision || Math.max(run.through, last.revision) < reported.revision
+      : since > Math.max(run.since, last.revision);
+    [this.#base, this.#found] = [last, last.path];
+    if (hasVanished) this.#forgetChanges();
     this.#advance(since > last.revision ? { ...run, since } : run);
     return ok();
   }

@@ -10,10 +10,11 @@ import type { ContinuousBackupStatus, LastBackup } from "../../wire/mod.ts";
 import type { ClusterTime } from "../cluster_time.ts";
 import type { NodeContext } from "../context.ts";
 import { ChangeWriter, type ChangeWriterOptions } from "./change_writer.ts";
+import type { Unseen } from "./missing_backup.ts";
 
 type Context = NodeContext & { readonly time: ClusterTime };
 
-type Options = Pick<ChangeWriterOptions, "plan" | "keeper" | "nowMs" | "isLost"> & {
+type Options = Pick<ChangeWriterOptions, "plan" | "keeper" | "nowMs" | "missing"> & {
   readonly last: () => LastBackup | undefined;
   readonly backupId: () => string;
   /** Called when the store works again after a failure. */
@@ -57,7 +58,7 @@ export class ContinuousBackup {
     return this.#writer?.needsFullBackup ?? false;
   }
 
-  get unseen(): string | undefined {
+  get unseen(): Unseen | undefined {
     return this.#writer?.unseen;
   }
 

@@ -4,7 +4,7 @@
  * nodes learn it from each other and from the backup store.
  */
 
-import type { ScheduledBackupManager } from "../../backup/mod.ts";
+import { ENCRYPTED_SUFFIX, type ScheduledBackupManager } from "../../backup/mod.ts";
 import { fromUtf8, hex, limits, utf8 } from "../../base/mod.ts";
 import type { LastBackup } from "../../wire/mod.ts";
 import type { NodeContext } from "../context.ts";
@@ -43,8 +43,10 @@ export class KnownBackup {
     if (this.#isSearched || this.last !== undefined) return;
     const newest = await this.#keeper.newest();
     this.#isSearched = true;
-    if (newest.ok) this.learn({ ...newest.value, by: "" });
-    else this.#context.log.warn("backups not found", { reason: newest.error });
+    if (!newest.ok) return this.#context.log.warn("backups not found", { reason: newest.error });
+    // It may have been saved by hand, for any key.
+    const keys = newest.value?.path.endsWith(ENCRYPTED_SUFFIX) && { keysId: "unknown" };
+    this.learn({ ...newest.value, by: "", ...keys });
   }
 
   /** Writes the last backup into the replicated state, if the format level allows it. */

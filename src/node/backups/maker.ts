@@ -30,7 +30,7 @@ export class BackupMaker {
   #making: Promise<void> | undefined;
   /** The backup that this node is making, or has made last. */
   #job: BackupStatus["job"];
-  #lost: string | undefined;
+  #sought: BackupStatus["sought"];
 
   constructor(context: Context, options: Options) {
     this.#context = context;
@@ -38,8 +38,8 @@ export class BackupMaker {
     this.#pace = new Pacer(context.clock);
   }
 
-  get status(): Pick<BackupStatus, "job" | "lost"> {
-    return { ...this.#job && { job: this.#job }, ...this.#lost && { lost: this.#lost } };
+  get status(): Pick<BackupStatus, "job" | "sought"> {
+    return { ...this.#job && { job: this.#job }, ...this.#sought && { sought: this.#sought } };
   }
 
   begin(id: string): void {
@@ -52,8 +52,8 @@ export class BackupMaker {
   async lookFor(path: string | undefined): Promise<void> {
     const { keeper, known: { last } } = this.#options;
     const isMaker = last?.by === this.#context.self && last.path === path;
-    const isThere = isMaker ? await keeper.has(last) : undefined;
-    this.#lost = isThere?.ok && !isThere.value ? path : undefined;
+    const found = isMaker ? await keeper.has(last) : undefined;
+    this.#sought = isMaker && found?.ok ? { path: last.path, isThere: found.value } : undefined;
   }
 
   /** Aborts a running backup, and resolves when its file is removed. */

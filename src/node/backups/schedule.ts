@@ -10,6 +10,7 @@ import { checkReadiness } from "../cluster_view.ts";
 import type { NodeContext } from "../context.ts";
 import type { ContinuousBackup } from "./continuous.ts";
 import type { KnownBackup } from "./known_backup.ts";
+import type { MissingBackup } from "./missing_backup.ts";
 
 type Context = NodeContext & { readonly time: ClusterTime };
 
@@ -17,6 +18,7 @@ type Options = {
   readonly everyMs: number;
   readonly keysId: string | undefined;
   readonly known: KnownBackup;
+  readonly missing: MissingBackup;
   readonly continuous: ContinuousBackup | undefined;
   readonly nowMs: () => number;
   readonly ask: (member: NodeId) => Promise<NodeStatus | undefined>;
@@ -25,14 +27,15 @@ type Options = {
 type Task = {
   readonly id: string;
   readonly by: NodeId;
+  readonly replacesLost: boolean;
   readonly begunAt: number;
   /** When the chosen node was last known to work on it. */
   readonly since: number;
 };
 type Outcome = Pick<NonNullable<BackupStatus["job"]>, "problem" | "isStoreFull">;
 
-/** How long the leader waits for a node that should make or has made a backup. */
-const ANSWER_MS_MAX = 30_000;
+/** If the chosen node has not begun the backup within this time, the attempt counts as failed. */
+const BEGIN_MS_MAX = 30_000;
 /** The first pause after a failure or a lost backup. It doubles up to the schedule's interval. */
 const RETRY_MS_MIN = 30_000;
 /** After a backup, one outside the schedule waits so many times as long as that has taken. */
@@ -50,10 +53,8 @@ export class BackupSchedule {
   readonly #failed = new Set<NodeId>();
   #failures = 0;
   #problem: string | undefined;
-  /** The path of the backup that was last found to be gone, and how many in a row were. */
-  #lost: string | undefined;
+  /** How many backups in a row were lost. */
   #losses = 0;
-  #makerAwayAt = Infinity;
   /** When the next backup may begin: at all, by the schedule, outside it, and for a lost one. */
   readonly #notBefore = { any: 0, scheduled: 0, extra: 0, replacement: 0 };
 
@@ -62,18 +63,11 @@ export class BackupSchedule {
     this.#options = options;
   }
 
-  get status(): Pick<BackupStatus, "task" | "problem" | "unseen"> {
-    const unseen = this.#options.continuous?.unseen;
+  get status(): Pick<BackupStatus, "task" | "problem"> {
     return {
       ...this.#task && { task: { id: this.#task.id, by: this.#task.by } },
       ...this.#problem !== undefined && { problem: this.#problem },
-      ...unseen !== undefined && { unseen },
     };
-  }
-
-  /** Whether the last backup is gone from the place. */
-  get isLost(): boolean {
-    return this.#lost !== undefined && this.#lost === this.#options.continuous?.unseen;
   }
 
   retryNow(): void {
@@ -82,18 +76,17 @@ export class BackupSchedule {
 
   /** Called regularly on a node that does not lead. */
   resign(): void {
-    this.#task = this.#problem = this.#lost = undefined;
-    this.#makerAwayAt = Infinity;
+    this.#task = this.#problem = undefined;
   }
 
   /** Called regularly on the leader. */
   async lead(): Promise<void> {
     const { clock, raft } = this.#context;
-    const { known, ask } = this.#options;
+    const { known, missing, ask } = this.#options;
     await known.search();
     await known.record();
     if (this.#task !== undefined) return await this.#supervise(this.#task);
-    await this.#askMaker();
+    await missing.check();
     if (!this.#isDue) return;
     const all = await Promise.all(memberIds(raft.membership).map(ask));
     if (raft.role !== "leader" || !this.#isDue) return;
@@ -101,28 +94,12 @@ export class BackupSchedule {
     const running = nodes.find(({ backup }) => backup?.job?.isRunning);
     const by = running?.id ?? this.#choose(nodes);
     const id = running?.backup?.job?.id ?? `${raft.status.term}.${++this.#taskCount}`;
-    this.#task = { id, by, begunAt: clock.now(), since: clock.now() };
-  }
-
-  /**
-   * A leader that does not see the last backup cannot tell if it is gone, or on another machine. It
-   * counts as gone if its maker says so, or stays away.
-   */
-  async #askMaker(): Promise<void> {
-    const { clock, log } = this.#context;
-    const { known: { last }, continuous, ask } = this.#options;
-    const isInDoubt = last !== undefined && continuous?.unseen === last.path && !this.isLost;
-    const report = isInDoubt ? (await ask(last.by))?.backup : undefined;
-    this.#makerAwayAt = isInDoubt && !report ? Math.min(this.#makerAwayAt, clock.now()) : Infinity;
-    if (!isInDoubt) return;
-    if (report?.lost !== last.path && clock.now() < this.#makerAwayAt + ANSWER_MS_MAX) return;
-    log.error("backup is gone", { path: last.path });
-    this.#lost = last.path;
+    this.#task = { id, by, replacesLost: missing.isLost, begunAt: clock.now(), since: clock.now() };
   }
 
   get #isDue(): boolean {
     const { clock, time } = this.#context;
-    const { known: { last }, continuous, everyMs, keysId, nowMs } = this.#options;
+    const { known: { last }, missing, continuous, everyMs, keysId, nowMs } = this.#options;
     // After a restart, cluster time may leap forward to the wall clocks. Backups wait until the log
     // has recorded that leap, or old backups would be deleted as if the time had really passed.
     if (!time.isKnown || time.jump !== null) return false;
@@ -134,7 +111,7 @@ export class BackupSchedule {
     const [now, { any, scheduled, extra, replacement }] = [clock.now(), this.#notBefore];
     return now >= any && (
       (isOld && now >= scheduled) || (isNeeded === true && now >= extra) ||
-      (this.isLost && now >= replacement)
+      (missing.isLost && now >= replacement)
     );
   }
 
@@ -160,18 +137,18 @@ export class BackupSchedule {
     const { clock } = this.#context;
     const { job } = (await this.#options.ask(task.by))?.backup ?? {};
     if (job?.id !== task.id) {
-      const isOverdue = clock.now() > task.since + ANSWER_MS_MAX;
+      const isOverdue = clock.now() > task.since + BEGIN_MS_MAX;
       if (isOverdue) this.#noteFailure(task, { problem: "it does not answer" });
     } else if (job.isRunning) this.#task = { ...task, since: clock.now() };
     else if (job.problem !== undefined) this.#noteFailure(task, job);
     else this.#noteSuccess(task);
   }
 
-  #noteSuccess({ begunAt }: Task): void {
+  #noteSuccess({ replacesLost, begunAt }: Task): void {
     const { everyMs, known } = this.#options;
     const now = this.#context.clock.now();
-    this.#losses = this.#lost === undefined ? 0 : this.#losses + 1;
-    this.#task = this.#problem = this.#lost = undefined;
+    this.#losses = replacesLost ? this.#losses + 1 : 0;
+    this.#task = this.#problem = undefined;
     this.#failed.clear();
     this.#failures = 0;
     // The next backup waits half an interval of monotonic time, even if cluster time leaps ahead.

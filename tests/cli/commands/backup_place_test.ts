@@ -141,6 +141,11 @@ Deno.test("an encrypted backup is checked without its key, and read only with it
     const recipient = await identityToRecipient(key);
     const saved = await on(cluster, ["backup", "/b.snap", "--age-recipient", recipient], { disk });
     assert.match(saved.stdout, /^Wrote \/b\.snap\.age \(2 items/);
+    const beside = await on(cluster, ["backup", "/c.snap"], { disk });
+    assert.deepEqual([saved.stderr, /warning: other backups there are enc/.test(beside.stderr)], [
+      "",
+      true,
+    ]);
     assert.match(
       (await run(disk, "backup", "verify", "/b.snap.age")).stdout,
       /matches its checksum/,

@@ -1,6 +1,7 @@
 /** Continuous backups: what is saved when, and what happens if the place or the log fails. */
 
 import assert from "node:assert/strict";
+import { StoreError } from "../../../src/backup/mod.ts";
 import { DiskError, hex } from "../../../src/base/mod.ts";
 import type { ContinuousBackupStatus } from "../../../src/wire/mod.ts";
 import { fakeAge, restoredState, verified } from "../../support/backup_place.ts";
@@ -232,6 +233,35 @@ for (const makerReturns of [true, false]) {
     await assertNewestIsRestored(cluster, disk);
   });
 }
+
+for (const isNewLeader of [false, true]) {
+  Deno.test(`continuous backup: a lost backup is replaced although its maker cannot look; ${isNewLeader}`, async () => {
+    const [cluster, disk] = await started();
+    const maker = cluster.node("n1").status().backup?.last?.by ?? assert.fail();
+    const leader = await cluster.leader();
+    const store = cluster.node(maker).parts.node.backup?.store ?? assert.fail();
+    store.list = () => Promise.reject(new StoreError("the mount is gone"));
+    for (const name of disk.list(BACKUPS)) {
+      if (name !== "changes") disk.remove(`${BACKUPS}/${name}`);
+    }
+    if (isNewLeader) cluster.node(leader).parts.raft.transfer(new Set([maker]));
+    await cluster.clock.until(() => statusOf(cluster)?.problem !== undefined, 40_000);
+    assert.deepEqual(Object.keys(statusOf(cluster) ?? {}), ["lossMs", "problem"]);
+    assert.equal(await cluster.leader() !== leader, isNewLeader);
+    await cluster.clock.until(() => fullBackups(disk) > 0, 90_000);
+    await caughtUp(cluster);
+    await assertNewestIsRestored(cluster, disk);
+  });
+}
+
+Deno.test("continuous backup: a new leader that finds a gap counts the loss from the backup", async () => {
+  const [cluster, disk] = await started();
+  await write(cluster, 12, 5_000);
+  disk.remove(`${CHANGES}/${disk.list(CHANGES)[1]}`);
+  cluster.crash(await cluster.leader());
+  await cluster.clock.until(() => statusOf(cluster)?.problem !== undefined);
+  assert.ok((statusOf(cluster)?.lossMs ?? 0) >= 60_000, JSON.stringify(statusOf(cluster)));
+});
 
 Deno.test("continuous backup: changes do not give way while the last full backup is damaged", async () => {
   const [cluster, disk] = await started({ nodes: 1, backup: { ...BACKUP, everyMs: 60_000 } });
