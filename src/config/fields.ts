@@ -199,14 +199,20 @@ export function listSetting<T>(
 ): SettingType<T[]> {
   const all = list(element, { allowed, max });
   const type: ValueType<T[]> = {
-    read: (given) =>
-      all.read(
-        typeof given === "string"
-          ? given.split(",").map((part) => part.trim()).filter((part) => part !== "")
-          : given,
-      ),
+    read: (given) => {
+      if (typeof given !== "string") return all.read(given);
+      const plain = all.read(splitAtCommas(given));
+      // People also write a flag or a variable as the list stands in a file, with brackets.
+      const inner = /^\[(.*)\]$/.exec(given.trim())?.[1];
+      if (plain.ok || inner === undefined) return plain;
+      return all.read(splitAtCommas(inner).map((part) => part.replace(/^(["'])(.*)\1$/, "$2")));
+    },
   };
   return { ...withDefault(type, []), unit: "list", defaultValue: "[]", allowed };
+}
+
+function splitAtCommas(text: string): string[] {
+  return text.split(",").map((part) => part.trim()).filter((part) => part !== "");
 }
 
 /** The type of a node's `public_key`: one key, or several while one replaces another. */

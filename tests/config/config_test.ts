@@ -339,6 +339,16 @@ Deno.test("loadConfig() accepts http.hosts as a list, or as text separated by co
   assert.deepEqual(hosts(ONE, { set: ["http.hosts="] }), []);
 });
 
+Deno.test("loadConfig() accepts a list in a flag as it is written in a file", () => {
+  const hosts = (list: string) => load(ONE, { set: [`http.hosts=${list}`] }).config.http.hosts;
+  // A shell removes the quotes unless they are quoted themselves.
+  for (const list of ['["a", "b"]', "['a','b']", "[a,b]"]) {
+    assert.deepEqual(hosts(list), ["a", "b"]);
+  }
+  assert.deepEqual(hosts("[]"), []);
+  assert.deepEqual(hosts("[::1],[::2]"), hosts('["[::1]", "[::2]"]'));
+});
+
 Deno.test("loadConfig() removes spaces around the elements of a list", () => {
   const variables = { KEVA_ACCESS_POLICY: " a.csv , b.csv,", KEVA_ACCESS_CLIENTS: "authenticated" };
   const { access, http } = load(ONE, {
