@@ -123,7 +123,10 @@ export function summaryText(summary: Summary): string {
   const { seeds, failures, virtualHours, operations, faults, expired, events, checks } = summary;
   const number = (value: number) => Math.round(value).toLocaleString("en");
   const etcd = Object.entries(summary.etcd).map(([name, count]) => `${number(count)} ${name}`);
-  return `${number(seeds)} seeds, ${number(failures)} failed: ${virtualHours.toFixed(1)} ` +
+  const result = `${number(seeds)} seeds, ${number(failures)} failed`;
+  // Only the main scenario counts what it does, and `--undo` leaves that one out.
+  if (operations === 0) return result;
+  return `${result}: ${virtualHours.toFixed(1)} ` +
     `cluster-hours, ${number(operations)} operations, ${number(faults)} faults, ` +
     `${number(summary.voterChanges)} changes of voters, ` +
     `${number(expired)} expired items, ${number(events)} events, ` +
