@@ -3,7 +3,7 @@
  * change files that follow it without a gap. Change files may overlap.
  */
 
-import { ok, type Result } from "../base/mod.ts";
+import { ok, printableText, type Result } from "../base/mod.ts";
 import { CHECKSUM_SUFFIX } from "./encryption.ts";
 import { listFiles } from "./file.ts";
 import {
@@ -60,6 +60,10 @@ export async function listClusters(store: BackupStore): Promise<Result<ClusterFi
     });
     return { ...files, trace };
   }));
+}
+
+export function traceText(trace: string): string {
+  return `${printableText(trace)} shows later changes, but their file is not in the folder changes`;
 }
 
 export function newestRevision({ full, changes }: Pick<ClusterFiles, "full" | "changes">): number {

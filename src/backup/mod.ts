@@ -14,6 +14,7 @@ export {
   type ChangeFile,
   type ClusterFiles,
   listClusters,
+  traceText,
   unbrokenSince,
 } from "./chain.ts";
 export { CHANGES_FORMAT_LEVEL } from "./change_file.ts";

@@ -7,7 +7,9 @@ import {
   chainsOf,
   type ChangeFile,
   type FullFile,
+  listClusters,
   missingRanges,
+  traceText,
 } from "./chain.ts";
 import { readChanges } from "./change_file.ts";
 import { type Age, checkEncryptedFile } from "./encryption.ts";
@@ -37,6 +39,18 @@ export type Verification = {
 type Check = () => Promise<Result<unknown, BackupFault>>;
 
 export async function verifyCluster(options: VerifyOptions): Promise<Verification> {
+  const { store, files: { cluster, id, full, trace } } = options;
+  const found = await verifyListed(options);
+  // A running cluster may have deleted old files meanwhile, or have finished a new one.
+  const listed = found.faults.length > 0 ? await listClusters(store) : undefined;
+  const files = listed?.ok && listed.value.find((one) => one.cluster === cluster && one.id === id);
+  if (!files) return found;
+  const isOutdated = files.trace !== trace ||
+    full.some(({ file }) => !files.full.some((one) => one.file === file));
+  return isOutdated ? await verifyListed({ ...options, files }) : found;
+}
+
+async function verifyListed(options: VerifyOptions): Promise<Verification> {
   const { store, files, hash, pause, unpack, age, hasKey } = options;
   const folder = store.folder(CHANGES_FOLDER);
   const [faults, unchecked] = [[], []] as [string[], string[]];
@@ -71,6 +85,7 @@ export async function verifyCluster(options: VerifyOptions): Promise<Verificatio
   for (const { first, last } of missingRanges(files.changes)) {
     faults.push(`the change files of the revisions ${first} to ${last} are missing`);
   }
+  if (files.trace !== undefined) faults.push(traceText(files.trace));
   const chains = chainsOf({ full, changes });
   const isByChecksum = [...full, ...changes].some(isOpaque);
   // A restore of the newest state begins with the newest backup, so that must fit the changes too.

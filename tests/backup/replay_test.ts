@@ -1,14 +1,14 @@
 /** A restore gives exactly the moment that was asked for, or names the last one that it can. */
 
 import assert from "node:assert/strict";
-import { parseChangeFileName } from "../../src/backup/mod.ts";
+import { parseChangeFileName, verifyCluster } from "../../src/backup/mod.ts";
 import { changeFileName } from "../../src/backup/name.ts";
 import { utf8 } from "../../src/base/mod.ts";
 import { correctTimeCommand } from "../../src/kv/mod.ts";
 import { MemoryDisk } from "../../src/memory/mod.ts";
 import { systemClock } from "../../src/platform/mod.ts";
 import { cutTo } from "../storage/support.ts";
-import { fakeAge, restoredState, verified } from "../support/backup_place.ts";
+import { fakeAge, opened, restoredState, verified } from "../support/backup_place.ts";
 import { BACKUPS, SimCluster } from "../support/sim_cluster.ts";
 import { SimDisk } from "../support/sim_disk.ts";
 import { valueOf } from "../support/value_of.ts";
@@ -143,6 +143,16 @@ for (const [name, [harm, cause]] of Object.entries(HARMS)) {
     assert.match((await verified(disk)).faults.join(), cause);
   });
 }
+
+Deno.test("verify finds no fault in a file that was finished while it ran", async () => {
+  const { disk, files } = await saved();
+  const last = files.at(-1)!;
+  disk.rename(last, `${last}.part`);
+  const listed = await opened(disk, {});
+  assert.match((await verifyCluster(listed)).faults.join(), /shows later changes/);
+  disk.rename(`${last}.part`, last);
+  assert.deepEqual((await verifyCluster(listed)).faults, []);
+});
 
 Deno.test("replay: a repeated change file does no harm, and stands in for a damaged one", async () => {
   const { disk, files, points } = await saved();

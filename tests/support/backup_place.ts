@@ -60,7 +60,7 @@ export type PlaceOptions = {
 };
 
 /** Nothing here waits for a timer or a thread, so a simulated run stays repeatable. */
-async function opened(
+export async function opened(
   disk: Disk,
   { hasKey = true, key = "key", backupId = "", ...options }: PlaceOptions,
 ) {

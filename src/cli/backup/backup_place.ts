@@ -13,6 +13,7 @@ import {
   type RestoreTarget,
   Scratch,
   StoreError,
+  traceText,
   unpackBackup,
   type Verification,
   verifyCluster,
@@ -144,11 +145,8 @@ function onlyCluster({ store, clusters }: Place): ClusterFiles {
   );
 }
 
-/** Warns of signs that the newest files are not the newest state. */
-export function warnOfLaterState(context: Context, { full, trace }: ClusterFiles): void {
-  if (trace !== undefined) {
-    warn(context, `${trace} shows later changes, but their file is not in the folder changes`);
-  }
+/** Warns if the backup with the highest revision is not the one that was made last. */
+export function warnOfLaterBackup(context: Context, { full }: ClusterFiles): void {
   const newest = full.at(-1);
   const later = full.find(({ revision, atMs }) =>
     revision < newest!.revision && atMs > newest!.atMs + 60_000
@@ -188,7 +186,10 @@ export async function withBackup<T>(
   if (place === undefined) return await use(stored);
   const [target, files] = [targetOf(context, at), onlyCluster(place)];
   request.checkChoice?.(files, place.all);
-  if (target === undefined) warnOfLaterState(context, files);
+  if (target === undefined) {
+    if (files.trace !== undefined) warn(context, traceText(files.trace));
+    warnOfLaterBackup(context, files);
+  }
   return await withScratch(context, scratchPath?.(), async (scratch) => {
     const replayed = await withCounter(context, signal, (options) =>
       replayTo(target, {

@@ -118,7 +118,10 @@ export function restoreConfiguredNode(
   );
 }
 
-/** A cluster that was restored from the same backups has used the revisions that come next. */
+/**
+ * A cluster that was restored from the same backups has used the revisions that come next. It may
+ * have any name, because a restore does not keep settings.
+ */
 function checkNotRestoredBefore(
   chosen: ClusterFiles,
   all: readonly ClusterFiles[],
@@ -126,12 +129,11 @@ function checkNotRestoredBefore(
 ): void {
   const restoresOf = (revision: number) => Math.floor(revision / REVISIONS_SKIPPED);
   const highestOf = ({ full }: ClusterFiles) => full.at(-1)?.revision ?? 0;
-  const highest = Math.max(
-    ...all.filter(({ cluster }) => cluster === chosen.cluster).map(highestOf),
-  );
+  const latest = all.reduce((one, other) => highestOf(other) > highestOf(one) ? other : one);
+  const highest = highestOf(latest);
   if (restoresOf(highest) <= restoresOf(Math.max(afterRevision, highestOf(chosen)))) return;
   throw new CommandError(
-    "the place also has backups of a restored cluster of this name, whose revisions must not be " +
-      `used again; give --after-revision ${highest}`,
+    `the place also has backups of the restored cluster ${printableText(latest.cluster)} ` +
+      `(${latest.id}), whose revisions must not be used again; give --after-revision ${highest}`,
   );
 }

@@ -15,7 +15,7 @@ import {
   findPlace,
   type Place,
   verifyFiles,
-  warnOfLaterState,
+  warnOfLaterBackup,
 } from "../backup/backup_place.ts";
 import {
   backupDisplayName,
@@ -111,7 +111,7 @@ async function verifyPlace(
         `left out for lack of a checksum file or --age-identity: ${unchecked}${others}`,
       );
     }
-    warnOfLaterState(context, files);
+    warnOfLaterBackup(context, files);
     faults.push(...found.faults);
   }
   if (faults.length === 0) return;

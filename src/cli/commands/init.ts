@@ -38,6 +38,7 @@ import {
 import { DEV_CONFIG_FILE } from "../config/dev_config.ts";
 import { readOrCreateKey } from "../config/node_keys.ts";
 import { itemCountText } from "../io/counter.ts";
+import { warn } from "../io/messages.ts";
 import {
   addressOption,
   afterRevisionOption,
@@ -271,6 +272,15 @@ async function prepare(
   });
   checkAccess(config);
   await checkNodeCanStart(context, config);
+  const begun = readInitState(context, directory)?.from;
+  if (begun !== undefined && from === undefined) {
+    warn(
+      context,
+      `the restore from ${
+        printableText(begun)
+      } was not finished, and without --from the cluster begins empty`,
+    );
+  }
   await writeTextFile(context, draftFile, text);
   await writeInitState(context, directory, sourceOf(options));
   await readOrCreateKey(context, config);

@@ -49,7 +49,6 @@ Examples:
 
 /** At most this many keys are shown before the question; `--dry-run` shows all. */
 const SHOWN_KEYS_MAX = 200;
-const AFTER_CONFLICT = "revert fewer keys, or run it without --from to undo the later changes too";
 
 export function revertCommand(context: Context) {
   return clientCommand("revert")
@@ -130,7 +129,7 @@ async function show(
     const later = kept === undefined ? await laterChange(key) : undefined;
     if (later !== undefined && !isSameItem(later.after, before)) {
       const problem = `the key ${printedKey(key)} has changed since revision ${job.until}`;
-      throw new CommandError(`${problem}\nnothing was changed; ${AFTER_CONFLICT}`);
+      throw new CommandError(`${problem}\nnothing was changed; ${afterConflictText(job)}`);
     }
     if (all++ >= keysMax) continue;
     const reversed = { key, before: after, after: before };
@@ -185,13 +184,18 @@ function revert(
       const isNone = error.effect === "none";
       throw new CommandError(
         error.code === "conditionFailed"
-          ? `${error.message}\n${
-            isNone ? "nothing was changed" : "some keys may be reverted"
-          }; ${AFTER_CONFLICT}`
+          ? `${error.message}\n${isNone ? "nothing was changed" : "some keys may be reverted"}; ${
+            afterConflictText(job)
+          }`
           : `${describeError(error, false).text}\n${isNone ? "nothing was changed" : again}`,
       );
     }
   });
+}
+
+function afterConflictText(job: Job): string {
+  const command = revertCommandText(job, { since: job.since });
+  return `revert fewer keys, or undo the later changes too: ${command}`;
 }
 
 function report(context: Context, target: Target, { reverted, revisions }: RevertAnswer): void {

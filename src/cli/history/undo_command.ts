@@ -8,15 +8,16 @@ import { isFolder, type Selection } from "./selection.ts";
 /** Keys, and the flags with which this run has reached their cluster. */
 export type Target = Selection & { readonly flags: ConnectionFlags };
 
-/** The command that undoes the changes after `since` up to `until`. */
+/** The command that undoes the changes after `since` up to `until`, or up to now. */
 export function revertCommandText(
   { key, prefix, flags: connection }: Target,
-  { since, until }: { readonly since: number; readonly until: number },
+  { since, until }: { readonly since: number; readonly until?: number },
 ): string {
   const bytes = key ?? prefix;
   const kind = key ? (isFolder(key) ? " --exact" : "") : isFolder(bytes) ? "" : " --prefix";
   const name = bytes.length === 0 ? '""' : printedKey(bytes);
-  const flags = [`${kind} --to ${since} --from ${until}`, ...connectionWords(connection)].join(" ");
+  const from = until === undefined ? "" : ` --from ${until}`;
+  const flags = [`${kind} --to ${since}${from}`, ...connectionWords(connection)].join(" ");
   return name.startsWith("-") ? `keva revert${flags} -- ${name}` : `keva revert ${name}${flags}`;
 }
 

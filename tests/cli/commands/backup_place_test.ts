@@ -80,7 +80,7 @@ Deno.test("a second restore from a place must continue after the revisions of th
   const disk = new SimDisk();
   await saveTo(disk);
   const id = disk.list(BACKUPS).at(-1)?.split("-")[1] ?? "";
-  writeFile(disk, `${BACKUPS}/sim-0000abcd-0001000000000020-20200102T000000Z.snap`, "");
+  writeFile(disk, `${BACKUPS}/renamed-0000abcd-0001000000000020-20200102T000000Z.snap`, "");
   writeFile(disk, "keva.toml", CONFIG);
   const restore = [
     "restore",
@@ -110,6 +110,8 @@ Deno.test("a trace of a later change file is named when the newest state is read
   const last = `${BACKUPS}/changes/${disk.list(`${BACKUPS}/changes`).at(-1)}`;
   disk.rename(last, `${last}.gz`);
   assert.match((await run(disk, "backup", "print", BACKUPS)).stderr, /\.gz shows later changes/);
+  const { exit, stderr } = await run(disk, "backup", "verify", BACKUPS);
+  assert.deepEqual([exit, /\.gz shows later changes/.test(stderr)], [1, true]);
 });
 
 Deno.test("no error repeats a private key or a password that was given by mistake", async () => {

@@ -408,6 +408,13 @@ Deno.test("init --from that is killed at any step is repeated, and its old token
   });
 });
 
+Deno.test("init without --from warns if a restore was begun in its directory", async () => {
+  await using site = new Site();
+  const host = machine(1, { disk: diskWith({ "/shop.snap": utf8("damaged") }) });
+  await site.run(host, ["init", "--from", "/shop.snap", "--no-serve"], 1);
+  assert.match(await site.run(host, ["init", "--no-serve"]), /from \/shop.snap was not finished/);
+});
+
 Deno.test("init --from --after-revision is repeated after it has printed its invitations", async () => {
   const cluster = await createTestCluster(1);
   const disk = diskWith({ "/shop.snap": await backupOf(cluster.node("n1").client()) });

@@ -98,6 +98,7 @@ Deno.test("revert asks, and fails if a key changes before the answer", () =>
     assert.deepEqual([declined.exit, declined.stdout], [1, "- app/a 2\n+ app/a 1\n"]);
     const late = await keva(line, { answer: () => client.put("app/a", "3").then(() => "y") });
     assert.match(late.stderr, /app\/a has changed since revision \d+\.\n.*nothing was changed/);
+    assert.ok(late.stderr.includes(`later changes too: keva ${line}`), late.stderr);
     assert.equal(await itemsOf(client), "app/a=3");
     const done = await keva(line, { answer: () => "yes" });
     assert.equal(await itemsOf(client), "app/a=1");
