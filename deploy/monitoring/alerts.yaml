@@ -309,6 +309,17 @@ groups:
           action: '"keva status" says why the continuous backup is behind.'
           runbook: docs/backup.md#continuous-backup
 
+      - alert: KevaBackupNotOnAllNodes
+        expr: |
+          keva_node_info{job="keva"} unless on (cluster, instance) keva_backup_interval_seconds{job="keva"}
+          and on (cluster) keva_backup_interval_seconds{job="keva"}
+        for: 30m
+        labels: { severity: warning }
+        annotations:
+          summary: No backups are made while {{ $labels.instance }} leads {{ $labels.cluster }}.
+          action: Give it the section [backup] of the other nodes, and restart it.
+          runbook: docs/backup.md#scheduled-backups
+
       # The wait leaves time to try a new version while the way back is open.
       - alert: KevaUpgradeUnfinished
         expr: |

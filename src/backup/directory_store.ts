@@ -13,6 +13,7 @@ import {
   BACKUP_CLEANUP_TIMEOUT_MS,
   type BackupStore,
   discardAfterError,
+  NoDirectoryError,
   type StoredFile,
   StoreError,
   StoreFullError,
@@ -82,7 +83,7 @@ export class DirectoryStore implements BackupStore {
       if (names.length > 0 || await this.#files.exists(needed)) {
         return names.filter((name) => name > after);
       }
-      throw new StoreError(`there is no directory ${printableText(needed)}; create it`);
+      throw new NoDirectoryError(`there is no directory ${printableText(needed)}; create it`);
     });
   }
 

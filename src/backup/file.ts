@@ -37,6 +37,7 @@ export type BackupFault = {
   readonly left?: string;
   readonly isStoreFull?: true;
   readonly isOtherKey?: true;
+  readonly isPlaceGone?: true;
 };
 
 /** Says why a backup cannot be restored. It keeps no items, because they may not fit in memory. */
@@ -116,6 +117,7 @@ export async function catchStoreErrors<T>(
       isDamaged: error instanceof DamagedFileError,
       ...error instanceof StoreFullError && { isStoreFull: true },
       ...error instanceof OtherKeyError && { isOtherKey: true },
+      ...error.isPlaceGone && { isPlaceGone: true },
     };
     return err(error instanceof LeftoverError ? { ...fault, left: error.left } : fault);
   }

@@ -10,6 +10,7 @@ import { ChangeKeeper } from "./change_keeper.ts";
 import { checkEncryptedFile, CHECKSUM_SUFFIX, type Encryption, storedName } from "./encryption.ts";
 import {
   type BackupFault,
+  catchStoreErrors,
   checkBackup,
   type CheckedBackup,
   listFiles,
@@ -88,8 +89,10 @@ export class ScheduledBackupManager {
   }
 
   /** This cluster's backups, and the change files that lead up to `last` or follow it. */
-  async list(last: StoredBackup | undefined): Promise<Result<OwnFiles, string>> {
-    const names = await listFiles(this.#options.plan.store);
+  async list(
+    last: StoredBackup | undefined,
+  ): Promise<Result<OwnFiles, Pick<BackupFault, "reason" | "isPlaceGone">>> {
+    const names = await catchStoreErrors(async () => ok(await this.#options.plan.store.list()));
     if (!names.ok) return names;
     const full = fullFilesAmong(names.value).filter(({ file }) => this.hasOwnName(file));
     const earlier = last &&
@@ -97,7 +100,7 @@ export class ScheduledBackupManager {
         revision < last.revision && atMs < last.atMs - CHANGES_LAG_MS_MAX
       );
     const changes = await this.#changes.after(earlier?.revision ?? 0);
-    return changes.ok ? ok({ full, changes: changes.value }) : changes;
+    return changes.ok ? ok({ full, changes: changes.value }) : err({ reason: changes.error });
   }
 
   /** Whether {@link list} has this backup. */

@@ -12,12 +12,14 @@ export class S3Failure extends StoreError {
   readonly isTransient: boolean;
   /** Whether the store may have carried out the request, or may still do so. */
   readonly isInDoubt: boolean;
+  override readonly isPlaceGone: boolean;
 
   constructor(message: string, { code = "", isTransient = false, isInDoubt = false }: Traits = {}) {
     super(message);
     this.code = code;
     this.isTransient = isTransient;
     this.isInDoubt = isInDoubt;
+    this.isPlaceGone = code === "NoSuchBucket";
   }
 
   get isAboutCredentials(): boolean {

@@ -67,6 +67,12 @@ export interface UnverifiedFile {
 /** A failure of a store. Its message says where, what went wrong, and what to do. */
 export class StoreError extends Error {
   override readonly name: string = "StoreError";
+  /** Whether the directory or bucket does not exist, unlike one that cannot be reached. */
+  readonly isPlaceGone: boolean = false;
+}
+
+export class NoDirectoryError extends StoreError {
+  override readonly isPlaceGone = true;
 }
 
 /** A file that will never be usable, unlike one that cannot be read at the moment. */

@@ -34,7 +34,30 @@ export function backupState(members: readonly Member[]): BackupState | undefined
 
 export function backupFindings(members: readonly Member[], state?: BackupState): Finding[] {
   if (state === undefined) return isTrial(members) ? [] : [NO_BACKUPS];
-  return [...overdue(members, state), ...behind(members, state), ...otherKeys(members)];
+  return [
+    ...overdue(members, state),
+    ...otherSettings(members),
+    ...behind(members, state),
+    ...otherKeys(members),
+  ];
+}
+
+/** Finds the nodes that would save less as the leader than another one. */
+function otherSettings(members: readonly Member[]): Finding[] {
+  const answering = members.filter(({ status }) => status !== undefined);
+  const rank = ({ status }: Member) => !status?.backup ? 0 : status.backup.isFullOnly ? 1 : 2;
+  const best = Math.max(...answering.map(rank));
+  const nodes = answering.filter((one) => rank(one) < best).map(({ id }) => id);
+  const who = nodes.length > 1 ? `one of ${listText(nodes)}` : nodes[0];
+  return nodes.length === 0 ? [] : [{
+    kind: "backupSettings",
+    severity: "warning",
+    nodes,
+    problem: `backups are missed while ${who} leads`,
+    cause:
+      "The section [backup] is missing there, or has continuous = false, unlike on other nodes.",
+    fix: "Give all nodes the same, and restart them one at a time.",
+  }];
 }
 
 function behind(members: readonly Member[], { continuous }: BackupState): Finding[] {
@@ -51,13 +74,16 @@ function behind(members: readonly Member[], { continuous }: BackupState): Findin
     }];
   }
   const hasNone = restorable === undefined && continuous.problem !== undefined;
-  return lossMs <= thresholds.backupLossMs && !hasNone ? [] : [{
+  const isLate = lossMs > thresholds.backupLossMs;
+  const writes = `the writes of the last ${durationText(lossMs)}`;
+  return !isLate && !hasNone ? [] : [{
     kind: "backupBehind",
     severity: "warning",
     nodes: [],
     problem: hasNone
-      ? "the leader finds no backup to restore from"
-      : `the writes of the last ${durationText(lossMs)} are in no backup`,
+      ? "the leader finds no backup to restore from" +
+        (isLate ? `, and ${writes} may be in none` : "")
+      : `${writes} are in no backup`,
     cause: `Writes should be saved every few seconds, but ${problem}.`,
     ...mendPlace(members),
   }];

@@ -62,6 +62,7 @@ export type FindingKind =
   | "backupMissing"
   | "backupBehind"
   | "backupKeys"
+  | "backupSettings"
   | "lagging"
   | "upgrade"
   | "evenVoters"

@@ -266,6 +266,8 @@ export type BackupStatus = {
   readonly problem?: string;
   /** A hash of the public keys for which this node encrypts its backups, if it does. */
   readonly keysId?: string;
+  /** Set if `backup.continuous` is off on this node, although the format level allows it. */
+  readonly isFullOnly?: true;
   /** The path of the last backup, if this node is the leader and does not find it. */
   readonly unseen?: string;
   /** Whether this node finds the leader's `unseen`, if it has made that backup. */
@@ -275,7 +277,7 @@ export type BackupStatus = {
 };
 
 export type ContinuousBackupStatus = {
-  /** For how long writes have not been saved. Absent if the nodes do not share their place. */
+  /** For how long writes have not been saved. Absent if the nodes have never shared a place. */
   readonly lossMs?: number;
   /** These revisions and all between them can be restored. Earlier ones often can, too. */
   readonly restorable?: { readonly first: number; readonly last: number };

@@ -269,6 +269,12 @@ Deno.test("diagnose: backups", () => {
   const encrypting = { backup: { ...aged(0).backup, keysId: "a" } } as const;
   const mixed = clusterOf({ ...everywhere(encrypting), n3: aged(0) });
   assert.equal(found(mixed), "warning backupKeys n3");
+  for (const backup of [undefined, { ...aged(0).backup, isFullOnly: true } as const]) {
+    for (const id of ["n1", "n3"]) {
+      const uneven = clusterOf({ ...everywhere(aged(0)), [id]: { backup } });
+      assert.equal(found(uneven), `warning backupSettings ${id}`);
+    }
+  }
   for (const [change, wanted] of cases) assert.equal(found(clusterOf(everywhere(change))), wanted);
   const trial = clusterOf(everywhere({ backup: undefined }));
   const members = trial.members.map((one, at) => ({ ...one, peerAddress: `127.0.0.1:381${at}` }));

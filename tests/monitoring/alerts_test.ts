@@ -306,6 +306,15 @@ const SCENARIOS: Record<string, Omit<Scenario, "name">> = {
     thresholds.backupIntervals * 10 + 11,
     () => ({ keva_backup_interval_seconds: 600 }),
   ),
+  "one node has no schedule of backups": fires(
+    `KevaBackupNotOnAllNodes ${N2}`,
+    30,
+    (node) => node !== 2 && { keva_backup_age_seconds: 1, keva_backup_interval_seconds: 600 },
+  ),
+  "all nodes have a schedule of backups": quiet(35, () => ({
+    keva_backup_age_seconds: 1,
+    keva_backup_interval_seconds: 600,
+  })),
   "no schedule of backups": quiet(20, () => ({ process_start_time_seconds: -DAY_SECONDS })),
 
   "an upgrade lacks its last step": {

@@ -110,6 +110,8 @@ export class SimCluster {
   readonly soundCopies = new Map<string, SimDisk[]>();
   /** The public keys for the backups of a node, if they differ from those in the options. */
   readonly recipients = new Map<string, readonly string[]>();
+  /** The nodes that will start with an empty directory of their own in place of `backupDisk`. */
+  readonly unmounted = new Set<string>();
   readonly #options: SimClusterOptions;
   readonly #founders: readonly string[];
   /** The names of founders whose machines were replaced, and of all later nodes. */
@@ -189,7 +191,8 @@ export class SimCluster {
     const founders = isOfJoinedNode ? [] : members.map((member) => member.id);
     const { clock, disk, network, process } = host;
     const [random, hash, log] = [this.#random, this.#hash, this.#log(id)];
-    const { backup, backupDisk } = this.#options;
+    const { backup } = this.#options;
+    const backupDisk = this.unmounted.has(id) ? undefined : this.#options.backupDisk;
     if (backup !== undefined && backupDisk === undefined) disk.makeDirectory(BACKUPS);
     const store = openStore({ kind: "path", path: BACKUPS }, {
       ports: { clock, disk: backupDisk === undefined ? disk : host.mount(backupDisk), hash },

@@ -71,6 +71,7 @@ const statusFields = () => ({
     job: z.looseObject({ id: text, isRunning: z.boolean(), problem: text.optional() }).optional(),
     problem: text.optional(),
     keysId: text.optional(),
+    isFullOnly: z.literal(true).optional(),
     unseen: text.optional(),
     sought: z.looseObject({ path: text, isThere: z.boolean() }).optional(),
     continuous: z.looseObject({

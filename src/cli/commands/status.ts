@@ -186,8 +186,10 @@ function lossNote({ continuous }: BackupState): string[] {
   const { lossMs, restorable, problem } = continuous;
   if (lossMs === undefined) return [`Later changes are not saved, because ${problem}.`];
   if (restorable === undefined) {
+    const writes = `The writes of the last ${durationText(Math.max(lossMs, 2_000))}`;
     return [
-      `It is not known what can be restored: ${problem ?? "the place has not answered yet"}.`,
+      `It is not known what can be restored: ${problem ?? "the place has not answered yet"}. ` +
+      `${writes} may be in no backup.`,
     ];
   }
   const reach = `Revisions ${restorable.first} to ${restorable.last} can be restored. `;

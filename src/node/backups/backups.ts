@@ -6,6 +6,7 @@
 
 import {
   BACKUP_CLEANUP_TIMEOUT_MS,
+  CHANGES_FORMAT_LEVEL,
   keysIdOf,
   ScheduledBackupManager,
   type ScheduledBackupSettings,
@@ -75,11 +76,13 @@ export class Backups {
       originIn: ({ head, records }) => storedRegistry(records, hex(head.cluster))?.origin,
       pause: () => this.#maker.pause(),
     });
+    const isObjectStorage = plan.store.location.startsWith("s3://");
     const known = this.#known = new KnownBackup(context, keeper);
     this.#maker = new BackupMaker(context, { keeper, known, keysId, nowMs });
     const ask = (member: NodeId) => this.#ask(member);
     const missing: MissingBackup = this.#missing = new MissingBackup(context, {
-      isShared: plan.store.location.startsWith("s3://"),
+      isObjectStorage,
+      wasShared: () => known.wasShared,
       unseen: () => this.continuous?.unseen,
       ask,
     });
@@ -92,6 +95,7 @@ export class Backups {
         backupId,
         nowMs,
         missing,
+        onShared: () => isObjectStorage || known.noteShared(),
         onRecovered: () => this.#schedule.retryNow(),
       });
     this.#schedule = new BackupSchedule(context, {
@@ -108,8 +112,10 @@ export class Backups {
   get status(): BackupStatus {
     const { last } = this.#known;
     const { status: continuous, unseen } = this.continuous ?? {};
+    const isFullOnly = !this.continuous && this.#context.state().level >= CHANGES_FORMAT_LEVEL;
     return {
       ...this.#settings,
+      ...isFullOnly && { isFullOnly },
       ...continuous && { continuous },
       ...last && { last },
       ...unseen && { unseen: unseen.last.path },

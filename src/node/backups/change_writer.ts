@@ -27,7 +27,9 @@ export type ChangeWriterOptions = {
   readonly keeper: Pick<ScheduledBackupManager, "list" | "newest">;
   readonly changes: ChangeKeeper;
   readonly last: () => LastBackup;
-  readonly missing: Pick<MissingBackup, "isLost" | "isElsewhere">;
+  readonly missing: Pick<MissingBackup, "isLost" | "isElsewhere" | "isAtMaker">;
+  /** Called when this node finds a backup that another one has made. */
+  readonly onShared: () => void;
   readonly nowMs: () => number;
   readonly term: number;
   readonly pause: () => Promise<void>;
@@ -54,6 +56,7 @@ export class ChangeWriter {
   #lookedFor = "";
   #found = "";
   #unseenSince: number | undefined;
+  #isPlaceGone = false;
   #lookAt = 0;
   /** The last revision in a change file that is encrypted for other keys than this node's. */
   #otherKeysThrough: Index = 0;
@@ -81,7 +84,8 @@ export class ChangeWriter {
     const problem = this.#problem ?? this.#delayText;
     return {
       lossMs: this.#isComplete ? 0 : Math.floor(this.#context.clock.now() - this.#savedAt) + 1,
-      ...base && { restorable: { first, last: Math.max(first, this.#restorable) } },
+      ...base && !this.#isPlaceGone &&
+        { restorable: { first, last: Math.max(first, this.#restorable) } },
       ...problem !== undefined && { problem },
     };
   }
@@ -89,11 +93,17 @@ export class ChangeWriter {
   /** Why the newest writes are not restorable, although nothing has failed. */
   get #delayText(): string | undefined {
     const { last, missing } = this.#options;
+    if (missing.isLost && missing.isAtMaker) {
+      return `${this.#unseenText}; mount the same directory on both, or switch backup.continuous off`;
+    }
     if (missing.isLost) return `${last().path} is gone, so a full backup is due`;
     if (this.#hasGap) return "there is a gap in the saved changes, so a full backup is due";
     if (this.unseen && this.#base === undefined) return this.#unseenText;
-    const isSlow = this.#context.clock.now() > this.#workingSince + SLOW_MS;
-    return isSlow ? "the place is slow, or does not answer" : undefined;
+    return this.#isSlow ? "the place is slow, or does not answer" : undefined;
+  }
+
+  get #isSlow(): boolean {
+    return this.#context.clock.now() > this.#workingSince + SLOW_MS;
   }
 
   get #unseenText(): string {
@@ -101,6 +111,11 @@ export class ChangeWriter {
     return `${self} does not see ${path}${
       by === "" || by === self ? "" : `, which ${by} has made`
     }`;
+  }
+
+  /** How many committed entries the place lacks, or undefined if this node saves none there. */
+  get unsavedCount(): number | undefined {
+    return this.#base && Math.max(0, this.#context.raft.commit - this.#restorable);
   }
 
   get isFailing(): boolean {
@@ -123,8 +138,9 @@ export class ChangeWriter {
     return this.#options.last().revision < (this.#run?.since ?? 0);
   }
 
+  /** A place in trouble never counts as complete, so that an idle cluster raises the alert too. */
   get #isComplete(): boolean {
-    return this.#base !== undefined && this.#restorable >= this.#context.raft.commit;
+    return this.unsavedCount === 0 && !this.isFailing && !this.#isSlow;
   }
 
   tick(): void {
@@ -153,12 +169,16 @@ export class ChangeWriter {
 
   /** Finds the last backup in the place, and checks from time to time that its chain is still there. */
   async #look(): Promise<Result<void, string>> {
-    const { clock } = this.#context;
-    const { plan, keeper, changes, reported } = this.#options;
+    const { clock, self } = this.#context;
+    const { plan, keeper, changes, reported, onShared } = this.#options;
     const last = this.#options.last();
     if (last.path === this.#lookedFor && clock.now() < this.#lookAt) return ok();
     const listed = await keeper.list(last);
-    if (!listed.ok) return listed;
+    if (!listed.ok) {
+      this.#isPlaceGone ||= listed.error.isPlaceGone === true;
+      return err(listed.error.reason);
+    }
+    this.#isPlaceGone = false;
     const hasNewId = await leaveOtherHistory(this.#context, listed.value);
     if (!hasNewId.ok) return hasNewId;
     if (hasNewId.value) return ok(this.#base = this.#run = undefined);
@@ -174,6 +194,7 @@ export class ChangeWriter {
       this.#forgetChanges();
       return ok(this.#base = this.#run = undefined);
     }
+    if (last.by !== self && last.by !== "") onShared();
     this.#otherKeysThrough = files.filter(({ keysId }) => keysId !== changes.keysId)
       .reduce((max, { last }) => Math.max(max, last), 0);
     const run = this.#run ?? await this.#findRun(last, files);

@@ -14,7 +14,7 @@ import type { Unseen } from "./missing_backup.ts";
 
 type Context = NodeContext & { readonly time: ClusterTime };
 
-type Options = Pick<ChangeWriterOptions, "plan" | "keeper" | "nowMs" | "missing"> & {
+type Options = Pick<ChangeWriterOptions, "plan" | "keeper" | "nowMs" | "missing" | "onShared"> & {
   readonly last: () => LastBackup | undefined;
   readonly backupId: () => string;
   /** Called when the store works again after a failure. */
@@ -99,11 +99,13 @@ export class ContinuousBackup {
 
   /** Saves the last changes, because all nodes may be stopping. */
   async saveLast(): Promise<void> {
-    const { clock } = this.#context;
+    const { clock, log } = this.#context;
     const writer = this.#leading?.writer;
-    if (writer === undefined || writer.isFailing) return;
+    if (writer === undefined) return;
     const saving = Promise.resolve(this.#working).then(() => this.#work(writer));
     await untilDeadline(clock, saving, clock.now() + LAST_SAVE_MS);
+    const count = writer.unsavedCount ?? 0;
+    if (count > 0 && writer === this.#writer) log.warn("last changes not backed up", { count });
   }
 
   /** Resolves when the file that is being written, if any, is removed. */

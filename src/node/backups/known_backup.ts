@@ -21,6 +21,7 @@ export class KnownBackup {
   /** The newest backup that nodes have reported, or that was found in the backup store. */
   #learned: LastBackup | undefined;
   #isSearched = false;
+  #hasSeenShared = false;
 
   constructor(context: NodeContext, keeper: ScheduledBackupManager) {
     this.#context = context;
@@ -30,6 +31,17 @@ export class KnownBackup {
 
   get last(): LastBackup | undefined {
     return this.#unrecorded ?? this.#recorded;
+  }
+
+  /** Whether a leader has found the backup of another node in its own directory. */
+  get wasShared(): boolean {
+    return this.#hasSeenShared || this.#isRecordedAsShared;
+  }
+
+  noteShared(): void {
+    if (this.wasShared) return;
+    this.#hasSeenShared = true;
+    void this.record();
   }
 
   /** Takes note of a report, which may come from a node of another version. */
@@ -52,9 +64,12 @@ export class KnownBackup {
   /** Writes the last backup into the replicated state, if the format level allows it. */
   async record(): Promise<void> {
     const { clock, state, execute } = this.#context;
-    const last = this.#unrecorded;
-    if (last === undefined || state().level < SETTINGS_FORMAT_LEVEL) return;
-    const body = utf8(JSON.stringify({ cluster: this.#clusterId, ...last }));
+    const { last, wasShared } = this;
+    const isNew = this.#unrecorded !== undefined || wasShared !== this.#isRecordedAsShared;
+    if (last === undefined || !isNew || state().level < SETTINGS_FORMAT_LEVEL) return;
+    const body = utf8(
+      JSON.stringify({ cluster: this.#clusterId, ...last, ...wasShared && { wasShared } }),
+    );
     const mutations = [{ kind: "setRecord", ...RECORD, body }] as const;
     // A failure is ignored, because the leader's next periodic check tries again.
     await execute({ checks: [], mutations }, clock.now() + limits.requestTimeoutMs);
@@ -66,10 +81,18 @@ export class KnownBackup {
   }
 
   get #recorded(): LastBackup | undefined {
+    const { cluster, ...last } = this.#record;
+    return cluster === this.#clusterId ? this.#ifOwn(readLastBackup(last)) : undefined;
+  }
+
+  get #isRecordedAsShared(): boolean {
+    return this.#recorded !== undefined && this.#record.wasShared === true;
+  }
+
+  get #record(): Record<string, unknown> {
     const record = this.#context.state().record(RECORD.of, RECORD.name);
     const text = record && fromUtf8(record.body);
-    const { cluster, ...last } = text?.ok ? JSON.parse(text.value) : {};
-    return cluster === this.#clusterId ? this.#ifOwn(readLastBackup(last)) : undefined;
+    return text?.ok ? JSON.parse(text.value) : {};
   }
 
   /** Keva 0.1.0 also reports the backups of other clusters with the same name. */

@@ -108,7 +108,8 @@ export class BackupMaker {
     const current = await linearize(clock.now() + limits.requestTimeoutMs);
     if (!current.ok) return err({ reason: current.error.reason });
     const listed = await keeper.list(known.last);
-    const checked = listed.ok ? await leaveOtherHistory(this.#context, listed.value) : listed;
+    if (!listed.ok) return listed;
+    const checked = await leaveOtherHistory(this.#context, listed.value);
     const snapshot = checked.ok ? await snapshots.upToDate() : checked;
     if (!snapshot.ok) return err({ reason: snapshot.error });
     const reader = snapshot.value;

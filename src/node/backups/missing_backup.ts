@@ -1,6 +1,7 @@
 /**
  * Decides whether a backup that the leader does not see is lost. If each node has a directory of its
- * own, it may be on another machine, so the node that has made it is asked to look.
+ * own, it may be on another machine, so the node that has made it is asked to look. If the nodes have
+ * shared the directory before, one of them has lost its mount, and another node must make a backup.
  */
 
 import type { NodeId } from "../../raft/mod.ts";
@@ -11,21 +12,24 @@ import type { NodeContext } from "../context.ts";
 export type Unseen = { readonly last: LastBackup; readonly wasSeen: boolean };
 
 type Options = {
-  /** Whether the place is the same for all nodes, as object storage is. */
-  readonly isShared: boolean;
+  readonly isObjectStorage: boolean;
+  readonly wasShared: () => boolean;
   readonly unseen: () => Unseen | undefined;
   readonly ask: (member: NodeId) => Promise<NodeStatus | undefined>;
 };
 
 /** A backup counts as lost if its maker is away for this long, or cannot look. */
 const ANSWER_MS_MAX = 20_000;
+/** NFS may show a new file to other machines a minute late. */
+const SHOWN_MS_MAX = 80_000;
 
 export class MissingBackup {
   readonly #context: NodeContext;
   readonly #options: Options;
   #lost: string | undefined;
-  #isElsewhere = false;
+  #isAtMaker = false;
   #unansweredAt = Infinity;
+  #unseenAt = Infinity;
 
   constructor(context: NodeContext, options: Options) {
     this.#context = context;
@@ -36,35 +40,42 @@ export class MissingBackup {
     return this.#lost !== undefined && this.#lost === this.#options.unseen()?.last.path;
   }
 
-  /** Whether the nodes were last found to have places of their own. */
+  /** Whether the maker of the last unseen backup had it in its own place. */
+  get isAtMaker(): boolean {
+    return this.#isAtMaker;
+  }
+
+  /** Whether the nodes have places of their own, and always had. */
   get isElsewhere(): boolean {
-    return this.#isElsewhere;
+    return this.#isAtMaker && !this.#options.wasShared();
   }
 
   /** Called regularly on a follower, with the report of the leader. */
   follow(report: ContinuousBackupStatus | undefined): void {
-    [this.#lost, this.#unansweredAt] = [undefined, Infinity];
-    if (report !== undefined) this.#isElsewhere = report.lossMs === undefined;
+    [this.#lost, this.#unansweredAt, this.#unseenAt] = [undefined, Infinity, Infinity];
+    if (report !== undefined) this.#isAtMaker = report.lossMs === undefined;
   }
 
   /** Called regularly on the leader. */
   async check(): Promise<void> {
     const { clock, log } = this.#context;
     const unseen = this.isLost ? undefined : this.#options.unseen();
-    const isThere = unseen && await this.#isAtMaker(unseen);
+    const isThere = unseen && await this.#askMaker(unseen);
     const isUnanswered = unseen !== undefined && isThere === undefined;
     this.#unansweredAt = isUnanswered ? Math.min(this.#unansweredAt, clock.now()) : Infinity;
+    this.#unseenAt = unseen ? Math.min(this.#unseenAt, clock.now()) : Infinity;
     if (!unseen || (isUnanswered && clock.now() < this.#unansweredAt + ANSWER_MS_MAX)) return;
-    this.#isElsewhere = isThere === true;
-    if (isThere) return;
-    log.error("backup is gone", { path: unseen.last.path });
-    this.#lost = unseen.last.path;
+    this.#isAtMaker = isThere === true;
+    if (this.isElsewhere || (isThere && clock.now() < this.#unseenAt + SHOWN_MS_MAX)) return;
+    const { path, by } = unseen.last;
+    log.error(isThere ? "backup is seen only by its maker" : "backup is gone", { path, by });
+    this.#lost = path;
   }
 
   /** Undefined if the maker has not told. */
-  async #isAtMaker({ last: { by, path }, wasSeen }: Unseen): Promise<boolean | undefined> {
-    const { isShared, ask } = this.#options;
-    if (isShared || wasSeen || by === this.#context.self || by === "") return false;
+  async #askMaker({ last: { by, path }, wasSeen }: Unseen): Promise<boolean | undefined> {
+    const { isObjectStorage, ask } = this.#options;
+    if (isObjectStorage || wasSeen || by === this.#context.self || by === "") return false;
     const sought = (await ask(by))?.backup?.sought;
     return sought?.path === path ? sought.isThere : undefined;
   }

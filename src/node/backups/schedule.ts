@@ -117,11 +117,12 @@ export class BackupSchedule {
 
   /**
    * Chooses the node for the next backup. It prefers followers, and among them the one that made
-   * the last backup, so that backups to a local directory stay together.
+   * the last backup, so that backups to a local directory stay together. If that backup is lost, its
+   * maker may write to the wrong place, so another follower comes first.
    */
   #choose(nodes: readonly NodeStatus[]): NodeId {
     const { self, raft } = this.#context;
-    const { known: { last }, keysId } = this.#options;
+    const { known: { last }, missing, keysId } = this.#options;
     const able = nodes.filter((status) =>
       status.id === self ||
       (status.backup !== undefined && status.backup.keysId === keysId &&
@@ -129,7 +130,8 @@ export class BackupSchedule {
     );
     if (able.every(({ id }) => this.#failed.has(id))) this.#failed.clear();
     const rank = ({ id }: NodeStatus) =>
-      (this.#failed.has(id) ? 4 : 0) + (id === self ? 2 : 0) + (id === last?.by ? 0 : 1);
+      (this.#failed.has(id) ? 4 : 0) + (id === self ? 2 : 0) +
+      ((id === last?.by) === missing.isLost ? 1 : 0);
     return able.toSorted((a, b) => rank(a) - rank(b))[0]?.id ?? self;
   }
 

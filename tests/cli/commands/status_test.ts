@@ -110,7 +110,9 @@ Deno.test("status shows the last scheduled backup, and why there is no newer one
       member(3, "follower"),
     ]);
     assert.equal(exit, 0);
-    return stdout.split("\n").filter((line) => line.includes("backup"));
+    const [warning = "", ...lines] = stdout.split("\n").filter((line) => line.includes("backup"));
+    assert.match(warning, /backups are missed while host3 leads/);
+    return lines;
   };
   assert.deepEqual(await notes({}), ["There is no backup yet."]);
   const problem = "host2: there is no directory /backup; create it";

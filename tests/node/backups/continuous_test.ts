@@ -254,6 +254,69 @@ for (const isNewLeader of [false, true]) {
   });
 }
 
+for (const how of ["is gone", "hangs"]) {
+  Deno.test(`continuous backup: an idle cluster counts the time for which its place ${how}`, async () => {
+    const [cluster, disk] = await started({ nodes: 1 });
+    await cluster.clock.advance(20_000);
+    if (how === "hangs") disk.hang(BACKUPS);
+    else {
+      for (const folder of [CHANGES, BACKUPS]) {
+        for (const name of disk.list(folder)) disk.remove(`${folder}/${name}`);
+        disk.remove(folder);
+      }
+    }
+    await cluster.clock.advance(120_000);
+    const { lossMs = 0, restorable } = statusOf(cluster) ?? {};
+    assert.ok(lossMs > 60_000, `${lossMs}`);
+    assert.equal(restorable === undefined, how === "is gone");
+  });
+}
+
+Deno.test("continuous backup: a node that stops tries again to save what it could not", async () => {
+  const [cluster, disk] = await started({ nodes: 1 });
+  disk.faults.failSync = () => true;
+  await write(cluster, 1);
+  await cluster.clock.until(() => statusOf(cluster)?.problem !== undefined);
+  disk.faults.failSync = undefined;
+  const { applied, digest } = cluster.node("n1");
+  await cluster.stop("n1");
+  assert.equal(valueOf(await restoredState(disk, applied)).digest(), digest);
+});
+
+Deno.test("continuous backup: a follower that has lost its mount is replaced, and leaves no gap", async () => {
+  const [cluster, disk] = await started({ backup: { ...BACKUP, everyMs: 600_000 } });
+  const leader = cluster.node(await cluster.leader());
+  const last = () => leader.status().backup?.last ?? assert.fail();
+  const { by: maker, path } = last();
+  await cluster.stop(maker);
+  cluster.unmounted.add(maker);
+  await cluster.start(maker);
+  await cluster.clock.until(() => last().path !== path, 700_000);
+  assert.deepEqual([last().by, fullBackups(disk)], [maker, 1]);
+  await write(cluster, 40, 5_000);
+  await caughtUp(cluster);
+  assert.deepEqual([fullBackups(disk), (await verified(disk)).chains.length], [2, 1]);
+  await assertNewestIsRestored(cluster, disk);
+});
+
+Deno.test("continuous backup: a leader that has lost its mount reports a loss, also after a restart of all", async () => {
+  const [cluster, disk] = await started();
+  const leader = await cluster.leader();
+  await cluster.clock.advance(20_000);
+  for (const id of cluster.ids) cluster.crash(id);
+  cluster.unmounted.add(leader);
+  for (const id of cluster.ids) await cluster.start(id);
+  const elected = await cluster.leader();
+  const others = new Set(cluster.ids.filter((id) => id !== leader));
+  if (elected !== leader) cluster.node(elected).parts.raft.transfer(others);
+  await cluster.clock.until(() => cluster.node(leader).status().role === "leader");
+  await write(cluster, 40, 5_000);
+  const { lossMs = 0, problem = "" } = statusOf(cluster) ?? {};
+  assert.ok(lossMs > 30_000, JSON.stringify(statusOf(cluster)));
+  assert.match(problem, /does not see/);
+  assert.ok(fullBackups(disk) > 1);
+});
+
 Deno.test("continuous backup: a new leader that finds a gap counts the loss from the backup", async () => {
   const [cluster, disk] = await started();
   await write(cluster, 12, 5_000);
