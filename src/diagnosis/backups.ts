@@ -81,8 +81,8 @@ function behind(members: readonly Member[], { continuous }: BackupState): Findin
     severity: "warning",
     nodes: [],
     problem: hasNone
-      ? "the leader finds no backup to restore from" +
-        (isLate ? `, and ${writes} may be in none` : "")
+      ? "it is not known what can be restored" +
+        (isLate ? `, and ${writes} may be in no backup` : "")
       : `${writes} are in no backup`,
     cause: `Writes should be saved every few seconds, but ${problem}.`,
     ...mendPlace(members),

@@ -69,6 +69,7 @@ export {
   removeUnfinishedRestore,
   restoreDataDirectory,
   type RestoredRole,
+  whileRestoring,
 } from "./restore.ts";
 export { readMarkerFile, removeMarkerFile, writeMarkerFile } from "./marker_files.ts";
 export {

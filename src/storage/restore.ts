@@ -89,6 +89,31 @@ export async function markRestoring({ disk, path }: Place): Promise<void> {
   await disk.syncDirectory(path);
 }
 
+/**
+ * Keeps a node from starting here while `restore` still reads its backup, and after a kill. If
+ * `restore` throws, the directory is as before. It must itself report a directory that is unusable.
+ */
+export async function whileRestoring<T>(
+  place: Place & Pick<InitialiseOptions, "hash">,
+  restore: () => Promise<T>,
+): Promise<T> {
+  const { disk, path } = place;
+  const existed = tryDisk(() => disk.exists(path));
+  if (!existed.ok || isUnfinished(place) || !checkDirectoryHasNoData(place).ok) {
+    return await restore();
+  }
+  await tryDiskAsync(() => markRestoring(place));
+  try {
+    return await restore();
+  } catch (error) {
+    tryDisk(() => {
+      disk.remove(restoringMarkerPath(path));
+      if (!existed.value && disk.list(path).length === 0) disk.remove(path);
+    });
+    throw error;
+  }
+}
+
 /** Whether a restore was interrupted here, and no node has run since. */
 function isUnfinished({ disk, hash, path }: Place & Pick<InitialiseOptions, "hash">): boolean {
   const isMarked = tryDisk(() => disk.exists(restoringMarkerPath(path)));

@@ -5,6 +5,7 @@ import { bytesText, DiskError, listText, printableText } from "../../base/mod.ts
 import type { Config } from "../../config/mod.ts";
 import { REVISIONS_SKIPPED } from "../../members/mod.ts";
 import { type RestoredNode, restoreNode, type RestoreOptions } from "../../node/mod.ts";
+import { whileRestoring } from "../../storage/mod.ts";
 import { nodeHostAndPorts } from "../config/config_file.ts";
 import type { Context } from "../context.ts";
 import { CommandError, describeError } from "../error.ts";
@@ -94,27 +95,30 @@ export function restoreConfiguredNode(
   }));
   const node = { self: config.self.identity, clusterName: config.cluster.name, members, directory };
   const source = { argument, at, clusterId, ageIdentity, config: config.backup };
+  let refusalAsFounder: string | undefined;
   const scratch = {
     copies: 1,
-    // A node that had joined may be restored when the new cluster has its first backups.
-    ...!request.isOfJoinedNode && {
-      checkChoice: (chosen: ClusterFiles, all: readonly ClusterFiles[]) =>
-        checkNotRestoredBefore(chosen, all, request.afterRevision ?? 0),
+    checkChoice: (chosen: ClusterFiles, all: readonly ClusterFiles[]) => {
+      refusalAsFounder = earlierRestoreText(chosen, all, request.afterRevision ?? 0);
+      // A node that only joins again may be restored when the new cluster has its first backups.
+      const mayJoin = request.isOfJoinedNode && !request.asConfigured;
+      if (refusalAsFounder !== undefined && !mayJoin) throw new CommandError(refusalAsFounder);
     },
     scratchPath: () => {
       checkUnused(context, directory);
       return `${directory}/replay.tmp`;
     },
   };
+  const restore = (signal: AbortSignal) =>
+    withBackup(context, { ...source, ...scratch, signal }, async (stored) => {
+      const backup = await openRestorable(context, { ...stored, directory });
+      const options = { ...request, ...node, refusalAsFounder, signal };
+      return { ...await restoreDirectory(context, backup, options), moment: stored.moment };
+    });
   return runInterruptibly(
     context,
     "nothing was restored",
-    (signal) =>
-      withBackup(context, { ...source, ...scratch, signal }, async (stored) => {
-        const backup = await openRestorable(context, { ...stored, directory });
-        const restored = await restoreDirectory(context, backup, { ...request, ...node, signal });
-        return { ...restored, moment: stored.moment };
-      }),
+    (signal) => whileRestoring({ ...context.ports, path: directory }, () => restore(signal)),
   );
 }
 
@@ -122,18 +126,19 @@ export function restoreConfiguredNode(
  * A cluster that was restored from the same backups has used the revisions that come next. It may
  * have any name, because a restore does not keep settings.
  */
-function checkNotRestoredBefore(
+function earlierRestoreText(
   chosen: ClusterFiles,
   all: readonly ClusterFiles[],
   afterRevision: number,
-): void {
+): string | undefined {
   const restoresOf = (revision: number) => Math.floor(revision / REVISIONS_SKIPPED);
   const highestOf = ({ full }: ClusterFiles) => full.at(-1)?.revision ?? 0;
   const latest = all.reduce((one, other) => highestOf(other) > highestOf(one) ? other : one);
   const highest = highestOf(latest);
-  if (restoresOf(highest) <= restoresOf(Math.max(afterRevision, highestOf(chosen)))) return;
-  throw new CommandError(
-    `the place also has backups of the restored cluster ${printableText(latest.cluster)} ` +
-      `(${latest.id}), whose revisions must not be used again; give --after-revision ${highest}`,
-  );
+  const isPassed = restoresOf(highest) <= restoresOf(Math.max(afterRevision, highestOf(chosen)));
+  const name = `${printableText(latest.cluster)} (${latest.id})`;
+  return isPassed
+    ? undefined
+    : `the place also has backups of the restored cluster ${name}, whose ` +
+      `revisions must not be used again; give --after-revision ${highest}`;
 }

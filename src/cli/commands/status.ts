@@ -192,7 +192,8 @@ function lossNote({ continuous }: BackupState): string[] {
       `${writes} may be in no backup.`,
     ];
   }
-  const reach = `Revisions ${restorable.first} to ${restorable.last} can be restored. `;
+  const reach =
+    `Revisions ${restorable.first} to ${restorable.last} can be restored; "keva backup verify" lists any earlier ones. `;
   const loss = lossMs === 0
     ? "no write"
     : `the writes of up to ${durationText(Math.max(lossMs, 2_000))}`;

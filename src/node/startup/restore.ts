@@ -42,6 +42,8 @@ export type RestoreOptions = RestoreConfig & {
    * backup's.
    */
   readonly afterRevision?: number | undefined;
+  /** Why this node must not bootstrap the new cluster, if only the backup tells whether it would. */
+  readonly refusalAsFounder?: string | undefined;
   /** Awaited after each block of the backup. If it throws, the files written so far are removed. */
   readonly pause: (blockBytes: number) => Promise<void>;
   /** Called after a failure with each file that could not be removed. */
@@ -116,6 +118,7 @@ function roleOf(
   if (!members.ok) return refused(members.error);
   const { founders } = members.value;
   if (old === null || founders.includes(self)) {
+    if (options.refusalAsFounder !== undefined) return refused(options.refusalAsFounder);
     return ok({ kind: "founder", membership: bootstrapMembership(founders.map((id) => ({ id }))) });
   }
   const id = random.bytes(ID_BYTES);

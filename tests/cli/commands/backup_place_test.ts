@@ -100,8 +100,32 @@ Deno.test("a second restore from a place must continue after the revisions of th
       /--after-revision 1000000000020\n/,
     );
   }
+  const joined = '[cluster]\nmay_found = false\nseeds = ["10.0.0.9"]\n';
+  const own = CONFIG.slice(0, CONFIG.lastIndexOf("[[node]]")).replace("host1", "n1");
+  writeFile(disk, "joined.toml", own + joined);
+  // Both nodes would bootstrap a cluster, but for the second only the backup tells that.
+  for (const flags of [["--as-configured"], []]) {
+    const { stderr } = await run(disk, ...restore, "-c", "joined.toml", "-i", "n1", ...flags);
+    assert.match(stderr, /--after-revision 1000000000020\n/);
+  }
   const { stdout } = await run(disk, ...restore, "--after-revision", "1000000000020");
   assert.match(stdout, /continue after 2000000000020/);
+});
+
+Deno.test("a restore keeps nodes out from its first read on, and leaves nothing if it fails", async () => {
+  const disk = new SimDisk();
+  await saveTo(disk);
+  writeFile(disk, "keva.toml", CONFIG);
+  const [open, isMarked] = [disk.open.bind(disk), new Set<boolean>()];
+  disk.open = (path, mode) => {
+    if (path.startsWith(BACKUPS)) isMarked.add(disk.exists("data/restoring"));
+    return open(path, mode);
+  };
+  const restore = ["restore", BACKUPS, "-c", "keva.toml", "-i", "host1", "-w", "data"];
+  assert.equal((await run(disk, ...restore, "--at", "999")).exit, 1);
+  assert.equal(disk.exists("data"), false);
+  assert.equal((await run(disk, ...restore)).exit, 0);
+  assert.deepEqual([[...isMarked], disk.exists("data/restoring")], [[true], false]);
 });
 
 Deno.test("a trace of a later change file is named when the newest state is read", async () => {
