@@ -143,8 +143,10 @@ class Replay {
 
   async to(target: RestoreTarget): Promise<Result<ReplayedState, string>> {
     const state = this.#state;
-    const reversal = typeof target === "number" ? undefined : await this.#reversalOver(target);
-    if (reversal !== undefined) return err(ambiguous(reversal));
+    if (typeof target !== "number") {
+      const reversal = await this.#reversalOver(target);
+      if (reversal) return err(ambiguous(reversal, target.timeMs, this.#options.files.changes));
+    }
     if (target === state.applied) return ok(this.#freeze());
     let fault: string | undefined;
     for (const file of this.#options.files.changes) {
@@ -229,7 +231,11 @@ class Replay {
       reversals = [...reversals, ...read.value.reversals];
       break;
     }
-    return reversals.find(({ fromMs, toMs }) => toMs <= timeMs && timeMs <= fromMs);
+    // As in a node's history, a step counts only while the changes before it are kept.
+    const oldest = Math.min(this.#state.applied, (changes[0]?.first ?? Infinity) - 1);
+    return reversals.find(({ revision, fromMs, toMs }) =>
+      revision > oldest && toMs <= timeMs && timeMs <= fromMs
+    );
   }
 
   #gapText(): string {
@@ -256,7 +262,13 @@ class Replay {
   }
 }
 
-function ambiguous({ revision, fromMs, toMs }: TimeJump): string {
+function ambiguous(
+  { revision, fromMs, toMs }: TimeJump,
+  timeMs: number,
+  changes: readonly ChangeFile[],
+): string {
+  const near = changes.findLast(({ last, atMs }) => last >= revision && atMs <= timeMs);
+  const hint = near ? `, such as ${near.last}, which was saved at ${timeText(near.atMs)}` : "";
   return `the cluster's time was set back from ${timeText(fromMs)} to ${timeText(toMs)} at ` +
-    `revision ${revision}, so this time does not name one moment; give a revision`;
+    `revision ${revision}, so this time does not name one moment; give a revision${hint}`;
 }

@@ -52,7 +52,10 @@ export async function expiredFiles(
   if (!expired.ok) return expired;
   if (changes.length === 0 && !isContinuous) return ok({ full: expired.value, changes: [] });
   // The times of change files decide, because a backup may have that of a client's clock.
-  const recent = changes.filter((file) => !isStoreFull && periodOf(file, options) === RECENT);
+  const old = changes.filter((file) => isStoreFull || periodOf(file, options) !== RECENT);
+  // A file before an old one is old too, even if a wrong clock has dated it in the future.
+  const oldThrough = old.reduce((max, { last }) => Math.max(max, last), -Infinity);
+  const recent = changes.filter(({ last }) => last > oldThrough);
   const first = recent.reduce((min, { first }) => Math.min(min, first), Infinity);
   // The leader learns of a new backup a little later, and until then relies on the one before.
   const candidates = isStoreFull || sorted.length === 1 ? sorted : sorted.slice(0, -1);

@@ -39,14 +39,15 @@ export type Verification = {
 type Check = () => Promise<Result<unknown, BackupFault>>;
 
 export async function verifyCluster(options: VerifyOptions): Promise<Verification> {
-  const { store, files: { cluster, id, full, trace } } = options;
+  const { store, files: { cluster, id, full, changes, trace } } = options;
   const found = await verifyListed(options);
   // A running cluster may have deleted old files meanwhile, or have finished a new one.
   const listed = found.faults.length > 0 ? await listClusters(store) : undefined;
   const files = listed?.ok && listed.value.find((one) => one.cluster === cluster && one.id === id);
   if (!files) return found;
+  const names = new Set([...files.full, ...files.changes].map(({ file }) => file));
   const isOutdated = files.trace !== trace ||
-    full.some(({ file }) => !files.full.some((one) => one.file === file));
+    [...full, ...changes].some(({ file }) => !names.has(file));
   return isOutdated ? await verifyListed({ ...options, files }) : found;
 }
 

@@ -186,6 +186,33 @@ Deno.test("replay: a time that occurred twice is refused, and its revisions are 
   assert.equal(await digestAt(disk, { timeMs: early.timeMs }), early.digest);
 });
 
+Deno.test("replay: after a clock was a year ahead, old changes go, and times work again", async () => {
+  const [disk, keep] = [new SimDisk(), { allMs: 60_000, daysMs: 0, monthsMs: 0 }];
+  const backup = { everyMs: 60_000, keep, isContinuous: true };
+  const cluster = await SimCluster.started({ nodes: 1, backup, backupDisk: disk });
+  const node = cluster.node("n1");
+  const write = async (count: number) => {
+    for (let at = 0; at < count; at++) {
+      valueOf(await cluster.put("n1", "key", `${at}`));
+      await cluster.clock.advance(5_000);
+    }
+  };
+  const nowPoint = () => ({ at: { timeMs: node.state.timeMs }, digest: node.digest });
+  await write(3);
+  // The leader takes this back, because its wall clock disagrees.
+  const ahead = correctTimeCommand(node.state, node.clusterTimeMs, 365 * 86_400_000);
+  valueOf(await cluster.wait(node.execute(ahead, Infinity)));
+  await write(3);
+  const first = disk.list(CHANGES)[0]!;
+  disk.rename(`${CHANGES}/${first}`, `${CHANGES}/${first.replace("-2020", "-2021")}`);
+  assert.match(await digestAt(disk, nowPoint().at), /give a revision, such as \d+/);
+  await write(72);
+  const { at, digest } = nowPoint();
+  await write(2);
+  assert.ok(disk.list(CHANGES).length < 45, `${disk.list(CHANGES).length}`);
+  assert.equal(await digestAt(disk, at), digest);
+});
+
 Deno.test("verify: without the key, it finds damaged, renamed and missing encrypted files", async () => {
   const { disk, files } = await saved({ recipients: ["key"] });
   const faults = async () => (await verified(disk, { hasKey: false })).faults.join("\n");
