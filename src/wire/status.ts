@@ -268,9 +268,9 @@ export type BackupStatus = {
   readonly keysId?: string;
   /** Set if `backup.continuous` is off on this node, although the format level allows it. */
   readonly isFullOnly?: true;
-  /** The path of the last backup, if this node is the leader and does not find it. */
+  /** The path of the last backup, if this node leads, and wants to know who else finds it. */
   readonly unseen?: string;
-  /** Whether this node finds the leader's `unseen`, if it has made that backup. */
+  /** Whether this node finds the leader's `unseen`, if one of the two has made that backup. */
   readonly sought?: { readonly path: string; readonly isThere: boolean };
   /** Only the leader reports this, once there is a full backup. */
   readonly continuous?: ContinuousBackupStatus;

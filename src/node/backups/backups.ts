@@ -82,8 +82,9 @@ export class Backups {
     const ask = (member: NodeId) => this.#ask(member);
     const missing: MissingBackup = this.#missing = new MissingBackup(context, {
       isObjectStorage,
-      wasShared: () => known.wasShared,
+      known,
       unseen: () => this.continuous?.unseen,
+      isSaving: () => this.continuous?.isSaving ?? false,
       ask,
     });
     const continuous = this.continuous = !plan.isContinuous
@@ -111,14 +112,14 @@ export class Backups {
 
   get status(): BackupStatus {
     const { last } = this.#known;
-    const { status: continuous, unseen } = this.continuous ?? {};
+    const [continuous, { sought }] = [this.continuous?.status, this.#missing];
     const isFullOnly = !this.continuous && this.#context.state().level >= CHANGES_FORMAT_LEVEL;
     return {
       ...this.#settings,
       ...isFullOnly && { isFullOnly },
       ...continuous && { continuous },
       ...last && { last },
-      ...unseen && { unseen: unseen.last.path },
+      ...sought && { unseen: sought.path },
       ...this.#maker.status,
       ...this.#context.raft.role === "leader" && this.#schedule.status,
     };
@@ -158,7 +159,7 @@ export class Backups {
     if (leader !== self) this.#missing.follow(continuous);
     if (continuous !== undefined) this.continuous?.learn(continuous);
     if (task?.by === self) this.#maker.begin(task.id);
-    await this.#maker.lookFor(unseen);
+    await this.#maker.lookFor(leader === self ? undefined : unseen);
   }
 
   async #ask(member: NodeId): Promise<NodeStatus | undefined> {

@@ -27,7 +27,7 @@ export type ChangeWriterOptions = {
   readonly keeper: Pick<ScheduledBackupManager, "list" | "newest">;
   readonly changes: ChangeKeeper;
   readonly last: () => LastBackup;
-  readonly missing: Pick<MissingBackup, "isLost" | "isElsewhere" | "isAtMaker">;
+  readonly missing: Pick<MissingBackup, "isLost" | "isElsewhere" | "isAtMaker" | "wasLost">;
   /** Called when this node finds a backup that another one has made. */
   readonly onShared: () => void;
   readonly nowMs: () => number;
@@ -94,7 +94,9 @@ export class ChangeWriter {
   get #delayText(): string | undefined {
     const { last, missing } = this.#options;
     if (missing.isLost && missing.isAtMaker) {
-      return `${this.#unseenText}; mount the same directory on both, or switch backup.continuous off`;
+      const { by, path } = last();
+      return `only ${by} sees ${path}; mount the same directory on all nodes, or switch ` +
+        "backup.continuous off";
     }
     if (missing.isLost) return `${last().path} is gone, so a full backup is due`;
     if (this.#hasGap) return "there is a gap in the saved changes, so a full backup is due";
@@ -170,7 +172,7 @@ export class ChangeWriter {
   /** Finds the last backup in the place, and checks from time to time that its chain is still there. */
   async #look(): Promise<Result<void, string>> {
     const { clock, self } = this.#context;
-    const { plan, keeper, changes, reported, onShared } = this.#options;
+    const { plan, keeper, changes, reported, missing, onShared } = this.#options;
     const last = this.#options.last();
     if (last.path === this.#lookedFor && clock.now() < this.#lookAt) return ok();
     const listed = await keeper.list(last);
@@ -190,7 +192,8 @@ export class ChangeWriter {
     [this.#lookedFor, this.#lookAt] = [last.path, clock.now() + pauseMs];
     this.#unseenSince = isThere ? undefined : this.#unseenSince ?? clock.now();
     if (this.#unseenSince !== undefined) {
-      if (isListed(this.#base) && clock.now() < this.#unseenSince + UNSEEN_MS_MAX) return ok();
+      const isUsable = this.#base && isListed(this.#base) && !missing.wasLost(this.#base);
+      if (isUsable && clock.now() < this.#unseenSince + UNSEEN_MS_MAX) return ok();
       this.#forgetChanges();
       return ok(this.#base = this.#run = undefined);
     }

@@ -54,6 +54,10 @@ export class ContinuousBackup {
     return this.#writer?.status;
   }
 
+  get isSaving(): boolean {
+    return this.#writer !== undefined;
+  }
+
   get needsFullBackup(): boolean {
     return this.#writer?.needsFullBackup ?? false;
   }

@@ -48,12 +48,14 @@ export class BackupMaker {
     this.#making = this.#make(id);
   }
 
-  /** Finds out whether a backup that the leader does not see is gone, if this node has made it. */
+  /** Looks for the backup that the leader names, if this node or the leader has made it. */
   async lookFor(path: string | undefined): Promise<void> {
     const { keeper, known: { last } } = this.#options;
-    const isMaker = last?.by === this.#context.self && last.path === path;
-    const found = isMaker ? await keeper.has(last) : undefined;
-    this.#sought = isMaker && found?.ok ? { path: last.path, isThere: found.value } : undefined;
+    const { self, raft } = this.#context;
+    const isAsked = last !== undefined && last.path === path &&
+      [self, raft.leader].includes(last.by);
+    const found = isAsked ? await keeper.has(last) : undefined;
+    this.#sought = isAsked && found?.ok ? { path: last.path, isThere: found.value } : undefined;
   }
 
   /** Aborts a running backup, and resolves when its file is removed. */

@@ -313,9 +313,30 @@ Deno.test("continuous backup: a leader that has lost its mount reports a loss, a
   await write(cluster, 40, 5_000);
   const { lossMs = 0, problem = "" } = statusOf(cluster) ?? {};
   assert.ok(lossMs > 30_000, JSON.stringify(statusOf(cluster)));
-  assert.match(problem, /does not see/);
+  assert.match(problem, /does not see|only n\d sees/);
   assert.ok(fullBackups(disk) > 1);
 });
+
+for (const isMounted of [true, false]) {
+  Deno.test(`continuous backup: followers look for a backup of the leader; mounted: ${isMounted}`, async () => {
+    const [cluster, disk] = await started({ backup: { ...BACKUP, everyMs: 600_000 } });
+    const former = cluster.node(await cluster.leader());
+    const last = () => former.status().backup?.last ?? assert.fail();
+    const { by: maker, path } = last();
+    await cluster.stop(maker);
+    if (!isMounted) cluster.unmounted.add(maker);
+    await cluster.start(maker);
+    await cluster.clock.until(() => last().path !== path, 700_000);
+    former.parts.raft.transfer(new Set(cluster.ids.filter((id) => id !== maker)));
+    await write(cluster, 26, 5_000);
+    assert.equal(await cluster.leader(), maker);
+    const { restorable, problem } = statusOf(cluster) ?? {};
+    assert.deepEqual(
+      [restorable !== undefined, problem === undefined, fullBackups(disk)],
+      [isMounted, isMounted, 2],
+    );
+  });
+}
 
 Deno.test("continuous backup: a new leader that finds a gap counts the loss from the backup", async () => {
   const [cluster, disk] = await started();
