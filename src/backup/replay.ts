@@ -49,8 +49,8 @@ export type ReplayedState = {
   readonly copies: SnapshotData[];
 };
 
-/** The newest change file tells how the clock was set back; so many are tried if it is damaged. */
-const NEWEST_FILES_TRIED = 3;
+/** Names have whole seconds, and the clocks of two leaders may differ a little. */
+const NAME_SLACK_MS = 5_000;
 
 /** The state at `target`, or the newest one. An error names the last revision that is restorable. */
 export async function replayTo(
@@ -88,7 +88,7 @@ export async function replayTo(
     replay.close();
   }
   if (otherKey !== undefined) return err(otherKey);
-  const { revision, atMs } = full[0] as FullFile;
+  const { revision, atMs } = full.reduce((one, other) => other.atMs < one.atMs ? other : one);
   const first =
     `the oldest full backup, which is of revision ${revision} (begun in the second after ${
       timeText(atMs)
@@ -225,12 +225,21 @@ class Replay {
   async #reversalOver({ timeMs }: { readonly timeMs: number }): Promise<TimeJump | undefined> {
     const { files: { changes }, hash, pause } = this.#options;
     let { reversals = [] } = this.#state.timeSetting;
-    for (const file of changes.slice(-NEWEST_FILES_TRIED).reverse()) {
+    // The newest file that can be read lists all earlier steps, and the names tell of later ones.
+    const otherKeys = new Set<ChangeFile["keysId"]>();
+    let at = changes.length - 1;
+    for (; at >= 0; at--) {
+      const file = changes[at] as ChangeFile;
+      if (otherKeys.has(file.keysId)) continue;
       const read = await this.#read(file, { hash, onEntries: (_, bytes) => pause(bytes) });
-      if (!read.ok) continue;
-      reversals = [...reversals, ...read.value.reversals];
-      break;
+      if (read.ok) {
+        reversals = [...reversals, ...read.value.reversals];
+        break;
+      }
+      if (read.error.isOtherKey) otherKeys.add(file.keysId);
+      else if (!read.error.isDamaged) throw new StoreError(read.error.reason);
     }
+    reversals = [...reversals, ...reversalsInNames(changes.slice(Math.max(0, at)))];
     // As in a node's history, a step counts only while the changes before it are kept.
     const oldest = Math.min(this.#state.applied, (changes[0]?.first ?? Infinity) - 1);
     return reversals.find(({ revision, fromMs, toMs }) =>
@@ -262,12 +271,21 @@ class Replay {
   }
 }
 
+/** The steps back between the times in the names of `changes`, made a little wider. */
+function reversalsInNames(changes: readonly ChangeFile[]): TimeJump[] {
+  return changes.slice(1).flatMap(({ first, atMs }, at) => {
+    const before = (changes[at] as ChangeFile).atMs;
+    const step = { revision: first, fromMs: before + NAME_SLACK_MS, toMs: atMs - NAME_SLACK_MS };
+    return atMs < before - NAME_SLACK_MS ? [step] : [];
+  });
+}
+
 function ambiguous(
   { revision, fromMs, toMs }: TimeJump,
   timeMs: number,
   changes: readonly ChangeFile[],
 ): string {
-  const near = changes.findLast(({ last, atMs }) => last >= revision && atMs <= timeMs);
+  const near = changes.findLast(({ last, atMs }) => last >= revision && atMs + 1_000 <= timeMs);
   const hint = near ? `, such as ${near.last}, which was saved at ${timeText(near.atMs)}` : "";
   return `the cluster's time was set back from ${timeText(fromMs)} to ${timeText(toMs)} at ` +
     `revision ${revision}, so this time does not name one moment; give a revision${hint}`;

@@ -186,6 +186,30 @@ Deno.test("replay: a time that occurred twice is refused, and its revisions are 
   assert.equal(await digestAt(disk, { timeMs: early.timeMs }), early.digest);
 });
 
+for (const damaged of ["the later ones", "also that of the step"]) {
+  Deno.test(`replay: a time that occurred twice is refused if files are damaged: ${damaged}`, async () => {
+    const { cluster, disk, points, files } = await saved();
+    const node = cluster.node("n1");
+    const setBack = correctTimeCommand(node.state, node.clusterTimeMs, -15_000);
+    valueOf(await cluster.wait(node.execute(setBack, Infinity)));
+    for (let at = 0; at < 5; at++) {
+      await caughtUp(cluster);
+      valueOf(await cluster.put("n1", "later", `${at}`));
+    }
+    await caughtUp(cluster);
+    const later = disk.list(CHANGES).slice(files.length + (damaged === "the later ones" ? 1 : 0));
+    for (const file of later.map((name) => `${CHANGES}/${name}`)) {
+      disk.corrupt(file, 20, 1);
+      // The leader has caught up with its wall clock at once, so the names do not show the step.
+      const atMs = nameOf(file).atMs - 15_000;
+      if (damaged !== "the later ones") {
+        disk.rename(file, `${CHANGES}/${changeFileName({ ...nameOf(file), atMs })}`);
+      }
+    }
+    assert.match(await digestAt(disk, { timeMs: points[17]!.timeMs }), /was set back/);
+  });
+}
+
 Deno.test("replay: after a clock was a year ahead, old changes go, and times work again", async () => {
   const [disk, keep] = [new SimDisk(), { allMs: 60_000, daysMs: 0, monthsMs: 0 }];
   const backup = { everyMs: 60_000, keep, isContinuous: true };
