@@ -27,7 +27,7 @@ export type ChangeWriterOptions = {
   readonly keeper: Pick<ScheduledBackupManager, "list" | "newest">;
   readonly changes: ChangeKeeper;
   readonly last: () => LastBackup;
-  readonly missing: Pick<MissingBackup, "isLost" | "isElsewhere" | "isAtMaker" | "wasLost">;
+  readonly missing: Omit<MissingBackup, "check" | "follow">;
   /** Called when this node finds a backup that another one has made. */
   readonly onShared: () => void;
   readonly nowMs: () => number;
@@ -79,11 +79,19 @@ export class ChangeWriter {
     if (base === undefined && this.#unseenSince !== undefined && missing.isElsewhere) {
       return { problem: this.#unseenText };
     }
+    const lossMs = this.#isComplete ? 0 : this.#context.clock.now() - this.#savedAt + 1;
+    const { unconfirmedMs } = missing;
+    if (unconfirmedMs !== undefined) {
+      return {
+        lossMs: Math.floor(Math.max(lossMs, unconfirmedMs)),
+        problem: this.#onlyAtMakerText,
+      };
+    }
     // Once there is a newer backup, the one that this node has seen may be deleted.
     const first = (this.unseen && base ? base : last()).revision;
     const problem = this.#problem ?? this.#delayText;
     return {
-      lossMs: this.#isComplete ? 0 : Math.floor(this.#context.clock.now() - this.#savedAt) + 1,
+      lossMs: Math.floor(lossMs),
       ...base && !this.#isPlaceGone &&
         { restorable: { first, last: Math.max(first, this.#restorable) } },
       ...problem !== undefined && { problem },
@@ -93,11 +101,7 @@ export class ChangeWriter {
   /** Why the newest writes are not restorable, although nothing has failed. */
   get #delayText(): string | undefined {
     const { last, missing } = this.#options;
-    if (missing.isLost && missing.isAtMaker) {
-      const { by, path } = last();
-      return `only ${by} sees ${path}; mount the same directory on all nodes, or switch ` +
-        "backup.continuous off";
-    }
+    if (missing.isLost && missing.isAtMaker) return this.#onlyAtMakerText;
     if (missing.isLost) return `${last().path} is gone, so a full backup is due`;
     if (this.#hasGap) return "there is a gap in the saved changes, so a full backup is due";
     if (this.unseen && this.#base === undefined) return this.#unseenText;
@@ -106,6 +110,12 @@ export class ChangeWriter {
 
   get #isSlow(): boolean {
     return this.#context.clock.now() > this.#workingSince + SLOW_MS;
+  }
+
+  get #onlyAtMakerText(): string {
+    const { by, path } = this.#options.last();
+    return `only ${by} sees ${path}; mount the same directory on all nodes, or switch ` +
+      "backup.continuous off";
   }
 
   get #unseenText(): string {

@@ -24,9 +24,6 @@ type Options = {
   readonly ask: (member: NodeId) => Promise<NodeStatus | undefined>;
 };
 
-/** Who has a backup. It is `unknown` if the nodes that were asked have not told. */
-type Verdict = "all" | "maker" | "none" | "unknown";
-
 /** A backup counts as lost if its maker is away for this long, or cannot look. */
 const ANSWER_MS_MAX = 20_000;
 /** NFS may show a new file to other machines a minute late. */
@@ -39,8 +36,10 @@ export class MissingBackup {
   #lost: string | undefined;
   #confirmed: string | undefined;
   #isAtMaker = false;
-  #unansweredAt = Infinity;
-  #soughtAt = Infinity;
+  /** Since when the maker of a backup is asked for it, and has not answered. */
+  #asking: { readonly path: string; readonly since: number; unansweredAt: number } | undefined;
+  /** Since when no follower has found this leader's backups. A newer one does not reset that. */
+  #unconfirmedAt = Infinity;
 
   constructor(context: NodeContext, options: Options) {
     this.#context = context;
@@ -56,6 +55,12 @@ export class MissingBackup {
 
   get isLost(): boolean {
     return this.#lost !== undefined && this.#lost === this.sought?.path;
+  }
+
+  /** For how long this leader may have saved only to its own disk, if that is too long. */
+  get unconfirmedMs(): number | undefined {
+    const ms = this.#context.clock.now() - this.#unconfirmedAt;
+    return ms >= SHOWN_MS_MAX && this.sought?.by === this.#context.self ? ms : undefined;
   }
 
   /** Whether the last backup that was sought was only in the place of its maker. */
@@ -75,51 +80,60 @@ export class MissingBackup {
 
   /** Called regularly on a follower, with the report of the leader. */
   follow(report: ContinuousBackupStatus | undefined): void {
-    this.#lost = this.#confirmed = undefined;
-    this.#unansweredAt = this.#soughtAt = Infinity;
+    this.#lost = this.#confirmed = this.#asking = undefined;
+    this.#unconfirmedAt = Infinity;
     if (report !== undefined) this.#isAtMaker = report.lossMs === undefined;
   }
 
   /** Called regularly on the leader. */
   async check(): Promise<void> {
-    const { clock, log } = this.#context;
-    const last = this.isLost ? undefined : this.sought;
-    const unseen = this.#options.unseen();
-    const verdict = last && await (unseen ? this.#askMaker(unseen) : this.#askFollowers(last));
+    const [last, unseen] = [this.sought, this.#options.unseen()];
+    if (last === undefined) this.#unconfirmedAt = Infinity;
+    else if (unseen === undefined) await this.#askFollowers(last);
+    else if (!this.isLost) await this.#askMaker(unseen);
+  }
+
+  async #askMaker({ last, last: { by, path }, wasSeen }: Unseen): Promise<void> {
+    const { clock, self } = this.#context;
+    const { isObjectStorage, ask } = this.#options;
+    const isKnown = isObjectStorage || wasSeen || by === self || by === "";
+    const isThere = !isKnown && isFound(last, await ask(by));
     const now = clock.now();
-    this.#unansweredAt = verdict === "unknown" ? Math.min(this.#unansweredAt, now) : Infinity;
-    this.#soughtAt = last ? Math.min(this.#soughtAt, now) : Infinity;
-    if (last === undefined) return;
-    if (verdict === "all") return void (this.#confirmed = last.path);
-    if (verdict === "unknown" && (!unseen || now < this.#unansweredAt + ANSWER_MS_MAX)) return;
-    this.#isAtMaker = verdict === "maker";
-    if (this.isElsewhere || (this.#isAtMaker && now < this.#soughtAt + SHOWN_MS_MAX)) return;
-    const { path, by } = last;
-    log.error(this.#isAtMaker ? "backup is seen only by its maker" : "backup is gone", {
-      path,
-      by,
-    });
+    if (this.#asking?.path !== path) this.#asking = { path, since: now, unansweredAt: Infinity };
+    const asking = this.#asking;
+    asking.unansweredAt = isThere === undefined ? Math.min(asking.unansweredAt, now) : Infinity;
+    if (isThere === undefined && now < asking.unansweredAt + ANSWER_MS_MAX) return;
+    this.#isAtMaker = isThere === true;
+    if (this.isElsewhere || (isThere && now < asking.since + SHOWN_MS_MAX)) return;
+    this.#noteLost(last);
+  }
+
+  /** A follower that cannot read its place counts like one that does not find the backup there. */
+  async #askFollowers(last: LastBackup): Promise<void> {
+    const { clock, raft, self } = this.#context;
+    const followers = memberIds(raft.membership).filter((id) => id !== self);
+    const answers = await Promise.all(followers.map(this.#options.ask));
+    if (answers.some((answer) => isFound(last, answer))) {
+      [this.#confirmed, this.#lost, this.#unconfirmedAt] = [last.path, undefined, Infinity];
+    } else if (!answers.some((answer) => answer?.backup)) {
+      [this.#lost, this.#unconfirmedAt] = [undefined, Infinity];
+    } else {
+      this.#unconfirmedAt = Math.min(this.#unconfirmedAt, clock.now());
+      if (this.unconfirmedMs === undefined || this.isLost) return;
+      this.#isAtMaker = true;
+      this.#noteLost(last);
+    }
+  }
+
+  #noteLost({ path, by }: LastBackup): void {
+    const what = this.#isAtMaker ? "backup is seen only by its maker" : "backup is gone";
+    this.#context.log.error(what, { path, by });
     this.#lost = path;
   }
+}
 
-  async #askMaker({ last, last: { by }, wasSeen }: Unseen): Promise<Verdict> {
-    if (this.#options.isObjectStorage || wasSeen || by === this.#context.self || by === "") {
-      return "none";
-    }
-    const isThere = await this.#isThere(last, by);
-    return isThere === undefined ? "unknown" : isThere ? "maker" : "none";
-  }
-
-  async #askFollowers(last: LastBackup): Promise<Verdict> {
-    const { raft, self } = this.#context;
-    const followers = memberIds(raft.membership).filter((id) => id !== self);
-    const answers = await Promise.all(followers.map((id) => this.#isThere(last, id)));
-    return answers.includes(true) ? "all" : answers.includes(false) ? "maker" : "unknown";
-  }
-
-  /** Undefined if the member has not told. */
-  async #isThere({ path }: LastBackup, member: NodeId): Promise<boolean | undefined> {
-    const sought = (await this.#options.ask(member))?.backup?.sought;
-    return sought?.path === path ? sought.isThere : undefined;
-  }
+/** Undefined if the node has not told. */
+function isFound({ path }: LastBackup, status: NodeStatus | undefined): boolean | undefined {
+  const sought = status?.backup?.sought;
+  return sought?.path === path ? sought.isThere : undefined;
 }

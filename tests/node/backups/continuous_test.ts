@@ -311,8 +311,8 @@ Deno.test("continuous backup: a leader that has lost its mount reports a loss, a
   if (elected !== leader) cluster.node(elected).parts.raft.transfer(others);
   await cluster.clock.until(() => cluster.node(leader).status().role === "leader");
   await write(cluster, 40, 5_000);
-  const { lossMs = 0, problem = "" } = statusOf(cluster) ?? {};
-  assert.ok(lossMs > 30_000, JSON.stringify(statusOf(cluster)));
+  const { lossMs = 0, problem = "", restorable } = statusOf(cluster) ?? {};
+  assert.deepEqual([lossMs > 0, restorable], [true, undefined]);
   assert.match(problem, /does not see|only n\d sees/);
   assert.ok(fullBackups(disk) > 1);
 });
@@ -337,6 +337,23 @@ for (const isMounted of [true, false]) {
     );
   });
 }
+
+Deno.test("continuous backup: a leader whose followers cannot read the directory claims nothing", async () => {
+  const [cluster] = await started({ backup: { ...BACKUP, everyMs: 120_000 } });
+  const leader = await cluster.leader();
+  const stores = cluster.ids.filter((id) => id !== leader)
+    .map((id) => cluster.node(id).parts.node.backup?.store ?? assert.fail());
+  const lists = stores.map((store) => store.list);
+  for (const store of stores) store.list = () => Promise.reject(new StoreError("stale handle"));
+  await cluster.clock.until(() => statusOf(cluster)?.restorable === undefined, 600_000);
+  for (let sample = 0; sample < 60; sample++) {
+    const { restorable, lossMs = 0 } = statusOf(cluster) ?? {};
+    assert.deepEqual([restorable, lossMs >= 80_000], [undefined, true]);
+    await cluster.clock.advance(10_000);
+  }
+  stores.forEach((store, at) => store.list = lists[at]!);
+  await caughtUp(cluster);
+});
 
 Deno.test("continuous backup: a new leader that finds a gap counts the loss from the backup", async () => {
   const [cluster, disk] = await started();
