@@ -30,8 +30,9 @@ only what differs is written: in one transaction, if it has at most ${limits.ope
 
 Without --prefix, FILE has items as "keva export" writes them: objects with key or key64, value or
 value64 (base64), contentType and expiresMs. The output of "keva list --values --json", "etcdctl get
---prefix '' -w json" and "consul kv export" is accepted too. Items are stored one by one; those that
-have expired, or whose lease has ended, are dropped.
+--prefix '' -w json" and "consul kv export" is accepted too. Items are stored one by one, over existing
+ones. One that has expired is deleted at once, so its key is gone. One that names a lease is left
+out if that has ended.
 
 If an import fails, the message says what was stored. It is safe to run it again. If it succeeds, the
 command that undoes it goes to standard error.
@@ -185,8 +186,11 @@ async function importItems(context: Context, options: ImportOptions): Promise<vo
   });
   const items: SourceItem[] = [];
   let written: Written | undefined;
+  let expired = 0;
   const put = async ({ key, value, ...about }: ExportedItem, place: string) => {
-    if (client === undefined) return items.push({ key, value, ...about, place });
+    const isExpired = (about.expiresMs ?? Infinity) <= context.ports.clock.wallTime();
+    if (isExpired) expired++;
+    if (client === undefined) return items.push({ key, value, ...about, place, isExpired });
     const { revision } = await client.put(key, value, about);
     return written = withWrite(written, key, revision);
   };
@@ -205,6 +209,12 @@ async function importItems(context: Context, options: ImportOptions): Promise<vo
   }
   if (importer.leaseEnded > 0) {
     warn(context, `left out, because the lease has ended: ${itemCountText(importer.leaseEnded)}`);
+  }
+  if (expired > 0) {
+    warn(
+      context,
+      `expired, and so deleted with what their keys had before: ${itemCountText(expired)}`,
+    );
   }
   context.stdout.write(`stored ${itemCountText(counter.items)}\n`);
   if (written) printUndo(context, { prefix: written.prefix, flags: options }, written);

@@ -182,6 +182,14 @@ async function setUp(context: Context, options: InitOptions): Promise<NodeStartF
     withDataDirectoryErrors(() => disk.rename(draftFile, configFile));
     await disk.syncDirectory(directory);
   }
+  if (stage !== "empty" && options.from !== undefined) {
+    warn(
+      context,
+      `the backup was not read again, because ${
+        printableText(directory)
+      } has the data of an earlier run; for another backup, use another --working-directory`,
+    );
+  }
   const state = stage === "complete" ? "exists already" : "is ready";
   const lines = [
     `The cluster ${config.cluster.name} ${state}. Its node ${nodeIdentity} starts with: ` +

@@ -13,7 +13,12 @@ import { type KevaClient, KevaError, type TransactionStep } from "../../client/m
 import { CommandError, describeError } from "../error.ts";
 
 type Stored = { readonly value: Uint8Array; readonly contentType: string };
-export type SourceItem = Stored & { readonly key: Uint8Array; readonly place: string };
+export type SourceItem = Stored & {
+  readonly key: Uint8Array;
+  readonly place: string;
+  /** Storing it has the effect of deleting its key. */
+  readonly isExpired?: boolean;
+};
 
 export type ImportSource = {
   readonly items: readonly SourceItem[];
@@ -62,7 +67,8 @@ export async function compare(
       const name = latin1Text(key);
       const item = changes.get(name)?.item;
       const change = { key, exists: true, before: dryRun ? value : undefined };
-      if (item !== undefined) {
+      if (item?.isExpired) changes.set(name, change);
+      else if (item !== undefined) {
         const isSame = value && bytesEqual(value, item.value) &&
           (lease ?? expiresMs) === undefined &&
           source.hasSameType({ value, contentType }, item);
@@ -78,7 +84,7 @@ export async function compare(
     // A caller that may only write stores every item.
     if (prune || dryRun || !(error instanceof KevaError && error.status === 403)) throw error;
   }
-  return { changes: inOrder(changes), unchanged, leased };
+  return { changes: inOrder(changes).filter(({ item }) => !item?.isExpired), unchanged, leased };
 }
 
 function inOrder(changes: ReadonlyMap<string, Change>): Change[] {

@@ -424,6 +424,7 @@ Deno.test("init --from --after-revision is repeated after it has printed its inv
   const flags = ["--from", "/shop.snap", "--after-revision", "5000000000"];
   await (await init(site, host, ...flags)).stop();
   const founder = await init(site, host, ...flags);
+  assert.match(founder.text, /the backup was not read again/);
   const { revision } = await clientOf(founder, await logIn(founder)).put("greeting", "hello");
   assert.ok(revision > 5_000_000_000, `${revision}`);
 });

@@ -169,6 +169,17 @@ Deno.test("the undo of an import says so if others have written meanwhile", () =
     assert.match(stderr, /^to undo revisions \d+ to \d+, including what others changed/);
   }));
 
+Deno.test("an import says beforehand and afterwards that expired items delete their keys", () =>
+  withKeva(async (keva, client) => {
+    await client.put("a", "live");
+    const stdin = ["a", "b"].map((key) => `{"key":"${key}","value":"1","expiresMs":1}\n`).join("");
+    assert.match(
+      (await keva("import --dry-run", { stdin })).stdout,
+      /^- a live\n0 added, 0 changed, 1 deleted/,
+    );
+    assert.match((await keva("import", { stdin })).stderr, /expired, and so deleted .*: 2 items/);
+  }));
+
 Deno.test("the commands that delete and import print undo exactly their changes", () =>
   withKeva(async (keva, client) => {
     for (const key of ["app/a", "apple", "-x"]) await client.put(key, "1");
