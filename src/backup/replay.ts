@@ -11,7 +11,6 @@ import {
   type KvState,
   loadSnapshotData,
   type SnapshotData,
-  type TimeJump,
 } from "../kv/mod.ts";
 import type { BackupReader, BackupSource } from "../storage/mod.ts";
 import { type ChangeFile, type ClusterFiles, type FullFile, newestRevision } from "./chain.ts";
@@ -24,6 +23,7 @@ import {
   readBackup,
 } from "./file.ts";
 import { CHANGES_FOLDER } from "./name.ts";
+import { doubtAboutTime } from "./clock_steps.ts";
 import type { Scratch } from "./scratch.ts";
 import { type BackupStore, StoreError } from "./store.ts";
 
@@ -48,9 +48,6 @@ export type ReplayedState = {
   /** The frozen state, whose values are in the scratch space. Each copy can be read once. */
   readonly copies: SnapshotData[];
 };
-
-/** Names have whole seconds, and the clocks of two leaders may differ a little. */
-const NAME_SLACK_MS = 5_000;
 
 /** The state at `target`, or the newest one. An error names the last revision that is restorable. */
 export async function replayTo(
@@ -144,8 +141,8 @@ class Replay {
   async to(target: RestoreTarget): Promise<Result<ReplayedState, string>> {
     const state = this.#state;
     if (typeof target !== "number") {
-      const reversal = await this.#reversalOver(target);
-      if (reversal) return err(ambiguous(reversal, target.timeMs, this.#options.files.changes));
+      const doubt = await doubtAboutTime(target.timeMs, state, this.#options);
+      if (doubt !== undefined) return err(doubt);
     }
     if (target === state.applied) return ok(this.#freeze());
     let fault: string | undefined;
@@ -170,9 +167,10 @@ class Replay {
   }
 
   #apply(file: ChangeFile, target: RestoreTarget): ReturnType<typeof readChanges> {
-    const { hash, pause, scratch } = this.#options;
-    const state = this.#state;
-    return this.#read(file, {
+    const { hash, pause, scratch, unpack } = this.#options;
+    const [state, folder] = [this.#state, this.#folder];
+    const source = { path: pathInStore(folder, file.file), chunks: folder.read(file.file) };
+    return readChanges(unpack(source), file, {
       hash,
       onEntries: async (entries, blockBytes) => {
         for (const entry of entries) {
@@ -199,15 +197,6 @@ class Replay {
     });
   }
 
-  #read(
-    file: ChangeFile,
-    options: Parameters<typeof readChanges>[2],
-  ): ReturnType<typeof readChanges> {
-    const folder = this.#folder;
-    const source = { path: pathInStore(folder, file.file), chunks: folder.read(file.file) };
-    return readChanges(this.#options.unpack(source), file, options);
-  }
-
   #isAfter({ index, command }: StoredEntry, target: RestoreTarget): boolean {
     if (typeof target === "number") return index > target;
     return command.length > 0 && this.#state.timeOf(command) > target.timeMs;
@@ -219,32 +208,6 @@ class Replay {
     const head = { ...this.#head, ref: { ...this.#head.ref, position }, level: state.level };
     const copies = Array.from({ length: this.#options.copies ?? 1 }, () => state.freeze());
     return { head, timeMs: state.timeMs, copies };
-  }
-
-  /** The step back of the cluster's clock because of which `timeMs` has occurred twice. */
-  async #reversalOver({ timeMs }: { readonly timeMs: number }): Promise<TimeJump | undefined> {
-    const { files: { changes }, hash, pause } = this.#options;
-    let { reversals = [] } = this.#state.timeSetting;
-    // The newest file that can be read lists all earlier steps, and the names tell of later ones.
-    const otherKeys = new Set<ChangeFile["keysId"]>();
-    let at = changes.length - 1;
-    for (; at >= 0; at--) {
-      const file = changes[at] as ChangeFile;
-      if (otherKeys.has(file.keysId)) continue;
-      const read = await this.#read(file, { hash, onEntries: (_, bytes) => pause(bytes) });
-      if (read.ok) {
-        reversals = [...reversals, ...read.value.reversals];
-        break;
-      }
-      if (read.error.isOtherKey) otherKeys.add(file.keysId);
-      else if (!read.error.isDamaged) throw new StoreError(read.error.reason);
-    }
-    reversals = [...reversals, ...reversalsInNames(changes.slice(Math.max(0, at)))];
-    // As in a node's history, a step counts only while the changes before it are kept.
-    const oldest = Math.min(this.#state.applied, (changes[0]?.first ?? Infinity) - 1);
-    return reversals.find(({ revision, fromMs, toMs }) =>
-      revision > oldest && toMs <= timeMs && timeMs <= fromMs
-    );
   }
 
   #gapText(): string {
@@ -269,24 +232,4 @@ class Replay {
     return `${targetText(target)} cannot be restored: ${cause}; the last revision before it that ` +
       `can be is ${revision} (${timeText(timeMs)})${later}; give --at a revision`;
   }
-}
-
-/** The steps back between the times in the names of `changes`, made a little wider. */
-function reversalsInNames(changes: readonly ChangeFile[]): TimeJump[] {
-  return changes.slice(1).flatMap(({ first, atMs }, at) => {
-    const before = (changes[at] as ChangeFile).atMs;
-    const step = { revision: first, fromMs: before + NAME_SLACK_MS, toMs: atMs - NAME_SLACK_MS };
-    return atMs < before - NAME_SLACK_MS ? [step] : [];
-  });
-}
-
-function ambiguous(
-  { revision, fromMs, toMs }: TimeJump,
-  timeMs: number,
-  changes: readonly ChangeFile[],
-): string {
-  const near = changes.findLast(({ last, atMs }) => last >= revision && atMs + 1_000 <= timeMs);
-  const hint = near ? `, such as ${near.last}, which was saved at ${timeText(near.atMs)}` : "";
-  return `the cluster's time was set back from ${timeText(fromMs)} to ${timeText(toMs)} at ` +
-    `revision ${revision}, so this time does not name one moment; give a revision${hint}`;
 }

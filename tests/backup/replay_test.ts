@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { parseChangeFileName, verifyCluster } from "../../src/backup/mod.ts";
-import { changeFileName } from "../../src/backup/name.ts";
+import { backupName, changeFileName, parseBackupName } from "../../src/backup/name.ts";
 import { utf8 } from "../../src/base/mod.ts";
 import { correctTimeCommand } from "../../src/kv/mod.ts";
 import { MemoryDisk } from "../../src/memory/mod.ts";
@@ -209,6 +209,17 @@ for (const damaged of ["the later ones", "also that of the step"]) {
     assert.match(await digestAt(disk, { timeMs: points[17]!.timeMs }), /was set back/);
   });
 }
+
+Deno.test("replay: a time is refused if only the name of a later full backup shows a step back", async () => {
+  const { disk, points } = await saved();
+  const [first, last] = [points[2]!, points.at(-1)!];
+  const name = parseBackupName(disk.list(BACKUPS).at(-1)!)!;
+  const later = backupName({ ...name, revision: last.revision + 9, atMs: last.timeMs - 7_200_000 });
+  store(disk, `${BACKUPS}/${later}`, utf8("unreadable"));
+  const { timeMs, revision, digest } = first;
+  assert.match(await digestAt(disk, { timeMs }), /shows that the cluster's time was set back/);
+  assert.equal(await digestAt(disk, revision), digest);
+});
 
 Deno.test("replay: after a clock was a year ahead, old changes go, and times work again", async () => {
   const [disk, keep] = [new SimDisk(), { allMs: 60_000, daysMs: 0, monthsMs: 0 }];
