@@ -79,11 +79,13 @@ export class Backups {
     const isObjectStorage = plan.store.location.startsWith("s3://");
     const known = this.#known = new KnownBackup(context, keeper);
     this.#maker = new BackupMaker(context, { keeper, known, keysId, nowMs });
+    const onRecovered = () => this.#schedule.retryNow();
     const ask = (member: NodeId) => this.#ask(member);
     const missing: MissingBackup = this.#missing = new MissingBackup(context, {
       isObjectStorage,
       known,
       unseen: () => this.continuous?.unseen,
+      onRecovered,
       isSaving: () => this.continuous?.isSaving ?? false,
       ask,
     });
@@ -97,7 +99,7 @@ export class Backups {
         nowMs,
         missing,
         onShared: () => isObjectStorage || known.noteShared(),
-        onRecovered: () => this.#schedule.retryNow(),
+        onRecovered,
       });
     this.#schedule = new BackupSchedule(context, {
       everyMs: plan.everyMs,

@@ -64,6 +64,8 @@ export class ChangeWriter {
   #run: Run | undefined;
   #restorable: Index = 0;
   #savedAt: number;
+  /** What `#savedAt` was when the last backup did not yet wait for a follower to find it. */
+  #confirmedAt: number;
   #workingSince = Infinity;
   #problem: string | undefined;
 
@@ -71,6 +73,7 @@ export class ChangeWriter {
     this.#context = context;
     this.#options = options;
     this.#savedAt = Math.max(options.reported.savedAt, this.#momentOf(options.last().atMs));
+    this.#confirmedAt = this.#savedAt;
   }
 
   get status(): ContinuousBackupStatus {
@@ -79,19 +82,15 @@ export class ChangeWriter {
     if (base === undefined && this.#unseenSince !== undefined && missing.isElsewhere) {
       return { problem: this.#unseenText };
     }
-    const lossMs = this.#isComplete ? 0 : this.#context.clock.now() - this.#savedAt + 1;
-    const { unconfirmedMs } = missing;
-    if (unconfirmedMs !== undefined) {
-      return {
-        lossMs: Math.floor(Math.max(lossMs, unconfirmedMs)),
-        problem: this.#onlyAtMakerText,
-      };
+    const msSince = (at: number) => Math.floor(this.#context.clock.now() - at) + 1;
+    if (missing.isUnconfirmed) {
+      return { lossMs: msSince(this.#confirmedAt), problem: this.#onlyAtMakerText };
     }
     // Once there is a newer backup, the one that this node has seen may be deleted.
     const first = (this.unseen && base ? base : last()).revision;
     const problem = this.#problem ?? this.#delayText;
     return {
-      lossMs: Math.floor(lossMs),
+      lossMs: this.#isComplete ? 0 : msSince(this.#savedAt),
       ...base && !this.#isPlaceGone &&
         { restorable: { first, last: Math.max(first, this.#restorable) } },
       ...problem !== undefined && { problem },
@@ -156,7 +155,9 @@ export class ChangeWriter {
   }
 
   tick(): void {
-    if (this.#isComplete) this.#savedAt = this.#context.clock.now();
+    const { clock, self } = this.#context;
+    if (this.#isComplete) this.#savedAt = clock.now();
+    if (this.#options.missing.sought?.by !== self) this.#confirmedAt = this.#savedAt;
   }
 
   /** Has the changes deleted if they have stalled, because the place is too full for a backup. */

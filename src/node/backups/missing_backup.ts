@@ -21,6 +21,7 @@ type Options = {
   readonly unseen: () => Unseen | undefined;
   /** Whether this node leads the continuous backup. */
   readonly isSaving: () => boolean;
+  readonly onRecovered: () => void;
   readonly ask: (member: NodeId) => Promise<NodeStatus | undefined>;
 };
 
@@ -57,10 +58,10 @@ export class MissingBackup {
     return this.#lost !== undefined && this.#lost === this.sought?.path;
   }
 
-  /** For how long this leader may have saved only to its own disk, if that is too long. */
-  get unconfirmedMs(): number | undefined {
-    const ms = this.#context.clock.now() - this.#unconfirmedAt;
-    return ms >= SHOWN_MS_MAX && this.sought?.by === this.#context.self ? ms : undefined;
+  /** Whether this leader may be saving only to its own disk. */
+  get isUnconfirmed(): boolean {
+    return this.#context.clock.now() >= this.#unconfirmedAt + SHOWN_MS_MAX &&
+      this.sought?.by === this.#context.self;
   }
 
   /** Whether the last backup that was sought was only in the place of its maker. */
@@ -90,7 +91,11 @@ export class MissingBackup {
     const [last, unseen] = [this.sought, this.#options.unseen()];
     if (last === undefined) this.#unconfirmedAt = Infinity;
     else if (unseen === undefined) await this.#askFollowers(last);
-    else if (!this.isLost) await this.#askMaker(unseen);
+    else if (this.isUnconfirmed) {
+      // The leader's own backup has vanished, as happens when the directory is mounted again.
+      [this.#lost, this.#unconfirmedAt] = [undefined, Infinity];
+      this.#options.onRecovered();
+    } else if (!this.isLost) await this.#askMaker(unseen);
   }
 
   async #askMaker({ last, last: { by, path }, wasSeen }: Unseen): Promise<void> {
@@ -119,7 +124,7 @@ export class MissingBackup {
       [this.#lost, this.#unconfirmedAt] = [undefined, Infinity];
     } else {
       this.#unconfirmedAt = Math.min(this.#unconfirmedAt, clock.now());
-      if (this.unconfirmedMs === undefined || this.isLost) return;
+      if (!this.isUnconfirmed || this.isLost) return;
       this.#isAtMaker = true;
       this.#noteLost(last);
     }

@@ -71,7 +71,7 @@ export class BackupSchedule {
   }
 
   retryNow(): void {
-    this.#notBefore.any = 0;
+    this.#notBefore.any = this.#notBefore.replacement = 0;
   }
 
   /** Called regularly on a node that does not lead. */
