@@ -217,7 +217,9 @@ async function importItems(context: Context, options: ImportOptions): Promise<vo
     );
   }
   context.stdout.write(`stored ${itemCountText(counter.items)}\n`);
-  if (written) printUndo(context, { prefix: written.prefix, flags: options }, written);
+  if (written === undefined) return;
+  const writes = { ...written, isOpenEnded: expired > 0 };
+  printUndo(context, { prefix: written.prefix, flags: options }, writes);
 }
 
 /** `prefix` is the folder that has all stored keys. */

@@ -8,6 +8,7 @@ import {
   limits,
   printableText,
   printedKey,
+  timeText,
 } from "../../base/mod.ts";
 import { type KevaClient, KevaError, type TransactionStep } from "../../client/mod.ts";
 import { CommandError, describeError } from "../error.ts";
@@ -16,6 +17,8 @@ type Stored = { readonly value: Uint8Array; readonly contentType: string };
 export type SourceItem = Stored & {
   readonly key: Uint8Array;
   readonly place: string;
+  readonly lease?: string | undefined;
+  readonly expiresMs?: number | undefined;
   /** Storing it has the effect of deleting its key. */
   readonly isExpired?: boolean;
 };
@@ -33,6 +36,8 @@ export type Change = {
   readonly key: Uint8Array;
   readonly item?: SourceItem;
   readonly exists: boolean;
+  /** Whether the key gets another lease or expiry time, or loses it. */
+  readonly hasOtherEnd?: boolean;
   /** Only if the options ask for it. */
   readonly before?: Uint8Array | undefined;
 };
@@ -69,11 +74,12 @@ export async function compare(
       const change = { key, exists: true, before: dryRun ? value : undefined };
       if (item?.isExpired) changes.set(name, change);
       else if (item !== undefined) {
-        const isSame = value && bytesEqual(value, item.value) &&
-          (lease ?? expiresMs) === undefined &&
+        const hasSameEnd = lease === item.lease &&
+          (lease !== undefined || expiresMs === item.expiresMs);
+        const isSame = value && bytesEqual(value, item.value) && hasSameEnd &&
           source.hasSameType({ value, contentType }, item);
         if (isSame) unchanged += Number(changes.delete(name));
-        else changes.set(name, { ...change, item });
+        else changes.set(name, { ...change, item, hasOtherEnd: !hasSameEnd });
       } else if (prune && !source.isLeftOut(key)) {
         // A key with a lease is a lock or a registration of a running program.
         if (lease === undefined) changes.set(name, change);
@@ -99,12 +105,19 @@ function rangeOf(changes: readonly Change[]): { start: Uint8Array; end?: Uint8Ar
 }
 
 /** A change as lines of a diff. Values are shown whole, as they may differ only at the end. */
-export function changeLines({ key, item, before }: Change): string {
+export function changeLines({ key, item, before, hasOtherEnd }: Change): string {
   const line = (sign: string, value: Uint8Array, note = "") =>
     `${sign} ${printedKey(key)} ${escapedValuePreview(value, Infinity)}${note}\n`;
   const isSame = item && before && bytesEqual(before, item.value);
-  const note = isSame ? ` (as ${printableText(item.contentType)}, permanent)` : "";
+  const type = isSame && item.contentType !== "" ? `as ${printableText(item.contentType)}, ` : "";
+  const isNoted = item && (isSame || hasOtherEnd || (item.lease ?? item.expiresMs) !== undefined);
+  const note = isNoted ? ` (${type}${endText(item)})` : "";
   return (before ? line("-", before) : "") + (item ? line("+", item.value, note) : "");
+}
+
+function endText({ lease, expiresMs }: SourceItem): string {
+  if (lease !== undefined) return `with the lease ${lease}`;
+  return expiresMs === undefined ? "permanent" : `until ${timeText(expiresMs)}, without a lease`;
 }
 
 /** Stores the changes in as few transactions as the cluster accepts. Returns their revisions. */

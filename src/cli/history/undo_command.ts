@@ -28,15 +28,25 @@ export function writesAt(revisions: readonly number[]): Writes {
   return { first: revisions[0] ?? 0, last: revisions.at(-1) ?? 0, count: revisions.length };
 }
 
-/** Says how to undo `writes`, on standard error, because scripts read standard output. */
+/**
+ * Says how to undo `writes`, on standard error, because scripts read standard output. `isOpenEnded`
+ * means that they cause further changes, so that the command must undo later ones too.
+ */
 export function printUndo(
   { stderr }: Context,
   target: Target,
-  { first, last, count }: Writes,
+  { first, last, count, isOpenEnded }: Writes & { readonly isOpenEnded?: boolean },
 ): void {
   if (count === 0) return;
-  const command = revertCommandText(target, { since: first - 1, until: last });
+  const command = revertCommandText(target, {
+    since: first - 1,
+    ...!isOpenEnded && { until: last },
+  });
   const revisions = first === last ? `revision ${last}` : `revisions ${first} to ${last}`;
-  const others = count > last - first ? "" : ", including what others changed there meanwhile";
+  const others = isOpenEnded
+    ? " and all later changes there"
+    : count > last - first
+    ? ""
+    : ", including what others changed there meanwhile";
   stderr.write(`to undo ${revisions}${others}: ${command}\n`);
 }

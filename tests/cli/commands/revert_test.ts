@@ -177,7 +177,30 @@ Deno.test("an import says beforehand and afterwards that expired items delete th
       (await keva("import --dry-run", { stdin })).stdout,
       /^- a live\n0 added, 0 changed, 1 deleted/,
     );
-    assert.match((await keva("import", { stdin })).stderr, /expired, and so deleted .*: 2 items/);
+    const imported = await keva("import", { stdin });
+    assert.match(imported.stderr, /expired, and so deleted .*: 2 items/);
+    await until("the items have expired", async () => await itemsOf(client) === "");
+    await keva(commandIn(imported).replace("revert", "revert --yes"));
+    assert.equal(await itemsOf(client), "a=live");
+  }));
+
+Deno.test("the dry run of an import compares and shows lifetimes and leases", () =>
+  withKeva(async (keva, client) => {
+    const expiresMs = Date.UTC(2200, 0);
+    const { id: lease } = await client.grantLease(600_000);
+    const lives = { a: {}, b: { expiresMs }, c: { lease } };
+    for (const [key, life] of Object.entries(lives)) {
+      await client.put(key, "1", { ...life, contentType: "a/b" });
+    }
+    const stdin = ["a", "b", "c", "d"]
+      .map((key) => JSON.stringify({ key, value: "1", contentType: "a/b", expiresMs })).join("\n");
+    const end = "until 2200-01-01T00:00:00.000Z, without a lease";
+    assert.deepEqual((await keva("import --dry-run", { stdin })).stdout.match(/^[+\d].*/gm), [
+      `+ a 1 (as a/b, ${end})`,
+      `+ c 1 (as a/b, ${end})`,
+      `+ d 1 (${end})`,
+      "1 added, 2 changed, 0 deleted, 1 unchanged (dry run; nothing was stored)",
+    ]);
   }));
 
 Deno.test("the commands that delete and import print undo exactly their changes", () =>
