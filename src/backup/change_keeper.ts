@@ -47,7 +47,8 @@ export class ChangeKeeper {
   ): Promise<Result<void, string>> {
     const { hash, pause, encryption, cluster } = this.#options;
     const [id, first, last] = [this.#options.backupId(), changes.first, changes.last.index];
-    const name = changeFileName({ cluster, id, first, last, keysId: this.keysId, ...about });
+    const marks = { keysId: this.keysId, setBackAt: changes.reversals.at(-1)?.revision, ...about };
+    const name = changeFileName({ cluster, id, first, last, ...marks });
     const chunks = encodeChanges(hash, { ...changes, id });
     const file = { name: storedName(name, encryption), chunks, isNameUnique: true };
     return tryStore(() => saveFile(this.#folder, file, { hash, pause, encryption }));

@@ -1,27 +1,26 @@
-/** Finds out whether a time names one moment in the backups, although the clock may be set back. */
+/**
+ * Finds out whether a time names one moment in the backups. That needs all steps back of the clock,
+ * also later ones. Each file lists those up to its end, and the name of a change file has the last.
+ */
 
-import { timeText } from "../base/mod.ts";
-import type { KvState, TimeJump } from "../kv/mod.ts";
+import { err, ok, type Result, timeText } from "../base/mod.ts";
+import { type KvState, storedTimeCorrectionState, type TimeJump } from "../kv/mod.ts";
 import type { BackupSource } from "../storage/mod.ts";
-import type { ChangeFile, ClusterFiles } from "./chain.ts";
+import { type ChangeFile, type ClusterFiles, newestRevision } from "./chain.ts";
 import { readChanges } from "./change_file.ts";
-import { type LoadOptions, pathInStore } from "./file.ts";
+import { checkBackup, type LoadOptions, pathInStore } from "./file.ts";
 import { CHANGES_FOLDER } from "./name.ts";
-import { type BackupStore, StoreError } from "./store.ts";
+import type { BackupStore } from "./store.ts";
 
 type Options = LoadOptions & {
   readonly store: BackupStore;
   readonly files: ClusterFiles;
   readonly unpack: (source: BackupSource) => BackupSource;
 };
+type Steps = Result<readonly TimeJump[], string>;
 
-/**
- * How much earlier than the file before it a file may be dated without a step back. The clocks of
- * two leaders differ a little, and a full backup is named after its beginning.
- */
-const SLACK_MS = { changes: 5_000, full: 60_000 };
-/** After so many files that cannot be read at the moment, the store is probably away. */
-const FAILED_READS_MAX = 3;
+/** A few files are tried, because each attempt takes long if the store is away. */
+const FILES_TRIED_MAX = 3;
 
 /** Why `timeMs` cannot be restored from the full backup `base`, if it cannot. */
 export async function doubtAboutTime(
@@ -29,66 +28,54 @@ export async function doubtAboutTime(
   base: Pick<KvState, "applied" | "timeSetting">,
   options: Options,
 ): Promise<string | undefined> {
-  const { files, files: { changes } } = options;
-  const newest = await newestReadable(options);
+  const { changes } = options.files;
+  const later = await stepsAfter(base.applied, options);
+  if (!later.ok) {
+    return `${later.error.replace(/; use another backup$/, "")}\nthat file tells whether the ` +
+      `cluster's time was set back; without it, ${revisionAdvice(timeMs, changes)}`;
+  }
   // As in a node's history, a step counts only while the changes before it are kept.
   const oldest = Math.min(base.applied, (changes[0]?.first ?? Infinity) - 1);
-  const step = [...base.timeSetting.reversals ?? [], ...newest?.reversals ?? []]
+  const step = [...base.timeSetting.reversals ?? [], ...later.value]
     .find(({ revision, fromMs, toMs }) => revision > oldest && toMs <= timeMs && timeMs <= fromMs);
-  if (step !== undefined) return occurredTwiceText(step, timeMs, changes);
-  // A file can be saved long after a step, so its name does not tell how far back that went.
-  const unread = newest && datedBack(files, newest.file)
-    .find(({ revision, fromMs }) => revision > base.applied && timeMs <= fromMs);
-  return unread &&
-    `the name of ${unread.file} shows that the cluster's time was set back, so this ` +
-      "time may not name one moment; give a revision, or the key of that file if you have left it out";
+  if (step === undefined) return undefined;
+  const advice = revisionAdvice(timeMs, changes.filter(({ last }) => last >= step.revision));
+  return `the cluster's time was set back from ${timeText(step.fromMs)} to ${
+    timeText(step.toMs)
+  } ` +
+    `at revision ${step.revision}, so this time does not name one moment; ${advice}`;
 }
 
-/** The newest change file that can be read, with all steps back up to its end. */
-async function newestReadable(
-  { store, files, unpack, hash, pause }: Options,
-): Promise<{ file: ChangeFile; reversals: readonly TimeJump[] } | undefined> {
-  const folder = store.folder(CHANGES_FOLDER);
-  const otherKeys = new Set<ChangeFile["keysId"]>();
-  let failures = 0;
-  for (const file of files.changes.toReversed()) {
-    if (otherKeys.has(file.keysId)) continue;
-    const source = unpack({ path: pathInStore(folder, file.file), chunks: folder.read(file.file) });
-    const read = await readChanges(source, file, { hash, onEntries: (_, bytes) => pause(bytes) });
-    if (read.ok) return { file, reversals: read.value.reversals };
-    const { reason, isOtherKey, isDamaged } = read.error;
-    if (isOtherKey) otherKeys.add(file.keysId);
-    else if (!isDamaged && ++failures >= FAILED_READS_MAX) {
-      throw new StoreError(`${reason}; the newest files are needed for a time, so give a revision`);
-    }
+/** The steps back after `revision`, and perhaps earlier ones. */
+async function stepsAfter(revision: number, options: Options): Promise<Steps> {
+  const { store, files: { full, changes }, unpack, hash, pause } = options;
+  const sourceOf = (place: BackupStore, file: string) =>
+    unpack({ path: pathInStore(place, file), chunks: place.read(file) });
+  const newest = full.at(-1);
+  const savedThrough = Math.max(revision, newestRevision({ full: [], changes }));
+  if (newest !== undefined && changes.length > 0 && newest.revision > savedThrough) {
+    const read = await checkBackup(sourceOf(store, newest.file), { hash, pause });
+    if (!read.ok) return err(read.error.reason);
+    return ok(storedTimeCorrectionState(read.value.records).reversals ?? []);
   }
-  return undefined;
+  const lastStep = changes.reduce((max, { setBackAt = 0 }) => Math.max(max, setBackAt), 0);
+  if (lastStep <= revision) return ok([]);
+  const listing = changes.filter(({ setBackAt }) => setBackAt === lastStep);
+  // The oldest and the newest of these files may be encrypted for different keys.
+  const tried = new Set([...listing.slice(0, FILES_TRIED_MAX - 1), ...listing.slice(-1)]);
+  let error = "";
+  for (const file of tried) {
+    const source = sourceOf(store.folder(CHANGES_FOLDER), file.file);
+    const read = await readChanges(source, file, { hash, onEntries: (_, bytes) => pause(bytes) });
+    if (read.ok) return ok(read.value.reversals);
+    error ||= read.error.reason;
+  }
+  return err(error);
 }
 
-/** The files after `read` that are dated earlier than one before them, which has `fromMs`. */
-function datedBack(
-  { full, changes }: ClusterFiles,
-  read: ChangeFile,
-): { file: string; revision: number; fromMs: number }[] {
-  const later = [
-    ...changes.map((one) => ({ ...one, revision: one.last, slackMs: SLACK_MS.changes })),
-    ...full.map((one) => ({ ...one, slackMs: SLACK_MS.full })),
-  ].filter(({ revision }) => revision > read.last).sort((a, b) => a.revision - b.revision);
-  let latestMs = read.atMs;
-  return later.flatMap(({ file, revision, atMs, slackMs }) => {
-    latestMs = Math.max(latestMs, atMs);
-    return atMs < latestMs - slackMs ? [{ file, revision, fromMs: latestMs + slackMs }] : [];
-  });
-}
-
-function occurredTwiceText(
-  { revision, fromMs, toMs }: TimeJump,
-  timeMs: number,
-  changes: readonly ChangeFile[],
-): string {
+function revisionAdvice(timeMs: number, changes: readonly ChangeFile[]): string {
   // The time in a name is rounded down to the second.
-  const near = changes.findLast(({ last, atMs }) => last >= revision && atMs + 1_000 <= timeMs);
-  const hint = near ? `, such as ${near.last}, which was saved at ${timeText(near.atMs)}` : "";
-  return `the cluster's time was set back from ${timeText(fromMs)} to ${timeText(toMs)} at ` +
-    `revision ${revision}, so this time does not name one moment; give a revision${hint}`;
+  const near = changes.findLast(({ atMs }) => atMs + 1_000 <= timeMs);
+  return "give a revision" +
+    (near ? `, such as ${near.last}, which was saved at ${timeText(near.atMs)}` : "");
 }

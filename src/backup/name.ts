@@ -23,6 +23,8 @@ export type ChangeFileName = Omit<BackupName, "revision"> & {
   readonly writer: number;
   /** Stands for the public keys for which it is encrypted, if it is. */
   readonly keysId?: string | undefined;
+  /** The revision at which cluster time was last set back, so that this is known without reading. */
+  readonly setBackAt?: number | undefined;
   /** Whether its writer knew of no change file before it, so that none is missing there. */
   readonly isStart: boolean;
 };
@@ -35,7 +37,7 @@ export const CHANGES_FOLDER = "changes";
 const ID_LENGTH = 8;
 const NAME = /^(.+)-([0-9a-f]{8})-(\d{16})-(\d{8}T\d{6}Z)\.snap(?:\.age)?$/;
 const CHANGES_NAME =
-  /^(.+)-([0-9a-f]{8})-(\d{16})-(\d{16})-(\d{8}T\d{6}Z)-([0-9a-f]{6})-(\d+)(?:-([0-9a-f]{8}))?(-start)?\.changes(?:\.age)?$/;
+  /^(.+)-([0-9a-f]{8})-(\d{16})-(\d{16})-(\d{8}T\d{6}Z)-([0-9a-f]{6})-(\d+)(?:-([0-9a-f]{8}))?(?:-setback(\d+))?(-start)?\.changes(?:\.age)?$/;
 const DAY_MS = 86_400_000;
 
 export function backupName({ cluster, id, revision, atMs }: BackupName): string {
@@ -43,9 +45,10 @@ export function backupName({ cluster, id, revision, atMs }: BackupName): string 
 }
 
 export function changeFileName(name: ChangeFileName): string {
-  const { first, last, atMs, termMark, writer, keysId, isStart } = name;
+  const { first, last, atMs, termMark, writer, keysId, setBackAt, isStart } = name;
   const parts = [nameUpTo(name, first), digitsOf(last), compactUtcTime(atMs), termMark, writer];
-  return `${parts.join("-")}${keysId ? `-${keysId}` : ""}${isStart ? "-start" : ""}.changes`;
+  const optional = [keysId, setBackAt && `setback${setBackAt}`, isStart && "start"];
+  return `${[...parts, ...optional.filter(Boolean)].join("-")}.changes`;
 }
 
 /** The beginning of a name, up to and including its first revision. */
@@ -61,7 +64,7 @@ function digitsOf(revision: number): string {
 }
 
 export function parseChangeFileName(name: string): ChangeFileName | null {
-  const [, cluster, id, first, last, time, termMark = "", writer, keysId, start] =
+  const [, cluster, id, first, last, time, termMark = "", writer, keysId, setBack, start] =
     CHANGES_NAME.exec(name) ?? [];
   if (cluster === undefined || id === undefined || time === undefined) return null;
   const numbers = { first: Number(first), last: Number(last), writer: Number(writer) };
@@ -73,6 +76,7 @@ export function parseChangeFileName(name: string): ChangeFileName | null {
     atMs: timeOf(time),
     termMark,
     ...keysId && { keysId },
+    ...setBack && { setBackAt: Number(setBack) },
     isStart,
   };
 }

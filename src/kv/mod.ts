@@ -89,6 +89,7 @@ export {
   correctTimeCommand,
   recentClockJumpsTotalMs,
   recordTimeJumpCommand,
+  storedTimeCorrectionState,
   TIME_CORRECTION_FORMAT_LEVEL,
 } from "./time_setting.ts";
 export type * from "./types.ts";

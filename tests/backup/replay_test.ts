@@ -200,25 +200,33 @@ for (const damaged of ["the later ones", "also that of the step"]) {
     const later = disk.list(CHANGES).slice(files.length + (damaged === "the later ones" ? 1 : 0));
     for (const file of later.map((name) => `${CHANGES}/${name}`)) {
       disk.corrupt(file, 20, 1);
-      // The leader has caught up with its wall clock at once, so the names do not show the step.
-      const atMs = nameOf(file).atMs - 15_000;
-      if (damaged !== "the later ones") {
-        disk.rename(file, `${CHANGES}/${changeFileName({ ...nameOf(file), atMs })}`);
-      }
     }
     assert.match(await digestAt(disk, { timeMs: points[17]!.timeMs }), /was set back/);
   });
 }
 
-Deno.test("replay: a time is refused if only the name of a later full backup shows a step back", async () => {
+Deno.test("replay: a time is refused if the last full backup is unreadable, and no changes lead to it", async () => {
   const { disk, points } = await saved();
   const [first, last] = [points[2]!, points.at(-1)!];
   const name = parseBackupName(disk.list(BACKUPS).at(-1)!)!;
-  const later = backupName({ ...name, revision: last.revision + 9, atMs: last.timeMs - 7_200_000 });
+  const later = backupName({ ...name, revision: last.revision + 9, atMs: last.timeMs + 9_000 });
   store(disk, `${BACKUPS}/${later}`, utf8("unreadable"));
   const { timeMs, revision, digest } = first;
-  assert.match(await digestAt(disk, { timeMs }), /shows that the cluster's time was set back/);
+  assert.match(await digestAt(disk, { timeMs }), /tells whether the cluster's time was set back/);
   assert.equal(await digestAt(disk, revision), digest);
+});
+
+Deno.test("replay: a step back that only a later full backup has is found", async () => {
+  const { cluster, disk, points, files } = await saved({ everyMs: 60_000 });
+  const node = cluster.node("n1");
+  const setBack = correctTimeCommand(node.state, node.clusterTimeMs, -10_000);
+  valueOf(await cluster.wait(node.execute(setBack, Infinity)));
+  const count = disk.list(BACKUPS).length;
+  await cluster.clock.until(() => disk.list(BACKUPS).length > count, 200_000);
+  await cluster.clock.advance(10_000);
+  for (const name of disk.list(CHANGES).slice(files.length)) disk.remove(`${CHANGES}/${name}`);
+  assert.match(await digestAt(disk, { timeMs: points[17]!.timeMs }), /time was set back from/);
+  assert.equal(await digestAt(disk, { timeMs: points[2]!.timeMs }), points[2]!.digest);
 });
 
 Deno.test("replay: after a clock was a year ahead, old changes go, and times work again", async () => {
