@@ -18,6 +18,7 @@ import { openInput } from "../io/input.ts";
 import { runInterruptibly } from "../io/interruption.ts";
 import { type ExportedItem, ITEM_LINE_BYTES_MAX } from "../formats/item_line.ts";
 import { readJsonValues } from "../formats/json_values.ts";
+import { permissionError } from "../history/permission.ts";
 import { parsePrefix } from "../io/key_argument.ts";
 import { readLines } from "../io/lines.ts";
 import { printNotice, warn } from "../io/messages.ts";
@@ -152,6 +153,15 @@ async function importChanges(
   const counts = `${prefix.length === 0 ? "" : `${printedKey(prefix)}: `}${added} added, ` +
     `${changes.length - added - deleted} changed, ${deleted} deleted, ${unchanged} unchanged`;
   if (dryRun) {
+    const folder = prefix.length > 0 ? prefix : source.items.reduce<Uint8Array | undefined>(
+      (shared, { key }) => sharedFolder(shared ?? key, key),
+      undefined,
+    );
+    const denied = folder && await permissionError(client, { prefix: folder });
+    if (denied) {
+      const doubt = "keys that you may not read are shown as added, and the import may be refused";
+      warn(context, `${doubt}: ${denied.message}`);
+    }
     for (const change of changes) stdout.write(changeLines(change));
     return stdout.write(`${counts} (dry run; nothing was stored)\n`);
   }
@@ -227,13 +237,17 @@ type Written = Writes & { readonly prefix: Uint8Array };
 
 function withWrite(written: Written | undefined, key: Uint8Array, revision: number): Written {
   const { prefix = key, first = revision, last = revision, count = 0 } = written ?? {};
-  const differsAt = prefix.findIndex((byte, at) => byte !== key[at]);
-  const shared = differsAt === -1 ? prefix : prefix.subarray(0, differsAt);
-  const folder = shared.slice(0, shared.lastIndexOf(0x2f) + 1);
+  const folder = sharedFolder(prefix, key);
   return {
     prefix: folder,
     first: Math.min(first, revision),
     last: Math.max(last, revision),
     count: count + 1,
   };
+}
+
+function sharedFolder(one: Uint8Array, other: Uint8Array): Uint8Array {
+  const differsAt = one.findIndex((byte, at) => byte !== other[at]);
+  const shared = differsAt === -1 ? one : one.subarray(0, differsAt);
+  return shared.slice(0, shared.lastIndexOf(0x2f) + 1);
 }

@@ -61,13 +61,14 @@ export async function areSame([first, a]: Version, [second, b]: Version): Promis
 /** Items with a lease stand for running programs, about which a revert must not mislead others. */
 function keptReason(
   { key, before, after }: Difference<StoredItem>,
-  { earlier, state, nowMs }: Comparison,
+  { earlier, later, state, nowMs }: Comparison,
 ): KeptReason | undefined {
   if (isLock(key, before?.lease) || isLock(key, after?.lease)) return "lock";
   if (before?.lease !== undefined && hasEnded(before.lease, earlier.revision, state)) {
     return "leaseEnded";
   }
-  if (after?.lease !== undefined && after.lease !== before?.lease) return "leased";
+  const isLeased = after?.lease !== undefined && !hasEnded(after.lease, later.revision, state);
+  if (isLeased && after.lease !== before?.lease) return "leased";
   return before?.expiresMs && before.expiresMs <= nowMs ? "expired" : undefined;
 }
 

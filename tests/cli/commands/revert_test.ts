@@ -120,13 +120,25 @@ Deno.test("a lacking permission is told before the question, and by dry runs", (
     const line = `revert app/ --to ${revision}`;
     const refused = await keva(line, { intercept, answer: () => assert.fail("it has asked") });
     assert.deepEqual([refused.exit > 0, refused.stdout], [true, ""]);
-    for (const dry of [`${line} --dry-run`, "delete --prefix app/ --dry-run"]) {
-      const { exit, stdout, stderr } = await keva(dry, { intercept });
+    const stdin = '{"key":"app/a","value":"3"}';
+    for (const command of [line, "delete --prefix app/", "import"]) {
+      const dry = `${command} --dry-run`;
+      const { exit, stdout, stderr } = await keva(dry, { intercept, stdin });
       assert.deepEqual([exit, stdout.startsWith("- app/a")], [0, true]);
       assert.match(stderr, /warning: .*ann may not write app\//);
-      assert.doesNotMatch((await keva(dry)).stderr, /warning/);
+      assert.doesNotMatch((await keva(dry, { stdin })).stderr, /warning/);
     }
     assert.equal((await client.get("app/a"))?.revision, later.revision);
+  }));
+
+Deno.test("a revert does not call an ended lease that of a running program", () =>
+  withKeva(async (keva, client) => {
+    const { revision } = await client.put("a", "permanent");
+    const { id: lease } = await client.grantLease(600_000);
+    const leased = await client.put("a", "leased", { lease });
+    await client.revokeLease(lease);
+    const { stderr } = await keva(`revert a --to ${revision} --from ${leased.revision} --yes`);
+    assert.match(stderr, /has changed since .*\n.*later changes too: keva revert a --to \d+ /);
   }));
 
 Deno.test("a revert in parts says so, and can be continued after a failure", () =>
