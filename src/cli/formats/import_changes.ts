@@ -110,7 +110,7 @@ export function changeLines({ key, item, before, hasOtherEnd }: Change): string 
     `${sign} ${printedKey(key)} ${escapedValuePreview(value, Infinity)}${note}\n`;
   const isSame = item && before && bytesEqual(before, item.value);
   const type = isSame && item.contentType !== "" ? `as ${printableText(item.contentType)}, ` : "";
-  const isNoted = item && (isSame || hasOtherEnd || (item.lease ?? item.expiresMs) !== undefined);
+  const isNoted = item && (isSame || hasOtherEnd || item.expiresMs !== undefined);
   const note = isNoted ? ` (${type}${endText(item)})` : "";
   return (before ? line("-", before) : "") + (item ? line("+", item.value, note) : "");
 }
