@@ -192,12 +192,14 @@ function lossNote({ continuous }: BackupState): string[] {
       `${writes} may be in no backup.`,
     ];
   }
-  const reach =
-    `Revisions ${restorable.first} to ${restorable.last} can be restored; "keva backup verify" lists any earlier ones. `;
+  const reach = `Revisions ${restorable.first} to ${restorable.last} can be restored. `;
   const loss = lossMs === 0
     ? "no write"
     : `the writes of up to ${durationText(Math.max(lossMs, 2_000))}`;
-  return [`${reach}Losing all nodes now would lose ${loss}${problem ? `: ${problem}` : ""}.`];
+  const more = '"keva backup verify" lists any earlier revisions.';
+  return [
+    `${reach}Losing all nodes now would lose ${loss}${problem ? `: ${problem}` : ""}. ${more}`,
+  ];
 }
 
 function backupNote({ last, everyMs, isOverdue, problem }: BackupState): string {
