@@ -233,6 +233,7 @@ export class KvState {
     StateFiles,
     | "liveBytes"
     | "historyBytes"
+    | "wasteBytes"
     | "uses"
     | "live"
     | "nextToClean"

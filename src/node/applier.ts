@@ -73,6 +73,8 @@ export type ApplierOptions = {
 export class Applier {
   /** The last entry that has read a stored value. */
   lastReader: Index = 0;
+  /** The last command that was applied, or the end of a snapshot that has replaced the state since. */
+  lastCommand: Index = 0;
   readonly #options: ApplierOptions;
   #kv: KvState;
   /** Committed entries that did not fit on this node's full disk, so its Raft log lacks them. */
@@ -241,6 +243,7 @@ export class Applier {
         this.#wait(this.#fetch(needed));
         return false;
       }
+      this.lastCommand = entry.index;
       if (needed.isUsed) this.lastReader = entry.index;
       if (this.#isUnused) this.#kv.history.beginAt(this.#kv.timeMs - 1);
       this.#isUnused = false;
@@ -330,6 +333,7 @@ export class Applier {
     this.#kv.close();
     this.#kv = kv;
     this.#ref = ref;
+    this.lastCommand = kv.applied;
     this.#isUnused = isStartOfCluster(ref);
     this.#options.hooks.onDropped(checkpointBytes);
     this.#replayBytes = 0;

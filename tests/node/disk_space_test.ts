@@ -286,6 +286,42 @@ Deno.test("a follower with slow checkpoints keeps its reserve while the others g
   assert.ok(!cluster.logged.get(slow)!.some((line) => line.startsWith("disk full")));
 });
 
+for (const isKilled of [false, true]) {
+  Deno.test(`a follower that has spent its reserve frees the space of earlier deletes; killed: ${isKilled}`, async () => {
+    const cluster = await started(3);
+    const slow = await cluster.follower();
+    const count = await fill(cluster);
+    await cluster.converged();
+    const { cleaner, replacedValues } = cluster.node(slow).parts;
+    const { tick } = cleaner;
+    cleaner.tick = () => {};
+    for (let at = 0; at < count; at += 2) await remove(cluster, `key ${at}`);
+    let added = 0;
+    const add = async () => {
+      if ((await cluster.put("n1", `again ${added}`, VALUE)).ok) added++;
+      await cluster.clock.advance(300);
+    };
+    while (added < count / 3) await add();
+    assert.ok(cluster.logged.get(slow)!.some((line) => line.startsWith("disk full")));
+    cleaner.tick = tick;
+    if (isKilled) {
+      await cluster.clock.until(() => replacedValues.isIncomplete && cleaner.cleanedFiles > 0);
+      cluster.crash(slow);
+      assert.ok((await cluster.start(slow)).ok);
+    }
+    const { lastIndex } = cluster.node(await cluster.leader()).status();
+    await cluster.clock.until(() => cluster.node(slow).status().lastIndex >= lastIndex);
+    await untilRoom(cluster);
+    assert.deepEqual(incompleteIndexes({ disk: cluster.disk(slow), path: "data" }), []);
+    for (const id of cluster.ids) cluster.crash(id);
+    assert.ok((await cluster.start(slow)).ok);
+    const { state } = cluster.node(slow);
+    const items = [...state.range({ start: utf8("a"), end: utf8("z") }, false)];
+    const loaded = valueOf(await cluster.wait(Promise.resolve(state.load(items))));
+    assert.equal(loaded.length, Math.floor(count / 2) + added);
+  });
+}
+
 Deno.test("a burst that is larger than the disk is refused in time, and leaves room for deletes", async () => {
   const cluster = await started(1);
   const outcomes = new Set<string>();

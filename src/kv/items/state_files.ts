@@ -74,6 +74,13 @@ export class StateFiles {
     return bytes;
   }
 
+  /** What a nearly full disk gains by cleaning, and by giving up the history. */
+  get wasteBytes(): number {
+    return this.#uses.values()
+      .filter((use) => liveShare(use) < LIVE_SHARE_WHEN_TIGHT)
+      .reduce((sum, { file, liveBytes }) => sum + file.sizeBytes - liveBytes, 0);
+  }
+
   /** The size at which a file takes no further values. */
   get fileBytes(): number {
     const wanted = Math.max(FILE.bytesMin, FILE.shareOfData * this.#liveBytes);

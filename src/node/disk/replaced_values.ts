@@ -1,8 +1,9 @@
 /**
- * Makes room on a follower whose disk cannot hold both its stored state and the leader's snapshot
- * that has replaced it in memory. The follower deletes the values of the stored state.
+ * Makes room on a follower whose disk cannot hold both its stored state and the newer one in its
+ * memory, which comes from the leader's snapshot or entries. The follower gives up the stored state,
+ * so that the values which only that one needs can be deleted.
  *
- * That is safe because entries beyond its log are committed: a majority of other nodes has all of
+ * That is safe because the commands beyond its log are committed: a majority of other nodes has all of
  * its data, and it cannot be elected. To keep that true, it adds no commands to its log until it has
  * stored a complete snapshot. A marker file tells a later start the same.
  */
@@ -47,8 +48,16 @@ export class ReplacedValues {
       this.#context.directory.wal.status().snapshotRef.index <= Math.max(...this.#marked);
   }
 
+  /** Whether a full disk has no checkpoint to keep, so that a cleaned file is deleted at once. */
+  get isMakingRoom(): boolean {
+    const { directory: { snapshots }, fullDisk } = this.#context;
+    return fullDisk.isFull && this.isIncomplete && snapshots.valueFiles().size === 0;
+  }
+
   tick(): void {
     if (this.#isChangingMarker) return;
+    // Values that the cleaner has moved leave the memory as soon as there is room for them.
+    if (this.isMakingRoom) this.#context.directory.values.retry();
     if (this.#wouldMakeRoom) this.#makeRoom();
     else if (this.isIncomplete) this.#requestSnapshot();
     else if (this.#marked.length > 0) {
@@ -70,12 +79,14 @@ export class ReplacedValues {
   }
 
   get #wouldMakeRoom(): boolean {
-    const { applier: { applied, kv }, directory, fullDisk, raft, snapshots, space } = this.#context;
-    if (!fullDisk.isFull || applied <= raft.status.last.index || !snapshots.isIdle) return false;
-    const stored = directory.snapshots.valueFiles();
-    if (stored.values().some((file) => kv.files.uses(file))) return false;
+    const { applier, directory, fullDisk, raft, snapshots, space } = this.#context;
+    if (!fullDisk.isFull || applier.lastCommand <= raft.status.last.index) return false;
+    const [stored, { files }] = [directory.snapshots.valueFiles(), applier.kv];
+    if (!snapshots.isIdle || stored.size === 0) return false;
+    const unused = stored.values().filter((file) => !files.uses(file));
     const lackingBytes = -space.cleanableBytes;
-    return lackingBytes > 0 && lackingBytes <= directory.values.sizeBytes(stored);
+    return lackingBytes > 0 &&
+      lackingBytes <= directory.values.sizeBytes(unused) + files.wasteBytes;
   }
 
   /** A leader whose log reaches back far enough would not offer a snapshot by itself. */

@@ -8,6 +8,7 @@ import type { DiskSpace } from "../disk/space.ts";
 type Context = NodeContext & {
   readonly space: DiskSpace;
   readonly eraser: { readonly lacksSpace: boolean };
+  readonly replacedValues: { readonly isMakingRoom: boolean };
 };
 
 /** A file with a value that cannot be read is left alone for this long, or until its key changes. */
@@ -66,7 +67,7 @@ export class Cleaner {
   }
 
   #next({ files, values }: KvState): number | undefined {
-    const { eraser, space } = this.#context;
+    const { eraser, replacedValues: { isMakingRoom }, space } = this.#context;
     const { cleanableBytes, unpromisedBytes } = space;
     // The reserve has room for copies of one file. They are paid back when their files are deleted.
     const present = new Set(this.#borrowed.size > 0 ? values.numbers : []);
@@ -77,7 +78,9 @@ export class Cleaner {
     const isDiskTight = space.isTight || eraser.lacksSpace;
     if (isDiskTight) files.sealIfWasteful();
     const next = files.nextToClean(
-      (file, liveBytes) => liveBytes <= bytesMax && this.#mayClean(file),
+      (file, liveBytes) =>
+        !this.#isPostponed(file) &&
+        (isMakingRoom || (liveBytes <= bytesMax && this.#freesSpace(file))),
       { isDiskTight },
     );
     if (next === undefined) return undefined;
@@ -91,11 +94,15 @@ export class Cleaner {
    * On a full disk, moved values stay in memory. That only helps for a file which is itself in
    * memory, because one on the disk stays there until the next checkpoint.
    */
-  readonly #mayClean = ({ number, writtenBytes, length }: ValueFile): boolean => {
-    const { clock, state, directory: { values } } = this.#context;
+  #freesSpace({ writtenBytes, length }: ValueFile): boolean {
+    return !this.#context.directory.values.isFull || writtenBytes < length;
+  }
+
+  #isPostponed({ number }: ValueFile): boolean {
+    const { clock, state } = this.#context;
     const { retryAt = 0, key } = this.#postponed.get(number) ?? {};
-    if (clock.now() < retryAt && (!key || state().find(key)?.file === number)) return false;
+    if (clock.now() < retryAt && (!key || state().find(key)?.file === number)) return true;
     this.#postponed.delete(number);
-    return !values.isFull || writtenBytes < length;
-  };
+    return false;
+  }
 }
