@@ -186,7 +186,12 @@ Deno.test("replay: a time that occurred twice is refused, and its revisions are 
   assert.equal(await digestAt(disk, { timeMs: early.timeMs }), early.digest);
 });
 
-for (const damaged of ["the later ones", "also that of the step"]) {
+for (
+  const [damaged, intact, reason] of [
+    ["those after the step", 1, /time was set back from/],
+    ["also that of the step", 0, /tells whether the cluster's time was set back/],
+  ] as const
+) {
   Deno.test(`replay: a time that occurred twice is refused if files are damaged: ${damaged}`, async () => {
     const { cluster, disk, points, files } = await saved();
     const node = cluster.node("n1");
@@ -197,11 +202,11 @@ for (const damaged of ["the later ones", "also that of the step"]) {
       valueOf(await cluster.put("n1", "later", `${at}`));
     }
     await caughtUp(cluster);
-    const later = disk.list(CHANGES).slice(files.length + (damaged === "the later ones" ? 1 : 0));
+    const later = disk.list(CHANGES).slice(files.length + intact);
     for (const file of later.map((name) => `${CHANGES}/${name}`)) {
       disk.corrupt(file, 20, 1);
     }
-    assert.match(await digestAt(disk, { timeMs: points[17]!.timeMs }), /was set back/);
+    assert.match(await digestAt(disk, { timeMs: points[17]!.timeMs }), reason);
   });
 }
 
