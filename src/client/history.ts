@@ -60,7 +60,11 @@ export async function revert(
   send: Send,
   options: RevertOptions & { readonly since: number; readonly until: number },
 ): Promise<RevertAnswer> {
-  const fixed = { ...keyParameters(options), ...options.inParts === true && { in_parts: "true" } };
+  const fixed = {
+    ...keyParameters(options),
+    ...options.inParts === true && { in_parts: "true" },
+    ...options.leased === true && { leased: "true" },
+  };
   let done: RevertAnswer = { reverted: 0, kept: 0, revisions: [] };
   for (let rest = spanParameters(options);;) {
     const target = withParameters(`${ROUTE}/revert`, { ...fixed, ...rest });

@@ -190,6 +190,7 @@ const revertRoute = jsonRoute({
     until: moment("The moment that the caller has seen, by default now"),
     ...afterKey,
     in_parts: flag("If one transaction is not enough, write the first part, and return next64."),
+    leased: flag("Also revert the keys that a diff shows as kept because they are leased."),
     timeout,
   },
   answer: {
@@ -213,13 +214,13 @@ const revertRoute = jsonRoute({
     "quotaExceeded",
   ],
   async run({ service, caller, query, options }) {
-    const { since, until, after, in_parts: inParts } = query;
+    const { since, until, after, in_parts: inParts, leased } = query;
     if (query.key === undefined && query.prefix === undefined) {
       return invalidParameter("key or prefix is missing; an empty prefix reverts all keys.");
     }
     const keys = keysOf(query);
     if (!keys.ok) return keys;
-    const request = { keys: keys.value, since, until, after, inParts };
+    const request = { keys: keys.value, since, until, after, inParts, leased };
     const answer = await service.history.revert(caller, request, options);
     if (!answer.ok) return answer;
     const { next, ...counts } = answer.value;

@@ -2,6 +2,7 @@
 
 import { Option } from "@commander-js/extra-typings";
 import { EMPTY, limits, printedKey, shellPath } from "../../base/mod.ts";
+import type { KevaClient } from "../../client/mod.ts";
 import type { Context } from "../context.ts";
 import { CommandError, readOrFail, usageError } from "../error.ts";
 import { connect, type ConnectOptions } from "../connect/connect.ts";
@@ -135,17 +136,17 @@ async function importConfiguration(
     if (options.prune) throw new CommandError(`${empty}; to delete all, use keva delete --prefix`);
     warn(context, empty);
   }
-  await importChanges(context, source, { ...options, under: prefix });
+  const client = await connect(context, options);
+  await importChanges(context, source, { ...options, client, under: prefix });
 }
 
 async function importChanges(
   context: Context,
   source: ImportSource,
-  options: ImportOptions & { readonly under: Uint8Array },
+  options: ImportOptions & { readonly client: KevaClient; readonly under: Uint8Array },
 ): Promise<void> {
-  const { under: prefix, prune = false, dryRun = false } = options;
+  const { client, under: prefix, prune = false, dryRun = false } = options;
   const { stdout } = context;
-  const client = await connect(context, options);
   const { changes, unchanged, leased } = await compare(client, source, { prefix, prune, dryRun });
   if (leased > 0) printNotice(context, `not pruned, because of a lease: ${itemCountText(leased)}`);
   const added = changes.filter(({ exists }) => !exists).length;
@@ -189,19 +190,20 @@ async function importItems(context: Context, options: ImportOptions): Promise<vo
   const verb = dryRun ? "read" : "stored";
   const counter = new ProgressCounter(context, { verb, bytesTotal: sizeBytes });
   const lines = readLines(counter.count(chunks), ITEM_LINE_BYTES_MAX);
-  const client = dryRun ? undefined : await connect(context, options);
+  const client = await connect(context, options);
   const reader = new ImportItemParser(encoding, (warning) => {
     counter.clear();
     warn(context, warning);
   });
   const items: SourceItem[] = [];
   let written: Written | undefined;
-  let expired = 0;
+  let [expired, leased] = [0, false];
   const put = async ({ key, value, ...about }: ExportedItem, place: string) => {
     const isExpired = (about.expiresMs ?? Infinity) <= context.ports.clock.wallTime();
     if (isExpired) expired++;
-    if (client === undefined) return items.push({ key, value, ...about, place, isExpired });
+    if (dryRun) return items.push({ key, value, ...about, place, isExpired });
     const { revision } = await client.put(key, value, about);
+    leased ||= about.lease !== undefined;
     return written = withWrite(written, key, revision);
   };
   const importer = new ItemImporter({ put, parallel, counter, reader, dryRun });
@@ -214,12 +216,12 @@ async function importItems(context: Context, options: ImportOptions): Promise<vo
   }
   if (dryRun) {
     const hasSameType: ImportSource["hasSameType"] = (a, b) => a.contentType === b.contentType;
-    const source = { items, hasSameType, isLeftOut: () => false };
-    return await importChanges(context, source, { ...options, under: EMPTY });
+    const stored = await withoutEndedLeases(client, items);
+    warnOfEndedLeases(context, items.length - stored.length);
+    const source = { items: stored, hasSameType, isLeftOut: () => false };
+    return await importChanges(context, source, { ...options, client, under: EMPTY });
   }
-  if (importer.leaseEnded > 0) {
-    warn(context, `left out, because the lease has ended: ${itemCountText(importer.leaseEnded)}`);
-  }
+  warnOfEndedLeases(context, importer.leaseEnded);
   if (expired > 0) {
     warn(
       context,
@@ -229,7 +231,22 @@ async function importItems(context: Context, options: ImportOptions): Promise<vo
   context.stdout.write(`stored ${itemCountText(counter.items)}\n`);
   if (written === undefined) return;
   const writes = { ...written, isOpenEnded: expired > 0 };
-  printUndo(context, { prefix: written.prefix, flags: options }, writes);
+  printUndo(context, { prefix: written.prefix, leased, flags: options }, writes);
+}
+
+async function withoutEndedLeases(
+  client: KevaClient,
+  items: readonly SourceItem[],
+): Promise<SourceItem[]> {
+  const ended = new Set<string | undefined>();
+  for (const lease of new Set(items.flatMap(({ lease }) => lease ?? []))) {
+    if (await client.lease(lease) === null) ended.add(lease);
+  }
+  return items.filter(({ lease }) => !ended.has(lease));
+}
+
+function warnOfEndedLeases(context: Context, count: number): void {
+  if (count > 0) warn(context, `left out, because the lease has ended: ${itemCountText(count)}`);
 }
 
 /** `prefix` is the folder that has all stored keys. */

@@ -34,6 +34,7 @@ You need the permissions to read and to write all of them.
 A revert is an ordinary write: watchers see it, and it can be reverted. It fails if one of its keys has
 changed since it was shown. With --from, it undoes only the changes up to that moment, and fails if
 one of those keys has changed later. Locks, and items whose lease or lifetime has ended, stay away.
+A key that has another lease now belongs to a running program, and is reverted only with --leased.
 
 Up to ${limits.revertKeysMax} keys and about ${
   limits.revertBytesMax / 2 ** 20
@@ -49,6 +50,7 @@ Examples:
 
 /** At most this many keys are shown before the question; `--dry-run` shows all. */
 const SHOWN_KEYS_MAX = 200;
+const DONE_ALREADY = "These keys have been reverted already.\n";
 
 export function revertCommand(context: Context) {
   return clientCommand("revert")
@@ -59,6 +61,7 @@ export function revertCommand(context: Context) {
     .addOption(exactOption())
     .addOption(momentOption(context, "--to", "the moment to go back to").makeOptionMandatory())
     .addOption(momentOption(context, "--from", "undo only the changes up to this moment"))
+    .option("--leased", "also revert keys that have another lease now")
     .option("--dry-run", "show all changes, and make none")
     .option("-y, --yes", "do not ask")
     .addOption(keyBase64Option())
@@ -80,14 +83,16 @@ export function revertCommand(context: Context) {
       const job = {
         ...selection,
         flags: options,
+        leased: options.leased,
         since,
         until: await client.revision({ at: options.from }),
       };
-      const { count, all } = await show(context, client, {
+      const { count, all, isPartlyDone, givesLease } = await show(context, client, {
         job,
         keysMax: dryRun ? Infinity : SHOWN_KEYS_MAX,
       });
       if (count === 0) {
+        if (isPartlyDone) return stdout.write(DONE_ALREADY);
         const hint = selection.key && all === 0
           ? " For all keys that begin with it, add --prefix."
           : "";
@@ -108,35 +113,52 @@ export function revertCommand(context: Context) {
         await ask(`${question} in several transactions. Clients will see the states between them.`);
         done = await revert(context, client, { job, inParts: true }) as RevertAnswer;
       }
-      report(context, job, done);
+      report(context, { ...job, leased: givesLease }, done);
     });
 }
 
 type Job = Target & { readonly since: number; readonly until: number };
 
-/** Prints the changes. Returns their number, and that with the keys that stay as they are. */
+type Shown = {
+  /** The number of keys that the revert changes, and that with the keys that stay as they are. */
+  readonly count: number;
+  readonly all: number;
+  /** Whether a key has its earlier item again already. It is neither shown nor counted. */
+  readonly isPartlyDone: boolean;
+  /** Whether the revert puts a key into a lease. */
+  readonly givesLease: boolean;
+};
+
+/** Prints the changes. */
 async function show(
   context: Context,
   client: KevaClient,
   { job, keysMax }: { readonly job: Job; readonly keysMax: number },
-): Promise<{ readonly count: number; readonly all: number }> {
+): Promise<Shown> {
   const [{ stdout }, zone] = [context, context.timeZone()];
-  let [count, all] = [0, 0];
+  let [count, all, isPartlyDone, givesLease] = [0, 0, false, false];
   const laterChange = laterChanges(client, job);
-  for await (const { key, before, after, kept } of client.diff({ ...job, values: true })) {
-    if (kept === undefined) count++;
+  for await (const difference of client.diff({ ...job, values: true })) {
+    const { key, before, after } = difference;
+    const kept = difference.kept === "leased" && job.leased ? undefined : difference.kept;
     // A revert in parts would find this conflict only after writing its earlier parts.
     const later = kept === undefined ? await laterChange(key) : undefined;
     if (later !== undefined && !isSameItem(later.after, before)) {
       const problem = `the key ${printedKey(key)} has changed since revision ${job.until}`;
       throw new CommandError(`${problem}\nnothing was changed; ${afterConflictText(job)}`);
     }
+    isPartlyDone ||= later !== undefined;
+    if (later !== undefined) continue;
+    if (kept === undefined) {
+      count++;
+      givesLease ||= before?.lease !== undefined && before.lease !== after?.lease;
+    }
     if (all++ >= keysMax) continue;
     const reversed = { key, before: after, after: before };
     await stdout.send(kept ? keptLine(key, kept) : differenceLines(reversed, zone));
   }
   if (all > keysMax) stdout.write(`… and ${all - keysMax} more; --dry-run shows all.\n`);
-  return { count, all };
+  return { count, all, isPartlyDone, givesLease };
 }
 
 /** Returns a lookup of the changes after `job.until`. Keys must be asked for in ascending order. */
@@ -199,7 +221,7 @@ function afterConflictText(job: Job): string {
 }
 
 function report(context: Context, target: Target, { reverted, revisions }: RevertAnswer): void {
-  if (reverted === 0) return context.stdout.write("These keys have been reverted already.\n");
+  if (reverted === 0) return context.stdout.write(DONE_ALREADY);
   const parts = revisions.length > 1 ? `, in ${revisions.length} transactions` : "";
   context.stdout.write(
     `Reverted ${keyCountText(reverted)} at revision ${revisions.at(-1)}${parts}.\n`,

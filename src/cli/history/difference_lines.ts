@@ -15,7 +15,7 @@ import { keyValueJsonLine } from "../io/json_line.ts";
 const KEPT: Readonly<Record<NonNullable<Difference["kept"]>, string>> = {
   lock: "it belongs to a lock or an election",
   leaseEnded: "its lease has ended",
-  leased: "it has a lease of a running program now",
+  leased: "it has a lease of a running program now; --leased reverts it too",
   expired: "it would have expired by now",
 };
 

@@ -5,19 +5,24 @@ import type { Context } from "../context.ts";
 import { type ConnectionFlags, connectionWords } from "../io/connection_flags.ts";
 import { isFolder, type Selection } from "./selection.ts";
 
-/** Keys, and the flags with which this run has reached their cluster. */
-export type Target = Selection & { readonly flags: ConnectionFlags };
+export type Target = Selection & {
+  /** The flags with which this run has reached the cluster. */
+  readonly flags: ConnectionFlags;
+  /** Whether the revert must also take keys out of leases that are alive. */
+  readonly leased?: boolean | undefined;
+};
 
 /** The command that undoes the changes after `since` up to `until`, or up to now. */
 export function revertCommandText(
-  { key, prefix, flags: connection }: Target,
+  { key, prefix, leased, flags: connection }: Target,
   { since, until }: { readonly since: number; readonly until?: number },
 ): string {
   const bytes = key ?? prefix;
   const kind = key ? (isFolder(key) ? " --exact" : "") : isFolder(bytes) ? "" : " --prefix";
   const name = bytes.length === 0 ? '""' : printedKey(bytes);
   const from = until === undefined ? "" : ` --from ${until}`;
-  const flags = [`${kind} --to ${since}${from}`, ...connectionWords(connection)].join(" ");
+  const span = `${kind} --to ${since}${from}${leased ? " --leased" : ""}`;
+  const flags = [span, ...connectionWords(connection)].join(" ");
   return name.startsWith("-") ? `keva revert${flags} -- ${name}` : `keva revert ${name}${flags}`;
 }
 

@@ -67,9 +67,10 @@ function keptReason(
   if (before?.lease !== undefined && hasEnded(before.lease, earlier.revision, state)) {
     return "leaseEnded";
   }
+  if (before?.expiresMs && before.expiresMs <= nowMs) return "expired";
+  // This reason comes last, because a caller can override it.
   const isLeased = after?.lease !== undefined && !hasEnded(after.lease, later.revision, state);
-  if (isLeased && after.lease !== before?.lease) return "leased";
-  return before?.expiresMs && before.expiresMs <= nowMs ? "expired" : undefined;
+  return isLeased && after.lease !== before?.lease ? "leased" : undefined;
 }
 
 /** The key of a lock or of a candidate in an election ends with the id of its lease. */

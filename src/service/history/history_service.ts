@@ -80,6 +80,8 @@ export type RevertRequest = Span & {
   readonly keys: KeyOrRange;
   /** Whether to write the first part of a revert that is too large for one transaction. */
   readonly inParts: boolean;
+  /** Whether to revert keys too that have another lease at `until`, which is still alive. */
+  readonly leased?: boolean | undefined;
 };
 
 /** A page ends after so many changed keys, also if most of them have changed back. */
@@ -182,7 +184,8 @@ export class HistoryService {
     const plan = await this.#compare(caller, request, (range, comparison) => {
       const present = comparison.later.at(replica.state.applied);
       const isLate = () => this.#options.clock.now() >= deadlineAt;
-      return planRevert(range, { ...comparison, present, inParts: request.inParts, isLate });
+      const { inParts, leased } = request;
+      return planRevert(range, { ...comparison, present, inParts, leased, isLate });
     });
     if (!plan.ok) return plan;
     const writing = commands.until(deadlineAt, options);

@@ -42,6 +42,7 @@ type Plan = RevertAnswer & {
 type Planning = Comparison & {
   readonly present: RangeReader;
   readonly inParts: boolean;
+  readonly leased?: boolean | undefined;
   readonly isLate: () => boolean;
 };
 
@@ -79,7 +80,8 @@ export async function planRevert(
     if (one === null) return null;
     if (planning.isLate()) return err(TOO_SLOW);
     const { key, before, after } = one;
-    const isWanted = one.kept === undefined && (before !== null || after !== null);
+    const isKept = one.kept !== undefined && !(one.kept === "leased" && planning.leased);
+    const isWanted = !isKept && (before !== null || after !== null);
     const hasChanged = isWanted && await later.hasChanged(key);
     if (hasChanged === null) return null;
     if (hasChanged) {
@@ -97,7 +99,7 @@ export async function planRevert(
       next = last;
       break;
     }
-    if (one.kept !== undefined) kept++;
+    if (isKept) kept++;
     if (writes) {
       checks.push({ kind: "revision", key, revision: after?.revision ?? 0 });
       items.push(before);

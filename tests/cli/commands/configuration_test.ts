@@ -158,7 +158,9 @@ test("import takes a list with leases, and leaves out those that have ended", as
   const { stdout: stdin } = await t.keva("list s/ --values --json --versions");
   await t.client.revokeLease(ended.id);
   await t.client.delete("s/a");
-  assert.match((await t.keva("import --dry-run", { stdin })).stdout, /^\+ s\/a 1\n/);
+  const preview = await t.keva("import --dry-run", { stdin });
+  assert.match(preview.stdout, /^\+ s\/a 1\n1 added/);
+  assert.match(preview.stderr, /the lease has ended: 1 item/);
   assert.deepEqual(await t.stored(), {});
   const { exit, stderr } = await t.keva("import", { stdin });
   assert.deepEqual([exit, await t.stored()], [0, { "s/a": "1" }]);

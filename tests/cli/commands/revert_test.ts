@@ -141,6 +141,35 @@ Deno.test("a revert does not call an ended lease that of a running program", () 
     assert.match(stderr, /has changed since .*\n.*later changes too: keva revert a --to \d+ /);
   }));
 
+Deno.test("the undo of a revert or an import takes keys out of the lease that it gave them", () =>
+  withKeva(async (keva, client) => {
+    const { id: lease } = await client.grantLease(600_000);
+    await client.put("app/a", "leased", { lease });
+    const { revision } = await client.put("app/b", "leased", { lease });
+    const { stdout: stdin } = await keva("list app/ --values --json");
+    await client.put("app/a", "permanent");
+    await client.delete("app/b");
+    const { stdout: wanted } = await keva("export app/");
+    for (const command of [`revert app/ --to ${revision} --yes`, "import"]) {
+      const undo = commandIn(await keva(command, { stdin }));
+      assert.equal((await client.get("app/b"))?.lease, lease);
+      const careful = await keva(`${undo.replace(" --leased", "")} --yes`);
+      assert.match(careful.stdout, /^= app\/a .*--leased reverts it too\n= app\/b /);
+      const { stdout, stderr } = await keva(`${undo} --yes`);
+      assert.match(stdout, /Reverted 2 keys/);
+      assert.doesNotMatch(stderr, /--leased/);
+      assert.deepEqual([(await client.get("app/a"))?.lease, await client.get("app/b")], [
+        undefined,
+        null,
+      ]);
+      assert.equal((await keva("export app/")).stdout, wanted);
+      assert.equal(
+        (await keva(`${undo} --dry-run`)).stdout,
+        "These keys have been reverted already.\n",
+      );
+    }
+  }));
+
 Deno.test("a revert in parts says so, and can be continued after a failure", () =>
   withLimits({ revertKeysMax: 2 }, () =>
     withKeva(async (keva, client) => {
