@@ -77,7 +77,7 @@ export async function replayTo(
       continue;
     }
     const replay = loaded.value;
-    // The time in a name is that of the backup's beginning, so its data may be a little newer.
+    // The time in a name is rounded down, and older versions name a backup after its beginning.
     if (typeof wanted === "number" || replay.timeMs <= wanted.timeMs) {
       const replayed = await replay.to(wanted);
       return replayed.ok ? replayed : failed(replayed.error);
@@ -87,7 +87,7 @@ export async function replayTo(
   if (otherKey !== undefined) return err(otherKey);
   const { revision, atMs } = full.reduce((one, other) => other.atMs < one.atMs ? other : one);
   const first =
-    `the oldest full backup, which is of revision ${revision} (begun in the second after ${
+    `the oldest full backup, which is of revision ${revision} (made in the second after ${
       timeText(atMs)
     })`;
   return err(`${targetText(wanted)} is before ${first}`);

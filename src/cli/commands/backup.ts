@@ -164,8 +164,8 @@ type Target = {
 
 async function save(context: Context, keva: KevaClient, { target, ...how }: Target): Promise<void> {
   const { store, name: given } = await openBackupDestination(context, target, how);
-  const atMs = context.ports.clock.wallTime();
   const backup = await keva.backup({ signal: how.signal });
+  const atMs = context.ports.clock.wallTime();
   const { cluster, revision } = backup;
   const id = backup.backupId ?? backup.origin ?? backup.clusterId;
   const name = given || storedName(backupName({ cluster, id, revision, atMs }), how.encryption);

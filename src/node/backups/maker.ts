@@ -106,7 +106,7 @@ export class BackupMaker {
   async #save(): ReturnType<ScheduledBackupManager["save"]> {
     const { clock, linearize, snapshots } = this.#context;
     const { keeper, known, nowMs } = this.#options;
-    const atMs = nowMs();
+    const begunAtMs = nowMs();
     const current = await linearize(clock.now() + limits.requestTimeoutMs);
     if (!current.ok) return err({ reason: current.error.reason });
     const listed = await keeper.list(known.last);
@@ -117,6 +117,8 @@ export class BackupMaker {
     const reader = snapshot.value;
     try {
       const revision = reader.ref.position.index;
+      // The name must not suggest that the backup is older than a write that it has.
+      const atMs = Math.max(begunAtMs, snapshots.timeOf(revision));
       return await keeper.save({ revision, atMs, chunks: this.#bytesOf(reader) });
     } finally {
       reader.close();

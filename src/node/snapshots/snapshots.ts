@@ -112,6 +112,8 @@ export class Snapshots {
   /** The size of the log between the newest snapshot and the one that is being taken. */
   #logBytes = 0;
   #takenAt = -Infinity;
+  /** The last snapshot that this process has written, and the cluster time of its state. */
+  #written = { index: 0, timeMs: 0 };
   /** The applied index at the last tick, and since when it has been that. */
   #seen = { applied: -1, at: 0 };
   #longLogSince: number | null = null;
@@ -447,6 +449,11 @@ export class Snapshots {
     return err("no snapshot could be taken in time, as on a full disk");
   }
 
+  /** The time of the last command in the snapshot at `index`, which `upToDate` has just opened. */
+  timeOf(index: Index): number {
+    return index === this.#written.index ? this.#written.timeMs : this.#context.applier.kv.timeMs;
+  }
+
   #isMostlyWaste(keptBytes: number, neededBytes: number): boolean {
     const { snapshotBytes } = this.#context.node.storage;
     return keptBytes > KEPT_TO_STATE_MAX * neededBytes + KEPT_PART_MIN * snapshotBytes;
@@ -593,7 +600,7 @@ export class Snapshots {
   }
 
   /** Writes the present state as the snapshot `ref`. Returns whether that is durable. */
-  #write(ref: SnapshotRef, isRoutine = false): Promise<boolean> {
+  async #write(ref: SnapshotRef, isRoutine = false): Promise<boolean> {
     const { clock, applier, space } = this.#context;
     [this.#isRoutine, this.#isRestartDue] = [isRoutine && !this.#isRestartDue, false];
     this.#takenAt = clock.now();
@@ -602,6 +609,9 @@ export class Snapshots {
     this.#logBytes += applier.sinceSnapshot.bytes;
     const snapshotData = applier.kv.freeze();
     applier.snapshotStarted();
-    return this.#snapshotter.take(ref, snapshotData);
+    const written = { index: ref.position.index, timeMs: applier.kv.timeMs };
+    const isDurable = await this.#snapshotter.take(ref, snapshotData);
+    if (isDurable) this.#written = written;
+    return isDurable;
   }
 }

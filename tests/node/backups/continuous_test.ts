@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import { StoreError } from "../../../src/backup/mod.ts";
+import { parseBackupName } from "../../../src/backup/name.ts";
 import { DiskError, hex } from "../../../src/base/mod.ts";
 import type { ContinuousBackupStatus } from "../../../src/wire/mod.ts";
 import { fakeAge, restoredState, verified } from "../../support/backup_place.ts";
@@ -108,6 +109,20 @@ Deno.test("continuous backup: a place that hangs for long keeps no log, and a fu
   await assertNewestIsRestored(cluster, disk);
   const inGap = await restoredState(disk, saved + 5);
   assert.match(inGap.ok ? "" : inGap.error, new RegExp(`can be is ${saved} .*the next one is`));
+});
+
+Deno.test("a full backup that has waited for its place is not named as older than its writes", async () => {
+  const [cluster, disk] = await started({ nodes: 1, backup: { ...BACKUP, everyMs: 120_000 } });
+  await cluster.clock.advance(100_000);
+  const end = disk.hang(BACKUPS);
+  await cluster.clock.until(() => cluster.node("n1").status().backup?.job?.isRunning === true);
+  await cluster.clock.advance(10_000);
+  await write(cluster, 1);
+  const { applied, timeMs } = cluster.node("n1").state;
+  end();
+  await cluster.clock.until(() => fullBackups(disk) === 2);
+  const name = parseBackupName(disk.list(BACKUPS).findLast((one) => one.endsWith(".snap"))!)!;
+  assert.deepEqual([name.revision, name.atMs], [applied, timeMs - timeMs % 1_000]);
 });
 
 Deno.test("continuous backup: a restart of all nodes needs no full backup, also without the log", async () => {
