@@ -127,12 +127,13 @@ function changeOf(fields: Fields): PastChange {
 
 function differenceOf(fields: Fields): Difference {
   const { before, after } = fields as { before?: Fields; after?: Fields };
-  const { kept } = fields as Pick<Difference, "kept">;
+  const { kept, afterwards } = fields as Pick<Difference, "kept" | "afterwards">;
   return {
     key: keyOf(fields),
     before: before ? versionOf(before) : null,
     after: after ? versionOf(after) : null,
     ...kept !== undefined && { kept },
+    ...afterwards !== undefined && { afterwards },
   };
 }
 

@@ -128,7 +128,8 @@ const differencesRoute = defineRoute({
   id: "diff",
   summary: "What differs between two moments",
   description: "The keys whose items differ between two moments, in pages. Send `since` and " +
-    "`until` of the first page with the others. `kept` says why a revert leaves a key alone.",
+    "`until` of the first page with the others. `kept` says why a revert leaves a key alone. " +
+    "`afterwards` is set if the key has changed after `until`; `reverted` means to the earlier item.",
   permission: "read",
   query: {
     ...keys,
@@ -147,6 +148,7 @@ const differencesRoute = defineRoute({
         differences: z.array(z.strictObject({
           ...keyFields,
           kept: z.enum(KEPT_REASONS).optional(),
+          afterwards: z.enum(["changed", "reverted"]).optional(),
           before: versionSchema().optional(),
           after: versionSchema().optional(),
         })),
@@ -162,9 +164,10 @@ const differencesRoute = defineRoute({
     const answer = await service.history.differences(caller, request, { ...options, consistency });
     if (!answer.ok) return answer;
     const { differences, next, ...revisions } = answer.value;
-    const objects = differences.map(({ key, kept, before, after }) => ({
+    const objects = differences.map(({ key, kept, afterwards, before, after }) => ({
       key,
       kept,
+      afterwards,
       ...before && { before: new Map(Object.entries(versionFields(before, values))) },
       ...after && { after: new Map(Object.entries(versionFields(after, values))) },
     }));

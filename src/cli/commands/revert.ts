@@ -1,13 +1,7 @@
 /** `keva revert`: shows what going back to a moment would change, asks, and does it. */
 
-import { bytesEqual, compareBytes, EMPTY, limits, printedKey } from "../../base/mod.ts";
-import {
-  type Difference,
-  type KevaClient,
-  KevaError,
-  type RevertAnswer,
-  type Version,
-} from "../../client/mod.ts";
+import { limits, printedKey } from "../../base/mod.ts";
+import { type KevaClient, KevaError, type RevertAnswer } from "../../client/mod.ts";
 import type { Context } from "../context.ts";
 import { connect } from "../connect/connect.ts";
 import { CommandError, describeError, usageError } from "../error.ts";
@@ -137,13 +131,12 @@ async function show(
 ): Promise<Shown> {
   const [{ stdout }, zone] = [context, context.timeZone()];
   let [count, all, isPartlyDone, givesLease] = [0, 0, false, false];
-  const laterChange = laterChanges(client, job);
   for await (const difference of client.diff({ ...job, values: true })) {
     const { key, before, after } = difference;
     const kept = difference.kept === "leased" && job.leased ? undefined : difference.kept;
     // A revert in parts would find this conflict only after writing its earlier parts.
-    const later = kept === undefined ? await laterChange(key) : undefined;
-    if (later !== undefined && !isSameItem(later.after, before)) {
+    const later = kept === undefined ? difference.afterwards : undefined;
+    if (later === "changed") {
       const problem = `the key ${printedKey(key)} has changed since revision ${job.until}`;
       throw new CommandError(`${problem}\nnothing was changed; ${afterConflictText(job)}`);
     }
@@ -159,26 +152,6 @@ async function show(
   }
   if (all > keysMax) stdout.write(`… and ${all - keysMax} more; --dry-run shows all.\n`);
   return { count, all, isPartlyDone, givesLease };
-}
-
-/** Returns a lookup of the changes after `job.until`. Keys must be asked for in ascending order. */
-function laterChanges(
-  client: KevaClient,
-  job: Job,
-): (key: Uint8Array) => Promise<Difference | undefined> {
-  const changes = client.diff({ ...job, since: job.until, until: undefined, values: true });
-  let next: IteratorResult<Difference, void> | undefined;
-  return async (key) => {
-    next ??= await changes.next();
-    while (!next.done && compareBytes(next.value.key, key) < 0) next = await changes.next();
-    return !next.done && bytesEqual(next.value.key, key) ? next.value : undefined;
-  };
-}
-
-function isSameItem(a: Version | null, b: Version | null): boolean {
-  if (a === null || b === null) return a === b;
-  return bytesEqual(a.value ?? EMPTY, b.value ?? EMPTY) && a.contentType === b.contentType &&
-    a.lease === b.lease && a.expiresMs === b.expiresMs;
 }
 
 async function confirm({ readLine }: Context, question: string): Promise<void> {

@@ -11,6 +11,8 @@ export type Difference<One = Item> = {
   readonly after: One | null;
   /** Why a revert leaves this key as it is. */
   readonly kept?: KeptReason | undefined;
+  /** Set if the key has changed after the later revision. `reverted` means to the earlier item. */
+  readonly afterwards?: "changed" | "reverted" | undefined;
 };
 
 export const KEPT_REASONS = ["lock", "leaseEnded", "leased", "expired"] as const;
@@ -19,6 +21,7 @@ export type KeptReason = typeof KEPT_REASONS[number];
 export type Comparison = {
   readonly earlier: RangeReader;
   readonly later: RangeReader;
+  readonly present: RangeReader;
   readonly state: KvState;
   readonly nowMs: number;
 };
@@ -38,17 +41,31 @@ export async function* differencesIn(
         : await areSame([earlier, before], [later, found ?? null]);
       if (isSame === null) return yield null;
       const difference = { key, before, after: found ?? null };
+      const afterwards = isSame ? undefined : await laterChange(difference, comparison);
+      if (afterwards === null) return yield null;
       yield isSame
         ? { key, before: null, after: null }
-        : { ...difference, kept: keptReason(difference, comparison) };
+        : { ...difference, kept: keptReason(difference, comparison), afterwards };
     }
   }
+}
+
+/** Null if a reader has failed. */
+async function laterChange(
+  { key, before }: Difference<StoredItem>,
+  { earlier, later, present }: Comparison,
+): Promise<Difference["afterwards"] | null> {
+  const hasChanged = await later.hasChanged(key);
+  if (!hasChanged) return hasChanged === null ? null : undefined;
+  const now = await present.find(key);
+  const isBack = now === null ? null : await areSame([earlier, before], [present, now ?? null]);
+  return isBack === null ? null : isBack ? "reverted" : "changed";
 }
 
 type Version = readonly [reader: RangeReader, stored: StoredItem | null];
 
 /** Whether two items differ at most in their revisions. Null if one of the readers has failed. */
-export async function areSame([first, a]: Version, [second, b]: Version): Promise<boolean | null> {
+async function areSame([first, a]: Version, [second, b]: Version): Promise<boolean | null> {
   if (a === null || b === null) return a === b;
   if (a.revision === b.revision) return true;
   const fields = ["length", "check", "contentType", "lease", "expiresMs"] as const;

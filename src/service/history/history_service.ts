@@ -174,7 +174,7 @@ export class HistoryService {
     request: RevertRequest,
     options: RequestOptions,
   ): Answer<RevertAnswer> {
-    const { access, commands, leases, replica } = this.#options;
+    const { access, commands, leases } = this.#options;
     const deadlineAt = commands.deadline(options);
     const check = () => checkRevertAllowed(access, caller, request.keys);
     const permission = new PermissionCheck(access, caller, check);
@@ -182,10 +182,9 @@ export class HistoryService {
     const refused = await this.#begin(permission, request.keys, { ...options, consistency });
     if (refused !== null) return err(refused);
     const plan = await this.#compare(caller, request, (range, comparison) => {
-      const present = comparison.later.at(replica.state.applied);
       const isLate = () => this.#options.clock.now() >= deadlineAt;
       const { inParts, leased } = request;
-      return planRevert(range, { ...comparison, present, inParts, leased, isLate });
+      return planRevert(range, { ...comparison, inParts, leased, isLate });
     });
     if (!plan.ok) return plan;
     const writing = commands.until(deadlineAt, options);
@@ -228,7 +227,7 @@ export class HistoryService {
     return permission.recheck();
   }
 
-  /** Calls `use` with readers of both revisions. It returns null if one of them has failed. */
+  /** Calls `use` with readers of both revisions and the newest. It returns null if one of them has failed. */
   async #compare<T extends { readonly next: Uint8Array | null }>(
     caller: Caller,
     { keys, since, until, after }: Span & { readonly keys: KeyOrRange },
@@ -248,9 +247,11 @@ export class HistoryService {
     const [{ state, clusterTimeMs: nowMs }, turns] = [replica, commands.turnsOf(caller)];
     const earlier = RangeReader.resumed(state, first.value, { turns, range });
     const later = RangeReader.resumed(state, last.value, { turns, range });
-    const answer = await use(range, { earlier, later, state, nowMs });
+    const present = later.at(state.applied);
+    const answer = await use(range, { earlier, later, present, state, nowMs });
     if (answer === null) {
-      return err(await this.moments.explain(earlier.hasFailed ? earlier.failure : later.failure));
+      const { failure } = [earlier, present].find(({ hasFailed }) => hasFailed) ?? later;
+      return err(await this.moments.explain(failure));
     }
     if (answer.ok && answer.value.next !== null) {
       earlier.park();

@@ -16,10 +16,9 @@ import { type Access, type Caller, PermissionCheck } from "../access.ts";
 import type { Commands } from "../commands.ts";
 import { type Answer, refusal, type ServiceError } from "../errors.ts";
 import type { LeaseService } from "../kv/leases.ts";
-import type { RangeReader } from "../kv/range_reader.ts";
 import type { RequestOptions } from "../types.ts";
 import { firstError } from "../validation.ts";
-import { areSame, type Comparison, differencesIn } from "./differences.ts";
+import { type Comparison, differencesIn } from "./differences.ts";
 
 export type RevertAnswer = {
   /** The revisions that were compared. */
@@ -40,7 +39,6 @@ type Plan = RevertAnswer & {
 };
 
 type Planning = Comparison & {
-  readonly present: RangeReader;
   readonly inParts: boolean;
   readonly leased?: boolean | undefined;
   readonly isLate: () => boolean;
@@ -66,7 +64,7 @@ export function checkRevertAllowed(
   );
 }
 
-/** Null if the reader of the earlier or the later revision has failed. */
+/** Null if one of the readers has failed. */
 export async function planRevert(
   range: KeyRange,
   planning: Planning,
@@ -79,18 +77,11 @@ export async function planRevert(
   for await (const one of differencesIn([range], planning)) {
     if (one === null) return null;
     if (planning.isLate()) return err(TOO_SLOW);
-    const { key, before, after } = one;
+    const { key, before, after, afterwards } = one;
     const isKept = one.kept !== undefined && !(one.kept === "leased" && planning.leased);
     const isWanted = !isKept && (before !== null || after !== null);
-    const hasChanged = isWanted && await later.hasChanged(key);
-    if (hasChanged === null) return null;
-    if (hasChanged) {
-      const now = await present.find(key);
-      const isDone = now === null ? null : await areSame([earlier, before], [present, now ?? null]);
-      if (isDone === null) return earlier.hasFailed ? null : err(present.failure);
-      if (!isDone) return err(changedSince(key, later.revision));
-    }
-    const writes = isWanted && !hasChanged;
+    if (isWanted && afterwards === "changed") return err(changedSince(key, later.revision));
+    const writes = isWanted && afterwards === undefined;
     const moreBytes = writes ? OVERHEAD_BYTES + 2 * key.length + (before?.length ?? 0) : 0;
     const isFull = writes && checks.length > 0 &&
       (checks.length === limits.revertKeysMax || bytes + moreBytes > limits.revertBytesMax);

@@ -170,6 +170,20 @@ Deno.test("the undo of a revert or an import takes keys out of the lease that it
     }
   }));
 
+Deno.test("a revert in parts writes nothing if a key has changed and changed back since", () =>
+  withLimits({ revertKeysMax: 2 }, () =>
+    withKeva(async (keva, client) => {
+      for (const key of "abcde") await client.put(`app/${key}`, key);
+      const undo = commandIn(await keva("delete --prefix app/"));
+      await client.put("app/e", "for a moment");
+      await client.delete("app/e");
+      for (const flag of ["--dry-run", "--yes"]) {
+        const { stderr } = await keva(`${undo} ${flag}`);
+        assert.match(stderr, /app\/e has changed since .*\n.*nothing was changed/);
+      }
+      assert.equal(await client.get("app/a"), null);
+    })));
+
 Deno.test("a revert in parts says so, and can be continued after a failure", () =>
   withLimits({ revertKeysMax: 2 }, () =>
     withKeva(async (keva, client) => {
