@@ -9,7 +9,7 @@
  */
 
 import type { Disk } from "../../base/mod.ts";
-import type { Index } from "../../raft/mod.ts";
+import { type Index, majority } from "../../raft/mod.ts";
 import { readMarkerFile, removeMarkerFile, writeMarkerFile } from "../../storage/mod.ts";
 import type { Applier } from "../applier.ts";
 import type { NodeContext } from "../context.ts";
@@ -25,6 +25,8 @@ type Context = NodeContext & {
 };
 
 const REQUEST_INTERVAL_MS = 2_000;
+/** In this time the other nodes store how far the log is committed. */
+const SETTLE_MS = 2_000;
 
 export class ReplacedValues {
   readonly #context: Context;
@@ -33,6 +35,8 @@ export class ReplacedValues {
   readonly #marked: Index[];
   #isChangingMarker = false;
   #requestAt = 0;
+  /** Since when `#isCovered` has been true. */
+  #coveredAt = Infinity;
 
   constructor(context: Context) {
     const { digests, directory, node } = context;
@@ -55,10 +59,12 @@ export class ReplacedValues {
   }
 
   tick(): void {
+    const now = this.#context.clock.now();
+    this.#coveredAt = this.#isCovered ? Math.min(this.#coveredAt, now) : Infinity;
     if (this.#isChangingMarker) return;
     // Values that the cleaner has moved leave the memory as soon as there is room for them.
     if (this.isMakingRoom) this.#context.directory.values.retry();
-    if (this.#wouldMakeRoom) this.#makeRoom();
+    if (now >= this.#coveredAt + SETTLE_MS && this.#wouldMakeRoom) this.#makeRoom();
     else if (this.isIncomplete) this.#requestSnapshot();
     else if (this.#marked.length > 0) {
       this.#change(removeMarkerFile(this.#place, `incomplete-${this.#marked.pop() as Index}`));
@@ -78,9 +84,20 @@ export class ReplacedValues {
     snapshots.releaseValueFiles();
   }
 
-  get #wouldMakeRoom(): boolean {
-    const { applier, directory, fullDisk, raft, snapshots, space } = this.#context;
+  /**
+   * Whether this node is full and ahead of its log, and reaches a majority without itself. A node that
+   * is away may not know what is committed, and could then not give this one a snapshot.
+   */
+  get #isCovered(): boolean {
+    const { applier, fullDisk, links, raft, self } = this.#context;
     if (!fullDisk.isFull || applier.lastCommand <= raft.status.last.index) return false;
+    const { voters } = raft.membership;
+    return voters.filter(({ id }) => id !== self && links.isUp(id)).length >=
+      majority(voters.length);
+  }
+
+  get #wouldMakeRoom(): boolean {
+    const { applier, directory, snapshots, space } = this.#context;
     const [stored, { files }] = [directory.snapshots.valueFiles(), applier.kv];
     if (!snapshots.isIdle || stored.size === 0) return false;
     const unused = stored.values().filter((file) => !files.uses(file));
