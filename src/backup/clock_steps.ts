@@ -22,28 +22,34 @@ type Steps = Result<readonly TimeJump[], string>;
 /** A few files are tried, because each attempt takes long if the store is away. */
 const FILES_TRIED_MAX = 3;
 
-/** Why `timeMs` cannot be restored from the full backup `base`, if it cannot. */
-export async function doubtAboutTime(
+/** The steps back that matter for a restore of `timeMs` from the full backup `base`. */
+export async function stepsBack(
   timeMs: number,
   base: Pick<KvState, "applied" | "timeSetting">,
   options: Options,
-): Promise<string | undefined> {
+): Promise<Steps> {
   const { changes } = options.files;
   const later = await stepsAfter(base.applied, options);
   if (!later.ok) {
-    return `${later.error.replace(/; use another backup$/, "")}\nthat file tells whether the ` +
-      `cluster's time was set back; without it, ${revisionAdvice(timeMs, changes)}`;
+    return err(
+      `${later.error.replace(/; use another backup$/, "")}\nthat file tells whether the ` +
+        `cluster's time was set back; without it, ${revisionAdvice(timeMs, changes)}`,
+    );
   }
   // As in a node's history, a step counts only while the changes before it are kept.
   const oldest = Math.min(base.applied, (changes[0]?.first ?? Infinity) - 1);
-  const step = [...base.timeSetting.reversals ?? [], ...later.value]
-    .find(({ revision, fromMs, toMs }) => revision > oldest && toMs <= timeMs && timeMs <= fromMs);
-  if (step === undefined) return undefined;
-  const advice = revisionAdvice(timeMs, changes.filter(({ last }) => last >= step.revision));
-  return `the cluster's time was set back from ${timeText(step.fromMs)} to ${
-    timeText(step.toMs)
-  } ` +
-    `at revision ${step.revision}, so this time does not name one moment; ${advice}`;
+  const all = [...base.timeSetting.reversals ?? [], ...later.value];
+  return ok(all.filter(({ revision }) => revision > oldest));
+}
+
+export function confusionText(
+  { revision, fromMs, toMs }: TimeJump,
+  timeMs: number,
+  { changes }: ClusterFiles,
+): string {
+  const advice = revisionAdvice(timeMs, changes.filter(({ last }) => last >= revision));
+  return `the cluster's time was set back from ${timeText(fromMs)} to ${timeText(toMs)} ` +
+    `at revision ${revision}, so this time does not name one moment; ${advice}`;
 }
 
 /** The steps back after `revision`, and perhaps earlier ones. */

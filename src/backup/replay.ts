@@ -7,10 +7,13 @@
 
 import { err, ok, printableText, type Result, timeText } from "../base/mod.ts";
 import {
+  confusingStep,
   describeUnreadable,
   type KvState,
   loadSnapshotData,
   type SnapshotData,
+  type TimeJump,
+  type WantedTime,
 } from "../kv/mod.ts";
 import type { BackupReader, BackupSource } from "../storage/mod.ts";
 import { type ChangeFile, type ClusterFiles, type FullFile, newestRevision } from "./chain.ts";
@@ -23,12 +26,12 @@ import {
   readBackup,
 } from "./file.ts";
 import { CHANGES_FOLDER } from "./name.ts";
-import { doubtAboutTime } from "./clock_steps.ts";
+import { confusionText, stepsBack } from "./clock_steps.ts";
 import type { Scratch } from "./scratch.ts";
 import { type BackupStore, StoreError } from "./store.ts";
 
 /** A revision, or a time of the cluster's clock. */
-export type RestoreTarget = number | { readonly timeMs: number };
+export type RestoreTarget = number | WantedTime;
 
 export type ReplayOptions = LoadOptions & {
   readonly store: BackupStore;
@@ -106,6 +109,8 @@ class Replay {
   /** The last state whose digest was compared. */
   #checked: { readonly revision: number; readonly timeMs: number };
   #reached: ReplayedState | undefined;
+  /** The first command after a time that was reached. */
+  #next: { readonly revision: number; readonly timeMs: number } | undefined;
 
   private constructor(state: KvState, head: BackupReader["head"], options: ReplayOptions) {
     this.#options = options;
@@ -139,11 +144,20 @@ class Replay {
   }
 
   async to(target: RestoreTarget): Promise<Result<ReplayedState, string>> {
+    if (typeof target === "number") return await this.#applyUpTo(target);
+    const steps = await stepsBack(target.timeMs, this.#state, this.#options);
+    if (!steps.ok) return steps;
+    const refusal = (step: TimeJump) =>
+      err(confusionText(step, target.timeMs, this.#options.files));
+    const repeating = confusingStep(steps.value, target);
+    if (repeating !== undefined) return refusal(repeating);
+    const replayed = await this.#applyUpTo(target);
+    const misdating = confusingStep(steps.value, target, this.#next);
+    return misdating === undefined ? replayed : refusal(misdating);
+  }
+
+  async #applyUpTo(target: RestoreTarget): Promise<Result<ReplayedState, string>> {
     const state = this.#state;
-    if (typeof target !== "number") {
-      const doubt = await doubtAboutTime(target.timeMs, state, this.#options);
-      if (doubt !== undefined) return err(doubt);
-    }
     if (target === state.applied) return ok(this.#freeze());
     let fault: string | undefined;
     for (const file of this.#options.files.changes) {
@@ -177,6 +191,7 @@ class Replay {
           if (entry.index <= state.applied) continue;
           if (this.#reached === undefined && this.#isAfter(entry, target)) {
             this.#reached = this.#freeze();
+            this.#next = { revision: entry.index, timeMs: state.timeOf(entry.command) };
           }
           this.#term = entry.term;
           if (entry.command.length === 0) state.applyOther(entry.index);

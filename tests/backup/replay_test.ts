@@ -210,6 +210,26 @@ for (
   });
 }
 
+Deno.test("replay: a time or an age is refused if a clock that was ahead has dated writes before it", async () => {
+  const { cluster, disk, points } = await saved();
+  const [node, last, dayMs] = [cluster.node("n1"), points.at(-1)!, 86_400_000];
+  const setClock = async (aheadMs: number) => {
+    cluster.host("n1").wallOffsetMs = aheadMs;
+    valueOf(await cluster.wait(node.correctTime(Infinity)));
+    await cluster.clock.advance(10_000);
+  };
+  await setClock(dayMs);
+  valueOf(await cluster.put("n1", "ahead", "1"));
+  const timeMs = node.state.timeMs - dayMs + 1_000;
+  await cluster.clock.advance(10_000);
+  await setClock(0);
+  valueOf(await cluster.put("n1", "later", "1"));
+  await caughtUp(cluster);
+  assert.match(await digestAt(disk, { timeMs }), /was set back/);
+  assert.match(await digestAt(disk, { timeMs: last.timeMs, isAge: true }), /was set back/);
+  assert.equal(await digestAt(disk, { timeMs: last.timeMs }), last.digest);
+});
+
 Deno.test("replay: a time is refused if the last full backup is unreadable, and no changes lead to it", async () => {
   const { disk, points } = await saved();
   const [first, last] = [points[2]!, points.at(-1)!];

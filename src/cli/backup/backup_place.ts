@@ -156,12 +156,22 @@ export function warnOfLaterBackup(context: Context, { full }: ClusterFiles): voi
   }
 }
 
+const CLOCKS_APART_MS_MAX = 5_000;
+
 function targetOf(
   { ports: { clock } }: Context,
   at: Moment | undefined,
+  { full, changes }: ClusterFiles,
 ): RestoreTarget | undefined {
-  const isAge = typeof at === "object" && "ageMs" in at;
-  return isAge ? { timeMs: Math.max(0, clock.wallTime() - at.ageMs) } : at;
+  if (typeof at !== "object" || !("ageMs" in at)) return at;
+  const [nowMs, lastMs] = [clock.wallTime(), (changes.at(-1) ?? full.at(-1))?.atMs ?? 0];
+  if (lastMs > nowMs + CLOCKS_APART_MS_MAX) {
+    throw new CommandError(
+      `the backups reach until ${timeText(lastMs)}, which is in the future of this machine, so ` +
+        "an age would mean another moment; give a time or a revision",
+    );
+  }
+  return { timeMs: Math.max(0, nowMs - at.ageMs), isAge: true };
 }
 
 type Use = {
@@ -184,7 +194,8 @@ export async function withBackup<T>(
   const stored = { argument, config, signal, identities };
   const place = await findPlace(context, request);
   if (place === undefined) return await use(stored);
-  const [target, files] = [targetOf(context, at), onlyCluster(place)];
+  const files = onlyCluster(place);
+  const target = targetOf(context, at, files);
   request.checkChoice?.(files, place.all);
   if (target === undefined) {
     if (files.trace !== undefined) warn(context, traceText(files.trace));

@@ -10,23 +10,41 @@ type State = {
   readonly timeSetting: { readonly reversals?: readonly TimeJump[] | undefined };
 };
 
-/** Why there is no such revision. A jump is the step back after which the time occurred again. */
+/** Why there is no such revision. A jump is a step back, as `confusingStep` finds it. */
 export type TimeFault = "forgotten" | "unreadable" | TimeJump;
 
 /**
- * The last revision before the first change after `timeMs`. `isAge` says that the time was counted
- * back from now, so that it cannot mean its first occurrence before the last step back.
+ * `isAge` says that the time was counted back from now, so that it cannot mean its first occurrence
+ * before the last step back.
  */
+export type WantedTime = { readonly timeMs: number; readonly isAge?: boolean | undefined };
+
+/**
+ * The step back because of which `timeMs` does not name one moment. `next` is the first write with a
+ * later time. If a clock that was ahead has dated it, it may really have been earlier.
+ */
+export function confusingStep(
+  reversals: readonly TimeJump[],
+  { timeMs, isAge }: WantedTime,
+  next?: { readonly revision: Revision; readonly timeMs: number },
+): TimeJump | undefined {
+  return reversals.findLast(({ revision, fromMs, toMs }) =>
+    next === undefined
+      ? timeMs <= fromMs && (isAge || timeMs >= toMs)
+      : next.revision <= revision && next.timeMs > toMs && next.timeMs - (fromMs - toMs) <= timeMs
+  );
+}
+
+/** The last revision before the first change after `timeMs`. */
 export async function revisionAtTime(
   state: State,
-  { timeMs, isAge }: { readonly timeMs: number; readonly isAge: boolean },
+  { timeMs, isAge }: WantedTime,
 ): Promise<Result<Revision, TimeFault>> {
   const { history, applied, timeSetting: { reversals = [] } } = state;
   const last = reversals.at(-1);
   const isSinceLast = isAge && last !== undefined && timeMs >= last.toMs;
-  const reversal = reversals.findLast(({ revision, fromMs, toMs }) =>
-    revision > history.floor && timeMs <= fromMs && (isAge || timeMs >= toMs)
-  );
+  const steps = reversals.filter(({ revision }) => revision > history.floor);
+  const reversal = confusingStep(steps, { timeMs, isAge });
   if (reversal !== undefined && !isSinceLast) return err(reversal);
   const after = isSinceLast ? last.revision : 0;
   const isLater = (revision: Revision, atMs: number) => revision > after && atMs > timeMs;
@@ -53,6 +71,9 @@ export async function revisionAtTime(
     block.length,
     (at) => !isLater(block.revision(at), block.timeMs(at)),
   );
-  const revision = at < block.length ? block.revision(at) - 1 : stored?.revision ?? applied;
+  const next = at < block.length && { revision: block.revision(at), timeMs: block.timeMs(at) };
+  const misdating = next && confusingStep(steps, { timeMs }, next);
+  if (misdating) return err(misdating);
+  const revision = next ? next.revision - 1 : stored?.revision ?? applied;
   return revision < history.floor ? err("forgotten") : ok(revision);
 }

@@ -6,7 +6,7 @@ import { type Disk, timeText } from "../../../src/base/mod.ts";
 import { BACKUPS, SimCluster } from "../../support/sim_cluster.ts";
 import { SimDisk } from "../../support/sim_disk.ts";
 import { CONFIG, RESTORE, withBackup } from "../backup_on_disk.ts";
-import { keva } from "../fake_context.ts";
+import { keva, world } from "../fake_context.ts";
 import { on, writeFile } from "../machines.ts";
 
 /** Saves the values 0, 1 and 2 of one key, and returns the revisions and times of these writes. */
@@ -50,6 +50,20 @@ Deno.test("backup print and restore take a place, and a revision or a time", asy
   );
   const snapshot = `data/snapshots/${disk.list("data/snapshots")[0]}`;
   assert.equal(JSON.parse((await run(disk, "backup", "print", snapshot)).stdout).value, "1");
+});
+
+Deno.test("an age is refused for backups whose clock is ahead of this machine's", async () => {
+  const disk = new SimDisk();
+  const [, second, third] = await saveTo(disk);
+  const printAt = (nowMs: number, age: string) => {
+    const { ports } = world({ disk }).context;
+    const overrides = { ports: { ...ports, clock: { ...ports.clock, wallTime: () => nowMs } } };
+    return keva(["backup", "print", BACKUPS, "--at", age], { overrides });
+  };
+  const printed = await printAt(Date.parse(second!.time) + 60_000, "1m");
+  assert.equal(JSON.parse(printed.stdout).value, "1");
+  const refused = await printAt(Date.parse(third!.time) - 9_000, "1s");
+  assert.match(refused.stderr, /in the future of this machine, so an age would mean another/);
 });
 
 Deno.test("of several clusters in a place, none is restored unasked", async () => {

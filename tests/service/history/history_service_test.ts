@@ -424,6 +424,7 @@ Deno.test("a time that occurred twice, because the cluster's time was set back, 
   await setClock(HOUR_MS);
   const wrong = await site.put("a", "ahead");
   const wrongMs = site.state.timeMs;
+  await clock.advance(10_000);
   await setClock(0);
   const later = await site.put("a", "later");
   await clock.advance(10_000);
@@ -433,6 +434,9 @@ Deno.test("a time that occurred twice, because the cluster's time was set back, 
   assert.match(String(await site.resolve({ ageMs: 100_000 })), /was set back/);
   await clock.advance(HOUR_MS);
   assert.match(String(await site.resolve({ timeMs: wrongMs })), /was set back/);
+  const reallyMs = wrongMs - HOUR_MS;
+  assert.equal(await site.resolve({ timeMs: reallyMs - 1_000 }), wrong - 1);
+  assert.match(String(await site.resolve({ timeMs: reallyMs + 1_000 })), /was set back/);
   assert.equal(await site.resolve({ timeMs: wrongMs + 30_000 }), site.state.applied);
 });
 
