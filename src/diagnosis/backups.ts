@@ -62,7 +62,7 @@ function otherSettings(members: readonly Member[]): Finding[] {
 
 function behind(members: readonly Member[], { continuous }: BackupState): Finding[] {
   if (continuous === undefined) return [];
-  const { lossMs, restorable, problem = "the place has not answered yet" } = continuous;
+  const { lossMs, restorable, problem = "the place has not been checked yet" } = continuous;
   if (lossMs === undefined) {
     return [{
       kind: "backupNotShared",

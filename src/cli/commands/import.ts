@@ -12,7 +12,13 @@ import { type Format, formatOfFile, formatOption } from "../formats/format_optio
 import { changeLines, compare, store } from "../formats/import_changes.ts";
 import type { ImportSource, SourceItem } from "../formats/import_changes.ts";
 import { ItemImporter } from "../formats/item_importer.ts";
-import { printUndo, type Writes, writesAt } from "../history/undo_command.ts";
+import {
+  printUndo,
+  type Target,
+  withUndo,
+  type Writes,
+  writesAt,
+} from "../history/undo_command.ts";
 import { itemCountText, ProgressCounter } from "../io/counter.ts";
 import { ImportItemParser, ITEM_ENCODINGS, type ItemEncoding } from "../formats/foreign_items.ts";
 import { openInput } from "../io/input.ts";
@@ -36,8 +42,8 @@ value64 (base64), contentType and expiresMs. The output of "keva list --values -
 ones. One that has expired is deleted at once, so its key is gone. One that names a lease is left
 out if that has ended.
 
-If an import fails, the message says what was stored. It is safe to run it again. If it succeeds, the
-command that undoes it goes to standard error.
+If an import fails, the message says what was stored. It is safe to run it again. The command that
+undoes the stored changes goes to standard error.
 
 Examples:
   keva import .env --prefix shop/
@@ -166,15 +172,19 @@ async function importChanges(
     for (const change of changes) stdout.write(changeLines(change));
     return stdout.write(`${counts} (dry run; nothing was stored)\n`);
   }
-  const revisions = await runInterruptibly(
+  const revisions: number[] = [];
+  const target = { prefix, flags: options };
+  await runInterruptibly(
     context,
     "some changes may be stored; run it again to store the rest",
-    (signal) => store(client, changes, signal),
-  );
+    (signal) => store(client, changes, { signal, onStored: (one) => revisions.push(one) }),
+  ).catch((error) => {
+    throw withUndo(error, target, writesAt(revisions));
+  });
   const parts = revisions.length > 1 ? `, in ${revisions.length} transactions` : "";
   const when = revisions.length === 0 ? "" : ` (revision ${revisions.at(-1)}${parts})`;
   stdout.write(`${counts}${when}\n`);
-  printUndo(context, { prefix, flags: options }, writesAt(revisions));
+  printUndo(context, target, writesAt(revisions));
 }
 
 async function importItems(context: Context, options: ImportOptions): Promise<void> {
@@ -206,13 +216,17 @@ async function importItems(context: Context, options: ImportOptions): Promise<vo
     leased ||= about.lease !== undefined;
     return written = withWrite(written, key, revision);
   };
+  const undo = (): [Target, Writes] => [
+    { prefix: written?.prefix ?? EMPTY, leased, flags: options },
+    { ...written ?? writesAt([]), isOpenEnded: expired > 0 },
+  ];
   const importer = new ItemImporter({ put, parallel, counter, reader, dryRun });
   try {
     await importer.run(readJsonValues(lines, ITEM_LINE_BYTES_MAX));
   } catch (error) {
     // A file of items may have any name, so the name counts only if the file has none.
     const isConfiguration = named === "env" || named === "yaml" || named === "toml";
-    throw isConfiguration && !importer.hasBegun ? notItems() : error;
+    throw isConfiguration && !importer.hasBegun ? notItems() : withUndo(error, ...undo());
   }
   if (dryRun) {
     const hasSameType: ImportSource["hasSameType"] = (a, b) => a.contentType === b.contentType;
@@ -229,9 +243,7 @@ async function importItems(context: Context, options: ImportOptions): Promise<vo
     );
   }
   context.stdout.write(`stored ${itemCountText(counter.items)}\n`);
-  if (written === undefined) return;
-  const writes = { ...written, isOpenEnded: expired > 0 };
-  printUndo(context, { prefix: written.prefix, leased, flags: options }, writes);
+  printUndo(context, ...undo());
 }
 
 async function withoutEndedLeases(

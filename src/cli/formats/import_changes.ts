@@ -110,7 +110,7 @@ export function changeLines({ key, item, before, hasOtherEnd }: Change): string 
     `${sign} ${printedKey(key)} ${escapedValuePreview(value, Infinity)}${note}\n`;
   const isSame = item && before && bytesEqual(before, item.value);
   const type = isSame && item.contentType !== "" ? `as ${printableText(item.contentType)}, ` : "";
-  const isNoted = item && (isSame || hasOtherEnd || item.expiresMs !== undefined);
+  const isNoted = item && (isSame || hasOtherEnd || (item.lease ?? item.expiresMs) !== undefined);
   const note = isNoted ? ` (${type}${endText(item)})` : "";
   return (before ? line("-", before) : "") + (item ? line("+", item.value, note) : "");
 }
@@ -120,24 +120,23 @@ function endText({ lease, expiresMs }: SourceItem): string {
   return expiresMs === undefined ? "permanent" : `until ${timeText(expiresMs)}, without a lease`;
 }
 
-/** Stores the changes in as few transactions as the cluster accepts. Returns their revisions. */
+/** Stores the changes in as few transactions as the cluster accepts. */
 export async function store(
   client: KevaClient,
   changes: readonly Change[],
-  signal: AbortSignal,
-): Promise<number[]> {
+  { signal, onStored }: { readonly signal: AbortSignal; onStored(revision: number): void },
+): Promise<void> {
   // The longest value goes first, so that nothing is stored if the cluster refuses it. Deletions go
   // last, so that a renamed key is never missing.
   const queue = changes.toSorted((a, b) =>
     (b.item?.value.length ?? -1) - (a.item?.value.length ?? -1)
   );
-  const revisions: number[] = [];
   let bytesMax: number = limits.valueBytesCeiling;
   for (let done = 0; done < queue.length;) {
     signal.throwIfAborted();
     const { batch, bytes } = nextBatch(queue, done, bytesMax);
     try {
-      revisions.push(await storeBatch(client, batch));
+      onStored(await storeBatch(client, batch));
       done += batch.length;
     } catch (error) {
       if (!(error instanceof KevaError)) throw error;
@@ -146,7 +145,6 @@ export async function store(
       else throw failure(error, { batch, done, total: queue.length });
     }
   }
-  return revisions;
 }
 
 function nextBatch(

@@ -28,8 +28,7 @@ const NEWLINE = 0x0a;
  */
 export function differenceLines({ key, before, after }: Difference, zone?: string): string {
   const isSameValue = before?.value && after?.value && bytesEqual(before.value, after.value);
-  const hasOtherLifetime = before !== null && after !== null &&
-    (before.lease !== after.lease || before.expiresMs !== after.expiresMs);
+  const hasOtherLifetime = before?.lease !== after?.lease || before?.expiresMs !== after?.expiresMs;
   const [old, now] = [before?.value, after?.value];
   const isLong = (value: Uint8Array) => value.subarray(0, -1).includes(NEWLINE);
   const lines = old && now && !isSameValue && isLong(old) && isLong(now) && lineDiff(old, now);
@@ -38,7 +37,7 @@ export function differenceLines({ key, before, after }: Difference, zone?: strin
     const shown = lines.map(({ kind, text }) =>
       `    ${SIGNS[kind]} ${escapedValuePreview(utf8(text), Infinity)}\n`
     );
-    const note = hasOtherLifetime ? ` (${propertiesText(after, zone)})` : "";
+    const note = hasOtherLifetime && after ? ` (${propertiesText(after, zone)})` : "";
     return `~ ${printedKey(key)}${note}\n${shown.join("")}`;
   }
   const line = (sign: string, item: Version | null) => {

@@ -2,6 +2,7 @@
 
 import { printedKey } from "../../base/mod.ts";
 import type { Context } from "../context.ts";
+import { CommandError } from "../error.ts";
 import { type ConnectionFlags, connectionWords } from "../io/connection_flags.ts";
 import { isFolder, type Selection } from "./selection.ts";
 
@@ -27,22 +28,32 @@ export function revertCommandText(
 }
 
 /** The revisions of the first and the last write of a command, and the number of its writes. */
-export type Writes = { readonly first: number; readonly last: number; readonly count: number };
+export type Writes = {
+  readonly first: number;
+  readonly last: number;
+  readonly count: number;
+  /** Whether they cause further changes, so that the undo must include later ones. */
+  readonly isOpenEnded?: boolean;
+};
 
 export function writesAt(revisions: readonly number[]): Writes {
   return { first: revisions[0] ?? 0, last: revisions.at(-1) ?? 0, count: revisions.length };
 }
 
-/**
- * Says how to undo `writes`, on standard error, because scripts read standard output. `isOpenEnded`
- * means that they cause further changes, so that the command must undo later ones too.
- */
-export function printUndo(
-  { stderr }: Context,
-  target: Target,
-  { first, last, count, isOpenEnded }: Writes & { readonly isOpenEnded?: boolean },
-): void {
-  if (count === 0) return;
+/** Says how to undo `writes`, on standard error, because scripts read standard output. */
+export function printUndo({ stderr }: Context, target: Target, writes: Writes): void {
+  if (writes.count > 0) stderr.write(`${undoText(target, writes)}\n`);
+}
+
+/** Adds to the error of a command how to undo the `writes` that it has made before. */
+export function withUndo(error: unknown, target: Target, writes: Writes): unknown {
+  if (error instanceof CommandError && writes.count > 0) {
+    error.message += `\n${undoText(target, writes)}`;
+  }
+  return error;
+}
+
+function undoText(target: Target, { first, last, count, isOpenEnded }: Writes): string {
   const command = revertCommandText(target, {
     since: first - 1,
     ...!isOpenEnded && { until: last },
@@ -52,6 +63,6 @@ export function printUndo(
     ? " and all later changes there"
     : count > last - first
     ? ""
-    : ", including what others changed there meanwhile";
-  stderr.write(`to undo ${revisions}${others}: ${command}\n`);
+    : ", including what others changed there meanwhile, if anything";
+  return `to undo ${revisions}${others}: ${command}`;
 }

@@ -159,7 +159,7 @@ test("import takes a list with leases, and leaves out those that have ended", as
   await t.client.revokeLease(ended.id);
   await t.client.delete("s/a");
   const preview = await t.keva("import --dry-run", { stdin });
-  assert.match(preview.stdout, /^\+ s\/a 1\n1 added/);
+  assert.match(preview.stdout, /^\+ s\/a 1 \(with the lease \w+\)\n1 added/);
   assert.match(preview.stderr, /the lease has ended: 1 item/);
   assert.deepEqual(await t.stored(), {});
   const { exit, stderr } = await t.keva("import", { stdin });

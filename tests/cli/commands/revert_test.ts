@@ -184,6 +184,15 @@ Deno.test("a revert in parts writes nothing if a key has changed and changed bac
       assert.equal(await client.get("app/a"), null);
     })));
 
+Deno.test("an import that fails half way says how to undo what it has stored", () =>
+  withKeva(async (keva, client) => {
+    await client.put("app/a", "right");
+    const failed = await keva("import", { stdin: '{"key":"app/a","value":"wrong"}\n{"kye":1}\n' });
+    assert.equal(failed.exit, 1);
+    await keva(`${commandIn(failed)} --yes`);
+    assert.equal((await keva("get app/a")).stdout.trim(), "right");
+  }));
+
 Deno.test("a revert in parts says so, and can be continued after a failure", () =>
   withLimits({ revertKeysMax: 2 }, () =>
     withKeva(async (keva, client) => {
