@@ -5,7 +5,7 @@ import { KevaClient } from "../../src/client/mod.ts";
 import { until } from "../../tests/support/wait.ts";
 import type { Goal, Series } from "../comparison.ts";
 import { GUARDED } from "../keva/guarded.ts";
-import { fill, measure, untilIdle } from "../measure.ts";
+import { fill, measure, type Sample, untilIdle } from "../measure.ts";
 import type { Target } from "../target.ts";
 import { type Experiment, pacedWrites, type Stage, USUAL } from "./experiment.ts";
 
@@ -73,27 +73,27 @@ export const continuousBackup: Experiment = {
   },
 };
 
-/** The warm-up and the measurement each last one interval of the backup, so both have one save. */
+/**
+ * Both clusters are loaded at once, because the speed of a shared machine varies by far more than
+ * the 5 % in question. A round lasts two intervals of the backup, so each has as many saves.
+ */
 async function compare(plain: Target, saved: Target, stage: Stage): Promise<Series[]> {
   const workload = { data: USUAL, readShare: 0, clients: 64, hot: false, perSecond: null };
-  const rates: [number[], number[]] = [[], []];
+  const run = (target: Target) => measure(target, { workload, warmupMs: 1_000, measureMs: 8_000 });
   const isSaved = async () =>
     (await saved.metrics()).some((node) => node.get("keva_backup_loss_seconds") === 0);
   for (const target of [plain, saved]) await fill(target, USUAL);
-  for (let round = 0; round < 5 * stage.rounds; round++) {
-    for (const at of round % 2 === 0 ? [0, 1] as const : [1, 0] as const) {
-      await until("the backup has all writes", isSaved);
-      const target = at === 0 ? plain : saved;
-      const sample = await measure(target, { workload, warmupMs: 4_000, measureMs: 4_000 });
-      rates[at].push(sample.perSecond);
-    }
+  const rounds: [Sample, Sample][] = [];
+  while (rounds.length < 4 * stage.rounds) {
+    await until("the backup has all writes", isSaved);
+    rounds.push(await Promise.all([run(plain), run(saved)]));
   }
-  const ratios = rates[1].map((perSecond, round) => perSecond / (rates[0][round] ?? NaN));
-  const load = "writes with a token, 64 clients";
+  const ratios = (of: "perSecond" | "cpuSecondsPer1000") =>
+    rounds.map(([without, backedUp]) => backedUp[of] / without[of]);
+  const what = "writes with a token, 64 clients, with an encrypted continuous backup to without";
   return [
-    row(`${load}, no backup: per s`, null, rates[0]),
-    row(`${load}, encrypted continuous backup: per s`, null, rates[1]),
-    row(`${load}: with the backup to without`, { of: "keva", relation: "≥", bound: 0.95 }, ratios),
+    row(`${what}: rate`, { of: "keva", relation: "≥", bound: 0.95 }, ratios("perSecond")),
+    row(`${what}: CPU time per write`, atMost(1.05), ratios("cpuSecondsPer1000")),
   ];
 }
 
