@@ -18,6 +18,7 @@ import {
 import type { BackupReader, BackupSource } from "../storage/mod.ts";
 import { type ChangeFile, type ClusterFiles, type FullFile, newestRevision } from "./chain.ts";
 import { readChanges, type StoredEntry } from "./change_file.ts";
+import { confusionText, stepsBack } from "./clock_steps.ts";
 import {
   type BackupFault,
   checkHeadRevisionMatchesData,
@@ -26,7 +27,6 @@ import {
   readBackup,
 } from "./file.ts";
 import { CHANGES_FOLDER } from "./name.ts";
-import { confusionText, stepsBack } from "./clock_steps.ts";
 import type { Scratch } from "./scratch.ts";
 import { type BackupStore, StoreError } from "./store.ts";
 

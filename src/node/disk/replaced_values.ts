@@ -3,9 +3,9 @@
  * memory, which comes from the leader's snapshot or entries. The follower gives up the stored state,
  * so that the values which only that one needs can be deleted.
  *
- * That is safe because the commands beyond its log are committed: a majority of other nodes has all of
- * its data, and it cannot be elected. To keep that true, it adds no commands to its log until it has
- * stored a complete snapshot. A marker file tells a later start the same.
+ * That is safe because the commands beyond its log are committed: a majority of other nodes has all
+ * of its data, and it cannot be elected. To keep that true, it adds no commands to its log until it
+ * has stored a complete snapshot. A marker file tells a later start the same.
  */
 
 import type { Disk } from "../../base/mod.ts";
