@@ -322,26 +322,30 @@ for (const isKilled of [false, true]) {
   });
 }
 
-Deno.test("a full follower keeps its checkpoint while the others are no majority", async () => {
-  const cluster = await started(3);
-  const [leader, full] = [await cluster.leader(), await cluster.follower()];
-  const other = cluster.ids.find((id) => id !== leader && id !== full) as string;
-  await store(cluster, 80);
-  await cluster.clock.advance(5_000);
-  const { applier, cleaner, raft, replacedValues } = cluster.node(full).parts;
-  cleaner.tick = () => {};
-  for (let at = 0; at < 80; at += 2) await remove(cluster, `key ${at}`);
-  for (let at = 0; applier.lastCommand <= raft.status.last.index; at++) {
-    takeFreeSpace(cluster, [full]);
-    await cluster.put(leader, `again ${at}`, VALUE);
-    await cluster.clock.advance(20);
-  }
-  cluster.crash(other);
-  await cluster.clock.advance(20_000);
-  assert.ok(!replacedValues.isIncomplete);
-  await cluster.start(other);
-  await cluster.clock.until(() => replacedValues.isIncomplete);
-});
+for (const how of ["dead", "silent"]) {
+  Deno.test(`a full follower keeps its checkpoint while the other one is ${how}`, async () => {
+    const cluster = await started(3);
+    const [leader, full] = [await cluster.leader(), await cluster.follower()];
+    const other = cluster.ids.find((id) => id !== leader && id !== full) as string;
+    await store(cluster, 80);
+    await cluster.clock.advance(5_000);
+    const { applier, cleaner, raft, replacedValues } = cluster.node(full).parts;
+    cleaner.tick = () => {};
+    for (let at = 0; at < 80; at += 2) await remove(cluster, `key ${at}`);
+    for (let at = 0; applier.lastCommand <= raft.status.last.index; at++) {
+      takeFreeSpace(cluster, [full]);
+      await cluster.put(leader, `again ${at}`, VALUE);
+      await cluster.clock.advance(20);
+    }
+    if (how === "dead") cluster.crash(other);
+    else cluster.network.partition([other], [leader, full]);
+    await cluster.clock.advance(20_000);
+    assert.ok(!replacedValues.isIncomplete);
+    if (how === "dead") await cluster.start(other);
+    else cluster.network.heal();
+    await cluster.clock.until(() => replacedValues.isIncomplete);
+  });
+}
 
 Deno.test("a burst that is larger than the disk is refused in time, and leaves room for deletes", async () => {
   const cluster = await started(1);

@@ -12,12 +12,14 @@ import type { Disk } from "../../base/mod.ts";
 import { type Index, majority } from "../../raft/mod.ts";
 import { readMarkerFile, removeMarkerFile, writeMarkerFile } from "../../storage/mod.ts";
 import type { Applier } from "../applier.ts";
+import type { ClusterView } from "../cluster_view.ts";
 import type { NodeContext } from "../context.ts";
 import type { StateDigestComparer } from "../digests.ts";
 import type { DiskSpace } from "./space.ts";
 
 type Context = NodeContext & {
   readonly applier: Applier;
+  readonly cluster: ClusterView;
   readonly digests: StateDigestComparer;
   readonly fullDisk: { readonly isFull: boolean };
   readonly snapshots: { readonly isIdle: boolean };
@@ -25,8 +27,8 @@ type Context = NodeContext & {
 };
 
 const REQUEST_INTERVAL_MS = 2_000;
-/** In this time the other nodes store how far the log is committed. */
-const SETTLE_MS = 2_000;
+/** A node stores how far the log is committed only a little later, so it is asked twice. */
+const CONFIRMATIONS = { count: 2, intervalMs: 1_000 };
 
 export class ReplacedValues {
   readonly #context: Context;
@@ -35,8 +37,9 @@ export class ReplacedValues {
   readonly #marked: Index[];
   #isChangingMarker = false;
   #requestAt = 0;
-  /** Since when `#isCovered` has been true. */
-  #coveredAt = Infinity;
+  /** How often in a row the other nodes have reported a commit beyond `index`. */
+  #confirmed = { index: 0, count: 0 };
+  #confirmAt = 0;
 
   constructor(context: Context) {
     const { digests, directory, node } = context;
@@ -59,21 +62,23 @@ export class ReplacedValues {
   }
 
   tick(): void {
-    const now = this.#context.clock.now();
-    this.#coveredAt = this.#isCovered ? Math.min(this.#coveredAt, now) : Infinity;
     if (this.#isChangingMarker) return;
     // Values that the cleaner has moved leave the memory as soon as there is room for them.
     if (this.isMakingRoom) this.#context.directory.values.retry();
-    if (now >= this.#coveredAt + SETTLE_MS && this.#wouldMakeRoom) this.#makeRoom();
+    if (this.#wouldMakeRoom) this.#makeRoom();
     else if (this.isIncomplete) this.#requestSnapshot();
     else if (this.#marked.length > 0) {
       this.#change(removeMarkerFile(this.#place, `incomplete-${this.#marked.pop() as Index}`));
     }
   }
 
-  /** Writes the marker file first, and deletes the values at a later tick. */
+  /** Asks the other nodes, then writes the marker file, and deletes the values at a later tick. */
   #makeRoom(): void {
-    const { directory: { snapshots }, log } = this.#context;
+    const { directory: { snapshots }, log, raft } = this.#context;
+    const { index: beyond, count } = this.#confirmed;
+    if (beyond !== raft.status.last.index || count < CONFIRMATIONS.count) {
+      return void this.#confirm();
+    }
     const index = snapshots.latest()?.position.index ?? 0;
     const marker = `incomplete-${index}` as const;
     if (!this.#marked.includes(index)) this.#marked.push(index);
@@ -85,19 +90,25 @@ export class ReplacedValues {
   }
 
   /**
-   * Whether this node is full and ahead of its log, and reaches a majority without itself. A node that
-   * is away may not know what is committed, and could then not give this one a snapshot.
+   * Asks whether a majority of other nodes knows of commits beyond this log. A next leader that did
+   * not could neither give this node a snapshot, nor commit anything without it.
    */
-  get #isCovered(): boolean {
-    const { applier, fullDisk, links, raft, self } = this.#context;
-    if (!fullDisk.isFull || applier.lastCommand <= raft.status.last.index) return false;
-    const { voters } = raft.membership;
-    return voters.filter(({ id }) => id !== self && links.isUp(id)).length >=
-      majority(voters.length);
+  async #confirm(): Promise<void> {
+    const { clock, cluster, raft, self } = this.#context;
+    if (clock.now() < this.#confirmAt) return;
+    this.#confirmAt = Infinity;
+    const [{ voters }, { index }] = [raft.membership, raft.status.last];
+    const others = voters.filter(({ id }) => id !== self);
+    const answers = await Promise.all(others.map(({ id }) => cluster.ask(id)));
+    const knowing = answers.filter((status) => (status?.commit ?? 0) > index).length;
+    const before = this.#confirmed.index === index ? this.#confirmed.count : 0;
+    this.#confirmed = { index, count: knowing >= majority(voters.length) ? before + 1 : 0 };
+    this.#confirmAt = clock.now() + CONFIRMATIONS.intervalMs;
   }
 
   get #wouldMakeRoom(): boolean {
-    const { applier, directory, snapshots, space } = this.#context;
+    const { applier, directory, fullDisk, raft, snapshots, space } = this.#context;
+    if (!fullDisk.isFull || applier.lastCommand <= raft.status.last.index) return false;
     const [stored, { files }] = [directory.snapshots.valueFiles(), applier.kv];
     if (!snapshots.isIdle || stored.size === 0) return false;
     const unused = stored.values().filter((file) => !files.uses(file));
