@@ -1,7 +1,12 @@
 /** `keva revert`: shows what going back to a moment would change, asks, and does it. */
 
 import { limits, printedKey } from "../../base/mod.ts";
-import { type KevaClient, KevaError, type RevertAnswer } from "../../client/mod.ts";
+import {
+  type Difference,
+  type KevaClient,
+  KevaError,
+  type RevertAnswer,
+} from "../../client/mod.ts";
 import type { Context } from "../context.ts";
 import { connect } from "../connect/connect.ts";
 import { CommandError, describeError, usageError } from "../error.ts";
@@ -81,12 +86,12 @@ export function revertCommand(context: Context) {
         since,
         until: await client.revision({ at: options.from }),
       };
-      const { count, all, isPartlyDone, givesLease } = await show(context, client, {
+      const { count, all, ended, isPartlyDone, givesLease } = await show(context, client, {
         job,
         keysMax: dryRun ? Infinity : SHOWN_KEYS_MAX,
       });
       if (count === 0) {
-        if (isPartlyDone) return stdout.write(DONE_ALREADY);
+        if (isPartlyDone && all === 0) return stdout.write(DONE_ALREADY);
         const hint = selection.key && all === 0
           ? " For all keys that begin with it, add --prefix."
           : "";
@@ -107,7 +112,14 @@ export function revertCommand(context: Context) {
         await ask(`${question} in several transactions. Clients will see the states between them.`);
         done = await revert(context, client, { job, inParts: true }) as RevertAnswer;
       }
-      report(context, { ...job, leased: givesLease }, done);
+      const missed = done.reverted < count ? await countEnded(client, job) - ended : 0;
+      if (missed === 0 || done.reverted > 0) report(context, { ...job, leased: givesLease }, done);
+      if (missed > 0) {
+        throw new CommandError(
+          "not reverted, because the earlier item has expired or lost its lease meanwhile: " +
+            `${keyCountText(missed)}; --dry-run shows which`,
+        );
+      }
     });
 }
 
@@ -117,6 +129,8 @@ type Shown = {
   /** The number of keys that the revert changes, and that with the keys that stay as they are. */
   readonly count: number;
   readonly all: number;
+  /** The number of keys whose earlier item has ended. */
+  readonly ended: number;
   /** Whether a key has its earlier item again already. It is neither shown nor counted. */
   readonly isPartlyDone: boolean;
   /** Whether the revert puts a key into a lease. */
@@ -130,10 +144,11 @@ async function show(
   { job, keysMax }: { readonly job: Job; readonly keysMax: number },
 ): Promise<Shown> {
   const [{ stdout }, zone] = [context, context.timeZone()];
-  let [count, all, isPartlyDone, givesLease] = [0, 0, false, false];
+  let [count, all, ended, isPartlyDone, givesLease] = [0, 0, 0, false, false];
   for await (const difference of client.diff({ ...job, values: true })) {
     const { key, before, after } = difference;
     const kept = difference.kept === "leased" && job.leased ? undefined : difference.kept;
+    if (hasEnded(difference)) ended++;
     // A revert in parts would find this conflict only after writing its earlier parts.
     const later = kept === undefined ? difference.afterwards : undefined;
     if (later === "changed") {
@@ -151,7 +166,17 @@ async function show(
     await stdout.send(kept ? keptLine(key, kept) : differenceLines(reversed, zone));
   }
   if (all > keysMax) stdout.write(`… and ${all - keysMax} more; --dry-run shows all.\n`);
-  return { count, all, isPartlyDone, givesLease };
+  return { count, all, ended, isPartlyDone, givesLease };
+}
+
+async function countEnded(client: KevaClient, job: Job): Promise<number> {
+  let count = 0;
+  for await (const difference of client.diff(job)) if (hasEnded(difference)) count++;
+  return count;
+}
+
+function hasEnded({ kept }: Difference): boolean {
+  return kept === "expired" || kept === "leaseEnded";
 }
 
 async function confirm({ readLine }: Context, question: string): Promise<void> {

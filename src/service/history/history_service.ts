@@ -227,7 +227,7 @@ export class HistoryService {
     return permission.recheck();
   }
 
-  /** Calls `use` with readers of both revisions and the newest. It returns null if one of them has failed. */
+  /** Calls `use` with the readers of a comparison. It returns null if one of them has failed. */
   async #compare<T extends { readonly next: Uint8Array | null }>(
     caller: Caller,
     { keys, since, until, after }: Span & { readonly keys: KeyOrRange },

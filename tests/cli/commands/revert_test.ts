@@ -193,6 +193,19 @@ Deno.test("an import that fails half way says how to undo what it has stored", (
     assert.equal((await keva("get app/a")).stdout.trim(), "right");
   }));
 
+Deno.test("a revert fails if an item that it has shown ends before the answer", () =>
+  withKeva(async (keva, client) => {
+    const { id: lease } = await client.grantLease(600_000);
+    await client.put("app/a", "right");
+    const { revision } = await client.put("app/b", "right", { lease });
+    for (const key of ["app/a", "app/b"]) await client.put(key, "wrong");
+    const answer = () => client.revokeLease(lease).then(() => "y");
+    const { exit, stdout, stderr } = await keva(`revert app/ --to ${revision}`, { answer });
+    assert.match(stdout, /\+ app\/b right .*\nReverted 1 key/);
+    assert.match(stderr, /^to undo .*\nkeva: not reverted, because .*: 1 key; /);
+    assert.equal(exit, 1);
+  }));
+
 Deno.test("a revert in parts says so, and can be continued after a failure", () =>
   withLimits({ revertKeysMax: 2 }, () =>
     withKeva(async (keva, client) => {
