@@ -173,13 +173,14 @@ async function importChanges(
     return stdout.write(`${counts} (dry run; nothing was stored)\n`);
   }
   const revisions: number[] = [];
+  const progress = { revisions, isInDoubt: false };
   const target = { prefix, flags: options };
   await runInterruptibly(
     context,
     "some changes may be stored; run it again to store the rest",
-    (signal) => store(client, changes, { signal, onStored: (one) => revisions.push(one) }),
+    (signal) => store(client, changes, { signal, progress }),
   ).catch((error) => {
-    throw withUndo(error, target, writesAt(revisions));
+    throw withUndo(error, target, { ...writesAt(revisions), isOpenEnded: progress.isInDoubt });
   });
   const parts = revisions.length > 1 ? `, in ${revisions.length} transactions` : "";
   const when = revisions.length === 0 ? "" : ` (revision ${revisions.at(-1)}${parts})`;
@@ -206,19 +207,26 @@ async function importItems(context: Context, options: ImportOptions): Promise<vo
     warn(context, warning);
   });
   const items: SourceItem[] = [];
-  let written: Written | undefined;
+  let written = writesAt([]);
+  let folder: Uint8Array | undefined;
   let [expired, leased] = [0, false];
   const put = async ({ key, value, ...about }: ExportedItem, place: string) => {
     const isExpired = (about.expiresMs ?? Infinity) <= context.ports.clock.wallTime();
     if (isExpired) expired++;
     if (dryRun) return items.push({ key, value, ...about, place, isExpired });
-    const { revision } = await client.put(key, value, about);
+    folder = sharedFolder(folder ?? key, key);
     leased ||= about.lease !== undefined;
-    return written = withWrite(written, key, revision);
+    const { revision } = await client.put(key, value, about);
+    const { first, last, count } = written;
+    return written = {
+      first: Math.min(first || revision, revision),
+      last: Math.max(last, revision),
+      count: count + 1,
+    };
   };
   const undo = (): [Target, Writes] => [
-    { prefix: written?.prefix ?? EMPTY, leased, flags: options },
-    { ...written ?? writesAt([]), isOpenEnded: expired > 0 },
+    { prefix: folder ?? EMPTY, leased, flags: options },
+    { ...written, isOpenEnded: expired > 0 || importer.doubtful > 0 },
   ];
   const importer = new ItemImporter({ put, parallel, counter, reader, dryRun });
   try {
@@ -259,20 +267,6 @@ async function withoutEndedLeases(
 
 function warnOfEndedLeases(context: Context, count: number): void {
   if (count > 0) warn(context, `left out, because the lease has ended: ${itemCountText(count)}`);
-}
-
-/** `prefix` is the folder that has all stored keys. */
-type Written = Writes & { readonly prefix: Uint8Array };
-
-function withWrite(written: Written | undefined, key: Uint8Array, revision: number): Written {
-  const { prefix = key, first = revision, last = revision, count = 0 } = written ?? {};
-  const folder = sharedFolder(prefix, key);
-  return {
-    prefix: folder,
-    first: Math.min(first, revision),
-    last: Math.max(last, revision),
-    count: count + 1,
-  };
 }
 
 function sharedFolder(one: Uint8Array, other: Uint8Array): Uint8Array {

@@ -120,11 +120,14 @@ function endText({ lease, expiresMs }: SourceItem): string {
   return expiresMs === undefined ? "permanent" : `until ${timeText(expiresMs)}, without a lease`;
 }
 
+/** The revisions of the stored transactions, and whether a further one may be stored. */
+export type Progress = { readonly revisions: number[]; isInDoubt: boolean };
+
 /** Stores the changes in as few transactions as the cluster accepts. */
 export async function store(
   client: KevaClient,
   changes: readonly Change[],
-  { signal, onStored }: { readonly signal: AbortSignal; onStored(revision: number): void },
+  { signal, progress }: { readonly signal: AbortSignal; readonly progress: Progress },
 ): Promise<void> {
   // The longest value goes first, so that nothing is stored if the cluster refuses it. Deletions go
   // last, so that a renamed key is never missing.
@@ -136,10 +139,11 @@ export async function store(
     signal.throwIfAborted();
     const { batch, bytes } = nextBatch(queue, done, bytesMax);
     try {
-      onStored(await storeBatch(client, batch));
+      progress.revisions.push(await storeBatch(client, batch));
       done += batch.length;
     } catch (error) {
       if (!(error instanceof KevaError)) throw error;
+      progress.isInDoubt = error.effect === "unknown";
       // The size of a request is a setting of the node, which a client learns only from a refusal.
       if (error.status === 413 && batch.length > 1) bytesMax = bytes / 2;
       else throw failure(error, { batch, done, total: queue.length });

@@ -24,13 +24,13 @@ type ImporterOptions = {
 export class ItemImporter {
   /** The number of items that were left out, because their lease has ended. */
   leaseEnded = 0;
+  /** The number of writes that returned an error, but may have taken effect. */
+  doubtful = 0;
   readonly #options: ImporterOptions;
   readonly #writes = new Set<Promise<void>>();
   /** The pending write of each key, so that items with the same key are stored in file order. */
   readonly #keys = new Map<string, Promise<void>>();
   #started = 0;
-  /** The number of writes that returned an error, but may have taken effect. */
-  #doubtful = 0;
   #failure: { readonly number: number; readonly message: string } | null = null;
 
   constructor(options: ImporterOptions) {
@@ -96,7 +96,7 @@ export class ItemImporter {
     } catch (error) {
       if (!(error instanceof KevaError)) throw error;
       if (error.code === "leaseMissing") return void this.leaseEnded++;
-      if (error.effect === "unknown") this.#doubtful++;
+      if (error.effect === "unknown") this.doubtful++;
       this.#failed(number, `${place}: ${describeError(error, false).text}`);
     }
   }
@@ -112,8 +112,8 @@ export class ItemImporter {
     const { items } = this.#options.counter;
     const stored = `${message}\nstored ${itemCountText(items)}`;
     const again = "run it again, which stores these items again";
-    if (this.#doubtful > 0) {
-      return new CommandError(`${stored}, and maybe ${this.#doubtful} more; ${again}`);
+    if (this.doubtful > 0) {
+      return new CommandError(`${stored}, and maybe ${this.doubtful} more; ${again}`);
     }
     if (items === 0 || this.#options.dryRun) {
       return new CommandError(`${message}\nnothing was stored`);

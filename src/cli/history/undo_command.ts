@@ -32,7 +32,7 @@ export type Writes = {
   readonly first: number;
   readonly last: number;
   readonly count: number;
-  /** Whether they cause further changes, so that the undo must include later ones. */
+  /** Whether further changes may belong to them, so that the undo must include later ones. */
   readonly isOpenEnded?: boolean;
 };
 
