@@ -77,7 +77,9 @@ export function restoreCommand(context: Context) {
         asConfigured: options.asConfigured === true,
         afterRevision: options.afterRevision,
       });
-      context.stdout.write(resultText(context, config, restored));
+      context.stdout.write(
+        resultText(context, config, { ...restored, afterRevision: options.afterRevision }),
+      );
     });
 }
 
@@ -92,13 +94,21 @@ function checkHasConfig(context: Context, flags: NodeSelectionFlags, backup: str
   );
 }
 
-function resultText(context: Context, config: Config, restored: RestoredMoment): string {
+function resultText(
+  context: Context,
+  config: Config,
+  restored: RestoredMoment & { readonly afterRevision: number | undefined },
+): string {
   const { self: { identity: self }, cluster: { name }, workingDirectory } = config;
-  const { size, revision, founders, returning, leftOut, moment } = restored;
+  const { size, revision, founders, returning, leftOut, moment, afterRevision } = restored;
   const path = printableText(workingDirectory);
   const members = [...founders, ...returning];
   const others = members.filter((id) => id !== self);
   const lacksKey = usesNodeKeys(config) && !hasKeyFile(context, keyPath(config));
+  const again = (moment ? `with --at ${moment.revision}` : "the same file") +
+    (afterRevision === undefined
+      ? ""
+      : ` ${moment ? "and" : "with"} --after-revision ${afterRevision}`);
   const lines = [
     founders.includes(self)
       ? `Restored ${itemCountText(size)} to ${path}, for ${self} of the new cluster ${name}.`
@@ -123,9 +133,7 @@ function resultText(context: Context, config: Config, restored: RestoredMoment):
       printableText(keyPath(config))
     }, or the others will not know it.`,
     others.length > 0 &&
-    `Restore ${moment ? `with --at ${moment.revision}` : "the same file"} for ${
-      others.join(", ")
-    } too, then start all nodes.`,
+    `Restore ${again} for ${others.join(", ")} too, then start all nodes.`,
   ];
   return lines.flatMap((line) => line === false ? [] : [`${line}\n`]).join("");
 }
