@@ -22,7 +22,7 @@ import {
 import { itemCountText, ProgressCounter } from "../io/counter.ts";
 import { ImportItemParser, ITEM_ENCODINGS, type ItemEncoding } from "../formats/foreign_items.ts";
 import { openInput } from "../io/input.ts";
-import { runInterruptibly } from "../io/interruption.ts";
+import { abortableChunks, runInterruptibly } from "../io/interruption.ts";
 import { type ExportedItem, ITEM_LINE_BYTES_MAX } from "../formats/item_line.ts";
 import { readJsonValues } from "../formats/json_values.ts";
 import { permissionError } from "../history/permission.ts";
@@ -103,6 +103,7 @@ export function importCommand(context: Context) {
     });
 }
 
+const PARTLY_STORED = "some changes may be stored; run it again to store the rest";
 const NEEDS_PREFIX =
   'say where the keys go, as with --prefix app/, or with --prefix "" for the top';
 
@@ -177,7 +178,7 @@ async function importChanges(
   const target = { prefix, flags: options };
   await runInterruptibly(
     context,
-    "some changes may be stored; run it again to store the rest",
+    PARTLY_STORED,
     (signal) => store(client, changes, { signal, progress }),
   ).catch((error) => {
     throw withUndo(error, target, { ...writesAt(revisions), isOpenEnded: progress.isInDoubt });
@@ -200,7 +201,6 @@ async function importItems(context: Context, options: ImportOptions): Promise<vo
   const { chunks, sizeBytes } = openInput(context, { file, missing });
   const verb = dryRun ? "read" : "stored";
   const counter = new ProgressCounter(context, { verb, bytesTotal: sizeBytes });
-  const lines = readLines(counter.count(chunks), ITEM_LINE_BYTES_MAX);
   const client = await connect(context, options);
   const reader = new ImportItemParser(encoding, (warning) => {
     counter.clear();
@@ -230,7 +230,10 @@ async function importItems(context: Context, options: ImportOptions): Promise<vo
   ];
   const importer = new ItemImporter({ put, parallel, counter, reader, dryRun });
   try {
-    await importer.run(readJsonValues(lines, ITEM_LINE_BYTES_MAX));
+    await runInterruptibly(context, dryRun ? "nothing was stored" : PARTLY_STORED, (signal) => {
+      const lines = readLines(abortableChunks(counter.count(chunks), signal), ITEM_LINE_BYTES_MAX);
+      return importer.run(readJsonValues(lines, ITEM_LINE_BYTES_MAX), signal);
+    });
   } catch (error) {
     // A file of items may have any name, so the name counts only if the file has none.
     const isConfiguration = named === "env" || named === "yaml" || named === "toml";

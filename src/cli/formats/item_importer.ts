@@ -42,12 +42,13 @@ export class ItemImporter {
     return this.#started > 0;
   }
 
-  async run(values: AsyncIterable<JsonValueWithLineNumber>): Promise<void> {
+  /** After `signal`, it starts no write, and throws when the running ones have ended. */
+  async run(values: AsyncIterable<JsonValueWithLineNumber>, signal: AbortSignal): Promise<void> {
     try {
       for await (const { line, value } of values) {
         const items = this.#options.reader.read(value);
         if (!items.ok) this.#failed(this.#started, `line ${line}: ${items.error}`);
-        else await this.#startAll(line, items.value);
+        else await this.#startAll(line, items.value, signal);
         if (this.#options.dryRun && this.#options.counter.bytes > limits.configurationBytesMax) {
           throw new CommandError(
             `--dry-run takes at most ${bytesText(limits.configurationBytesMax)}`,
@@ -65,8 +66,13 @@ export class ItemImporter {
     if (this.#failure !== null) throw this.#explained(this.#failure.message);
   }
 
-  async #startAll(line: number, items: readonly ExportedItem[]): Promise<void> {
+  async #startAll(
+    line: number,
+    items: readonly ExportedItem[],
+    signal: AbortSignal,
+  ): Promise<void> {
     for (const [at, item] of items.entries()) {
+      signal.throwIfAborted();
       const place = items.length === 1 ? `line ${line}` : `line ${line}, item ${at + 1}`;
       await this.#start({ item, place, number: this.#started++ });
       if (this.#failure !== null) return;

@@ -3,7 +3,7 @@
  * it waits for a pipe or a disk, and at once on the second signal.
  */
 
-import type { SignalName, Timer } from "../../base/mod.ts";
+import { type SignalName, type Timer, unlessAborted } from "../../base/mod.ts";
 import { KevaError } from "../../client/mod.ts";
 import type { Context } from "../context.ts";
 import { CommandError, EXIT_FAILED } from "../error.ts";
@@ -50,6 +50,19 @@ export async function runInterruptibly<T>(
   } finally {
     timer?.cancel();
     stopListening();
+  }
+}
+
+/** Throws as soon as `signal` is aborted, because the next chunk of a pipe may never come. */
+export async function* abortableChunks(
+  chunks: AsyncIterable<Uint8Array>,
+  signal: AbortSignal,
+): AsyncGenerator<Uint8Array, void, void> {
+  const iterator = chunks[Symbol.asyncIterator]();
+  try {
+    for (let next; !(next = await unlessAborted(iterator.next(), signal)).done;) yield next.value;
+  } finally {
+    if (!signal.aborted) await iterator.return?.();
   }
 }
 

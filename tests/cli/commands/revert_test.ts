@@ -193,6 +193,23 @@ Deno.test("an import that fails half way says how to undo what it has stored", (
     assert.equal((await keva("get app/a")).stdout.trim(), "right");
   }));
 
+Deno.test("an import that is interrupted while it waits for input says how to undo it", () =>
+  withCluster(async (cluster) => {
+    const client = clientOf(cluster);
+    async function* chunks() {
+      yield utf8('{"key":"app/a","value":"wrong"}\n'.padEnd(100_000, "\n"));
+      await new Promise(() => {});
+    }
+    const fetch: Fetch = (url, init) => cluster.node("n1").fetch(url, init);
+    const given = world({ args: ["import", "--endpoints", "n1:2"], overrides: { fetch } });
+    Object.assign(given.context.stdin, { chunks });
+    const running = run(given.context);
+    await until("the item is stored", async () => await client.get("app/a") !== null);
+    given.raise("SIGINT");
+    assert.equal(await running, 1);
+    assert.match(given.stderr(), /interrupted; .*\n.*to undo revision \d+: keva revert app\/ /);
+  }));
+
 Deno.test("a revert fails if an item that it has shown ends before the answer", () =>
   withKeva(async (keva, client) => {
     const { id: lease } = await client.grantLease(600_000);
