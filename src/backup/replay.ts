@@ -7,10 +7,11 @@
 
 import { err, ok, printableText, type Result, timeText } from "../base/mod.ts";
 import {
-  confusingStep,
   describeUnreadable,
   type KvState,
   loadSnapshotData,
+  misdatingStep,
+  repeatingStep,
   type SnapshotData,
   type TimeJump,
   type WantedTime,
@@ -149,10 +150,10 @@ class Replay {
     if (!steps.ok) return steps;
     const refusal = (step: TimeJump) =>
       err(confusionText(step, target.timeMs, this.#options.files));
-    const repeating = confusingStep(steps.value, target);
+    const repeating = repeatingStep(steps.value, target);
     if (repeating !== undefined) return refusal(repeating);
     const replayed = await this.#applyUpTo(target);
-    const misdating = confusingStep(steps.value, target, this.#next);
+    const misdating = this.#next && misdatingStep(steps.value, target.timeMs, this.#next);
     return misdating === undefined ? replayed : refusal(misdating);
   }
 

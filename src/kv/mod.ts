@@ -36,7 +36,12 @@ export type { NeededValues } from "./commands/needed_values.ts";
 export { keysReadBy } from "./commands/read_keys.ts";
 export type { Cursor, StoredChange } from "./history/change_block.ts";
 export type { FoundBlock } from "./history/history.ts";
-export { confusingStep, revisionAtTime, type WantedTime } from "./history/revision_at_time.ts";
+export {
+  misdatingStep,
+  repeatingStep,
+  revisionAtTime,
+  type WantedTime,
+} from "./history/revision_at_time.ts";
 export { type ChangeSearch, searchChanges } from "./history/search.ts";
 export type {
   Change,

@@ -10,7 +10,7 @@ type State = {
   readonly timeSetting: { readonly reversals?: readonly TimeJump[] | undefined };
 };
 
-/** Why there is no such revision. A jump is a step back, as `confusingStep` finds it. */
+/** Why there is no such revision. A jump is the step back that makes the time unclear. */
 export type TimeFault = "forgotten" | "unreadable" | TimeJump;
 
 /**
@@ -19,19 +19,25 @@ export type TimeFault = "forgotten" | "unreadable" | TimeJump;
  */
 export type WantedTime = { readonly timeMs: number; readonly isAge?: boolean | undefined };
 
-/**
- * The step back because of which `timeMs` does not name one moment. `next` is the first write with a
- * later time. If a clock that was ahead has dated it, it may really have been earlier.
- */
-export function confusingStep(
+/** The step back after which the time has occurred again, or across which an age reaches. */
+export function repeatingStep(
   reversals: readonly TimeJump[],
   { timeMs, isAge }: WantedTime,
-  next?: { readonly revision: Revision; readonly timeMs: number },
+): TimeJump | undefined {
+  return reversals.findLast(({ fromMs, toMs }) => timeMs <= fromMs && (isAge || timeMs >= toMs));
+}
+
+/**
+ * `next` is the first write that is dated after `timeMs`. Finds a step back which shows that the clock
+ * was ahead at that write, so far that it was really made by `timeMs`.
+ */
+export function misdatingStep(
+  reversals: readonly TimeJump[],
+  timeMs: number,
+  next: { readonly revision: Revision; readonly timeMs: number },
 ): TimeJump | undefined {
   return reversals.findLast(({ revision, fromMs, toMs }) =>
-    next === undefined
-      ? timeMs <= fromMs && (isAge || timeMs >= toMs)
-      : next.revision <= revision && next.timeMs > toMs && next.timeMs - (fromMs - toMs) <= timeMs
+    next.revision <= revision && next.timeMs > toMs && next.timeMs - (fromMs - toMs) <= timeMs
   );
 }
 
@@ -44,7 +50,7 @@ export async function revisionAtTime(
   const last = reversals.at(-1);
   const isSinceLast = isAge && last !== undefined && timeMs >= last.toMs;
   const steps = reversals.filter(({ revision }) => revision > history.floor);
-  const reversal = confusingStep(steps, { timeMs, isAge });
+  const reversal = repeatingStep(steps, { timeMs, isAge });
   if (reversal !== undefined && !isSinceLast) return err(reversal);
   const after = isSinceLast ? last.revision : 0;
   const isLater = (revision: Revision, atMs: number) => revision > after && atMs > timeMs;
@@ -72,7 +78,7 @@ export async function revisionAtTime(
     (at) => !isLater(block.revision(at), block.timeMs(at)),
   );
   const next = at < block.length && { revision: block.revision(at), timeMs: block.timeMs(at) };
-  const misdating = next && confusingStep(steps, { timeMs }, next);
+  const misdating = next && misdatingStep(steps, timeMs, next);
   if (misdating) return err(misdating);
   const revision = next ? next.revision - 1 : stored?.revision ?? applied;
   return revision < history.floor ? err("forgotten") : ok(revision);
