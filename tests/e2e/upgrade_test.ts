@@ -69,16 +69,18 @@ for (const { commit, level } of RELEASES) {
       }
 
       const last = new Load({ nodes, ledger, random, perSecond: 200 });
-      await upgrade(
-        cluster,
-        null,
-        RegExp(`has format version ${level}\\.[^]*All nodes have the new version`),
-      );
-      await upgrade(
-        cluster,
-        "finish",
-        RegExp(`^The upgrade is finished: .* version ${LEVELS.max}`),
-      );
+      if (level < LEVELS.max) {
+        await upgrade(
+          cluster,
+          null,
+          RegExp(`has format version ${level}\\.[^]*All nodes have the new version`),
+        );
+        await upgrade(
+          cluster,
+          "finish",
+          RegExp(`^The upgrade is finished: .* version ${LEVELS.max}`),
+        );
+      }
       await upgrade(
         cluster,
         null,
@@ -97,7 +99,9 @@ for (const { commit, level } of RELEASES) {
       }
     },
   );
+}
 
+for (const { commit } of RELEASES.filter(({ level }) => level < LEVELS.max)) {
   clusterTest(
     `an upgrade is finished only with all nodes, and ${commit} refuses the data afterwards`,
     { needs: releaseNeeds(commit) },

@@ -5,10 +5,12 @@ import { fileOf, findRuntime, type Runtime } from "../../../tools/runtime.ts";
 import { type Need, need, NPM_REGISTRY, succeeds } from "../../support/needs.ts";
 
 /** The versions from which a cluster can be upgraded, oldest first. */
-export const RELEASES = [{ commit: "09c01e0", level: 1 }, { commit: "40b597a", level: 2 }, {
-  commit: "363d2f9",
-  level: 3,
-}] as const;
+export const RELEASES = [
+  { commit: "09c01e0", level: 1 },
+  { commit: "40b597a", level: 2 },
+  { commit: "363d2f9", level: 3 },
+  { commit: "d692573", level: 4 },
+] as const;
 
 const runtime = await findRuntime();
 
