@@ -7,9 +7,18 @@ import manifest from "../package.json" with { type: "json" };
 import { bundle, BUNDLE_INPUTS, MAIN_MODULE } from "./bundle.ts";
 import { taskFlags } from "./command_line.ts";
 import { libraryOf, writeLauncher } from "./launcher.ts";
-import { FLAGS, PERMISSIONS } from "./npm/deno_options.js";
+import { FLAGS, PERMISSIONS, V8_FLAG_OF_DENO_2_7, withV8Flag } from "./npm/deno_options.js";
 import { fingerprint, restrictUmask, ROOT } from "./paths.ts";
-import { describe, fileOf, findRuntime, noRuntimeError, waysToBinary } from "./runtime.ts";
+import {
+  compilerOf,
+  describe,
+  fileOf,
+  findRuntime,
+  noRuntimeError,
+  type Runtime,
+  versionsOf,
+  waysToBinary,
+} from "./runtime.ts";
 
 const USAGE = `deno task build [--official-only | --third-party-runtime] [--target TRIPLE]
 
@@ -69,11 +78,12 @@ export async function buildBinary(options: BuildOptions = {}): Promise<string> {
   if (await isCurrent(output, wanted)) return output;
 
   const startMs = performance.now();
-  const denort = runtime.kind === "none" ? undefined : await fileOf(runtime);
-  const files = await bundle(ROOT, "main.ts", { shortNames: true });
+  const compiler = runtime.kind === "none" ? undefined : await compilerFor(runtime);
+  const denoVersion = versionsOf(runtime).deno;
+  const files = await bundle(ROOT, "main.ts", { shortNames: true, denoVersion });
   await remove(output);
-  if (runtime.kind === "none") await writeLauncher(output, { files, flags: DENO_FLAGS });
-  else await compile(output, { files, target, denort });
+  if (compiler === undefined) await writeLauncher(output, { files, flags: DENO_FLAGS });
+  else await compile(output, { files, target, compiler });
   const canRun = target === Deno.build.target;
   if (canRun) await tryOut(output, runtime.kind === "given");
   await Deno.writeTextFile(stampOf(output), await stamp(output, wanted));
@@ -110,9 +120,17 @@ export function checkTarget(target: string | undefined): void {
   }
 }
 
-type Parts = { files: Map<string, Uint8Array>; target: string; denort: string | undefined };
+type Compiler = { deno: string; denort: string | undefined; flags: string[] };
 
-async function compile(output: string, { files, target, denort }: Parts): Promise<void> {
+async function compilerFor(runtime: Runtime): Promise<Compiler> {
+  const isOld = versionsOf(runtime).deno.startsWith("2.7.");
+  const flags = isOld ? withV8Flag(DENO_FLAGS, V8_FLAG_OF_DENO_2_7) : DENO_FLAGS;
+  return { denort: await fileOf(runtime), deno: await compilerOf(runtime), flags };
+}
+
+type Parts = { files: Map<string, Uint8Array>; target: string; compiler: Compiler };
+
+async function compile(output: string, { files, target, compiler }: Parts): Promise<void> {
   const directory = await Deno.makeTempDir({ prefix: "keva-build-" });
   try {
     for (const [name, content] of files) {
@@ -120,14 +138,14 @@ async function compile(output: string, { files, target, denort }: Parts): Promis
       await Deno.utime(`${directory}/${name}`, 0, 0); // The binary contains this time.
     }
     const maps = files.keys().filter((name) => name.endsWith(".map"));
-    const { success } = await new Deno.Command(Deno.execPath(), {
+    const { success } = await new Deno.Command(compiler.deno, {
       // A binary has no folder of its own, so it would cache compiled code in the shared /tmp.
-      args: ["compile", "--no-code-cache", ...DENO_FLAGS]
+      args: ["compile", "--no-code-cache", ...compiler.flags]
         .concat(...maps.map((name) => ["--include", name]))
         .concat("--target", target, "--output", output, MAIN_MODULE),
       cwd: directory,
       clearEnv: true,
-      env: compileEnvironment(denort),
+      env: compileEnvironment(compiler.denort),
       signal: AbortSignal.timeout(COMPILE_TIMEOUT_MS),
     }).spawn().status;
     if (!success) throw new Error("deno compile failed; its message is above.");

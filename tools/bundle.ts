@@ -100,6 +100,8 @@ export type BundleOptions = {
    * library has to keep them, because its users see them.
    */
   readonly shortNames?: boolean;
+  /** The version of Deno that the licences name, if it is not the pinned one. */
+  readonly denoVersion?: string;
 };
 
 /** Modules, source maps and licences by name. They do not depend on the location of `root`. */
@@ -115,7 +117,7 @@ export async function bundle(
 export async function bundleWithPackages(
   root: string,
   entry: string,
-  { shortNames = false }: BundleOptions = {},
+  { shortNames = false, denoVersion }: BundleOptions = {},
 ): Promise<{ files: Map<string, Uint8Array>; packages: BundledPackage[] }> {
   const pageInputs: string[] = [];
   try {
@@ -144,7 +146,7 @@ export async function bundleWithPackages(
       logLevel: "warning",
     });
     const packages = packagesOf(root, usedInputs(result.metafile).concat(pageInputs));
-    const licenses = licensesOf([...packages, denoPackage(root)]);
+    const licenses = licensesOf([...packages, denoPackage(root, denoVersion)]);
     const files = new Map(
       result.outputFiles.map(({ path, text, contents }) => [
         basename(path),

@@ -4,7 +4,7 @@
  */
 
 import { MAIN_MODULE } from "./bundle.ts";
-import { FOREIGN_VARIABLES, FORMER_PREFIX, variablesFor } from "./npm/deno_options.js";
+import { FOREIGN_VARIABLES, FORMER_PREFIX, variablesFor, withV8Flag } from "./npm/deno_options.js";
 
 /** The folder that belongs to the launcher at `path`. */
 export function libraryOf(path: string): string {
@@ -38,7 +38,7 @@ export async function writeLauncher(
  * a module, so it is told to compile all of them. That saves a sixth of a node's start, for 5 MiB.
  */
 function script(common: readonly string[]): string {
-  const flags = common.map((flag) => flag.startsWith("--v8-flags=") ? `${flag},--no-lazy` : flag);
+  const flags = withV8Flag(common, "--no-lazy");
   const variables = Object.entries(variablesFor(flags))
     .map(([name, value]) => `export ${name}='${value}'`);
   const former = [...FOREIGN_VARIABLES, "DENO_DIR", ...Object.keys(variablesFor(flags))]

@@ -28,9 +28,10 @@ export function packagesOf(root: string, inputs: readonly string[]): BundledPack
   return distinct([...folders].map((folder) => packageIn(`${root}/${folder}`)));
 }
 
-/** The runtime, which is part of every build of the program. */
-export function denoPackage(root: string): BundledPackage {
-  return packageIn(`${root}/node_modules/deno`);
+/** The runtime, which is part of every build of the program. By default it has the pinned version. */
+export function denoPackage(root: string, version?: string): BundledPackage {
+  const pinned = packageIn(`${root}/node_modules/deno`);
+  return { ...pinned, version: version ?? pinned.version };
 }
 
 /** Sorted, and each version of a package once. */

@@ -20,7 +20,7 @@ export const LONG_FILES: Readonly<Record<string, number>> = {
   "tests/e2e/release_test.ts": 100,
   "tests/e2e/upgrade_test.ts": 90,
   "tests/e2e/deploy_test.ts": 100,
-  "tests/embedding/newest_deno_test.ts": 80,
+  "tests/embedding/other_denos_test.ts": 80,
   "tests/e2e/members_test.ts": 80,
   "tests/e2e/tls_test.ts": 80,
   "tests/e2e/expiry_test.ts": 70,

@@ -143,7 +143,7 @@ testWith(
 
       // A changed copy in the cache does not count.
       await Deno.mkdir(`${root}/dist/.cache`, { recursive: true });
-      await Deno.writeTextFile(`${root}/dist/.cache/denort-${Deno.version.deno}`, "changed");
+      await Deno.writeTextFile(`${root}/dist/.cache/denort-2.7.14`, "changed");
       for (const ask of [() => build(["--third-party-runtime"]), () => build([], allowed)]) {
         assert.match((await ask()).text, /Cannot download \S+ from the npm registry/);
         await Deno.remove(`${root}/npm-was-called`);

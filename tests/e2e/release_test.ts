@@ -6,16 +6,21 @@ import { ROOT } from "../../tools/paths.ts";
 import { writeArchive } from "../../tools/release/archive.ts";
 import { writeDeb } from "../../tools/release/debian.ts";
 import { findRuntime } from "../../tools/runtime.ts";
-import { machineNeed, program, succeeds, testWith } from "../support/needs.ts";
+import { machineNeed, need, program, succeeds, testWith } from "../support/needs.ts";
 import { freePorts } from "../support/ports.ts";
 import { clusterTest } from "./support/cluster.ts";
 import { assertManualIsWhole, purlsInSbom } from "./support/packages.ts";
 import { output, printed, RunningProcess } from "./support/process.ts";
-import { RUNTIME } from "./support/release.ts";
 import { copyTree } from "./support/tree.ts";
 
 const NAME = `keva-${manifest.version}`;
-const DENO_PURL = `pkg:github/denoland/deno@v${manifest.dependencies.deno}`;
+const DENO_PURL = "pkg:github/denoland/deno@v";
+
+const runtime = await findRuntime();
+const RUNTIME = need(
+  "a single binary: DENORT_BIN, or KEVA_THIRD_PARTY_RUNTIME=1",
+  () => runtime.kind !== "none",
+);
 
 /** A release and lintian each take minutes on a busy machine. */
 const SLOW_MS_MAX = 900_000;
@@ -76,6 +81,7 @@ testWith("archives and packages are reproducible, name their runtime, and have a
     assert.match(control, /^Depends: libc6 \(>= 2\.27\)/m);
     const origins = await shell(directory, `cat ${NAME}-*/BUILD.txt deb/usr/share/doc/*/BUILD.txt`);
     assert.equal((control + origins).match(/a third-party runtime/g)?.length, 4);
+    assert.equal(origins.match(/\(Deno 2\.7\.14\)/g)?.length, 3);
     for (
       const [root, manual] of [
         [`${NAME}-x86_64-pc-windows-msvc`, ""],
@@ -86,7 +92,7 @@ testWith("archives and packages are reproducible, name their runtime, and have a
       const folder = `${directory}/${root}${manual}`;
       await shell(folder, `diff -r deploy/monitoring "${ROOT}/deploy/monitoring"`);
       assertManualIsWhole(`${directory}/${root}`, folder);
-      assert.deepEqual(await purlsInSbom(folder), ["pkg:npm/%40a/b@1.0.0", DENO_PURL]);
+      assert.deepEqual(await purlsInSbom(folder), ["pkg:npm/%40a/b@1.0.0", `${DENO_PURL}2.7.14`]);
     }
   } finally {
     await Deno.remove(directory, { recursive: true });
@@ -165,8 +171,11 @@ async function assertSbomFitsArchive(files: string): Promise<void> {
   const folder = `${NAME}-${Deno.build.target}`;
   const compare = `cmp ${folder}.cdx.json ${folder}/SBOM.cdx.json`;
   const sum = await shell(files, `tar -xf ${folder}.tar.gz; ${compare}; sha256sum ${folder}/keva`);
-  const { metadata } = JSON.parse(Deno.readTextFileSync(`${files}/${folder}.cdx.json`));
+  const { metadata, components } = JSON.parse(Deno.readTextFileSync(`${files}/${folder}.cdx.json`));
   assert.equal(metadata.component.hashes[0].content, sum.split(" ")[0]);
+  // The binary itself must have the versions that are claimed for it.
+  const { version, components: [v8] } = components.at(-1);
+  await shell(`${files}/${folder}`, `grep -qF Deno/${version} keva; grep -qF ${v8.version} keva`);
 
   const purls = await purlsInSbom(`${files}/${folder}`);
   const { commander, preact } = manifest.devDependencies;
@@ -185,7 +194,7 @@ async function release(root: string): Promise<string> {
   await Deno.mkdir(`${ROOT}/dist/.cache`, { recursive: true });
   await Deno.symlink(`${ROOT}/dist/.cache`, `${root}/dist/.cache`);
   const args = ["task", "release", "--target", Deno.build.target];
-  if ((await findRuntime()).kind === "third-party") {
+  if (runtime.kind === "third-party") {
     const env = { KEVA_THIRD_PARTY_RUNTIME: "1" };
     const { code, stderr } = await output(Deno.execPath(), { args, cwd: root, env });
     assert.equal(code, 1, "the variable is not enough for a release");

@@ -1,7 +1,7 @@
 /** What the flags of the program make V8 do. */
 
 import assert from "node:assert/strict";
-import { FLAGS } from "../../tools/npm/deno_options.js";
+import { FLAGS, withV8Flag } from "../../tools/npm/deno_options.js";
 import { LINUX, testWith } from "../support/needs.ts";
 
 /** Takes 12 GiB of buffers, which cost no memory because nothing is written to them. */
@@ -14,7 +14,7 @@ const PROGRAM = `
   }`;
 
 testWith("Full collections become rarer as the buffers grow beyond 8 GiB", [LINUX], async () => {
-  const flags = FLAGS.map((flag) => flag.replace("--v8-flags=", "--v8-flags=--trace-gc,"));
+  const flags = withV8Flag(FLAGS, "--trace-gc");
   const args = ["run", ...flags, `data:text/javascript,${encodeURIComponent(PROGRAM)}`];
   const { code, stdout } = await new Deno.Command(Deno.execPath(), { args }).output();
   const count = new TextDecoder().decode(stdout).split("Mark-Compact").length - 1;

@@ -17,9 +17,11 @@ const HEAP_FLAGS = "--max-old-space-size=4096,--max-semi-space-size=8" +
  * to load would grow with the square of the data. Buffers then count towards a global limit, near which V8
  * does nothing but collect. It is raised from twice the heap limit to 4 TiB.
  */
-const BUFFER_FLAGS = "--external-memory-accounted-in-global-limit" +
-  ",--external-memory-max-growing-factor=1.04" +
+const BUFFER_FLAGS = "--external-memory-max-growing-factor=1.04" +
   ",--enforce-global-heap-limit,--maximum-global-heap-limit-factor=1024";
+
+/** The V8 of Deno 2.7 needs this for the flags above. Later ones always do it, and refuse the flag. */
+export const V8_FLAG_OF_DENO_2_7 = "--external-memory-accounted-in-global-limit";
 
 /**
  * For `deno compile` and `deno run`. No file in the working directory configures Deno. The datagram
@@ -27,6 +29,15 @@ const BUFFER_FLAGS = "--external-memory-accounted-in-global-limit" +
  */
 export const FLAGS = ["--quiet", "--no-config", "--no-lock", "--no-check", "--no-prompt"]
   .concat("--unstable-net", `--v8-flags=${HEAP_FLAGS},${BUFFER_FLAGS}`);
+
+/**
+ * Adds a flag of V8 to the flags of Deno.
+ * @param {readonly string[]} flags
+ * @param {string} added
+ */
+export function withV8Flag(flags, added) {
+  return flags.map((flag) => flag.startsWith("--v8-flags=") ? `${flag},${added}` : flag);
+}
 
 /**
  * Permissions cannot be limited to certain files, addresses and variables, because these depend on the

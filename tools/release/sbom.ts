@@ -5,17 +5,18 @@ import manifest from "../../package.json" with { type: "json" };
 import lock from "../../package-lock.json" with { type: "json" };
 import { type BundledPackage, denoPackage, distinct } from "../licenses.ts";
 import { ROOT } from "../paths.ts";
+import { describe, type Runtime, versionsOf } from "../runtime.ts";
 import { commitTime, type File } from "./staging.ts";
 
 export type Contents = {
   readonly name: string;
   readonly type: "application" | "library";
   readonly packages: readonly BundledPackage[];
-  /** For a binary: its platform, its bytes, and where the runtime in it has come from. */
+  /** For a binary: its platform, its bytes, and the runtime in it. */
   readonly binary?: {
     readonly target: string;
     readonly bytes: Uint8Array;
-    readonly origin: string;
+    readonly runtime: Runtime;
   };
   /** Whether npm installs Deno with it. */
   readonly dependsOnDeno?: boolean;
@@ -28,7 +29,7 @@ export async function sbomFile(contents: Contents): Promise<File> {
   const { name, type, binary } = contents;
   const deno = denoPackage(ROOT);
   const runtime = binary !== undefined
-    ? [embeddedRuntime(deno, binary.origin)]
+    ? [embeddedRuntime(deno, binary.runtime)]
     : contents.dependsOnDeno
     ? [{ ...npmComponent(deno), type: "platform" }]
     : [];
@@ -74,16 +75,15 @@ function npmComponent({ name, version, license }: BundledPackage): Component {
   };
 }
 
-/** The build runs on the pinned version of Deno, so its V8 is that of the binary. */
-function embeddedRuntime({ name, version, license }: BundledPackage, origin: string): Component {
+function embeddedRuntime({ name, license }: BundledPackage, runtime: Runtime): Component {
+  const { deno: version, v8 } = versionsOf(runtime);
   const purl = `pkg:github/denoland/deno@v${version}`;
-  const v8 = Deno.version.v8.replace(/-.*/, "");
   return {
     type: "platform",
     "bom-ref": purl,
     name,
     version,
-    description: `denort: ${origin}`,
+    description: `denort: ${describe(runtime)}`,
     licenses: licenses(license),
     purl,
     components: [{

@@ -57,5 +57,5 @@ async function watch(): Promise<void> {
 }
 
 function rest(): Promise<undefined> {
-  return new Promise((resolve) => setTimeout(resolve, 25));
+  return new Promise((resolve) => setTimeout(() => resolve(undefined), 25));
 }

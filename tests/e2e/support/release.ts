@@ -1,7 +1,7 @@
 /** Builds the binary of a released version from the history of this repository. */
 
 import { ROOT } from "../../../tools/paths.ts";
-import { fileOf, findRuntime, type Runtime } from "../../../tools/runtime.ts";
+import { fileOf, findRuntime, type Runtime, variableFor } from "../../../tools/runtime.ts";
 import { type Need, need, NPM_REGISTRY, succeeds } from "../../support/needs.ts";
 
 /** The versions from which a cluster can be upgraded, oldest first. */
@@ -12,11 +12,13 @@ export const RELEASES = [
   { commit: "d692573", level: 4 },
 ] as const;
 
-const runtime = await findRuntime();
+/** The version that all these releases pin. Each is compiled by that Deno, and needs its runtime. */
+const DENO = "2.7.14";
 
-/** What a test needs to compile a single binary. */
-export const RUNTIME = need(
-  "a single binary: DENORT_BIN, or KEVA_THIRD_PARTY_RUNTIME=1",
+const runtime = await findRuntime({ deno: DENO });
+
+const RUNTIME = need(
+  `a single binary of Deno ${DENO}: ${variableFor(DENO)}, or KEVA_THIRD_PARTY_RUNTIME=1`,
   () => runtime.kind !== "none",
 );
 

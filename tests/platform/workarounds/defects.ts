@@ -40,6 +40,8 @@ function hangs(promise: Promise<unknown>): Promise<boolean> {
 
 const DEFECTS: Record<string, () => boolean | Promise<boolean>> = {
   async acceptStops() {
+    // Otherwise Deno sets up its signals a little later, and panics for lack of descriptors.
+    Deno.addSignalListener("SIGTERM", () => Deno.exit(1));
     const server = net.createServer().on("error", () => {});
     const address = await listen(server);
     const accepted = new Promise((resolve) => server.on("connection", resolve));
