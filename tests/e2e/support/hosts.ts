@@ -19,7 +19,8 @@ export const IPV6 = machineNeed(
 export const DNSMASQ = program("dnsmasq (Debian: dnsmasq-base)", "dnsmasq", "--version");
 
 export class Hosts {
-  readonly #prefix = `keva-${Deno.pid}-`;
+  static #networks = 0;
+  readonly #prefix = `keva-${Deno.pid}-${Hosts.#networks++}-`;
   readonly #names: string[] = [];
   readonly #processes: RunningProcess[] = [];
   /** Programs on the hosts see its `resolv.conf` instead of that of this machine. */
@@ -49,6 +50,11 @@ export class Hosts {
     // Without `nodad`, an IPv6 address cannot be used during its first second.
     const rest = address.includes(":") ? "/64 dev eth nodad" : "/24 dev eth";
     await this.#ip(name, `address add ${address}${rest}`);
+  }
+
+  /** The link of a disconnected host stays up, so its packets vanish without an error. */
+  async setConnected(name: string, isConnected: boolean): Promise<void> {
+    await this.#ip("switch", `link set dev ${name} ${isConnected ? "master bridge" : "nomaster"}`);
   }
 
   start(name: string, ...command: string[]): RunningProcess {

@@ -25,10 +25,10 @@ const OVERLAY_OF_ROOT = machineNeed("this user to mount an overlay of /", () => 
   return works;
 });
 
-const MACHINES = [ROOT_USER, BASH, CURL, ...HOSTS, OVERLAY_OF_ROOT];
+export const MACHINES = [ROOT_USER, BASH, CURL, ...HOSTS, OVERLAY_OF_ROOT];
 
-const NAMES = ["host1", "host2", "host3", "laptop"];
-const addressOf = (name: string) => `10.0.0.${NAMES.indexOf(name) + 1}`;
+const NAMES = ["host1", "host2", "host3", "laptop", "app1", "app2"];
+export const addressOf = (name: string) => `10.0.0.${NAMES.indexOf(name) + 1}`;
 
 /** Variables and the directory last from one command to the next, as in one terminal. */
 const SHELL = `exec 2>&1; set -a -o pipefail; cd; [ ! -e /run/shell ] || . /run/shell; cd "$PWD"
@@ -38,12 +38,21 @@ const ENVIRONMENT = ["HOME=/root", "PATH=/usr/local/bin:/usr/sbin:/usr/bin:/sbin
 /** `text` has standard output and standard error, as a terminal shows them. */
 export type Result = { readonly code: number; readonly text: string };
 
+export type MachinesOptions = {
+  /** Folders that all machines share: the path on the machines, and the real one. */
+  readonly mounts?: Readonly<Record<string, string>>;
+  /** Gets each command. By default they are printed. */
+  readonly log?: (line: string) => void;
+};
+
 export class Machine {
   readonly name: string;
   readonly #pid: number;
   readonly #started: RunningProcess[] = [];
+  readonly #log: (line: string) => void;
 
-  constructor(name: string, pid: number) {
+  constructor(name: string, pid: number, { log = console.log }: MachinesOptions) {
+    this.#log = log;
     this.name = name;
     this.#pid = pid;
   }
@@ -63,16 +72,20 @@ export class Machine {
   async try(command: string): Promise<Result> {
     const startedAt = performance.now();
     const { code, stdout, stderr } = await output("nsenter", { args: this.#enter(command) });
-    console.log(
+    this.#log(
       `${this.name}$ ${command.slice(0, 100)}  # ${Math.round(performance.now() - startedAt)} ms`,
     );
     return { code, text: textOf(stdout) + stderr };
   }
 
   /** Runs a command in another terminal. */
-  start(command: string): RunningProcess {
-    console.log(`${this.name}$ ${command.slice(0, 100)} &`);
-    const process = new RunningProcess("nsenter", { args: this.#enter(command), ownGroup: true });
+  start(command: string, onLine?: (line: string) => void): RunningProcess {
+    this.#log(`${this.name}$ ${command.slice(0, 100)} &`);
+    const process = new RunningProcess("nsenter", {
+      args: this.#enter(command),
+      ownGroup: true,
+      onLine,
+    });
     this.#started.push(process);
     return process;
   }
@@ -119,8 +132,10 @@ export class Machine {
 export class Machines {
   readonly #hosts: Hosts;
   readonly #booted = new Map<string, Machine>();
+  readonly #options: MachinesOptions;
 
-  constructor(directory: string) {
+  constructor(directory: string, options: MachinesOptions = {}) {
+    this.#options = options;
     const names = NAMES.map((name) => `${addressOf(name)} ${name}\n`).join("");
     Deno.writeTextFileSync(`${directory}/hosts`, `127.0.0.1 localhost\n${names}`);
     Deno.writeTextFileSync(`${directory}/resolv.conf`, "");
@@ -132,12 +147,17 @@ export class Machines {
     assert.ok(NAMES.includes(name), `there is no machine ${name}`);
     if (!this.#booted.has(name)) {
       await this.#hosts.add(name, addressOf(name));
-      const boot = [`${import.meta.dirname}/machine/boot`, name, BINARY, UNIT];
+      const mounts = Object.entries(this.#options.mounts ?? {}).flat();
+      const boot = [`${import.meta.dirname}/machine/boot`, name, BINARY, UNIT, ...mounts];
       const process = this.#hosts.start(name, "unshare", ...NAMESPACES, ...boot);
       await process.line(/^booted$/);
-      this.#booted.set(name, new Machine(name, process.pid));
+      this.#booted.set(name, new Machine(name, process.pid, this.#options));
     }
     return this.#booted.get(name) as Machine;
+  }
+
+  setConnected({ name }: Machine, isConnected: boolean): Promise<void> {
+    return this.#hosts.setConnected(name, isConnected);
   }
 
   get booted(): Machine[] {

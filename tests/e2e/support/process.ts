@@ -14,6 +14,8 @@ export type ProcessOptions = {
   readonly user?: number | undefined;
   /** Whether to create a process group, for {@link RunningProcess.signalGroup}. */
   readonly ownGroup?: boolean;
+  /** Gets each line of a {@link RunningProcess} when it arrives. */
+  readonly onLine?: ((line: string) => void) | undefined;
 };
 
 /** Older lines are dropped, so that a long log does not fill the memory. */
@@ -26,8 +28,10 @@ export class RunningProcess {
   readonly lines: string[] = [];
   #ending: Ending | null = null;
   readonly #child: Deno.ChildProcess;
+  readonly #onLine: ProcessOptions["onLine"];
 
   constructor(command: string, options: ProcessOptions) {
+    this.#onLine = options.onLine;
     this.#child = new Deno.Command(command, commandOptions(options)).spawn();
     this.pid = this.#child.pid;
     if (options.stdin !== undefined) void feed(this.#child.stdin, options.stdin);
@@ -54,7 +58,11 @@ export class RunningProcess {
 
   /** Sends a signal to all processes of the group, as Ctrl-C in a terminal does. */
   signalGroup(name: Deno.Signal): void {
-    if (this.isRunning) Deno.kill(-this.pid, name);
+    try {
+      if (this.isRunning) Deno.kill(-this.pid, name);
+    } catch (error) {
+      if (!(error instanceof Deno.errors.NotFound)) throw error; // They have just ended.
+    }
   }
 
   /** Sends SIGKILL, and waits for the end. */
@@ -98,6 +106,7 @@ export class RunningProcess {
       const lines = (rest + chunk).split("\n");
       rest = lines.pop() as string;
       this.lines.push(...lines);
+      for (const line of lines) this.#onLine?.(line);
       if (this.lines.length > LINES_MAX) this.lines.splice(0, LINES_MAX / 2);
     }
     if (rest !== "") this.lines.push(rest);

@@ -1,0 +1,29 @@
+/** Counts with compare-and-swap, and watches the counter, in the database that the argument names. */
+
+/// <reference lib="deno.unstable" />
+
+import { INSTANCE, ok, repeat, report, ROUND_MS } from "./report.ts";
+
+const kv = await Deno.openKv(Deno.args[0]);
+const key = ["count", INSTANCE];
+
+let written = 0;
+repeat(ROUND_MS, async () => {
+  const entry = await kv.get<number>(key);
+  const count = entry.value ?? 0;
+  if (count < written) report("wrong", `read ${count} after writing ${written}`);
+  const result = await kv.atomic().check(entry).set(key, count + 1).commit();
+  if (!result.ok) throw new Error("a check has failed, although nobody else writes this key");
+  written = count + 1;
+  ok("write");
+});
+
+let seen = 0;
+repeat(ROUND_MS, async () => {
+  for await (const [{ value }] of kv.watch<[number]>([key])) {
+    if ((value ?? 0) < seen) report("wrong", `the watch went back from ${seen} to ${value}`);
+    seen = value ?? 0;
+    ok("watch");
+  }
+  throw new Error("the watch has ended");
+});

@@ -1,0 +1,165 @@
+/** What happens to a cluster in the rehearsal: the routine of the manual, and failures. */
+
+import { pause } from "../../support/wait.ts";
+import type { InUse } from "../in_use/in_use.ts";
+import { KevaStore } from "../in_use/keva_store.ts";
+import { PATRONI } from "../in_use/programs.ts";
+import { addressOf, type Machine } from "../support/machines.ts";
+
+export type Event = {
+  readonly name: string;
+  readonly isPlanned: boolean;
+  readonly run: (cluster: InUse) => Promise<void>;
+};
+
+/** Takes a node out of service, or brings it back. */
+type Outage = (cluster: InUse, node: Machine, isOut: boolean) => Promise<void>;
+
+/** Longer than every lease, so that a program which stays with the node loses its own. */
+const OUTAGE_MS = 35_000;
+/** The longest lease, with the time that its next holder may need to notice a silent node. */
+const TAKEOVER_MS = 75_000;
+/** How long the programs run without the nodes after a loss of power. */
+const HEAD_START_MS = 10_000;
+/** An operator takes at least this long from one node to the next. */
+const BETWEEN_NODES_MS = 5_000;
+
+const drained: Outage = ({ store }, node, isOut) => store.setDrained(node, isOut);
+const killed: Outage = ({ store }, node, isOut) => isOut ? store.kill(node) : store.start(node);
+const frozen: Outage = ({ store }, node, isOut) => store.setFrozen(node, isOut);
+const cutOff: Outage = ({ site }, node, isOut) => site.machines.setConnected(node, !isOut);
+
+export const UPGRADE = planned("upgrade", upgrade);
+const RESTART = planned("rolling restart", restart);
+const FROZEN_FAILOVER = failure("failover, frozen", (cluster) => failOver(cluster, frozen));
+
+export const EVENTS: readonly Event[] = [
+  UPGRADE,
+  planned("long drain", eachNode(drained)),
+  RESTART,
+  planned("replace nodes", (cluster) => inTurn(cluster, (node) => cluster.store.replace(node))),
+  planned("rotate CA", rotateCa),
+  planned("rotate tokens", rotateTokens),
+  planned("provision again", provideAgain),
+  failure("node killed", eachNode(killed)),
+  failure("node frozen", eachNode(frozen)),
+  failure("node cut off", eachNode(cutOff)),
+  failure("failover, killed", (cluster) => failOver(cluster, killed)),
+  FROZEN_FAILOVER,
+  failure("failover, cut off", (cluster) => failOver(cluster, cutOff)),
+  failure("power loss", losePower),
+];
+
+export const SHORT_EVENTS: readonly Event[] = [
+  planned("long drain", (cluster) => takeOut(cluster, nodeOfPatroni(cluster, "primary"), drained)),
+  RESTART,
+  FROZEN_FAILOVER,
+];
+
+/** Waits until all nodes and applications work. */
+export async function settle({ store, applications }: InUse): Promise<void> {
+  await store.healthy();
+  await pause(BETWEEN_NODES_MS);
+  await Promise.all(applications.map((application) => application.recovered()));
+}
+
+function planned(name: string, run: Event["run"]): Event {
+  return { name, isPlanned: true, run };
+}
+
+function failure(name: string, run: Event["run"]): Event {
+  return { name, isPlanned: false, run };
+}
+
+/** Going through all nodes meets the leader, and the node of every connection. */
+async function inTurn(cluster: InUse, step: (node: Machine) => Promise<void>): Promise<void> {
+  for (const [at, node] of cluster.site.nodes.entries()) {
+    if (at > 0) await settle(cluster);
+    await step(node);
+  }
+}
+
+function eachNode(outage: Outage): Event["run"] {
+  return (cluster) => inTurn(cluster, (node) => takeOut(cluster, node, outage));
+}
+
+async function takeOut(cluster: InUse, node: Machine, outage: Outage): Promise<void> {
+  await outage(cluster, node, true);
+  await pause(OUTAGE_MS);
+  await outage(cluster, node, false);
+}
+
+function restart(cluster: InUse): Promise<void> {
+  return inTurn(cluster, async (node) => {
+    await cluster.store.stop(node);
+    await cluster.store.start(node);
+  });
+}
+
+async function upgrade(cluster: InUse): Promise<void> {
+  const { site, store } = cluster;
+  if (!(store instanceof KevaStore)) return await restart(cluster);
+  await inTurn(cluster, (node) => store.upgrade(node));
+  await store.healthy();
+  await site.laptop.run("keva upgrade finish");
+}
+
+/** Only new connections show whether a program has valid certificates, so the nodes restart too. */
+async function rotateCa(cluster: InUse): Promise<void> {
+  if (cluster.store instanceof KevaStore) await cluster.store.rotateCa(() => reload(cluster, "ca"));
+  else await reload(cluster, "ca");
+  await restart(cluster);
+}
+
+async function rotateTokens(cluster: InUse): Promise<void> {
+  if (cluster.store instanceof KevaStore) {
+    await cluster.store.rotateTokens(() => reload(cluster, "token"));
+  } else await reload(cluster, "token");
+  await pause(OUTAGE_MS);
+}
+
+async function provideAgain(cluster: InUse): Promise<void> {
+  if (cluster.store instanceof KevaStore) await cluster.store.provideAgain();
+  await restart(cluster);
+}
+
+async function reload({ applications }: InUse, renewed: "ca" | "token"): Promise<void> {
+  await Promise.all(applications.map((application) => application.reload(renewed)));
+}
+
+/** The leading instance of every application dies with a node, and the other has to take over. */
+async function failOver(cluster: InUse, outage: Outage): Promise<void> {
+  const node = nodeOfPatroni(cluster, "standby");
+  await outage(cluster, node, true);
+  await Promise.all(cluster.applications.map(async (application) => {
+    if (application.leader) await application.stop(application.leader, "SIGKILL");
+    if ((await application.undoneWithin(TAKEOVER_MS)).includes("lead")) {
+      application.witness.add({ kind: "stuck", text: "no instance has taken over" });
+    }
+  }));
+  await outage(cluster, node, false);
+  for (const application of cluster.applications) application.start();
+}
+
+async function losePower(cluster: InUse): Promise<void> {
+  const { site, store, applications } = cluster;
+  await Promise.all(site.nodes.map((node) => cutOff(cluster, node, true)));
+  await Promise.all([
+    ...applications.map((application) => application.kill()),
+    ...site.nodes.map((node) => store.kill(node).then(() => site.dropUnsynced(node))),
+  ]);
+  for (const application of applications) application.start();
+  await pause(HEAD_START_MS);
+  await Promise.all(
+    site.nodes.map((node) => cutOff(cluster, node, false).then(() => store.start(node))),
+  );
+}
+
+/** Patroni stays with one node, while most other programs use all of them. */
+function nodeOfPatroni({ site, applications }: InUse, role: "primary" | "standby"): Machine {
+  const patroni = applications.find(({ program }) => program === PATRONI);
+  const server = site.servers.find((one) => (one === patroni?.leader) === (role === "primary"));
+  const log = server && patroni?.logOn(server);
+  const host = log?.match(/(?<=Selected new etcd server https:\/\/)[^:]+/g)?.at(-1);
+  return site.nodes.find(({ name }) => host === name || host === addressOf(name)) ?? site.nodes[0]!;
+}
