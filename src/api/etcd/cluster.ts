@@ -1,7 +1,6 @@
 /** The methods of etcd's Cluster and Maintenance services that describe the cluster. */
 
 import { err, ok } from "../../base/mod.ts";
-import { NO_CREDENTIALS } from "../../service/mod.ts";
 import type { UnaryHandler } from "../grpc/method.ts";
 import { refusal } from "../http/errors.ts";
 import { authorization } from "./auth.ts";
@@ -15,8 +14,8 @@ import { buildResponseHeader, numericMemberId } from "./responses.ts";
 export const VERSION = { etcdserver: "3.5.33", etcdcluster: "3.5.0" } as const;
 
 /**
- * Lists the members. The client Patroni calls this before it logs in, so a caller without
- * credentials gets a single member with the address that it connected to, which reveals nothing.
+ * Lists the members. As in etcd this needs no credentials, because Patroni and etcdctl ask before
+ * they log in. Strangers get only what a client needs to connect.
  */
 export const memberList: UnaryHandler<messages.Empty, typeof messages.MEMBERS_RESPONSE> = (
   _request,
@@ -29,23 +28,18 @@ export const memberList: UnaryHandler<messages.Empty, typeof messages.MEMBERS_RE
     fingerprint,
     authorization: authorization(request),
   });
-  const overview = caller.ok ? service.members.overview(caller.value) : caller;
-  if (!overview.ok) {
-    const host = request.header("host");
-    if (overview.error.detail !== NO_CREDENTIALS.detail || !host) return overview;
-    const { cluster_id, member_id } = buildResponseHeader(service);
-    const only = { ID: member_id, name: "keva", clientURLs: [`${scheme}://${host}`] };
-    return ok({ header: { cluster_id, member_id }, members: [only] });
-  }
+  const listed = service.members.roster();
+  if (!listed.ok) return listed;
+  const isKnown = caller.ok && service.members.overview(caller.value).ok;
   const { origin } = service.position;
-  const members = overview.value.members.map(({ id, role, peerAddress, clientAddress }) => ({
+  const members = listed.value.map(({ id, role, peerAddress, clientAddress }) => ({
     ID: numericMemberId(origin, id),
     name: id,
-    peerURLs: [`keva://${peerAddress}`],
+    peerURLs: isKnown ? [`keva://${peerAddress}`] : [],
     clientURLs: [`${scheme}://${clientAddress}`],
     isLearner: role !== "voter",
   }));
-  return ok({ header: buildResponseHeader(service), members });
+  return ok({ header: buildResponseHeader(service, isKnown ? undefined : 0), members });
 };
 
 export const status: UnaryHandler<messages.Empty, typeof messages.STATUS_RESPONSE> = (

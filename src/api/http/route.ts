@@ -31,7 +31,7 @@ export type Route = {
   readonly description: string;
   /**
    * The permission that the caller needs, which the service checks. `public` routes need no
-   * credentials, and reveal nothing about keys, values or members. `own` routes are open to every
+   * credentials, and reveal nothing about keys or values. `own` routes are open to every
    * authenticated caller.
    */
   readonly permission: Action | "public" | "own";

@@ -64,6 +64,12 @@ export class MemberService {
     return replica.outage === null ? ok(replica.memberList()) : err(readFailure(replica.outage));
   }
 
+  /** The members, for a protocol whose clients ask for them before they log in. */
+  roster(): Result<MemberList["members"], ServiceError> {
+    const outage = this.#checkOutage();
+    return outage === null ? ok(this.#options.replica.memberList().members) : err(outage);
+  }
+
   /**
    * The members and the state of this node, as clients of etcd need them to connect. Every known
    * caller may ask.

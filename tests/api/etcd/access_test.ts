@@ -79,13 +79,14 @@ etcdTest("a password is not needed where all may read", {}, async (etcd) => {
   );
 });
 
-accessTest("a stranger gets only the address that it knows", async ({ ann, nobody }) => {
-  const { header, members } = await nobody.call("Cluster/MemberList", {});
-  assert.deepEqual(members.map(({ peerURLs, clientURLs }) => [peerURLs, clientURLs]), [[[], [
-    "http://n1",
-  ]]]);
-  assert.equal(header.revision, 0);
-  assert.equal((await ann.call("Cluster/MemberList", {})).members[0]?.name, "n1");
+accessTest("a stranger gets all members, without peer addresses", async ({ ann, nobody }) => {
+  const known = (await ann.call("Cluster/MemberList", {})).members;
+  assert.equal(known[0]?.peerURLs.length, 1);
+  for (const stranger of [nobody, nobody.with({ token: "outdated" })]) {
+    const { header, members } = await stranger.call("Cluster/MemberList", {});
+    assert.deepEqual(members, known.map((member) => ({ ...member, peerURLs: [] })));
+    assert.equal(header.revision, 0);
+  }
 });
 
 accessTest("ranges and counts leave out hidden items, also in the past", async ({ ann, root }) => {
