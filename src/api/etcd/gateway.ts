@@ -76,7 +76,7 @@ export function jsonUnary<In extends Schema, Out extends Schema>(
     const reply = input.ok ? await run(input.value, call) : input;
     if ("ok" in reply) return await unaryResponse(route.output, reply);
     const response = reply.reply.then((late) => unaryResponse(route.output, late));
-    return deferredResponse({ response, end: reply.end });
+    return { ...deferredResponse({ response, end: reply.end }), keepsConnection: true };
   });
 }
 
@@ -122,7 +122,8 @@ function streamOf<Out extends Schema>(
     end: () => messages.end?.(),
     heldBytes: () => messages.heldBytes?.() ?? lastBytes,
   };
-  return { status: 200, headers: { ...JSON_HEADERS, ...NO_PROXY_BUFFERING }, body: null, stream };
+  const headers = { ...JSON_HEADERS, ...NO_PROXY_BUFFERING };
+  return { status: 200, headers, body: null, stream, keepsConnection: true };
 }
 
 /** A streaming method. The body has one request per line, and each response is a line too. */
@@ -143,7 +144,7 @@ export function jsonStream<In extends Schema, Out extends Schema>(
     const messages = opened.value;
     if (messages.end !== undefined) return streamOf(route.output, messages);
     // This stream has no more responses than requests, so it is sent as an ordinary body. That
-    // keeps the connection reusable, and lets an error have an HTTP status.
+    // lets an error have an HTTP status.
     const answers = await messages.next();
     if (!answers.ok) return gatewayProblem(answers.error);
     const body = concat(
@@ -252,7 +253,7 @@ async function bodyOf<S extends Schema>(
   const source = new MessageEncoder(schema, message);
   const heldBytes = () => lengthOf(first) + source.heldBytes;
   const stream = { ...allOrNothingStream(all()), heldBytes };
-  return ok({ status: 200, headers: JSON_HEADERS, body: null, stream });
+  return ok({ status: 200, headers: JSON_HEADERS, body: null, stream, keepsConnection: true });
 }
 
 /** Decodes a request message from a JSON body. An empty body counts as `{}`. */

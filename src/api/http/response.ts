@@ -22,7 +22,7 @@ export type Response = {
     heldBytes(): number;
     readonly pieces: ResponseStream;
   };
-  /** Replaces `body` for a body of unknown length. HTTP/1.1 closes the connection after it. */
+  /** Replaces `body` for a body of unknown length. By default, HTTP/1.1 closes after it. */
   readonly stream?: ResponseStream;
   /** Replaces the whole response by one that may take any time, and holds no turn meanwhile. */
   readonly deferred?: DeferredResponse;
@@ -33,10 +33,15 @@ export type Response = {
    * cannot be trusted.
    */
   readonly close?: boolean;
+  /**
+   * Keep the connection after a `stream` or `deferred` response. Python's HTTP client gives up its
+   * handle of a socket that is going to close, so that a program cannot interrupt the response.
+   */
+  readonly keepsConnection?: boolean;
 };
 
 export type DeferredResponse = {
-  /** It has a plain `body`. HTTP/1.1 closes the connection after it. */
+  /** It has a plain `body`. By default, HTTP/1.1 closes the connection after it. */
   readonly response: Promise<Response>;
   /** Makes the response come soon, because the client has left or the node stops serving. */
   end(): void;

@@ -34,6 +34,7 @@ import type { RequestSender, ServerContext } from "../http/context.ts";
 import type { UnsentAnswer } from "../http/unsent_answers.ts";
 import type { AnswerCounter } from "../http/counters.ts";
 import type { HttpLimits } from "../http/limits.ts";
+import { HangUpWatch } from "./hang_up_watch.ts";
 import { RequestReader } from "./request_reader.ts";
 import {
   type DeferredResponse,
@@ -407,13 +408,15 @@ export class ServerConnection implements UnsentAnswer {
       answeredMs = this.#context.clock.now();
       counter.answered(response.countedStatus ?? response.status, answeredMs - startMs);
       this.#hold(pending[i] as Pending, response);
-      if (response.deferred !== undefined) return await this.#sendDeferred(response.deferred);
-      if (response.stream !== undefined) {
-        return await this.#sendStream(response, response.stream, { headOnly, minorVersion });
-      }
       const last = i === pending.length - 1 &&
         (this.#context.draining || this.#closesAfterResponse);
       const close = response.close === true || !keepAlive || last;
+      if (response.deferred !== undefined || response.stream !== undefined) {
+        const isKept = response.keepsConnection === true && !close && minorVersion > 0 &&
+          i === pending.length - 1 && !this.#reader.midRequest;
+        const connection = isKept ? null : "close";
+        return await this.#sendLong(response, { headOnly, connection, chunked: minorVersion > 0 });
+      }
       const connection = close ? "close" : minorVersion === 0 ? "keep-alive" : null;
       const sent = this.#write(response, { headOnly, connection });
       if (sent !== null) await sent;
@@ -427,38 +430,39 @@ export class ServerConnection implements UnsentAnswer {
     if (this.#closesAfterResponse && !this.#reader.midRequest) await this.#hangUp();
   }
 
-  /** Sends a streamed response, in chunks unless the client uses HTTP/1.0, and then closes. */
-  async #sendStream(
-    response: Response,
-    stream: ResponseStream,
-    { headOnly, minorVersion }: Pick<Pending, "headOnly" | "minorVersion">,
-  ): Promise<void> {
-    const chunked = minorVersion > 0;
-    this.#stream = stream;
-    if (headOnly || this.#over || this.#context.draining) stream.end();
-    this.#writer.writeHead(response, { headOnly, connection: "close", chunked });
+  /** Sends a streamed or deferred response, which ends early if the client leaves. */
+  async #sendLong(response: Response, framing: Required<Framing>): Promise<void> {
+    const { stream, deferred } = response;
+    const { headOnly, connection, chunked } = framing;
+    const source = this.#stream = stream ?? deferred as DeferredResponse;
+    if (headOnly || this.#over || this.#context.draining) source.end();
+    const client = new HangUpWatch(this.#read, () => source.end());
+    if ("response" in source) await this.#write(await source.response, { headOnly, connection });
+    else {
+      this.#writer.writeHead(response, framing);
+      await this.#send();
+      while (await this.#sendNextPiece(source, chunked)) this.#enter("serving");
+      if (chunked && !headOnly) this.#writer.writeChunk(EMPTY);
+    }
+    const isKept = connection === null && !this.#closesAfterResponse && client.expectRequest();
     await this.#send();
-    const hungUp = this.#untilHungUp(stream);
-    while (await this.#sendNextPiece(stream, chunked)) this.#enter("serving");
-    if (chunked && !headOnly) this.#writer.writeChunk(EMPTY);
-    await this.#closeAfter(hungUp);
-  }
-
-  async #sendDeferred(deferred: DeferredResponse): Promise<void> {
-    this.#stream = deferred;
-    if (this.#over || this.#context.draining) deferred.end();
-    const hungUp = this.#untilHungUp(deferred);
-    await this.#write(await deferred.response, { headOnly: false, connection: "close" });
-    await this.#closeAfter(hungUp);
-  }
-
-  /** Sends the rest of the last response, and waits for the client to close its side. */
-  async #closeAfter(hungUp: Promise<void>): Promise<void> {
-    this.#enter("lingering");
-    await this.#send();
+    if (isKept) return await this.#awaitRequest(client);
     await this.#connection.closeWrite();
-    await hungUp;
+    await client.next;
     this.close();
+  }
+
+  /** Returns to reading requests after a long response. `client` has begun the first read. */
+  async #awaitRequest(client: HangUpWatch): Promise<void> {
+    this.#stream?.end();
+    this.#stream = null;
+    for (const pending of this.#pending.splice(0).slice(-1)) this.#forget(pending);
+    this.#reader.release();
+    this.#enter("idle");
+    const bytes = await client.next;
+    if (bytes === null || this.#over) return this.close();
+    this.#reader.space().set(bytes);
+    this.#reader.received(bytes.length);
   }
 
   /**
@@ -487,19 +491,9 @@ export class ServerConnection implements UnsentAnswer {
     }
     this.#writer.beginChunk(bytes.length);
     await this.#sendWith(bytes);
-    this.#writer.endChunk(); // this line end can wait for the next write
-  }
-
-  /**
-   * Ends the stream when the client disconnects. Whatever the client sends until then is discarded.
-   */
-  async #untilHungUp(stream: Pick<ResponseStream, "end">): Promise<void> {
-    try {
-      while (await this.#read(DISCARDED) !== null) { /* dropped */ }
-    } catch {
-      // The connection broke, so the client is gone too.
-    }
-    stream.end();
+    // Some clients pass a chunk on only when they have its line end.
+    this.#writer.endChunk();
+    await this.#send();
   }
 
   /** Buffers a response, and sends the buffered responses if they have become large. */
