@@ -1,8 +1,11 @@
 /**
  * Keys, values and arguments as text for lists, messages and logs.
  *
- * A printed key can be pasted into any Keva command, in bash and zsh. A plain word is printed as it
- * is, other keys like `$'two words\n'`. Some keys cannot be an argument as they are: those that are
+ * A printed key can be pasted into any Keva command, in bash and zsh. A key that shells leave
+ * alone is printed as it is, because `xargs` and scripts do not remove quotes of this kind. Other
+ * keys look like `$'two words\n'`.
+ *
+ * Some keys cannot be an argument as they are: those that are
  * not UTF-8, have a zero byte, or look like an option or like this form. They are printed as
  * `"$'…'"`: the shell removes the double quotes, and Keva parses the rest.
  */
@@ -11,8 +14,17 @@ import { fromUtf8, latin1Text, utf8 } from "./bytes.ts";
 import { err, ok, type Result } from "./result.ts";
 import { printableText } from "./text.ts";
 
-/** Characters that shells interpret, such as quotes, globs, and a leading `=` in zsh. */
-const NEEDS_QUOTES = /[\p{C}\p{Z}\\'"$`;&|<>(){}[\]*?~!#^]|^=/u;
+/** Characters that a shell interprets in some place or with some option. */
+const HAS_SPECIAL_CHARACTER = /[\p{C}\p{Z}\\'"$`;&|<>(){}[\]*?~!#^]|^=/u;
+/** What is invisible, or what sh, bash or zsh change in an argument with their default options. */
+const CHANGED_BY_SHELLS = [
+  /[\p{C}\p{Z}\\'"`;&|<>()*?]|.\[|\[./u,
+  /^[#~]|^=./,
+  /\$[^/.,:%\]}]/,
+  /![^=]/,
+  // bash expands a tilde in every word that looks like an assignment.
+  /^[A-Za-z_]\w*\+?=(?:.*:)?~/,
+];
 const IS_NO_ARGUMENT = /^-|^"?\$'|\0/;
 /** Invisible characters, line breaks, terminal control characters, and the backslash. */
 const NEEDS_ESCAPE = /(?! )[\p{C}\p{Z}\\]/gu;
@@ -34,12 +46,31 @@ export function printedKey(key: Uint8Array): string {
   if (!text.ok || IS_NO_ARGUMENT.test(text.value)) {
     return `"$'${latin1Text(key).replace(NEEDS_ESCAPE_IN_QUOTES, byteEscape)}'"`;
   }
-  return NEEDS_QUOTES.test(text.value) ? withEscapes(text.value) : text.value;
+  return isChangedByShells(text.value) ? withEscapes(text.value) : text.value;
+}
+
+function isChangedByShells(word: string): boolean {
+  return HAS_SPECIAL_CHARACTER.test(word) &&
+    (CHANGED_BY_SHELLS.some((pattern) => pattern.test(word)) || hasActiveBraces(word));
+}
+
+/** Whether braces may enclose a list or a range, or the last one would end a block in zsh. */
+function hasActiveBraces(word: string): boolean {
+  const [first, last] = [word.indexOf("{"), word.lastIndexOf("}")];
+  // bash looks beyond a closing brace for the comma, as in `{a},b}`.
+  if (first >= 0 && last > first && /,|\.\./.test(word.slice(first, last))) return true;
+  if (!word.endsWith("}")) return false;
+  let depth = 0;
+  for (const char of word.slice(0, -1)) {
+    if (char === "{") depth++;
+    else if (char === "}" && depth > 0) depth--;
+  }
+  return depth === 0;
 }
 
 /** One argument of a command that users paste into a shell. */
 export function shellWord(text: string): string {
-  if (text !== "" && !NEEDS_QUOTES.test(text)) return text;
+  if (text !== "" && !HAS_SPECIAL_CHARACTER.test(text)) return text;
   // Plain quotes work in every shell, but would let control characters reach the terminal.
   return printableText(text) === text ? `'${text.replaceAll("'", "'\\''")}'` : withEscapes(text);
 }

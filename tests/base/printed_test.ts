@@ -65,48 +65,97 @@ const TEXTS = [
   ...["it's !!", "--all", "$'x'", `"$'x'"`, "$'a'b'"],
 ];
 
+const ZSH = program("zsh (Debian: zsh)", "zsh", "--version");
+
 /** Each reads its input as if it was typed, so that `!` is replaced too. */
-const SHELLS = [
-  { need: BASH, name: "bash", args: ["--norc", "-i"] },
-  {
-    need: program("zsh (Debian: zsh)", "zsh", "--version"),
-    name: "zsh",
-    args: ["-f", "-i", "-o", "extendedglob", "-o", "interactivecomments", "+o", "zle"],
-  },
-];
+const SHELLS = {
+  sh: ["-i"],
+  bash: ["--norc", "--noediting", "-i"],
+  zsh: ["-f", "-i", "-o", "interactivecomments", "+o", "zle"],
+};
 
-for (const { need, name, args } of SHELLS) {
-  /** The arguments that a program gets, in a directory in which patterns match. */
-  const pasted = async (words: readonly string[]): Promise<string[]> => {
-    const cwd = await Deno.makeTempDir();
-    try {
-      await Deno.writeTextFile(`${cwd}/ab`, "");
-      const streams = { stdin: "piped", stdout: "null", stderr: "null" } as const;
-      const options = { args, cwd, env: { HOME: cwd }, detached: true, ...streams };
-      const shell = new Deno.Command(name, options).spawn();
-      const lines = words.map((word) => `printf '%s\\0' ${word} >> .out\n`);
-      await new Blob(lines).stream().pipeTo(shell.stdin);
-      await shell.status;
-      return (await Deno.readTextFile(`${cwd}/.out`)).split("\0").slice(0, -1);
-    } finally {
-      await Deno.remove(cwd, { recursive: true });
+/** What a program gets for each word, where patterns match a file. Null if it is not one argument. */
+async function pasted(
+  name: keyof typeof SHELLS,
+  words: readonly string[],
+  flags: readonly string[] = [],
+): Promise<(string | null)[]> {
+  const cwd = await Deno.makeTempDir();
+  try {
+    await Deno.writeTextFile(`${cwd}/ab`, "");
+    const streams = { stdin: "piped", stdout: "null", stderr: "null" } as const;
+    const args = [...SHELLS[name], ...flags];
+    const options = { args, cwd, env: { HOME: cwd }, detached: true, ...streams };
+    const shell = new Deno.Command(name, options).spawn();
+    const show = `show() { [ $# = 2 ] && printf '%s %s\\0' "$1" "$2" >> .out; }\n`;
+    const lines = words.map((word, at) => `show ${at} ${word}\n`);
+    await new Blob([show + lines.join("")]).stream().pipeTo(shell.stdin);
+    await shell.status;
+    const got = words.map((): string | null => null);
+    for (const line of (await Deno.readTextFile(`${cwd}/.out`)).split("\0").slice(0, -1)) {
+      got[parseInt(line)] = line.slice(line.indexOf(" ") + 1);
     }
-  };
+    return got;
+  } finally {
+    await Deno.remove(cwd, { recursive: true });
+  }
+}
 
+const isPlain = (text: string) => printedKey(utf8(text)) === text;
+
+/** Words of the signs whose meaning depends on their place. */
+const WORDS = fc.sample(
+  fc.string({
+    unit: fc.constantFrom(..."ab1é/.,:=+-%@#~^!${}{}[]", "..", "a=", "root"),
+    minLength: 1,
+    maxLength: 7,
+  }),
+  5_000,
+);
+
+for (const [name, need] of [["bash", BASH], ["zsh", ZSH]] as const) {
   testWith(`a printed key can be pasted into ${name}`, [need], async () => {
     const binary = Uint8Array.of(0, 0xff, ...utf8("a b\\n\"$HOME`id`!'\n"));
-    const keys = [...TEXTS.map(utf8), utf8("a\0b"), binary];
-    const words = await pasted(keys.map(printedKey));
-    assert.deepEqual(words.map(keyOf), keys);
-    assert.deepEqual(words.filter((word) => word.startsWith("-")), [], "none is an option");
+    const keys = [...TEXTS, ...WORDS, "a\0b"].map(utf8).concat(binary).map(printedKey);
+    const words = await pasted(name, keys);
+    assert.deepEqual(keys.filter((key, at) => printedKey(keyOf(words[at] ?? "")) !== key), []);
+    assert.deepEqual(words.filter((word) => word?.startsWith("-")), [], "none is an option");
   });
 
   testWith(`an argument in a printed command can be pasted into ${name}`, [need], async () => {
-    const words = ["", ...TEXTS].map(shellWord);
+    const words = [...["", ...TEXTS].map(shellWord), shellPath("-a b")];
     assert.doesNotMatch(words.join(""), /\p{C}/u);
-    assert.deepEqual(await pasted([...words, shellPath("-a b")]), ["", ...TEXTS, "./-a b"]);
+    const flags = name === "zsh" ? ["-o", "extendedglob"] : [];
+    assert.deepEqual(await pasted(name, words, flags), ["", ...TEXTS, "./-a b"]);
   });
 }
+
+testWith("sh changes no key that is printed without quotes", [BASH], async () => {
+  const plain = [...TEXTS, ...WORDS].filter(isPlain);
+  assert.deepEqual(await pasted("sh", plain), plain);
+});
+
+testWith("a sign is quoted only in a place where a shell changes it", [BASH, ZSH], async () => {
+  const words = [..."{}[]*?~!#^$=%@+,:"]
+    .flatMap((sign) => [sign, `${sign}ls`, `a${sign}b`, `ab${sign}`, `a/${sign}/b`, `a=${sign}`])
+    .concat("{a}", "user:{42}:name", "{{a}}", "{}", "{a,b}", "{1..3}", "a,{b}", "a!=b", "a/b=~");
+  const [bash, zsh] = [await pasted("bash", words), await pasted("zsh", words)];
+  const unchanged = words.filter((word, at) => bash[at] === word && zsh[at] === word);
+  assert.deepEqual(words.filter(isPlain), unchanged);
+});
+
+Deno.test("the forms that releases have printed still name their keys", () => {
+  const forms = [
+    ["$'user#1'", "user#1"],
+    ["$'{a}~^]!$'", "{a}~^]!$"],
+    ["a[1]*", "a[1]*"],
+    ["$'-k'", "-k"],
+    ["$'$\\'x\\''", "$'x'"],
+    ["$'it\\'s!'", "it's!"],
+    ["$'it\\'s\\x21'", "it's!"],
+  ] as const;
+  for (const [printed, key] of forms) assert.deepEqual(keyOf(printed), utf8(key));
+});
 
 Deno.test("parseQuotedKey() leaves other text alone, and refuses what is not clear", () => {
   for (const text of ["", "a", "'a b'", '"a b"', "$'a", "$a'", "a$'b'"]) {
