@@ -94,6 +94,23 @@ export class RecordTable<T extends object> {
     return { kind: this.#kind, name, body: writer.finish(), revision };
   }
 
+  /** The values before and after each of the mutations that are about this table. */
+  changes(
+    state: RecordSource,
+    mutations: readonly Mutation[],
+  ): { readonly before: T | undefined; readonly after: T | undefined }[] {
+    return mutations.flatMap((one) => {
+      if (!("of" in one) || one.of !== this.#kind || !one.name.startsWith(this.#prefix)) return [];
+      const { of: kind, name } = one;
+      return {
+        before: this.get(state, name.slice(this.#prefix.length)),
+        after: "body" in one
+          ? this.#decode({ kind, name, body: one.body, revision: 0 })
+          : undefined,
+      };
+    });
+  }
+
   #records(state: RecordSource): StateRecord[] {
     return state.records(this.#kind).filter(({ name }) => name.startsWith(this.#prefix));
   }
@@ -150,6 +167,13 @@ export class SettingRecord<T> {
 
   toRecord(value: T, revision: Revision): StateRecord {
     return this.#table.toRecord({ value }, revision);
+  }
+
+  /** The value that the mutations store, if they change it. */
+  changedTo(state: RecordSource, mutations: readonly Mutation[]): T | undefined {
+    const own = mutations.filter((one) => "name" in one && one.name === this.name);
+    const { before, after } = this.#table.changes(state, own).at(-1) ?? {};
+    return after?.value === before?.value ? undefined : after?.value;
   }
 
   /** A command that sets the value, unless the record has changed since `state`. */

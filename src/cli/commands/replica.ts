@@ -286,7 +286,8 @@ function found(
       await addInitialAdminPolicy(node);
       if (token === undefined) return;
       const admin = { name: ADMIN_NAME, roles: [ADMIN_NAME], text: token };
-      const stored = await storePresetToken({ ...context.ports, replica }, admin);
+      const log = context.openLog(node.config.log).with({ node: replica.id });
+      const stored = await storePresetToken({ ...context.ports, replica, log }, admin);
       if (!stored.ok) {
         throw new CommandError(`the first token was not stored: ${stored.error.detail}`);
       }

@@ -39,6 +39,7 @@ import {
   type AdminOptions,
   OUTDATED_REQUEST_ERROR,
 } from "../admin_gate.ts";
+import { updateAccess } from "./audit.ts";
 import {
   AUTHORITY,
   type Authority,
@@ -176,7 +177,6 @@ export class AuthorityService {
       }
       const changed = await this.#write(deletions(revoked), change);
       if (!changed.ok) return changed;
-      this.#logRevoked(revoked, change);
       return ok({
         revoked: revoked.map(view),
         ...await waitUntilApplied(this.#options, changed.value),
@@ -220,7 +220,6 @@ export class AuthorityService {
       const mutations = [AUTHORITY.set(authority), ...deletions(revoked)];
       const changed = await this.#write(mutations, change);
       if (!changed.ok) return changed;
-      this.#logRevoked(revoked, change);
       this.#parts.log.info("rotation finished", { authority: authority.id, former: former.id, by });
       return ok(await this.#rotation({ ...authority, revision: changed.value }, revoked));
     });
@@ -245,14 +244,13 @@ export class AuthorityService {
     if (isFull && expired.length === 0) {
       return err(refusal("recordsFull", `There are ${all.length} client certificates already.`));
     }
-    const { authority, by } = change;
+    const { authority } = change;
     const signed = await signCertificate(this.#parts, authority, { ...request, purpose: "client" });
     if (!signed.ok) return invalid(signed.error);
     const fingerprint = this.#sha256(signed.value.certificate);
     const made = { ...signed.value, name, authority: authority.id, keyHash: key, fingerprint };
     const written = await this.#write([...deletions(expired), CERTIFICATES.set(made)], change);
     if (!written.ok) return written;
-    this.#parts.log.info("certificate issued", { certificate: name, id: made.id, by });
     return ok({ ...made, revision: written.value });
   }
 
@@ -296,9 +294,9 @@ export class AuthorityService {
   }
 
   /** Writes records unless the authority has changed, so no certificate outlives its issuer. */
-  #write(mutations: Write["mutations"], { authority, deadlineAt }: Change): Answer<Revision> {
-    const command = { checks: [AUTHORITY.isAt(authority.revision)], mutations };
-    return updateRecords(this.#options.replica, command, deadlineAt);
+  #write(mutations: Write["mutations"], change: Change): Answer<Revision> {
+    const command = { checks: [AUTHORITY.isAt(change.authority.revision)], mutations };
+    return updateAccess({ replica: this.#options.replica, log: this.#parts.log }, command, change);
   }
 
   #stored(): Result<WithRevision<Authority>, ServiceError> {
@@ -323,12 +321,6 @@ export class AuthorityService {
   #sha256(pem: string): string {
     const blocks = parsePem(pem);
     return hex(this.#parts.hash.sha256(blocks.ok && blocks.value[0]?.bytes || new Uint8Array()));
-  }
-
-  #logRevoked(revoked: readonly CertificateView[], { by }: Change): void {
-    for (const { name, id } of revoked) {
-      this.#parts.log.info("certificate revoked", { certificate: name, id, by });
-    }
   }
 
   get #parts(): AuthorityDependencies {

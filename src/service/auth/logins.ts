@@ -25,7 +25,8 @@ import {
   uncorrectedClusterTimeMs,
   usableLoginInvitations,
 } from "./login_records.ts";
-import { updateRecords, waitUntilApplied } from "../record_change.ts";
+import { waitUntilApplied } from "../record_change.ts";
+import { updateAccess } from "./audit.ts";
 import { rulesOfName } from "./token_rules.ts";
 import {
   loginTokenText,
@@ -97,7 +98,7 @@ export class Logins {
     { name, roles, ttlMs = limits.loginMs, lifetimeMs }: InviteRequest,
     options: AdminOptions = {},
   ): Answer<NewInvitation> {
-    const { gate, commands, replica, clock, random, log } = this.#options;
+    const { gate, commands, replica, clock, random } = this.#options;
     const action = { action: "token invite", ...options };
     return gate.change(caller, action, async ({ asOf, deadlineAt }) => {
       const invalid = checkNameAndRoles(name, roles) ?? whatIsWrongWithTtl(ttlMs);
@@ -144,11 +145,10 @@ export class Logins {
         ...[name, ...swept].map((each) => LOGINS.unchanged(state, each)),
       ];
       const mutations = [...swept.map((each) => LOGINS.delete(each)), LOGINS.set(login)];
-      const changed = await updateRecords(replica, { checks, mutations }, deadlineAt);
+      const write = { checks, mutations };
+      const changed = await updateAccess(this.#options, write, { by: caller.name, deadlineAt });
       if (!changed.ok) return changed;
       const { value: revision } = changed;
-      const by = caller.name ?? "nobody";
-      log.info("user invited", { token: name, id, roles: roles.join(" "), by, revision });
       const change = {
         ...await waitUntilApplied(this.#options, revision),
         ...rulesOfName(this.#options, name),
@@ -194,7 +194,7 @@ export class Logins {
     request: LoginRequest,
     deadlineAt: number,
   ): Answer<NewToken> {
-    const { replica, clock, hash, log } = this.#options;
+    const { replica, clock, hash } = this.#options;
     const { name, author, check: { id, roles, endsAtMs } } = login;
     const token = loginTokenText(id, request, hash);
     const check = {
@@ -207,10 +207,10 @@ export class Logins {
     const checks = [LOGINS.isAt(name, login.revision)];
     if (author !== null) checks.push(authorNotRevokedCheck(author));
     const mutations = [LOGINS.delete(name), TOKENS.set({ name, check })];
-    const changed = await updateRecords(replica, { checks, mutations }, deadlineAt);
+    const write = { checks, mutations };
+    const changed = await updateAccess(this.#options, write, { by: "login", deadlineAt });
     if (!changed.ok) return changed;
     const { value: revision } = changed;
-    log.info("token created", { token: name, id, roles: roles.join(" "), by: "login", revision });
     return ok({
       ...tokenView(replica.state, name, check),
       ...await waitUntilApplied(this.#options, revision),

@@ -34,7 +34,8 @@ import {
   ruleRecord,
   RULES,
 } from "./policy_in_force.ts";
-import { type ConditionalRecordWrite, updateRecords, waitUntilApplied } from "../record_change.ts";
+import { type ConditionalRecordWrite, waitUntilApplied } from "../record_change.ts";
+import { updateAccess } from "./audit.ts";
 import { TOKENS } from "./token_text.ts";
 
 export type PoliciesOptions = AdminDependencies & {
@@ -110,7 +111,6 @@ export class Policies {
       const isNew = RULES.isAt(record.name, 0);
       const same = policyExistenceGuard(replica);
       return await this.#change(caller, rule.value, {
-        event: "policy rule added",
         checks: [isNew, ...same.checks],
         mutations: [RULES.set(record), ...same.mutations],
         conflict: (failed) => failed === isNew ? EXISTS : OUTDATED_REQUEST_ERROR,
@@ -134,7 +134,6 @@ export class Policies {
         return err(refusal("policyMissing", "The rule is newer than this request, and stays."));
       }
       return await this.#change(caller, rule.value, {
-        event: "policy rule removed",
         checks: found.map(({ name, revision }) => RULES.isAt(name, revision)),
         mutations: found.map(({ name }) => RULES.delete(name)),
         conflict: () => missing,
@@ -170,16 +169,12 @@ export class Policies {
   async #change(
     caller: Caller,
     rule: Rule,
-    { event, ...update }: ConditionalRecordWrite & { readonly event: string },
+    update: ConditionalRecordWrite,
     deadlineAt: number,
   ): Answer<PolicyChange> {
-    const { replica, log } = this.#options;
-    const changed = await updateRecords(replica, update, deadlineAt);
+    const changed = await updateAccess(this.#options, update, { by: caller.name, deadlineAt });
     if (!changed.ok) return changed;
-    const { value: revision } = changed;
-    const text = ruleText(rule);
-    log.info(event, { rule: text, by: caller.name ?? "nobody", revision });
-    return ok({ rule: text, ...await waitUntilApplied(this.#options, revision) });
+    return ok({ rule: ruleText(rule), ...await waitUntilApplied(this.#options, changed.value) });
   }
 }
 

@@ -50,6 +50,8 @@ type RuleRecord = { readonly name: string; readonly rule: Rule };
 
 /** The `source` that is shown for rules stored in the cluster instead of a file. */
 const CLUSTER = "cluster";
+/** More lines at once could fill the buffer of the log, which would drop those about the start. */
+const LOGGED_RULES_MAX = 500;
 
 export const RULES = new RecordTable<RuleRecord>({
   kind: "policy",
@@ -107,6 +109,10 @@ export class PolicyInForce {
     const read = options.files?.() ?? ok([]);
     if (!read.ok) return read;
     policy.#fileRules = read.value;
+    // The files may have been changed while the node was down.
+    for (const rule of textsOf(read.value.slice(0, LOGGED_RULES_MAX))) {
+      options.log.info("policy rule loaded", { rule, rules: read.value.length });
+    }
     // Checks for rules whenever entries are applied, so Casbin is loaded before a request needs it.
     options.replica.advances.listen(() => policy.#follow());
     policy.#follow();
@@ -177,10 +183,11 @@ export class PolicyInForce {
     const before = new Set(textsOf(this.#fileRules));
     const after = new Set(textsOf(read.value));
     this.#fileRules = read.value;
-    const added = after.difference(before).size;
-    const removed = before.difference(after).size;
-    if (added + removed === 0) return;
-    log.info("policy reloaded", { added, removed, rules: after.size });
+    const [added, removed] = [after.difference(before), before.difference(after)];
+    if (added.size + removed.size === 0) return;
+    for (const rule of removed) log.info("policy rule removed", { rule, by: "policy file" });
+    for (const rule of added) log.info("policy rule added", { rule, by: "policy file" });
+    log.info("policy reloaded", { added: added.size, removed: removed.size, rules: after.size });
     this.#rebuild();
   }
 

@@ -42,7 +42,8 @@ import {
   LOGINS,
   uncorrectedClusterTimeMs,
 } from "./login_records.ts";
-import { updateRecords, waitUntilApplied } from "../record_change.ts";
+import { waitUntilApplied } from "../record_change.ts";
+import { updateAccess } from "./audit.ts";
 import { ENFORCEMENT } from "./policy_in_force.ts";
 import { ROOT } from "./role_rules.ts";
 import {
@@ -111,7 +112,7 @@ export class Tokens {
     { name, prefixes = [], readOnly = false, quotaBytes, ...request }: TokenRequest,
     options: AdminOptions = {},
   ): Answer<NewToken> {
-    const { gate, replica, clock, random, log } = this.#options;
+    const { gate, replica, clock, random } = this.#options;
     const action = { action: "token create", ...options };
     return gate.change(caller, action, async ({ asOf, deadlineAt }) => {
       const { state } = replica;
@@ -168,13 +169,11 @@ export class Tokens {
         [...added.value.checks, ...quotas.value.checks].includes(failed)
           ? OUTDATED_REQUEST_ERROR
           : nameTakenError(replica, name);
-      const changed = await updateRecords(replica, { checks, mutations, conflict }, deadlineAt);
+      const write = { checks, mutations, conflict };
+      const changed = await updateAccess(this.#options, write, { by: caller.name, deadlineAt });
       if (!changed.ok) return changed;
       const { value: revision } = changed;
       const { rules } = added.value;
-      const by = caller.name ?? "nobody";
-      log.info("token created", { token: name, id, roles: roles.join(" "), by, revision });
-      for (const rule of rules) log.info("policy rule added", { rule, by, revision });
       return ok({
         ...tokenView(state, name, check),
         ...await this.#change(name, revision, rules),
@@ -189,7 +188,7 @@ export class Tokens {
     nameOrId: string,
     options: AdminOptions = {},
   ): Answer<TokenChange> {
-    const { gate, replica, log, required } = this.#options;
+    const { gate, replica, required } = this.#options;
     const action = { action: "token revoke", ...options };
     return gate.change(caller, action, async ({ asOf, deadlineAt }) => {
       const all = [...TOKENS.all(replica.state), ...LOGINS.all(replica.state)];
@@ -210,19 +209,15 @@ export class Tokens {
       const { checks, mutations, rules } = found.check.isUser
         ? planRemoveUserRules(replica, name)
         : planRemoveTokenRules(replica, roleOfToken(name, id));
-      const changed = await updateRecords(replica, {
+      const changed = await updateAccess(this.#options, {
         checks: [table.isAt(name, found.revision), ...checks],
         mutations: [table.delete(name), ...mutations],
         // A conflict is worth a retry if an invitation may have become a token, or if the rule that
         // `checks` relies on may be gone. Otherwise the token was revoked meanwhile.
         conflict: () => isInvitation || checks.length > 0 ? OUTDATED_REQUEST_ERROR : missing,
-      }, deadlineAt);
+      }, { by: caller.name, deadlineAt });
       if (!changed.ok) return changed;
       const { value: revision } = changed;
-      const by = caller.name ?? "nobody";
-      const event = isInvitation ? "invitation revoked" : "token revoked";
-      log.info(event, { token: name, id, by, revision });
-      for (const rule of rules) log.info("policy rule removed", { rule, by, revision });
       const leases = replica.state.leases.pool.heldBy(name);
       return ok({ ...await this.#change(name, revision, rules), ...leases > 0 && { leases } });
     });
@@ -240,15 +235,15 @@ export class Tokens {
 
 /** Stores a token whose text an operator has chosen, in place of one with its name. */
 export async function storePresetToken(
-  options: Pick<TokensOptions, "replica" | "clock" | "hash" | "random">,
+  options: Pick<TokensOptions, "replica" | "clock" | "hash" | "random" | "log">,
   { name, roles, text }: Pick<TokenRequest, "name" | "roles"> & { readonly text: Secret },
 ): Answer<void> {
-  const { replica, clock, hash } = options;
+  const { clock, hash } = options;
   const id = parseOrDeriveTokenId(text.reveal(), hash);
   const check = { id, createdAtMs: clock.wallTime(), roles, ...saltedHash(text, options) };
   const command = { checks: [], mutations: [TOKENS.set({ name, check })] };
   const deadlineAt = clock.now() + limits.requestTimeoutMsMax;
-  const stored = await updateRecords(replica, command, deadlineAt);
+  const stored = await updateAccess(options, command, { by: "bootstrap", deadlineAt });
   return stored.ok ? ok() : stored;
 }
 

@@ -24,7 +24,8 @@ import { type Caller, checkIdentity } from "../access.ts";
 import { type AdminAction, OUTDATED_REQUEST_ERROR } from "../admin_gate.ts";
 import { type Answer, refusal, type ServiceError, UPGRADE_INCOMPLETE } from "../errors.ts";
 import { linearize } from "../linearize.ts";
-import { updateRecords, waitUntilApplied } from "../record_change.ts";
+import { waitUntilApplied } from "../record_change.ts";
+import { updateAccess } from "./audit.ts";
 import { storedCertificates } from "./authority_records.ts";
 import { checkInvitationUsable, LOGINS } from "./login_records.ts";
 import { hasPassword, type Passwords } from "./passwords.ts";
@@ -410,7 +411,7 @@ export class Users {
         return err(LAST_ADMINISTRATOR);
       }
       const enforcement = ENFORCEMENT.update(state, isEnforced);
-      const changed = await updateRecords(replica, {
+      const changed = await updateAccess(this.#options, {
         checks: [...enforcement.checks, ...checks],
         mutations: [
           ...enforcement.mutations,
@@ -418,7 +419,7 @@ export class Users {
           ...removed.map((name) => RULES.delete(name)),
           ...added.map((record) => RULES.set(record)),
         ],
-      }, deadlineAt);
+      }, { by: caller.name, deadlineAt });
       if (!changed.ok) return changed;
       await waitUntilApplied(this.#options, changed.value);
       return ok();

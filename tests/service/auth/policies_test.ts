@@ -304,3 +304,20 @@ Deno.test("Policies.add() stores no rule that a node of the cluster cannot parse
   for (const rule of rules) assert.equal(await add(rule), "done");
   assert.equal(await add(`p, ann, ${"é".repeat(1_000)}, read`), "policyInvalid");
 });
+
+Deno.test("the log names the rules of files at the start, and those that a reload changes", async () => {
+  const [replica, log] = [new FakeReplica(), new MemoryLog()];
+  let text = "p, ann, a/, read";
+  const files = () => parsePolicy("policy.csv", text);
+  const policy = valueOf(await PolicyInForce.open({ replica, log, files }));
+  text = "p, ann, *, admin";
+  await policy.reload();
+  assert.deepEqual(
+    log.lines.slice(0, 3).map(({ event, fields }) => `${event}: ${fields["rule"]}`),
+    [
+      "policy rule loaded: p, ann, a/, read",
+      "policy rule removed: p, ann, a/, read",
+      "policy rule added: p, ann, *, admin",
+    ],
+  );
+});

@@ -60,6 +60,7 @@ Deno.test("Tokens.create() stores no part of the secret, and logs the author", a
   assert.deepEqual(log.of("token revoked")[0]?.fields, {
     token: "ci",
     id: created.id,
+    roles: "deploy",
     by: "ann",
     revision: 2,
   });

@@ -44,7 +44,7 @@ async function setUp(required: boolean) {
   };
   const may = (caller: Caller, action: "read" | "write", key: string) =>
     access.check(caller, action, utf8(key)) === null;
-  return { replica, clock, service, users, passwords, access, hashed, logIn, may };
+  return { replica, clock, service, users, passwords, access, hashed, logIn, may, log };
 }
 
 Deno.test("a new user may do nothing, also if there were no rules, and tokens keep their access", async () => {
@@ -244,4 +244,72 @@ Deno.test("an import names what it leaves out, and keeps etcd's admin apart from
     "g, admin.etcd, role:admin.etcd",
   ]);
   assert.deepEqual([imported.users, imported.notes.length], [["admin.etcd"], 5]);
+});
+
+Deno.test("the log says what each change gives or takes away, and has no secret", async () => {
+  const { service: { auth: { tokens, logins } }, users, log } = await setUp(true);
+  const logs = async <T>(change: () => Answer<T>, ...expected: string[]) => {
+    const from = log.lines.length;
+    const answer = valueOf(await change());
+    const lines = log.lines.slice(from).filter(({ fields }) => "revision" in fields)
+      .map(({ event, fields: { rule, user, token, roles, expires } }) =>
+        [event, rule, user, token, roles, expires && "expires"].filter(Boolean).join(" ")
+      );
+    assert.deepEqual(lines.sort(), expected.sort());
+    return answer;
+  };
+  const grant = (writes: boolean) => () =>
+    users.grantPermission(OPERATOR, "dev", { keys: APP, reads: !writes, writes });
+  const [added, removed] = ["policy rule added", "policy rule removed"];
+  await logs(() => users.addRole(OPERATOR, "dev"), "authentication enabled");
+  await logs(() => users.add(OPERATOR, "ann", "sesame-1"), "user added ann");
+  await logs(() => users.setPassword(OPERATOR, "ann", "sesame-2"), "password changed ann");
+  await logs(grant(true), `${added} p, role:dev, app/, write`);
+  await logs(grant(true));
+  await logs(
+    grant(false),
+    `${added} p, role:dev, app/, consume`,
+    `${removed} p, role:dev, app/, write`,
+  );
+  await logs(() => users.grantRole(OPERATOR, "ann", "dev"), `${added} g, ann, role:dev`);
+  await logs(
+    () => users.deleteRole(OPERATOR, "dev"),
+    `${removed} g, ann, role:dev`,
+    `${removed} p, role:dev, app/, consume`,
+  );
+  await logs(() => users.delete(OPERATOR, "ann"), "token revoked ann");
+
+  const invite = (role: string) => () =>
+    logins.invite(OPERATOR, { name: "bob", roles: [role], lifetimeMs: 60_000 });
+  await logs(invite("a"), "user invited bob a expires");
+  const { secret } = await logs(
+    invite("b"),
+    "invitation revoked bob a expires",
+    "user invited bob b expires",
+  );
+  const { token } = await logs(
+    () => logins.redeem({ name: "bob", secret: secret.reveal(), nonce: "1" }),
+    "invitation used bob b expires",
+    "token created bob b expires",
+  );
+  assert.ok(!(await tokens.revoke(OPERATOR, token.reveal())).ok);
+  await logs(() => tokens.revoke(OPERATOR, "bob"), "token revoked bob b expires");
+  for (const text of ["sesame", secret.reveal(), token.reveal().slice(-43)]) {
+    assert.ok(!JSON.stringify(log.lines).includes(text), text);
+  }
+});
+
+Deno.test("a grant is in the log even if the node never learns its outcome", async () => {
+  const { replica, users, log } = await setUp(true);
+  valueOf(await users.add(OPERATOR, "ann", "secret"));
+  const sent = Promise.withResolvers<void>();
+  replica.execute = () => new Promise(() => sent.resolve());
+  void users.grantRole(OPERATOR, "ann", "root");
+  await sent.promise;
+  assert.deepEqual(log.of("access change proposed")[2]?.fields, {
+    change: "addRule",
+    rule: "g, ann, role:root",
+    by: OPERATOR.name,
+  });
+  assert.deepEqual(log.of("policy rule added"), []);
 });
