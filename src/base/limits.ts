@@ -72,6 +72,8 @@ export const limits = {
   rolesPerTokenMax: 16,
   /** Prefixes for which one token gets rules at its creation. More: 400, effect none. */
   prefixesPerTokenMax: 8,
+  /** Revoked tokens with leases. Beyond: only a token with the same name continues empty ones. */
+  formerOwnersMax: 1_000,
   /** The default and the longest validity of a user's invitation. Longer: 400, effect none. */
   loginMs: 60 * 60 * 1000,
   loginMsMax: 7 * 24 * 60 * 60 * 1000,

@@ -5,7 +5,7 @@
 
 import { type Account, ChangeNotifier, EMPTY, NO_ACCOUNT, ok, type Result } from "../base/mod.ts";
 import type { Action, KeyBoundary } from "../access/mod.ts";
-import type { KeyRange } from "../kv/mod.ts";
+import type { KeyRange, Lease } from "../kv/mod.ts";
 import type { ServiceError } from "./errors.ts";
 
 /** The authenticated sender of a request. */
@@ -59,6 +59,8 @@ export type VisibleKeys = {
 
 export type KeyFilter = (key: Uint8Array) => boolean;
 
+export type LeaseOwner = NonNullable<Lease["owner"]>;
+
 export interface Access {
   /** Whether access is controlled. If not, every client may do everything without credentials. */
   readonly guarded: boolean;
@@ -78,10 +80,12 @@ export interface Access {
    */
   readable(caller: Caller, action: "read" | "watch" | "write"): Result<VisibleKeys, ServiceError>;
   /**
-   * Whether `caller` belongs to the same application as the caller named `owner`: they share a role
-   * that may write, or `caller` may write all that `owner` may.
+   * Whether `caller` belongs to the same application as `owner`: they share a role that may write,
+   * or `caller` may write all that `owner` may, or could until its token was revoked.
    */
-  actsFor(caller: Caller, owner: string): boolean;
+  actsFor(caller: Caller, owner: LeaseOwner): boolean;
+  /** Whether `owner` may write all that `caller` may. */
+  isNarrowerThan(caller: Caller, owner: LeaseOwner): boolean;
   /** Increases whenever tokens or rules may have changed. `changes` then notifies its listeners. */
   readonly version: number;
   readonly changes: ChangeNotifier;
@@ -129,6 +133,7 @@ export const openAccess: Access = {
   checkRange: () => null,
   readable: () => ok(EVERY_KEY),
   actsFor: () => true,
+  isNarrowerThan: () => true,
   version: 0,
   // Each call creates a notifier, as the listeners of a shared one would keep nodes in memory.
   get changes(): ChangeNotifier {

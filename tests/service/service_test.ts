@@ -299,6 +299,7 @@ Deno.test("Service and its parts for operators check the permission of every ope
   const access: Access = {
     guarded: true,
     actsFor: () => true,
+    isNarrowerThan: () => true,
     identify: () => ok(nobody),
     check: (caller, action, key) => {
       asked.push([caller.name, action, key]);

@@ -18,9 +18,17 @@ import {
   type Secret,
   utf8,
 } from "../../base/mod.ts";
+import type { KeyRange } from "../../kv/mod.ts";
 import type { Replica } from "../../node/mod.ts";
 import { callerNameFromCommonName } from "../../access/mod.ts";
-import { type Caller, type Credentials, nobody, OPERATOR_ROLE } from "../access.ts";
+import {
+  type Caller,
+  type Credentials,
+  type LeaseOwner,
+  nobody,
+  OPERATOR_ROLE,
+} from "../access.ts";
+import { FORMER_OWNERS } from "./former_owners.ts";
 import { uncorrectedClusterTimeMs } from "./login_records.ts";
 import { ENFORCEMENT } from "./policy_in_force.ts";
 import { readFailure, refusal, type ServiceError } from "../errors.ts";
@@ -51,6 +59,7 @@ type Identified = Result<Caller, ServiceError>;
 
 /** The id of the operator token. No other token can have it, because their ids are hexadecimal. */
 const OPERATOR_ID = "nodeoperator";
+const OPERATOR_NAME_PREFIX = "operator of ";
 const SCHEME = /^bearer +(\S+)$/i;
 /**
  * A node's estimate of cluster time may step back by this much without reviving a token. A longer
@@ -107,9 +116,17 @@ export class Authentication {
     return caller.name === null && this.#isRequired() ? NO_CREDENTIALS : null;
   }
 
-  /** The roles of the token with this name, if there is one. */
+  /** The roles of the token with this name, if there is one. It may be any node's operator token. */
   rolesOf(name: string): readonly string[] {
+    if (name.startsWith(OPERATOR_NAME_PREFIX)) return [OPERATOR_ROLE];
     return TOKENS.get(this.#options.replica.state, name)?.check.roles ?? [];
+  }
+
+  /** The keys that the owner of a lease could write, if its token was revoked after the grant. */
+  formerKeysOf({ account, revision }: LeaseOwner): readonly KeyRange[] | undefined {
+    const { state } = this.#options.replica;
+    const former = TOKENS.get(state, account) ? undefined : FORMER_OWNERS.get(state, account);
+    return former !== undefined && former.revision > revision ? former.writable : undefined;
   }
 
   /** Returns false if the token of `caller` has been revoked or has expired. */
@@ -217,7 +234,7 @@ export class Authentication {
     const { replica } = this.#options;
     // The operator's name below is reserved, so no other token or certificate can have it.
     const { roles } = operator.check;
-    const caller = { name: `operator of ${replica.id}`, roles, token: OPERATOR_ID };
+    const caller = { name: OPERATOR_NAME_PREFIX + replica.id, roles, token: OPERATOR_ID };
     this.#holders.set(OPERATOR_ID, { caller, check: operator.check });
   }
 }

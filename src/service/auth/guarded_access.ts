@@ -6,13 +6,21 @@
  */
 
 import type { Action, Permissions } from "../../access/mod.ts";
-import { type ChangeNotifier, err, ok, printableText, type Result } from "../../base/mod.ts";
+import {
+  type ChangeNotifier,
+  compareBytes,
+  err,
+  ok,
+  printableText,
+  type Result,
+} from "../../base/mod.ts";
 import type { KeyRange } from "../../kv/mod.ts";
 import {
   type Access,
   type Caller,
   type Credentials,
   EVERY_KEY,
+  type LeaseOwner,
   OPERATOR_ROLE,
   type VisibleKeys,
 } from "../access.ts";
@@ -68,17 +76,22 @@ export class GuardedAccess implements Access {
     });
   }
 
-  actsFor(caller: Caller, owner: string): boolean {
+  actsFor(caller: Caller, owner: LeaseOwner): boolean {
     const permissions = this.#permissionsOf(caller);
     if (!permissions.ok || permissions.value === null) return permissions.ok;
-    const other = { name: owner, roles: this.#authentication.rolesOf(owner) };
-    if (permissions.value.shareWritingRole(caller, other)) return true;
-    const [own, theirs] = [
-      permissions.value.of(caller),
-      permissions.value.of(other).ranges("write"),
-    ];
+    if (permissions.value.shareWritingRole(caller, this.#callerOf(owner))) return true;
+    const theirs = this.#writableBy(owner, permissions.value);
+    const own = permissions.value.of(caller);
     return theirs.length > 0 &&
       theirs.every(({ start, end }) => own.allowsAll("write", start, end));
+  }
+
+  isNarrowerThan(caller: Caller, owner: LeaseOwner): boolean {
+    const permissions = this.#permissionsOf(caller);
+    if (!permissions.ok || permissions.value === null) return permissions.ok;
+    const theirs = this.#writableBy(owner, permissions.value);
+    return permissions.value.of(caller).ranges("write")
+      .every((own) => theirs.some((range) => contains(range, own)));
   }
 
   get changes(): ChangeNotifier {
@@ -88,6 +101,16 @@ export class GuardedAccess implements Access {
   get version(): number {
     this.#authentication.follow();
     return this.#policy.version;
+  }
+
+  #callerOf({ account: name }: LeaseOwner): Caller {
+    return { name, roles: this.#authentication.rolesOf(name) };
+  }
+
+  #writableBy(owner: LeaseOwner, permissions: Permissions): readonly KeyRange[] {
+    const caller = this.#callerOf(owner);
+    if (caller.roles.includes(OPERATOR_ROLE)) return EVERY_KEY.ranges();
+    return this.#authentication.formerKeysOf(owner) ?? permissions.of(caller).ranges("write");
   }
 
   /** The permissions that apply to `caller`, or null if the caller may do everything. */
@@ -107,6 +130,11 @@ const NO_POLICY = ok(null);
 const REVOKED = err(
   refusal("unauthenticated", "The token of this caller was revoked, or has expired."),
 );
+
+function contains(outer: KeyRange, { start, end }: KeyRange): boolean {
+  return compareBytes(outer.start, start) <= 0 &&
+    (outer.end === null || (end !== null && compareBytes(end, outer.end) <= 0));
+}
 
 function forbidden({ name }: Caller, permission: Action, what: string): ServiceError {
   const detail = `The policy does not give ${name} the permission "${permission}"${what}.`;

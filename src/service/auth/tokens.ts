@@ -20,6 +20,7 @@ import { isTokenOrRoleName } from "../../access/mod.ts";
 import {
   type Check,
   type KvState,
+  type Mutation,
   PREFIX_QUOTAS,
   prefixQuotaName,
   type Revision,
@@ -44,6 +45,7 @@ import {
 } from "./login_records.ts";
 import { waitUntilApplied } from "../record_change.ts";
 import { updateAccess } from "./audit.ts";
+import { planFormerOwner } from "./former_owners.ts";
 import { ENFORCEMENT } from "./policy_in_force.ts";
 import { ROOT } from "./role_rules.ts";
 import {
@@ -209,18 +211,30 @@ export class Tokens {
       const { checks, mutations, rules } = found.check.isUser
         ? planRemoveUserRules(replica, name)
         : planRemoveTokenRules(replica, roleOfToken(name, id));
-      const changed = await updateAccess(this.#options, {
-        checks: [table.isAt(name, found.revision), ...checks],
-        mutations: [table.delete(name), ...mutations],
-        // A conflict is worth a retry if an invitation may have become a token, or if the rule that
-        // `checks` relies on may be gone. Otherwise the token was revoked meanwhile.
-        conflict: () => isInvitation || checks.length > 0 ? OUTDATED_REQUEST_ERROR : missing,
-      }, { by: caller.name, deadlineAt });
+      const revoke = (more: readonly Mutation[]) =>
+        updateAccess(this.#options, {
+          checks: [table.isAt(name, found.revision), ...checks],
+          mutations: [table.delete(name), ...mutations, ...more],
+          // A conflict is worth a retry if an invitation may have become a token, or if the rule that
+          // `checks` relies on may be gone. Otherwise the token was revoked meanwhile.
+          conflict: () => isInvitation || checks.length > 0 ? OUTDATED_REQUEST_ERROR : missing,
+        }, { by: caller.name, deadlineAt });
+      let changed = await revoke(isInvitation ? [] : this.#planFormerOwner(name, found.check));
+      // A lack of room must not keep a token valid.
+      if (!changed.ok && changed.error.code === "recordsFull") changed = await revoke([]);
       if (!changed.ok) return changed;
       const { value: revision } = changed;
       const leases = replica.state.leases.pool.heldBy(name);
       return ok({ ...await this.#change(name, revision, rules), ...leases > 0 && { leases } });
     });
+  }
+
+  #planFormerOwner(name: string, { roles }: TokenVerifier): Mutation[] {
+    const { replica, policy } = this.#options;
+    const permissions = policy?.permissions();
+    if (!permissions?.ok || permissions.value === null) return [];
+    const writable = permissions.value.of({ name, roles }).ranges("write");
+    return planFormerOwner(replica.state, { name, writable });
   }
 
   async #change(name: string, revision: Revision, rules: readonly string[]): Promise<TokenChange> {

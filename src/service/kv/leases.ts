@@ -6,7 +6,10 @@
  * - to renew one, an owner must be allowed to write one of its items, if it has any;
  * - to revoke one or add an item, it must be allowed to write all of them. Otherwise it could
  *   delete them, or keep them alive;
- * - any other caller needs to write all items, and cannot use a lease that has none.
+ * - a narrower caller than the owner may renew it too if it may write one of its items. So the
+ *   owner hands a lease over by attaching such an item;
+ * - otherwise, another caller needs to write all items. It cannot use a lease that has none, because
+ *   ids are no secret, and every lock begins with an empty lease.
  *
  * A lease from before format level 4 belongs to everybody. A refusal does not name the item.
  */
@@ -65,7 +68,7 @@ const HIDDEN_ITEMS: ServiceError = {
 };
 
 const OF_ANOTHER: ServiceError = {
-  ...refusal("forbidden", "The lease belongs to another caller."),
+  ...refusal("forbidden", "The lease belongs to another caller, who must attach its first item."),
   permission: "write",
 };
 
@@ -100,14 +103,8 @@ export class LeaseService {
     ids: readonly LeaseId[],
     options: RequestOptions = {},
   ): Answer<AsOf<{ readonly leases: readonly Lease[] }>> {
-    const { access, commands, replica } = this.#options;
-    const checkOne = (id: LeaseId): ServiceError | null => {
-      const { leases } = replica.state;
-      if (!this.#isOwner(caller, id)) return this.checkItems(caller, id);
-      const isAllowed = leases.itemCount(id) === 0 ||
-        leases.keys(id).some((key) => access.check(caller, "write", key) === null);
-      return isAllowed ? null : HIDDEN_ITEMS;
-    };
+    const { access, commands } = this.#options;
+    const checkOne = (id: LeaseId) => this.#checkRenewal(caller, id);
     const check = () =>
       this.#checkWriter(caller) ??
         (this.#writesAll(caller) ? null : firstError([...new Set(ids)], checkOne));
@@ -210,11 +207,22 @@ export class LeaseService {
     return ok({ revision: state.applied, leases: [...state.leases.frozen()] });
   }
 
+  #checkRenewal(caller: Caller, id: LeaseId): ServiceError | null {
+    const { access, replica: { state: { leases } } } = this.#options;
+    const owner = leases.get(id)?.owner;
+    const needsOneItem = leases.itemCount(id) > 0 &&
+      (this.#isOwner(caller, id) || (owner !== undefined && access.isNarrowerThan(caller, owner)));
+    if (!needsOneItem) return this.checkItems(caller, id);
+    const writesOne = leases.keys(id).some((key) => access.check(caller, "write", key) === null);
+    return writesOne ? null : HIDDEN_ITEMS;
+  }
+
   /** Whether the lease is the caller's, or everybody's. A missing one is left to the command. */
   #isOwner(caller: Caller, id: LeaseId): boolean {
     const { access, replica } = this.#options;
-    const owner = replica.state.leases.get(id)?.owner?.account ?? NO_ACCOUNT;
-    return owner === caller.name || owner === NO_ACCOUNT || addressOfAccount(owner) !== null ||
+    const owner = replica.state.leases.get(id)?.owner;
+    if (owner === undefined || owner.account === NO_ACCOUNT) return true;
+    return owner.account === caller.name || addressOfAccount(owner.account) !== null ||
       access.actsFor(caller, owner);
   }
 

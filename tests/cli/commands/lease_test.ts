@@ -105,6 +105,60 @@ laptopTest("only the replicas of one application share a lease", async ({ cluste
   await ok(`lease renew ${await ok("lease grant 3600 --token-file app")} --token-file copy`);
 });
 
+laptopTest(
+  "an owner hands a lease to a narrower token, and to no other",
+  async ({ cluster, laptop }) => {
+    await laptop.logIn(cluster, "ann");
+    const ok = (line: string) => laptop.ok(line.split(" "));
+    const may = async (name: string, line: string) =>
+      (await laptop.keva([...line.split(" "), "--token-file", name])).exit === 0;
+    await ok("token create owner --prefix a/ -o owner");
+    await ok("token create worker --prefix a/1/ -o worker");
+    await ok("token create other --prefix a/2/ -o other");
+    await ok("token create neighbour --prefix a/1/ --prefix b/ -o neighbour");
+    const id = await ok("lease grant 3600 --token-file owner");
+    assert.ok(await may("owner", `put a/1/job x --lease ${id}`));
+    assert.ok(await may("worker", `put a/1/state x --lease ${id}`));
+    assert.ok(await may("owner", `put a/lock x --lease ${id}`));
+    for (const name of ["worker", "other", "neighbour"]) {
+      assert.equal(await may(name, `lease renew ${id}`), name === "worker", name);
+      assert.ok(!await may(name, `lease revoke ${id}`), name);
+    }
+    assert.ok(!await may("other", `put a/2/x x --lease ${id}`));
+
+    const empty = await ok("lease grant 3600 --token-file owner");
+    for (const rule of ["p,role:jobs,a/1/,write", "g,owner,role:jobs", "g,worker,role:jobs"]) {
+      assert.ok(!await may("worker", `put a/1/x x --lease ${empty}`));
+      await ok(`policy add ${rule}`);
+    }
+    assert.ok(await may("worker", `put a/1/x x --lease ${empty}`));
+  },
+);
+
+laptopTest("the tokens that replace a revoked one keep its leases", async ({ cluster, laptop }) => {
+  await laptop.logIn(cluster, "ann");
+  const ok = (line: string) => laptop.ok(line.split(" "));
+  await ok("token create stranger --prefix b/ -o stranger");
+  await ok("token create part --prefix a/part/ -o part");
+  await ok("token create v1 --prefix a/ -o v1");
+  const grant = () => ok("lease grant 3600 --token-file v1");
+  const [empty, held] = [await grant(), await grant()];
+  await ok(`put a/lock x --lease ${held} --token-file v1`);
+  for (const [former, next] of [["v1", "v2"], ["v2", "v3"]]) {
+    await ok(`token create ${next} --prefix a/ -o ${next}`);
+    await ok(`token revoke ${former}`);
+    for (const id of [empty, held]) {
+      await ok(`lease renew ${id} --token-file ${next}`);
+      for (const name of ["stranger", "part"]) {
+        assert.equal((await laptop.keva(["lease", "renew", id, "--token-file", name])).exit, 1);
+      }
+    }
+  }
+  await ok(`put a/next x --lease ${empty} --token-file v3`);
+  await ok("delete a/lock --token-file v3");
+  await ok(`lease revoke ${held} --token-file v3`);
+});
+
 Deno.test("get and list read at a revision", () =>
   withCluster(async (cluster) => {
     await printed(cluster, "lease list"); // waits for the level at which versions are counted

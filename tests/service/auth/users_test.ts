@@ -19,6 +19,7 @@ import { SeededRandom } from "../../support/seeded_random.ts";
 import { errorOf, valueOf } from "../../support/value_of.ts";
 import { VirtualClock } from "../../support/virtual_clock.ts";
 import { until } from "../../support/wait.ts";
+import { withLimits } from "../../support/with_limits.ts";
 
 const OPERATOR: Caller = { name: "operator of n1", roles: ["keva:operator"] };
 const APP = { start: utf8("app/"), end: utf8("app0") };
@@ -312,4 +313,25 @@ Deno.test("a grant is in the log even if the node never learns its outcome", asy
     by: OPERATOR.name,
   });
   assert.deepEqual(log.of("policy rule added"), []);
+});
+
+Deno.test("the keys of a deleted user are kept only for its leases, and only if there is room", async () => {
+  const { replica, service: { leases }, users, logIn } = await setUp(true);
+  const kept = () =>
+    replica.state.records("setting").flatMap(({ name }) =>
+      /^former-owner.(.*)/.exec(name)?.[1] ?? []
+    );
+  valueOf(await users.addRole(OPERATOR, "dev"));
+  valueOf(await users.grantPermission(OPERATOR, "dev", { keys: APP, reads: true, writes: true }));
+  for (const [name, id] of [["ann", 1n], ["bob", 2n], ["eve", 3n]] as const) {
+    valueOf(await users.add(OPERATOR, name, "secret"));
+    valueOf(await users.grantRole(OPERATOR, name, "dev"));
+    valueOf(await leases.grant(await logIn(name, "secret"), { id, ttlMs: 60_000 }));
+  }
+  valueOf(await users.delete(OPERATOR, "ann"));
+  await withLimits({ recordsMax: 1 }, async () => valueOf(await users.delete(OPERATOR, "eve")));
+  assert.deepEqual(kept(), ["ann"]);
+  valueOf(await leases.revoke(await logIn("bob", "secret"), 1n));
+  valueOf(await users.delete(OPERATOR, "bob"));
+  assert.deepEqual(kept(), ["bob"]);
 });

@@ -174,6 +174,7 @@ Deno.test("Watch returns progress events, also while other keys change", async (
 /** Gives a caller the keys that a test sets. */
 class FakeAccess implements Access {
   readonly actsFor = () => true;
+  readonly isNarrowerThan = () => true;
   readonly guarded = true;
   readonly changes = new ChangeNotifier();
   version = 0;
