@@ -29,5 +29,5 @@ round_on_etcd() {
 for ((number = $(date +%s%3N); ; number++)); do
   key=curl/$INSTANCE/$number
   "round_on_$STORE"
-  sleep 0.5
+  sleep 0.8
 done

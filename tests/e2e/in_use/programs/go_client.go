@@ -15,7 +15,7 @@ import (
 	"go.etcd.io/etcd/clientv3/concurrency"
 )
 
-const call, round, quiet = 5 * time.Second, 200 * time.Millisecond, 45 * time.Second
+const call, round, quiet = 5 * time.Second, 400 * time.Millisecond, 45 * time.Second
 
 var client *clientv3.Client
 

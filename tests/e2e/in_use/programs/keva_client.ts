@@ -7,7 +7,7 @@ import { pause } from "../../../support/wait.ts";
 import { keva } from "./connection.ts";
 import { Deliveries, INSTANCE, ok, QUIET_MS, repeat, report, ROUND_MS } from "./report.ts";
 
-const LEDGER = { keys: 100, valueBytes: 16 * 1024 };
+const LEDGER = { keys: 40, valueBytes: 32 * 1024 };
 
 for (const everyMs of [ROUND_MS, QUIET_MS]) {
   const [key, deliveries] = [`client/${INSTANCE}/${everyMs}`, new Deliveries()];

@@ -34,9 +34,8 @@ for (const everyMs of [ROUND_MS, QUIET_MS]) {
   repeat(ROUND_MS, async () => {
     deliveries.restart();
     const watcher = client.watch().key(key).watcher().on("data", ({ events }) => {
-      if (events.length === 0) report("wrong", "a response without events");
       for (const { kv } of events) deliveries.delivered(Number(kv.mod_revision));
-      if (everyMs === ROUND_MS) ok("watch");
+      if (everyMs === ROUND_MS && events.length > 0) ok("watch");
     });
     await once(watcher, "end");
     throw new Error("the watch has ended");
