@@ -153,6 +153,11 @@ export interface Disk {
   list(path: string): string[];
   exists(path: string): boolean;
   permissions(path: string): FilePermissions;
+  /**
+   * Opens the new, private file at `path` to these readers. Returns false if somebody who can read
+   * the other file cannot read this one. Absent on a disk without users.
+   */
+  admitReaders?(path: string, readers: Readers): boolean;
   /** What `path` leads to after all symbolic links. Absent on a disk that users cannot fill. */
   resolve?(path: string): { readonly path: string; readonly kind: "file" | "directory" | "other" };
   /** Creates the directory and its parents. No error when it exists. */
@@ -178,6 +183,9 @@ export interface Disk {
    */
   readonly background?: BackgroundDisk;
 }
+
+/** The owner and the group `of` another file, if that exists, and for a public file everybody. */
+export type Readers = { readonly of: string; readonly isPublic: boolean };
 
 /**
  * Asynchronous access to the files of a {@link Disk}. A call may hang for any time, but delays

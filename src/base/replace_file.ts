@@ -9,13 +9,19 @@ import { type Disk, DiskError } from "./ports.ts";
  */
 export async function replaceFile(
   disk: Disk,
-  { path, temporary }: { readonly path: string; readonly temporary: string },
+  { path, temporary, prepare }: {
+    readonly path: string;
+    readonly temporary: string;
+    /** Is called for `temporary` before it is synced. */
+    readonly prepare?: ((temporary: string) => void) | undefined;
+  },
   bytes: Uint8Array,
 ): Promise<void> {
   disk.remove(temporary);
   const file = disk.open(temporary, "create");
   try {
     file.writeAt(0, bytes);
+    prepare?.(temporary);
     await file.sync();
   } finally {
     file.close();

@@ -43,6 +43,8 @@ clusterTest("login: a profile outlives its first node and the first authority", 
   const paths = ["keva", "keva/profiles", "keva/current", "keva/profiles/keva.json"];
   assert.deepEqual(paths.map((path) => mode(`.config/${path}`)), [0o700, 0o700, 0o600, 0o600]);
   assert.equal(mode("invitation"), 0o600);
+  await keva("ca", "show", "--out", "public.pem");
+  assert.equal(mode("public.pem"), 0o644);
   await keva("put", "greeting", "hello");
   Deno.mkdirSync(`${home}/empty`);
   const { stderr } = await output(BINARY, {

@@ -8,7 +8,7 @@ import { usageError } from "../error.ts";
 import { connect } from "../connect/connect.ts";
 import { printNotice, reportUnconfirmedNodes } from "../io/messages.ts";
 import { clientCommand, durationMs, timeoutOption } from "../io/options.ts";
-import { printSecret, secretOutputFileOption } from "../io/secret_output.ts";
+import { printOrSave, printSecret, secretOutputFileOption } from "../io/secret_output.ts";
 import { table } from "../io/table.ts";
 import { withCompletionKind } from "../io/value_kind.ts";
 
@@ -68,12 +68,13 @@ function showCommand(context: Context) {
   return clientCommand("show")
     .summary("print the certificate of the CA")
     .description("Prints the certificate of the CA as PEM, for clients to trust.")
-    .addOption(secretOutputFileOption("it"))
+    .option("-o, --out <path>", "write it into this file, which everybody can read")
     .addOption(timeoutOption())
     .addHelpText("after", SHOW_EPILOGUE)
     .action(async (options) => {
       const client = await connect(context, options);
-      await printSecret(context, options.out, async () => (await client.authority()).certificates);
+      const make = async () => (await client.authority()).certificates;
+      await printOrSave(context, { out: options.out, make, isPublic: true });
     });
 }
 

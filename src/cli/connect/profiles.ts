@@ -153,7 +153,7 @@ export class Profiles {
   /** Writes a file that only its owner can read, unless it has this text already. */
   async writeFile(file: string, text: string): Promise<void> {
     if (this.readFile(file) === text) return;
-    await writePrivateFile(this.#context, `${this.directory}/${file}`, text);
+    await writePrivateFile(this.#context, { path: `${this.directory}/${file}`, text });
   }
 
   removeFile(file: string): void {

@@ -1,10 +1,11 @@
-/** Secrets that commands print, or write into the file of `--out`. */
+/** Secrets and certificates that commands print, or write into the file of `--out`. */
 
 import { Option } from "@commander-js/extra-typings";
 import { DiskError, hex, replaceFile, utf8 } from "../../base/mod.ts";
 import type { Context } from "../context.ts";
 import { CommandError, ignoreDiskError, usageError } from "../error.ts";
 import { checkedPathFromFlagOrEnv, isStandardOutput } from "./given_path.ts";
+import { printNotice } from "./messages.ts";
 import { directoryOf } from "./text_file.ts";
 
 /** Paths of devices. They are refused, because renaming a file to one would replace the device. */
@@ -13,7 +14,7 @@ const DEVICE = /^\/+(dev\/(?!shm\/)|proc\/)/;
 export function secretOutputFileOption(what: string) {
   return new Option(
     "-o, --out <path>",
-    `write ${what} into this file, which only you can read; a failure leaves it as it is`,
+    `write ${what} into this file, which is private but keeps its owner and group; a failure leaves it as it is`,
   );
 }
 
@@ -21,10 +22,22 @@ export function secretOutputFileOption(what: string) {
  * Prints the secret that `make` returns, or writes it to the file `out`. It first checks that the
  * file can be written, because a secret cannot be shown again.
  */
-export async function printSecret(
+export function printSecret(
   context: Context,
   out: string | undefined,
   make: () => Promise<string>,
+): Promise<void> {
+  return printOrSave(context, { out, make, isPublic: false });
+}
+
+/** Like {@link printSecret}, but everybody may read the file of a text that is public. */
+export async function printOrSave(
+  context: Context,
+  { out, make, isPublic }: {
+    out: string | undefined;
+    make: () => Promise<string>;
+    isPublic: boolean;
+  },
 ): Promise<void> {
   const path = checkedPathFromFlagOrEnv(context, { flag: "--out", given: out });
   if (isStandardOutput(path)) return context.stdout.write(await make());
@@ -38,8 +51,17 @@ export async function printSecret(
     disk.open(probe, "create").close();
     disk.remove(probe);
     const text = await make();
-    consequence = "the secret was made but is lost, so withdraw just this one and make another";
-    await writePrivateFile(context, path, text);
+    if (!isPublic) {
+      consequence = "the secret was made but is lost, so withdraw just this one and make another";
+    }
+    const prepare = (temporary: string) => {
+      if (disk.admitReaders?.(temporary, { of: path, isPublic }) !== false) return;
+      printNotice(
+        context,
+        `fewer users can read ${path} than before; if a service needs it, give it to that user with chown`,
+      );
+    };
+    await writePrivateFile(context, { path, text, prepare });
   } catch (error) {
     if (!(error instanceof DiskError)) throw error;
     throw new CommandError(`cannot write ${path}: ${error.reason}; ${consequence}`);
@@ -49,13 +71,12 @@ export async function printSecret(
 /** Replaces the file as a whole by one with mode 0600. Throws {@link DiskError}. */
 export async function writePrivateFile(
   context: Context,
-  path: string,
-  text: string,
+  { path, text, prepare }: { path: string; text: string; prepare?: (temporary: string) => void },
 ): Promise<void> {
   const { disk } = context.ports;
   const temporary = unfinishedPath(context, path);
   try {
-    await replaceFile(disk, { path, temporary }, utf8(text));
+    await replaceFile(disk, { path, temporary, prepare }, utf8(text));
   } catch (error) {
     disk.remove(temporary);
     throw error;

@@ -20,6 +20,7 @@ import { diskError, isReadOnly, withDiskErrors } from "./disk_errors.ts";
 import { whenNotInUse } from "./files_in_use.ts";
 import { MovedFileDetector } from "./open_path.ts";
 import { createFileOwnershipHelpers } from "./owner.ts";
+import { admitReaders } from "./readers.ts";
 import { SpaceReclaimer } from "./space_reclaimer.ts";
 import { isStandardInput, StandardInput } from "./standard_input.ts";
 
@@ -52,6 +53,7 @@ export function nativeDisk(): Disk {
         .sort() ?? [],
     exists: (path) => unlessMissing(path, "stat", () => Deno.lstatSync(path)) !== undefined,
     permissions: (path) => guard(path, "stat", () => permissions(path)),
+    admitReaders: (path, readers) => guard(path, "stat", () => admitReaders(path, readers)),
     resolve: (path) =>
       guard(path, "stat", () => {
         const { isFile, isDirectory } = Deno.statSync(path);
