@@ -17,7 +17,7 @@ export async function openBackup(
   signal?.addEventListener("abort", end);
   if (signal?.aborted) end();
   const target = "/v1/backup";
-  const response = await transport.open({
+  const { response } = await transport.open({
     method: "GET",
     target,
     timeoutMs,

@@ -2,11 +2,15 @@
 
 import { hex, utf8 } from "../base/mod.ts";
 import { openBackup } from "./backup.ts";
+import { type CredentialFiles, credentialsInFiles } from "./credential_files.ts";
+import { type CredentialSource, CredentialStore } from "./credentials.ts";
+import { pause } from "./deadline.ts";
 import { Discovery } from "./discovery.ts";
 import { requestDrain } from "./drain.ts";
-import { parseEndpoint } from "./endpoint.ts";
+import { parseEndpoint, urlOf } from "./endpoint.ts";
 import { KevaError, notKevaError } from "./error.ts";
 import { diff, history, revert } from "./history.ts";
+import { Interruption } from "./interruption.ts";
 import { base64, bytesFromJsonField } from "./json_fields.ts";
 import { LeaseKeeper, Stopwatch } from "./kept_lease.ts";
 import { bytesOf, bytesParameter, keyTarget, withParameters } from "./key_target.ts";
@@ -39,6 +43,7 @@ import type {
   GrantOptions,
   HistoryOptions,
   Holder,
+  InterruptionOptions,
   Invitation,
   InviteOptions,
   IssuedCertificate,
@@ -71,6 +76,7 @@ import type {
   PrefixQuotaView,
   PutAnswer,
   PutOptions,
+  ReadyOptions,
   Removal,
   RevertAnswer,
   RevertOptions,
@@ -93,7 +99,7 @@ import { watch, watchMembers } from "./watch.ts";
 
 export type { Fetch };
 
-export type KevaClientOptions = {
+export type KevaClientOptions = CredentialFiles & {
   /** `host:port` of one or more nodes, with their `user_port`. For TLS, `https://host:port`. */
   readonly endpoints: readonly string[];
   /** The timeout of calls that do not set one. Default: 5 seconds. */
@@ -106,15 +112,19 @@ export type KevaClientOptions = {
    */
   readonly fetch?: Fetch;
   /**
-   * Whether to find the other members, so that writes go to the leader and reads are spread over
-   * the other nodes. This needs the permission `inspect`; without it, the client uses only
-   * `endpoints`. If false, it uses only `endpoints`, beginning with the one that answered last.
-   * Default: true.
+   * Gives credentials that change and are not in files. It is called up to once a second, and after
+   * a node has refused them. If it throws, the last ones stay in use.
+   */
+  readonly credentials?: CredentialSource;
+  /**
+   * Whether to find and follow the other members. If false, the client uses only `endpoints`,
+   * beginning with the one that answered last. Default: true.
    */
   readonly discover?: boolean;
 };
 
 const TIMEOUT_MS = 5_000;
+const READY_PAUSE_MS = 500;
 const RANDOM_KEY_BYTES = 16;
 const MEMBERS = "/v1/members";
 const USER_INVITATIONS = "/v1/tokens/invitations";
@@ -136,17 +146,45 @@ export class KevaClient {
   readonly #timeoutMs: number;
 
   constructor(options: KevaClientOptions) {
+    const scheme = (options.caFile ?? options.certFile) === undefined ? "http" : "https";
     const endpoints = options.endpoints.map((text) => {
-      const endpoint = parseEndpoint(text);
+      const endpoint = parseEndpoint(text, scheme);
       if (!endpoint.ok) throw badEndpoint(endpoint.error);
       return endpoint.value;
     });
     const [first, ...others] = endpoints;
     if (first === undefined) throw badEndpoint("no endpoint was given");
     const nodes = new EndpointSelector([first, ...others]);
-    this.#transport = new Transport(nodes, { fetch: options.fetch ?? fetch, token: options.token });
+    this.#transport = new Transport(nodes, credentialStoreFor(options));
     if (options.discover !== false) this.#discovery = new Discovery(this.#transport, nodes);
     this.#timeoutMs = options.timeoutMs ?? TIMEOUT_MS;
+  }
+
+  /** The URLs of the given endpoints, and of the other members that the client has found. */
+  get knownEndpoints(): string[] {
+    return this.#transport.endpoints.map(urlOf);
+  }
+
+  /**
+   * Waits until the cluster serves requests, and learns its members. Call it first in a program
+   * that may start before the nodes do. Throws if they refuse the credentials.
+   */
+  async ready(options: ReadyOptions = {}): Promise<void> {
+    const { signal, waitMs = Infinity } = options;
+    const endsAtMs = performance.now() + waitMs;
+    const interruption = new Interruption(options);
+    for (;; await pause(READY_PAUSE_MS, signal)) {
+      const leftMs = Math.max(Math.ceil(endsAtMs - performance.now()), READY_PAUSE_MS);
+      const call = { ...options, timeoutMs: Math.min(leftMs, this.#timeoutMs) };
+      try {
+        await this.#send({ method: "GET", target: "/readyz", isPublic: true }, call);
+        await this.endpoints(call);
+        return await this.#discovery?.refresh();
+      } catch (error) {
+        if (!(error instanceof KevaError) || performance.now() >= endsAtMs) throw error;
+        interruption.note(error);
+      }
+    }
   }
 
   /** The item, or null if the key does not exist. Linearizable unless `consistency` is `stale`. */
@@ -296,7 +334,8 @@ export class KevaClient {
     const target = withParameters("/v1/storage/watch", parameters);
     const { onInterrupted } = options;
     const after = options.after ?? (from === undefined ? undefined : String(from - 1));
-    return watch(this.#transport, { target, initial, after, timeoutMs, signal, onInterrupted });
+    const request = { target, initial, after, isStale: options.consistency === "stale" };
+    return watch(this.#transport, { ...request, timeoutMs, signal, onInterrupted });
   }
 
   /** Makes a lease. Unless it is renewed, it ends after `ttlMs` and its items are deleted. */
@@ -396,7 +435,10 @@ export class KevaClient {
   }
 
   /** Yields the lock's holder, now and after each change. Short-lived holders may be skipped. */
-  watchHolder(name: Bytes, options: CallOptions = {}): AsyncGenerator<Holder | null, void, void> {
+  watchHolder(
+    name: Bytes,
+    options: CallOptions & InterruptionOptions = {},
+  ): AsyncGenerator<Holder | null, void, void> {
     return watchHolder(this, bytesOf(name), options);
   }
 
@@ -468,10 +510,12 @@ export class KevaClient {
   }
 
   /** The members now and after each change. It reconnects and ends like {@link watch}. */
-  watchMembers(options: CallOptions = {}): AsyncGenerator<MemberUpdate, void, void> {
+  watchMembers(
+    options: CallOptions & InterruptionOptions = {},
+  ): AsyncGenerator<MemberUpdate, void, void> {
     const { timeoutMs = this.#timeoutMs, signal } = options;
     this.#discovery?.begin();
-    return watchMembers(this.#transport, { timeoutMs, signal });
+    return watchMembers(this.#transport, { ...options, timeoutMs, signal });
   }
 
   /** Invites one new node. This replaces any earlier invitation for the name. */
@@ -635,7 +679,7 @@ export class KevaClient {
 
   /** The certificate authorities of the cluster that clients should trust. Needs no permission. */
   authority(options: CallOptions = {}): Promise<AuthorityView> {
-    return this.#json({ method: "GET", target: AUTHORITY }, options);
+    return this.#json({ method: "GET", target: AUTHORITY, isPublic: true }, options);
   }
 
   /**
@@ -752,6 +796,24 @@ type KeyWrite = Pick<Request, "headers" | "body"> & {
   readonly parameters?: Record<string, string>;
   readonly options: WriteOptions;
 };
+
+function credentialStoreFor(options: KevaClientOptions): CredentialStore {
+  const { token, tokenFile, caFile, certFile, keyFile, credentials } = options;
+  const hasTlsFiles = (caFile ?? certFile) !== undefined;
+  const hasFiles = hasTlsFiles || tokenFile !== undefined;
+  const [message] = Object.entries({
+    "token and tokenFile exclude each other": token !== undefined && tokenFile !== undefined,
+    "fetch excludes caFile and certFile": hasTlsFiles && options.fetch !== undefined,
+    "credentials excludes tokenFile, caFile and certFile": hasFiles && credentials !== undefined,
+    "keyFile needs certFile": keyFile !== undefined && certFile === undefined,
+  }).find(([, isWrong]) => isWrong) ?? [];
+  if (message !== undefined) {
+    const next = "Correct the options of KevaClient.";
+    throw new KevaError({ code: "parameterInvalid", effect: "none", message, next });
+  }
+  const source = hasFiles ? credentialsInFiles(options) : credentials;
+  return new CredentialStore({ token, fetch: options.fetch ?? fetch }, source);
+}
 
 function randomKey(): string {
   return hex(crypto.getRandomValues(new Uint8Array(RANDOM_KEY_BYTES)));

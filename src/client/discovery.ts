@@ -1,23 +1,25 @@
 /**
- * Finds the members of the cluster, their addresses and the leader.
+ * Follows the members of the cluster, from the first call until the client is closed.
  *
- * This runs in the background. No call waits for it or fails because of it: a client without the
- * permission to inspect the cluster uses only the given endpoints.
+ * This runs in the background, and no call fails because of it. Every few seconds it asks one node
+ * for the members' addresses, which is cheap and needs no permission. Less often it surveys them:
+ * which answer and, if the caller may inspect the cluster, which leads and which are healthy.
  */
 
-import { leaderAmong, servesClients } from "../base/mod.ts";
-import { type Endpoint, parseEndpoint, type Scheme } from "./endpoint.ts";
+import { isLoopback, isWildcard, leaderAmong, servesClients } from "../base/mod.ts";
+import { type Endpoint, endpointText, parseEndpoint } from "./endpoint.ts";
 import { KevaError } from "./error.ts";
 import type { DiscoveredMember, EndpointSelector } from "./node_order.ts";
 import type { Transport } from "./transport.ts";
-import type { ClusterStatus, MemberStatus } from "./types.ts";
+import type { ClusterStatus, EndpointList } from "./types.ts";
 
-/** The members are looked up again after this time. */
-const INTERVAL_MS = 30_000;
+/** Much less than the time in which all nodes can be replaced. */
+const INTERVAL_MS = 3_000;
 /** After a failure or a change of leader, the members are looked up again this soon. */
 const INTERVAL_MS_MIN = 500;
-const STATUS_TIMEOUT_MS = 3_000;
-/** A member that does not answer in this time, for example behind a firewall, is not used. */
+const SURVEY_INTERVAL_MS = 30_000;
+const TIMEOUT_MS = 3_000;
+/** A member that has never answered in this time, for example behind a firewall, is not used. */
 const PROBE_TIMEOUT_MS = 1_000;
 
 export class Discovery {
@@ -25,23 +27,32 @@ export class Discovery {
   readonly #nodes: EndpointSelector;
   readonly #ending = new AbortController();
   #running: Promise<void> | null = null;
+  #timer: AbortSignal | undefined;
   #begunAtMs = -Infinity;
+  #surveyedAtMs = -Infinity;
+  #changedAtMs = -Infinity;
+  #listed: readonly Endpoint[] = [];
+  #mayInspect = true;
+  /** Whether the cluster is on this machine, so that its loopback addresses are valid here. */
+  #isLocal = false;
 
   constructor(transport: Transport, nodes: EndpointSelector) {
     this.#transport = transport;
     this.#nodes = nodes;
-    transport.onNodeStopping = () => this.begin();
+    transport.onNodeFailed = () => this.begin();
   }
 
   /** Starts a background search for the members if one is due. Call it with every request. */
   begin(): void {
-    if (this.#running !== null || this.#ending.signal.aborted) return;
     const intervalMs = this.#nodes.isOutdated ? INTERVAL_MS_MIN : INTERVAL_MS;
-    if (performance.now() < this.#begunAtMs + intervalMs) return;
-    this.#begunAtMs = performance.now();
-    this.#running = this.#discover().finally(() => {
-      this.#running = null;
-    });
+    if (performance.now() >= this.#begunAtMs + intervalMs) this.#start();
+  }
+
+  /** Resolves after a search that began after this call. */
+  async refresh(): Promise<void> {
+    await this.#running;
+    this.#start();
+    await this.#running;
   }
 
   /** Resolves when the running search has ended. No other begins after it. */
@@ -50,42 +61,126 @@ export class Discovery {
     await this.#running;
   }
 
-  async #discover(): Promise<void> {
-    const { signal } = this.#ending;
-    const target = "/v1/cluster/status";
-    try {
-      const request = { method: "GET", target, timeoutMs: STATUS_TIMEOUT_MS, signal } as const;
-      const { endpoint, body } = await this.#transport.send(request);
-      const { answeredBy, members } = JSON.parse(new TextDecoder().decode(body)) as ClusterStatus;
-      const leader = leaderAmong(members);
-      const found = await Promise.all(members.map(async (member): Promise<DiscoveredMember[]> => {
-        const { id } = member;
-        const at = id === answeredBy ? endpoint : await this.#probe(member, endpoint.scheme);
-        // A member without a status stays in use if the leader's is missing too, because then the
-        // node that answered may be the one that is cut off.
-        const isUnknown = member.status === undefined && leader?.status === undefined;
-        const isServing = isUnknown || servesClients(member, leader);
-        return at === null ? [] : [{ id, endpoint: at, isServing }];
-      }));
-      if (!signal.aborted) this.#nodes.setMembers(found.flat(), leader?.id ?? null);
-    } catch (error) {
-      // Discovery ends for good if the caller lacks the permission. Other failures may pass.
-      if (error instanceof KevaError && (error.status === 401 || error.status === 403)) {
-        this.#ending.abort();
-      }
-    }
+  #start(): void {
+    if (this.#running !== null || this.#ending.signal.aborted) return;
+    this.#begunAtMs = performance.now();
+    this.#running = Promise.allSettled([this.#discover(), this.#checkStreams()]).then(() => {
+      this.#running = null;
+      if (this.#ending.signal.aborted) return;
+      this.#timer = Discovery.#startLater(new WeakRef(this));
+    });
   }
 
-  /** Returns the member's endpoint if it answers, else null. All nodes use the same `scheme`. */
-  async #probe({ clientAddress }: MemberStatus, scheme: Scheme): Promise<Endpoint | null> {
-    const endpoint = parseEndpoint(clientAddress, scheme);
-    if (!endpoint.ok) return null;
-    const answer = await this.#transport.sendTo(endpoint.value, {
+  /** This kind of timer keeps neither the process alive, nor a client that nobody has closed. */
+  static #startLater(reference: WeakRef<Discovery>): AbortSignal {
+    const timer = AbortSignal.timeout(INTERVAL_MS);
+    // On Deno, the signal's own method would keep the process alive after all.
+    EventTarget.prototype.addEventListener.call(timer, "abort", () => {
+      const discovery = reference.deref();
+      if (discovery !== undefined && discovery.#timer === timer) discovery.#start();
+    }, { once: true });
+    return timer;
+  }
+
+  async #discover(): Promise<void> {
+    // If no known node answers, a listed one that has not answered so far may do so now.
+    const hasChanged = await this.#list().catch(() => false);
+    const nowMs = performance.now();
+    if (hasChanged) this.#changedAtMs = nowMs;
+    const awaitsNewMember = this.#nodes.members.length < this.#listed.length &&
+      nowMs < this.#changedAtMs + SURVEY_INTERVAL_MS;
+    const isDue = this.#nodes.isOutdated || nowMs >= this.#surveyedAtMs + SURVEY_INTERVAL_MS;
+    if (!hasChanged && !awaitsNewMember && !isDue) return;
+    this.#surveyedAtMs = nowMs;
+    try {
+      if (this.#mayInspect) return await this.#surveyByStatus();
+    } catch (error) {
+      if (error instanceof KevaError && error.status === 403) this.#mayInspect = false;
+    }
+    if (this.#listed.length === 0) return;
+    const found = await Promise.all(this.#listed.map((endpoint) => this.#probe(endpoint)));
+    this.#nodes.setMembers(found.flat());
+  }
+
+  /** Asks for the members' addresses, and returns whether they have changed. */
+  async #list(): Promise<boolean> {
+    const { endpoint, value } = await this.#ask<EndpointList>("/v1/members/endpoints");
+    const before = this.#listed.map(endpointText).join();
+    this.#listed = this.#endpointsOf(value.endpoints.toSorted(), endpoint).filter((one) => !!one);
+    return this.#listed.map(endpointText).join() !== before;
+  }
+
+  async #surveyByStatus(): Promise<void> {
+    const { endpoint, value } = await this.#ask<ClusterStatus>("/v1/cluster/status");
+    const { answeredBy, members } = value;
+    const leader = leaderAmong(members);
+    const endpoints = this.#endpointsOf(members.map((one) => one.clientAddress), endpoint);
+    const found = await Promise.all(members.map(async (member, at) => {
+      const [{ id }, own] = [member, endpoints[at]];
+      const reached = id === answeredBy
+        ? [{ endpoint, isServing: true }]
+        : own
+        ? await this.#probe(own)
+        : [];
+      // A member without a status stays in use if the leader's is missing too, because then the
+      // node that answered may be the one that is cut off.
+      const isUnknown = member.status === undefined && leader?.status === undefined;
+      const isFit = isUnknown || servesClients(member, leader);
+      return reached.map((one) => ({ ...one, id, isServing: one.isServing && isFit }));
+    }));
+    if (!this.#ending.signal.aborted) this.#nodes.setMembers(found.flat(), leader?.id ?? null);
+  }
+
+  /**
+   * Parses addresses that came from `source`. Behind a tunnel, a loopback address may lead to
+   * another cluster, which only TLS would notice, so it becomes null.
+   */
+  #endpointsOf(addresses: readonly string[], source: Endpoint): (Endpoint | null)[] {
+    const all = addresses.map((address) => parseEndpoint(address, source.scheme))
+      .map((parsed) => parsed.ok ? parsed.value : null);
+    this.#isLocal ||= isThisMachine(source) &&
+      (source.scheme === "https" || all.some((one) => one?.port === source.port));
+    return all.map((one) => one && (this.#isLocal || !isThisMachine(one)) ? one : null);
+  }
+
+  /** A member that has answered before stays known while it is down: it may be the first back. */
+  async #probe(endpoint: Endpoint): Promise<DiscoveredMember[]> {
+    const isServing = await this.#failureOf(endpoint, "/livez", PROBE_TIMEOUT_MS) === null;
+    const isKnown = this.#nodes.members.map(endpointText).includes(endpointText(endpoint));
+    return isServing || isKnown ? [{ endpoint, isServing }] : [];
+  }
+
+  /** Moves watches away from a node that is cut off, where they would look merely quiet. */
+  async #checkStreams(): Promise<void> {
+    const streams = [...this.#transport.streams];
+    const nodes = new Map(streams.map(({ endpoint }) => [endpointText(endpoint), endpoint]));
+    await Promise.all([...nodes].map(async ([text, endpoint]) => {
+      if (!(await this.#failureOf(endpoint, "/readyz", TIMEOUT_MS))?.isTemporary) return;
+      this.#nodes.failed(endpoint);
+      for (const stream of streams) if (endpointText(stream.endpoint) === text) stream.move();
+    }));
+  }
+
+  async #failureOf(at: Endpoint, target: string, timeoutMs: number): Promise<KevaError | null> {
+    const { signal } = this.#ending;
+    const request = { method: "GET", target, isPublic: true, timeoutMs, signal } as const;
+    const answer = await this.#transport.sendTo(at, request);
+    return answer instanceof KevaError ? answer : null;
+  }
+
+  async #ask<T>(target: string): Promise<{ endpoint: Endpoint; value: T }> {
+    const { endpoint, body } = await this.#transport.send({
       method: "GET",
-      target: "/livez",
-      timeoutMs: PROBE_TIMEOUT_MS,
+      target,
+      isDiscovery: true,
+      timeoutMs: TIMEOUT_MS,
       signal: this.#ending.signal,
     });
-    return answer instanceof KevaError ? null : endpoint.value;
+    return { endpoint, value: JSON.parse(new TextDecoder().decode(body)) };
   }
+}
+
+function isThisMachine({ host }: Endpoint): boolean {
+  const bare = host.replace(/^\[|\]$/g, "");
+  return isLoopback(bare) || isWildcard(bare);
 }

@@ -21,7 +21,7 @@ export type KevaErrorDetails = {
 /**
  * A call that failed. `code` comes from the node (`noLeader`, `valueTooLarge`, …) or from the
  * client: `unreachable`, `tlsFailed`, `connectionLost`, `timeout`, `aborted`, `notKeva`, `notJson`,
- * `badEndpoint`, `nodeUnknown`, `tokenUnsendable`, `leaseLost`, `lockBusy`.
+ * `badEndpoint`, `nodeUnknown`, `tokenUnsendable`, `credentialsUnreadable`, `leaseLost`, `lockBusy`.
  */
 export class KevaError extends Error {
   override readonly name = "KevaError";
@@ -40,6 +40,15 @@ export class KevaError extends Error {
     this.status = details.status;
     this.revision = details.revision;
     this.leader = details.leader;
+  }
+
+  /** Whether the cluster is down, starting or busy, so that the same call may succeed later. */
+  get isTemporary(): boolean {
+    const { status, code, message } = this;
+    if (status === undefined) return ["unreachable", "connectionLost", "timeout"].includes(code);
+    // A node that has just started may not know a valid token yet. Nodes say so only in words.
+    if (status === 401) return message.includes("is not up to date");
+    return status === 429 || (status >= 500 && status !== 501 && status !== 507);
   }
 }
 

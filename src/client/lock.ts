@@ -10,12 +10,14 @@
 import { bytesEqual, concat, printedKey, utf8 } from "../base/mod.ts";
 import { Deadline, pause } from "./deadline.ts";
 import { KevaError } from "./error.ts";
+import { Interruption } from "./interruption.ts";
 import { LeaseKeeper, leaseLostError, type LeaseRenewer, Stopwatch } from "./kept_lease.ts";
 import type {
   Bytes,
   CallOptions,
   GetOptions,
   Holder,
+  InterruptionOptions,
   Item,
   Lease,
   Listed,
@@ -65,6 +67,7 @@ export async function acquireLock(
   const { signal, waitMs = Infinity } = options;
   const deadline = new Deadline(Math.min(waitMs, WAIT_MS_MAX), signal);
   if (waitMs > WAIT_MS_MAX) deadline.lift();
+  const interruption = new Interruption(options);
   try {
     for (let hasJoined = false;; await pause(RETRY_MS, deadline.signal)) {
       let place: Place | undefined;
@@ -78,6 +81,7 @@ export async function acquireLock(
         );
         await place.join(options);
         hasJoined = true;
+        interruption.end();
         await place.untilFirst(options, deadline);
         return place;
       } catch (error) {
@@ -85,6 +89,7 @@ export async function acquireLock(
         if (!(error instanceof KevaError)) throw error;
         const isLost = error.code === "leaseLost" || error.code === "leaseMissing";
         if (deadline.signal.aborted || !(isLost || hasJoined && isTransient(error))) throw error;
+        if (error.isTemporary || error.code === "tlsFailed") interruption.note(error);
       }
     }
   } finally {
@@ -233,15 +238,22 @@ export async function holder(
 export async function* watchHolder(
   client: Client,
   name: Uint8Array,
-  options: CallOptions,
+  options: CallOptions & InterruptionOptions,
 ): AsyncGenerator<Holder | null, void, void> {
   let last = await holder(client, name, options);
   yield last;
   const { signal } = options;
   const queue = { prefix: prefixOf(name), intervalMs: READ_INTERVAL_MS_MAX, signal };
+  const interruption = new Interruption(options);
   for await (const _ of ticksOnChangeOrInterval(client, queue)) {
-    const now = await ignoreTransientError(holder(client, name, options));
-    if (now !== undefined && !isSame(now, last)) yield last = now;
+    try {
+      const now = await holder(client, name, options);
+      interruption.end();
+      if (!isSame(now, last)) yield last = now;
+    } catch (error) {
+      if (!(error instanceof KevaError)) throw error;
+      if (!signal?.aborted && error.code !== "revisionCompacted") interruption.note(error);
+    }
   }
 }
 

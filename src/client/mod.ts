@@ -6,11 +6,12 @@
  * request may have taken effect.
  * Invariants: a write is repeated only with an idempotency key, or if it certainly had no effect;
  * every request ends at its deadline; the code needs only `fetch`, timers and random bytes, so that
- * it runs in browsers and Node too.
+ * it runs in browsers and Node too. Only credentials in files need more (`runtime.ts`).
  * May import: base; wire types.
  */
 
 export { type Fetch, KevaClient, type KevaClientOptions } from "./client.ts";
+export type { Credentials } from "./credentials.ts";
 export { type Effect, KevaError } from "./error.ts";
 export { type Endpoint, parseEndpoint, parseEndpoints, PORT_STANDARD, urlOf } from "./endpoint.ts";
 export { keyTarget } from "./key_target.ts";

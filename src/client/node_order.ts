@@ -1,6 +1,8 @@
 /**
  * The order in which nodes are tried: the leader first for writes, the followers in turn for reads.
  *
+ * A client that may not know the leader stays with the node that answered last.
+ *
  * The order only affects speed, because every node serves every request. So it does no harm if the
  * members or the leader have changed.
  */
@@ -9,11 +11,14 @@ import { type Endpoint, endpointText } from "./endpoint.ts";
 
 /** A member of the cluster, and the endpoint at which it answered. */
 export type DiscoveredMember = {
-  readonly id: string;
+  /** Known only to a caller that may inspect the cluster. */
+  readonly id?: string;
   readonly endpoint: Endpoint;
   /** False if the member is drained, cut off or otherwise unfit. It is then tried last. */
   readonly isServing: boolean;
 };
+
+type Kind = "read" | "write" | "discovery";
 
 /** For this time after a failure, a node is tried after all others. */
 const AVOIDED_MS = 3_000;
@@ -27,6 +32,7 @@ export class EndpointSelector {
   #preferred: Endpoint;
   /** Counts reads, to spread them over the nodes. */
   #turn = 0;
+  #discoveryTurn = 0;
   readonly #failedAtMs = new Map<string, number>();
   /** Whether the members or the leader may have changed, so that they should be looked up soon. */
   #isOutdated = false;
@@ -36,9 +42,14 @@ export class EndpointSelector {
     this.#preferred = given[0];
   }
 
+  get members(): Endpoint[] {
+    return this.#members.map(({ endpoint }) => endpoint);
+  }
+
   /** All endpoints, in the order in which they should be tried. */
-  order(kind: "read" | "write"): Endpoint[] {
-    const all = [...this.#ordered(kind), ...rotated(this.given, this.#preferred)];
+  order(kind: Kind): Endpoint[] {
+    const given = rotated(this.given, this.given.findIndex((one) => this.#isPreferred(one)));
+    const all = [...this.#ordered(kind), ...given];
     const once = new Map(all.map((endpoint) => [endpointText(endpoint), endpoint]));
     const [good, avoided]: [Endpoint[], Endpoint[]] = [[], []];
     for (const endpoint of once.values()) {
@@ -60,29 +71,43 @@ export class EndpointSelector {
   /** Records the leader that a node has named. Null means that there is none at the moment. */
   setLeader(id: string | null): void {
     this.#leader = id;
-    if (id === null || !this.#members.some((member) => member.id === id)) this.#isOutdated = true;
+    if (!this.#members.some((member) => (member.id ?? id) === id)) this.#isOutdated = true;
   }
 
-  setMembers(members: readonly DiscoveredMember[], leader: string | null): void {
+  /** Without `leader`, it is not known who leads, nor whether nodes that have failed are healthy. */
+  setMembers(members: readonly DiscoveredMember[], leader?: string | null): void {
     this.#members = members;
-    this.#leader = leader;
+    this.#leader = leader ?? null;
     this.#isOutdated = leader === null;
-    this.#failedAtMs.clear();
+    for (const [text, atMs] of this.#failedAtMs) {
+      const isOver = leader !== undefined || performance.now() >= atMs + AVOIDED_MS;
+      if (isOver) this.#failedAtMs.delete(text);
+    }
   }
 
   get isOutdated(): boolean {
     return this.#isOutdated;
   }
 
-  #ordered(kind: "read" | "write"): Endpoint[] {
-    const serving = this.#members.filter(({ isServing }) => isServing);
-    const unfit = this.#members.filter(({ isServing }) => !isServing);
-    const leaders = serving.filter(({ id }) => id === this.#leader);
-    const others = serving.filter(({ id }) => id !== this.#leader);
-    const first = kind === "read" ? this.#turn++ : 0;
-    const turned = others.map((_, i) => others[(first + i) % others.length] as DiscoveredMember);
-    const all = kind === "write" ? [...leaders, ...turned] : [...turned, ...leaders];
-    return [...all, ...unfit].map(({ endpoint }) => endpoint);
+  #ordered(kind: Kind): Endpoint[] {
+    const those = (test: (member: DiscoveredMember) => boolean) =>
+      this.#members.filter(test).map(({ endpoint }) => endpoint);
+    const [serving, unfit] = [those((one) => one.isServing), those((one) => !one.isServing)];
+    // The nodes are asked for the members in turn, because one that is cut off has an old list.
+    if (kind === "discovery") return [...rotated(serving, this.#discoveryTurn++), ...unfit];
+    if (this.#members.every(({ id }) => id === undefined)) {
+      const isPreferred = (one: Endpoint) => this.#isPreferred(one);
+      const last = unfit.some(isPreferred) ? [] : [...serving, ...this.given].filter(isPreferred);
+      return [...last, ...serving, ...unfit];
+    }
+    const leaders = those(({ id, isServing }) => isServing && id === this.#leader);
+    const others = serving.filter((one) => !leaders.includes(one));
+    if (kind === "write") return [...leaders, ...others, ...unfit];
+    return [...rotated(others, this.#turn++), ...leaders, ...unfit];
+  }
+
+  #isPreferred(endpoint: Endpoint): boolean {
+    return endpointText(endpoint) === endpointText(this.#preferred);
   }
 
   #isAvoided(endpoint: Endpoint): boolean {
@@ -91,7 +116,7 @@ export class EndpointSelector {
   }
 }
 
-function rotated(endpoints: readonly Endpoint[], first: Endpoint): Endpoint[] {
-  const start = Math.max(endpoints.indexOf(first), 0);
+function rotated(endpoints: readonly Endpoint[], by: number): Endpoint[] {
+  const start = Math.max(by, 0) % endpoints.length;
   return [...endpoints.slice(start), ...endpoints.slice(0, start)];
 }

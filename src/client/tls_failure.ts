@@ -14,10 +14,14 @@ const HANDSHAKE_ALERT =
   /fatal alert: (HandshakeFailure|\w*Certificate\w*|UnknownCA|AccessDenied|ProtocolVersion|NoApplicationProtocol)/;
 
 const FAILURES: readonly [reported: RegExp, explain: (where: string) => Sentences][] = [
-  [/UnknownIssuer|UNABLE_TO_VERIFY_LEAF|UNABLE_TO_GET_ISSUER|SELF_SIGNED_CERT/, (where) => ({
-    message: `the certificate of ${where} is not signed by a trusted CA`,
-    next: "Trust the CA of the cluster: give keva its certificate by --cacert or KEVA_CACERT.",
-  })],
+  [
+    /UnknownIssuer|UNABLE_TO_VERIFY_LEAF|UNABLE_TO_GET_ISSUER|SELF_SIGNED_CERT|CERT_SIGNATURE_FAILURE/,
+    (where) => ({
+      message: `the certificate of ${where} is not signed by a trusted CA`,
+      next:
+        "Trust the CA of the cluster: give keva its certificate by --cacert or KEVA_CACERT, and KevaClient by caFile.",
+    }),
+  ],
   [/not valid for (any )?name|NotValidForName|ALTNAME_INVALID/, (where) => ({
     message: `the certificate of ${where} is not valid for this name`,
     next: "Use a name or address of the node that is in its certificate.",

@@ -7,6 +7,13 @@
  */
 
 import { limits, unlessAborted } from "../base/mod.ts";
+import {
+  authorizationOf,
+  type Credentials,
+  type CredentialStore,
+  isSameCaller,
+  mayBeRefusal,
+} from "./credentials.ts";
 import { Deadline, pause } from "./deadline.ts";
 import { type Endpoint, endpointText, urlOf } from "./endpoint.ts";
 import { errorFromResponse, KevaError, UNKNOWN_EFFECT_ADVICE } from "./error.ts";
@@ -39,6 +46,10 @@ export type Request = {
    * first node reported, so that a delayed attempt cannot undo a newer change.
    */
   readonly asOf?: AsOfRevisionHeader;
+  /** True if nodes answer without looking at the token. */
+  readonly isPublic?: boolean;
+  /** True for a search for the members, which does not decide where other requests go. */
+  readonly isDiscovery?: boolean;
   readonly headers?: Readonly<Record<string, string>>;
   readonly body?: Uint8Array;
   readonly timeoutMs: number;
@@ -70,29 +81,44 @@ const ATTEMPT_MS_MIN = 250;
 /** The share of an attempt's time that is sent as `timeout`, so that the node answers in time. */
 const NODE_SHARE = 0.9;
 
+/** How long a call waits for new credentials once all nodes refuse those that have worked. */
+const RENEWAL_WAIT_MS = 5_000;
+/** If nodes hang up in this many rounds in a row, they refuse the client certificate. */
+const HANG_UPS_MIN = 4;
+
+/** An open watch. `move` makes it continue at another node. */
+export type Stream = { readonly endpoint: Endpoint; move(): void };
+
+/** A request with what its attempts share. */
+type Call<T> = {
+  readonly request: Request;
+  readonly receive: Receive<T>;
+  readonly effects: EffectTracker;
+};
+
 export class Transport {
   /**
-   * Called when a node answers that it is stopping. It may be the only one that the client knows,
-   * so this is the last chance to ask it for the other members.
+   * Called when a node is gone or stopping. If it is the only one that the client knows, this is the
+   * last chance to ask it for the other members.
    */
-  onNodeStopping = (): void => {};
+  onNodeFailed = (): void => {};
+  readonly streams = new Set<Stream>();
   readonly #nodes: EndpointSelector;
-  readonly #fetch: Fetch;
-  readonly #credentials: Readonly<Record<string, string>>;
+  readonly #credentials: CredentialStore;
 
-  constructor(
-    nodes: EndpointSelector,
-    options: { readonly fetch: Fetch; readonly token: string | undefined },
-  ) {
-    const { token } = options;
+  constructor(nodes: EndpointSelector, credentials: CredentialStore) {
     this.#nodes = nodes;
-    this.#fetch = options.fetch;
-    this.#credentials = token === undefined ? {} : { authorization: `Bearer ${token}` };
+    this.#credentials = credentials;
+  }
+
+  /** The given endpoints, and then those of the other known members. */
+  get endpoints(): Endpoint[] {
+    const all = [...this.#nodes.given, ...this.#nodes.members];
+    return [...new Map(all.map((endpoint) => [endpointText(endpoint), endpoint])).values()];
   }
 
   /** Returns the first successful answer. Throws {@link KevaError} if there is none. */
   async send(request: Request): Promise<Answer> {
-    validateHeaderValues(this.#fields(request));
     const deadline = begin(request);
     try {
       return await this.#rounds(request, deadline, wholeAnswer);
@@ -105,14 +131,13 @@ export class Transport {
    * Like `send`, for a streamed response. The timeout applies only until the response begins. The
    * caller reads the body, and can end it by the signal of the request.
    */
-  async open(request: Request): Promise<Response> {
-    validateHeaderValues(this.#fields(request));
+  async open(request: Request): Promise<Omit<Answer, "body">> {
     const deadline = begin(request);
     try {
-      return await this.#rounds(request, deadline, (_, response, attempt) => {
+      return await this.#rounds(request, deadline, (endpoint, response, attempt) => {
         deadline.lift();
         attempt.lift();
-        return Promise.resolve(response);
+        return Promise.resolve({ endpoint, response });
       });
     } catch (error) {
       deadline.clear();
@@ -124,31 +149,35 @@ export class Transport {
   async sendTo(endpoint: Endpoint, request: Request): Promise<Answer | KevaError> {
     const deadline = new Deadline(request.timeoutMs, request.signal);
     try {
-      return await this.#attempt(endpoint, request, deadline, wholeAnswer);
+      const call = { request, receive: wholeAnswer, effects: new EffectTracker(request) };
+      return await this.#tryCredentials(endpoint, call, deadline);
     } finally {
       deadline.clear();
     }
-  }
-
-  #fields(request: Request): Record<string, string> {
-    const { headers, idempotencyKey, asOf } = request;
-    const key = idempotencyKey !== undefined && idempotencyKey !== null &&
-      { "idempotency-key": idempotencyKey };
-    return { ...headers, ...this.#credentials, ...key, ...asOf && { [AS_OF]: asOf.text } };
   }
 
   /** Tries all endpoints again and again until one answers or the deadline is reached. */
   async #rounds<T>(request: Request, deadline: Deadline, receive: Receive<T>): Promise<T> {
     const effects = new EffectTracker(request);
     let failure: KevaError | null = null;
+    let refused: { readonly sinceMs: number; rounds: number } | undefined;
     for (let pauseMs = PAUSE_MS_MIN;; pauseMs = Math.min(pauseMs * 2, PAUSE_MS_MAX)) {
-      const answer: T | KevaError = await this.#round(request, deadline, receive, effects);
+      const answer: T | KevaError = await this.#round({ request, receive, effects }, deadline);
       if (!(answer instanceof KevaError)) return answer;
       // If no node is reachable, fail at once, so that a wrong endpoint is noticed without a delay.
       const isUnreachable = answer.code === "unreachable" && !effects.isUnknown;
-      if (isUnreachable) throw unreachable(this.#nodes.given, answer.cause);
-      if (answer.code === "tlsFailed") throw effects.addTo(answer);
-      failure = moreSpecific(failure, answer);
+      if (isUnreachable) throw unreachable(this.endpoints, answer.cause);
+      if (this.#credentials.candidates().some((one) => mayBeRefusal(answer, one))) {
+        refused ??= { sinceMs: performance.now(), rounds: 0 };
+        const isHangUp = answer.code === "connectionLost";
+        failure = ++refused.rounds >= HANG_UPS_MIN && isHangUp
+          ? certificateRefused(answer)
+          : answer;
+        const waitMs = this.#credentials.expectsRenewal || isHangUp ? RENEWAL_WAIT_MS : 0;
+        if (performance.now() >= refused.sinceMs + waitMs) throw effects.addTo(failure);
+      } else if (refused !== undefined && !deadline.signal.aborted) {
+        [failure, refused] = [answer, undefined];
+      } else failure = moreSpecific(failure, answer);
       await pause(pauseMs, deadline.signal);
       if (deadline.signal.aborted) throw effects.addTo(failure);
     }
@@ -158,25 +187,26 @@ export class Transport {
    * Tries each endpoint once, and returns the first answer or else the most specific failure.
    * Throws at a failure after which the request must not be retried.
    */
-  async #round<T>(
-    request: Request,
-    deadline: Deadline,
-    receive: Receive<T>,
-    effects: EffectTracker,
-  ): Promise<T | KevaError> {
+  async #round<T>(call: Call<T>, deadline: Deadline): Promise<T | KevaError> {
+    const { request, effects } = call;
     let failure: KevaError | null = null;
-    const order = this.#nodes.order(request.method === "GET" ? "read" : "write");
+    const kind = request.method === "GET" ? "read" : "write";
+    const order = this.#nodes.order(request.isDiscovery ? "discovery" : kind);
     for (const endpoint of order) {
       const attempt = order.length > 1 && mayRepeat(request) ? partOf(deadline) : deadline;
-      const answer = await this.#attempt(endpoint, request, attempt, receive);
+      const answer = await this.#tryCredentials(endpoint, call, attempt).catch((error) => {
+        attempt.clear();
+        throw error;
+      });
       if (!(answer instanceof KevaError)) {
-        this.#nodes.answered(endpoint);
+        if (!request.isDiscovery) this.#nodes.answered(endpoint);
         return answer;
       }
       if (attempt !== deadline) attempt.clear();
       this.#updateNodes(endpoint, answer);
-      effects.note(answer);
-      if (!mayTryNext(answer, request)) throw effects.addTo(answer);
+      if (!mayTryNext(answer, request) && !this.#mayBeAcceptedLater(answer)) {
+        throw effects.addTo(answer);
+      }
       if (deadline.signal.aborted && !deadline.timedOut) throw effects.addTo(answer);
       failure = moreSpecific(failure, answer);
       if (deadline.signal.aborted) return failure;
@@ -184,30 +214,66 @@ export class Transport {
     return failure as KevaError;
   }
 
+  /** Whether a refused token is worth another attempt: a node may lag, or a new token may come. */
+  #mayBeAcceptedLater({ status, effect, isTemporary }: KevaError): boolean {
+    return status === 401 && effect === "none" &&
+      (isTemporary || this.#credentials.expectsRenewal || this.#nodes.members.length > 1);
+  }
+
   #updateNodes(endpoint: Endpoint, failure: KevaError): void {
     const { status, code } = failure;
     const isGone = status === undefined
       ? code !== "aborted"
       : ["joining", "stopping", "dataWrong"].includes(code);
-    if (isGone) this.#nodes.failed(endpoint);
-    if (code === "stopping") this.onNodeStopping();
+    if (isGone) {
+      this.#nodes.failed(endpoint);
+      this.onNodeFailed();
+    }
     if (failure.leader !== undefined) this.#nodes.setLeader(failure.leader);
     else if (failure.code === "noLeader") this.#nodes.setLeader(null);
   }
 
+  /** Sends the request to one node, and again if that refuses credentials and there are others. */
+  async #tryCredentials<T>(
+    endpoint: Endpoint,
+    call: Call<T>,
+    deadline: Deadline,
+  ): Promise<T | KevaError> {
+    const [{ request, effects }, store] = [call, this.#credentials];
+    if (!store.isLoaded) await store.reload(deadline.signal);
+    const tried: Credentials[] = [];
+    const untried = () => effects.usable(store.candidates()).find((one) => !tried.includes(one));
+    for (let credentials = untried() as Credentials;;) {
+      const answer = await this.#attempt(endpoint, { ...call, credentials }, deadline);
+      if (!(answer instanceof KevaError)) {
+        if (!request.isPublic) store.markAccepted(credentials);
+        return answer;
+      }
+      effects.note(answer, credentials);
+      if (!mayBeRefusal(answer, credentials)) return answer;
+      if (tried.push(credentials) === 1) await store.reload(deadline.signal);
+      const next = untried();
+      const isHarmless = answer.effect === "none" || mayRepeat(request);
+      if (next === undefined || !isHarmless || deadline.signal.aborted) return answer;
+      credentials = next;
+    }
+  }
+
   async #attempt<T>(
     endpoint: Endpoint,
-    request: Request,
+    sending: Call<T> & { readonly credentials: Credentials },
     deadline: Deadline,
-    receive: Receive<T>,
   ): Promise<T | KevaError> {
+    const { request, receive, credentials } = sending;
     const isWrite = request.method !== "GET";
-    const call = this.#fetch;
+    const call = credentials.fetch ?? fetch;
+    const headers = fieldsOf(request, credentials);
+    validateHeaderValues(headers);
     const isKept = mayHaveOpenConnection(call, endpoint);
     try {
       const response = await call(`${urlOf(endpoint)}${targetOf(request, deadline)}`, {
         method: request.method,
-        headers: this.#fields(request),
+        headers,
         redirect: "error",
         signal: deadline.signal,
         ...request.body === undefined ? {} : { body: request.body as BodyInit },
@@ -217,7 +283,7 @@ export class Transport {
       if (request.asOf !== undefined && stamp !== null) {
         await unlessAborted(response.arrayBuffer(), deadline.signal);
         request.asOf.text = stamp;
-        return await this.#attempt(endpoint, request, deadline, receive);
+        return await this.#attempt(endpoint, sending, deadline);
       }
       if (!response.ok) {
         return await unlessAborted(errorFromResponse(response, isWrite), deadline.signal);
@@ -229,6 +295,13 @@ export class Transport {
       return attemptError({ endpoint, isWrite, isKept, refusal, cause, deadline });
     }
   }
+}
+
+function fieldsOf(request: Request, credentials: Credentials): Record<string, string> {
+  const { headers, idempotencyKey, asOf } = request;
+  const key = idempotencyKey !== undefined && idempotencyKey !== null &&
+    { "idempotency-key": idempotencyKey };
+  return { ...headers, ...authorizationOf(credentials), ...key, ...asOf && { [AS_OF]: asOf.text } };
 }
 
 /** Whether the request can safely be sent several times. */
@@ -243,14 +316,26 @@ function mayRepeat({ method, idempotencyKey, isRepeatable = false }: Request): b
  */
 class EffectTracker {
   readonly #request: Request;
-  isUnknown = false;
+  /** The credentials of the first attempt that may have taken effect. */
+  #doubtful: Credentials | undefined;
 
   constructor(request: Request) {
     this.#request = request;
   }
 
-  note({ effect }: KevaError): void {
-    this.isUnknown ||= effect === "unknown";
+  get isUnknown(): boolean {
+    return this.#doubtful !== undefined;
+  }
+
+  note({ effect }: KevaError, credentials: Credentials): void {
+    if (effect === "unknown") this.#doubtful ??= credentials;
+  }
+
+  /** Each caller has its own idempotency keys, so as another one, a write could happen twice. */
+  usable(candidates: Credentials[]): Credentials[] {
+    const doubtful = this.#doubtful;
+    if (doubtful === undefined || this.#request.isRepeatable) return candidates;
+    return [...candidates.filter((one) => isSameCaller(one, doubtful)), doubtful];
   }
 
   /** The failure of the last attempt, with the effect of all attempts. */
@@ -289,8 +374,9 @@ function moreSpecific(former: KevaError | null, latter: KevaError): KevaError {
 }
 
 /** Ranks errors by how much they explain: a node's answer most, and a refused connection least. */
-function specificity({ status, code }: KevaError): number {
-  if (status !== undefined) return 3;
+function specificity({ status, code, isTemporary }: KevaError): number {
+  // A node that has accepted the token outweighs one that has not, which may lag.
+  if (status !== undefined) return status !== 401 ? 5 : isTemporary ? 3 : 4;
   return code === "tlsFailed" ? 2 : code === "unreachable" ? 0 : 1;
 }
 
@@ -333,6 +419,12 @@ function unreachable(endpoints: readonly Endpoint[], cause: unknown): KevaError 
     next: "Check that a node is running there, and that this is its client port.",
     cause,
   });
+}
+
+function certificateRefused({ effect, cause }: KevaError): KevaError {
+  const message = "the nodes close every connection, so they do not accept the client certificate";
+  const next = "Check whether it has expired or was revoked, and issue a new one.";
+  return new KevaError({ code: "tlsFailed", effect, message, next, cause });
 }
 
 function attemptError(
@@ -386,6 +478,7 @@ function refusalOf(error: unknown): "certain" | "last" | null {
   if (/client error \(Connect\)/.test(fetchErrorText(error))) return "last";
   const { cause } = error as { cause?: { code?: unknown; message?: unknown } };
   if (cause?.message === "bad port") return "certain"; // a port that `fetch` refuses
+  if (/before secure TLS connection was established/.test(String(cause?.message))) return "certain";
   return NEVER_CONNECTED.includes(String(cause?.code ?? "")) ? "certain" : null;
 }
 

@@ -10,10 +10,11 @@ import { abortableBody } from "../base/mod.ts";
 import { pause } from "./deadline.ts";
 import { KevaError, notKevaError } from "./error.ts";
 import { decodeWatchEvent, type EventDecoder, parseEventData, readEvents } from "./event_stream.ts";
-import type { Transport } from "./transport.ts";
-import type { MemberUpdate, WatchEvent } from "./types.ts";
+import { Interruption } from "./interruption.ts";
+import type { Stream, Transport } from "./transport.ts";
+import type { InterruptionOptions, MemberUpdate, WatchEvent } from "./types.ts";
 
-export type WatchRequest = {
+export type WatchRequest = InterruptionOptions & {
   readonly target: string;
   /** Whether the existing items come first. Has no effect with `after`. */
   readonly initial: boolean;
@@ -22,10 +23,14 @@ export type WatchRequest = {
   /** The timeout until each response begins. */
   readonly timeoutMs: number;
   readonly signal: AbortSignal | undefined;
-  readonly onInterrupted?: ((error: KevaError) => void) | undefined;
+  /** Whether a node that is cut off from the others will do. */
+  readonly isStale: boolean;
 };
 
-type StreamRequest = Pick<WatchRequest, "target" | "timeoutMs" | "signal">;
+type StreamRequest = Pick<WatchRequest, "target" | "timeoutMs" | "signal"> & {
+  /** Whether to leave a node that is not ready. */
+  mayMove(): boolean;
+};
 
 /** A watch reconnects after this long without data. Nodes send an event every ten seconds. */
 const SILENCE_MS_MAX = 30_000;
@@ -45,14 +50,17 @@ export async function* watch(
 ): AsyncGenerator<WatchEvent, void, void> {
   const position = new Position(request);
   let pauseMs = PAUSE_MS_MIN;
-  let isInterrupted = false;
+  const interruption = new Interruption(request);
+  // Among the initial items, a new connection would cost a reset.
+  const mayMove = () => !request.isStale && !position.isAmongItems;
   for (let isFirst = true; request.signal?.aborted !== true; isFirst = false) {
-    const connection = new WatchConnection(transport, request);
+    const connection = new WatchConnection(transport, { ...request, mayMove });
     try {
       let isOpening = true;
       for await (const event of connection.events(position.connect(), decodeWatchEvent)) {
         const isStart = isOpening && position.isStart(event, connection.startId);
-        isOpening = isInterrupted = false;
+        isOpening = false;
+        interruption.end();
         if (isStart) continue;
         if (position.takeReset()) yield { kind: "reset", revision: position.revision };
         position.moveTo(event);
@@ -64,9 +72,8 @@ export async function* watch(
       position.startAt(connection.startId);
       if (request.signal?.aborted) return;
       if (error instanceof KevaError) {
-        if (isFirst || !isRetryable(error)) throw error;
-        if (!isInterrupted) request.onInterrupted?.(error);
-        isInterrupted = true;
+        if (isFirst) throw error;
+        interruption.note(error);
       }
     } finally {
       connection.end();
@@ -79,19 +86,28 @@ export async function* watch(
 /** Watches the members. Each event lists all of them, so a reconnect needs no position. */
 export async function* watchMembers(
   transport: Transport,
-  options: Omit<StreamRequest, "target">,
+  options: Pick<WatchRequest, "timeoutMs" | "signal" | "onInterrupted">,
 ): AsyncGenerator<MemberUpdate, void, void> {
   const { signal } = options;
+  const interruption = new Interruption(options);
+  const request = { ...options, target: "/v1/members/watch", mayMove: () => false };
   for (let isFirst = true; signal?.aborted !== true; isFirst = false) {
-    const connection = new WatchConnection(transport, { ...options, target: "/v1/members/watch" });
+    const connection = new WatchConnection(transport, request);
     try {
-      yield* connection.events(
+      const updates = connection.events(
         {},
         ({ event, data }) => event === "members" ? parseEventData(data) as MemberUpdate : null,
       );
+      for await (const update of updates) {
+        interruption.end();
+        yield update;
+      }
     } catch (error) {
       if (signal?.aborted) return;
-      if (error instanceof KevaError && (isFirst || !isRetryable(error))) throw error;
+      if (error instanceof KevaError) {
+        if (isFirst) throw error;
+        interruption.note(error);
+      }
     } finally {
       connection.end();
     }
@@ -105,7 +121,7 @@ class Position {
   readonly #initial: boolean;
   #id: string | undefined;
   /** Whether initial items are being received, which have no ids to continue from. */
-  #isAmongItems = false;
+  isAmongItems = false;
   /** Whether the last connection broke while it was sending the existing items. */
   #needsReset = false;
 
@@ -116,7 +132,7 @@ class Position {
 
   /** Returns the header with which a new connection continues from this position. */
   connect(): Record<string, string> {
-    this.#needsReset = this.#isAmongItems;
+    this.#needsReset = this.isAmongItems;
     return this.#id === undefined ? {} : { "last-event-id": this.#id };
   }
 
@@ -136,7 +152,7 @@ class Position {
     // After a reset, a watch with `initial` gets all items again.
     if (kind === "reset" && this.#initial) this.#id = undefined;
     else if (id !== undefined) this.#id = id;
-    this.#isAmongItems = this.#id === undefined;
+    this.isAmongItems = this.#id === undefined;
   }
 
   /** Whether an event only marks the start of a connection, so that the caller does not need it. */
@@ -158,6 +174,7 @@ class WatchConnection {
   readonly #request: StreamRequest;
   readonly #ending = new AbortController();
   readonly #end = (): void => this.#ending.abort();
+  #stream: Stream | undefined;
   #silence: ReturnType<typeof setTimeout> | undefined;
 
   constructor(transport: Transport, request: StreamRequest) {
@@ -175,12 +192,14 @@ class WatchConnection {
     const { signal } = this.#ending;
     const headers = { accept: ACCEPT, ...from };
     const request = { method: "GET", target, headers, timeoutMs, signal } as const;
-    const response = await this.#transport.open(request);
+    const { endpoint, response } = await this.#transport.open(request);
     const { body } = response;
     if (body === null || !response.headers.get("content-type")?.startsWith("text/event-stream")) {
       throw notKevaError(`${response.url} did not answer with events`);
     }
     this.startId = response.headers.get("keva-revision") ?? undefined;
+    this.#stream = { endpoint, move: () => this.#request.mayMove() && this.#end() };
+    this.#transport.streams.add(this.#stream);
     const beforeRead = (): void => this.#startTimeout();
     for await (const event of readEvents(abortableBody(body, signal), { decode, beforeRead })) {
       clearTimeout(this.#silence); // the caller may take any time to process the event
@@ -189,6 +208,7 @@ class WatchConnection {
   }
 
   end(): void {
+    if (this.#stream) this.#transport.streams.delete(this.#stream);
     clearTimeout(this.#silence);
     this.#request.signal?.removeEventListener("abort", this.#end);
     this.#end();
@@ -198,10 +218,4 @@ class WatchConnection {
     clearTimeout(this.#silence);
     this.#silence = setTimeout(this.#end, SILENCE_MS_MAX);
   }
-}
-
-/** Whether another attempt may succeed. It cannot if the node refuses the request itself. */
-function isRetryable({ status, code }: KevaError): boolean {
-  if (status !== undefined) return status >= 500 || status === 429;
-  return code === "unreachable" || code === "connectionLost" || code === "timeout";
 }

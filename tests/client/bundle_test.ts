@@ -8,7 +8,7 @@ import { ROOT } from "../../tools/paths.ts";
 const NO_SANITIZERS = { sanitizeOps: false, sanitizeResources: false };
 
 Deno.test(
-  "src/client can be built for browsers, and uses no API of Deno or Node",
+  "src/client can be built for browsers, and depends on no API of Deno or Node",
   NO_SANITIZERS,
   inBrowser,
 );

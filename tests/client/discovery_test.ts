@@ -39,6 +39,9 @@ class FakeNodes {
 
   #answer(name: string, path: string): Response {
     if (path === "/livez") return new Response("ok");
+    if (path === "/v1/members/endpoints") {
+      return Response.json({ cluster: "c", endpoints: ["n1:1", "n2:1", "n3:1"] });
+    }
     if (path !== "/v1/cluster/status") return this.refusals.shift() ?? done({ revision: 1 });
     if (this.refusedWith !== null) {
       return problem(this.refusedWith, { code: "denied", effect: "none", detail: "No." });
@@ -129,7 +132,7 @@ Deno.test("KevaClient takes the leader from an error response", async () => {
   assert.deepEqual(nodes.takeCalls(), ["PUT n3"]);
 });
 
-Deno.test("KevaClient uses the given endpoints if it may not inspect the cluster", async () => {
+Deno.test("KevaClient stays with one node if it may not inspect the cluster", async () => {
   for (const status of [401, 403]) {
     const nodes = new FakeNodes();
     nodes.refusedWith = status;

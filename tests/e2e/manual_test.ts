@@ -130,6 +130,8 @@ async function followSecurity({ reader, nodes: [host1], laptop }: Site): Promise
   assert.ok(!await may("put other 1 --token-file web.token"));
   await follow("Create, use and revoke tokens", { "token list": /^ci .*deploy/m });
   assert.ok(!await may("put app/version 3 --token-file ci.token"), "revoked");
+  await follow("Replace a token");
+  assert.ok(await may("put app/version 3 --token-file web.token"));
   await follow("Invite users", { "token invite": /^keva login kevalogin1_/m });
   await reader.follow(page, "The operator token");
   await host1.run("keva token list --token-file root.token");

@@ -1,9 +1,7 @@
 /** Other programs use the sources of a clone, as docs/embedding.md describes it. */
 
 import assert from "node:assert/strict";
-import { KevaNode } from "../../src/mod.ts";
 import { ROOT } from "../../tools/paths.ts";
-import { freePort } from "../support/ports.ts";
 import { codeOf, runEmbeddingPage } from "./support.ts";
 
 type RunDeno = (...args: string[]) => Promise<string>;
@@ -29,25 +27,3 @@ async function withSources(work: (folder: string, deno: RunDeno) => Promise<void
 
 Deno.test("docs/embedding.md: the programs work with the sources of a clone", () =>
   withSources(runEmbeddingPage));
-
-Deno.test("docs/client.md: the program that reads its token from a file works", () =>
-  withSources(async (folder, deno) => {
-    const port = freePort();
-    const config = `[access]\nclients = "authenticated"\n[[node]]\nidentity = "a"\n` +
-      `address = "127.0.0.1"\nkeva_port = ${freePort()}\nuser_port = ${port}\nwait_time = 0.2\n`;
-    const node = await KevaNode.open({ directory: `${folder}/data`, config, identity: "a" });
-    try {
-      const { token } = await node.client().createToken("ci");
-      await Deno.writeTextFile(`${folder}/web.token`, `${token}\n`);
-      const printed = codeOf("docs/client.md", "ts").find((code) => code.includes("token:"));
-      const program = printed?.replace("https://host1:3801", `127.0.0.1:${port}`).replace(
-        "keva-client",
-        "keva",
-      );
-      const use = `await keva.put("k", "v");\nconsole.log((await keva.get("k"))?.value.length);\n`;
-      await Deno.writeTextFile(`${folder}/program.ts`, `${program}${use}await keva.close();\n`);
-      assert.equal(await deno("run", "-A", "program.ts"), "1\n");
-    } finally {
-      await node.stop();
-    }
-  }));

@@ -1,0 +1,107 @@
+/**
+ * The token and the TLS settings of a client, which may be renewed while it runs.
+ *
+ * A file can be read while it is half written, and only a node can tell that. So the credentials
+ * that a node accepted last stay in reserve until it accepts the new ones.
+ */
+
+import { unlessAborted } from "../base/mod.ts";
+import { KevaError } from "./error.ts";
+import { validateHeaderValues } from "./sendable.ts";
+
+export type Credentials = {
+  readonly token?: string | undefined;
+  /** Has the trusted CAs and the client certificate. Give the same function until they change. */
+  readonly fetch?: typeof fetch | undefined;
+  /** Identifies the caller that the client certificate names, if `fetch` has one. */
+  readonly subject?: string | undefined;
+};
+
+export type CredentialSource = () => Credentials | Promise<Credentials>;
+
+/** A request makes the client ask its source again if the last answer is older than this. */
+const AGE_MS_MAX = 1_000;
+
+export class CredentialStore {
+  readonly #fixed: Credentials;
+  readonly #source: CredentialSource | undefined;
+  #latest: Credentials | undefined;
+  #accepted: Credentials | undefined;
+  #reading: Promise<void> | undefined;
+  #readAtMs = -Infinity;
+  #failure: unknown;
+
+  /** `fixed` has what `source` leaves out. */
+  constructor(fixed: Credentials, source: CredentialSource | undefined) {
+    this.#fixed = fixed;
+    this.#source = source;
+    if (source === undefined) this.#latest = fixed;
+  }
+
+  get isLoaded(): boolean {
+    return this.#latest !== undefined;
+  }
+
+  /** Whether credentials have worked before, and others may take their place. */
+  get expectsRenewal(): boolean {
+    return this.#source !== undefined && this.#accepted !== undefined;
+  }
+
+  /** The credentials to try, the newest first. No request waits for a slow source here. */
+  candidates(): Credentials[] {
+    if (performance.now() >= this.#readAtMs + AGE_MS_MAX) void this.#read();
+    return [this.#latest, this.#accepted].filter((one) => one !== undefined);
+  }
+
+  markAccepted(credentials: Credentials): void {
+    if (credentials === this.#latest || this.#accepted === undefined) this.#accepted = credentials;
+  }
+
+  /** Asks the source now. Throws only if it has never given any credentials. */
+  async reload(signal: AbortSignal): Promise<void> {
+    await unlessAborted(this.#read(), signal).catch(() => {});
+    if (this.isLoaded) return;
+    const cause = this.#failure ?? "there was no answer in time";
+    throw new KevaError({
+      code: "credentialsUnreadable",
+      effect: "none",
+      message: `cannot read the credentials: ${cause instanceof Error ? cause.message : cause}`,
+      next: "Check the files of the token and the certificates.",
+      cause,
+    });
+  }
+
+  #read(): Promise<void> {
+    this.#readAtMs = performance.now();
+    return this.#reading ??= this.#askSource().finally(() => this.#reading = undefined);
+  }
+
+  async #askSource(): Promise<void> {
+    if (this.#source === undefined) return;
+    try {
+      const read = await this.#source();
+      const { token = this.#fixed.token, fetch = this.#fixed.fetch, subject } = read;
+      validateHeaderValues(authorizationOf({ token }));
+      const last = this.#latest;
+      if (last !== undefined && token === last.token && fetch === last.fetch) return;
+      this.#latest = { token, fetch, subject };
+    } catch (error) {
+      this.#failure = error;
+    }
+  }
+}
+
+export function authorizationOf({ token }: Credentials): Record<string, string> {
+  return token === undefined ? {} : { authorization: `Bearer ${token}` };
+}
+
+/** Whether nodes certainly take both for one caller. A token counts before a certificate. */
+export function isSameCaller(a: Credentials, b: Credentials): boolean {
+  return a.token === b.token && (a.token !== undefined || a.subject === b.subject);
+}
+
+/** Whether other credentials might help. A node refuses a revoked certificate by hanging up. */
+export function mayBeRefusal({ status, code }: KevaError, { subject }: Credentials): boolean {
+  return status === 401 || code === "tlsFailed" ||
+    (code === "connectionLost" && subject !== undefined);
+}

@@ -1,0 +1,80 @@
+/**
+ * What the client takes from Node or Deno to use credentials in files. It is looked up only then,
+ * and not imported, so that the same bundle works in browsers.
+ */
+
+// deno-lint-ignore-file keva/no-ambient -- The programs that use the client have no ports.
+
+type Modules = {
+  "node:crypto": typeof import("node:crypto");
+  "node:fs/promises": typeof import("node:fs/promises");
+  "node:https": typeof import("node:https");
+};
+
+type Runtime = {
+  readonly process?: { getBuiltinModule?(name: string): unknown };
+  readonly Deno?: { createHttpClient(options: object): unknown };
+};
+
+/** Trusted CAs, client certificate and its key, as PEM. */
+export type TlsTexts = Readonly<Record<"ca" | "cert" | "key", string | undefined>>;
+
+/** Idle connections are closed before a node would, which could lose a request. */
+const IDLE_MS_MAX = 15_000;
+const STATUSES_WITHOUT_BODY = [204, 205, 304];
+
+export function builtIn<Name extends keyof Modules>(name: Name): Modules[Name] {
+  const module = (globalThis as Runtime).process?.getBuiltinModule?.(name);
+  if (module === undefined) throw new Error("files need Node 20.16, 22.3 or later, or Deno");
+  return module as Modules[Name];
+}
+
+export function fetchWithTls({ ca, cert, key }: TlsTexts): typeof fetch {
+  const caCerts = ca === undefined ? [] : [ca];
+  const client = (globalThis as Runtime).Deno?.createHttpClient({ caCerts, cert, key });
+  if (client === undefined) return httpsFetch({ ca, cert, key });
+  const settings: object = { client };
+  return (input, init) => fetch(input, { ...init, ...settings });
+}
+
+/** As much of `fetch` as the client uses, because that of Node takes no TLS settings. */
+function httpsFetch(tls: TlsTexts): typeof fetch {
+  const { Agent, request } = builtIn("node:https");
+  const agent = new Agent({ ...tls, keepAlive: true, timeout: IDLE_MS_MAX, maxCachedSessions: 0 });
+  return async (input, init = {}) => {
+    const url = String(input);
+    if (!url.startsWith("https:")) return await fetch(input, init);
+    const { method, signal, body } = init;
+    signal?.throwIfAborted();
+    const headers = Object.fromEntries(new Headers(init.headers));
+    const sent = request(url, { agent, method, headers });
+    // Node's own option `signal` would also close a connection that another request uses by then.
+    const abort = (): void => void sent.destroy();
+    signal?.addEventListener("abort", abort);
+    sent.on("close", () => signal?.removeEventListener("abort", abort));
+    const answer = await new Promise<import("node:http").IncomingMessage>((resolve, reject) => {
+      sent.on("error", (cause) => reject(new TypeError("fetch failed", { cause })));
+      sent.on("response", resolve).end(body);
+    });
+    const status = answer.statusCode as number;
+    const hasBody = !STATUSES_WITHOUT_BODY.includes(status);
+    if (!hasBody) answer.resume();
+    const response = new Response(hasBody ? streamOf(answer, abort) : null, {
+      status,
+      headers: answer.headers as Record<string, string>,
+    });
+    return Object.defineProperty(response, "url", { value: url });
+  };
+}
+
+function streamOf(body: AsyncIterable<Uint8Array>, cancel: () => void): ReadableStream<Uint8Array> {
+  const chunks = body[Symbol.asyncIterator]();
+  return new ReadableStream({
+    async pull(stream) {
+      const { done, value } = await chunks.next();
+      if (done) stream.close();
+      else stream.enqueue(value);
+    },
+    cancel,
+  });
+}
