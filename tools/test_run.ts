@@ -28,6 +28,8 @@ export async function runJob({ name, args }: Job): Promise<Outcome> {
   const child = new Deno.Command(Deno.execPath(), {
     args: [...args],
     cwd: ROOT,
+    // With these, a test fails if it leaves a timer, a file or a connection behind.
+    env: { DENO_TEST_SANITIZE_OPS: "1", DENO_TEST_SANITIZE_RESOURCES: "1" },
     stdin: "null",
     stdout: "piped",
     stderr: "piped",
