@@ -15,6 +15,7 @@ import {
   createProgramFinder,
   editorRunner,
   gunzip,
+  keepDebuggerClosed,
   realPorts,
   relaunchAsChildIfPid1,
   revokeSpawnPermissions,
@@ -26,18 +27,21 @@ import {
   tlsFetch,
 } from "./src/platform/mod.ts";
 
+// This comes first, because any signal listener hides that the process runs under `nohup`.
+const process = thisProcess();
+keepDebuggerClosed();
 await relaunchAsChildIfPid1();
 await runGuardProcessIfRequested();
 // Before the variables are changed below.
 const [prepareProgram, findProgram] = [createDeadlineProgramRunner(), createProgramFinder()];
 const [openBrowser, runEditor] = [browserOpener(), editorRunner()];
-// Otherwise the runtime trusts public certificate authorities in addition to the configured ones.
+// Otherwise the runtime trusts other certificate authorities in addition to the configured ones.
 Deno.env.set("DENO_TLS_CA_STORE", "");
+Deno.env.delete("NODE_EXTRA_CA_CERTS");
 // Otherwise requests to this machine would go through the proxy that HTTP_PROXY sets.
 const noProxy = Deno.env.get("NO_PROXY") ?? Deno.env.get("no_proxy") ?? "";
 Deno.env.set("NO_PROXY", `${noProxy},localhost,127.0.0.0/8,::1`);
 
-const process = thisProcess();
 if (commandMayStartNode(process.args)) runPrivilegedSetup();
 if (!needsSubprocessPermission(process.args)) await revokeSpawnPermissions();
 const ports = realPorts();

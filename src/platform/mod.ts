@@ -52,6 +52,7 @@ export * from "./tls/tls_dial.ts";
 export { tlsFetch } from "./tls/tls_fetch.ts";
 export * from "./tls/tls_network.ts";
 export * from "./process/usage.ts";
+export { keepDebuggerClosed } from "./workarounds/signals.ts";
 
 export type RealPorts = {
   readonly clock: Clock;

@@ -177,6 +177,50 @@ clusterTest("keva run sends a request to reload only to the main process", { nod
   assert.deepEqual([(await process.end()).code, process.lines.at(-1)], [0, "worker"]);
 });
 
+clusterTest("SIGUSR1 opens no debugger in keva run or in a node", {
+  nodes: 1,
+  needs: [program("ss (Debian: iproute2)", "ss", "-V")],
+}, async (
+  { cluster },
+) => {
+  await cluster.start();
+  await using t = setting(cluster);
+  await t.client.put("a/A", "1");
+  // Deno begins to listen for this signal after half a second.
+  const script = `trap 'echo start again' USR1; sleep 1; echo start; ${WAIT}`;
+  const process = t.under("env", (words) => [...words, "--", "sh", "-c", script]);
+  await until("the start", () => starts(process).length === 1);
+  for (const count of [2, 3]) {
+    Deno.kill(process.pid, "SIGUSR1");
+    await until("the signal is passed on", () => starts(process).length === count);
+  }
+  assert.deepEqual(listeningSocketsOf(process.pid), []);
+  const { running } = cluster.nodes[0]!;
+  assert.notDeepEqual(listeningSocketsOf(running.pid), []);
+  running.signal("SIGUSR1");
+  assert.equal((await running.end()).signal, "SIGUSR1");
+});
+
+clusterTest(
+  "keva run leaves the PATH alone where Node is missing",
+  { nodes: 1 },
+  async ({ cluster }) => {
+    await cluster.start();
+    await using t = setting(cluster);
+    await t.client.put("a/A", "1");
+    const command = ["--", "/bin/sh", "-c", "echo $PATH"];
+    const process = t.under("env", (words) => ["PATH=/nowhere", ...words, ...command]);
+    assert.deepEqual([(await process.end()).code, process.lines.at(-1)], [0, "/nowhere"]);
+  },
+);
+
+function listeningSocketsOf(pid: number): string[] {
+  const { stdout } = new Deno.Command("ss", { args: ["-ltnp"] }).outputSync();
+  return new TextDecoder().decode(stdout).split("\n").filter((line) =>
+    line.includes(`pid=${pid},`)
+  );
+}
+
 const SCRIPT = program("script (Debian: bsdutils)", "script", "--version");
 clusterTest("keva run lets a program use the terminal, and also restarts its orphans", {
   nodes: 1,

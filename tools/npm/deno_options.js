@@ -68,6 +68,7 @@ export const FORMER_PREFIX = "_KEVA_FORMER_";
  */
 export function variablesFor(flags) {
   return {
+    DENO_DISABLE_NODE_SHIM: "1", // Otherwise Deno adds itself as `node` to the PATH of programs.
     DENO_NO_UPDATE_CHECK: "1", // Otherwise Deno asks its download server for a newer version.
     _KEVA_DENO_FLAGS: flags.join(" "), // For child processes; see src/platform/process/launcher.ts.
   };

@@ -21,7 +21,8 @@ import {
 
 const MAIN = fileURLToPath(new URL("../../dist/npm/cli/main.js", import.meta.url));
 
-const SIGNALS = ["SIGTERM", "SIGHUP", "SIGINT"];
+/** Without a listener for SIGUSR1, Node would open its debugger to all users of the machine. */
+const SIGNALS = ["SIGTERM", "SIGHUP", "SIGINT", "SIGUSR1"];
 
 const NPX_POLL_MS = 500;
 

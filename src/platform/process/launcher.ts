@@ -4,6 +4,8 @@
  * process 1 of a container. The script `dist/keva` is no launcher, because it ends with `exec`.
  */
 
+import { listenForSignal } from "../workarounds/signals.ts";
+
 /** The environment variable that holds the launcher's process id. */
 const VARIABLE = "KEVA_LAUNCHER";
 
@@ -91,17 +93,13 @@ export class Launcher {
       lastMs = nowMs;
       run();
     };
-    Deno.addSignalListener(name, listener);
+    const stopListening = listenForSignal(name, listener);
     const timer = name === "SIGTERM" ? this.#whenEnded(listener) : undefined;
     return () => {
       isWanted = false;
       clearInterval(timer);
       // The listener stays a moment longer, or the launcher's copy of the signal would kill us.
-      const remove = setTimeout(
-        () => Deno.removeSignalListener(name, listener),
-        REPEATED_WITHIN_MS,
-      );
-      Deno.unrefTimer(remove);
+      Deno.unrefTimer(setTimeout(stopListening, REPEATED_WITHIN_MS));
     };
   }
 

@@ -4,6 +4,7 @@ import { hostname, setPriority } from "node:os";
 import nodeProcess from "node:process";
 import { type Log, type Output, OutputError, type SignalName } from "../../base/mod.ts";
 import { tryOrUndefined } from "../calls.ts";
+import { listenForSignal } from "../workarounds/signals.ts";
 import { commandToSpawnSelf, Launcher } from "./launcher.ts";
 import { createLog, type LogLevel, type LogSettings, textAsLogLines } from "./log.ts";
 import { NonBlockingLogWriter, sleepSync } from "./log_lines.ts";
@@ -268,9 +269,7 @@ async function stdinEnded(): Promise<void> {
 function onSignal(name: SignalName, run: () => void, launcher?: Launcher): () => void {
   // On Windows, the other signals stand for other events, such as a window that is closed.
   if (Deno.build.os === "windows" && name !== "SIGINT") return () => {};
-  if (launcher !== undefined) return launcher.onSignal(name, run);
-  Deno.addSignalListener(name, run);
-  return () => Deno.removeSignalListener(name, run);
+  return launcher?.onSignal(name, run) ?? listenForSignal(name, run);
 }
 
 /** Only Linux tells. SIGHUP is the lowest bit of the mask. */
