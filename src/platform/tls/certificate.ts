@@ -151,6 +151,7 @@ export type ChainCertificate = {
   /** How many intermediate authorities may follow this certificate in a chain. */
   readonly pathLengthMax: number;
   readonly constrainsNames: boolean;
+  readonly isVersion3: boolean;
   /** True for X.509 v3 with client authentication allowed and no unknown critical extension. */
   readonly isForClients: boolean;
   /** Verifies the signature. Returns "unknown" if the issuer's key is too long for Web Crypto. */
@@ -215,6 +216,7 @@ function parseLink(certificate: string | Uint8Array): ChainCertificate | undefin
       isAuthority: constraints?.ca ?? false,
       pathLengthMax: constraints?.pathLength ?? Infinity,
       constrainsNames: extensions.some(({ type }) => type === NAME_CONSTRAINTS),
+      isVersion3: isVersion3(der),
       isForClients: isVersion3(der) && (purposes?.includes(ExtendedKeyUsage.clientAuth) ?? true) &&
         extensions.every(({ critical, type }) => !critical || KNOWN_EXTENSION.test(type)),
       isSignedBy: async (signer) => {

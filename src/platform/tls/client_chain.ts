@@ -1,6 +1,6 @@
 /**
- * Verifies a client's certificate chain. Deno's verdict is not enough, because Keva as a library
- * runs on any version: Deno 2.9 calls every resumed session authorised, even one that it has
+ * Verifies a client's certificate chain. Deno's verdict is not enough:
+ * Deno 2.9 calls every resumed session authorised, even one that it has
  * refused before, and lets anybody show an X.509 v1 certificate without holding its key.
  *
  * The rules are those that the runtime applies in a full handshake (RFC 5280, section 6).
@@ -43,6 +43,7 @@ export class TrustedClientCas {
     own: ChainCertificate,
     others: readonly ChainCertificate[],
   ): Promise<VerifiedChain | null> {
+    if (!own.isVersion3) return null;
     for (const [authority, link] of this.#links) {
       if (link?.fingerprint === own.fingerprint) return { authority, isComplete: true };
     }

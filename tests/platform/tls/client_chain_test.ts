@@ -42,6 +42,12 @@ Deno.test("a valid chain names its authority, in any order and among other certi
   }
 });
 
+Deno.test("an authority of version 1 signs for clients, but is no client itself", async () => {
+  const old = asVersion1(ours, ours);
+  assert.ok(await verify([web], old));
+  assert.equal(await verify([old], old), null);
+});
+
 Deno.test("a malformed extension matters only if it is needed", async () => {
   const issue = (id: string) =>
     ours.issue({ ...WEB, extensions: [new Extension(id, false, Uint8Array.of(5, 0))] });
