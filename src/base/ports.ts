@@ -328,7 +328,9 @@ export type InterfaceAddress = { readonly host: string; readonly device: string 
 
 // --- TLS for clients --------------------------------------------------------------------------
 
-/** TLS 1.3 for clients, with certificates from a certificate authority. */
+export type TlsVersion = "1.2" | "1.3";
+
+/** TLS for clients, with certificates from a certificate authority. */
 export interface TlsNetwork {
   /** Validates the credentials. Returns the certificate's expiry, or why they are unusable. */
   check(credentials: TlsCredentials): Result<CertificateExpiry, string>;
@@ -384,6 +386,8 @@ export type TlsListenOptions = {
   readonly credentials: TlsCredentials;
   /** Whether clients must have a certificate. Ignored if `credentials` names no CA for clients. */
   readonly clientsCertified: boolean;
+  /** The oldest version that clients may use. Default: 1.2, with ECDHE and AEAD ciphers only. */
+  readonly minVersion?: TlsVersion | undefined;
   readonly accept: (connection: Connection) => void;
   /**
    * Called for each client that failed the handshake, or exceeded a limit on unfinished handshakes.

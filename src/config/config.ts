@@ -243,6 +243,9 @@ function tlsProblems({ tls }: RawConfig, at: (...path: PropertyKey[]) => string)
   if (tls.client_ca !== undefined && tls.certificate === undefined) {
     return [needs("client_ca", "certificate")];
   }
+  if (tls.min_version === "1.3" && tls.certificate === undefined) {
+    return [needs("min_version", "certificate")];
+  }
   return tls.client_certificates === "required" && tls.client_ca === undefined
     ? [needs("client_certificates", "client_ca")]
     : [];
@@ -259,6 +262,7 @@ function tlsConfig({ tls }: RawConfig): TlsConfig | undefined {
     privateKey: hasFiles ? private_key : "",
     ...client_ca !== undefined && { clientCa: client_ca },
     clientCertificates: client_certificates,
+    ...tls.min_version === "1.3" && { minVersion: tls.min_version },
   };
 }
 

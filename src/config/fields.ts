@@ -116,7 +116,10 @@ export function choiceSetting<const T extends string>(
     `one of ${allowed}`,
     (text) => choices.find((one) => one === text.toLowerCase()) ?? null,
   );
-  return setting(type, defaultValue, { unit: "choice", allowed });
+  // In a file, a choice such as 1.3 is a number unless it has quotes.
+  const read: typeof type.read = (given) =>
+    type.read(choices.find((one) => Number(one) === given) ?? given);
+  return setting({ read }, defaultValue, { unit: "choice", allowed });
 }
 
 export function booleanSetting(defaultValue: boolean): SettingType<boolean> {

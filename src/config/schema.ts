@@ -90,6 +90,7 @@ const tables = {
     private_key: pathSetting("none"),
     client_ca: pathSetting("none"),
     client_certificates: choiceSetting(["optional", "required"], "optional"),
+    min_version: choiceSetting(["1.2", "1.3"], "1.2"),
   }),
   access: table({
     clients: choiceSetting(["open", "authenticated"], "open"),

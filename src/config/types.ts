@@ -118,6 +118,8 @@ export type TlsConfig = {
   /** The path of a file with further authorities that may sign client certificates. */
   readonly clientCa?: string;
   readonly clientCertificates: "optional" | "required";
+  /** Present if clients may not use TLS 1.2. */
+  readonly minVersion?: "1.3";
 };
 
 /** The configuration of one node. */

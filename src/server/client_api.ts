@@ -161,7 +161,7 @@ function portTls(
 ): ClientPortTls | undefined {
   const clientsCertified = config.tls?.clientCertificates === "required";
   const credentials = issued ?? (tls && complete(tls.credentials));
-  return credentials && { credentials, clientsCertified };
+  return credentials && { credentials, clientsCertified, minVersion: config.tls?.minVersion };
 }
 
 function serviceOf(

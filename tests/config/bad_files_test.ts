@@ -71,6 +71,10 @@ const BAD_FILES: Record<string, [file: string, ...problems: string[]]> = {
     `${node()}[tls]\ncertificate = "a"\nprivate_key = "b"\nclient_certificates = "required"\n`,
     "keva.toml:9: tls.client_certificates has no effect without tls.client_ca, which is missing",
   ],
+  "a version of TLS without TLS": [
+    `${node()}[tls]\nmin_version = "1.3"\n`,
+    "keva.toml:7: tls.min_version has no effect without tls.certificate, which is missing",
+  ],
   "certificates of clients neither here nor there": [
     `${node()}[tls]\nclient_certificates = "always"\n`,
     'keva.toml:7: tls.client_certificates must be one of "optional", "required", not "always"',

@@ -306,6 +306,13 @@ Deno.test("loadConfig() reads TLS settings from the file, variables and flags", 
   );
 });
 
+Deno.test("tls.min_version may be written with or without quotes", () => {
+  for (const value of ['"1.3"', "1.3"]) {
+    const { tls } = load(`${ONE}[tls]\nauthority = "cluster"\nmin_version = ${value}\n`).config;
+    assert.equal(tls?.minVersion, "1.3");
+  }
+});
+
 Deno.test("tls.authority needs no files, and may be combined with them", () => {
   const text = `${ONE}[tls]\nauthority = "cluster"\nclient_certificates = "required"\n`;
   assert.deepEqual(load(text).config.tls, {

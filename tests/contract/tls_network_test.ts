@@ -336,14 +336,6 @@ doorTest(
   },
 );
 
-doorTest("anonymous", "speaks nothing older than TLS 1.3", async (door) => {
-  const old = { ...door.address, maxVersion: "TLSv1.2", rejectUnauthorized: false } as const;
-  const socket = nodeTls.connect(old, () => assert.fail("it does"));
-  socket.on("error", () => {});
-  await door.until(() => door.refused.length > 0);
-  socket.destroy();
-});
-
 doorTest("anonymous", "closes at once when it is spoken to without TLS", async (door) => {
   const plain = await Deno.connect({ hostname: door.address.host, port: door.address.port });
   await plain.write(utf8("GET / HTTP/1.1\r\nHost: localhost\r\n\r\n"));
@@ -506,4 +498,14 @@ Deno.test("tlsNetwork.check() tells until when, or what is wrong", () => {
     check(asVersion1(server, ours)),
     "the certificate is of version 1; it must be of version 3",
   );
+});
+
+doorTest("optional", "works with as many authorities as a system's bundle has", async (door) => {
+  const extensions = [new Extension("1.2.3.4", false, new Uint8Array(4_000))];
+  let clientAuthorities = ours.certificate;
+  for (let count = 0; count < 40; count++) {
+    clientAuthorities += (await theirs.delegate(`CN=ca${count}`, { extensions })).certificate;
+  }
+  door.listener.use({ ...server, clientAuthorities });
+  assert.equal(await door.letsIn(dial(door.address, web)), "web");
 });

@@ -190,7 +190,13 @@ clusterTest("tls: if certificates are required, clients without a valid one are 
     assert.equal(status, 401, subject);
     assert.match(body, /names nobody/);
   }
-  const old = await curl(cluster, n1, KEY, [...WEB, "--tls-max", "1.2"]);
+  const old = await curl(cluster, n1, KEY, [
+    ...WEB,
+    "--tls-max",
+    "1.1",
+    "--ciphers",
+    "ALL:@SECLEVEL=0",
+  ]);
   assert.equal(old.status, 0);
   const plain = await output("curl", {
     args: ["-s", "--max-time", "120", `http://localhost:${n1.userPort}${KEY}`],
@@ -412,4 +418,24 @@ clusterTest("TLS: check-config, the start and a reload warn of a certificate tha
     await ca.issue({ subject: "CN=n1", names: LOCAL_NAMES, fromDays: 1 }),
   );
   await warned("not valid before");
+});
+
+clusterTest("tls: min_version forbids TLS 1.2, and NODE_EXTRA_CA_CERTS adds no trust", {
+  needs: [CURL],
+  nodes: 1,
+  settings: `${TLS}min_version = "1.3"\n`,
+  tls: clientTls(first, [first.ca]),
+}, async ({ cluster }) => {
+  write(cluster, first);
+  await cluster.start();
+  const { error } = await curl(cluster, cluster.nodes[0] as Node, KEY, ["--tls-max", "1.2"]);
+  assert.match(error, /protocol version/);
+
+  replaceFile(`${cluster.directory}/other.pem`, second.ca.certificate);
+  const { stderr } = await output(BINARY, {
+    args: ["get", "a", "--cacert", "other.pem"],
+    cwd: cluster.directory,
+    env: { NODE_EXTRA_CA_CERTS: "ca.pem" },
+  });
+  assert.match(stderr, /is not signed by/);
 });

@@ -97,7 +97,7 @@ export class SocketConnection implements Connection {
 
   #write(bytes: Uint8Array): Promise<void> {
     if (this.#failure !== undefined) return Promise.reject(broken(this.#failure));
-    // Deno panics on an empty write (https://github.com/denoland/deno/pull/33737).
+    // Deno 2.7 panics on an empty write (https://github.com/denoland/deno/pull/33737).
     if (bytes.length === 0) return Promise.resolve();
     this.#hasWritten = true;
     return new Promise((resolve, reject) => {

@@ -81,6 +81,7 @@ export class TlsEndpoint implements SecureEndpoint {
     const verifier = new KeyVerifier(this.#own.key, options);
     const server = await listenTls(address, {
       context: await contextOf(this.#own),
+      minVersion: "1.3",
       handshakes: verifier.handshakes,
       encrypted: (socket, remote) => void verifier.encrypted(socket, remote),
     });

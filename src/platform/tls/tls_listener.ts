@@ -21,7 +21,7 @@ import { SocketConnection } from "../net/socket_connection.ts";
 import { certificatesOnly, privateKeyOnly } from "./tls_credentials.ts";
 import { listenTls, type TlsContext } from "./tls_server.ts";
 
-const UNFINISHED = "the handshake failed: no TLS 1.3, no valid client certificate, or too slow";
+const UNFINISHED = "the handshake failed: outdated TLS, no valid client certificate, or too slow";
 const UNTRUSTED = "it has no certificate of a configured CA";
 const UNLISTED = "its certificate was revoked, or was not issued as a client certificate";
 
@@ -85,6 +85,7 @@ export async function listenForClients(
   };
   const server = await listenTls(address, {
     context: contextOf(credentials),
+    minVersion: options.minVersion ?? "1.2",
     settings: {
       requestCert: isAsked,
       rejectUnauthorized: isAsked && clientsCertified,

@@ -5,11 +5,12 @@
  */
 
 import type { TlsOptions, TLSSocket } from "node:tls";
-import type { Address } from "../../base/mod.ts";
+import type { Address, TlsVersion } from "../../base/mod.ts";
 import type { UnfinishedHandshakes } from "./unfinished_handshakes.ts";
 import { isBrowserHello, peekAtHello } from "./client_hello.ts";
 import { countClosedSocketForGc } from "../workarounds/memory.ts";
 import { listenOn } from "../net/network.ts";
+import { sendOnlyOwnChain } from "../workarounds/server_chain.ts";
 import { makeSocketSafeToDestroy, remoteOf } from "../workarounds/sockets.ts";
 
 export type TlsContext = {
@@ -20,6 +21,8 @@ export type TlsContext = {
 
 export type TlsServerOptions = {
   readonly context: TlsContext;
+  /** The runtime has only ciphers with ECDHE and AEAD for TLS 1.2, and never renegotiates. */
+  readonly minVersion: TlsVersion;
   readonly settings?: Pick<TlsOptions, "requestCert" | "rejectUnauthorized" | "ALPNProtocols">;
   /** The ALPN protocols for browsers, which replace `settings.ALPNProtocols`. */
   readonly browserProtocols?: readonly string[];
@@ -36,7 +39,6 @@ export type TlsServer = {
   close(): void;
 };
 
-const VERSION = { minVersion: "TLSv1.3" } as const;
 /**
  * Disables the runtime's handshake timer, which in Deno 2.9 keeps a failed socket for two minutes.
  * `UnfinishedHandshakes` enforces the deadlines.
@@ -45,17 +47,20 @@ const NO_TIMER = { handshakeTimeout: -1 } as const;
 
 export async function listenTls(
   address: Address,
-  { context, settings, browserProtocols, handshakes, encrypted }: TlsServerOptions,
+  { context, minVersion, settings, browserProtocols, handshakes, encrypted }: TlsServerOptions,
 ): Promise<TlsServer> {
   // Imported on demand, because static imports would load these modules in every process.
   const [net, tls] = [await import("node:net"), await import("node:tls")];
+  const version = { minVersion: `TLSv${minVersion}` } as const;
   const serverWith = (more: TlsOptions) =>
-    tls.createServer({ ...context, ...settings, ...more, ...VERSION, ...NO_TIMER }, (socket) => {
+    tls.createServer({ ...context, ...settings, ...more, ...version, ...NO_TIMER }, (socket) => {
       makeSocketSafeToDestroy(socket);
       encrypted(socket, remoteOf(socket));
     }).on("tlsClientError", () => {}); // the "close" event follows
   const usual = serverWith({});
   const forBrowsers = browserProtocols && serverWith({ ALPNProtocols: [...browserProtocols] });
+  const servers = forBrowsers ? [usual, forBrowsers] : [usual];
+  for (const server of servers) sendOnlyOwnChain(server, context.ca);
   const front = net.createServer((socket) => {
     // After a peek at the ClientHello, closing waits a turn. Otherwise Deno may close the socket of
     // a failed handshake before it has sent the alert that tells the client why.
@@ -78,7 +83,10 @@ export async function listenTls(
   return {
     address: listener.address,
     use: (next) => {
-      for (const server of [usual, forBrowsers]) server?.setSecureContext({ ...next, ...VERSION });
+      for (const server of servers) {
+        server.setSecureContext({ ...next, ...version });
+        sendOnlyOwnChain(server, next.ca);
+      }
     },
     close: () => {
       listener.close();

@@ -1,7 +1,6 @@
 /**
  * Keeps a busy event loop from starving connections. While it has work, the runtime runs up to 61
- * turns before it asks the system which connections have sent something. Upstream has fixed one
- * cause of that after our version: https://github.com/denoland/deno/pull/33860.
+ * turns before it asks the system which connections have sent something.
  */
 
 import { setImmediate } from "node:timers";

@@ -4,7 +4,7 @@
  * on it, at any time.
  *
  * Invariant: a TLS socket is destroyed before its TCP socket. A TLS socket notices only a turn
- * later that its TCP socket is gone, and a write to it in that time makes the runtime panic.
+ * later that its TCP socket is gone, and a write to it in that time makes Deno 2.7 panic.
  */
 
 import type { Server, Socket } from "node:net";

@@ -165,6 +165,19 @@ const DEFECTS: Record<string, () => boolean | Promise<boolean>> = {
     call.abort();
     return await hangs(reading);
   },
+  async clientCasAreSent() {
+    const [own, other] = [await Authority.make("CN=own"), await Authority.make("CN=other")];
+    const { certificate: cert, privateKey: key } = await own.issue({ subject: "CN=a" });
+    const ca = other.certificate.repeat(300);
+    const { port } = await listen(tls.createServer({ cert, key, ca, requestCert: true }));
+    const client = await Deno.connectTls({ hostname, port, caCerts: [own.certificate] });
+    return await client.handshake().then(() => false, ({ message }) => /TooLarge/.test(message));
+  },
+  async sigusr1IsCaught() {
+    await pause(2_000);
+    const [, mask] = /^SigCgt:\s*(\w+)/m.exec(Deno.readTextFileSync("/proc/self/status")) ?? [];
+    return (BigInt(`0x${mask}`) & 1n << 9n) !== 0n;
+  },
   datagramsAreUnstable: () => !("listenDatagram" in Deno),
 };
 

@@ -16,6 +16,8 @@ const WORKAROUNDS = {
   freedMemoryIsKept: "the worker of returnMemory() in memory.ts",
   readsGetNewBuffers: "freeReadBuffer() in memory.ts",
   closedSocketsAreKept: "countClosedSocketForGc() in memory.ts",
+  clientCasAreSent: "server_chain.ts",
+  sigusr1IsCaught: "signals.ts",
   abortIsLost: "base/abortable_body.ts",
   datagramsAreUnstable: "--unstable-net in tools/npm/deno_options.js",
 };

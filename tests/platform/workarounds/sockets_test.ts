@@ -57,6 +57,7 @@ function socketTest(says: string, run: (accepted: Accepted) => Promise<void>): v
       const handshakes = handshakesOf(1);
       const encrypted = Promise.withResolvers<[TLSSocket, SocketConnection]>();
       const server = await listenTls(LOCAL, {
+        minVersion: "1.3",
         context: { cert: pair.certificate, key: pair.privateKey },
         ...port === "clients" && { browserProtocols: ["h2"] },
         handshakes,
