@@ -93,7 +93,7 @@ const KEVA_CLIENT: Program = {
   runsOnEtcd: false,
   jobs: ["write", "watch", "ledger", "lead"],
   install: ({ site }) => bundle(site, "keva_client.ts", "client"),
-  commands: ["NODE_EXTRA_CA_CERTS=ca.pem node program.mjs"],
+  commands: ["node program.mjs"],
 };
 
 const KEVA_RUN: Program = {
@@ -109,7 +109,7 @@ const KEVA_RUN: Program = {
   commands: [
     `keva run run/$INSTANCE/ --restart --register run/services/$INSTANCE=up ${CONNECTION} -- ` +
     `sh -c 'echo $NUMBER >> $INSTANCE.starts; exec sleep infinity'`,
-    "NODE_EXTRA_CA_CERTS=ca.pem node program.mjs",
+    "node program.mjs",
   ],
 };
 
@@ -149,9 +149,12 @@ const CURL_BEHIND_NGINX: Program = {
   needs: [program("nginx (Debian: nginx-light)", "nginx", "-v")],
   runsOnEtcd: true,
   jobs: ["write"],
-  install: async ({ site }) => {
+  install: async ({ site, name }) => {
     await site.install(`${SOURCES}/curl.sh`);
-    const http = `access_log off;\n${balancerOf("nginx", "curl")}`;
+    const repeated = name === "etcd" ? "/v3/kv/" : "/v1/storage/";
+    const http = `access_log off;\n${
+      balancerOf("nginx", "curl").replace("/v1/storage/", repeated)
+    }`;
     site.write(
       "curl/nginx.conf",
       `daemon off; error_log stderr warn; events {}\nhttp {\n${http}}\n`,

@@ -28,6 +28,8 @@ export class Witness {
   readonly #doneAt = new Map<string, Map<string, number>>();
   #leader: string | undefined;
   #ledAt: number | undefined;
+  /** When the last instance was stopped, if that has happened in this event. */
+  #downAt: number | undefined;
   #harms: Harm[] = [];
   #pauseMs = 0;
 
@@ -47,6 +49,7 @@ export class Witness {
   /** The operator ends this instance, so another may lead. */
   stopped(instance: string): void {
     this.#doneAt.delete(instance);
+    if (this.#doneAt.size === 0) this.#downAt = this.#now();
     if (this.#leader === instance) this.#leader = undefined;
   }
 
@@ -80,7 +83,7 @@ export class Witness {
   /** What has happened since the last call. */
   take(): Testimony {
     const testimony = { harms: this.#harms, pauseMs: this.#pauseMs };
-    [this.#harms, this.#pauseMs] = [[], 0];
+    [this.#harms, this.#pauseMs, this.#downAt] = [[], 0, undefined];
     return testimony;
   }
 
@@ -98,7 +101,7 @@ export class Witness {
 
   #endPause(since: number | undefined): number {
     const now = this.#now();
-    this.#pauseMs = Math.max(this.#pauseMs, now - (since ?? now));
+    this.#pauseMs = Math.max(this.#pauseMs, now - (since ?? this.#downAt ?? now));
     return now;
   }
 }

@@ -40,6 +40,12 @@ const commit = events.includes(UPGRADE) ? RELEASES.at(-1)?.commit : undefined;
 const logs = flags.logs ?? `${ROOT}/dist/rehearsal`;
 /** By store, event and program. */
 const testimonies = new Map<string, Testimony>();
+/** Without an orderly end, the machines and their networks would stay. */
+const interruption = Promise.withResolvers<never>();
+interruption.promise.catch(() => {});
+for (const signal of ["SIGINT", "SIGTERM"] as const) {
+  Deno.addSignalListener(signal, () => interruption.reject(`${signal} has ended the rehearsal.`));
+}
 
 function chosen<T extends { name: string }>(all: readonly T[], list = ""): T[] {
   const words = list.toLowerCase().split(",");
@@ -71,8 +77,7 @@ async function rehearse(cluster: InUse): Promise<void> {
   const { site, store, applications } = cluster;
   for (const event of events) {
     site.log("operator", `--- ${event.name}`);
-    await event.run(cluster);
-    await settle(cluster);
+    await Promise.race([event.run(cluster).then(() => settle(cluster)), interruption.promise]);
     console.log(`${new Date().toISOString().slice(11, 19)} ${store.name}: ${event.name}`);
     for (const { program, witness } of applications) {
       const testimony = witness.take();

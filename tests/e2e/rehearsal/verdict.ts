@@ -19,7 +19,9 @@ const CHANCE_MS = 15_000;
 
 /** Why the cell fails the rehearsal, if it does. */
 export function faultOf({ isPlanned, keva, etcd }: Cell): string | undefined {
-  if (isPlanned) return keva.harms.length > 0 ? "a planned event did harm" : undefined;
+  if (isPlanned && keva.harms.length > 0) return "a planned event did harm";
+  // Without etcd's result, a planned event is expected to cause no pause.
+  if (isPlanned && !etcd && keva.pauseMs > UNNOTICED_MS + CHANCE_MS) return "a long pause";
   // Whether a call is under way at the moment of a failure is chance, so errors are always allowed.
   const allowed = etcd === undefined ? HARMS.indexOf("crash") : Math.max(worstOf(etcd), 0);
   if (worstOf(keva) > allowed) {

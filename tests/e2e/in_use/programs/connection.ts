@@ -1,7 +1,8 @@
-/** The client as the manual sets it up. */
+/** The client as the manual sets it up. One instance has to learn all nodes from the first. */
 
-import { readFileSync } from "node:fs";
 import { KevaClient } from "../../../../src/client/mod.ts";
-import { ENDPOINTS } from "./report.ts";
+import { ENDPOINTS, INSTANCE } from "./report.ts";
 
-export const keva = new KevaClient({ endpoints: ENDPOINTS, token: readFileSync("token", "utf8") });
+const endpoints = INSTANCE === "app1" ? ENDPOINTS.slice(0, 1) : ENDPOINTS;
+export const keva = new KevaClient({ endpoints, tokenFile: "token", caFile: "ca.pem" });
+await keva.ready();

@@ -2,9 +2,11 @@
 
 /// <reference lib="deno.unstable" />
 
+import { until } from "../../../support/wait.ts";
 import { INSTANCE, ok, repeat, report, ROUND_MS } from "./report.ts";
 
-const kv = await Deno.openKv(Deno.args[0]);
+const open = () => Deno.openKv(Deno.args[0]).catch((error) => void report("error", error));
+const kv = await until("the database", open);
 const key = ["count", INSTANCE];
 
 let written = 0;

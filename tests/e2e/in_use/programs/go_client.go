@@ -8,7 +8,9 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"os/signal"
 	"strings"
+	"syscall"
 	"time"
 
 	"go.etcd.io/etcd/clientv3"
@@ -18,6 +20,7 @@ import (
 const call, round, quiet = 5 * time.Second, 400 * time.Millisecond, 45 * time.Second
 
 var client *clientv3.Client
+var stop = make(chan os.Signal, 1)
 
 func main() {
 	for err := connect(); err != nil; err = connect() {
@@ -29,6 +32,7 @@ func main() {
 		go repeat(every, func() error { return write(key) })
 		go repeat(round, func() error { return watch(key, isBusy) })
 	}
+	signal.Notify(stop, syscall.SIGTERM)
 	repeat(round, lead)
 }
 
@@ -105,7 +109,15 @@ func lead() error {
 	}
 	defer session.Close()
 	alive, cancel := context.WithCancel(context.Background())
-	go func() { <-session.Done(); cancel() }()
+	go func() {
+		select {
+		case <-session.Done():
+			cancel()
+		case <-stop:
+			session.Close()
+			os.Exit(0)
+		}
+	}()
 	if err := concurrency.NewMutex(session, "go/lock").Lock(alive); err != nil && alive.Err() == nil {
 		return fmt.Errorf("waiting for the lock: %w", err)
 	}

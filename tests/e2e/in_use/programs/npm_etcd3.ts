@@ -2,6 +2,7 @@
 
 import { once } from "node:events";
 import { readFileSync } from "node:fs";
+import process from "node:process";
 import { Etcd3, EtcdLockFailedError } from "etcd3";
 import { pause } from "../../../support/wait.ts";
 import {
@@ -55,6 +56,7 @@ repeat(1_000, async () => {
     if (!(error instanceof EtcdLockFailedError)) throw error;
   });
   if (lock === undefined) return;
+  process.once("SIGTERM", () => lock.release().finally(() => process.exit()));
   while (true) {
     const found = await client.get("lock").exec().catch((error) => report("error", error));
     if (found && found.kvs[0]?.lease !== await lock.leaseId()) return report("lost", "the lock");

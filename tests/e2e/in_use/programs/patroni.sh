@@ -32,7 +32,10 @@ END
 
 serve() {
   configure
-  HOME=$home exec setpriv --reuid postgres --regid postgres --clear-groups patroni $home/patroni.yml
+  # The manual asks for a Patroni without pyOpenSSL, which other programs may have installed.
+  echo 'raise ImportError' > $home/OpenSSL.py
+  export HOME=$home PYTHONPATH=$home
+  exec setpriv --reuid postgres --regid postgres --clear-groups patroni $home/patroni.yml
 }
 
 # Patroni reads the file in its next round.
