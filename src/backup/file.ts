@@ -1,8 +1,24 @@
 /** Reads and checks backups. */
 
-import { err, type Hash, ok, printableText, type Result } from "../base/mod.ts";
+import {
+  concat,
+  EMPTY,
+  err,
+  type Hash,
+  LEVELS,
+  ok,
+  printableText,
+  type Result,
+} from "../base/mod.ts";
 import { checkSnapshotData, type ItemVisitor, type KvState, type RecordSource } from "../kv/mod.ts";
-import { BackupReader, type BackupSource, type StorageError } from "../storage/mod.ts";
+import {
+  BackupReader,
+  type BackupSource,
+  checkBackupFrames,
+  SNAPSHOT_LEVEL_BYTES,
+  snapshotLevelOf,
+  type StorageError,
+} from "../storage/mod.ts";
 import {
   type BackupStore,
   DamagedFileError,
@@ -40,6 +56,11 @@ export type BackupFault = {
   readonly isPlaceGone?: true;
 };
 
+export type BackupCheck<T> = (
+  source: BackupSource,
+  options: LoadOptions,
+) => Promise<Result<T, BackupFault>>;
+
 /** Says why a backup cannot be restored. It keeps no items, because they may not fit in memory. */
 export async function checkBackup(
   source: BackupSource,
@@ -56,6 +77,37 @@ export async function checkBackup(
       ? ok({ head, sizeBytes, size, digest, records, leases })
       : err(fault);
   }, options.hash);
+}
+
+/** A complete and undamaged backup whose data only a later version can read. */
+export type NewerBackup = { readonly newerLevel: number; readonly sizeBytes: number };
+
+/** Like {@link checkBackup}, but also accepts a backup of a later version, by its checksums. */
+export async function checkBackupOfAnyLevel(
+  { path, chunks }: BackupSource,
+  options: LoadOptions,
+): Promise<Result<CheckedBackup | NewerBackup, BackupFault>> {
+  const rest = chunks[Symbol.asyncIterator]();
+  let beginning: Uint8Array = EMPTY;
+  async function* all() {
+    yield beginning;
+    yield* { [Symbol.asyncIterator]: () => rest };
+  }
+  try {
+    while (beginning.length < SNAPSHOT_LEVEL_BYTES) {
+      const next = await rest.next();
+      if (next.done) break;
+      beginning = concat([beginning, next.value]);
+    }
+    const [source, level] = [{ path, chunks: all() }, snapshotLevelOf(beginning, options.hash)];
+    if (level <= LEVELS.max) return await checkBackup(source, options);
+    const size = await checkBackupFrames(source, options.hash);
+    return size.ok
+      ? ok({ newerLevel: level, sizeBytes: size.value })
+      : err(toBackupFault(path, size.error));
+  } finally {
+    await rest.return?.();
+  }
 }
 
 /** Opens a backup, calls `read`, and closes it. If `read` fails with a string, it means damage. */

@@ -139,7 +139,8 @@ export class ScheduledBackupManager {
   ): Promise<Result<StoredBackup, Pick<BackupFault, "reason" | "isStoreFull">>> {
     const { plan: { store, encryption }, cluster, backupId, hash, pause } = this.#options;
     const name = storedName(backupName({ cluster, id: backupId(), revision, atMs }), encryption);
-    const saved = await saveBackup(store, { name, chunks }, { hash, pause, encryption });
+    const options = { hash, pause, encryption, check: checkBackup };
+    const saved = await saveBackup(store, { name, chunks }, options);
     if (!saved.ok) return saved;
     return ok({ revision, atMs, path: pathInStore(store, name) });
   }

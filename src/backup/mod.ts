@@ -32,8 +32,10 @@ export { Scratch } from "./scratch.ts";
 export { type Verification, verifyCluster } from "./verify.ts";
 export { BackupToSnapshotConverter, readBackupTrailer, type RestorableBackup } from "./copy.ts";
 export {
+  type BackupCheck,
   type BackupFault,
   checkBackup,
+  checkBackupOfAnyLevel,
   type CheckedBackup,
   checkStore,
   listFiles,

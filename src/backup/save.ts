@@ -6,10 +6,9 @@
 import { type Hash, printableText, type Result } from "../base/mod.ts";
 import { CHECKSUM_SUFFIX, checksumFileContent, type Encryption } from "./encryption.ts";
 import {
+  type BackupCheck,
   type BackupFault,
   catchStoreErrors,
-  checkBackup,
-  type CheckedBackup,
   type LoadOptions,
   pathInStore,
 } from "./file.ts";
@@ -29,16 +28,16 @@ export type SaveOptions = LoadOptions & { readonly encryption?: Encryption | und
  * the file is removed, or the returned fault says that it is left. An exception from `chunks` or
  * `pause` is rethrown only if nothing is left.
  */
-export async function saveBackup(
+export async function saveBackup<T>(
   store: BackupStore,
   { name, chunks }: NewFile,
-  options: SaveOptions,
-): Promise<Result<CheckedBackup, BackupFault>> {
+  options: SaveOptions & { readonly check: BackupCheck<T> },
+): Promise<Result<T, BackupFault>> {
   const { hash, pause } = options;
   return await catchStoreErrors(async () => {
     const copy = new ChunkCopy();
     const source = { path: pathInStore(store, name), chunks: copy };
-    const checking = checkBackup(source, { hash, pause: () => pause(0) });
+    const checking = options.check(source, { hash, pause: () => pause(0) });
     checking.catch(() => {}); // a failure is reported at the `await` below
     const check = async () => {
       const checked = await checking;

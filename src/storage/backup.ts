@@ -14,7 +14,7 @@ import {
   type Result,
 } from "../base/mod.ts";
 import { type StorageError, storageError } from "./errors.ts";
-import { FRAME_BYTES_MAX, frameBytes, HEADER_BYTES, parseHeader } from "./frame.ts";
+import { FRAME_BYTES_MAX, frameBytes, HEADER_BYTES, parseFrame, parseHeader } from "./frame.ts";
 import {
   type ReadableFile,
   SnapshotDecoder,
@@ -49,9 +49,47 @@ export function withoutPadding(end: Uint8Array): Uint8Array {
   return text.endsWith(PADDING_TEXT) ? end.subarray(0, text.length - PADDING_TEXT.length) : end;
 }
 
+/** How many bytes {@link snapshotLevelOf} needs. */
+export const SNAPSHOT_LEVEL_BYTES = HEADER_BYTES;
+
 /** The format level of the snapshot that begins with `bytes`, or 0 if they do not tell. */
 export function snapshotLevelOf(bytes: Uint8Array, hash: Hash): number {
   return parseHeader(bytes, 0, { hash, seed: 0 })?.version ?? 0;
+}
+
+/**
+ * Checks that a backup of any format level is complete and undamaged, and returns its size. It relies
+ * only on what no level may change: a chain of frames from a head to a trailer.
+ */
+export async function checkBackupFrames(
+  source: BackupSource,
+  hash: Hash,
+): Promise<Result<number, StorageError>> {
+  const received = new Received(source);
+  const options = { hash, seed: 0 };
+  let [offset, previous] = [0, 0];
+  const corrupt = (reason: string) => err(storageError("corrupt", source.path, reason, offset));
+  try {
+    for (let isLast = false; !isLast;) {
+      const beginning = await received.fill(HEADER_BYTES);
+      if (beginning.length < HEADER_BYTES) return corrupt("the file ends early");
+      const header = parseHeader(beginning, 0, options);
+      if (header === undefined) return corrupt("a header does not match its check");
+      if (header.previous !== previous) return corrupt("a frame is missing");
+      const size = frameBytes(header.lengthBytes);
+      if (size > FRAME_BYTES_MAX) return corrupt(`a frame of ${size} bytes`);
+      await received.fill(size);
+      const frame = new Uint8Array(size);
+      if (received.readAt(offset, frame) < size) return corrupt("the file ends early");
+      const { state } = parseFrame(frame, 0, options);
+      if (state === "payload") return corrupt("a payload does not match its check");
+      received.forgetUntil(offset += size);
+      [previous, isLast] = [header.check, header.kind === "trailer"];
+    }
+    return (await received.fill(1)).length > 0 ? corrupt("bytes follow the trailer") : ok(offset);
+  } finally {
+    await received.close();
+  }
 }
 
 /** Reads and verifies a backup block by block. It rejects only if reading `chunks` does. */

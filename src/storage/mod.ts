@@ -28,7 +28,9 @@ export {
   backupPadding,
   BackupReader,
   type BackupSource,
+  checkBackupFrames,
   PADDING_BYTES_MAX,
+  SNAPSHOT_LEVEL_BYTES,
   snapshotLevelOf,
   withoutPadding,
 } from "./backup.ts";

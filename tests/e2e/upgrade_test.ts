@@ -5,12 +5,14 @@
 
 import assert from "node:assert/strict";
 import { LEVELS } from "../../src/base/mod.ts";
+import { ROOT } from "../../tools/paths.ts";
 import { until } from "../support/wait.ts";
 import { Ledger } from "../support/ledger.ts";
 import { BINARY, type Cluster, clusterTest } from "./support/cluster.ts";
 import { get, textOf } from "./support/kv.ts";
 import { Load } from "./support/load.ts";
 import { ManyItems } from "./support/many_items.ts";
+import { printed } from "./support/process.ts";
 import { releasedBinary, releaseNeeds, RELEASES } from "./support/release.ts";
 
 /** How a request may fail at a node that stops: it was refused, or could not be sent. */
@@ -43,6 +45,15 @@ async function upgrade(cluster: Cluster, step: "finish" | null, expected: RegExp
     const { code, stdout, stderr } = await cluster.keva(args);
     return expected.test(`${textOf(stdout)}${stderr}exit ${code}`);
   });
+}
+
+/** Saves a backup with the program `saver`, which the program of the nodes must find sound. */
+async function backUpWith(saver: string, cluster: Cluster, target = "a.snap"): Promise<string> {
+  const cwd = cluster.directory;
+  const line = `"$0" backup --endpoints ${cluster.endpoints} ${target}`;
+  const said = await printed("sh", { args: ["-c", line, saver], cwd });
+  await printed(cluster.node("n1").binary, { args: ["backup", "verify", "a.snap"], cwd });
+  return said;
 }
 
 for (const { commit, level } of RELEASES) {
@@ -97,6 +108,9 @@ for (const { commit, level } of RELEASES) {
         assert.deepEqual(await ledger.contradictions((key) => get(node.client, key)), []);
         await items.check(node);
       }
+      // Releases before 0.4.0 save a later format only to standard output.
+      if (commit === RELEASES.at(-1)?.commit) await backUpWith(release, cluster);
+      else if (level > 1) await backUpWith(release, cluster, "- > a.snap");
     },
   );
 }
@@ -135,3 +149,22 @@ for (const { commit } of RELEASES.filter(({ level }) => level < LEVELS.max)) {
     },
   );
 }
+
+clusterTest(
+  "keva backup works against a cluster with the next format version",
+  { nodes: 1 },
+  async ({ cluster }) => {
+    const next = `${cluster.directory}/next`;
+    const source = `(await import("${ROOT}/src/base/levels.ts")).LEVELS.max++;
+    await import("${ROOT}/main.ts");`;
+    Deno.writeTextFileSync(`${next}.js`, source);
+    const run = `exec "${Deno.execPath()}" run -A -c "${ROOT}/deno.json" "${next}.js" "$@"`;
+    Deno.writeTextFileSync(next, `#!/bin/sh\n${run}\n`, { mode: 0o755 });
+    cluster.node("n1").binary = next;
+    await cluster.start();
+    const version = RegExp(`format version ${LEVELS.max + 1}`);
+    await upgrade(cluster, null, RegExp(`has ${version.source}`));
+    await new ManyItems(256).write(await cluster.leader());
+    assert.match(await backUpWith(BINARY, cluster), version);
+  },
+);

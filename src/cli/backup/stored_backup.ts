@@ -2,6 +2,7 @@
 
 import {
   BACKUP_SUFFIX,
+  type BackupCheck,
   type BackupFault,
   type BackupStore,
   checkBackup,
@@ -281,15 +282,17 @@ export type BackupToSave = {
 };
 
 /** Saves a backup, and checks it by reading it back. Throws {@link CommandError}. */
-export async function saveBackupTo(
+export async function saveBackupTo<T>(
   context: Context,
-  { store, name, chunks, signal, encryption }: BackupToSave,
-): Promise<CheckedBackup> {
+  { store, name, chunks, signal, encryption, check }: BackupToSave & {
+    readonly check: BackupCheck<T>;
+  },
+): Promise<T> {
   interruptBy(signal, store);
   const saved = await withCounter(
     context,
     signal,
-    (options) => saveBackup(store, { name, chunks }, { ...options, encryption }),
+    (options) => saveBackup(store, { name, chunks }, { ...options, encryption, check }),
   );
   if (saved.ok || saved.error.left !== undefined) return valueOf(saved);
   throw new CommandError(`${saved.error.reason}; nothing is left of the backup`);

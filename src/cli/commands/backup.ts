@@ -6,6 +6,7 @@ import { Command } from "@commander-js/extra-typings";
 import {
   BACKUP_SUFFIX,
   backupName,
+  checkBackupOfAnyLevel,
   type Encryption,
   pathInStore,
   storedName,
@@ -170,13 +171,21 @@ async function save(context: Context, keva: KevaClient, { target, ...how }: Targ
   const id = backup.backupId ?? backup.origin ?? backup.clusterId;
   const name = given || storedName(backupName({ cluster, id, revision, atMs }), how.encryption);
   const chunks = received(context, backup);
-  const { size, digest, sizeBytes } = await saveBackupTo(context, { store, name, chunks, ...how });
+  // Backup jobs are often upgraded after their cluster, and must not fail meanwhile.
+  const check = checkBackupOfAnyLevel;
+  const saved = await saveBackupTo(context, { store, name, chunks, check, ...how });
+  const [content, checked] = "newerLevel" in saved
+    ? [
+      `format version ${saved.newerLevel}`,
+      "its checksums match; verify and restore it with the cluster's newer version of Keva",
+    ]
+    : [itemCountText(saved.size), `checked; the digest of its data is ${saved.digest}`];
   const time = utcTime(atMs);
   const path = printableText(pathInStore(store, name));
   context.stdout.write(
-    `Wrote ${path} (${itemCountText(size)}, ${sizeText(sizeBytes)}).\n` +
+    `Wrote ${path} (${content}, ${sizeText(saved.sizeBytes)}).\n` +
       `It is as of revision ${revision} and contains all writes acknowledged before ${time} UTC.\n` +
-      `The file was read back and checked; the digest of its data is ${digest}.\n`,
+      `The file was read back and ${checked}.\n`,
   );
 }
 

@@ -2,7 +2,13 @@
 
 import { Command } from "@commander-js/extra-typings";
 import type { EtcdClient } from "../../api/mod.ts";
-import { BACKUP_SUFFIX, backupName, encodeImportAsBackup, pathInStore } from "../../backup/mod.ts";
+import {
+  BACKUP_SUFFIX,
+  backupName,
+  checkBackup,
+  encodeImportAsBackup,
+  pathInStore,
+} from "../../backup/mod.ts";
 import { hex, limits, printableText, unlessAborted, utf8 } from "../../base/mod.ts";
 import { type ImportedUsers, importUsers } from "../../service/mod.ts";
 import type { Context } from "../context.ts";
@@ -98,7 +104,8 @@ async function save(context: Context, etcd: EtcdClient, place: Place): Promise<v
     ? importUsers(foreign.value, { ...context.ports, revision, timeMs: atMs })
     : { records: [], users: [], notes: [`users and roles are left out: ${foreign.error.reason}`] };
   const chunks = encodeImportAsBackup(hash, { ...data, records: imported.records });
-  const { size, sizeBytes } = await saveBackupTo(context, { ...place, name, chunks })
+  const file = { ...place, name, chunks, check: checkBackup };
+  const { size, sizeBytes } = await saveBackupTo(context, file)
     .finally(() => counter.clear());
   const path = printableText(pathInStore(place.store, name));
   const leases = reader.leaseCount === 1 ? "1 lease" : `${reader.leaseCount} leases`;

@@ -4,7 +4,7 @@
  */
 
 import { Command } from "@commander-js/extra-typings";
-import { BACKUP_SUFFIX, pathInStore } from "../../backup/mod.ts";
+import { BACKUP_SUFFIX, checkBackup, pathInStore } from "../../backup/mod.ts";
 import { DiskError, listText, printable, printableText, shellPath, utf8 } from "../../base/mod.ts";
 import { loadConfig } from "../../config/mod.ts";
 import { openRecovery, type RecoveredState, type Recovery } from "../../node/mod.ts";
@@ -241,7 +241,7 @@ async function toFile(
   place: Omit<BackupToSave, "chunks">,
 ): Promise<void> {
   const { chunks } = encodeStateAsBackup(context, recovered);
-  const { size, sizeBytes } = await saveBackupTo(context, { ...place, chunks });
+  const { size, sizeBytes } = await saveBackupTo(context, { ...place, chunks, check: checkBackup });
   const path = printableText(pathInStore(place.store, place.name));
   context.stdout.write(`Wrote ${path} (${itemCountText(size)}, ${sizeText(sizeBytes)}).\n`);
 }

@@ -135,8 +135,35 @@ function newerBackup(): Uint8Array {
   const hash = nativeHash();
   const ref = { position: { index: 1, term: 1 }, membership: { voters: [], learners: [] } };
   const head = { cluster: new Uint8Array(16), ref, level: LEVELS.max + 1 };
-  return concat([...new SnapshotStream(hash).head(head)]);
+  const file = new SnapshotStream(hash);
+  const frames = [file.head(head), file.blocks([[VALUE], [VALUE]]), file.trailer("unknown")];
+  return concat(frames.flatMap((chunks) => Array.from(chunks, (chunk) => chunk.slice())));
 }
+
+Deno.test("a backup of a later format is saved, but only if it is complete and undamaged", () =>
+  withItems(async (cluster, disk) => {
+    const whole = newerBackup();
+    const save = (bytes: Uint8Array) => {
+      const body = ReadableStream.from([bytes.slice(0, 5), bytes.slice(5, 999), bytes.slice(999)]);
+      const { fetch } = fakeCluster(new Response(body, { headers: { "keva-revision": "1" } }));
+      return on(cluster, ["backup", "/a.snap"], { disk, overrides: { fetch } });
+    };
+    const damaged = [
+      whole.slice(0, -8),
+      whole.slice(0, frameEnd(whole, 3)),
+      concat([whole.slice(0, frameEnd(whole, 1)), whole.slice(frameEnd(whole, 2))]),
+      concat([whole, whole]),
+      ...[40, frameEnd(whole, 1) + 9, 5_000].map((at) => whole.with(at, ~(whole[at] as number))),
+    ];
+    for (const bytes of damaged) {
+      const { exit, stderr } = await save(bytes);
+      assert.match(stderr, /damaged or incomplete/);
+      assert.deepEqual([exit, disk.list("/")], [1, []]);
+    }
+    const { exit, stdout, stderr } = await save(whole);
+    assert.deepEqual([exit, stderr, read(disk, "/a.snap")], [0, "", whole]);
+    assert.match(stdout, /restore it with the cluster's newer version/);
+  }));
 
 /** Where frame number `count` ends. */
 function frameEnd(bytes: Uint8Array, count: number): number {
