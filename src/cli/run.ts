@@ -81,6 +81,7 @@ const GROUPS: Readonly<Record<string, Loaders>> = {
     restore: async () => (await import("./commands/restore.ts")).restoreCommand,
     recover: async () => (await import("./commands/recover.ts")).recoverCommand,
     "backup-etcd": async () => (await import("./commands/backup_etcd.ts")).backupEtcdCommand,
+    "restore-etcd": async () => (await import("./commands/restore_etcd.ts")).restoreEtcdCommand,
   },
   "Control access:": {
     token: async () => (await import("./commands/token.ts")).tokenCommand,

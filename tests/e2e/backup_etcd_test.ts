@@ -1,4 +1,4 @@
-/** `keva backup-etcd` reads a real etcd, and a cluster is restored from the file. */
+/** `keva backup-etcd` reads a real etcd into a backup, and `keva restore-etcd` writes one back. */
 
 import assert from "node:assert/strict";
 import { type Connection, latin1Text, limits } from "../../src/base/mod.ts";
@@ -6,7 +6,7 @@ import { run } from "../../src/cli/mod.ts";
 import { realPorts, tlsDialer } from "../../src/platform/mod.ts";
 import { type Transcript, type World, world } from "../cli/fake_context.ts";
 import { Authority, LOCAL_NAMES } from "../support/certificates.ts";
-import { ETCD, ETCDCTL, testWith } from "../support/needs.ts";
+import { ETCD, ETCDCTL, ETCDUTL, ETCDUTL_PROGRAM, testWith } from "../support/needs.ts";
 import { freePort } from "../support/ports.ts";
 import { Route, TcpProxy } from "../support/tcp_proxy.ts";
 import { until } from "../support/wait.ts";
@@ -265,4 +265,49 @@ testWith("backup-etcd: TLS, client certificates and passwords", [ETCD, ETCDCTL],
   assert.match(await said(withFile), /^Wrote .*1 item/);
   assert.match(await said(as("nobody"), { ETCDCTL_USER: "root:sécret: 1" }), /^Wrote/);
   assert.match(await said(login, { ETCDCTL_PASSWORD: "wrong" }), /refuses the login .*password/);
+});
+
+clusterTest("restore-etcd: an empty etcd with higher revisions gets the items and leases", {
+  ...PATIENT,
+  nodes: 1,
+  needs: [ETCD, ETCDCTL, ETCDUTL],
+}, async ({ cluster }) => {
+  await cluster.start();
+  const [cwd, url] = [cluster.directory, `http://${cluster.endpoints}`];
+  await fill(url);
+  // So much data is not kept in memory, but read a second time.
+  for (let at = 0; at < 17; at++) await put(url, `long${at}`, "x".repeat(MIB));
+  await call(url, "lease/grant", { ID: "-7", TTL: 1_800 });
+  for (const key of ["\0", "\xff\xff"]) await put(url, key, "", "-7");
+  await printed(BINARY, { args: ["put", "ttl", "x", "--ttl", "3600"], cwd });
+  await printed(BINARY, { args: ["backup", "a.snap"], cwd });
+  const restore = ({ endpoint }: Etcd) => cluster.keva(["restore-etcd", "a.snap", "-e", endpoint]);
+
+  await using low = await Etcd.start();
+  const [advice = ""] = /--bump-revision \d+ --mark-compacted/.exec((await restore(low)).stderr)!;
+  const save = ["--endpoints", low.endpoint, ...ETCDCTL_TIMEOUTS, "snapshot", "save", "empty.db"];
+  await printed("etcdctl", { args: save, cwd });
+  const startRaised = async (name: string, ...flags: string[]) => {
+    const args = `snapshot restore empty.db --data-dir ${name} ${advice}`.split(" ");
+    await printed(ETCDUTL_PROGRAM, { args, cwd });
+    return await Etcd.start({ flags: [`--data-dir=${cwd}/${name}`, ...flags] });
+  };
+  await using small = await startRaised("small", "--max-request-bytes=100000");
+  assert.match((await restore(small)).stderr, /^keva: .* the key long.* --max-request-bytes\n$/);
+
+  await using etcd = await startRaised("raised");
+  const { code, stdout, stderr } = await restore(etcd);
+  assert.deepEqual([code, stderr], [0, ""]);
+  assert.match(textOf(stdout), /^Wrote 120 items to etcd\./);
+  const itemsAt = async (url: string) =>
+    (await call(url, "kv/range", ALL)).kvs.map((
+      one: Record<string, string>,
+    ) => [one["key"], one["value"]]);
+  assert.deepEqual(await itemsAt(etcd.url), await itemsAt(url));
+  const lease = await call(etcd.url, "lease/timetolive", { ID: "-7", keys: true });
+  assert.deepEqual([lease.grantedTTL, lease.keys.length], ["1800", 2]);
+  const { kvs: [expiring] } = await call(etcd.url, "kv/range", { key: btoa("ttl") });
+  const { TTL } = await call(etcd.url, "lease/timetolive", { ID: expiring.lease });
+  assert.ok(TTL > 3_000 && TTL <= 3_601, TTL);
+  assert.match((await restore(etcd)).stderr, /etcd has keys already/);
 });

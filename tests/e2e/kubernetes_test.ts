@@ -1,13 +1,23 @@
-/** A real kube-apiserver whose store is three nodes of Keva. It also judges the manifests. */
+/** A real kube-apiserver on Keva, and on its way back to etcd. It also judges the manifests. */
 
 import assert from "node:assert/strict";
-import { KUBE_APISERVER } from "../support/needs.ts";
+import {
+  ETCD,
+  ETCDCTL,
+  ETCDUTL,
+  ETCDUTL_PROGRAM,
+  KUBE_APISERVER,
+  testWith,
+} from "../support/needs.ts";
 import { freePort } from "../support/ports.ts";
 import { PATIENCE_MS, until } from "../support/wait.ts";
 import { documentsOf, type Json, podOf } from "./deploy/recipes.ts";
-import { type Cluster, clusterTest, PATIENT } from "./support/cluster.ts";
+import { clusterTest, PATIENT } from "./support/cluster.ts";
+import { Etcd, ETCDCTL_TIMEOUTS } from "./support/etcd.ts";
+import { Page } from "./support/page.ts";
 import { RunningProcess } from "./support/process.ts";
-import { newCertificates, replaceFile, writePair } from "./support/tls.ts";
+import { Site } from "./support/site.ts";
+import { newCertificates, replaceFile } from "./support/tls.ts";
 
 const TOKEN = "token-of-the-test";
 const certificates = await newCertificates("kubernetes");
@@ -16,13 +26,20 @@ class ApiServer implements AsyncDisposable {
   readonly #port = freePort();
   readonly #url = `https://127.0.0.1:${this.#port}`;
   readonly #client = Deno.createHttpClient({ caCerts: [certificates.ca.certificate] });
-  readonly #process: RunningProcess;
+  readonly #directory: string;
+  #process: RunningProcess | undefined;
+  #manager: RunningProcess | undefined;
 
-  constructor(cluster: Cluster) {
-    writePair(cluster, "api", certificates.server);
-    replaceFile(`${cluster.directory}/tokens.csv`, `${TOKEN},admin,admin,system:masters\n`);
+  constructor(directory: string) {
+    this.#directory = directory;
+    replaceFile(`${directory}/api.pem`, certificates.server.certificate);
+    replaceFile(`${directory}/api.key`, certificates.server.privateKey);
+    replaceFile(`${directory}/tokens.csv`, `${TOKEN},admin,admin,system:masters\n`);
+  }
+
+  async start(store: Record<`etcd-${string}`, string>): Promise<void> {
     const flags = {
-      "etcd-servers": cluster.nodes.map(({ endpoint }) => `http://${endpoint}`).join(","),
+      ...store,
       "bind-address": "127.0.0.1",
       "secure-port": this.#port,
       // A loopback address is allowed only without the reconciler.
@@ -39,15 +56,40 @@ class ApiServer implements AsyncDisposable {
       "watch-cache-sizes": "secrets#0",
     };
     const args = Object.entries(flags).map(([name, value]) => `--${name}=${value}`);
-    this.#process = new RunningProcess("kube-apiserver", { args, cwd: cluster.directory });
-  }
-
-  async ready(): Promise<void> {
+    const process = new RunningProcess("kube-apiserver", { args, cwd: this.#directory });
+    this.#process = process;
     await until("kube-apiserver", () => {
-      assert.ok(this.#process.isRunning, this.#process.lines.slice(-40).join("\n"));
+      assert.ok(process.isRunning, process.lines.slice(-40).join("\n"));
       const isReady = async (response: Response) => await response.text() === "ok";
       return this.#fetch("GET", "/readyz").then(isReady, () => false);
     });
+  }
+
+  async stop(): Promise<void> {
+    await this.#process?.kill();
+  }
+
+  /** Starts the controller that gives each namespace a service account. */
+  startController(): void {
+    const cluster = {
+      "server": this.#url,
+      "certificate-authority-data": btoa(certificates.ca.certificate),
+    };
+    const config = {
+      "clusters": [{ name: "c", cluster }],
+      "users": [{ name: "u", user: { token: TOKEN } }],
+      "contexts": [{ name: "c", context: { cluster: "c", user: "u" } }],
+      "current-context": "c",
+    };
+    replaceFile(`${this.#directory}/kubeconfig`, JSON.stringify(config));
+    // An elected one would exit if the API server was away for ten seconds.
+    const args = [
+      "--leader-elect=false",
+      "--kubeconfig=kubeconfig",
+      "--secure-port=0",
+      "--controllers=serviceaccount",
+    ];
+    this.#manager = new RunningProcess("kube-controller-manager", { args, cwd: this.#directory });
   }
 
   async call(method: string, path: string, body?: Json): Promise<Json> {
@@ -73,7 +115,7 @@ class ApiServer implements AsyncDisposable {
 
   async [Symbol.asyncDispose](): Promise<void> {
     this.#client.close();
-    await this.#process.kill();
+    await Promise.all([this.stop(), this.#manager?.kill()]);
   }
 
   #fetch(method: string, path: string, body?: Json): Promise<Response> {
@@ -153,8 +195,10 @@ clusterTest("kube-apiserver: creates, lists in pages, watches, and accepts the m
   needs: [KUBE_APISERVER],
 }, async ({ cluster }) => {
   await cluster.start();
-  await using api = new ApiServer(cluster);
-  await api.ready();
+  await using api = new ApiServer(cluster.directory);
+  await api.start({
+    "etcd-servers": cluster.nodes.map(({ endpoint }) => `http://${endpoint}`).join(","),
+  });
   await api.call("POST", "/api/v1/namespaces", { metadata: { name: "test" } });
   await createListAndWatch(api, "/api/v1/namespaces/test/configmaps");
   // Its client of etcd is newer than Debian's, and must pass a drained node by too.
@@ -162,4 +206,60 @@ clusterTest("kube-apiserver: creates, lists in pages, watches, and accepts the m
   assert.equal(drained.code, 0, drained.stderr);
   await createListAndWatch(api, "/api/v1/namespaces/test/secrets");
   await applyManifests(api);
+});
+
+/** Creates a namespace, and returns the account that the controller makes for it. */
+async function accountOfNew(api: ApiServer, name: string): Promise<Json> {
+  await api.call("POST", "/api/v1/namespaces", { metadata: { name } });
+  return await until(`the controller to see the namespace ${name}`, async () => {
+    const account = await api.call("GET", `/api/v1/namespaces/${name}/serviceaccounts/default`);
+    return account.kind === "ServiceAccount" && account.metadata;
+  });
+}
+
+testWith("docs/etcd.md: a controller keeps working on the way back to etcd", [
+  KUBE_APISERVER,
+  ETCD,
+  ETCDCTL,
+  ETCDUTL,
+], async () => {
+  const [page, heading] = [new Page("docs/etcd.md"), "Moving back to etcd"];
+  await using site = await Site.make();
+  const nextStep = ({ endpoint }: Etcd) =>
+    site.shell(
+      page.next(heading).replace("etcd1:2379", endpoint).replace("/var/lib/", "")
+        .replace(/^etcdutl/, ETCDUTL_PROGRAM).replace(
+          /^etcdctl/,
+          `$& ${ETCDCTL_TIMEOUTS.join(" ")}`,
+        ),
+    );
+  await using empty = await Etcd.start();
+  // A cluster that has come from etcd has revisions far above those of a new etcd.
+  await site.shell(`keva backup-etcd etcd.snap -e ${empty.endpoint}`);
+  const endpoint = `127.0.0.1:${freePort()}`;
+  const init = `init --from etcd.snap -i n1 --nodes 1 --listen 127.0.0.1:${freePort()},${endpoint}`;
+  const [login] = await site.startKeva(...init.split(" ")).line(/keva login \S+$/);
+  await site.shell(`${login}\n${page.block("kubeadm", "sh").replaceAll("/etc/kubernetes/", "")}`);
+  await using api = new ApiServer(site.directory);
+  await api.start({
+    "etcd-servers": `https://${endpoint}`,
+    "etcd-cafile": "pki/etcd/ca.crt",
+    "etcd-certfile": "pki/apiserver-etcd-client.pem",
+    "etcd-keyfile": "pki/apiserver-etcd-client.pem",
+  });
+  api.startController();
+  const before = await accountOfNew(api, "before");
+
+  await nextStep(empty);
+  await empty.process.kill();
+  await nextStep(empty);
+  await using etcd = await Etcd.start({ flags: [`--data-dir=${site.directory}/etcd`] });
+  await api.stop();
+  while (page.has(heading)) await nextStep(etcd);
+  await api.start({ "etcd-servers": etcd.url });
+
+  await accountOfNew(api, "after");
+  const { metadata } = await api.call("GET", "/api/v1/namespaces/before/serviceaccounts/default");
+  assert.equal(metadata.uid, before.uid);
+  assert.ok(Number(metadata.resourceVersion) > Number(before.resourceVersion));
 });

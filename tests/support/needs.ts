@@ -81,6 +81,8 @@ export const ETCD = need(
   "etcd 3.5.16 in the PATH or in ETCD_BIN (Debian 13: etcd-server)",
   () => /^etcd Version: 3\.5\.16$/m.test(outputOf(etcdProgram(), "--version") ?? ""),
 );
+export const ETCDUTL_PROGRAM = `${etcdProgram()}utl`;
+export const ETCDUTL = program("etcdutl next to etcd", ETCDUTL_PROGRAM, "version");
 export const ETCDCTL = program("etcdctl (Debian: etcd-client)", "etcdctl", "version");
 export const PYTHON_ETCD3 = program("python3-etcd3", "/usr/bin/python3", "-c", "import etcd3");
 export const PROMETHEUS = program("prometheus", "prometheus", "--version");

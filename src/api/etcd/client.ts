@@ -1,7 +1,6 @@
 /**
- * A client that reads from a running etcd, for `keva backup-etcd`. It uses gRPC, because etcd's
- * JSON gateway can be off, and refuses client certificates with a common name when authentication
- * is on.
+ * A client of a running etcd, for moving data from and to it. It uses gRPC, because etcd's JSON
+ * gateway can be off, and refuses client certificates with a common name when authentication is on.
  */
 
 import {
@@ -47,6 +46,8 @@ type Answer<S> = Promise<Result<Decoded<S>, EtcdFailure>>;
 type Session = { readonly grpc: GrpcClient; readonly metadata: Readonly<Record<string, string>> };
 
 const RANGE = methodOf("KV/Range", messages.RANGE_REQUEST, messages.RANGE_RESPONSE);
+const PUT = methodOf("KV/Put", messages.PUT_REQUEST, messages.PUT_RESPONSE);
+const GRANT = methodOf("Lease/LeaseGrant", messages.GRANT_REQUEST, messages.LEASE_RESPONSE);
 const LEASES = methodOf("Lease/LeaseLeases", {}, messages.LEASES_RESPONSE);
 const TIME_TO_LIVE = methodOf(
   "Lease/LeaseTimeToLive",
@@ -85,6 +86,15 @@ export class EtcdClient {
 
   range(request: Encodable<typeof messages.RANGE_REQUEST>): Answer<typeof messages.RANGE_RESPONSE> {
     return this.#call(RANGE, request);
+  }
+
+  /** Like every call, it is repeated after a failure, so the key may be written twice. */
+  put(request: Encodable<typeof messages.PUT_REQUEST>): Answer<typeof messages.PUT_RESPONSE> {
+    return this.#call(PUT, request);
+  }
+
+  grant(request: Encodable<typeof messages.GRANT_REQUEST>): Answer<typeof messages.LEASE_RESPONSE> {
+    return this.#call(GRANT, request);
   }
 
   leases(): Answer<typeof messages.LEASES_RESPONSE> {

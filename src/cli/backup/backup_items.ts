@@ -1,5 +1,5 @@
 /**
- * Reads items of a backup that may be larger than memory, for `keva backup print`.
+ * Reads items of a backup that may be larger than memory.
  *
  * Nothing is printed before the whole file is verified, and expiry times follow their items in the
  * file. So a first pass keeps the wanted items. If they are many and the file can be read again, it
@@ -8,7 +8,7 @@
 
 import { bytesEqual, compareBytes, EMPTY, latin1Text, printableText } from "../../base/mod.ts";
 import type { CheckedBackup } from "../../backup/mod.ts";
-import type { Item } from "../../kv/mod.ts";
+import type { Item, Lease } from "../../kv/mod.ts";
 import type { Context } from "../context.ts";
 import { CommandError } from "../error.ts";
 import type { ExportedItem } from "../formats/item_line.ts";
@@ -24,11 +24,15 @@ const KEPT = { bytesMax: 16 * 1024 * 1024, bytesPerItem: 400 };
 
 type Entry = readonly [key: Uint8Array, item: Item];
 
+export type BackupItem = ExportedItem & { readonly heldBy?: Lease };
+
 export type BackupItemsRequest = {
   readonly stored: BackupReadOptions;
   readonly prefix: Uint8Array;
+  /** Called before the first item is emitted. */
+  readonly onVerified?: (backup: CheckedBackup) => Promise<void>;
   /** Gets the items in the order of their keys, a batch at a time. */
-  readonly emit: (items: Iterable<ExportedItem>) => Promise<void>;
+  readonly emit: (items: Iterable<BackupItem>) => Promise<void>;
 };
 
 /** Throws a {@link CommandError} if the backup cannot be restored. */
@@ -52,6 +56,7 @@ export async function readBackupItems(
     },
     expiry: (key, expiresMs) => void (isWanted(key) && expiries.set(latin1Text(key), expiresMs)),
   });
+  await request.onVerified?.(first);
   const flush = () => {
     const entries = kept.sort(([a], [b]) => compareBytes(a, b));
     kept = [];
@@ -76,12 +81,17 @@ function copyOf(key: Uint8Array, item: Item): Entry {
 }
 
 function exported(
-  [key, { value, contentType, lease }]: Entry,
+  [key, { value, contentType, lease: id }]: Entry,
   expiries: ReadonlyMap<string, number>,
   { leases }: CheckedBackup,
-): ExportedItem {
-  const expiresMs = lease === undefined
-    ? expiries.get(latin1Text(key))
-    : leases.get(lease)?.expiresMs;
-  return { key, value, contentType, ...expiresMs !== undefined && { expiresMs } };
+): BackupItem {
+  const lease = id === undefined ? undefined : leases.get(id);
+  const expiresMs = lease?.expiresMs ?? expiries.get(latin1Text(key));
+  return {
+    key,
+    value,
+    contentType,
+    ...expiresMs !== undefined && { expiresMs },
+    ...lease && { heldBy: lease },
+  };
 }

@@ -1,5 +1,6 @@
 /** Connects to etcd, with the flags and variables that etcdctl has. */
 
+import { Command } from "@commander-js/extra-typings";
 import { EtcdClient, type EtcdClientOptions, type EtcdEndpoint } from "../../api/mod.ts";
 import { decodeTextFile, DiskError, type Network, printableText, Secret } from "../../base/mod.ts";
 import { parseEndpoints } from "../../client/mod.ts";
@@ -7,6 +8,7 @@ import type { Context } from "../context.ts";
 import { CommandError, usageError } from "../error.ts";
 import { type TlsFlags, withTlsFiles } from "../connect/credentials.ts";
 import { warn } from "../io/messages.ts";
+import { timeoutOption } from "../io/options.ts";
 
 export type EtcdConnectOptions = TlsFlags & {
   readonly endpoints?: string | undefined;
@@ -18,6 +20,27 @@ export type EtcdConnectOptions = TlsFlags & {
 
 const PORT = 2379;
 const PASSWORD_BYTES_MAX = 4096;
+
+/** A command with the flags that {@link connectEtcd} takes. */
+export function etcdCommand(name: string) {
+  return new Command(name)
+    .option(
+      "-e, --endpoints <host:port>",
+      "members of etcd, separated by commas (default: $ETCDCTL_ENDPOINTS, else 127.0.0.1:2379)",
+    )
+    .option(
+      "--cacert <path>",
+      "use TLS, and trust the CAs in this file (default: $ETCDCTL_CACERT)",
+    )
+    .option("--cert <path>", "your client certificate for TLS (default: $ETCDCTL_CERT)")
+    .option("--key <path>", "the private key of the certificate (default: $ETCDCTL_KEY)")
+    .option("--user <name>", "your user in etcd (default: $ETCDCTL_USER)")
+    .option(
+      "--password-file <path>",
+      "the file with its password; - for standard input (default: the text of $ETCDCTL_PASSWORD)",
+    )
+    .addOption(timeoutOption().default(30));
+}
 
 /** Returns a client that connects at its first request. Throws {@link CommandError}. */
 export async function connectEtcd(

@@ -29,7 +29,7 @@ export type EtcdReaderOptions = {
 /** etcd has compacted the revision that was being read. */
 export class EtcdCompactedError extends CommandError {}
 
-const ALL_KEYS = { key: Uint8Array.of(0), range_end: Uint8Array.of(0) };
+export const ALL_KEYS = { key: Uint8Array.of(0), range_end: Uint8Array.of(0) };
 /** etcd holds a whole page in memory, so pages begin small and adapt to the size of the values. */
 const FIRST_PAGE_ITEMS = 16;
 const PAGE_ITEMS_MAX = 2_048;
@@ -153,7 +153,7 @@ export class EtcdReader {
       }
       const { kvs, more } = isTooLarge
         ? await this.#answer(etcd.range({ ...request, keys_only: true }))
-        : valueOf(answer);
+        : etcdValueOf(answer);
       const last = kvs.at(-1);
       if (last === undefined) return;
       if (isTooLarge) this.#addValueFault(last.key, `over ${limits.etcdResponseBytesMax}`);
@@ -174,32 +174,32 @@ export class EtcdReader {
     this.#options.counter.add(key.length + value.length);
     if (key.length > keyBytesMax) {
       this.#faults.add(
-        `${shown(key)}: the key has ${key.length} bytes; ${keyBytesMax} are allowed`,
+        `${shownKey(key)}: the key has ${key.length} bytes; ${keyBytesMax} are allowed`,
       );
     } else if (value.length > valueBytesCeiling) this.#addValueFault(key, String(value.length));
     else if (value.length > valueBytesMax) {
-      this.longValues.add(`${shown(key)}: ${value.length} bytes`);
+      this.longValues.add(`${shownKey(key)}: ${value.length} bytes`);
     }
     if (lease === 0n) return;
     const count = (this.#leases.get(lease) ?? 0) + 1;
     this.#leases.set(lease, count);
     if (count !== leaseItemsMax + 1) return;
     const id = formatLeaseId(lease);
-    this.#faults.add(`${shown(key)}: its lease ${id} has more than ${leaseItemsMax} keys`);
+    this.#faults.add(`${shownKey(key)}: its lease ${id} has more than ${leaseItemsMax} keys`);
   }
 
   #addValueFault(key: Uint8Array, size: string): void {
     const allowed = limits.valueBytesCeiling;
-    this.#faults.add(`${shown(key)}: the value has ${size} bytes; ${allowed} are allowed`);
+    this.#faults.add(`${shownKey(key)}: the value has ${size} bytes; ${allowed} are allowed`);
   }
 
   async #answer<T>(call: Promise<Result<T, EtcdFailure>>): Promise<T> {
     const answer = await unlessAborted(call, this.#options.signal);
-    return valueOf(answer);
+    return etcdValueOf(answer);
   }
 }
 
-function valueOf<T>(answer: Result<T, EtcdFailure>): T {
+export function etcdValueOf<T>(answer: Result<T, EtcdFailure>): T {
   if (answer.ok) return answer.value;
   const { kind, reason } = answer.error;
   throw new (kind === "compacted" ? EtcdCompactedError : CommandError)(ADVICE[kind](reason));
@@ -218,6 +218,6 @@ function itemOf({ value, create_revision: created, mod_revision, version, lease 
   return { value, contentType: "", revision: mod_revision, ...counts };
 }
 
-function shown(key: Uint8Array): string {
+export function shownKey(key: Uint8Array): string {
   return printedKey(key.subarray(0, SHOWN_KEY_BYTES)) + (key.length > SHOWN_KEY_BYTES ? "…" : "");
 }

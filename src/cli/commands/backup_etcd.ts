@@ -1,6 +1,5 @@
 /** `keva backup-etcd`: saves the data of a running etcd as a backup that Keva can restore. */
 
-import { Command } from "@commander-js/extra-typings";
 import type { EtcdClient } from "../../api/mod.ts";
 import {
   BACKUP_SUFFIX,
@@ -12,14 +11,13 @@ import {
 import { hex, limits, printableText, unlessAborted, utf8 } from "../../base/mod.ts";
 import { type ImportedUsers, importUsers } from "../../service/mod.ts";
 import type { Context } from "../context.ts";
-import { connectEtcd } from "../backup/etcd_connect.ts";
+import { connectEtcd, etcdCommand } from "../backup/etcd_connect.ts";
 import { EtcdCompactedError, EtcdReader } from "../backup/etcd_data.ts";
 import { readEtcdUsers } from "../backup/etcd_users.ts";
 import { type BackupToSave, openBackupDestination, saveBackupTo } from "../backup/stored_backup.ts";
 import { itemCountText, ProgressCounter, sizeText } from "../io/counter.ts";
 import { runInterruptibly } from "../io/interruption.ts";
 import { warn } from "../io/messages.ts";
-import { timeoutOption } from "../io/options.ts";
 
 const EPILOGUE = `
 Stop the programs that write to etcd first. The backup has all keys at one revision, with their
@@ -38,29 +36,13 @@ Examples:
 const ATTEMPTS = 3;
 
 export function backupEtcdCommand(context: Context) {
-  return new Command("backup-etcd")
+  return etcdCommand("backup-etcd")
     .summary("save the data of a running etcd as a backup, to move to Keva")
     .description("Saves all keys and leases of a running etcd as a backup of Keva.")
     .argument(
       "<target>",
       `a directory, or a new file that ends in ${BACKUP_SUFFIX}; s3://… for object storage`,
     )
-    .option(
-      "-e, --endpoints <host:port>",
-      "members of etcd, separated by commas (default: $ETCDCTL_ENDPOINTS, else 127.0.0.1:2379)",
-    )
-    .option(
-      "--cacert <path>",
-      "use TLS, and trust the CAs in this file (default: $ETCDCTL_CACERT)",
-    )
-    .option("--cert <path>", "your client certificate for TLS (default: $ETCDCTL_CERT)")
-    .option("--key <path>", "the private key of the certificate (default: $ETCDCTL_KEY)")
-    .option("--user <name>", "your user in etcd (default: $ETCDCTL_USER)")
-    .option(
-      "--password-file <path>",
-      "the file with its password; - for standard input (default: the text of $ETCDCTL_PASSWORD)",
-    )
-    .addOption(timeoutOption().default(30))
     .addHelpText("after", EPILOGUE)
     .action(async (target, options) => {
       const etcd = await connectEtcd(context, options);
