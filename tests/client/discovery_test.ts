@@ -1,12 +1,16 @@
 /** Which nodes a client uses when it knows the members, and when it does not. */
 
 import assert from "node:assert/strict";
+import { utf8 } from "../../src/base/mod.ts";
 import { KevaClient } from "../../src/client/mod.ts";
+import { until } from "../support/wait.ts";
+import { mark, put } from "./fake_events.ts";
 import { done, problem } from "./fake_cluster.ts";
 
 /** Three simulated nodes `n1` to `n3`, which listen on `n1:1` to `n3:1`. */
 class FakeNodes {
   leader: string | null = "n1";
+  members = ["n1", "n2", "n3"];
   readonly down = new Set<string>();
   /** Further fields in the status of a node. */
   readonly reports = new Map<string, object>();
@@ -40,13 +44,13 @@ class FakeNodes {
   #answer(name: string, path: string): Response {
     if (path === "/livez") return new Response("ok");
     if (path === "/v1/members/endpoints") {
-      return Response.json({ cluster: "c", endpoints: ["n1:1", "n2:1", "n3:1"] });
+      return Response.json({ cluster: "c", endpoints: this.members.map((id) => `${id}:1`) });
     }
     if (path !== "/v1/cluster/status") return this.refusals.shift() ?? done({ revision: 1 });
     if (this.refusedWith !== null) {
       return problem(this.refusedWith, { code: "denied", effect: "none", detail: "No." });
     }
-    const members = ["n1", "n2", "n3"].map((id) => ({
+    const members = this.members.map((id) => ({
       id,
       clientAddress: `${id}:1`,
       status: { role: id === this.leader ? "leader" : "follower", ...this.reports.get(id) },
@@ -140,4 +144,63 @@ Deno.test("KevaClient stays with one node if it may not inspect the cluster", as
     for (let i = 0; i < 3; i++) await keva.get("k");
     assert.deepEqual(nodes.takeCalls(), ["GET n1", "GET n1", "GET n1"]);
   }
+});
+
+Deno.test("KevaClient follows the members while it is idle, with any permission", async () => {
+  await Promise.all([null, 403].map(async (status) => {
+    const nodes = new FakeNodes();
+    nodes.refusedWith = status;
+    const keva = new KevaClient({ endpoints: ["n1:1"], fetch: nodes.fetch });
+    await keva.ready();
+    nodes.down.add("n1").add("n2");
+    nodes.members = ["n3", "n4"];
+    await until("the new member", () => keva.knownEndpoints.includes("http://n4:1"));
+    nodes.down.add("n3");
+    await keva.put("k", "v");
+    assert.equal(nodes.takeCalls().at(-1), "PUT n4");
+    await keva.close();
+  }));
+});
+
+Deno.test("KevaClient remembers a member that is down, which may be the first back", async () => {
+  const nodes = new FakeNodes();
+  nodes.leader = null; // so that every search probes the members
+  const keva = new KevaClient({ endpoints: ["n1:1"], fetch: nodes.fetch });
+  await keva.ready();
+  nodes.down.add("n3");
+  await keva.ready();
+  await keva.close();
+  nodes.down.add("n1").add("n2").delete("n3");
+  await keva.put("k", "v");
+});
+
+Deno.test("KevaClient ignores the loopback addresses of a cluster behind a tunnel", async () => {
+  const fetch = () => Promise.resolve(Response.json({ endpoints: ["127.0.0.1:1", "127.0.0.1:2"] }));
+  for (const [given, count] of [["far:1", 1], ["127.0.0.1:9", 1], ["127.0.0.1:1", 2]] as const) {
+    const keva = new KevaClient({ endpoints: [given], fetch });
+    await keva.ready();
+    await keva.close();
+    assert.equal(keva.knownEndpoints.length, count, given);
+  }
+});
+
+Deno.test("KevaClient.watch() leaves a node that is cut off", async () => {
+  const nodes = new FakeNodes();
+  const fetch: typeof nodes.fetch = (input, init) => {
+    const url = String(input);
+    if (url === "http://n1:1/readyz") return Promise.resolve(problem(503, { code: "noLeader" }));
+    if (!url.endsWith("/watch")) return nodes.fetch(input, init);
+    const event = url.includes("n1") ? mark("progress", 1) : put("a", 2, "2.0");
+    const body = new ReadableStream({ start: (stream) => stream.enqueue(utf8(event)) });
+    return Promise.resolve(
+      new Response(body, { headers: { "content-type": "text/event-stream" } }),
+    );
+  };
+  nodes.refusedWith = 403;
+  const keva = new KevaClient({ endpoints: ["n1:1"], fetch });
+  const events = keva.watch();
+  await events.next();
+  assert.equal((await events.next()).value?.kind, "put");
+  await events.return();
+  await keva.close();
 });

@@ -26,6 +26,15 @@ export function fakeCluster(...steps: Step[]): FakeCluster {
   return { fetch: fake, calls };
 }
 
+/** For long-running commands, whose search for the members would use up the prepared responses. */
+export function withoutMembers({ fetch: send, calls }: FakeCluster): FakeCluster {
+  const fake: typeof fetch = (input, init) =>
+    /\/(members\/endpoints|cluster\/status|readyz)$/.test(String(input))
+      ? Promise.resolve(problem(404, { code: "routeUnknown" }))
+      : send(input, init);
+  return { fetch: fake, calls };
+}
+
 function resultOf(step: Step, signal: AbortSignal | null): Promise<Response> {
   if (step === "refused") {
     return Promise.reject(new TypeError("error sending request: client error (Connect): refused"));

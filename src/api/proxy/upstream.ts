@@ -18,8 +18,7 @@ import { problemResponse, type Response, type ResponseStream } from "../http/res
 import { hasReasonPhrase } from "../http1/response_writer.ts";
 import type { InProcessFetch as Fetch } from "../server/in_process.ts";
 
-export type UpstreamOptions = {
-  readonly clock: Clock;
+type Cluster = {
   /** The URLs of the nodes. */
   readonly endpoints: readonly string[];
   /**
@@ -27,6 +26,12 @@ export type UpstreamOptions = {
    */
   readonly fetch: Fetch;
   readonly token: Secret | undefined;
+};
+
+export type UpstreamOptions = {
+  readonly clock: Clock;
+  /** Called for each request, because nodes and credentials may change. */
+  cluster(): Promise<Cluster>;
   /** A node that does not answer `/livez` in this time is given up. */
   readonly timeoutMs: number;
 };
@@ -47,6 +52,7 @@ const RESPONSE_HEADERS =
 const SILENCE_MS = 1_000;
 
 type Outgoing = {
+  readonly send: Fetch;
   readonly method: string;
   readonly target: string;
   readonly headers: Record<string, string>;
@@ -66,9 +72,11 @@ export class Upstream {
 
   /** Forwards a request to `target`, which begins with a slash. Never rejects. */
   async forward(request: Request, target: string): Promise<Response> {
-    const { endpoints } = this.#options;
-    const outgoing = this.#outgoing(request, target);
-    const first = this.#current;
+    const copy = this.#outgoing(request, target); // A request can be read only before any await.
+    const { endpoints, token, fetch: send } = await this.#options.cluster();
+    if (token !== undefined) copy.headers["authorization"] = `Bearer ${token.reveal()}`;
+    const outgoing = { ...copy, send };
+    const first = this.#current %= endpoints.length;
     for (let i = 0; i < endpoints.length && !this.#isClosed; i++) {
       const at = (first + i) % endpoints.length;
       const endpoint = endpoints[at] as string;
@@ -93,30 +101,28 @@ export class Upstream {
     for (const call of this.#calls) call.abort();
   }
 
-  #outgoing(request: Request, target: string): Outgoing {
-    const { token } = this.#options;
+  #outgoing(request: Request, target: string): Omit<Outgoing, "send"> {
     const { method } = request;
     const headers: Record<string, string> = {};
     for (const name of REQUEST_HEADERS) {
       const value = request.header(name);
       if (value !== null) headers[name] = value;
     }
-    if (token !== undefined) headers["authorization"] = `Bearer ${token.reveal()}`;
     const isRead = method === "GET" || method === "HEAD";
     return { method, target, headers, body: isRead ? null : new Uint8Array(request.body) };
   }
 
   /** Sends the request to one node. Returns null if the node does not answer. */
   async #attempt(endpoint: string, outgoing: Outgoing): Promise<Response | null> {
-    const { method, target, headers, body } = outgoing;
+    const { send, method, target, headers, body } = outgoing;
     const call = new AbortController();
     const end = (): void => {
       this.#calls.delete(call);
       call.abort();
     };
     this.#calls.add(call);
-    const stopProbes = this.#probe(endpoint, end);
-    const answer = await this.#options.fetch(endpoint + target, {
+    const stopProbes = this.#probe(endpoint, send, end);
+    const answer = await send(endpoint + target, {
       method,
       headers,
       // The body is a stream, because `fetch` resends any other if a reused connection breaks.
@@ -145,8 +151,8 @@ export class Upstream {
   }
 
   /** Calls `onDead` if the node hangs or is unreachable, until the returned function is called. */
-  #probe(endpoint: string, onDead: () => void): () => void {
-    const { clock, fetch: send, timeoutMs } = this.#options;
+  #probe(endpoint: string, send: Fetch, onDead: () => void): () => void {
+    const { clock, timeoutMs } = this.#options;
     const stopped = new AbortController();
     const { signal } = stopped;
     const ask = async (): Promise<void> => {

@@ -9,6 +9,7 @@ import { runUntilSignal } from "../io/interruption.ts";
 import { keyValueJsonLine } from "../io/json_line.ts";
 import { parseKey } from "../io/key_argument.ts";
 import { connect } from "../connect/connect.ts";
+import { LastingConnection } from "../connect/lasting.ts";
 import {
   LOCK_HOLDER_HELP,
   lockHolderCommand,
@@ -51,15 +52,17 @@ export function electCommand(context: Context) {
         return await runWithLock(context, { ...options, name, value, command });
       }
       if (second !== undefined) throw usageError("--show and --listen take only the name");
-      const client = await connect(context, options);
       const line = options.json ? holderJson : holderText;
       if (options.show) {
-        const leader = await client.holder(name);
+        const leader = await (await connect(context, options)).holder(name);
         if (leader === null) throw new CommandError(`${printedKey(name)} has no leader`);
         return context.stdout.write(line(leader));
       }
       await runUntilSignal(context, async (signal) => {
-        for await (const leader of client.watchHolder(name, { signal })) {
+        const connection = await LastingConnection.open(context, options);
+        const { client } = connection;
+        const leaders = connection.follow(signal, (given) => client.watchHolder(name, given));
+        for await (const leader of leaders) {
           context.stdout.write(line(leader));
           if (context.stdout.closed) break;
         }

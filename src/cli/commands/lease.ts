@@ -7,6 +7,7 @@ import type { Lease } from "../../client/mod.ts";
 import type { Context } from "../context.ts";
 import { CommandError, usageError } from "../error.ts";
 import { connect } from "../connect/connect.ts";
+import { LastingConnection } from "../connect/lasting.ts";
 import { runUntilSignal, untilAnyAborted } from "../io/interruption.ts";
 import { terminalSafeJson } from "../io/json_line.ts";
 import { printNotice } from "../io/messages.ts";
@@ -17,6 +18,7 @@ import {
   parseLeaseId,
   parseSeconds,
   timeoutOption,
+  waitOption,
 } from "../io/options.ts";
 import { table } from "../io/table.ts";
 import { withCompletionKind } from "../io/value_kind.ts";
@@ -83,9 +85,12 @@ function keepAlive(context: Context) {
   return commandWithId("keep-alive")
     .summary("renew a lease until Ctrl-C")
     .description("Renews a lease until Ctrl-C, after which it expires. Fails if the lease is lost.")
+    .addOption(waitOption())
     .action((id, options) =>
       runUntilSignal(context, async (signal) => {
-        const kept = await (await connect(context, options)).keepLease(id, { signal });
+        const connection = await LastingConnection.open(context, options);
+        const keep = () => connection.client.keepLease(id, { signal });
+        const kept = await connection.whenAvailable(signal, keep);
         context.stdout.write(`keeping ${id} alive\n`);
         await untilAnyAborted(signal, kept.signal);
         await kept.stop();

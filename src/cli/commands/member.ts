@@ -7,9 +7,16 @@ import { faultToleranceText, roleText } from "../../diagnosis/mod.ts";
 import type { Context } from "../context.ts";
 import { CommandError, usageError } from "../error.ts";
 import { connect } from "../connect/connect.ts";
+import { LastingConnection } from "../connect/lasting.ts";
 import { runInterruptibly } from "../io/interruption.ts";
 import { terminalSafeJson } from "../io/json_line.ts";
-import { clientCommand, locationOption, nodeCountOption, timeoutOption } from "../io/options.ts";
+import {
+  clientCommand,
+  locationOption,
+  nodeCountOption,
+  timeoutOption,
+  waitOption,
+} from "../io/options.ts";
 import { printSecret, secretOutputFileOption } from "../io/secret_output.ts";
 import { table } from "../io/table.ts";
 import { withCompletionKind } from "../io/value_kind.ts";
@@ -90,14 +97,19 @@ function listCommand(context: Context) {
     .description("Shows the members and open invitations, as known to the node that answers.")
     .option("--watch", "print the list again after each change, until Ctrl-C")
     .option("--json", "print each list as a line of JSON")
+    .addOption(waitOption())
     .addOption(timeoutOption())
     .addHelpText("after", LIST_EPILOGUE)
     .action(async (options) => {
-      const client = await connect(context, options);
       const text = options.json ? terminalSafeJson : listTable;
-      if (!options.watch) return context.stdout.write(text(await client.members()));
+      if (!options.watch) {
+        if (options.wait !== undefined) throw usageError("--wait needs --watch");
+        return context.stdout.write(text(await (await connect(context, options)).members()));
+      }
+      const connection = await LastingConnection.open(context, options);
       await runInterruptibly(context, "the watch has ended", async (signal) => {
-        for await (const update of client.watchMembers({ signal })) {
+        const updates = connection.follow(signal, (given) => connection.client.watchMembers(given));
+        for await (const update of updates) {
           const events = update.events.map(({ id, kind }) => `${printableText(`${id} ${kind}`)}\n`);
           context.stdout.write(options.json ? text(update) : `${events.join("")}${text(update)}\n`);
           if (context.stdout.closed) return;

@@ -1,12 +1,18 @@
 /** `keva run`: runs a program with keys as its environment variables. */
 
 import { InvalidArgumentError } from "@commander-js/extra-typings";
-import { connect } from "../connect/connect.ts";
+import { LastingConnection } from "../connect/lasting.ts";
 import type { Context } from "../context.ts";
 import { QuietExit, usageError } from "../error.ts";
 import { asFolder } from "../formats/entry.ts";
 import { parseKey, parsePrefix } from "../io/key_argument.ts";
-import { clientCommand, parseSeconds, repeatableOption, timeoutOption } from "../io/options.ts";
+import {
+  clientCommand,
+  parseSeconds,
+  repeatableOption,
+  timeoutOption,
+  waitOption,
+} from "../io/options.ts";
 import { cannotRunError } from "../programs/cannot_run.ts";
 import { KeyEnvironment } from "../programs/key_environment.ts";
 import { Registration } from "../programs/registration.ts";
@@ -21,8 +27,8 @@ variables that are set already, and later prefixes override earlier ones. Variab
 a program runs or trusts, such as PATH, LD_PRELOAD and NODE_OPTIONS, are left out with a warning.
 
 Signals are passed on to COMMAND, unless it gets them from the terminal, and its exit code is that of
-keva. Once it has started, it keeps running while the cluster cannot be reached. If keva is killed,
-COMMAND is stopped.
+keva. Once it has started, it keeps running while the cluster cannot be reached. It is stopped if
+keva is killed, or if the cluster refuses the credentials that --restart or --register needs.
 
 Examples:
   keva run shop/ -- ./server
@@ -51,6 +57,7 @@ export function runCommand(context: Context) {
       ttlFrom,
       TTL_SECONDS,
     )
+    .addOption(waitOption())
     .addOption(timeoutOption())
     .addHelpText("after", EPILOGUE)
     .action(async (words, options) => {
@@ -71,10 +78,12 @@ export function runCommand(context: Context) {
       if (!context.findProgram(command)) {
         throw cannotRunError(command, { isMissing: true, reason: "" });
       }
-      const client = await connect(context, { ...options, trustsValues: true });
+      const connection = await LastingConnection.open(context, { ...options, trustsValues: true });
+      const { client } = connection;
       const allow = options.allow.flatMap((names) => names.split(","));
       const exitCode = await new Supervisor(context, {
         command,
+        connection,
         environment: new KeyEnvironment(context, {
           client,
           prefixes,

@@ -3,17 +3,13 @@
 import { Option } from "@commander-js/extra-typings";
 import type { PageProxy } from "../../api/mod.ts";
 import { limits, NetworkError } from "../../base/mod.ts";
-import { KevaError } from "../../client/mod.ts";
+import { type KevaClient, KevaError } from "../../client/mod.ts";
 import type { Context } from "../context.ts";
 import { CommandError } from "../error.ts";
-import {
-  type ClusterConnectionSettings,
-  createClusterClient,
-  createClusterFetch,
-  resolveConnectionSettings,
-} from "../connect/connect.ts";
+import { createClusterClient, createClusterFetch } from "../connect/connect.ts";
+import { LastingConnection } from "../connect/lasting.ts";
 import { runUntilSignal, untilAnyAborted } from "../io/interruption.ts";
-import { clientCommand, timeoutOption, wholeNumberParser } from "../io/options.ts";
+import { clientCommand, timeoutOption, waitOption, wholeNumberParser } from "../io/options.ts";
 
 const MINUTES = limits.pageCodeMs / 60_000;
 const LINE_FEED = 0x0a;
@@ -37,13 +33,14 @@ export function uiCommand(context: Context) {
         .argParser(wholeNumberParser("It must be a number from 0 to 65535.", { max: 65_535 })),
     )
     .option("--no-open", "only print the link")
+    .addOption(waitOption())
     .addOption(timeoutOption())
     .addHelpText("after", EPILOGUE)
     .action((options) =>
       runUntilSignal(context, async (signal) => {
-        const target = await resolveConnectionSettings(context, options);
-        await checkAccess(context, target, signal);
-        const proxy = await listen(context, target, options.port ?? 0);
+        const connection = await LastingConnection.open(context, options);
+        await connection.whenAvailable(signal, () => checkAccess(connection.client, signal));
+        const proxy = await listen(context, connection, options.port ?? 0);
         try {
           await serve(context, proxy, { opens: options.open, signal });
         } finally {
@@ -54,13 +51,9 @@ export function uiCommand(context: Context) {
 }
 
 /** Sends a test request, so that a wrong address, CA or token is reported in the terminal. */
-async function checkAccess(
-  context: Context,
-  target: ClusterConnectionSettings,
-  signal: AbortSignal,
-): Promise<void> {
+async function checkAccess(client: KevaClient, signal: AbortSignal): Promise<void> {
   try {
-    await createClusterClient(context, target).status({ signal });
+    await client.status({ signal });
   } catch (error) {
     // Other errors are fine: the page also serves users with few rights, and unhealthy clusters.
     const isAnswer = error instanceof KevaError && error.status !== undefined;
@@ -70,15 +63,28 @@ async function checkAccess(
 
 async function listen(
   context: Context,
-  target: ClusterConnectionSettings,
+  { client, credentials }: LastingConnection,
   port: number,
 ): Promise<PageProxy> {
   const { servePageProxy } = await import("../../api/mod.ts");
+  let { token } = credentials.target;
+  const cluster = async () => {
+    await credentials.read();
+    const target = { ...credentials.target, endpoints: client.knownEndpoints };
+    if (target.token?.reveal() !== token?.reveal()) {
+      // A new token is tried first, because a half-written one would log the page out.
+      await createClusterClient(context, target).endpoints().then(
+        () => token = target.token,
+        () => {},
+      );
+    }
+    return { endpoints: target.endpoints, token, fetch: createClusterFetch(context, target) };
+  };
   try {
     return await servePageProxy({
       ...context.ports,
-      ...target,
-      fetch: createClusterFetch(context, target),
+      cluster,
+      timeoutMs: credentials.target.timeoutMs,
       log: context.openLog({ level: "warn", format: "text" }),
       port,
     });

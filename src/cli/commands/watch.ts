@@ -5,12 +5,17 @@ import { escapedValuePreview, printedKey } from "../../base/mod.ts";
 import type { WatchEvent } from "../../client/mod.ts";
 import type { Context } from "../context.ts";
 import { usageError } from "../error.ts";
-import { connect } from "../connect/connect.ts";
+import { LastingConnection } from "../connect/lasting.ts";
 import { runUntilSignal } from "../io/interruption.ts";
 import { keyValueJsonLine } from "../io/json_line.ts";
 import { keyBase64Option, keyHexOption, parsePrefix, prefixArgument } from "../io/key_argument.ts";
-import { printNotice } from "../io/messages.ts";
-import { clientCommand, impliedPrefixOption, momentOption, timeoutOption } from "../io/options.ts";
+import {
+  clientCommand,
+  impliedPrefixOption,
+  momentOption,
+  timeoutOption,
+  waitOption,
+} from "../io/options.ts";
 import { SIGKILL_GRACE_SECONDS, WatchProgramRunner } from "../programs/event_program.ts";
 
 const EPILOGUE = `
@@ -64,6 +69,7 @@ export function watchCommand(context: Context) {
     .option("--keep-going", "if COMMAND fails, warn and continue with the next change")
     .addOption(keyBase64Option("PREFIX"))
     .addOption(keyHexOption("PREFIX"))
+    .addOption(waitOption())
     .addOption(timeoutOption())
     .addHelpText("after", EPILOGUE)
     .action(async (text, options, { args }) => {
@@ -76,16 +82,15 @@ export function watchCommand(context: Context) {
         ? keyValueJsonLine
         : (event: WatchEvent) => textLine(event, bytesMax);
       await runUntilSignal(context, async (signal) => {
-        const client = await connect(context, options);
-        const events = client.watch({
-          prefix: parsePrefix(text, options),
-          initial,
-          ...from !== undefined && { from },
-          ...after !== undefined && { after },
-          signal,
-          onInterrupted: ({ message }) =>
-            printNotice(context, `the watch is interrupted, and keeps trying: ${message}`),
-        });
+        const connection = await LastingConnection.open(context, options);
+        const events = connection.follow(signal, (following) =>
+          connection.client.watch({
+            prefix: parsePrefix(text, options),
+            initial,
+            ...from !== undefined && { from },
+            ...after !== undefined && { after },
+            ...following,
+          }));
         for await (const event of events) {
           if (program === undefined) context.stdout.write(write(event));
           else if (signal.aborted) break; // events that have arrived already still follow

@@ -16,10 +16,12 @@ import {
   clientTlsFromFlagsOrEnv,
   type ClusterConnectionSettings,
   createClientTls,
+  credentialFiles,
   type TlsFlags,
   type TokenFlags,
   tokenFromFlagsOrEnv,
 } from "./credentials.ts";
+import { FollowedProfile } from "./followed_profile.ts";
 import { isCertificateSubset, updateProfile, updateProfileInBackground } from "./profile_update.ts";
 import { type Profile, Profiles } from "./profiles.ts";
 
@@ -60,7 +62,9 @@ export async function connect(
   options: ConnectOptions,
   first?: string,
 ): Promise<KevaClient> {
-  return createClusterClient(context, await resolveConnectionSettings(context, options, first));
+  const target = await resolveConnectionSettings(context, options, first);
+  const endpoints = context.withOtherMembers?.(target.endpoints) ?? target.endpoints;
+  return createClusterClient(context, { ...target, endpoints });
 }
 
 /** One client per node, for requests that every node has to answer. */
@@ -159,6 +163,7 @@ export async function resolveConnectionSettings(
     isGiven: text !== undefined,
     token: tokenFromFlagsOrEnv(context, options),
     trust: clientTlsFromFlagsOrEnv(context, options),
+    files: credentialFiles(context, options),
     timeoutMs: options.timeout * 1000,
   };
   // Imported lazily, because only commands on the machine of a node need it.
@@ -194,19 +199,25 @@ async function withProfile(
 ): Promise<ClusterConnectionSettings> {
   const named = options.profile ?? context.env["KEVA_PROFILE"];
   const local = configured === null ? undefined : await configuredTrust(context, given, first);
-  const unpinned = { ...given, trust: local ?? given.trust };
-  if (profile === undefined || (local && !isOfSameCluster(local, profile))) return unpinned;
+  const unpinned = { ...given, ...local };
+  if (profile === undefined || (local && !isOfSameCluster(local.trust, profile))) return unpinned;
   const secret = new Secret(profile.token);
   // With a client certificate, the profile's token is sent only if the user named the profile.
   const own = given.trust?.own === undefined || named !== undefined ? secret : undefined;
+  const followed = new FollowedProfile(context, profile);
+  const stored = {
+    profile: followed,
+    token: own && given.token === undefined ? () => new Secret(followed.read().token) : undefined,
+    authorities: () => followed.read().authority || undefined,
+  };
   if (others === null) {
-    const target = { ...given, token: given.token ?? own };
+    const target = { ...given, stored, token: given.token ?? own };
     return await atProfile(context, target, { profile, updatesFirst: options.updatesFirst });
   }
   const trust = pinnedFor(context, given, profile);
   if (trust === undefined) return unpinned;
-  if (given.token !== undefined || own === undefined) return { ...given, trust };
-  return { ...given, token: own, trust, guard: ownClusterOnly(context, profile) };
+  if (given.token !== undefined || own === undefined) return { ...given, stored, trust };
+  return { ...given, stored, token: own, trust, guard: ownClusterOnly(context, profile) };
 }
 
 /** TLS settings that trust the `ca.pem` of a local node, unless the user has named an authority. */
@@ -214,15 +225,14 @@ async function configuredTrust(
   context: Context,
   { trust }: ClusterConnectionSettings,
   first: string | undefined,
-): Promise<ClientTls | undefined> {
+): Promise<{ trust: ClientTls } & Pick<ClusterConnectionSettings, "stored"> | undefined> {
   if (trust?.authorities !== undefined) return undefined;
-  const authorities = (await import("./configured_nodes.ts")).readLocalCaCertificates(
-    context,
-    first,
-  );
+  const { readLocalCaCertificates } = await import("./configured_nodes.ts");
+  const stored = { authorities: () => readLocalCaCertificates(context, first) };
+  const authorities = stored.authorities();
   if (authorities === undefined) return undefined;
   const made = createClientTls(context, { authorities, own: trust?.own });
-  return made.ok ? made.value : undefined;
+  return made.ok ? { trust: made.value, stored } : undefined;
 }
 
 /** Whether the TLS settings and the profile share a CA. During a rotation, either may have two. */

@@ -2,6 +2,7 @@
 
 import {
   decodeTextFile,
+  type FileReader,
   ok,
   printableText,
   type Result,
@@ -14,6 +15,7 @@ import type { Context } from "../context.ts";
 import { CommandError, readOrFail, usageError } from "../error.ts";
 import { checkedPathFromFlagOrEnv } from "../io/given_path.ts";
 import { readPem } from "../config/tls_files.ts";
+import type { FollowedProfile } from "./followed_profile.ts";
 
 /** Where requests go, and with which credentials. */
 export type ClusterConnectionSettings = {
@@ -30,7 +32,19 @@ export type ClusterConnectionSettings = {
   readonly localNode?: Config;
   /** True if `token` is the operator token of `localNode`, which no other node accepts. */
   readonly isOperator?: boolean;
+  /** True if no cluster is selected and none was found, so that waiting is probably in vain. */
+  readonly isGuessed?: boolean;
+  /** The files of credentials that the user has named. */
+  readonly files?: CredentialFiles;
+  /** These read credentials again that came from a profile or a data directory. */
+  readonly stored?: {
+    readonly profile?: FollowedProfile;
+    readonly token?: (() => Secret | undefined) | undefined;
+    readonly authorities?: (() => string | undefined) | undefined;
+  };
 };
+
+type CredentialFiles = TlsFlags & { readonly token?: string | undefined };
 
 export type TokenFlags = {
   readonly token?: string | undefined;
@@ -48,13 +62,25 @@ export function tokenFromFlagsOrEnv(context: Context, options: TokenFlags): Secr
   if (token !== undefined) return checked("--token", token);
   const { KEVA_TOKEN } = context.env;
   if (tokenFile === undefined && KEVA_TOKEN !== undefined) return checked("KEVA_TOKEN", KEVA_TOKEN);
-  const path = checkedPathFromFlagOrEnv(context, {
-    flag: "--token-file",
-    given: tokenFile,
-    variable: "KEVA_TOKEN_FILE",
-  });
-  if (path === undefined) return undefined;
-  const { disk } = context.ports;
+  const path = tokenPath(context, options);
+  return path === undefined ? undefined : readToken(context.ports.disk, path);
+}
+
+export function credentialFiles(context: Context, options: TokenFlags & TlsFlags): CredentialFiles {
+  return {
+    token: tokenPath(context, options),
+    ...tlsPaths(context, { ...options, prefix: "KEVA_" }),
+  };
+}
+
+/** Undefined if a token that is given as text takes precedence. */
+function tokenPath(context: Context, { token, tokenFile: given }: TokenFlags): string | undefined {
+  if (given === undefined && (token ?? context.env["KEVA_TOKEN"]) !== undefined) return undefined;
+  const source = { flag: "--token-file", given, variable: "KEVA_TOKEN_FILE" };
+  return checkedPathFromFlagOrEnv(context, source);
+}
+
+export function readToken(disk: FileReader, path: string): Secret {
   const text = decodeTextFile(
     readOrFail(`the token in ${path}`, () => disk.read(path, FILE_BYTES_MAX)),
   );
@@ -96,6 +122,16 @@ export function createClientTls(
   return made.ok ? ok({ ...trust, fetch: made.value }) : made;
 }
 
+function tlsPaths(context: Context, options: TlsFlags & { readonly prefix: string }): TlsFlags {
+  const path = (name: keyof TlsFlags) =>
+    checkedPathFromFlagOrEnv(context, {
+      flag: `--${name}`,
+      given: options[name],
+      variable: options.prefix + name.toUpperCase(),
+    });
+  return { cacert: path("cacert"), cert: path("cert"), key: path("key") };
+}
+
 /**
  * Reads the files that `--cacert`, `--cert` and `--key` name, or the variables with `prefix`. `use`
  * makes a client from them, or says what is wrong. Undefined if no file is named.
@@ -105,13 +141,7 @@ export function withTlsFiles<T>(
   options: TlsFlags & { readonly prefix: string },
   use: (trust: TlsClientSettings) => Result<T, string>,
 ): T | undefined {
-  const path = (name: keyof TlsFlags) =>
-    checkedPathFromFlagOrEnv(context, {
-      flag: `--${name}`,
-      given: options[name],
-      variable: options.prefix + name.toUpperCase(),
-    });
-  const [cacert, cert, key] = [path("cacert"), path("cert"), path("key")];
+  const { cacert, cert, key } = tlsPaths(context, options);
   if ((cert === undefined) !== (key === undefined)) {
     throw usageError("a client certificate needs its private key: give both --cert and --key");
   }

@@ -84,7 +84,7 @@ export async function atThisMachine(
   }
   if (!await listens(context, { host: "localhost", port: PORT_USUAL })) {
     printNotice(context, NOTHING_FOUND);
-    return at(PORT_STANDARD);
+    return { ...at(PORT_STANDARD), isGuessed: true };
   }
   if (isPinned) return at(PORT_USUAL);
   if (given.token === undefined && !trustsValues) {
@@ -208,12 +208,15 @@ function atNode(context: Context, given: Settings, node: Config): Settings {
     ? undefined
     : createClientTls(context, { authorities, own: given.trust?.own });
   const trust = made?.ok ? made.value : given.trust;
-  const target = { ...given, endpoints: [urlOf(node, localHost(node))], trust, localNode: node };
+  const stored = { authorities: () => caCertificatesOf(context, node) };
+  const endpoints = [urlOf(node, localHost(node))];
+  const target = { ...given, endpoints, trust, stored, localNode: node };
   const hasCredentials = given.token !== undefined || given.trust?.own !== undefined;
-  const token = hasCredentials || !requiresClientAuthentication(node)
-    ? undefined
-    : readOperatorToken(context, node.workingDirectory);
-  return token === undefined ? target : { ...target, token, isOperator: true, guard: onlyTo(node) };
+  const readToken = () => readOperatorToken(context, node.workingDirectory);
+  if (hasCredentials || !requiresClientAuthentication(node)) return target;
+  const token = readToken();
+  const own = { stored: { ...stored, token: readToken }, guard: onlyTo(node) };
+  return { ...target, ...own, token, isOperator: token !== undefined };
 }
 
 /** Undefined if the node has never run. Throws {@link NodeFilesDenied}. */

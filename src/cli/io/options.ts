@@ -142,6 +142,13 @@ export function privateKeyOption() {
   return new Option("--key <path>", "the private key of the certificate");
 }
 
+export function waitOption() {
+  return new Option(
+    "--wait <time>",
+    "how long to wait for the cluster at the start; 0: do not wait (default: no limit)",
+  ).argParser(parseSecondsOrZero);
+}
+
 export function timeoutOption() {
   return new Option("--timeout <time>", "how long to wait for an answer, in seconds or as in 2m")
     .argParser(secondsParser({ max: 3_600, maxText: "1h" })).default(5);

@@ -11,6 +11,7 @@ import {
   unlessAborted,
 } from "../../base/mod.ts";
 import { type KevaClient, KevaError } from "../../client/mod.ts";
+import { isLockedOut } from "../connect/lasting.ts";
 import type { Context } from "../context.ts";
 import { CommandError } from "../error.ts";
 import { warn } from "../io/messages.ts";
@@ -71,22 +72,25 @@ export class KeyEnvironment {
 
   /**
    * Resolves with the new variables once a batch of changes has made them differ from `current`.
-   * Failures only warn, because a program should outlast an outage of the cluster.
+   * Failures only warn, because a program should outlast an outage of the cluster. It rejects if
+   * the credentials are refused twice in a row, after which no change would ever be seen.
    */
   async changedFrom(current: Variables, signal: AbortSignal): Promise<Variables> {
-    for (let hasFailed = false;;) {
+    for (let hasFailed = false, refusals = 0;;) {
       try {
         if (!hasFailed) await this.#untilBatchEnds(signal);
         const variables = await this.read(signal);
         const isSame = variables.size === current.size &&
           variables.entries().every(([name, value]) => current.get(name) === value);
-        hasFailed = false;
+        [hasFailed, refusals] = [false, 0];
         if (isSame) continue;
         this.#failure = undefined;
         return variables;
       } catch (error) {
         signal.throwIfAborted();
         if (!(error instanceof KevaError || error instanceof CommandError)) throw error;
+        refusals = isLockedOut(error) ? refusals + 1 : 0;
+        if (refusals > 1) throw error;
         const warning = `the program keeps its variables: ${error.message}`;
         if (this.#failure !== warning) warn(this.#context, this.#failure = warning);
         hasFailed = error instanceof KevaError;

@@ -19,9 +19,10 @@ import {
 } from "../../client/mod.ts";
 import type { Context } from "../context.ts";
 import { CommandError, QuietExit, usageError } from "../error.ts";
-import { connect, type ConnectOptions } from "../connect/connect.ts";
+import type { ConnectOptions } from "../connect/connect.ts";
+import { LastingConnection } from "../connect/lasting.ts";
 import { onSignals, untilAnyAborted } from "../io/interruption.ts";
-import { warn } from "../io/messages.ts";
+import { printNotice, warn } from "../io/messages.ts";
 import { clientCommand, parseSeconds, parseSecondsOrZero, timeoutOption } from "../io/options.ts";
 import { cannotRunError } from "./cannot_run.ts";
 
@@ -102,13 +103,13 @@ export type RunWithLockOptions = ConnectOptions & {
 export async function runWithLock(context: Context, options: RunWithLockOptions): Promise<void> {
   const { command, ttl, grace = ttl / 3 } = options;
   if (grace > ttl / 2) throw usageError(`--grace must be at most half of --ttl, which is ${ttl}`);
-  const client = await connect(context, options);
+  const connection = await LastingConnection.open(context, options);
   const graceMs = command.length === 0 ? 0 : grace * 1000;
   const prepared = command.length === 0 ? null : await context.prepareProgram({ command, graceMs });
   if (prepared?.ok === false) {
     throw cannotRunError(command, { isMissing: false, reason: prepared.error });
   }
-  await new Holder(context, { ...options, graceMs, program: prepared?.value }).run(client);
+  await new Holder(context, { ...options, graceMs, program: prepared?.value }).run(connection);
 }
 
 type HolderOptions = RunWithLockOptions & {
@@ -134,15 +135,15 @@ class Holder {
     this.#marginMs = Math.min(options.ttl * 1000 * MARGIN.shareOfTtl, MARGIN.msMax);
   }
 
-  async run(client: KevaClient): Promise<void> {
+  async run(connection: LastingConnection): Promise<void> {
     const { program } = this.#options;
     const names = program ? Object.keys(SIGNALS) as SignalName[] : ENDING_SIGNALS;
     const stopListening = onSignals(this.#context, names, (name) => this.#signalled(name));
     try {
-      const lock = this.#lock = await this.#acquire(client);
+      const lock = this.#lock = await this.#acquire(connection);
       if (program === undefined) return await this.#holdUntilSignal(lock);
       const exitCode = await this.#runProgram(lock, program);
-      const end = await this.#endProgram(client, program);
+      const end = await this.#endProgram(connection.client, program);
       if (exitCode === null) throw lost(lock, `; the command ${end}`);
       if (exitCode !== 0) throw new QuietExit(exitCode);
     } finally {
@@ -171,16 +172,19 @@ class Holder {
     return { value, ttlMs: ttl * 1000, noticeMs: graceMs + this.#marginMs };
   }
 
-  async #acquire(client: KevaClient): Promise<Lock> {
-    const { name, wait } = this.#options;
+  async #acquire(connection: LastingConnection): Promise<Lock> {
+    const [{ name, wait }, { signal }] = [this.#options, this.#interruption];
     try {
-      return await client.lock(name, {
-        ...this.#lockOptions,
-        ...wait !== undefined && { waitMs: wait * 1000 },
-        signal: this.#interruption.signal,
-        onWait: (ahead) => this.#reportWait(ahead),
-        onRenewed: () => this.#setDeadline(),
-      });
+      return await connection.whenAvailable(signal, (waitMs) =>
+        connection.client.lock(name, {
+          ...this.#lockOptions,
+          ...wait !== undefined && { waitMs },
+          signal,
+          onInterrupted: ({ message }) =>
+            printNotice(this.#context, `waiting for the cluster: ${message}`),
+          onWait: (ahead) => this.#reportWait(ahead),
+          onRenewed: () => this.#setDeadline(),
+        }));
     } catch (error) {
       this.#endIfInterrupted();
       if (!(error instanceof KevaError) || error.code !== "lockBusy") throw error;

@@ -2,6 +2,7 @@
 
 import { printedKey, sleep, unlessAborted } from "../../base/mod.ts";
 import { type KevaClient, KevaError } from "../../client/mod.ts";
+import { isLockedOut } from "../connect/lasting.ts";
 import type { Context } from "../context.ts";
 import { CommandError } from "../error.ts";
 import { printNotice, warn } from "../io/messages.ts";
@@ -22,12 +23,19 @@ export class Registration {
   readonly #context: Context;
   readonly #options: RegistrationOptions;
   readonly #ended = new AbortController();
+  readonly #lockedOut = new AbortController();
+  #isTakenOver = false;
   #lease: string | undefined;
   #keeping: Promise<void> | undefined;
 
   constructor(context: Context, options: RegistrationOptions) {
     this.#context = context;
     this.#options = options;
+  }
+
+  /** Aborts, with the error as its reason, once the key has expired and may not be stored again. */
+  get lockedOut(): AbortSignal {
+    return this.#lockedOut.signal;
   }
 
   /** Stores the key, and keeps it until `end`, which must be called even if this throws. */
@@ -50,6 +58,7 @@ export class Registration {
   async end(): Promise<void> {
     this.#ended.abort();
     await this.#keeping;
+    if (this.lockedOut.aborted) return;
     try {
       if (this.#lease !== undefined) await this.#options.client.revokeLease(this.#lease);
     } catch (error) {
@@ -61,15 +70,20 @@ export class Registration {
   async #keep(): Promise<void> {
     const [{ signal }, { key, ttlMs }] = [this.#ended, this.#options];
     const intervalMs = Math.min(ttlMs / RENEWALS_PER_TTL, INTERVAL_MS_MAX);
+    const { clock } = this.#context.ports;
+    let [renewedAtMs, refusals] = [clock.now(), 0];
     for (let hasFailed = false; !signal.aborted;) {
       try {
-        await unlessAborted(sleep(this.#context.ports.clock, intervalMs), signal);
+        await unlessAborted(sleep(clock, intervalMs), signal);
         await this.#renew({ signal, timeoutMs: Math.ceil(2 * intervalMs) });
         if (hasFailed) printNotice(this.#context, `${printedKey(key)} is renewed again`);
-        hasFailed = false;
+        [hasFailed, renewedAtMs, refusals] = [false, clock.now(), 0];
       } catch (error) {
         if (signal.aborted) return;
         if (!(error instanceof KevaError)) throw error;
+        // A single TLS failure at the end of an outage says nothing about the certificates.
+        refusals = isLockedOut(error) ? refusals + 1 : 0;
+        if (refusals > 1 && clock.now() >= renewedAtMs + ttlMs) return this.#lockedOut.abort(error);
         if (!hasFailed) warn(this.#context, `${printedKey(key)} may expire: ${error.message}`);
         hasFailed = true;
       }
@@ -79,12 +93,21 @@ export class Registration {
   async #renew(call: { readonly signal: AbortSignal; readonly timeoutMs: number }): Promise<void> {
     const { client, key, value, ttlMs } = this.#options;
     const { id: lease } = await client.renewLease(this.#lease as string, call).catch((error) => {
-      if (!(error instanceof KevaError && error.code === "leaseMissing")) throw error;
+      // Older nodes refuse a new token the lease of the former one once that has lost its key.
+      const isLost = error instanceof KevaError &&
+        ["leaseMissing", "forbidden"].includes(error.code);
+      if (!isLost) throw error;
       return client.grantLease(ttlMs, call);
     });
     this.#lease = lease;
     // A key that a successor has taken over is left to it, or the two would take turns for ever.
-    if (await client.get(key, call) !== null) return;
+    const item = await client.get(key, call);
+    const wasTakenOver = this.#isTakenOver;
+    this.#isTakenOver = item !== null && item.lease !== lease;
+    if (this.#isTakenOver && !wasTakenOver) {
+      warn(this.#context, `${printedKey(key)} was taken over; waiting until it is free`);
+    }
+    if (item !== null) return;
     await client.put(key, value, { lease, ifRevision: 0, ...call });
     printNotice(this.#context, `${printedKey(key)} was gone, and is registered again`);
   }

@@ -1,6 +1,14 @@
 /** Runs the program of `keva run`: passes signals on to it, and restarts it with new variables. */
 
-import { type GuardedProgram, limits, listText, type SignalName, SIGNALS } from "../../base/mod.ts";
+import {
+  type GuardedProgram,
+  limits,
+  listText,
+  type SignalName,
+  SIGNALS,
+  unlessAborted,
+} from "../../base/mod.ts";
+import type { LastingConnection } from "../connect/lasting.ts";
 import type { Context } from "../context.ts";
 import { onSignals } from "../io/interruption.ts";
 import { printNotice, warn } from "../io/messages.ts";
@@ -18,6 +26,7 @@ const ENDING_SIGNALS: readonly SignalName[] = ["SIGINT", "SIGQUIT", "SIGHUP"];
 
 export type SupervisorOptions = {
   readonly command: readonly string[];
+  readonly connection: LastingConnection;
   readonly environment: KeyEnvironment;
   readonly registration: Registration | undefined;
   readonly restarts: boolean;
@@ -39,12 +48,17 @@ export class Supervisor {
 
   /** Returns the exit code. */
   async run(): Promise<number> {
-    const [{ environment, registration }, { signal }] = [this.#options, this.#ending];
+    const { connection, environment, registration, restarts } = this.#options;
+    const { signal } = this.#ending;
     const names = Object.keys(SIGNALS) as SignalName[];
     const stopListening = onSignals(this.#context, names, (name) => this.#signalled(name));
     try {
-      let outcome: Variables | number = await environment.read(signal);
-      await registration?.begin(signal);
+      let outcome: Variables | number = await connection.whenAvailable(signal, async () => {
+        const variables = await environment.read(signal);
+        await registration?.begin(signal);
+        return variables;
+      });
+      if (!restarts && registration === undefined) await connection.close();
       while (typeof outcome !== "number") outcome = await this.#runWith(outcome);
       return outcome;
     } catch (error) {
@@ -98,18 +112,22 @@ export class Supervisor {
   }
 
   async #untilEndOrChange(exit: Promise<number>, current: Variables): Promise<Variables | number> {
-    const { environment, restarts } = this.#options;
-    if (!restarts) return await exit;
+    const { environment, registration, restarts } = this.#options;
     const exited = new AbortController();
     void exit.then(() => exited.abort());
-    const signal = AbortSignal.any([exited.signal, this.#ending.signal]);
+    const ending = AbortSignal.any([exited.signal, this.#ending.signal]);
+    const signal = registration ? AbortSignal.any([ending, registration.lockedOut]) : ending;
     try {
+      if (!restarts) return await unlessAborted(exit, signal);
       const variables = await environment.changedFrom(current, signal);
-      if (!signal.aborted) return variables;
+      signal.throwIfAborted();
+      return variables;
     } catch (error) {
-      if (!signal.aborted) throw error;
+      if (ending.aborted) return await exit;
+      const job = signal.aborted ? "is no longer registered" : "would get no more changes";
+      printNotice(this.#context, `stopping the program, because it ${job}`);
+      throw signal.aborted ? signal.reason : error;
     }
-    return await exit;
   }
 }
 

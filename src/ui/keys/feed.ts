@@ -46,7 +46,7 @@ export class ChangeFeed {
   #pastUntil: Promise<number | undefined> | undefined;
   #hasReadPast = false;
   #count = 0;
-  #batch: number | undefined;
+  #batch: ReturnType<typeof setTimeout> | undefined;
 
   constructor(onChange: () => void) {
     this.#onChange = onChange;

@@ -69,9 +69,12 @@ async function setUp(stack: DisposableStack) {
       wallTime: Date.now,
       write: (line) => assert.fail(line),
     }),
-    endpoints: [first.url, second.url],
-    fetch: (input, init) => fetch(input, { ...init, client }),
-    token: new Secret("lasting"),
+    cluster: () =>
+      Promise.resolve({
+        endpoints: [first.url, second.url],
+        fetch: (input, init) => fetch(input, { ...init, client }),
+        token: new Secret("lasting"),
+      }),
     timeoutMs: 100,
     port: 0,
   });

@@ -7,7 +7,7 @@ import { splitWords } from "../../../src/cli/commands/shell/words.ts";
 import { MemoryDisk } from "../../../src/memory/mod.ts";
 import { createTestCluster } from "../../../src/mod.ts";
 import { systemClock } from "../../../src/platform/mod.ts";
-import { type Call, done, fakeCluster } from "../../client/fake_cluster.ts";
+import { type Call, done, fakeCluster, withoutMembers } from "../../client/fake_cluster.ts";
 import { keva, world } from "../fake_context.ts";
 
 type Asked = Parameters<Context["readLine"]>[0];
@@ -91,7 +91,9 @@ Deno.test("the shell runs commands until exit or Ctrl-D, even if some fail", asy
 });
 
 Deno.test("the shell passes its options for the connection to all commands", async () => {
-  const { fetch, calls } = fakeCluster(done({ revision: 1 }), done({ revision: 2 }));
+  const { fetch, calls } = withoutMembers(
+    fakeCluster(done({ revision: 1 }), done({ revision: 2 })),
+  );
   const args = ["--endpoints", "far:1", "--token", "keva_secret"];
   await typed(["put a 1", "put b 2 --endpoints near:2"], { args, fetch });
   const about = ({ url, headers }: Call) => [new URL(url).host, headers.get("authorization")];
@@ -104,7 +106,7 @@ Deno.test("the shell passes its options for the connection to all commands", asy
 Deno.test("the shell stores its history without lines that may contain a value or a token", async () => {
   const disk = new MemoryDisk(systemClock());
   const answers = Array.from({ length: 5 }, () => new Response(null, { status: 204 }));
-  const { fetch } = fakeCluster(...answers);
+  const { fetch } = withoutMembers(fakeCluster(...answers));
   const lines = ["get a", "put k secret-value", "get b --token keva_secret", "get c", "get c"];
   const first = await typed(lines, { disk, fetch: (input, init) => fetch(input, init) });
   assert.deepEqual(first.asked.at(-1)?.history, ["get c", lines[2], lines[1], "get a"]);
@@ -127,7 +129,9 @@ Deno.test("the shell completes commands and their options", async () => {
 });
 
 Deno.test("commands from a pipe run until the first failure", async () => {
-  const cluster = fakeCluster(done({ revision: 1 }), new Response(null, { status: 204 }));
+  const cluster = withoutMembers(
+    fakeCluster(done({ revision: 1 }), new Response(null, { status: 204 })),
+  );
   const stdin = utf8(`# as a script\nkeva put k v\n\nget k\nput never begun\n`);
   const { exit, stdout, stderr } = await keva(["shell"], { cluster, stdin });
   assert.deepEqual([exit, stdout], [1, "stored at revision 1\n"]);

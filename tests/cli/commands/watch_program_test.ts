@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { type FindProgram, utf8 } from "../../../src/base/mod.ts";
 import { needsSubprocessPermission, run } from "../../../src/cli/mod.ts";
 import { createProgramFinder } from "../../../src/platform/mod.ts";
-import { fakeCluster } from "../../client/fake_cluster.ts";
+import { fakeCluster, withoutMembers } from "../../client/fake_cluster.ts";
 import { eventStream, mark, put } from "../../client/fake_events.ts";
 import { LINUX, testWith } from "../../support/needs.ts";
 import { until } from "../../support/wait.ts";
@@ -38,7 +38,7 @@ async function watched({ events, script, options = [], until: last }: Watch) {
   };
   const given = world({
     args: ["watch", "", ...options, "--", "sh", "-c", script, file],
-    cluster: fakeCluster(eventStream(events), "hang"),
+    cluster: withoutMembers(fakeCluster(eventStream(events), "hang")),
     overrides: { findProgram },
   });
   try {
@@ -101,7 +101,7 @@ testWith("a missing command is reported before the watch begins", [LINUX], async
     const { exit, stderr } = await keva(["watch", "p", "--", name], { overrides });
     assert.deepEqual([exit, stderr], [127, `keva: cannot run ${name}: there is no such program\n`]);
   }
-  const cluster = fakeCluster(eventStream([put("a", 1)]));
+  const cluster = withoutMembers(fakeCluster(eventStream([put("a", 1)])));
   assert.equal((await keva(["watch", "p", "--", "/etc/passwd"], { overrides, cluster })).exit, 126);
 });
 
@@ -147,8 +147,8 @@ Deno.test("a single argument of watch is the prefix, also after --", async () =>
       command = given;
       return () => assert.fail("there is no event");
     };
-    const cluster = fakeCluster("refused");
-    await keva(["watch", ...args], { cluster, overrides: { findProgram } });
+    const cluster = withoutMembers(fakeCluster("refused"));
+    await keva(["watch", "--wait", "0", ...args], { cluster, overrides: { findProgram } });
     const sent = new URL(cluster.calls[0]?.url ?? "").searchParams.get("prefix64");
     assert.deepEqual([atob(sent ?? ""), command], [prefix, expected], args.join(" "));
   }

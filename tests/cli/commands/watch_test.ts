@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { run } from "../../../src/cli/mod.ts";
-import { fakeCluster, problem } from "../../client/fake_cluster.ts";
+import { fakeCluster, problem, withoutMembers } from "../../client/fake_cluster.ts";
 import { eventStream, mark, put } from "../../client/fake_events.ts";
 import { keva, world } from "../fake_context.ts";
 
@@ -17,7 +17,7 @@ const EVENTS = [
 
 /** Runs the command until the last event was printed, and then presses Ctrl-C. */
 async function watched(args: string[], last: string, pieces: readonly string[] = EVENTS) {
-  const cluster = fakeCluster(eventStream(pieces), "hang");
+  const cluster = withoutMembers(fakeCluster(eventStream(pieces), "hang"));
   const given = world({ args: ["watch", ...args], cluster });
   const ended = run(given.context);
   await given.untilWritten(last);
@@ -67,13 +67,15 @@ Deno.test("watch sends its options to the node", async () => {
 });
 
 Deno.test("watch exits with 1 and the reason if a node refuses it", async () => {
-  const cluster = fakeCluster(problem(403, { code: "denied", detail: "No.", next: "Ask." }));
+  const cluster = withoutMembers(
+    fakeCluster(problem(403, { code: "denied", detail: "No.", next: "Ask." })),
+  );
   const { exit, stderr } = await keva(["watch"], { cluster });
   assert.deepEqual([exit, stderr], [1, "keva: No. Ask.\n"]);
 });
 
 Deno.test("watch ends when its output is closed", async () => {
-  const cluster = fakeCluster(eventStream(EVENTS));
+  const cluster = withoutMembers(fakeCluster(eventStream(EVENTS)));
   const stdout = {
     isTerminal: false,
     colour: false,

@@ -8,6 +8,7 @@ import { CommandError, EXIT_USAGE, usageError } from "../../error.ts";
 import { readLines } from "../../io/lines.ts";
 import { clientCommand } from "../../io/options.ts";
 import { ShellHistory } from "./history.ts";
+import { followMembers } from "./members.ts";
 import { splitWords } from "./words.ts";
 import { envWithoutProfileConflicts, SHELL_DIRECTORY } from "../../connect/connect.ts";
 
@@ -47,8 +48,9 @@ export function shellCommand(context: Context, runCommand: Run) {
       const findProgram = (): never => {
         throw usageError('the shell cannot start programs; run "keva watch" outside of it');
       };
+      const withOtherMembers = await followMembers({ ...context, env });
       const runLine = (words: readonly string[]) =>
-        runCommand({ ...context, env, stdin, findProgram, args: words });
+        runCommand({ ...context, env, stdin, findProgram, withOtherMembers, args: words });
       if (!context.stdin.isTerminal) return await piped(context, runLine);
       await interactive(context, runLine, command.parent as unknown as Command);
     });

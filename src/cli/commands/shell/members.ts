@@ -1,0 +1,27 @@
+/** Follows the members while a shell is open, because each line connects only for a moment. */
+
+import type { Context } from "../../context.ts";
+import { LastingConnection } from "../../connect/lasting.ts";
+import { CommandError } from "../../error.ts";
+
+const TIMEOUT_SECONDS = 5;
+
+/** Returns `withOtherMembers` for the context of the lines. Only they report problems. */
+export async function followMembers(outer: Context): Promise<Context["withOtherMembers"]> {
+  const context = { ...outer, stderr: { ...outer.stderr, write: () => {} } };
+  try {
+    const { client } = await LastingConnection.open(context, { timeout: TIMEOUT_SECONDS });
+    const own = client.knownEndpoints.join();
+    const ending = new AbortController();
+    // The first call starts the search for the members.
+    const asking = client.endpoints({ signal: ending.signal }).catch(() => {});
+    context.finishing?.push(async () => {
+      ending.abort();
+      await asking;
+    });
+    return (endpoints) => endpoints.join() === own ? client.knownEndpoints : endpoints;
+  } catch (error) {
+    if (error instanceof CommandError) return undefined;
+    throw error;
+  }
+}

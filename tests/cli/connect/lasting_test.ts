@@ -1,0 +1,182 @@
+/** Long-running commands while their node starts, and while credentials and members change. */
+
+import assert from "node:assert/strict";
+import { ok } from "../../../src/base/mod.ts";
+import { type Context, run } from "../../../src/cli/mod.ts";
+import { fakeCluster, withoutMembers } from "../../client/fake_cluster.ts";
+import { until } from "../../support/wait.ts";
+import { keva, world } from "../fake_context.ts";
+import { withCluster } from "../machines.ts";
+import { type Site, withSite } from "../secure_site.ts";
+
+/** A command that ends leaves the timer of its last pause behind. */
+const LENIENT = { sanitizeOps: false, sanitizeResources: false };
+
+/** Starts a command. Its program only prints its start and its end. */
+function start(line: string, overrides: Partial<Context>) {
+  const given = world({ args: line.split(" "), overrides });
+  const { stdout } = given.context;
+  const prepareProgram: Context["prepareProgram"] = () => {
+    const exit = Promise.withResolvers<number>();
+    void exit.promise.then(() => stdout.write("stopped\n"));
+    return Promise.resolve(ok({
+      start: ({ A }) => (stdout.write(`started ${A}\n`), ok(exit.promise)),
+      setDeadline: () => {},
+      signal: () => (exit.resolve(0), Promise.resolve([])),
+      signalMain: () => {},
+      stop: () => Promise.resolve(exit.resolve(0)),
+    }));
+  };
+  const exit = run({ ...given.context, prepareProgram, findProgram: () => () => assert.fail() });
+  const says = (text: string) =>
+    Promise.race([given.untilWritten(text), exit.then(() => assert.fail(given.stderr()))]);
+  return { ...given, exit, says };
+}
+
+async function admin({ keva, directory }: Site, ...lines: string[]): Promise<string> {
+  let output = "";
+  for (const line of lines) {
+    const { exit, stdout, stderr } = await keva(...line.replace("./", `${directory}/`).split(" "));
+    assert.equal(exit, 0, stderr);
+    output = stdout;
+  }
+  return output;
+}
+
+Deno.test(
+  "commands wait for the cluster, outlast rotations, and fail once locked out",
+  LENIENT,
+  () =>
+    withSite(async (site) => {
+      const { directory, endpoint, overrides } = site;
+      await admin(site, "token create a --prefix app/ --out ./a.token", "ca show --out ./own.pem");
+      await admin(site, "put app/env/A 1");
+      const env = {
+        KEVA_ENDPOINTS: endpoint,
+        KEVA_CACERT: `${directory}/own.pem`,
+        KEVA_TOKEN_FILE: `${directory}/link`,
+      };
+      Deno.symlinkSync("a.token", env.KEVA_TOKEN_FILE);
+      const firstOutputs = {
+        "watch app/env/ --initial": "synced",
+        "run app/env/ --restart -- x": "started 1",
+        "run --register app/me=here --ttl 8 -- x": "started",
+        "elect app/job me --ttl 600 -- x": "started",
+        "elect app/job --listen": "me\n",
+      };
+      let all: ReturnType<typeof start>[] = [];
+      await site.restart(() => {
+        all = Object.keys(firstOutputs).map((line) => start(line, { ...overrides, env }));
+        return Promise.all(all.map((one) => one.says("waiting for the cluster: no node answers")));
+      });
+      await Promise.all(Object.values(firstOutputs).map((text, at) => all[at]!.says(text)));
+
+      await admin(site, "token create b --prefix app/ --out ./b.token");
+      Deno.removeSync(env.KEVA_TOKEN_FILE);
+      Deno.symlinkSync("b.token", env.KEVA_TOKEN_FILE);
+      await admin(
+        site,
+        "token revoke a",
+        "ca rotate",
+        "ca show --out ./own.pem",
+        "ca rotate --finish",
+      );
+      await site.restart();
+      await admin(site, "put app/env/A 2", "delete app/me");
+      const reactions = ["app/env/A 2", "started 2", "is registered again"];
+      await Promise.all(reactions.map((text, at) => all[at]!.says(text)));
+      assert.deepEqual(all.slice(0, 4).map((one) => one.stdout().replace(/^\d+ /gm, "")), [
+        "put app/env/A 1\nsynced\nput app/env/A 2\n",
+        "started 1\nstopped\nstarted 2\n",
+        "started undefined\n",
+        "started undefined\n",
+      ]);
+
+      await admin(site, "token revoke b");
+      assert.deepEqual(await Promise.all(all.map(({ exit }) => exit)), [1, 1, 1, 76, 1]);
+      for (const one of all) assert.match(one.stderr(), /knows no such token.*\n$/);
+      for (const one of all.slice(1, 4)) assert.match(one.stdout(), /stopped\n$/);
+    }),
+);
+
+Deno.test(
+  "commands follow a profile, an operator token and a client certificate",
+  LENIENT,
+  () =>
+    withSite(async (site) => {
+      const { directory, endpoint } = site;
+      const overrides = { ...site.overrides, configDirectory: `${directory}/user` };
+      const [invitation] = /kevalogin1_\S+/.exec(await admin(site, "token invite ann"))!;
+      assert.equal((await site.user({}, "login", invitation)).exit, 0);
+      const profile = `user/profiles/${site.read("user/current").trim()}.pem`;
+      await site.issue("shop");
+      const pem = `${directory}/shop.pem`;
+      const certified = `-e ${endpoint} --cacert ${directory}/ca.pem --cert ${pem} --key ${pem}`;
+      const all = ["", `-w ${directory}`, certified]
+        .map((flags) => start(`watch k --initial ${flags}`.trim(), overrides));
+      const ui = start("ui --no-open", overrides);
+      await Promise.all([ui.says("#code="), ...all.map((one) => one.says("synced"))]);
+
+      const before = site.read(profile);
+      await admin(site, "ca rotate", "ca issue shop --out ./shop.pem");
+      await until("the new CA in the profile", () => site.read(profile) !== before);
+      await admin(site, "ca rotate --finish");
+      await site.restart();
+      await admin(site, "put k new");
+      await Promise.all(all.map((one) => one.says("put k new")));
+      const [page, code] = ui.stdout().trim().split("#code=") as [string, string];
+      const { token } = await (await fetch(`${page}session`, { method: "POST", body: code }))
+        .json();
+      const headers = { authorization: `Bearer ${token}` };
+      assert.equal(await (await fetch(`${page}../v1/storage/key/k`, { headers })).text(), "new");
+      for (const one of [ui, ...all]) {
+        one.raise("SIGINT");
+        assert.equal(await one.exit, 0);
+      }
+    }),
+);
+
+Deno.test(
+  "a watch and a shell go on at members that they were not given",
+  LENIENT,
+  () =>
+    withCluster(async (cluster) => {
+      const down = new Set<string>();
+      const fetchNoting = (asked: Set<string>): Context["fetch"] => async (input, init) => {
+        const { hostname } = new URL(String(input));
+        if (down.has(hostname)) throw new TypeError("client error (Connect): refused");
+        const response = await cluster.node(hostname).fetch(input, init);
+        asked.add(hostname);
+        return response;
+      };
+      const [byWatch, byShell] = [new Set<string>(), new Set<string>()];
+      const typed = Promise.withResolvers<string>();
+      const lines = [typed.promise];
+      const watch = start("watch -e n1:2 --initial", { fetch: fetchNoting(byWatch) });
+      const shell = start("shell -e n1:2", {
+        fetch: fetchNoting(byShell),
+        stdin: world({ stdin: "terminal" }).context.stdin,
+        readLine: () => lines.shift() ?? Promise.resolve(null),
+      });
+      await until("the search for members", () => byWatch.size + byShell.size === 6);
+      down.add("n1");
+      await cluster.stop("n1");
+      typed.resolve("put k v --timeout 60");
+      assert.deepEqual([await shell.exit, shell.stderr()], [0, ""]);
+      await watch.says("put k v");
+      watch.raise("SIGINT");
+      assert.equal(await watch.exit, 0);
+    }, 3),
+);
+
+Deno.test("commands do not wait beyond --wait, or if no cluster is selected", async () => {
+  for (const line of ["watch", "lock a", "lease keep-alive 1", "member list --watch"]) {
+    for (const flags of [[], ["-e", "h:1", "--wait", "0"]]) {
+      const cluster = withoutMembers(fakeCluster("refused", "refused"));
+      const args = [...line.split(" "), ...flags, "--timeout", "0.2"];
+      const { exit, stderr } = await keva(args, { cluster, listening: [] });
+      assert.equal(exit, 1, stderr);
+      assert.doesNotMatch(stderr, /waiting|internal/);
+    }
+  }
+});
