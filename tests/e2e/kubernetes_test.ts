@@ -52,6 +52,7 @@ class ApiServer implements AsyncDisposable {
       "service-account-key-file": "api.pem",
       "service-account-signing-key-file": "api.key",
       "token-auth-file": "tokens.csv",
+      "shutdown-watch-termination-grace-period": "1s",
       // Config maps have a cache, which lives on watches. Requests for secrets go to the store.
       "watch-cache-sizes": "secrets#0",
     };
@@ -66,7 +67,8 @@ class ApiServer implements AsyncDisposable {
   }
 
   async stop(): Promise<void> {
-    await this.#process?.kill();
+    this.#process?.signal("SIGTERM");
+    await this.#process?.end();
   }
 
   /** Starts the controller that gives each namespace a service account. */
@@ -115,7 +117,7 @@ class ApiServer implements AsyncDisposable {
 
   async [Symbol.asyncDispose](): Promise<void> {
     this.#client.close();
-    await Promise.all([this.stop(), this.#manager?.kill()]);
+    await Promise.all([this.#process?.kill(), this.#manager?.kill()]);
   }
 
   #fetch(method: string, path: string, body?: Json): Promise<Response> {
@@ -249,6 +251,8 @@ testWith("docs/etcd.md: a controller keeps working on the way back to etcd", [
   });
   api.startController();
   const before = await accountOfNew(api, "before");
+  // After a short watch without events, the controller would list again instead of resuming.
+  await accountOfNew(api, "watched");
 
   await nextStep(empty);
   await empty.process.kill();
