@@ -26,7 +26,7 @@ export type { TlsCounters } from "./http/counters.ts";
 export type { HttpLimits } from "./http/limits.ts";
 export { type PageProxy, servePageProxy } from "./proxy/server.ts";
 export { type InProcessFetch, InProcessHttp } from "./server/in_process.ts";
-export { serveWhileLoading } from "./server/loading.ts";
+export { type LoadingServer, serveWhileLoading } from "./server/loading.ts";
 export { routes } from "./server/routes.ts";
 export { type HttpOptions, type HttpServer, serveHttp } from "./server/server.ts";
 export { permissionOf } from "./etcd/auth.ts";

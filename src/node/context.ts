@@ -49,6 +49,7 @@ export type NodeContext = LoopControl & {
   /** Whether this node serves clients; see outage.ts. */
   readonly outage: {
     readonly failure: Failure | null;
+    readonly inability: Failure | null;
     readonly lackOfVoters: Failure | null;
     review(): void;
   };

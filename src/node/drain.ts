@@ -3,7 +3,7 @@
  * and without stopping the writes of the cluster.
  *
  * The node first asks the other voters whether enough of them are healthy and have all data. Then
- * it refuses new requests, finishes the open ones and hands leadership over. It still votes and
+ * it sends clients away, finishes open requests and hands leadership over. It still votes and
  * stores entries, and leads only while no other node can. A restart returns it to service.
  */
 
@@ -11,6 +11,7 @@ import {
   err,
   isLinkBroken,
   leaderAmong,
+  limits,
   listText,
   ok,
   pollUntil,
@@ -46,7 +47,7 @@ export class Drain {
     this.#context = context;
   }
 
-  /** Whether this node refuses requests. */
+  /** Whether this node sends its clients away. */
   get isDrained(): boolean {
     return this.#isDrained;
   }
@@ -115,7 +116,9 @@ export class Drain {
       this.#set(true);
       // Open requests get half of the remaining time. The other half is for checking again that the
       // other voters have all data, including these last writes.
-      await finishRequests(this.#context, () => this.handOver(), (deadlineAt - clock.now()) / 2);
+      // Proxies may keep sending requests, so this waits no longer than one of them takes.
+      const finishingMs = Math.min((deadlineAt - clock.now()) / 2, limits.requestTimeoutMs);
+      await finishRequests(this.#context, () => this.handOver(), finishingMs);
       complete = raft.role === "leader"
         ? err("no other node has taken over the leadership")
         : await this.#othersWithAllData(deadlineAt);

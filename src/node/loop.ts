@@ -52,6 +52,7 @@ export class Loop implements LoopControl {
   /** When the work on a backlog of entries is next interrupted. */
   #yieldAt: number | undefined;
   #turnScheduled = false;
+  #isStopBegun = false;
   #stopping = false;
   #stopped = false;
   /** Resolves when the node is closed and has released its data directory. */
@@ -82,7 +83,7 @@ export class Loop implements LoopControl {
     const { raft, outage, writes } = this.parts;
     const submit = (encoded: Uint8Array): Promise<Result<Outcome, Failure>> => {
       if (this.#stopping) return Promise.resolve(err(failures.stopping(raft.leader)));
-      if (outage.failure !== null) return Promise.resolve(err(outage.failure));
+      if (outage.inability !== null) return Promise.resolve(err(outage.inability));
       this.schedule();
       const bytesMax = outcomeBytesMax(command);
       return writes.submit({ command: encoded, outcomeBytesMax: bytesMax, deadlineAt });
@@ -93,7 +94,7 @@ export class Loop implements LoopControl {
         : encodeLongCommand(command, this.#options.ports.clock).then(submit);
     // An entry that waits for a value holds up all later ones, and for good if nobody has the value.
     const { applier: { kv }, scrubber } = this.parts;
-    if (outage.failure !== null) return Promise.resolve(err(outage.failure));
+    if (outage.inability !== null) return Promise.resolve(err(outage.inability));
     const reading = kv.prefetch(command, { isThorough: scrubber.hasUnrepaired });
     if (!(reading instanceof Promise)) return encode();
     return untilDeadline(this.#options.ports.clock, reading, deadlineAt).then((read) => {
@@ -128,7 +129,7 @@ export class Loop implements LoopControl {
   linearize(deadlineAt: number): Promise<Result<void, Failure>> {
     const { raft, outage } = this.parts;
     if (this.#stopped) return Promise.resolve(err(failures.stopping(raft.leader)));
-    const { failure } = outage;
+    const failure = outage.inability;
     return failure === null ? this.catchUp(deadlineAt) : Promise.resolve(err(failure));
   }
 
@@ -228,6 +229,7 @@ export class Loop implements LoopControl {
     this.input(() => parts.forks.tick());
     if (this.#stopped) return; // halted: the node was removed, or its log has forked
     parts.digests.tick();
+    parts.outage.tick();
     // A leader that serves no clients keeps trying to hand leadership over, unless the cause is a
     // fork or a second cluster: the followers share those problems, and would hand it back.
     const isShared = parts.forks.verdict !== null || parts.outage.objection !== null;
@@ -280,14 +282,24 @@ export class Loop implements LoopControl {
 
   // --- Shutdown ----------------------------------------------------------------------------------
 
-  /** Hands leadership over, finishes open requests for at most `timeoutMs`, and closes the node. */
-  async stop(timeoutMs: number): Promise<void> {
-    const { backups, clock, raft, snapshots } = this.parts;
-    if (this.#stopping) return await this.#closed.promise;
-    this.#stopping = true;
+  /**
+   * Hands leadership over, finishes open requests for at most `timeoutMs`, and closes the node. It
+   * takes new requests until `dismissClients` has resolved, for at most half of that time.
+   */
+  async stop(timeoutMs: number, dismissClients?: () => Promise<void>): Promise<void> {
+    const { backups, clock, raft, snapshots, outage } = this.parts;
+    if (this.#isStopBegun) return await this.#closed.promise;
+    this.#isStopBegun = true;
     backups?.beginStop();
     const deadlineAt = clock.now() + timeoutMs;
-    await finishRequests(this.parts, () => void raft.transfer(), timeoutMs);
+    const finish = (ms: number) => finishRequests(this.parts, () => void raft.transfer(), ms);
+    if (dismissClients !== undefined) {
+      outage.beginStop();
+      const dismissed = untilDeadline(clock, dismissClients(), deadlineAt - timeoutMs / 2);
+      await Promise.all([dismissed, finish(timeoutMs / 2)]);
+    }
+    this.#stopping = true;
+    await finish(deadlineAt - clock.now());
     await backups?.continuous?.saveLast();
     await snapshots.takeBeforeStop(deadlineAt);
     await this.#close();

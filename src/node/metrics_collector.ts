@@ -233,7 +233,8 @@ export class NodeMetricsCollector {
       ...time.status,
       ...(drain.isLeaving && { drained: true }),
       ...(registry.storedRevision > 0 && { bookRevision: registry.storedRevision }),
-      ...(members.isLeaving && writes.count + reads.count === 0 && { hasLeft: true }),
+      ...(members.isLeaving && this.#context.outage.inability !== null &&
+        writes.count + reads.count === 0 && { hasLeft: true }),
       linked: members.ids.filter((id) => links.isConnected(id)),
       ...(unheard.length > 0 && { unheard }),
       ...(outage !== null && { outage: { reason: outage.reason, isPlanned: isPlanned(outage) } }),

@@ -91,7 +91,15 @@ export class Node implements Replica {
   }
 
   get outage(): Failure | null {
-    return this.parts.outage.failure ?? this.parts.outage.lackOfVoters;
+    return this.parts.outage.forClients;
+  }
+
+  get inability(): Failure | null {
+    return this.parts.outage.inability ?? this.parts.outage.lackOfVoters;
+  }
+
+  get departure(): Replica["departure"] {
+    return this.parts.outage.departure;
   }
 
   /** Resolves when the node has replayed its committed log after the start, or cannot go on. */
@@ -236,7 +244,7 @@ export class Node implements Replica {
   }
 
   /** Hands leadership over, finishes open requests for at most `timeoutMs`, and closes the node. */
-  stop(timeoutMs: number): Promise<void> {
-    return this.#loop.stop(timeoutMs);
+  stop(timeoutMs: number, dismissClients?: () => Promise<void>): Promise<void> {
+    return this.#loop.stop(timeoutMs, dismissClients);
   }
 }

@@ -1,13 +1,16 @@
-/** Whether this node serves clients, and if not, why. */
+/**
+ * Whether this node serves clients, and if not, why. A node that is about to go still reads and
+ * writes, for those clients that cannot be sent to another one.
+ */
 
-import { ChangeNotifier } from "../base/mod.ts";
+import { ChangeNotifier, err, type Result } from "../base/mod.ts";
 import type { NodeContext } from "./context.ts";
 import type { StateDigestComparer } from "./digests.ts";
 import type { Drain } from "./drain.ts";
 import type { LogForkDetector } from "./forks.ts";
 import type { Members } from "./members/members.ts";
 import type { Reads } from "./reads.ts";
-import type { Failure } from "./types.ts";
+import type { Departure, Failure } from "./types.ts";
 import { failures } from "./writes/submission.ts";
 import type { Writes } from "./writes/writes.ts";
 
@@ -15,6 +18,7 @@ type Context = NodeContext & {
   readonly digests: StateDigestComparer;
   readonly forks: LogForkDetector;
   readonly members: Members;
+  readonly registry: { readonly removal: string | null };
   readonly drain: Drain;
   readonly reads: Reads;
   readonly writes: Writes;
@@ -23,20 +27,47 @@ type Context = NodeContext & {
 const INCOMPLETE =
   "this node has deleted outdated values on its full disk, and waits for a snapshot";
 
+/** How long a leaving node still works, for the requests that were on their way. */
+const LEAVING_MS = 1_000;
+const KINDS = [null, "unable", "drained", "leaving", "stopping"] as const;
+
 export class OutageTracker {
-  /** Notifies its listeners when an outage begins or ends. */
+  /** Notifies its listeners when an outage begins, ends, or changes its kind. */
   readonly changes = new ChangeNotifier();
   readonly #context: Context;
   #objection: string | null = null;
+  #isStopping = false;
+  #leavingSince = Infinity;
+  #hasLeft = false;
 
   constructor(context: Context) {
     this.#context = context;
     context.members.changes.listen(() => this.review());
   }
 
-  /** The error with which every request is refused, or null while the node serves clients. */
+  /** Why this node is out of service, or null. */
   get failure(): Failure | null {
-    const { raft: { leader }, digests, forks, members, drain } = this.#context;
+    const { raft: { leader }, members, drain } = this.#context;
+    if (members.isLeaving) return this.inability ?? failures.leaving(leader);
+    return this.inability ?? (drain.isDrained ? failures.drained(leader) : null);
+  }
+
+  /** Like `failure`, with the reasons that concern only clients. */
+  get forClients(): Failure | null {
+    return this.failure ?? this.lackOfVoters ??
+      (this.#isStopping ? failures.stopping(this.#context.raft.leader) : null);
+  }
+
+  get departure(): Departure | null {
+    const { members, drain } = this.#context;
+    if ((this.inability ?? this.lackOfVoters) !== null) return null;
+    if (this.#isStopping) return "stopping";
+    return members.isLeaving ? "leaving" : drain.isDrained ? "drained" : null;
+  }
+
+  /** The error with which every read and write is refused, or null. */
+  get inability(): Failure | null {
+    const { raft: { leader }, digests, forks, members, registry } = this.#context;
     const { verdict } = forks;
     if (verdict !== null) return { code: "dataWrong", effect: "none", reason: verdict, leader };
     const { divergedAt, differsFromLeaderAt } = digests;
@@ -50,10 +81,30 @@ export class OutageTracker {
       return failures.dataWrong(differsFromLeaderAt, leader, "the leader");
     }
     if (forks.isSuperseded) return failures.joining(leader, forks.problem);
-    if (members.isLeaving) return failures.leaving(leader);
+    const isGone = this.#hasLeft || members.isJoining || registry.removal !== null;
+    if (members.isLeaving && isGone) return failures.leaving(leader);
     if (members.isJoining) return failures.joining(leader, members.problem);
-    if (this.#objection !== null) return failures.joining(leader, this.#objection);
-    return drain.isDrained ? failures.drained(leader) : null;
+    return this.#objection === null ? null : failures.joining(leader, this.#objection);
+  }
+
+  /** A node that is out of service leaves tasks such as backups and repairs of members to others. */
+  refuseOwnWork(): Promise<Result<never, Failure>> | null {
+    const { failure } = this;
+    return failure && Promise.resolve(err(failure));
+  }
+
+  beginStop(): void {
+    this.#isStopping = true;
+    this.review();
+  }
+
+  tick(): void {
+    const { clock, members } = this.#context;
+    this.#leavingSince = members.isLeaving ? Math.min(this.#leavingSince, clock.now()) : Infinity;
+    const hasLeft = clock.now() >= this.#leavingSince + LEAVING_MS;
+    if (hasLeft === this.#hasLeft) return;
+    this.#hasLeft = hasLeft;
+    this.review();
   }
 
   /** Why `keva replica` keeps this node from serving, such as a second cluster; or null. */
@@ -84,6 +135,6 @@ export class OutageTracker {
       this.#context.reads.failAll(failure);
       this.#context.writes.disown();
     }
-    this.changes.notify((failure ?? this.lackOfVoters) === null ? 0 : 1);
+    this.changes.notify(KINDS.indexOf(this.departure ?? (this.forClients && "unable")));
   }
 }

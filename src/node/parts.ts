@@ -98,8 +98,10 @@ export class Parts implements NodeContext {
   readonly #loop: LoopControl;
 
   readonly input: LoopControl["input"] = (act) => this.#loop.input(act);
-  readonly execute: LoopControl["execute"] = (command, at) => this.#loop.execute(command, at);
-  readonly linearize: LoopControl["linearize"] = (at) => this.#loop.linearize(at);
+  readonly execute: LoopControl["execute"] = (command, at) =>
+    this.outage.refuseOwnWork() ?? this.#loop.execute(command, at);
+  readonly linearize: LoopControl["linearize"] = (at) =>
+    this.outage.refuseOwnWork() ?? this.#loop.linearize(at);
   readonly catchUp: LoopControl["catchUp"] = (at) => this.#loop.catchUp(at);
   readonly halt: LoopControl["halt"] = (reason, how) => this.#loop.halt(reason, how);
   readonly haltForGood: LoopControl["haltForGood"] = (reason) => this.#loop.haltForGood(reason);

@@ -64,6 +64,9 @@ export type Failure = {
   readonly isValueLost?: true;
 };
 
+/** Why a node that still works sends its clients to other nodes. */
+export type Departure = "drained" | "leaving" | "stopping";
+
 export type FailureCode =
   /** No leader is known, or the request could not be sent to it. */
   | "noLeader"
@@ -124,12 +127,16 @@ export interface Replica {
   levels(): ReadonlyMap<NodeId, number | null>;
   /** Raises the format level of the cluster. All members must support the new level. */
   raiseLevel(level: number, deadlineAt: number): Promise<Result<Outcome, Failure>>;
-  /** Why this node serves no clients although it runs, or null. */
+  /** Why clients should use another node although this one runs, or null. */
   readonly outage: Failure | null;
-  /** Notifies its listeners when an outage begins or ends. */
+  /** The outage, if it makes all reads and writes fail. */
+  readonly inability: Failure | null;
+  /** The kind of the outage, if reads and writes still work. */
+  readonly departure: Departure | null;
+  /** Notifies its listeners when an outage begins, ends, or changes its kind. */
   readonly outages: ChangeNotifier;
   /**
-   * Prepares this node for being stopped: it hands leadership over and refuses requests. Returns
+   * Prepares this node for being stopped: it hands leadership over and begins an outage. Returns
    * the other nodes that have all data, or why the cluster needs this node; then nothing has
    * changed.
    */

@@ -5,6 +5,7 @@ import {
   type HttpOptions,
   type HttpServer,
   InProcessHttp,
+  type LoadingServer,
   serveHttp,
   serveWhileLoading,
 } from "../api/mod.ts";
@@ -69,7 +70,7 @@ type Backend = ClientConnectionLimit & {
   readonly node: Node;
   readonly keyRing: KeyRing | undefined;
   /** Closes the temporary server that answers health probes while the node loads. */
-  readonly freePort: () => Promise<void>;
+  readonly freePort: (service: Service) => Promise<void>;
 };
 
 export async function openClientApi(
@@ -101,7 +102,7 @@ export async function openClientApi(
     tls.value?.start(undefined);
     return ok({ ...api, http: undefined, certificate: undefined });
   }
-  await backend.freePort();
+  await backend.freePort(service);
   const http = await serveClients(options, { ...backend, service, hold, clusterTls: tls.value });
   return http.ok ? ok({ ...api, ...http.value }) : http;
 }
@@ -113,7 +114,7 @@ export async function openClientApi(
 export async function serveProbesWhileLoading(
   options: KevaNodeOptions,
   budget: ClientConnectionLimit,
-): Promise<Result<Pick<HttpServer, "drain">, string>> {
+): Promise<Result<LoadingServer, string>> {
   const authority = authorityOptions(options);
   const issued = authority ? await credentialsWhileLoading(authority) : ok(undefined);
   if (!issued.ok) return issued;

@@ -157,7 +157,7 @@ export class KevaNode {
       log,
       authorised: authorised.value,
     });
-    const freePort = () => loading.freePort();
+    const freePort = loading.freePort.bind(loading);
     const api = await openClientApi(options, { node, keyRing, ...files, freePort });
     if (!api.ok) {
       await loading.abort();
@@ -237,10 +237,11 @@ export class KevaNode {
   async stop(): Promise<void> {
     const { node, api } = this.#parts;
     api.inProcess.close();
+    const dismissClients = async () => await api.http?.drain(DRAIN_TIMEOUT_MS);
     await Promise.all([
-      api.http?.drain(DRAIN_TIMEOUT_MS),
+      node.stop(STOP_TIMEOUT_MS, dismissClients),
+      dismissClients(),
       api.clusterTls?.stop(),
-      node.stop(STOP_TIMEOUT_MS),
     ]);
     api.service.scheduler.stop();
   }

@@ -4,18 +4,17 @@
  * is ready.
  */
 
-import type { HttpServer } from "../api/mod.ts";
+import type { LoadingServer } from "../api/mod.ts";
 import type { Clock, Log, Result, Timer } from "../base/mod.ts";
 import type { Node } from "../node/mod.ts";
+import type { Service } from "../service/mod.ts";
 import type { StartupLoadProgress } from "../storage/mod.ts";
 
 /** Progress is shown only once this much data was read. Smaller starts are normally quick. */
 const LARGE_BYTES = 32 * 1024 * 1024;
 const INTERVAL_MS = 2_000;
-/** How long the temporary server for health probes may finish its answers before it closes. */
-const DRAIN_TIMEOUT_MS = 500;
 
-type Port = Result<Pick<HttpServer, "drain">, string>;
+type Port = Result<Pick<LoadingServer, "finish">, string>;
 
 export type LoadProgressOptions = {
   readonly clock: Clock;
@@ -57,11 +56,11 @@ export class LoadProgress {
   }
 
   /** Closes the port for probes, so that the real server can listen on it. */
-  async freePort(): Promise<void> {
+  async freePort(service?: Service): Promise<void> {
     const opening = this.#port;
     this.#port = this.#openPort = undefined;
     const port = await opening;
-    if (port?.ok) await port.value.drain(DRAIN_TIMEOUT_MS);
+    if (port?.ok) await port.value.finish(service);
   }
 
   /** Ends the reports and closes the port after a failed start. */

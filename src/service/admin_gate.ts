@@ -17,7 +17,7 @@ import type { Replica } from "../node/mod.ts";
 import type { Access, Caller } from "./access.ts";
 import type { Commands } from "./commands.ts";
 import { type Answer, refusal, type ServiceError } from "./errors.ts";
-import { linearize } from "./linearize.ts";
+import { linearizeInService } from "./linearize.ts";
 import type { RequestOptions } from "./types.ts";
 
 export type AdminGateOptions = {
@@ -90,7 +90,8 @@ export class AdminGate {
   async read<T>(caller: Caller, look: () => Result<T, ServiceError>): Answer<T> {
     const { replica, access, deadline } = this.#options;
     // The permission is checked again, because this node may not have known of a revocation.
-    const refused = access.check(caller, "admin") ?? await linearize(replica, deadline()) ??
+    const refused = access.check(caller, "admin") ??
+      await linearizeInService(replica, deadline()) ??
       access.check(caller, "admin");
     return refused === null ? look() : err(refused);
   }
@@ -121,7 +122,7 @@ export class AdminGate {
     const lateAt = clock.now() + limits.adminWaitMsMax;
     while (true) {
       // The permission is checked again, because this node may not have known of a revocation.
-      const refused = await linearize(replica, deadlineAt) ??
+      const refused = await linearizeInService(replica, deadlineAt) ??
         this.#checkPermission(caller, request);
       if (refused !== null) return err(refused);
       const scope = replica.origin ?? "new";

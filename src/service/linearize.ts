@@ -12,3 +12,12 @@ export async function linearize(
   const confirmed = await replica.linearize(deadlineAt);
   return confirmed.ok ? null : readFailure(confirmed.error);
 }
+
+/** Like `linearize`, for long work that a node should not begin if it is about to stop. */
+export function linearizeInService(
+  replica: Pick<Replica, "linearize" | "outage">,
+  deadlineAt: number,
+): Promise<ServiceError | null> {
+  const { outage } = replica;
+  return outage === null ? linearize(replica, deadlineAt) : Promise.resolve(readFailure(outage));
+}

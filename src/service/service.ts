@@ -115,6 +115,8 @@ export type ServiceOptions =
   & Pick<AdminGateOptions, "log">
   & Pick<AuthorityServiceOptions, "authority">
   & {
+    /** The default is that of `auth`. */
+    readonly hash?: TokensOptions["hash"];
     readonly valueBytesMax?: number;
     /** The most compares in a transaction of etcd's API, and operations in each branch. */
     readonly transactionOperationsMax?: number | undefined;
@@ -140,6 +142,7 @@ type AuthServices = {
  */
 const LEADER_WAIT_MS = 250;
 const LEADER_POLL_MS = 20;
+const JOINED_POLL_MS = 100;
 const CUT_OFF = refusal("noLeader", "This node reaches no leader; use another one.");
 
 export class Service {
@@ -199,7 +202,12 @@ export class Service {
     this.history = new HistoryService({ ...parts, leases: this.leases });
     this.quotas = new QuotaService({ ...parts, gate });
     this.actions = new ActionService({ ...parts, leases: this.leases });
-    this.rangeWatches = new RangeWatches({ ...parts, waker, pool: this.#watches });
+    this.rangeWatches = new RangeWatches({
+      ...parts,
+      waker,
+      pool: this.#watches,
+      hash: options.hash ?? auth?.hash,
+    });
     this.locks = new LockService({
       ...parts,
       actions: this.actions,
@@ -221,6 +229,22 @@ export class Service {
     return this.#replica.outage !== null;
   }
 
+  /** Set during an outage in which requests still work. The protocols decide whom to send away. */
+  get departure(): Replica["departure"] {
+    return this.#replica.departure;
+  }
+
+  /** Waits until this node has joined its cluster, for at most `timeoutMs`. */
+  async untilJoined(timeoutMs: number): Promise<void> {
+    const polling = { pollMs: JOINED_POLL_MS, deadlineAt: this.#clock.now() + timeoutMs };
+    await pollUntil(this.#clock, () => this.#replica.outage?.code !== "joining", polling);
+  }
+
+  get #inability(): ServiceError | null {
+    const { inability } = this.#replica;
+    return inability && readFailure(inability);
+  }
+
   get isVoter(): boolean {
     return this.#replica.status().role !== "learner";
   }
@@ -237,8 +261,8 @@ export class Service {
   /** Waits briefly to reach the leader. Returns why the caller should go elsewhere, or null. */
   async awaitLeader(): Promise<ServiceError | null> {
     const polling = { pollMs: LEADER_POLL_MS, deadlineAt: this.#clock.now() + LEADER_WAIT_MS };
-    const isDecided = await pollUntil(this.#clock, () => this.isOut || this.reachesLeader, polling);
-    return isDecided ? this.outage : CUT_OFF;
+    const isDecided = () => this.#inability !== null || this.reachesLeader;
+    return await pollUntil(this.#clock, isDecided, polling) ? this.#inability : CUT_OFF;
   }
 
   get outages(): ChangeNotifier {
@@ -592,7 +616,7 @@ export class Service {
 
   /** Waits until the state is as current as a read needs it. Returns why that failed, or null. */
   #catchUp(options: ReadOptions): ServiceError | null | Promise<ServiceError | null> {
-    const outage = this.outage;
+    const outage = this.#inability;
     if (outage !== null || options.consistency === "stale") return outage;
     return linearize(this.#replica, this.#commands.deadline(options));
   }
@@ -653,7 +677,8 @@ export class Service {
   }
 
   async #probe(): Answer<void> {
-    const failed = await linearize(this.#replica, this.#clock.now() + limits.readyTimeoutMs);
+    const failed = this.outage ??
+      await linearize(this.#replica, this.#clock.now() + limits.readyTimeoutMs);
     if (failed !== null) return err(failed);
     const status = await this.#replica.checkedStatus();
     const { id, trouble, leader } = status;

@@ -107,7 +107,7 @@ testWith("etcd's Go client finds the only node that can serve", GO, async () => 
   diverged.replica.setOutage({ ...LOST, code: "dataWrong", effect: "none" });
   overloaded.replica.failure = { ...LOST, code: "overloaded", effect: "none" };
   cutOff.replica.leader = null;
-  const loading = await serveWhileLoading(serverOptions()) as HttpServer;
+  const loading = await serveWhileLoading(serverOptions());
   try {
     const endpoints = [drained, diverged, overloaded, cutOff, healthy].map((one) => one.endpoint);
     await printed(await goClient(), {

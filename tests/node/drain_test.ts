@@ -16,7 +16,7 @@ function others(cluster: SimCluster, id: string): string[] {
   return cluster.ids.filter((other) => other !== id);
 }
 
-Deno.test("drain: a leader hands over, finishes its writes and refuses further requests", async () => {
+Deno.test("drain: a leader hands over, finishes its writes and still works for proxies", async () => {
   const cluster = await SimCluster.started({ nodes: 3 });
   const leader = await cluster.leader();
   const offered = [1, 2, 3].map((n) => cluster.offer(leader, `key ${n}`, "value"));
@@ -24,10 +24,10 @@ Deno.test("drain: a leader hands over, finishes its writes and refuses further r
   for (const outcome of await cluster.wait(Promise.all(offered))) assert.ok(outcome.ok);
   assert.notEqual(await cluster.leader(), leader);
   assert.equal(cluster.node(leader).status().drained, true);
-  const written = await cluster.put(leader, "key", "value");
-  assert.ok(!written.ok && written.error.code === "stopping" && written.error.effect === "none");
-  const read = await cluster.get(leader, "key 1");
-  assert.ok(typeof read === "object" && read.code === "stopping");
+  const { outage, departure } = cluster.node(leader);
+  assert.deepEqual([outage?.code, outage?.effect, departure], ["stopping", "none", "drained"]);
+  assert.ok((await cluster.put(leader, "key", "value")).ok);
+  assert.equal(await cluster.get(leader, "key"), "value");
   for (const id of others(cluster, leader)) assert.equal(await cluster.get(id, "key 3"), "value");
 
   await cluster.stop(leader);

@@ -286,7 +286,17 @@ Deno.test("Service repeats a refusal, and refuses idempotency keys that do not f
 const UNCHECKED = [
   ...["turnsOf", "pools", "bufferShare", "accessVersion", "hasEnded"],
   ...["constructor", "identify", "guarded", "ready", "request", "list", "watch"],
-  ...["isOut", "outages", "level", "readRanges", "watchReadiness", "needsCredentials", "position"],
+  ...[
+    "isOut",
+    "departure",
+    "untilJoined",
+    "outages",
+    "level",
+    "readRanges",
+    "watchReadiness",
+    "needsCredentials",
+    "position",
+  ],
   ...["reachesLeader", "awaitLeader", "isVoter", "compacted", "outage"],
   ...["passwords.verifierOf", "passwords.logIn"],
   "users.status", // every caller may know whether it needs credentials

@@ -66,7 +66,7 @@ export class FakeReplica implements Replica {
     const command = structuredClone(borrowed); // The caller reuses its bytes after this turn.
     this.commands.push(command);
     this.deadlinesMs.push(deadlineMs);
-    const { outage } = this;
+    const outage = this.inability;
     if (this.gate !== null) await this.gate;
     const failure = this.failure ?? outage;
     if (failure !== null) return err(failure);
@@ -90,13 +90,19 @@ export class FakeReplica implements Replica {
   async linearize(deadlineMs: number): Promise<Result<void, Failure>> {
     this.linearizeCalls++;
     this.deadlinesMs.push(deadlineMs);
-    const { outage } = this;
+    const outage = this.inability;
     if (this.gate !== null) await this.gate;
     const failure = this.failure ?? outage;
     return failure === null ? ok() : err(failure);
   }
 
+  get inability(): Failure | null {
+    return this.departure === null ? this.outage : null;
+  }
+
   outage: Failure | null = null;
+  departure: Replica["departure"] = null;
+  #outageChanges = 0;
   readonly outages = new ChangeNotifier();
   /** The answer of `drain`, after which this node is out of service unless it is an error. */
   drainAnswer: Result<readonly string[], string> = ok(["n2", "n3"]);
@@ -104,7 +110,7 @@ export class FakeReplica implements Replica {
   drain(): Promise<Result<readonly string[], string>> {
     if (this.drainAnswer.ok) {
       const reason = "this node was drained";
-      this.setOutage({ code: "stopping", effect: "none", reason, leader: null });
+      this.setOutage({ code: "stopping", effect: "none", reason, leader: null }, "drained");
     }
     return Promise.resolve(this.drainAnswer);
   }
@@ -117,9 +123,10 @@ export class FakeReplica implements Replica {
     return Promise.resolve(this.setOutage(null));
   }
 
-  setOutage(outage: Failure | null): void {
+  setOutage(outage: Failure | null, departure: Replica["departure"] = null): void {
+    this.departure = departure;
     this.outage = outage;
-    this.outages.notify(outage === null ? 0 : 1);
+    this.outages.notify(++this.#outageChanges);
   }
 
   openBackups = 0;

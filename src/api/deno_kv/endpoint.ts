@@ -28,6 +28,7 @@ export const denoKvEndpoint: Endpoint = {
   method: "POST",
   path: "/deno/{key}",
   permission: "write",
+  movesOn: "never",
   authorization(request) {
     const given = request.header("authorization");
     return given === `Bearer ${NO_TOKEN}` ? null : given;

@@ -233,7 +233,7 @@ function endpointOf(
     return respond({ service, caller, options: {}, request });
   };
   const problem = gatewayProblem;
-  const flags = { wrapsValues, isForAnyHost: true };
+  const flags = { wrapsValues, isForAnyHost: true, movesOn: "hangUp" } as const;
   return { method: "POST", path, permission, authorization, ...flags, handle, problem };
 }
 

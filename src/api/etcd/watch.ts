@@ -46,7 +46,7 @@ export const watch: StreamHandler<typeof WATCH_REQUEST, typeof WATCH_RESPONSE> =
   input,
   { service, caller, request },
 ) => {
-  const hasLastMessages = isFromGoClient(request);
+  const isGo = isFromGoClient(request);
   const opened = await service.rangeWatches.open<Watch>(caller, {
     needsLeader: clientRequiresLeader(request),
   });
@@ -54,7 +54,7 @@ export const watch: StreamHandler<typeof WATCH_REQUEST, typeof WATCH_RESPONSE> =
     ? ok(
       new WatchSession(service, opened.value, {
         input,
-        hasLastMessages,
+        isGo,
         turns: service.turnsOf(caller),
       }),
     )
@@ -63,13 +63,13 @@ export const watch: StreamHandler<typeof WATCH_REQUEST, typeof WATCH_RESPONSE> =
 
 type SessionOptions = {
   readonly input: MessageStream<Request>;
-  readonly hasLastMessages: boolean;
+  readonly isGo: boolean;
   readonly turns: Pauser;
 };
 
 class WatchSession implements MessageStream<Response> {
-  /** Whether the stream ends with a progress event, from which etcd's Go client resumes. */
-  readonly hasLastMessages: boolean;
+  readonly hasLastMessages = true;
+  readonly #isGo: boolean;
   readonly #service: Service;
   readonly #turns: Pauser;
   readonly #stream: WatchStream<Watch>;
@@ -79,16 +79,15 @@ class WatchSession implements MessageStream<Response> {
   #nextId = 0n;
   /** The client's unanswered requests. No more are read meanwhile, which gives backpressure. */
   #arrived: Reply<readonly Request[] | null> | null = null;
-  #isEnded = false;
-  /** The final responses, which are sent after `end` was called. */
-  readonly #last: Response[] = [];
+  /** The final events, once `end` was called. */
+  #last: Promise<StreamEvent<Watch>[]> | null = null;
 
   constructor(
     service: Service,
     stream: WatchStream<Watch>,
-    { input, hasLastMessages, turns }: SessionOptions,
+    { input, isGo, turns }: SessionOptions,
   ) {
-    this.hasLastMessages = hasLastMessages;
+    this.#isGo = isGo;
     this.#service = service;
     this.#turns = turns;
     this.#stream = stream;
@@ -97,10 +96,10 @@ class WatchSession implements MessageStream<Response> {
   }
 
   async next(): Promise<Reply<Response[] | null>> {
-    while (!this.#isEnded) {
+    while (this.#last === null) {
       // Each batch waits for its turn, or a stream that always has events would never let others in.
       await (this.#arrived === null ? this.#stream.wait() : this.#stream.yield());
-      if (this.#isEnded) break;
+      if (this.#last !== null) break;
       const arrived = this.#arrived ?? NONE;
       if (!arrived.ok) return arrived;
       this.#arrived = null;
@@ -112,7 +111,9 @@ class WatchSession implements MessageStream<Response> {
       for (const event of events.value) this.#report(event, responses);
       if (responses.length > 0) return ok(responses);
     }
-    return ok(this.#last.length > 0 ? this.#last.splice(0) : null);
+    const responses: Response[] = [];
+    for (const event of (await this.#last).splice(0)) this.#report(event, responses);
+    return ok(responses.length > 0 ? responses : null);
   }
 
   heldBytes(): number {
@@ -120,9 +121,7 @@ class WatchSession implements MessageStream<Response> {
   }
 
   end(): void {
-    const events = this.hasLastMessages ? this.#stream.lastProgress() : [];
-    for (const event of events) this.#report(event, this.#last);
-    this.#isEnded = true;
+    this.#last ??= this.#stream.handOver({ mayBeUnasked: this.#isGo });
     this.#stream.end();
   }
 
@@ -158,7 +157,8 @@ class WatchSession implements MessageStream<Response> {
       keys,
       from: request.start_revision < 0 ? 1 : toNonNegative(request.start_revision),
       wantsProgress: request.progress_notify,
-      wants: filterOf(request.filters),
+      omitsPuts: request.filters.includes(PUT),
+      omitsDeletes: request.filters.includes(DELETE),
       wantsPrevious: request.prev_kv,
       allowsFragments: request.fragment,
     };
@@ -241,12 +241,6 @@ function eventOf(change: Change, { wantsPrevious }: Watch, compacted = 0): Event
     kv: item === null ? { key, mod_revision: revision } : keyValueOf(key, item),
     prev_kv: previous === null ? undefined : keyValueOf(key, previous),
   };
-}
-
-/** Builds a filter that drops the event types in `unwanted`. */
-function filterOf(unwanted: readonly number[]): Watch["wants"] {
-  if (unwanted.length === 0) return undefined;
-  return ({ item }) => !unwanted.includes(item === null ? DELETE : PUT);
 }
 
 function fragmentsOf(changes: readonly Change[], { wantsPrevious }: Watch): Change[][] {

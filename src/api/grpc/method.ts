@@ -40,7 +40,7 @@ export interface MessageStream<T> {
   /** Called when the client or the node ends the call. May be called repeatedly. */
   end?(): void;
   /**
-   * If true, `next` is still called after `end`, and returns the final messages without waiting.
+   * If true, `next` is still called after `end`, and returns the final messages soon.
    */
   readonly hasLastMessages?: boolean;
   /** The memory for the last messages and for later ones. By default it is the length of the last. */

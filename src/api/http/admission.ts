@@ -29,14 +29,16 @@ export function unknownSender(caller: Caller): RequestSender {
  */
 export function admit(
   context: ServerContext,
-  { body }: Request,
+  request: Request,
   sender: RequestSender,
 ): Promise<HttpError | null> | null {
   const { account, waitMsMax } = sender;
+  const { body } = request;
   const isStranger = isFromStranger(sender);
   const start = () =>
     context.scheduler?.start({ account, isStranger, bodyBytes: body.length, waitMsMax }) ?? null;
-  return context.hold?.()?.then(start) ?? start();
+  const startWithPolicy = () => context.hold?.()?.then(start) ?? start();
+  return context.router.delay?.(request)?.then(startWithPolicy) ?? startWithPolicy();
 }
 
 export function handleAdmitted(

@@ -20,17 +20,19 @@ export type RequestSender = {
   readonly isPublic: boolean;
   /** How long the request may wait for its turn. */
   readonly waitMsMax: number;
+  /** The node is drained, but this client would only come back, so its streams are not ended. */
+  readonly mayStay?: boolean;
 };
 
 /** Answers requests. A running node, a node that is loading, and `keva ui` each have their own. */
 export interface RequestRouter {
   readonly counter: AnswerCounter;
-  /** The refusal for connections that arrive while the server closes. Default: `stopping`. */
-  readonly closingError?: HttpError;
   /** Absent if the router knows no callers. */
   identify?(request: Request): RequestSender;
   /** Returns the response to a request that is refused before its body is read, or null. */
   checkHead(request: Request): Response | null;
+  /** Returns a promise that the request must await before it is handled, or null. */
+  delay?(request: Request): Promise<void> | null;
   problem(request: Request, error: HttpError): Response;
   handle(request: Request): Response | Promise<Response>;
 }

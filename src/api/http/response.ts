@@ -33,6 +33,8 @@ export type Response = {
    * cannot be trusted.
    */
   readonly close?: boolean;
+  /** HTTP/1.1 closes the connection in place of this response; see `out_of_service.ts`. */
+  readonly isWithheld?: boolean;
   /**
    * Keep the connection after a `stream` or `deferred` response. Python's HTTP client gives up its
    * handle of a socket that is going to close, so that a program cannot interrupt the response.

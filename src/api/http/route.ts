@@ -69,6 +69,8 @@ export type Endpoint =
      * Marks a bidirectional stream: the handler reads `Request.input`, not `body`, as it responds.
      */
     readonly isDuplex?: boolean;
+    /** What makes its clients use another node, if an error does not. */
+    readonly movesOn?: "hangUp" | "never";
     /**
      * Accepts any `Host` in a request without `Origin`. Browsers send that with every POST, so this
      * suits POST routes, and others that reveal nothing.

@@ -11,6 +11,14 @@ import type { RequestSender } from "./context.ts";
 import { accountOf, type Caller, nobody, type Service } from "../../service/mod.ts";
 import type { AnswerCounter, HttpCounters } from "./counters.ts";
 import { type HttpError, refusal } from "./errors.ts";
+import {
+  type Arrival,
+  cannotMoveOn,
+  isForData,
+  isUnrepeatable,
+  PROXY_WAIT_MS,
+  refusalFor,
+} from "./out_of_service.ts";
 import type { Request } from "./request.ts";
 import { problemResponse, type Response, withConnectionClose } from "./response.ts";
 import type { Endpoint } from "./route.ts";
@@ -48,6 +56,8 @@ type Entry = {
 type Methods = ReadonlyMap<string, Entry>;
 
 export class Router {
+  /** Whether a proxy has sent a request that it would not have repeated on another node. */
+  hasUnrepeatableRequests = false;
   readonly #options: RouterOptions;
   readonly #paths = new Map<string, Map<string, Entry>>();
   /** Routes whose path ends in a key, except {@link KEY_ROUTE_PATH}, which is looked up first. */
@@ -93,7 +103,13 @@ export class Router {
       waitMsMax: route?.permission === "admin"
         ? limits.adminWaitMsMax
         : this.#options.service.requestTimeoutMs,
+      mayStay: route !== null && this.#options.service.departure === "drained" &&
+        cannotMoveOn({ route, request }),
     };
+  }
+
+  delay(request: Request): Promise<void> | null {
+    return this.#waitsForJoin(request) ? this.#options.service.untilJoined(PROXY_WAIT_MS) : null;
   }
 
   /** The response to a request that is refused before its body is read, or null. */
@@ -102,13 +118,18 @@ export class Router {
     if ("status" in found) return found;
     const { route } = found;
     const caller = this.#callerOf(request, route);
-    return caller.ok ? null : problemOf(route, request, caller.error);
+    // A joining node may not know the token yet.
+    return caller.ok || this.#waitsForJoin(request)
+      ? null
+      : problemOf(route, request, caller.error);
   }
 
   /** Builds an error response in the format that the route of the request uses. */
   problem(request: Request, error: HttpError): Response {
     const found = this.#find(request);
-    return "status" in found ? problemResponse(error) : problemOf(found.route, request, error);
+    return "status" in found
+      ? problemResponse(error)
+      : problemOf(found.route, request, error);
   }
 
   handle(request: Request): Response | Promise<Response> {
@@ -122,6 +143,8 @@ export class Router {
     if (foreign !== null) return problemOf(route, request, foreign);
     const target = found.target ?? found.parseTarget(request.target);
     if (!target.ok) return problemOf(route, request, target.error);
+    const outage = this.#checkOutage({ route, request });
+    if (outage !== null) return problemOf(route, request, outage);
     try {
       const answer = route.handle(request, service, caller.value, target.value, counters);
       return answer instanceof Promise
@@ -130,6 +153,19 @@ export class Router {
     } catch (error) {
       return this.#mistake(route, request, error);
     }
+  }
+
+  #checkOutage(arrival: Arrival): HttpError | null {
+    const { service } = this.#options;
+    this.hasUnrepeatableRequests ||= isUnrepeatable(arrival);
+    if (!service.isOut || !isForData(arrival.route)) return null;
+    return service.departure !== null && cannotMoveOn(arrival) ? null : service.outage;
+  }
+
+  #waitsForJoin(request: Request): boolean {
+    if (this.#options.service.outage?.code !== "joining") return false;
+    const found = this.#match(request);
+    return "route" in found && isUnrepeatable({ route: found.route, request });
   }
 
   /** Identifies the caller. Credentials are not read on public routes or without access control. */
@@ -221,7 +257,7 @@ function checkForeignPage(request: Request): HttpError | null {
 }
 
 function problemOf(route: Endpoint, request: Request, error: HttpError): Response {
-  return route.problem?.(error, request) ?? problemResponse(error);
+  return refusalFor({ route, request }, error);
 }
 
 function withoutRoute(method: string, methods: Methods | undefined, path = ""): Response {

@@ -408,6 +408,7 @@ export class ServerConnection implements UnsentAnswer {
       answeredMs = this.#context.clock.now();
       counter.answered(response.countedStatus ?? response.status, answeredMs - startMs);
       this.#hold(pending[i] as Pending, response);
+      if (response.isWithheld) return await this.#hangUp();
       const last = i === pending.length - 1 &&
         (this.#context.draining || this.#closesAfterResponse);
       const close = response.close === true || !keepAlive || last;
@@ -435,7 +436,8 @@ export class ServerConnection implements UnsentAnswer {
     const { stream, deferred } = response;
     const { headOnly, connection, chunked } = framing;
     const source = this.#stream = stream ?? deferred as DeferredResponse;
-    if (headOnly || this.#over || this.#context.draining) source.end();
+    const isSentAway = this.#context.draining && !this.#sender.mayStay;
+    if (headOnly || this.#over || isSentAway) source.end();
     const client = new HangUpWatch(this.#read, () => source.end());
     if ("response" in source) await this.#write(await source.response, { headOnly, connection });
     else {

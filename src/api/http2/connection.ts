@@ -299,7 +299,7 @@ export class Http2Connection implements StreamConnectionContext {
     if (!fields.ok) throw new ConnectionError(Code.compression, fields.error);
     if (id <= this.#highestStream) return this.#takeTrailers(frame, fields.value);
     this.#highestStream = id;
-    const { requests, router, streams, draining, clock } = this.context;
+    const { requests, router, streams, clock } = this.context;
     const request = new Http2Request(fields.value, requests, this.#connection);
     request.anonymous = this.#place.anonymous;
     const from = (request.error === null && router.identify?.(request)) ||
@@ -319,7 +319,7 @@ export class Http2Connection implements StreamConnectionContext {
     this.#lastAccepted = id;
     this.#idleSince = Infinity;
     stream.begin((flags & Flag.endStream) !== 0, this.#refused);
-    if (this.#phase !== "open" || (!draining && this.#refused === null)) return;
+    if (this.#phase !== "open" || (!stream.isSentAway && this.#refused === null)) return;
     // The server is draining or refuses this connection, so it sends a GOAWAY. For etcd's Go client
     // this waits until the next timeout check (`expire`): that client reconnects at once, and fails
     // a write that gets a GOAWAY twice in a row.

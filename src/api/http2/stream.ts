@@ -159,6 +159,11 @@ export class Stream implements SendingStream, UnsentAnswer {
     return this.#phase === "serving";
   }
 
+  /** Whether the node wants this client to continue on another one. */
+  get isSentAway(): boolean {
+    return this.#owner.context.draining && !this.from.mayStay;
+  }
+
   get isDuplex(): boolean {
     return this.#input !== null;
   }
@@ -290,7 +295,7 @@ export class Stream implements SendingStream, UnsentAnswer {
     this.#response = response;
     this.#isHandling = false;
     this.#release();
-    if (this.#isClosed || this.#owner.context.draining) deferred.end();
+    if (this.#isClosed || this.isSentAway) deferred.end();
     return await deferred.response;
   }
 
@@ -450,7 +455,7 @@ export class Stream implements SendingStream, UnsentAnswer {
     const isLast = this.#request.method === "HEAD" || (this.endsWithData && !body?.length);
     this.#owner.sender.head(this.id, response, isLast && !this.#isMalformed);
     if (isLast) return this.#isMalformed ? this.reset(Code.protocol) : this.#finish();
-    if (this.#owner.context.draining) stream?.end();
+    if (this.isSentAway) stream?.end();
     this.#send(typeof body === "string" ? latin1Bytes(body) : body ?? EMPTY);
   }
 

@@ -31,7 +31,6 @@ export type CredentialStatus = {
 const FIRST_REQUEST_MS = 1_000;
 /** Connections stay this long after their token has ended, so that watches can say why they end. */
 const ENDED_TOKEN_MS = 1_000;
-const STOPPING = refusal("stopping", "The node is shutting down.");
 
 export class Connections {
   readonly #context: ServerContext;
@@ -44,7 +43,7 @@ export class Connections {
   readonly #serving = new Set<ServerConnection>();
   #accessVersion: number | undefined;
   #reviewAt = Infinity;
-  #isRefusing = false;
+  #isClosed = false;
   #isExpiring = false;
   #whenEmpty: (() => void) | null = null;
 
@@ -67,8 +66,9 @@ export class Connections {
   }
 
   accept(connection: Connection): void {
+    if (this.#isClosed) return connection.close();
     const { host } = connection.remote;
-    const { counters, clock } = this.#context;
+    const { clock } = this.#context;
     const anonymous = anonymousAt(host);
     let lastAccount = anonymous.address;
     const claim = ({ caller, account }: RequestSender): HttpError | null => {
@@ -80,17 +80,14 @@ export class Connections {
     };
     const served = new ServerConnection(connection, this.#context, { anonymous, claim });
     const isFull = this.#admitted.limitFor(host) !== null;
-    const asksFirst = !this.#isRefusing && this.#credentials?.needsCredentials;
+    const asksFirst = this.#credentials?.needsCredentials;
     if (asksFirst) this.#makeRoomForSurplus(host);
     if (isFull && asksFirst) {
       this.#surplus.add(served, host);
       this.#undecided.set(served, { host, refuseAt: clock.now() + FIRST_REQUEST_MS });
       return this.#track(served, served.run());
     }
-    if (this.#isRefusing) counters.refused++;
-    const refused = this.#isRefusing
-      ? this.#context.router.closingError ?? STOPPING
-      : this.#decide(served, host, addressAccount(host));
+    const refused = this.#decide(served, host, addressAccount(host));
     if (refused === null) return this.#track(served, served.run());
     if (this.#surplus.limitFor(host) !== null) return connection.close();
     this.#surplus.add(served, host);
@@ -110,12 +107,6 @@ export class Connections {
     if (this.#whenEmpty !== null) this.#closeIdle();
   }
 
-  /** Ends all streams, and refuses new connections from now on. */
-  refuse(): void {
-    this.#isRefusing = true;
-    this.endStreams();
-  }
-
   /** Ends all watches, so that their clients continue them on another node. */
   endStreams(): void {
     for (const connection of this.#serving) connection.endStream();
@@ -130,7 +121,7 @@ export class Connections {
   }
 
   close(): void {
-    this.#isRefusing = this.#context.draining = true;
+    this.#isClosed = this.#context.draining = true;
     for (const connection of this.#all) connection.close();
     // Some handlers may still be running, but nobody will read their responses.
     this.#all.clear();

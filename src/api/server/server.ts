@@ -53,9 +53,8 @@ export type HttpServer = {
   /** Who uses the pools of the server. */
   pools(): PoolStatus[];
   /**
-   * Shuts down gracefully: refuses new connections, and closes the existing ones after their last
-   * response, or after a short grace period if they are idle. After `timeoutMs` it closes them all.
-   * Resolves when no connection is left.
+   * Shuts down gracefully: stops listening after a short grace period, and closes the connections
+   * after their last response. After `timeoutMs` it closes them all. Resolves when none is left.
    */
   drain(timeoutMs: number): Promise<void>;
   /** Closes all connections immediately. */
@@ -75,6 +74,8 @@ type ConnectionOptions = Omit<HttpOptions, "service" | "limits"> & {
 type ConnectionServer = Pick<HttpServer, "address" | "pools" | "drain" | "close"> & {
   /** Sets whether the running node is out of service for clients. Do not call it after `drain`. */
   setOutage(isOut: boolean): void;
+  /** Resolves when `drain` has stopped listening. */
+  readonly portFreed: Promise<void>;
 };
 
 /**
@@ -113,17 +114,23 @@ export async function serveHttp(options: HttpOptions): Promise<HttpServer> {
     credentials: service,
     bufferShare: () => service.bufferShare,
   });
-  const follow = () => server.setOutage(service.isOut);
-  follow();
-  const unfollow = service.outages.listen(follow);
+  const drain = (timeoutMs: number) => {
+    unfollow();
+    return server.drain(timeoutMs);
+  };
+  const unfollow = service.outages.listen(() => {
+    server.setOutage(service.isOut);
+    // A removed node can serve nothing, and only a closed port makes a proxy post to another one.
+    if (service.departure === "leaving" && router.hasUnrepeatableRequests) {
+      void drain(service.requestTimeoutMsMax);
+    }
+  });
+  server.setOutage(service.isOut);
   return {
     address: server.address,
     counters,
     pools: server.pools,
-    drain: (timeoutMs) => {
-      unfollow();
-      return server.drain(timeoutMs);
-    },
+    drain,
     close: () => {
       unfollow();
       server.close();
@@ -175,7 +182,24 @@ export async function serveConnections(options: ConnectionOptions): Promise<Conn
     sweep.cancel();
     connections.close();
   };
+  const portFreed = Promise.withResolvers<void>();
+  let shutdown: Promise<void> | undefined;
+  const shutDown = async (graceMs: number): Promise<void> => {
+    context.draining = true;
+    connections.endStreams();
+    const { accepted } = counters;
+    await waitForLateRequests(context, graceMs);
+    const isInDemand = counters.accepted > accepted;
+    // Closing resets the connections that wait to be accepted, although they may have a request.
+    if (isInDemand) await acceptWaiting(clock, graceMs);
+    listener.close();
+    portFreed.resolve();
+    // The newest connections look idle until their requests have been read.
+    if (counters.accepted > accepted) await waitForLateRequests(context, graceMs);
+    await connections.drained();
+  };
   return {
+    portFreed: portFreed.promise,
     address: listener.address,
     pools: () =>
       [connections.pool, counters.handshakes, streams, memory.pool, memory.publicPool, answers.pool]
@@ -187,12 +211,8 @@ export async function serveConnections(options: ConnectionOptions): Promise<Conn
       if (isOut) connections.endStreams();
     },
     async drain(timeoutMs: number): Promise<void> {
-      context.draining = true;
-      connections.refuse();
       const deadline = clock.after(timeoutMs, close);
-      await waitForLateRequests(context, Math.min(DRAIN_GRACE_MS, timeoutMs));
-      listener.close();
-      await connections.drained();
+      await (shutdown ??= shutDown(Math.min(DRAIN_GRACE_MS, timeoutMs)));
       deadline.cancel();
       close();
     },
@@ -206,15 +226,19 @@ async function waitForLateRequests(
   graceMs: number,
 ): Promise<void> {
   if (counters.open === 0) {
-    // Connections may be waiting to be accepted, so the event loop gets some turns to find them.
-    const refused = counters.refused;
-    // Event loop turns are slow in a busy process, so this loop also stops after `graceMs`.
-    for (let turn = 0, ms = 0; turn < ACCEPT_TURNS && ms < graceMs; turn++) {
-      const startedAt = clock.now();
-      await clock.yield();
-      ms += Math.min(clock.now() - startedAt, DRAIN_STEP_MS);
-    }
-    if (counters.refused === refused) return;
+    const { accepted } = counters;
+    await acceptWaiting(clock, graceMs);
+    if (counters.accepted === accepted) return;
   }
   for (let ms = 0; ms < graceMs; ms += DRAIN_STEP_MS) await sleep(clock, DRAIN_STEP_MS);
+}
+
+/** Gives the event loop some turns to find the connections that wait to be accepted. */
+async function acceptWaiting(clock: Clock, msMax: number): Promise<void> {
+  // Event loop turns are slow in a busy process, so this loop also stops after `msMax`.
+  for (let turn = 0, ms = 0; turn < ACCEPT_TURNS && ms < msMax; turn++) {
+    const startedAt = clock.now();
+    await clock.yield();
+    ms += Math.min(clock.now() - startedAt, DRAIN_STEP_MS);
+  }
 }

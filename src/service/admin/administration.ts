@@ -24,7 +24,7 @@ import {
 } from "../admin_gate.ts";
 import { type Answer, readFailure, refusal, type ServiceError, writeFailure } from "../errors.ts";
 import type { KeyRing } from "./key_ring.ts";
-import { linearize } from "../linearize.ts";
+import { linearizeInService } from "../linearize.ts";
 import { revisionOfOutcome, updateRecords, waitUntilApplied } from "../record_change.ts";
 import type { RequestOptions } from "../types.ts";
 
@@ -60,7 +60,7 @@ export class Administration {
     const { access, gate, replica, deadline } = this.#options;
     // The permission is checked again, because rules may have changed meanwhile.
     const refused = gate.admit(caller, { action: "backup" }) ??
-      await linearize(replica, deadline()) ?? access.check(caller, "admin");
+      await linearizeInService(replica, deadline()) ?? access.check(caller, "admin");
     if (refused !== null) return err(refused);
     const backup = replica.backup();
     return backup.ok ? backup : err(readFailure(backup.error));
@@ -75,7 +75,8 @@ export class Administration {
     const { replica, gate, access, deadline } = this.#options;
     return gate.run(caller, { action: "upgrade finish" }, async () => {
       const deadlineAt = deadline();
-      const refused = await linearize(replica, deadlineAt) ?? access.check(caller, "admin");
+      const refused = await linearizeInService(replica, deadlineAt) ??
+        access.check(caller, "admin");
       if (refused !== null) return err(refused);
       const levels = [...replica.levels()];
       const level = Math.max(...levels.map(([, supported]) => supported ?? 0));

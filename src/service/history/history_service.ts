@@ -220,7 +220,7 @@ export class HistoryService {
     const { commands, replica } = this.#options;
     const refused = checkKeys(keys) ?? permission.check() ??
       (options.consistency === "stale"
-        ? replica.outage && readFailure(replica.outage)
+        ? replica.inability && readFailure(replica.inability)
         : await linearize(replica, commands.deadline(options)));
     if (refused !== null) return refused;
     await commands.turnsOf(permission.caller).beginLongRead();

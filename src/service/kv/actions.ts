@@ -251,7 +251,7 @@ export class ActionService {
     if (options.consistency === "linearizable" || !commands.hasLevel(ETCD_API_FORMAT_LEVEL)) {
       const failed = await commands.checkLevel(ETCD_API_FORMAT_LEVEL, deadlineAt);
       if (failed !== null) return err(failed);
-    } else if (replica.outage !== null) return err(readFailure(replica.outage));
+    } else if (replica.inability !== null) return err(readFailure(replica.inability));
     else if (commands.known > replica.state.applied) {
       await linearize(replica, Math.min(deadlineAt, clock.now() + CATCH_UP_MS));
     }

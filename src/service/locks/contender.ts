@@ -86,7 +86,8 @@ export class Contender {
       const looked = waited.ok && !this.#isEnded ? await this.look() : waited;
       if (looked.ok && !this.#isEnded) continue;
       const error = looked.ok ? INTERRUPTED : looked.error;
-      if (error !== PLACE_LOST) await this.#withdraw();
+      // A waiter that is sent to another node keeps its place.
+      if (error !== PLACE_LOST && !this.#queue.isOut) await this.#withdraw();
       return err(error);
     }
     return ok();

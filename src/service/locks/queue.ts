@@ -15,6 +15,7 @@ import {
   type RangeQuery,
   type Revision,
 } from "../../kv/mod.ts";
+import type { Replica } from "../../node/mod.ts";
 import type { Access, Caller } from "../access.ts";
 import type { Answer, ServiceError } from "../errors.ts";
 import { prefixRange } from "../key_ranges.ts";
@@ -24,6 +25,7 @@ import type { RequestOptions } from "../types.ts";
 import type { KeyWatch } from "../watch/key_watch.ts";
 
 export type QueueOptions = {
+  readonly replica: Pick<Replica, "outage">;
   readonly access: Access;
   readonly actions: ActionService;
   readonly watchKeys: (caller: Caller, keys: readonly Uint8Array[]) => Answer<KeyWatch>;
@@ -55,6 +57,11 @@ export class Queue {
     this.#request = request;
     // The name is copied, so that a waiter does not keep the buffer of its request.
     this.range = prefixRange(concat([name, SLASH]));
+  }
+
+  /** Whether this node is out of service. */
+  get isOut(): boolean {
+    return this.#parts.replica.outage !== null;
   }
 
   keyOf(lease: LeaseId): Uint8Array {

@@ -13,7 +13,9 @@ import {
   type Account,
   bytesEqual,
   type Clock,
+  compareBytes,
   err,
+  type Hash,
   limits,
   ok,
   type Pool,
@@ -44,6 +46,8 @@ import {
 import { checkKeys } from "../validation.ts";
 import { CURSOR_BEFORE_HISTORY, cursorAfterRevision, WatchCursor } from "./cursor.ts";
 import { WatchPermissions } from "./permissions.ts";
+import type { QuietSpan } from "./quiet_spans.ts";
+import { QuietWatches } from "./quiet_watches.ts";
 import { ChangeBatchCache, rangeIdOf } from "./shared_batches.ts";
 import type { Turns } from "../sharing/scheduler.ts";
 import { Waiter, type Waker } from "./waker.ts";
@@ -54,6 +58,7 @@ export type RangeWatchesOptions = {
   readonly access: Access;
   readonly commands: Commands;
   readonly waker: Waker;
+  readonly hash?: Hash | undefined;
   /** The watches of all kinds on this node. */
   readonly pool: Pool;
 };
@@ -66,8 +71,9 @@ export type RangeWatchRequest = {
   readonly wantsProgress: boolean;
   /** Whether changes come with the items that they replaced. */
   readonly wantsPrevious?: boolean | undefined;
-  /** Selects the changes to report. By default, all are reported. */
-  readonly wants?: ((change: Change) => boolean) | undefined;
+  /** The kinds of changes that are not reported. */
+  readonly omitsPuts?: boolean;
+  readonly omitsDeletes?: boolean;
 };
 
 /** An event for the client. `watch` is the request that was passed to `WatchStream.add`. */
@@ -86,6 +92,13 @@ type Watch<W> = {
   readonly cursor: WatchCursor;
   /** The revision of the last change that was sent; at first, the one before the watch begins. */
   lastSent: Revision;
+  /** After this revision the watch has had no change, not even one that is hidden from its caller. */
+  quietAfter: Revision;
+  /**
+   * For a watch from the present, the revision at which it was created, until it gets a change.
+   * etcd's Go client resumes at this revision, and not after it.
+   */
+  createdAt: Revision | null;
   /** The revision at which a change of the access rules has ended the watch, or else 0. */
   resumesAt: Revision;
   /** The timer tick at which the watch gets a progress event, unless a change is sent first. */
@@ -93,6 +106,8 @@ type Watch<W> = {
 };
 
 const TICK_MS = 1_000;
+/** A revision with more changes than this is assumed to concern a new watch. */
+const EXAMINED_AT_START_MAX = 256;
 const KEY_BYTES_PER_WATCH = 512;
 /** The fixed cost of serving one watch in a turn, measured in changes examined. */
 const WATCH_WORK = 32;
@@ -102,8 +117,10 @@ const NO_LEADER = refusal("noLeader", "This node has no leader; watch on another
 export class RangeWatches {
   readonly #options: RangeWatchesOptions;
   readonly #batches = new ChangeBatchCache();
+  readonly #quietWatches: QuietWatches;
 
   constructor(options: RangeWatchesOptions) {
+    this.#quietWatches = new QuietWatches(options);
     this.#options = options;
   }
 
@@ -117,7 +134,7 @@ export class RangeWatches {
       (needsLeader && replica.leader === null);
     const refused = mustAsk
       ? await commands.checkLevel(ETCD_API_FORMAT_LEVEL, commands.deadline())
-      : replica.outage && readFailure(replica.outage);
+      : replica.inability && readFailure(replica.inability);
     if (refused !== null) return err(refused);
     const permissions = WatchPermissions.of(access, caller);
     if (!permissions.ok) return permissions;
@@ -125,6 +142,7 @@ export class RangeWatches {
       ...this.#options,
       needsLeader,
       batches: this.#batches,
+      quietWatches: this.#quietWatches,
       account: accountOf(caller),
       turns: commands.turnsOf(caller),
     };
@@ -135,6 +153,7 @@ export class RangeWatches {
 type StreamOptions = RangeWatchesOptions & {
   readonly needsLeader: boolean;
   readonly batches: ChangeBatchCache;
+  readonly quietWatches: QuietWatches;
   readonly account: Account;
   readonly turns: Turns;
 };
@@ -146,6 +165,8 @@ export class WatchStream<W extends RangeWatchRequest> {
   readonly #due = new Set<Watch<W>>();
   /** The watches that have had no change for so long that they get a progress event. */
   readonly #quiet = new Set<Watch<W>>();
+  /** The watches that were created at a revision which has not been examined yet. */
+  readonly #new = new Set<Watch<W>>();
   readonly #permissions: WatchPermissions;
   readonly #waiter: Waiter;
   readonly #timer: Timer;
@@ -177,18 +198,23 @@ export class WatchStream<W extends RangeWatchRequest> {
     this.#permissions = permissions;
     this.#waiter = new Waiter(options);
     this.#timer = options.clock.every(TICK_MS, () => this.#tick());
+    options.quietWatches.streams.add(this);
+  }
+
+  get account(): Account {
+    return this.#options.account;
   }
 
   /** Adds a watch to the stream, and returns the present revision. */
   add(request: W): Result<Revision, ServiceError> {
-    const { commands, replica, waker, pool, account } = this.#options;
+    const { commands, waker, pool, account, quietWatches } = this.#options;
     const range = rangeOfKeys(request.keys);
     const refused = checkKeys(request.keys) ?? this.#followRules() ?? this.#checkCount(request) ??
       this.#permissions.checkRange(range);
     if (refused !== null) return err(refused);
     const { known } = commands;
-    const isCompacted = request.from !== 0 && request.from < replica.state.compacted;
     const after = request.from === 0 ? known : request.from - 1;
+    const start = request.from === 0 ? after : quietWatches.resume(spanIdOf(request), after);
     const prefix = request.keys instanceof Uint8Array ? request.keys : commonPrefix(range);
     const watch: Watch<W> = {
       request,
@@ -197,13 +223,16 @@ export class WatchStream<W extends RangeWatchRequest> {
       cursor: new WatchCursor(
         waker,
         prefix,
-        isCompacted ? CURSOR_BEFORE_HISTORY : cursorAfterRevision(after),
+        start === null ? CURSOR_BEFORE_HISTORY : cursorAfterRevision(start),
       ),
       lastSent: after,
+      quietAfter: after,
+      createdAt: request.from === 0 ? known : null,
       resumesAt: 0,
       progressAt: this.#nextProgressAt(request),
     };
     this.#watches.set(request, watch);
+    if (request.from === 0 && !request.wantsProgress) this.#examineCreation(watch);
     pool.add(account, weightOf(request));
     // The client is told the revision `known`, so no later progress event may name a lower one.
     if (this.#requestedProgress !== null) this.#requestedProgress = known;
@@ -217,6 +246,7 @@ export class WatchStream<W extends RangeWatchRequest> {
     watch.cursor.stopListening();
     this.#watches.delete(request);
     this.#due.delete(watch);
+    this.#new.delete(watch);
     this.#quiet.delete(watch);
     if (this.#slowRead?.watch === watch) {
       this.#slowRead = null;
@@ -248,21 +278,35 @@ export class WatchStream<W extends RangeWatchRequest> {
     return ok(events);
   }
 
-  /**
-   * The progress events to send before the stream ends. Without them an idle watch would resume at
-   * an old revision, which a restarted node no longer has. A node whose data may be wrong sends
-   * none.
-   */
-  lastProgress(): StreamEvent<W>[] {
-    const { waker, replica: { outage } } = this.#options;
-    if ((outage !== null && outage.code !== "stopping") || this.#followRules() !== null) return [];
+  /** How long the watches have been quiet whose clients learn their position only from changes. */
+  quietSpans(): QuietSpan[] {
+    const { waker, replica: { state } } = this.#options;
     waker.look();
-    return this.#watches.values().flatMap((watch): StreamEvent<W>[] => {
-      const { revision } = watch.cursor;
-      return revision > watch.lastSent
-        ? [{ kind: "progress", watch: watch.request, revision }]
-        : [];
+    for (const watch of this.#new) this.#examineCreation(watch);
+    return this.#watches.values().flatMap(({ request, cursor, quietAfter: after }) => {
+      const upTo = Math.min(cursor.revision, state.applied);
+      return request.wantsProgress || upTo <= after ? [] : [{ id: spanIdOf(request), after, upTo }];
     }).toArray();
+  }
+
+  /**
+   * Resolves when the watches of a departing node can resume elsewhere, with the progress events to
+   * send first. With `mayBeUnasked`, a watch also gets one if it would otherwise end as compacted.
+   * Call it before `end`.
+   */
+  async handOver({ mayBeUnasked }: { mayBeUnasked: boolean }): Promise<StreamEvent<W>[]> {
+    const { waker, replica, quietWatches } = this.#options;
+    if (replica.outage?.code !== "stopping" || this.#followRules() !== null) return [];
+    waker.look();
+    const ahead = [...this.#watches.values()]
+      .map((watch) => ({ watch, revision: watch.cursor.revision }))
+      .filter(({ watch, revision }) => revision > watch.lastSent);
+    if (ahead.some(({ watch }) => !watch.request.wantsProgress)) await quietWatches.handedOver;
+    const isLost = ({ request, lastSent, createdAt }: Watch<W>) =>
+      quietWatches.resume(spanIdOf(request), createdAt ? createdAt - 1 : lastSent) === null;
+    return ahead
+      .filter(({ watch }) => watch.request.wantsProgress || (mayBeUnasked && isLost(watch)))
+      .map(({ watch, revision }) => ({ kind: "progress", watch: watch.request, revision }));
   }
 
   /** Resolves when `take` may have more. */
@@ -299,9 +343,21 @@ export class WatchStream<W extends RangeWatchRequest> {
   /** Removes all watches and stops the timer. It must be called, and may be called repeatedly. */
   end(): void {
     this.#timer.cancel();
+    this.#options.quietWatches.streams.delete(this);
     this.#options.batches.clear();
     for (const request of this.#watches.keys()) this.remove(request);
     this.#waiter.end();
+  }
+
+  /** Counts the revision at which a watch was created as quiet, if it has not changed its keys. */
+  #examineCreation(watch: Watch<W>): void {
+    const { history, applied } = this.#options.replica.state;
+    const { createdAt, range } = watch;
+    if (createdAt !== null && createdAt > applied) return void this.#new.add(watch);
+    this.#new.delete(watch);
+    if (createdAt === watch.quietAfter && isUntouchedAt(history, createdAt, range)) {
+      watch.quietAfter--;
+    }
   }
 
   #checkCount(request: W): ServiceError | null {
@@ -358,11 +414,13 @@ export class WatchStream<W extends RangeWatchRequest> {
         countMax -= WATCH_WORK;
         continue;
       }
-      const changes = this.#permissions.filter(batch.changes);
-      const wanted = request.wants ? changes.filter(request.wants) : changes;
+      const changes = withoutOmitted(batch.changes, request);
+      watch.quietAfter = changes.at(-1)?.revision ?? watch.quietAfter;
+      const wanted = this.#permissions.filter(changes);
       if (wanted.length > 0) {
         events.push({ kind: "changes", watch: request, revision: batch.upTo, changes: wanted });
         watch.lastSent = (wanted.at(-1) as Change).revision;
+        watch.createdAt = null;
         watch.progressAt = this.#nextProgressAt(request);
         this.#quiet.delete(watch);
       }
@@ -433,6 +491,8 @@ export class WatchStream<W extends RangeWatchRequest> {
   #tick(): void {
     const { replica, needsLeader } = this.#options;
     this.#ticks++;
+    for (const watch of this.#new) this.#examineCreation(watch);
+    this.#options.quietWatches.tick();
     this.#options.batches.clear();
     if (replica.leader !== null) this.#leaderAtTick = this.#ticks;
     const leaderlessMs = (this.#ticks - this.#leaderAtTick) * TICK_MS;
@@ -445,6 +505,38 @@ export class WatchStream<W extends RangeWatchRequest> {
     const hasNews = this.#failure !== null || this.#permissions.isOutdated;
     if (hasNews || this.#quiet.size > 0) this.wake();
   }
+}
+
+function withoutOmitted(
+  changes: readonly Change[],
+  { omitsPuts, omitsDeletes }: RangeWatchRequest,
+): readonly Change[] {
+  if (!omitsPuts && !omitsDeletes) return changes;
+  return changes.filter(({ item }) => !(item === null ? omitsDeletes : omitsPuts));
+}
+
+/** Watches have the same id only if the same changes are events for them. */
+function spanIdOf({ keys, omitsPuts = false, omitsDeletes = false }: RangeWatchRequest): string {
+  return `${omitsPuts} ${omitsDeletes} ${rangeIdOf(rangeOfKeys(keys))}`;
+}
+
+/** Whether a short look at the history shows that `revision` has changed no key of the range. */
+function isUntouchedAt(
+  history: Replica["state"]["history"],
+  revision: Revision,
+  { start, end }: KeyRange,
+): boolean {
+  const before = cursorAfterRevision(revision - 1);
+  const found = history.blockAtHand(before);
+  if (!found || (found.end !== null && found.end.position !== Infinity)) return false;
+  const { block } = found;
+  const [from, to] = [block.firstAfter(before), block.firstAfter(cursorAfterRevision(revision))];
+  if (to - from > EXAMINED_AT_START_MAX) return false;
+  for (let at = from; at < to; at++) {
+    const key = block.key(at);
+    if (compareBytes(key, start) >= 0 && (end === null || compareBytes(key, end) < 0)) return false;
+  }
+  return true;
 }
 
 /** A watch with long keys counts several times, because the node keeps some copies of them. */

@@ -243,12 +243,14 @@ etcdTest(
 
 for (const [outage, revisions] of [["stopping", 1], ["dataWrong", 0]] as const) {
   etcdTest(
-    `a quiet watch gets ${revisions} progress before it ends as ${outage}`,
+    `a quiet watch that asks for progress gets ${revisions} before it ends as ${outage}`,
     {},
     async (etcd, { replica }) => {
-      const [quiet, busy] = [{ create_request: KEY }, { create_request: ALL }];
-      const go = etcd.with(GO).open("Watch/Watch").send(quiet, busy);
-      const other = etcd.open("Watch/Watch").send(quiet);
+      const [quiet, busy] = [KEY, ALL].map((keys) => ({
+        create_request: { ...keys, progress_notify: true },
+      }));
+      const go = etcd.with(GO).open("Watch/Watch").send(quiet!, busy!, { create_request: KEY });
+      const other = etcd.open("Watch/Watch").send({ create_request: KEY });
       await other.take();
       replica.store("b", bytes("v"));
       await go.take();

@@ -195,9 +195,10 @@ Deno.test(
     gate(harness);
     const busy = await harness.connect();
     await busy.exchange(GET);
+    void harness.replica.drain();
     const draining = harness.server.drain(5000);
     assert.match(
-      await (await harness.connect()).exchange(LIVE),
+      await (await harness.connect()).exchange(GET),
       /^HTTP\/1.1 503 [^]*"code":"stopping"/,
     );
     await harness.clock.advance(1000);
@@ -299,7 +300,7 @@ Deno.test(
     assert.equal(back.ended, false);
     void harness.replica.drain();
     const draining = harness.server.drain(5000);
-    assert.match(await (await harness.connect()).exchange(LIVE), /^HTTP\/1.1 503 /);
+    assert.match(await (await harness.connect()).exchange(GET), /^HTTP\/1.1 503 /);
     await harness.clock.advance(1000);
     await draining;
   },
@@ -365,10 +366,10 @@ Deno.test("the server of a loading node does not say that the node stops", async
     clock: harness.clock,
     log: new MemoryLog(),
     address: { host: "server", port: 380 },
-    hosts: [],
+    hosts: ["n1"],
   });
   await (await harness.connect()).exchange("GET /livez");
-  const draining = loading.drain(500);
+  const draining = loading.finish();
   assert.match(await (await harness.connect()).exchange(GET), /"code":"joining"/);
   await harness.clock.advance(1000);
   await draining;

@@ -190,6 +190,9 @@ func watch(client *clientv3.Client, prefix string, count *int64) {
 		keys := map[string]bool{}
 		for response := range responses {
 			must("watch of "+prefix, response.Err())
+			if len(response.Events) == 0 {
+				fail("the watch of %s got a response without events", prefix)
+			}
 			for _, event := range response.Events {
 				if keys[string(event.Kv.Key)] {
 					fail("%s is reported twice", event.Kv.Key)

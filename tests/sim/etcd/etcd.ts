@@ -8,6 +8,7 @@
 import assert from "node:assert/strict";
 import { ETCD_API_FORMAT_LEVEL, type Lease } from "../../../src/kv/mod.ts";
 import type { Node } from "../../../src/node/mod.ts";
+import { nativeHash } from "../../../src/platform/mod.ts";
 import { Service } from "../../../src/service/mod.ts";
 import { RandomActions } from "../../kv/random_actions.ts";
 import { TIMEOUT_MS } from "../asking.ts";
@@ -91,7 +92,7 @@ export class Etcd {
     const { cluster } = this.#options;
     const [replica, { clock }] = [cluster.node(id), cluster.host(id)];
     const service = this.#services.get(replica) ??
-      new Service({ replica, clock, requestTimeoutMs: TIMEOUT_MS });
+      new Service({ replica, clock, hash: nativeHash(), requestTimeoutMs: TIMEOUT_MS });
     this.#services.set(replica, service);
     return service;
   };

@@ -1,0 +1,65 @@
+/**
+ * How a node that is out of service treats requests for data. Its port stays open for probes and
+ * administrators, so each client needs a signal that it understands:
+ *
+ * | client                  | the node still works             | it cannot serve           |
+ * | ----------------------- | -------------------------------- | ------------------------- |
+ * | gRPC, HTTP API          | an error                         | an error                  |
+ * | JSON gateway (`hangUp`) | no response; a write is served   | no response               |
+ * | Deno KV (`never`)       | is served                        | an error, and it retries  |
+ * | an HTTP proxy           | is served                        | no response; a POST waits |
+ *
+ * By default, nginx passes an error on, and tries another node only if there is no response. It
+ * never sends a POST twice.
+ */
+
+import type { ErrorCode, HttpError } from "./errors.ts";
+import type { Request } from "./request.ts";
+import { problemResponse, type Response } from "./response.ts";
+import type { Endpoint } from "./route.ts";
+
+/** How long a proxy's POST waits for a node that loads or joins. nginx gives up after a minute. */
+export const PROXY_WAIT_MS = 30_000;
+
+const PROXY_HEADERS = ["x-forwarded-for", "x-forwarded-proto", "x-real-ip", "forwarded", "via"];
+const OUTAGES: readonly ErrorCode[] = ["stopping", "joining", "dataWrong"];
+
+/** A request with its route. */
+export type Arrival = { readonly route: Endpoint; readonly request: Request };
+
+export function isForData({ permission }: Endpoint): boolean {
+  return permission === "read" || permission === "write" || permission === "watch";
+}
+
+/** Whether no refusal would make the client repeat this request on another node. */
+export function cannotMoveOn(arrival: Arrival): boolean {
+  const { movesOn, permission } = arrival.route;
+  // Without a response, a client has to assume that its write may have happened.
+  return movesOn === "never" || (movesOn === "hangUp" && permission === "write") || isFromProxy(arrival);
+}
+
+/** Whether the request fails for good unless this node serves it. */
+export function isUnrepeatable(arrival: Arrival): boolean {
+  const { method, movesOn } = arrival.route;
+  return method === "POST" && movesOn !== "never" && isFromProxy(arrival);
+}
+
+/** The response for `error` in the format of the route, with the signal that an outage needs. */
+export function refusalFor(arrival: Arrival, error: HttpError): Response {
+  const { route, request } = arrival;
+  const response = route.problem?.(error, request) ?? problemResponse(error);
+  if (!OUTAGES.includes(error.code) || !isForData(route)) return response;
+  const isWithheld = isFromProxy(arrival) ? route.method !== "POST" : route.movesOn === "hangUp";
+  return { ...response, isWithheld };
+}
+
+/**
+ * Without settings, nginx adds no header, but speaks HTTP/1.0 and leaves the port out of `Host`.
+ * Only handwritten requests do the latter too, and those name no user agent.
+ */
+function isFromProxy({ route, request }: Arrival): boolean {
+  if (route.grpcType !== undefined || !isForData(route)) return false;
+  const lacksPort = /(^[^:]+|\])$/.test(request.header("host") ?? "");
+  return request.minorVersion === 0 || (lacksPort && request.header("user-agent") !== null) ||
+    PROXY_HEADERS.some((name) => request.header(name) !== null);
+}
