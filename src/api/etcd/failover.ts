@@ -19,11 +19,13 @@ export function writeWithFailover<In, Out>(
   run: UnaryHandler<In, Out>,
   isStale?: NoInfer<IsStale<In>>,
 ): UnaryHandler<In, Out> {
-  return (input, call) =>
+  return (input, call) => {
+    if (isStale?.(input)) return runStale(call, () => run(input, call));
     // A client that sets `hasleader` wants the error "no leader" instead of a failover.
-    isFromGoClient(call.request) && !isStale?.(input) && !clientRequiresLeader(call.request)
+    return isFromGoClient(call.request) && !clientRequiresLeader(call.request)
       ? runIfLeaderReachable(call, () => run(input, call))
       : run(input, call);
+  };
 }
 
 /** Gives a read of etcd's Go client half of its timeout, leaving time to try another node. */
@@ -32,14 +34,23 @@ export function readWithFailover<In, Out>(
   isStale?: NoInfer<IsStale<In>>,
 ): UnaryHandler<In, Out> {
   return (input, call) => {
-    if (!isFromGoClient(call.request) || isStale?.(input)) return run(input, call);
+    if (isStale?.(input)) return runStale(call, () => run(input, call));
+    if (!isFromGoClient(call.request)) return run(input, call);
     const { timeoutMs = 0 } = call.options;
     const options = timeoutMs > 2 * READ_MS_MIN ? { timeoutMs: timeoutMs / 2 } : call.options;
     return runIfLeaderReachable(call, () => run(input, { ...call, options }));
   };
 }
 
-/** Refuses a call if the node is out of service, or does not reach a leader soon. */
+/** A serializable read needs a leader only if its client asks for one, to avoid very old data. */
+function runStale<T>(
+  call: GrpcCallContext,
+  run: () => Reply<T> | Promise<Reply<T>>,
+): Reply<T> | Promise<Reply<T>> {
+  return clientRequiresLeader(call.request) ? runIfLeaderReachable(call, run) : run();
+}
+
+/** Refuses a call if the node cannot serve, or does not reach a leader soon. */
 export function runIfLeaderReachable<T>(
   { service }: Pick<GrpcCallContext, "service">,
   run: () => Reply<T> | Promise<Reply<T>>,

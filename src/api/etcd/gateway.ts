@@ -10,6 +10,7 @@ import {
   replyForMissingItems,
   type ServerStreamHandler,
   shortageField,
+  STREAM_STOPPED,
   type StreamHandler,
   type WaitingHandler,
 } from "../grpc/method.ts";
@@ -52,6 +53,7 @@ const STATUSES: Readonly<Record<number, number>> = {
 const WHOLE_BYTES_MAX = 2 * limits.transactionResultBytesMax;
 /** The maximum number of requests in a stream. The gateway receives them all in one body. */
 const MESSAGES_MAX = limits.leasesPerCommandMax;
+const HEADERS = { ...JSON_HEADERS, "Grpc-Metadata-Content-Type": "application/grpc" };
 const LINE_FEED = 0x0a;
 /** The headers that handlers read. They are copied, because the connection reuses its buffer. */
 const READ_HEADERS = [
@@ -99,7 +101,7 @@ export function jsonServerStream<In extends Schema, Out extends Schema>(
   return endpointOf(route, async (call) => {
     const input = await messageIn(route.input, call.request.body, call);
     const opened = input.ok ? await open(input.value, call) : input;
-    return opened.ok ? streamOf(route.output, opened.value) : gatewayProblem(opened.error);
+    return opened.ok ? streamOf(route.output, opened.value) : streamProblem(opened.error);
   });
 }
 
@@ -108,21 +110,28 @@ function streamOf<Out extends Schema>(
   messages: MessageStream<Encodable<Out>>,
 ): Response {
   let lastBytes = 0;
-  const measured = async () => {
+  let isEnded = false;
+  const next = async () => {
     lastBytes = 0;
     const reply = await messages.next();
-    for (const message of reply.ok && reply.value || []) {
+    if (!reply.ok) return reply;
+    // A client would take a stream that ends without an error for complete.
+    if (reply.value === null) return isEnded ? err(STREAM_STOPPED) : reply;
+    for (const message of messages.heldBytes ? [] : reply.value) {
       lastBytes += new MessageEncoder(output, message).heldBytes;
     }
     return reply;
   };
-  const pieces = linesOf(output, messages.heldBytes ? messages : { next: measured });
+  const pieces = linesOf(output, { next });
   const stream = {
     next: async () => (await pieces.next()).value ?? null,
-    end: () => messages.end?.(),
+    end(): void {
+ isEnded = true;
+ messages.end?.();
+ },
     heldBytes: () => messages.heldBytes?.() ?? lastBytes,
   };
-  const headers = { ...JSON_HEADERS, ...NO_PROXY_BUFFERING };
+  const headers = { ...HEADERS, ...NO_PROXY_BUFFERING };
   return { status: 200, headers, body: null, stream, keepsConnection: true };
 }
 
@@ -140,25 +149,38 @@ export function jsonStream<In extends Schema, Out extends Schema>(
     if (!input.ok) return gatewayProblem(input.error);
     const batches = [input.value];
     const opened = await open({ next: () => Promise.resolve(ok(batches.pop() ?? null)) }, call);
-    if (!opened.ok) return gatewayProblem(opened.error);
+    if (!opened.ok) return streamProblem(opened.error);
     const messages = opened.value;
     if (messages.end !== undefined) return streamOf(route.output, messages);
     // This stream has no more responses than requests, so it is sent as an ordinary body. That
     // lets an error have an HTTP status.
     const answers = await messages.next();
-    if (!answers.ok) return gatewayProblem(answers.error);
+    if (!answers.ok) return streamProblem(answers.error);
     const body = concat(
       await Array.fromAsync(encodeJsonChunks(route.output, answers.value ?? [], LINE)),
     );
-    return { status: 200, headers: JSON_HEADERS, body };
+    return { status: 200, headers: HEADERS, body };
   });
 }
 
 function gatewayProblem(original: CallError): Response {
   const { grpcCode: code, message } = etcdError(original);
   const body = toAsciiJsonString({ error: message, code, message });
-  const headers = { ...JSON_HEADERS, ...shortageField(original) };
-  return { status: STATUSES[code] ?? 500, headers, body };
+  const status = STATUSES[code] ?? 500;
+  const challenge = status === 401 && { "WWW-Authenticate": message };
+  return { status, headers: { ...JSON_HEADERS, ...challenge, ...shortageField(original) }, body };
+}
+
+/** The error of a stream before its first message. It has the fields of both forms of errors. */
+function streamProblem(original: CallError): Response {
+  const error = streamError(original);
+  const body = toAsciiJsonString({ error, code: error.code, message: error.message });
+  return { ...gatewayProblem(original), body };
+}
+
+function streamError(original: CallError): Record<string, number | string> {
+  const { grpcCode: code, message } = etcdError(original);
+  return { grpc_code: code, http_code: STATUSES[code] ?? 500, code, message };
 }
 
 const LINE = { before: '{"result":', after: "}\n" };
@@ -180,9 +202,7 @@ async function* nextLines<Out extends Schema>(
 ): AsyncGenerator<Uint8Array, boolean> {
   const reply = await messages.next();
   if (!reply.ok) {
-    const { grpcCode: code, message } = etcdError(reply.error);
-    const error = { grpc_code: code, http_code: STATUSES[code] ?? 500, code, message };
-    yield utf8(`${toAsciiJsonString({ error })}\n`);
+    yield utf8(`${toAsciiJsonString({ error: streamError(reply.error) })}\n`);
     return false;
   }
   for (const message of reply.value ?? []) {
@@ -244,7 +264,7 @@ async function bodyOf<S extends Schema>(
   const pieces = encodeJsonChunks(schema, [message]);
   const first = await firstPieces(pieces);
   if (lengthOf(first) <= WHOLE_BYTES_MAX) {
-    return ok({ status: 200, headers: JSON_HEADERS, body: concat(first) });
+    return ok({ status: 200, headers: HEADERS, body: concat(first) });
   }
   const all = async function* (): AsyncGenerator<Uint8Array, void> {
     while (first.length > 0) yield first.shift() as Uint8Array;
@@ -253,7 +273,7 @@ async function bodyOf<S extends Schema>(
   const source = new MessageEncoder(schema, message);
   const heldBytes = () => lengthOf(first) + source.heldBytes;
   const stream = { ...allOrNothingStream(all()), heldBytes };
-  return ok({ status: 200, headers: JSON_HEADERS, body: null, stream, keepsConnection: true });
+  return ok({ status: 200, headers: HEADERS, body: null, stream, keepsConnection: true });
 }
 
 /** Decodes a request message from a JSON body. An empty body counts as `{}`. */

@@ -96,7 +96,7 @@ const UNIT_MS: Readonly<Record<string, number>> = {
 /** Cuts `grpc-message` to fit clients' 8 KiB trailer limit, at 9 bytes per escaped character. */
 const MESSAGE_LENGTH_MAX = 600;
 const CUT_OFF = new NetworkError("reset", "the message is not complete");
-const STOPPED = refusal("stopping", "The stream is not complete; call another node.");
+export const STREAM_STOPPED = refusal("stopping", "The stream is not complete; call another node.");
 
 export function unaryEndpoint<const In extends Schema, const Out extends Schema>(
   method: Method<In, Out>,
@@ -208,7 +208,7 @@ function streamOf<Out extends Schema>(
     return await next();
   };
   const end = (): void => {
-    error ??= STOPPED;
+    error ??= STREAM_STOPPED;
     if (!messages.hasLastMessages) interrupt();
     messages.end?.();
   };

@@ -26,6 +26,9 @@ const METHODS = {
   Proclaim: ["Election", "election/proclaim"],
   Resign: ["Election", "election/resign"],
   Leader: ["Election", "election/leader"],
+  MemberList: ["Cluster", "cluster/member/list"],
+  MemberAdd: ["Cluster", "cluster/member/add"],
+  Status: ["Maintenance", "maintenance/status"],
   HashKV: ["Maintenance", "maintenance/hashkv"],
   AuthEnable: ["Auth", "auth/enable"],
   AuthDisable: ["Auth", "auth/disable"],
@@ -151,14 +154,18 @@ export class Client {
 
   #post(method: Method, text: string): Promise<IncomingMessage> {
     const prefix = ++this.#posts % 8 === 0 ? "v3beta" : "v3";
-    const url = `http://${this.#endpoint}/${prefix}/${METHODS[method][1]}`;
+    const url = `http://${this.#endpoint}/${prefix}/${gatewayPath(method)}`;
     return new Promise((resolve, reject) =>
       request(url, { method: "POST", agent: this.#agent }, resolve).on("error", reject).end(text)
     );
   }
 }
 
-function definitionOf(method: Method): ServiceDefinition[string] {
+export function gatewayPath(method: Method): string {
+  return METHODS[method][1];
+}
+
+export function definitionOf(method: Method): ServiceDefinition[string] {
   const name = Object.keys(SERVICES).find((one) => one.endsWith(`pb.${METHODS[method][0]}`));
   return (SERVICES[name as string] as ServiceDefinition)[method]!;
 }
