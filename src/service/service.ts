@@ -166,6 +166,7 @@ export class Service {
   readonly #access: Access;
   readonly #auth: AuthServices | undefined;
   readonly #watchParts: Pick<WatchOptions, "replica" | "clock" | "waker">;
+  #outageChangedAt = -Infinity;
   #readiness: Answer<void> | null = null;
   readonly #watches = new Pool("watches", limits.watchesMax);
   readonly #readinessWatches = new Pool("health_watches", limits.readinessWatchesMax);
@@ -196,6 +197,7 @@ export class Service {
     const auth = options.auth && { ...parts, ...options.auth, gate };
     this.#auth = auth && authServices(auth);
     const { replica, clock } = options;
+    replica.outages.listen(() => this.#outageChangedAt = clock.now());
     const waker = new Waker({ replica, rules: this.#access.changes });
     this.#watchParts = { replica, clock, waker };
     this.leases = new LeaseService({ ...parts, gate });
@@ -232,6 +234,11 @@ export class Service {
   /** Set during an outage in which requests still work. The protocols decide whom to send away. */
   get departure(): Replica["departure"] {
     return this.#replica.departure;
+  }
+
+  /** How long the present kind of outage has lasted, if there is one. */
+  get outageMs(): number {
+    return this.#clock.now() - this.#outageChangedAt;
   }
 
   /** Waits until this node has joined its cluster, for at most `timeoutMs`. */

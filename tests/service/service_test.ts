@@ -289,6 +289,7 @@ const UNCHECKED = [
   ...[
     "isOut",
     "departure",
+    "outageMs",
     "untilJoined",
     "outages",
     "level",

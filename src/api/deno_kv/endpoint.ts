@@ -8,6 +8,7 @@ import { latin1Text, utf8 } from "../../base/mod.ts";
 import type { Caller, Pauser, Service } from "../../service/mod.ts";
 import { describeError, type HttpError, refusal } from "../http/errors.ts";
 import { parseJsonBody } from "../http/json_body.ts";
+import { REBALANCE_MS } from "../http/out_of_service.ts";
 import type { Request } from "../http/request.ts";
 import { jsonResponse, type Response, TEXT_HEADERS } from "../http/response.ts";
 import type { Endpoint } from "../http/route.ts";
@@ -58,6 +59,8 @@ async function handle(
     } is no name of a database; use 1 to 64 letters, digits, ".", "_" and "-".`;
     return problem(refusal("badTarget", detail));
   }
+  const { outage, outageMs } = service;
+  if (outage !== null && outageMs < REBALANCE_MS) return problem(outage);
   const answer = await run(request.body, { service, caller, database: new Database(name) });
   return answer.ok ? answer.value : problem(answer.error);
 }

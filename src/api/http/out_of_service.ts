@@ -6,7 +6,7 @@
  * | ----------------------- | -------------------------------- | ------------------------- |
  * | gRPC, HTTP API          | an error                         | an error                  |
  * | JSON gateway (`hangUp`) | no response; a write is served   | no response               |
- * | Deno KV (`never`)       | is served                        | an error, and it retries  |
+ * | Deno KV (`never`)       | an error at first, then served   | an error, and it retries  |
  * | an HTTP proxy           | is served                        | no response; a POST waits |
  *
  * By default, nginx passes an error on, and tries another node only if there is no response. It
@@ -20,6 +20,12 @@ import type { Endpoint } from "./route.ts";
 
 /** How long a proxy's POST waits for a node that loads or joins. nginx gives up after a minute. */
 export const PROXY_WAIT_MS = 30_000;
+
+/**
+ * How long clients with only one address are refused. Behind a load balancer, their retries reach
+ * another node meanwhile, before the balancer breaks their connections. The others are then served.
+ */
+export const REBALANCE_MS = 3_000;
 
 const PROXY_HEADERS = ["x-forwarded-for", "x-forwarded-proto", "x-real-ip", "forwarded", "via"];
 const OUTAGES: readonly ErrorCode[] = ["stopping", "joining", "dataWrong"];

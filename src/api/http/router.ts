@@ -17,6 +17,7 @@ import {
   isForData,
   isUnrepeatable,
   PROXY_WAIT_MS,
+  REBALANCE_MS,
   refusalFor,
 } from "./out_of_service.ts";
 import type { Request } from "./request.ts";
@@ -103,8 +104,7 @@ export class Router {
       waitMsMax: route?.permission === "admin"
         ? limits.adminWaitMsMax
         : this.#options.service.requestTimeoutMs,
-      mayStay: route !== null && this.#options.service.departure === "drained" &&
-        cannotMoveOn({ route, request }),
+      mayStay: route !== null && this.#mayStay({ route, request }),
     };
   }
 
@@ -160,6 +160,12 @@ export class Router {
     this.hasUnrepeatableRequests ||= isUnrepeatable(arrival);
     if (!service.isOut || !isForData(arrival.route)) return null;
     return service.departure !== null && cannotMoveOn(arrival) ? null : service.outage;
+  }
+
+  #mayStay(arrival: Arrival): boolean {
+    const { service } = this.#options;
+    return service.isOut && service.departure === "drained" && cannotMoveOn(arrival) &&
+      (arrival.route.movesOn !== "never" || service.outageMs >= REBALANCE_MS);
   }
 
   #waitsForJoin(request: Request): boolean {

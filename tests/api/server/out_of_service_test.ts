@@ -33,6 +33,9 @@ for (const departure of ["drained", "leaving", "stopping"] as const) {
     ]);
     assert.equal(harness.replica.state.applied, applied);
     assert.equal(await outcomeOf(harness, proxied(request("GET /readyz"))), 503);
+    assert.equal(await outcomeOf(harness, request("POST /deno/a")), 200);
+    assert.equal(await outcomeOf(harness, request("POST /deno/a/snapshot_read")), 503);
+    await harness.clock.advance(3_000);
     const served = [
       POST,
       ...PROXIES.flatMap((proxy) => [proxy(PUT), proxy(RANGE)]),
