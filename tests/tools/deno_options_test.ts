@@ -19,6 +19,6 @@ testWith("Full collections become rarer as the buffers grow beyond 8 GiB", [LINU
   const { code, stdout } = await new Deno.Command(Deno.execPath(), { args }).output();
   const count = new TextDecoder().decode(stdout).split("Mark-Compact").length - 1;
   assert.equal(code, 0);
-  // About 35; 90 without the flags for buffers, and 320 with the default global limit.
+  // About 55; 100 without the flags for buffers, and 115 with the default global limit.
   assert.ok(count > 0 && count < 70, `${count}`);
 });

@@ -53,8 +53,8 @@ export const network: Network = {
 };
 
 /**
- * Listens with `node:net`, because Deno does not close a connection of `Deno.listen` as long as the
- * other side does not read.
+ * Listens with `node:net`, because Deno 2.7 does not close a connection of `Deno.listen` as long as
+ * the other side does not read.
  */
 async function listen(
   address: Address,

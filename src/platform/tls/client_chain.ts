@@ -1,7 +1,7 @@
 /**
- * Verifies a client's certificate chain. Deno's verdict is not enough:
- * Deno 2.9 calls every resumed session authorised, even one that it has
- * refused before, and lets anybody show an X.509 v1 certificate without holding its key.
+ * Verifies a client's certificate chain. Deno's verdict is not enough: Deno 2.9 calls every
+ * resumed session authorised, even one that it has refused before, and lets anybody show an X.509 v1
+ * certificate without holding its key.
  *
  * The rules are those that the runtime applies in a full handshake (RFC 5280, section 6).
  */

@@ -1,6 +1,6 @@
 /**
  * Tells browsers from other programs by the first message of their TLS handshake. Both offer the
- * same protocols by ALPN, and this runtime has no callback that chooses among them.
+ * same protocols by ALPN, and the runtime shows nothing else of that message.
  *
  * The result only chooses among HTTP versions that the client has offered, so a wrong guess is
  * safe.

@@ -1,5 +1,5 @@
 /**
- * Checks TLS certificates and keys before use, because Deno ends the process if a client's key does
+ * Checks TLS certificates and keys before use, because Deno 2.7 panics if a client's key does
  * not match, and fails every handshake if a server's does not. Deno then gets them as freshly
  * written PEM, because its parser silently stops at a byte order mark or a missing line break.
  */

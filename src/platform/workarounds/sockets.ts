@@ -48,7 +48,7 @@ export function makeSocketSafeToDestroy(socket: Socket, waits?: () => boolean): 
     return destroy.call(socket, error);
   };
   const value: Socket["destroy"] = (error) => {
-    socket.pause(); // the runtime never frees a socket that is destroyed while it reads
+    socket.pause(); // Deno 2.7 never frees a socket that is destroyed while it reads
     if (waits?.() !== true) return destroyNow(error);
     setImmediate(() => destroyNow(error));
     return socket;
