@@ -52,7 +52,6 @@ class ApiServer implements AsyncDisposable {
       "service-account-key-file": "api.pem",
       "service-account-signing-key-file": "api.key",
       "token-auth-file": "tokens.csv",
-      "shutdown-watch-termination-grace-period": "1s",
       // Config maps have a cache, which lives on watches. Requests for secrets go to the store.
       "watch-cache-sizes": "secrets#0",
     };
@@ -66,9 +65,9 @@ class ApiServer implements AsyncDisposable {
     });
   }
 
+  /** An orderly stop can make the controller list again, which would hide a fall of revisions. */
   async stop(): Promise<void> {
-    this.#process?.signal("SIGTERM");
-    await this.#process?.end();
+    await this.#process?.kill();
   }
 
   /** Starts the controller that gives each namespace a service account. */
