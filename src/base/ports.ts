@@ -306,6 +306,8 @@ export interface Listener {
   readonly address: Address;
   /** Stops accepting. Connections already accepted stay. */
   close(): void;
+  /** Frees the port, but lets the handshakes that have begun go on until `close`. */
+  freePort?(): void;
 }
 
 export interface Network {

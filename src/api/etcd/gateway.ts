@@ -126,9 +126,9 @@ function streamOf<Out extends Schema>(
   const stream = {
     next: async () => (await pieces.next()).value ?? null,
     end(): void {
- isEnded = true;
- messages.end?.();
- },
+      isEnded = true;
+      messages.end?.();
+    },
     heldBytes: () => messages.heldBytes?.() ?? lastBytes,
   };
   const headers = { ...HEADERS, ...NO_PROXY_BUFFERING };

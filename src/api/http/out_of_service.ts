@@ -41,7 +41,8 @@ export function isForData({ permission }: Endpoint): boolean {
 export function cannotMoveOn(arrival: Arrival): boolean {
   const { movesOn, permission } = arrival.route;
   // Without a response, a client has to assume that its write may have happened.
-  return movesOn === "never" || (movesOn === "hangUp" && permission === "write") || isFromProxy(arrival);
+  return movesOn === "never" || (movesOn === "hangUp" && permission === "write") ||
+    isFromProxy(arrival);
 }
 
 /** Whether the request fails for good unless this node serves it. */

@@ -127,9 +127,7 @@ export class Router {
   /** Builds an error response in the format that the route of the request uses. */
   problem(request: Request, error: HttpError): Response {
     const found = this.#find(request);
-    return "status" in found
-      ? problemResponse(error)
-      : problemOf(found.route, request, error);
+    return "status" in found ? problemResponse(error) : problemOf(found.route, request, error);
   }
 
   handle(request: Request): Response | Promise<Response> {

@@ -189,13 +189,14 @@ export async function serveConnections(options: ConnectionOptions): Promise<Conn
     connections.endStreams();
     const { accepted } = counters;
     await waitForLateRequests(context, graceMs);
-    const isInDemand = counters.accepted > accepted;
+    const isInDemand = () => counters.accepted > accepted || (counters.handshakes?.used ?? 0) > 0;
     // Closing resets the connections that wait to be accepted, although they may have a request.
-    if (isInDemand) await acceptWaiting(clock, graceMs);
-    listener.close();
+    if (isInDemand()) await acceptWaiting(clock, graceMs);
+    if (listener.freePort) listener.freePort();
+    else listener.close();
     portFreed.resolve();
-    // The newest connections look idle until their requests have been read.
-    if (counters.accepted > accepted) await waitForLateRequests(context, graceMs);
+    // The newest connections look idle until their handshakes have ended and their requests are read.
+    if (isInDemand()) await sleepInSteps(clock, graceMs);
     await connections.drained();
   };
   return {
@@ -230,6 +231,10 @@ async function waitForLateRequests(
     await acceptWaiting(clock, graceMs);
     if (counters.accepted === accepted) return;
   }
+  await sleepInSteps(clock, graceMs);
+}
+
+async function sleepInSteps(clock: Clock, graceMs: number): Promise<void> {
   for (let ms = 0; ms < graceMs; ms += DRAIN_STEP_MS) await sleep(clock, DRAIN_STEP_MS);
 }
 

@@ -115,6 +115,7 @@ export async function listenForClients(
         if (!isTrusted(trust, connection, verified)) connection.close();
       }
     },
+    freePort: server.freePort,
     close: () => {
       clearInterval(expiry);
       server.close();

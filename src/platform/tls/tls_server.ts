@@ -36,6 +36,7 @@ export type TlsServer = {
   readonly address: Address;
   /** Sets the certificate and key for new handshakes. */
   use(context: TlsContext): void;
+  freePort(): void;
   close(): void;
 };
 
@@ -88,6 +89,7 @@ export async function listenTls(
         sendOnlyOwnChain(server, next.ca);
       }
     },
+    freePort: () => listener.close(),
     close: () => {
       listener.close();
       handshakes.close();

@@ -5,6 +5,7 @@ import type { ConnectionOptions } from "node:tls";
 import { type TlsListener, type TlsListenOptions, utf8 } from "../../../src/base/mod.ts";
 import { tlsNetwork } from "../../../src/platform/mod.ts";
 import { asVersion1, Authority, LOCAL_NAMES, type Pair } from "../../support/certificates.ts";
+import { until } from "../../support/wait.ts";
 
 const [ours, theirs] = [await Authority.make("CN=ours"), await Authority.make("CN=theirs")];
 const server = await ours.issue({ subject: "CN=server", names: LOCAL_NAMES });
@@ -108,3 +109,14 @@ for (const clientsCertified of [false, true]) {
     assert.equal((await visit(port, { ...web, session })).greeting, undefined);
   });
 }
+
+Deno.test("a handshake goes on after the client port was freed", async () => {
+  using port = await listen();
+  const address = { hostname: "127.0.0.1", port: port.address.port };
+  const plain = await Deno.connect(address);
+  await until("the connection is accepted", () => port.handshakes?.used === 1);
+  port.freePort?.();
+  using client = await Deno.startTls(plain, { ...address, caCerts: [ours.certificate] });
+  assert.equal(await client.read(new Uint8Array(64)), "nobody".length);
+  await assert.rejects(Deno.connect(address), Deno.errors.ConnectionRefused);
+});
