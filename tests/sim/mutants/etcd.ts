@@ -67,7 +67,7 @@ export const ETCD_MUTANTS: readonly Mutant[] = [
     name: "etcd-compaction-loses-deletion",
     story: "A watch lacks the deletions of the revision that was compacted.",
     ...of(WATCHES),
-    find: "changes = this.#permissions.filter(batch.changes);",
+    find: "changes = withoutOmitted(batch.changes, request);",
     replace:
       "changes = batch.changes.filter((one) => one.item !== null || one.revision !== state.compacted);",
     firstSeed: 552,

@@ -413,7 +413,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     name: "backup-without-latest-writes",
     story: "A backup begins without asking the leader for the latest acknowledged write.",
     ...of("service/admin/administration.ts"),
-    find: 'await linearize(replica, deadline()) ?? access.check(caller, "admin");',
+    find: 'await linearizeInService(replica, deadline()) ?? access.check(caller, "admin");',
     replace: "null;",
     expects: /a backup at .* lacks write/,
   },
