@@ -50,7 +50,7 @@ export class EtcdStore implements Store {
       `--initial-cluster-state ${this.#state} --experimental-watch-progress-notify-interval 5s`,
     ];
     const log = (line: string) => this.site.log(name, line);
-    this.#processes.set(node, node.start(`exec etcd ${flags.join(" ")}`, log));
+    this.#processes.set(node, node.start(`etcd ${flags.join(" ")}`, log));
     return Promise.resolve();
   }
 
@@ -62,9 +62,8 @@ export class EtcdStore implements Store {
     return this.#end(node, "SIGKILL");
   }
 
-  setFrozen(node: Machine, isFrozen: boolean): Promise<void> {
-    this.#processes.get(node)?.signalGroup(isFrozen ? "SIGSTOP" : "SIGCONT");
-    return Promise.resolve();
+  async setFrozen(node: Machine, isFrozen: boolean): Promise<void> {
+    await node.run(`kill -${isFrozen ? "STOP" : "CONT"} $(pgrep --exact etcd)`);
   }
 
   /** etcd has no drain, so its operator stops the node for the time of the maintenance. */
