@@ -9,6 +9,8 @@ import { addressOf, type Machine } from "../support/machines.ts";
 export type Event = {
   readonly name: string;
   readonly isPlanned: boolean;
+  /** Harm that is shown but not judged, because no change of this version can prevent it. */
+  readonly unavoidable?: RegExp;
   readonly run: (cluster: InUse) => Promise<void>;
 };
 
@@ -29,7 +31,8 @@ const killed: Outage = ({ store }, node, isOut) => isOut ? store.kill(node) : st
 const frozen: Outage = ({ store }, node, isOut) => store.setFrozen(node, isOut);
 const cutOff: Outage = ({ site }, node, isOut) => site.machines.setConnected(node, !isOut);
 
-export const UPGRADE = planned("upgrade", upgrade);
+/** A node of 0.3.0 sends this to the watches of the Go client whenever it is drained or stopped. */
+export const UPGRADE = { ...planned("upgrade", upgrade), unavoidable: /a response without events/ };
 const RESTART = planned("rolling restart", restart);
 const FROZEN_FAILOVER = failure("failover, frozen", (cluster) => failOver(cluster, frozen));
 

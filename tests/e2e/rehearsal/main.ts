@@ -115,11 +115,11 @@ const runs = [
     : [],
 ];
 const areComplete = await Promise.all(runs.map((run) => run.then(() => true, console.error)));
-const cells = events.flatMap(({ name: event, isPlanned }) =>
+const cells = events.flatMap(({ name: event, isPlanned, unavoidable }) =>
   programs.flatMap((program): Cell[] => {
     const keva = testimonies.get(["Keva", event, program.name].join());
     const etcd = testimonies.get(["etcd", event, counterpartOf(program).name].join());
-    return keva ? [{ event, program: program.name, isPlanned, keva, etcd }] : [];
+    return keva ? [{ event, program: program.name, isPlanned, unavoidable, keva, etcd }] : [];
   })
 );
 console.log(`\n${reportOf(cells)}`);

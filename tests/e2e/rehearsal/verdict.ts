@@ -8,6 +8,7 @@ export type Cell = {
   readonly event: string;
   readonly program: string;
   readonly isPlanned: boolean;
+  readonly unavoidable?: RegExp | undefined;
   readonly keva: Testimony;
   readonly etcd?: Testimony | undefined;
 };
@@ -18,7 +19,12 @@ const UNNOTICED_MS = 5_000;
 const CHANCE_MS = 15_000;
 
 /** Why the cell fails the rehearsal, if it does. */
-export function faultOf({ isPlanned, keva, etcd }: Cell): string | undefined {
+export function faultOf(cell: Cell): string | undefined {
+  const { isPlanned, unavoidable, etcd } = cell;
+  const keva = {
+    ...cell.keva,
+    harms: cell.keva.harms.filter(({ text }) => !unavoidable?.test(text)),
+  };
   if (isPlanned && keva.harms.length > 0) return "a planned event did harm";
   // Without etcd's result, a planned event is expected to cause no pause.
   if (isPlanned && !etcd && keva.pauseMs > UNNOTICED_MS + CHANCE_MS) return "a long pause";
