@@ -1,6 +1,7 @@
 /** Setup that needs all of Deno's permissions. A node runs it before it revokes some of them. */
 
 import { preopenCgroupFiles } from "./control_group.ts";
+import { prepareCountOfOpenFiles } from "./open_files.ts";
 
 /** The C library of each system, and its number for `RLIMIT_NOFILE`. */
 const SYSTEMS: Partial<Record<string, { readonly library: string; readonly resource: number }>> = {
@@ -12,6 +13,7 @@ const OPEN_FILES_MAX = 1n << 20n;
 
 export function runPrivilegedSetup(): void {
   preopenCgroupFiles();
+  prepareCountOfOpenFiles();
   // `deno run` raises the limit on open files by itself, but a compiled binary does not.
   if (Deno.build.standalone) raiseFileLimit();
 }

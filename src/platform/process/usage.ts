@@ -2,8 +2,9 @@
 
 import process, { cpuUsage } from "node:process";
 import type { Process } from "../../base/mod.ts";
-import { hasDenoPermission, tryOrUndefined } from "../calls.ts";
+import { hasDenoPermission } from "../calls.ts";
 import { controlGroupLimits } from "./control_group.ts";
+import { countOpenFiles } from "./open_files.ts";
 import { returnMemory, triggerGarbageCollection } from "../workarounds/memory.ts";
 
 export const systemProcess: Process = {
@@ -54,15 +55,4 @@ function tryFiles(enough: number): { readonly count: number; readonly error?: un
   } finally {
     opened.forEach((file) => file.close());
   }
-}
-
-function countOpenFiles(): number | undefined {
-  if (!hasDenoPermission({ name: "read", path: "/proc/self/fd" })) return undefined;
-  return tryOrUndefined(() => {
-    // Since Linux 6.2 the directory's size is the number of open files, which saves listing them.
-    const { size } = Deno.statSync("/proc/self/fd");
-    if (size > 0) return size;
-    // One listed descriptor is that of the directory itself, which is open for this call.
-    return [...Deno.readDirSync("/proc/self/fd")].length - 1;
-  });
 }
