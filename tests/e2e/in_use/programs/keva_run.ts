@@ -9,7 +9,7 @@ import { INSTANCE, ok, repeat, report, ROUND_MS } from "./report.ts";
 const starts = () => readFileSync(`${INSTANCE}.starts`, "utf8").trim().split("\n");
 
 let setting: string | undefined;
-repeat(3_000, async () => {
+repeat(2_000, async () => {
   const [former, next] = [setting, `${Date.now()}`];
   setting = undefined;
   await keva.put(`run/${INSTANCE}/NUMBER`, next);
