@@ -92,10 +92,10 @@ export class Application {
     }
   }
 
-  /** Waits until it has done all its jobs again. Returns those that it has not done in time. */
-  async undoneWithin(timeoutMs: number): Promise<string[]> {
+  /** Waits until it has done all its jobs again, or `only` one. Returns those that are late. */
+  async undoneWithin(timeoutMs: number, only?: string): Promise<string[]> {
     const since = performance.now();
-    const undone = () => this.witness.undoneSince(since);
+    const undone = () => this.witness.undoneSince(since).filter((job) => job === (only ?? job));
     await until(
       "jobs",
       () => undone().length === 0 || performance.now() > since + timeoutMs,

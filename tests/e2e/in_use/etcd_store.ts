@@ -7,7 +7,7 @@ import { etcdProgram } from "../../support/needs.ts";
 import { until } from "../../support/wait.ts";
 import { addressOf, type Machine } from "../support/machines.ts";
 import type { RunningProcess } from "../support/process.ts";
-import { BALANCER, DATA, ENDPOINTS, NODES, SHARED, type Site } from "./site.ts";
+import { BALANCER, DATA, ENDPOINTS, NICE_OF_NODES, NODES, SHARED, type Site } from "./site.ts";
 import type { Account, Store } from "./store.ts";
 
 const peerUrl = (name: string) => `http://${addressOf(name)}:3811`;
@@ -50,7 +50,8 @@ export class EtcdStore implements Store {
       `--initial-cluster-state ${this.#state} --experimental-watch-progress-notify-interval 5s`,
     ];
     const log = (line: string) => this.site.log(name, line);
-    this.#processes.set(node, node.start(`etcd ${flags.join(" ")}`, log));
+    const nice = `echo ${NICE_OF_NODES} > /proc/self/autogroup; nice -n ${NICE_OF_NODES}`;
+    this.#processes.set(node, node.start(`${nice} etcd ${flags.join(" ")}`, log));
     return Promise.resolve();
   }
 

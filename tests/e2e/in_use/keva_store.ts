@@ -12,7 +12,7 @@ import { BINARY } from "../support/cluster.ts";
 import { ETCDCTL_TIMEOUTS } from "../support/etcd.ts";
 import { FAKETIME, fakeTimeVariables } from "../support/faketime.ts";
 import type { Machine } from "../support/machines.ts";
-import { BALANCER, DATA, SHARED, type Site, VOLUME_MIB } from "./site.ts";
+import { BALANCER, DATA, NICE_OF_NODES, SHARED, type Site, VOLUME_MIB } from "./site.ts";
 import type { Account, Store } from "./store.ts";
 
 export const KEVA_STORE = [FAKETIME, ETCDCTL, program("age", "age-keygen", "--version")];
@@ -179,7 +179,7 @@ export class KevaStore implements Store {
     const past = Object.entries(fakeTimeVariables(`${SHARED}/clock`)).map((pair) => pair.join("="));
     await this.#onAll(`install -d -o keva -g keva ${BACKUPS}; mkdir ${DROP_INS}
       cp ${SHARED}/keva.toml /etc/keva
-      printf '[Service]\\nReadWritePaths=${BACKUPS}\\n' > ${DROP_INS}/backups.conf
+      printf '[Service]\\nReadWritePaths=${BACKUPS}\\nNice=${NICE_OF_NODES}\\n' > ${DROP_INS}/site.conf
       printf '[Service]\\nEnvironment=${past.join(" ")}\\n' > ${DROP_INS}/past.conf`);
     if (this.#release === undefined) return;
     await this.site.install(this.#release, "keva-released");

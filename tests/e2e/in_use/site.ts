@@ -18,6 +18,8 @@ export const SHARED = "/srv/shared";
 /** Each node has a volume of its own here. */
 export const DATA = "/var/lib/keva";
 export const VOLUME_MIB = 512;
+/** Real nodes have processors of their own, so these come before the applications. */
+export const NICE_OF_NODES = -10;
 export const NODES = ["host1", "host2", "host3"];
 export const ENDPOINTS = NODES.map((name) => `https://${name}:3801`).join();
 /** The name of the load balancer, which runs on each machine of the applications. */

@@ -19,8 +19,8 @@ type Outage = (cluster: InUse, node: Machine, isOut: boolean) => Promise<void>;
 
 /** Longer than every lease, so that a program which stays with the node loses its own. */
 const OUTAGE_MS = 35_000;
-/** The longest lease, with the time that its next holder may need to notice a silent node. */
-const TAKEOVER_MS = 75_000;
+/** Several times the longest lease, because its next holder has to notice a silent node first. */
+const TAKEOVER_MS = 120_000;
 /** How long the programs run without the nodes after a loss of power. */
 const HEAD_START_MS = 10_000;
 /** An operator takes at least this long from one node to the next. */
@@ -136,7 +136,7 @@ async function failOver(cluster: InUse, outage: Outage): Promise<void> {
   await outage(cluster, node, true);
   await Promise.all(cluster.applications.map(async (application) => {
     if (application.leader) await application.stop(application.leader, "SIGKILL");
-    if ((await application.undoneWithin(TAKEOVER_MS)).includes("lead")) {
+    if ((await application.undoneWithin(TAKEOVER_MS, "lead")).length > 0) {
       application.witness.add({ kind: "stuck", text: "no instance has taken over" });
     }
   }));
