@@ -7,7 +7,7 @@
  * even its existence, needs the permission to read that item.
  */
 
-import { type Clock, err, limits, ok, type Result, utf8 } from "../../base/mod.ts";
+import { err, limits, ok, type Result, utf8 } from "../../base/mod.ts";
 import {
   actionBytes,
   type ActionCheck,
@@ -56,7 +56,6 @@ import {
 
 export type ActionServiceOptions = {
   readonly replica: Replica;
-  readonly clock: Clock;
   readonly access: Access;
   readonly commands: Commands;
   readonly leases: LeaseService;
@@ -79,8 +78,6 @@ type ReadContext = {
 
 /** Kubernetes records its compactions under this key. Whoever may write it may compact. */
 const COMPACTION_KEY = utf8("compact_rev_key");
-/** How long a stale read waits for the writes that this node has acknowledged. */
-const CATCH_UP_MS = 500;
 const REVISION_IN_WRITE = refusal(
   "parameterInvalid",
   "A transaction with writes cannot read an earlier revision.",
@@ -245,7 +242,7 @@ export class ActionService {
   // --- Reads -------------------------------------------------------------------------------------
 
   async #read({ step, permission }: Request, options: ReadOptions): Answer<ActionAnswer> {
-    const { replica, clock, commands } = this.#options;
+    const { replica, commands } = this.#options;
     const { caller } = permission;
     const deadlineAt = commands.deadline(options);
     if (options.consistency === "linearizable" || !commands.hasLevel(ETCD_API_FORMAT_LEVEL)) {
@@ -253,7 +250,11 @@ export class ActionService {
       if (failed !== null) return err(failed);
     } else if (replica.inability !== null) return err(readFailure(replica.inability));
     else if (commands.known > replica.state.applied) {
-      await linearize(replica, Math.min(deadlineAt, clock.now() + CATCH_UP_MS));
+      // Even a stale read must see the writes that this node has acknowledged. Patroni relies on it:
+      // a former primary that reads its old leader key overwrites that of its successor.
+      const { known } = commands;
+      const failed = await linearize(replica, deadlineAt);
+      if (failed !== null && known > replica.state.applied) return err(failed);
     }
     const turns = commands.turnsOf(caller);
     if (storedBytesOf({ action: step }, replica.state) >= limits.longReadBytes) {

@@ -262,3 +262,21 @@ for (const [outage, revisions] of [["stopping", 1], ["dataWrong", 0]] as const) 
     },
   );
 }
+
+etcdTest(
+  "a serializable read is never older than a write on its node",
+  {},
+  async (etcd, harness) => {
+    const { replica } = harness;
+    // A follower that lags gets the outcome from the leader long before it applies the entry.
+    const execute = replica.execute.bind(replica);
+    replica.execute = async (...call) => {
+      const done = await execute(...call);
+      assert.ok(done.ok && done.value.kind === "actionApplied");
+      return { ...done, value: { ...done.value, revision: done.value.revision + 100 } };
+    };
+    await etcd.call("Lease/LeaseGrant", { TTL: 60 });
+    replica.failure = failure("timeout", "none");
+    assert.match(await etcd.statusOf("KV/Range", { ...KEY, serializable: true }) ?? "", /^14 /);
+  },
+);
