@@ -87,7 +87,7 @@ export class Contender {
       if (looked.ok && !this.#isEnded) continue;
       const error = looked.ok ? INTERRUPTED : looked.error;
       // A waiter that is sent to another node keeps its place.
-      if (error !== PLACE_LOST && !this.#queue.isOut) await this.#withdraw();
+      if (error !== PLACE_LOST && !this.#queue.isSentAway) await this.#withdraw();
       return err(error);
     }
     return ok();

@@ -25,7 +25,7 @@ import type { RequestOptions } from "../types.ts";
 import type { KeyWatch } from "../watch/key_watch.ts";
 
 export type QueueOptions = {
-  readonly replica: Pick<Replica, "outage">;
+  readonly replica: Pick<Replica, "outage" | "departure">;
   readonly access: Access;
   readonly actions: ActionService;
   readonly watchKeys: (caller: Caller, keys: readonly Uint8Array[]) => Answer<KeyWatch>;
@@ -49,19 +49,22 @@ type QueueRequest = {
 /** The keys of one lock, as one caller reads and writes them. */
 export class Queue {
   readonly range;
+  readonly #beganDrained: boolean;
   readonly #parts: QueueOptions;
   readonly #request: Omit<QueueRequest, "name">;
 
   constructor(parts: QueueOptions, { name, ...request }: QueueRequest) {
     this.#parts = parts;
+    this.#beganDrained = parts.replica.departure === "drained";
     this.#request = request;
     // The name is copied, so that a waiter does not keep the buffer of its request.
     this.range = prefixRange(concat([name, SLASH]));
   }
 
-  /** Whether this node is out of service. */
-  get isOut(): boolean {
-    return this.#parts.replica.outage !== null;
+  /** Whether this node ends the call. A drained node keeps those that it has accepted as such. */
+  get isSentAway(): boolean {
+    const { outage, departure } = this.#parts.replica;
+    return outage !== null && !(this.#beganDrained && departure === "drained");
   }
 
   keyOf(lease: LeaseId): Uint8Array {

@@ -87,6 +87,20 @@ etcdTest("a waiter keeps its place when its node is drained", {}, async (etcd, h
   ]]);
 });
 
+etcdTest("a waiter that hangs up on a drained node leaves the queue", {}, async (etcd, harness) => {
+  await lock(etcd, 1n);
+  await etcd.call("Lease/LeaseGrant", { ID: 2n, TTL: 600 });
+  await harness.replica.drain();
+  const client = await harness.connect();
+  await client.exchange(
+    request("POST /v3/lock/lock", [], JSON.stringify({ name: btoa("job"), lease: 2 })),
+  );
+  assert.deepEqual(queueOf(harness), ["job/1", "job/2"]);
+  client.close();
+  await harness.clock.advance(1_000);
+  assert.deepEqual(queueOf(harness), ["job/1"]);
+});
+
 etcdTest(
   "1,000 waiters get the lock in order, and hold no request's turn",
   {},
