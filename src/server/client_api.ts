@@ -152,6 +152,7 @@ function httpOptions(
     limits: { connectionsMax, connectionsPerAddressMax },
     hosts: config.nodes.flatMap(({ identity, address }) => [identity, address])
       .concat(config.http.hosts),
+    sharedHosts: config.http.hosts,
   };
 }
 

@@ -104,6 +104,7 @@ export class Harness {
       address: { host: "server", port: 380 },
       limits: options.limits ?? {},
       hosts: ["n1", "kv.example.com"],
+      sharedHosts: ["kv.example.com"],
     });
     return Object.assign(new Harness(network, clock, server), {
       replica,

@@ -8,6 +8,7 @@
  * | JSON gateway (`hangUp`) | no response; a write is served   | no response               |
  * | Deno KV (`never`)       | an error at first, then served   | an error, and it retries  |
  * | an HTTP proxy           | is served                        | no response; a POST waits |
+ * | behind a TCP balancer   | is served                        | an error                  |
  *
  * By default, nginx passes an error on, and tries another node only if there is no response. It
  * never sends a POST twice.
@@ -38,11 +39,11 @@ export function isForData({ permission }: Endpoint): boolean {
 }
 
 /** Whether no refusal would make the client repeat this request on another node. */
-export function cannotMoveOn(arrival: Arrival): boolean {
+export function cannotMoveOn(arrival: Arrival, sharedHosts: readonly string[] = []): boolean {
   const { movesOn, permission } = arrival.route;
   // Without a response, a client has to assume that its write may have happened.
   return movesOn === "never" || (movesOn === "hangUp" && permission === "write") ||
-    isFromProxy(arrival);
+    isFromProxy(arrival) || isThroughBalancer(arrival, sharedHosts);
 }
 
 /** Whether the request fails for good unless this node serves it. */
@@ -69,4 +70,11 @@ function isFromProxy({ route, request }: Arrival): boolean {
   const lacksPort = /(^[^:]+|\])$/.test(request.header("host") ?? "");
   return request.minorVersion === 0 || (lacksPort && request.header("user-agent") !== null) ||
     PROXY_HEADERS.some((name) => request.header(name) !== null);
+}
+
+/** A balancer that passes TCP on shows only in the name that its clients use. */
+function isThroughBalancer({ route, request }: Arrival, sharedHosts: readonly string[]): boolean {
+  const host = request.header("host")?.replace(/\.?(:\d*)?$/, "").toLowerCase();
+  return route.grpcType === undefined && isForData(route) &&
+    sharedHosts.some((name) => name.toLowerCase() === host);
 }

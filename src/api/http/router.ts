@@ -41,6 +41,8 @@ const ALL_METHODS = "GET, HEAD, PUT, POST, DELETE, OPTIONS";
 const FORM_TYPES = /^$|text\/plain|multipart\/form-data|application\/x-www-form-urlencoded/i;
 
 export type RouterOptions = {
+  /** The host names that may stand for all nodes. */
+  readonly sharedHosts?: readonly string[] | undefined;
   readonly routes: readonly Endpoint[];
   readonly service: Service;
   readonly log: Log;
@@ -154,15 +156,15 @@ export class Router {
   }
 
   #checkOutage(arrival: Arrival): HttpError | null {
-    const { service } = this.#options;
+    const { service, sharedHosts } = this.#options;
     this.hasUnrepeatableRequests ||= isUnrepeatable(arrival);
     if (!service.isOut || !isForData(arrival.route)) return null;
-    return service.departure !== null && cannotMoveOn(arrival) ? null : service.outage;
+    return service.departure !== null && cannotMoveOn(arrival, sharedHosts) ? null : service.outage;
   }
 
   #mayStay(arrival: Arrival): boolean {
-    const { service } = this.#options;
-    return service.isOut && service.departure === "drained" && cannotMoveOn(arrival) &&
+    const { service, sharedHosts } = this.#options;
+    return service.isOut && service.departure === "drained" && cannotMoveOn(arrival, sharedHosts) &&
       (arrival.route.movesOn !== "never" || service.outageMs >= REBALANCE_MS);
   }
 

@@ -41,6 +41,8 @@ export type HttpOptions = {
   readonly limits?: Partial<HttpLimits>;
   /** Names that clients may use in `Host`, in addition to localhost and IP addresses. */
   readonly hosts: readonly string[];
+  /** Those of them that may stand for all nodes, such as that of a load balancer. */
+  readonly sharedHosts?: readonly string[];
   /** Whether responses have a Date header. RFC 9110 requires it from servers with a clock. */
   readonly dated?: boolean;
   readonly hold?: WaitForPolicyReload;
@@ -102,7 +104,13 @@ export async function serveHttp(options: HttpOptions): Promise<HttpServer> {
   const { log, service } = options;
   const limits = httpLimits(service.valueBytesMax, options.limits ?? {});
   const counters = new HttpCounters();
-  const router = new Router({ routes: endpoints, service, log, counters });
+  const router = new Router({
+    sharedHosts: options.sharedHosts,
+    routes: endpoints,
+    service,
+    log,
+    counters,
+  });
   const paths = pathsByEndpointFlag;
   const server = await serveConnections({
     ...options,

@@ -13,6 +13,7 @@ const PROXIES = [
   (text: string) => text.replace("HTTP/1.1", "HTTP/1.0"),
   (text: string) => text.replace("Host: n1", "Host: n1\r\nUser-Agent: curl"),
   (text: string) => text.replace("Host: n1", "Host: n1:380\r\nX-Forwarded-For: 10.0.0.1"),
+  (text: string) => text.replace("Host: n1", "Host: KV.example.com:3801"),
 ] as const;
 const [proxied] = PROXIES;
 const outage = (code: "stopping" | "joining") =>

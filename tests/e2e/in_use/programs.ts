@@ -160,9 +160,26 @@ const CURL_BEHIND_NGINX: Program = {
       `daemon off; error_log stderr warn; events {}\nhttp {\n${http}}\n`,
     );
   },
-  commands: ["nginx -c $PWD/nginx.conf", "curl.sh"],
+  commands: ["nginx -c $PWD/nginx.conf", "curl.sh http://127.0.0.1:8080"],
   // The file with its process ID has the number in its own namespace.
   reloads: { ca: { command: "kill -HUP $(pgrep --oldest --exact nginx)" } },
+};
+
+const CURL_BEHIND_HAPROXY: Program = {
+  name: "curl, HAProxy",
+  ...tokenFor("balanced"),
+  needs: DENO_KV.needs,
+  runsOnEtcd: false,
+  jobs: ["write"],
+  install: async ({ site }) => {
+    await site.install(`${SOURCES}/curl.sh`);
+    site.write(
+      "balanced/haproxy.cfg",
+      balancerOf("haproxy", "balanced").replace(" :3801", " :3802"),
+    );
+  },
+  commands: ["haproxy -f haproxy.cfg", `CURL_CA_BUNDLE=ca.pem curl.sh https://${BALANCER}:3802`],
+  reloads: { ca: "restart" },
 };
 
 export const PROGRAMS: readonly Program[] = [
@@ -175,6 +192,7 @@ export const PROGRAMS: readonly Program[] = [
   KEVA_LOCK,
   DENO_KV,
   CURL_BEHIND_NGINX,
+  CURL_BEHIND_HAPROXY,
 ];
 
 function tokenFor(folder: string) {

@@ -1,11 +1,12 @@
 #!/bin/bash
-# Writes and reads through nginx, and repeats nothing.
+# curl.sh URL: writes and reads through a load balancer, and repeats nothing.
+url=$1
 
 call() {
   local token
   token=$(< token)
   answer=$(curl -sS --fail-with-body -m 20 ${token:+--oauth2-bearer "$token"} \
-    "${@:2}" "http://127.0.0.1:8080$1" 2>&1) && return
+    "${@:2}" "$url$1" 2>&1) && return
   echo "error: $1: ${answer//[$'\r\n']/ }"
   return 1
 }
@@ -27,7 +28,7 @@ round_on_etcd() {
 
 # Each round has its own key, because a write that has failed may still happen later.
 for ((number = $(date +%s%3N); ; number++)); do
-  key=curl/$INSTANCE/$number
+  key=${PWD##*/}/$INSTANCE/$number
   "round_on_$STORE"
   sleep 0.8
 done
