@@ -9,6 +9,8 @@ import { addressOf, type Machine } from "../support/machines.ts";
 export type Event = {
   readonly name: string;
   readonly isPlanned: boolean;
+  /** Whether a node falls silent, so that programs notice it only by their timeouts. */
+  readonly isSilent?: boolean;
   /** Harm that is shown but not judged, because no change of this version can prevent it. */
   readonly unavoidable?: RegExp;
   readonly run: (cluster: InUse) => Promise<void>;
@@ -34,7 +36,7 @@ const cutOff: Outage = ({ site }, node, isOut) => site.machines.setConnected(nod
 /** A node of 0.3.0 sends this to the watches of the Go client whenever it is drained or stopped. */
 export const UPGRADE = { ...planned("upgrade", upgrade), unavoidable: /a response without events/ };
 const RESTART = planned("rolling restart", restart);
-const FROZEN_FAILOVER = failure("failover, frozen", (cluster) => failOver(cluster, frozen));
+const FROZEN_FAILOVER = silence("failover, frozen", (cluster) => failOver(cluster, frozen));
 
 export const EVENTS: readonly Event[] = [
   UPGRADE,
@@ -45,11 +47,11 @@ export const EVENTS: readonly Event[] = [
   planned("rotate tokens", rotateTokens),
   planned("provision again", provideAgain),
   failure("node killed", eachNode(killed)),
-  failure("node frozen", eachNode(frozen)),
-  failure("node cut off", eachNode(cutOff)),
+  silence("node frozen", eachNode(frozen)),
+  silence("node cut off", eachNode(cutOff)),
   failure("failover, killed", (cluster) => failOver(cluster, killed)),
   FROZEN_FAILOVER,
-  failure("failover, cut off", (cluster) => failOver(cluster, cutOff)),
+  silence("failover, cut off", (cluster) => failOver(cluster, cutOff)),
   failure("power loss", losePower),
 ];
 
@@ -72,6 +74,10 @@ function planned(name: string, run: Event["run"]): Event {
 
 function failure(name: string, run: Event["run"]): Event {
   return { name, isPlanned: false, run };
+}
+
+function silence(name: string, run: Event["run"]): Event {
+  return { ...failure(name, run), isSilent: true };
 }
 
 /** Going through all nodes meets the leader, and the node of every connection. */

@@ -115,11 +115,15 @@ const runs = [
     : [],
 ];
 const areComplete = await Promise.all(runs.map((run) => run.then(() => true, console.error)));
-const cells = events.flatMap(({ name: event, isPlanned, unavoidable }) =>
+const cells = events.flatMap(({ name: event, isPlanned, isSilent, unavoidable }) =>
   programs.flatMap((program): Cell[] => {
     const keva = testimonies.get(["Keva", event, program.name].join());
     const etcd = testimonies.get(["etcd", event, counterpartOf(program).name].join());
-    return keva ? [{ event, program: program.name, isPlanned, unavoidable, keva, etcd }] : [];
+    const alike = events.filter((other) => program.runsOnEtcd && isSilent && other.isSilent)
+      .flatMap(({ name }) => testimonies.get(["etcd", name, program.name].join()) ?? []);
+    return keva
+      ? [{ event, program: program.name, isPlanned, unavoidable, keva, etcd, alike }]
+      : [];
   })
 );
 console.log(`\n${reportOf(cells)}`);

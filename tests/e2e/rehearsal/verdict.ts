@@ -11,6 +11,11 @@ export type Cell = {
   readonly unavoidable?: RegExp | undefined;
   readonly keva: Testimony;
   readonly etcd?: Testimony | undefined;
+  /**
+   * What the same program has suffered on etcd from such a fault in other events. A single one is too
+   * small a sample, because a lease is lost only if its connection is to the silent node.
+   */
+  readonly alike?: readonly Testimony[];
 };
 
 /** A shorter pause is no longer than a call may take. */
@@ -20,7 +25,7 @@ const CHANCE_MS = 15_000;
 
 /** Why the cell fails the rehearsal, if it does. */
 export function faultOf(cell: Cell): string | undefined {
-  const { isPlanned, unavoidable, etcd } = cell;
+  const { isPlanned, unavoidable, etcd, alike = [] } = cell;
   const keva = {
     ...cell.keva,
     harms: cell.keva.harms.filter(({ text }) => !unavoidable?.test(text)),
@@ -29,7 +34,9 @@ export function faultOf(cell: Cell): string | undefined {
   // Without etcd's result, a planned event is expected to cause no pause.
   if (isPlanned && !etcd && keva.pauseMs > UNNOTICED_MS + CHANCE_MS) return "a long pause";
   // Whether a call is under way at the moment of a failure is chance, so errors are always allowed.
-  const allowed = etcd === undefined ? HARMS.indexOf("crash") : Math.max(worstOf(etcd), 0);
+  const allowed = etcd === undefined
+    ? HARMS.indexOf("crash")
+    : Math.max(...[etcd, ...alike].map(worstOf), 0);
   if (worstOf(keva) > allowed) {
     return etcd ? "more harm than on etcd" : "it did not recover correctly";
   }
