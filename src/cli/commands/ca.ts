@@ -187,8 +187,8 @@ function rotationText({ authority, former, isChanged }: Rotation): string {
       `only the CA ${id} counts.\n`;
   }
   return `${isChanged ? "The new CA is" : "A rotation is under way already, to"} ${id}.\n` +
-    'Give clients the output of "keva ca show" and new certificates. Then run ' +
-    '"keva ca rotate --finish".\n';
+    'Give clients the output of "keva ca show" and new certificates, and restart those that do ' +
+    'not read them again.\nThen run "keva ca rotate --finish".\n';
 }
 
 function revokedText(revoked: readonly CertificateView[]): string {

@@ -57,7 +57,8 @@ Example:
 
 const REMOVE_EPILOGUE = `
 A leader hands over first. The removed node sends its clients to the others and exits. It cannot
-return with its data directory, and its key is revoked.
+return with its data directory, and its key is revoked. Clients of etcd's API and load balancers must
+know a node that stays.
 
 Example:
   keva member remove host4 host5`;
