@@ -138,8 +138,8 @@ export type Context = {
   readonly configDirectory: string | undefined;
   /** Functions that are awaited before the command exits, as to finish a profile update. */
   readonly finishing?: (() => Promise<void>)[];
-  /** Set by `keva shell`: adds the members that it has found to the endpoints of its cluster. */
-  readonly withOtherMembers?: ((endpoints: readonly string[]) => readonly string[]) | undefined;
+  /** Set by `keva shell`: its client, which follows the members, if it has these endpoints. */
+  readonly shellClientFor?: ((endpoints: readonly string[]) => KevaClient | undefined) | undefined;
   /** Reads a line from the terminal. Returns "" after Ctrl-C, and null at the end of the input. */
   readonly readLine: (request: ReadLineOptions) => Promise<string | null>;
   hostname(): string;

@@ -116,6 +116,8 @@ export type KevaClientOptions = CredentialFiles & {
    * a node has refused them. If it throws, the last ones stay in use.
    */
   readonly credentials?: CredentialSource;
+  /** Called once per new token that lacks a permission, for which a former token is used. */
+  readonly onFormerToken?: () => void;
   /**
    * Whether to find and follow the other members. If false, the client uses only `endpoints`,
    * beginning with the one that answered last. Default: true.
@@ -163,6 +165,11 @@ export class KevaClient {
   /** The URLs of the given endpoints, and of the other members that the client has found. */
   get knownEndpoints(): string[] {
     return this.#transport.endpoints.map(urlOf);
+  }
+
+  /** Wraps `send` for URLs under {@link knownEndpoints}, so that no other cluster serves them. */
+  confine(send: Fetch): Fetch {
+    return this.#transport.cluster.confine(send);
   }
 
   /**
@@ -812,7 +819,11 @@ function credentialStoreFor(options: KevaClientOptions): CredentialStore {
     throw new KevaError({ code: "parameterInvalid", effect: "none", message, next });
   }
   const source = hasFiles ? credentialsInFiles(options) : credentials;
-  return new CredentialStore({ token, fetch: options.fetch ?? fetch }, source);
+  return new CredentialStore(
+    { token, fetch: options.fetch ?? fetch },
+    source,
+    options.onFormerToken,
+  );
 }
 
 function randomKey(): string {

@@ -2,7 +2,8 @@
  * The token and the TLS settings of a client, which may be renewed while it runs.
  *
  * A file can be read while it is half written, and only a node can tell that. So the credentials
- * that a node accepted last stay in reserve until it accepts the new ones.
+ * that a node accepted last stay in reserve until it accepts the new ones. A new token may also
+ * lack some of its rules yet, which no success rules out. So former tokens stay until revoked.
  */
 
 import { unlessAborted } from "../base/mod.ts";
@@ -21,18 +22,29 @@ export type CredentialSource = () => Credentials | Promise<Credentials>;
 
 /** A request makes the client ask its source again if the last answer is older than this. */
 const AGE_MS_MAX = 1_000;
+/** Each token that is kept costs a forbidden request one more attempt. */
+const TOKENS_MAX = 4;
 
 export class CredentialStore {
   readonly #fixed: Credentials;
   readonly #source: CredentialSource | undefined;
   #latest: Credentials | undefined;
   #accepted: Credentials | undefined;
+  /** The tokens that nodes have accepted, the last used first. */
+  #tokens: string[] = [];
+  readonly #onFormerToken: (() => void) | undefined;
+  #reportedToken: string | undefined;
   #reading: Promise<void> | undefined;
   #readAtMs = -Infinity;
   #failure: unknown;
 
   /** `fixed` has what `source` leaves out. */
-  constructor(fixed: Credentials, source: CredentialSource | undefined) {
+  constructor(
+    fixed: Credentials,
+    source: CredentialSource | undefined,
+    onFormerToken?: () => void,
+  ) {
+    this.#onFormerToken = onFormerToken;
     this.#fixed = fixed;
     this.#source = source;
     if (source === undefined) this.#latest = fixed;
@@ -42,9 +54,13 @@ export class CredentialStore {
     return this.#latest !== undefined;
   }
 
+  get hasWorked(): boolean {
+    return this.#accepted !== undefined;
+  }
+
   /** Whether credentials have worked before, and others may take their place. */
   get expectsRenewal(): boolean {
-    return this.#source !== undefined && this.#accepted !== undefined;
+    return this.#source !== undefined && this.hasWorked;
   }
 
   /** The credentials to try, the newest first. No request waits for a slow source here. */
@@ -55,6 +71,32 @@ export class CredentialStore {
 
   markAccepted(credentials: Credentials): void {
     if (credentials === this.#latest || this.#accepted === undefined) this.#accepted = credentials;
+    this.#keepToken(credentials);
+  }
+
+  /** The TLS settings stay the same, so that a CA that was removed is not trusted again. */
+  withFormerTokens(current: Credentials): Credentials[] {
+    return this.#tokens.filter((one) => one !== current.token).map((token) => ({
+      ...current,
+      token,
+    }));
+  }
+
+  /** Records that a former token was allowed what the new one was not. */
+  markNeeded(former: Credentials): void {
+    this.#keepToken(former);
+    if (this.#reportedToken === this.#latest?.token) return;
+    this.#reportedToken = this.#latest?.token;
+    this.#onFormerToken?.();
+  }
+
+  forgetToken({ token }: Credentials): void {
+    this.#tokens = this.#tokens.filter((one) => one !== token);
+  }
+
+  #keepToken({ token }: Credentials): void {
+    if (token === undefined || token === this.#tokens[0]) return;
+    this.#tokens = [...new Set([token, ...this.#tokens])].slice(0, TOKENS_MAX);
   }
 
   /** Asks the source now. Throws only if it has never given any credentials. */

@@ -105,6 +105,7 @@ export class Discovery {
   /** Asks for the members' addresses, and returns whether they have changed. */
   async #list(): Promise<boolean> {
     const { endpoint, value } = await this.#ask<EndpointList>("/v1/members/endpoints");
+    this.#transport.cluster.learn(value.origin, endpoint);
     const before = this.#listed.map(endpointText).join();
     this.#listed = this.#endpointsOf(value.endpoints.toSorted(), endpoint).filter((one) => !!one);
     return this.#listed.map(endpointText).join() !== before;
@@ -113,6 +114,9 @@ export class Discovery {
   async #surveyByStatus(): Promise<void> {
     const { endpoint, value } = await this.#ask<ClusterStatus>("/v1/cluster/status");
     const { answeredBy, members } = value;
+    // Older nodes name the id of the cluster only here.
+    const answering = members.find(({ id }) => id === answeredBy);
+    this.#transport.cluster.learn(answering?.status?.origin, endpoint);
     const leader = leaderAmong(members);
     const endpoints = this.#endpointsOf(members.map((one) => one.clientAddress), endpoint);
     const found = await Promise.all(members.map(async (member, at) => {

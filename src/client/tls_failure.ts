@@ -15,7 +15,7 @@ const HANDSHAKE_ALERT =
 
 const FAILURES: readonly [reported: RegExp, explain: (where: string) => Sentences][] = [
   [
-    /UnknownIssuer|UNABLE_TO_VERIFY_LEAF|UNABLE_TO_GET_ISSUER|SELF_SIGNED_CERT|CERT_SIGNATURE_FAILURE/,
+    /UnknownIssuer|BadSignature|UNABLE_TO_VERIFY_LEAF|UNABLE_TO_GET_ISSUER|SELF_SIGNED_CERT|CERT_SIGNATURE_FAILURE/,
     (where) => ({
       message: `the certificate of ${where} is not signed by a trusted CA`,
       next:

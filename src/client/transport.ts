@@ -23,6 +23,8 @@ import {
   mayHaveOpenConnection,
 } from "./kept_connections.ts";
 import type { EndpointSelector } from "./node_order.ts";
+import { OwnCluster } from "./own_cluster.ts";
+import { moreSpecific, RoundFailures } from "./round_failures.ts";
 import { validateHeaderValues } from "./sendable.ts";
 import { clientCertificateHint, fetchErrorText, tlsFailure } from "./tls_failure.ts";
 
@@ -46,7 +48,7 @@ export type Request = {
    * first node reported, so that a delayed attempt cannot undo a newer change.
    */
   readonly asOf?: AsOfRevisionHeader;
-  /** True if nodes answer without looking at the token. */
+  /** True if nodes answer without looking at the token. Only given endpoints get it then. */
   readonly isPublic?: boolean;
   /** True for a search for the members, which does not decide where other requests go. */
   readonly isDiscovery?: boolean;
@@ -103,10 +105,12 @@ export class Transport {
    */
   onNodeFailed = (): void => {};
   readonly streams = new Set<Stream>();
+  readonly cluster: OwnCluster;
   readonly #nodes: EndpointSelector;
   readonly #credentials: CredentialStore;
 
   constructor(nodes: EndpointSelector, credentials: CredentialStore) {
+    this.cluster = new OwnCluster(nodes.given);
     this.#nodes = nodes;
     this.#credentials = credentials;
   }
@@ -167,7 +171,7 @@ export class Transport {
       // If no node is reachable, fail at once, so that a wrong endpoint is noticed without a delay.
       const isUnreachable = answer.code === "unreachable" && !effects.isUnknown;
       if (isUnreachable) throw unreachable(this.endpoints, answer.cause);
-      if (this.#credentials.candidates().some((one) => mayBeRefusal(answer, one))) {
+      if (this.#mayBeRefusal(answer)) {
         refused ??= { sinceMs: performance.now(), rounds: 0 };
         const isHangUp = answer.code === "connectionLost";
         failure = ++refused.rounds >= HANG_UPS_MIN && isHangUp
@@ -189,7 +193,7 @@ export class Transport {
    */
   async #round<T>(call: Call<T>, deadline: Deadline): Promise<T | KevaError> {
     const { request, effects } = call;
-    let failure: KevaError | null = null;
+    const failures = new RoundFailures();
     const kind = request.method === "GET" ? "read" : "write";
     const order = this.#nodes.order(request.isDiscovery ? "discovery" : kind);
     for (const endpoint of order) {
@@ -208,16 +212,28 @@ export class Transport {
         throw effects.addTo(answer);
       }
       if (deadline.signal.aborted && !deadline.timedOut) throw effects.addTo(answer);
-      failure = moreSpecific(failure, answer);
-      if (deadline.signal.aborted) return failure;
+      const isLagging = answer.status === 401 && answer.isTemporary;
+      failures.add(endpoint, answer, this.#mayBeRefusal(answer) && !isLagging);
+      if (deadline.signal.aborted) break;
     }
-    return failure as KevaError;
+    return failures.verdict(this.#acceptingNodes);
+  }
+
+  /** The nodes that should accept the credentials. Given endpoints may be long gone. */
+  get #acceptingNodes(): readonly Endpoint[] {
+    if (!this.#credentials.hasWorked) return [];
+    const { members, given } = this.#nodes;
+    return members.length > 0 ? members : given;
+  }
+
+  #mayBeRefusal(failure: KevaError): boolean {
+    return this.#credentials.candidates().some((one) => mayBeRefusal(failure, one));
   }
 
   /** Whether a refused token is worth another attempt: a node may lag, or a new token may come. */
   #mayBeAcceptedLater({ status, effect, isTemporary }: KevaError): boolean {
     return status === 401 && effect === "none" &&
-      (isTemporary || this.#credentials.expectsRenewal || this.#nodes.members.length > 1);
+      (isTemporary || this.#credentials.expectsRenewal || this.#acceptingNodes.length > 1);
   }
 
   #updateNodes(endpoint: Endpoint, failure: KevaError): void {
@@ -250,6 +266,9 @@ export class Transport {
         return answer;
       }
       effects.note(answer, credentials);
+      if (answer.status === 403) {
+        return await this.#tryFormerTokens(endpoint, { ...call, credentials }, deadline) ?? answer;
+      }
       if (!mayBeRefusal(answer, credentials)) return answer;
       if (tried.push(credentials) === 1) await store.reload(deadline.signal);
       const next = untried();
@@ -257,6 +276,28 @@ export class Transport {
       if (next === undefined || !isHarmless || deadline.signal.aborted) return answer;
       credentials = next;
     }
+  }
+
+  /** Repeats a forbidden request with the tokens that worked before. Null if none may do it. */
+  async #tryFormerTokens<T>(
+    endpoint: Endpoint,
+    forbidden: Call<T> & { readonly credentials: Credentials },
+    deadline: Deadline,
+  ): Promise<T | KevaError | null> {
+    const [{ request, effects }, store] = [forbidden, this.#credentials];
+    if (request.isDiscovery || !effects.mayChangeCaller) return null;
+    for (const credentials of store.withFormerTokens(forbidden.credentials)) {
+      const answer = await this.#attempt(endpoint, { ...forbidden, credentials }, deadline);
+      if (answer instanceof KevaError) {
+        effects.note(answer, credentials);
+        if (answer.isTemporary || answer.effect === "unknown") return answer;
+        if (answer.status === 401) store.forgetToken(credentials);
+        if (answer.status === 401 || answer.status === 403) continue;
+      }
+      store.markNeeded(credentials);
+      return answer;
+    }
+    return null;
   }
 
   async #attempt<T>(
@@ -267,11 +308,14 @@ export class Transport {
     const { request, receive, credentials } = sending;
     const isWrite = request.method !== "GET";
     const call = credentials.fetch ?? fetch;
-    const headers = fieldsOf(request, credentials);
+    const url = `${urlOf(endpoint)}${targetOf(request, deadline)}`;
+    // A discovered address may expect TLS although the given endpoint, a proxy, does not.
+    const isProbe = request.isPublic && !this.cluster.isGiven(url);
+    const headers = fieldsOf(request, isProbe ? {} : credentials);
     validateHeaderValues(headers);
     const isKept = mayHaveOpenConnection(call, endpoint);
     try {
-      const response = await call(`${urlOf(endpoint)}${targetOf(request, deadline)}`, {
+      const response = await this.cluster.confine(call)(url, {
         method: request.method,
         headers,
         redirect: "error",
@@ -332,9 +376,13 @@ class EffectTracker {
   }
 
   /** Each caller has its own idempotency keys, so as another one, a write could happen twice. */
+  get mayChangeCaller(): boolean {
+    return !this.isUnknown || this.#request.isRepeatable === true;
+  }
+
   usable(candidates: Credentials[]): Credentials[] {
     const doubtful = this.#doubtful;
-    if (doubtful === undefined || this.#request.isRepeatable) return candidates;
+    if (doubtful === undefined || this.mayChangeCaller) return candidates;
     return [...candidates.filter((one) => isSameCaller(one, doubtful)), doubtful];
   }
 
@@ -367,17 +415,6 @@ function targetOf({ target, sendsTimeout }: Request, { leftMs }: Deadline): stri
   if (sendsTimeout !== true) return target;
   const ms = Math.min(Math.max(NODE_SHARE * leftMs, 1), limits.requestTimeoutMsMax);
   return `${target}${target.includes("?") ? "&" : "?"}timeout=${+(ms / 1000).toFixed(3)}`;
-}
-
-function moreSpecific(former: KevaError | null, latter: KevaError): KevaError {
-  return former !== null && specificity(former) > specificity(latter) ? former : latter;
-}
-
-/** Ranks errors by how much they explain: a node's answer most, and a refused connection least. */
-function specificity({ status, code, isTemporary }: KevaError): number {
-  // A node that has accepted the token outweighs one that has not, which may lag.
-  if (status !== undefined) return status !== 401 ? 5 : isTemporary ? 3 : 4;
-  return code === "tlsFailed" ? 2 : code === "unreachable" ? 0 : 1;
 }
 
 /** Reads a successful response. */

@@ -64,4 +64,9 @@ export type FinishedUpgrade = {
 export type DrainAnswer = { readonly node: string; readonly complete: readonly string[] };
 
 /** Where the members serve clients, as `host:port`. */
-export type EndpointList = { readonly cluster: string; readonly endpoints: readonly string[] };
+export type EndpointList = {
+  readonly cluster: string;
+  readonly endpoints: readonly string[];
+  /** The unique id of the cluster, once it is founded. Older versions do not send it. */
+  readonly origin?: string;
+};

@@ -176,7 +176,8 @@ export class Site {
       if (
         protocol === "https:" && (cluster.signer === "" || !authorities.includes(cluster.signer))
       ) {
-        throw new TypeError("invalid peer certificate: UnknownIssuer");
+        const cause = new Error("invalid peer certificate: UnknownIssuer");
+        throw new TypeError("fetch failed", { cause });
       }
       this.arrived.push({ url, authorization: new Headers(init?.headers).get("authorization") });
       if (protocol === "http:" && cluster.signer !== "") {

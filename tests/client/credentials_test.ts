@@ -12,10 +12,18 @@ const refused = () => problem(401, { code: "unauthenticated", effect: "none" });
 async function renewed(...steps: Step[]) {
   const { fetch, calls } = fakeCluster(fine(), ...steps);
   const credentials = () => ({ token: calls.length < 2 ? "old" : "new" });
-  const keva = new KevaClient({ endpoints: ["h"], fetch, credentials, discover: false });
+  const warnings: number[] = [];
+  const onFormerToken = () => warnings.push(calls.length);
+  const keva = new KevaClient({
+    endpoints: ["h"],
+    fetch,
+    credentials,
+    onFormerToken,
+    discover: false,
+  });
   await keva.get("k");
   const tokens = () => calls.slice(1).map(({ headers }) => headers.get("authorization")?.slice(7));
-  return { keva, tokens };
+  return { keva, tokens, warnings };
 }
 
 Deno.test("KevaClient repeats a refused write with the new token", async () => {
@@ -40,7 +48,7 @@ Deno.test("KevaClient names a file that it cannot use, and refuses rival options
   const endpoints = ["127.0.0.1:1"];
   const path = import.meta.filename as string;
   for (const files of [{ tokenFile: `${path}.none` }, { caFile: path }, { certFile: path }]) {
-    const keva = new KevaClient({ endpoints, ...files });
+    const keva = new KevaClient({ endpoints, ...files, discover: false });
     await assert.rejects(keva.ready(), { code: "credentialsUnreadable", message: /_test\.ts/ });
     await keva.close();
   }
@@ -55,4 +63,24 @@ Deno.test("KevaClient.ready() waits for a node that lags, but not for a wrong to
   await ready(Infinity, "refused", fine(), lagging, fine(), fine());
   await assert.rejects(ready(Infinity, fine(), refused()), { code: "unauthenticated" });
   await assert.rejects(ready(0, "refused"), { code: "unreachable" });
+});
+
+const forbidden = () => problem(403, { code: "forbidden", effect: "none" });
+
+Deno.test("KevaClient uses the former token for what the new one may not do", async () => {
+  const { keva, tokens, warnings } = await renewed(
+    ...[refused(), fine(), forbidden(), fine(), fine(), forbidden(), fine()],
+    ...[forbidden(), refused(), forbidden()],
+  );
+  for (let i = 0; i < 4; i++) await keva.put("k", "v");
+  assert.deepEqual(tokens(), ["old", "new", "new", "old", "new", "new", "old"]);
+  assert.equal(warnings.length, 1);
+  for (let i = 0; i < 2; i++) await assert.rejects(keva.get("k"), { code: "forbidden" });
+  assert.deepEqual(tokens().slice(7), ["new", "old", "new"]);
+});
+
+Deno.test("KevaClient does not repeat a doubtful write with the former token", async () => {
+  const { keva, tokens } = await renewed(refused(), "reset", forbidden());
+  await assert.rejects(keva.put("k", "v"), { effect: "unknown" });
+  assert.deepEqual(tokens(), ["old", "new", "new"]);
 });

@@ -204,3 +204,40 @@ Deno.test("KevaClient.watch() leaves a node that is cut off", async () => {
   await events.return();
   await keva.close();
 });
+
+Deno.test("KevaClient sends no token to members that expect TLS behind a plain proxy", async () => {
+  const nodes = new FakeNodes();
+  const sent = new Set<string | null>();
+  const fetch: typeof nodes.fetch = (input, init) => {
+    if (String(input).includes("proxy")) return nodes.fetch(input, init);
+    sent.add(new Headers(init?.headers).get("authorization"));
+    return Promise.reject(new TypeError("invalid HTTP version parsed"));
+  };
+  const keva = new KevaClient({ endpoints: ["proxy:1"], fetch, token: "secret" });
+  await keva.ready();
+  await keva.put("k", "v");
+  await keva.close();
+  assert.deepEqual([...sent], [null]);
+});
+
+Deno.test("KevaClient is locked out by most members, but not by one", async () => {
+  const refusals = {
+    tlsFailed: () => Promise.reject(new TypeError("invalid peer certificate: UnknownIssuer")),
+    unauthenticated: () => Promise.resolve(problem(401, { code: "unauthenticated" })),
+  };
+  for (const [code, refuse] of Object.entries(refusals)) {
+    const nodes = new FakeNodes();
+    const refusing = new Set<string>();
+    const fetch: typeof nodes.fetch = (input, init) =>
+      refusing.has(new URL(String(input)).hostname) ? refuse() : nodes.fetch(input, init);
+    const originals = ["a", "b", "c"];
+    const keva = new KevaClient({ endpoints: originals.map((id) => `https://${id}:1`), fetch });
+    await keva.ready();
+    await keva.close();
+    for (const id of [...originals, ...nodes.members]) nodes.down.add(id);
+    refusing.add("n1");
+    await assert.rejects(keva.get("k"), { code: "unreachable" });
+    refusing.add("n2");
+    await assert.rejects(keva.get("k"), { code });
+  }
+});

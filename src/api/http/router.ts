@@ -191,9 +191,19 @@ export class Router {
   }
 
   #find(request: Request): Entry | Response {
-    const found = this.#match(request);
+    const found = this.#checkCluster(request) ?? this.#match(request);
     this.#counter = "status" in found ? this.#options.counters.other : found.counterOf(request);
     return found;
+  }
+
+  /** Refuses a request that names another cluster, whose member may have had this address. */
+  #checkCluster(request: Request): Response | null {
+    const wanted = request.header("keva-origin");
+    if (wanted === null) return null;
+    const { origin } = this.#options.service.position;
+    if (wanted === origin) return null;
+    const detail = "This node is not a member of the cluster that Keva-Origin names.";
+    return problemResponse(refusal("nodeElsewhere", detail), { "Keva-Origin": "other" });
   }
 
   #match(request: Request): Entry | Response {

@@ -75,11 +75,13 @@ export const memberRoutes: readonly Route[] = [
     id: "listEndpoints",
     summary: "Where the members serve clients",
     description: "Their addresses as far as this node knows them. It needs no permission, so " +
-      "that every client can continue at another node.",
+      "that every client can continue at another node. Send `origin` there in the header " +
+      "Keva-Origin, and a node of another cluster answers 421.",
     permission: "own",
     answer: {
       description: "The addresses, as host:port.",
-      schema: () => z.strictObject({ cluster: text, endpoints: z.array(text) }),
+      schema: () =>
+        z.strictObject({ cluster: text, endpoints: z.array(text), origin: text.optional() }),
     },
     errors: ["joining", "dataWrong"],
     run: ({ service }) => service.members.endpoints(),

@@ -6,7 +6,7 @@ import { limits, NetworkError } from "../../base/mod.ts";
 import { type KevaClient, KevaError } from "../../client/mod.ts";
 import type { Context } from "../context.ts";
 import { CommandError } from "../error.ts";
-import { createClusterClient, createClusterFetch } from "../connect/connect.ts";
+import { createClusterClient, createClusterFetch, withMembers } from "../connect/connect.ts";
 import { LastingConnection } from "../connect/lasting.ts";
 import { runUntilSignal, untilAnyAborted } from "../io/interruption.ts";
 import { clientCommand, timeoutOption, waitOption, wholeNumberParser } from "../io/options.ts";
@@ -70,7 +70,7 @@ async function listen(
   let { token } = credentials.target;
   const cluster = async () => {
     await credentials.read();
-    const target = { ...credentials.target, endpoints: client.knownEndpoints };
+    const target = withMembers(credentials.target, client);
     if (target.token?.reveal() !== token?.reveal()) {
       // A new token is tried first, because a half-written one would log the page out.
       await createClusterClient(context, target).endpoints().then(

@@ -63,8 +63,20 @@ export async function connect(
   first?: string,
 ): Promise<KevaClient> {
   const target = await resolveConnectionSettings(context, options, first);
-  const endpoints = context.withOtherMembers?.(target.endpoints) ?? target.endpoints;
-  return createClusterClient(context, { ...target, endpoints });
+  return createClusterClient(
+    context,
+    withMembers(target, context.shellClientFor?.(target.endpoints)),
+  );
+}
+
+/** Adds the members that `finder` has found to the endpoints. */
+export function withMembers(
+  target: ClusterConnectionSettings,
+  finder: KevaClient | undefined,
+): ClusterConnectionSettings {
+  if (finder === undefined) return target;
+  const guard = (send: Fetch) => finder.confine(target.guard?.(send) ?? send);
+  return { ...target, endpoints: finder.knownEndpoints, guard };
 }
 
 /** One client per node, for requests that every node has to answer. */

@@ -6,8 +6,8 @@
 import { sleep, type Timer, unlessAborted } from "../../base/mod.ts";
 import { KevaClient, KevaError } from "../../client/mod.ts";
 import type { Context } from "../context.ts";
-import { printNotice } from "../io/messages.ts";
-import { type ConnectOptions, resolveConnectionSettings } from "./connect.ts";
+import { printNotice, warn } from "../io/messages.ts";
+import { type ConnectOptions, resolveConnectionSettings, withMembers } from "./connect.ts";
 import { RenewedCredentials } from "./renewed_credentials.ts";
 
 const RETRY_MS = 500;
@@ -15,6 +15,8 @@ const RETRY_MS = 500;
 const PROFILE_INTERVAL_MS = 3_000;
 /** Part of the text of every operator token, which the user may also have given as a file. */
 const OPERATOR_ID = "nodeoperator";
+const FORMER_TOKEN = "the new token lacks a permission, so the former one stays in use; " +
+  "add the rules before you revoke it";
 
 export type LastingOptions = ConnectOptions & {
   /** How many seconds to wait for the cluster at the start. Default: no limit. */
@@ -32,7 +34,8 @@ export class LastingConnection {
 
   /** Its background work ends with the command. */
   static async open(context: Context, options: LastingOptions): Promise<LastingConnection> {
-    const target = await resolveConnectionSettings(context, options);
+    const given = await resolveConnectionSettings(context, options);
+    const target = withMembers(given, context.shellClientFor?.(given.endpoints));
     const waitMs = (options.wait ?? (target.isGuessed ? 0 : Infinity)) * 1000;
     return new LastingConnection(context, new RenewedCredentials(context, target), waitMs);
   }
@@ -43,9 +46,10 @@ export class LastingConnection {
     this.#waitMs = waitMs;
     this.credentials = credentials;
     this.client = new KevaClient({
-      endpoints: context.withOtherMembers?.(endpoints) ?? endpoints,
+      endpoints,
       timeoutMs,
       credentials: () => credentials.read(),
+      onFormerToken: () => warn(context, FORMER_TOKEN),
       discover: !token?.reveal().includes(OPERATOR_ID),
     });
     this.#timer = context.ports.clock.every(PROFILE_INTERVAL_MS, () => this.#updateProfile());

@@ -59,8 +59,8 @@ export function updateProfileInBackground(
 }
 
 /** Whether the server's certificate is not signed by a trusted authority. */
-export function isUntrustedCaError({ code, cause }: KevaError): boolean {
-  return code === "tlsFailed" && /UnknownIssuer|BadSignature/.test(String(cause));
+export function isUntrustedCaError({ code, message }: KevaError): boolean {
+  return code === "tlsFailed" && message.endsWith("is not signed by a trusted CA");
 }
 
 /** Updates a profile from the cluster and returns it. On a failure, the stored one is kept. */

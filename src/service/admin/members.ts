@@ -95,7 +95,9 @@ export class MemberService {
     if (outage !== null) return err(outage);
     const { cluster, members } = replica.memberList();
     const staying = members.filter(({ role }) => role !== "leaving");
-    return ok({ cluster, endpoints: staying.map(({ clientAddress }) => clientAddress) });
+    const endpoints = staying.map(({ clientAddress }) => clientAddress);
+    const { origin } = replica;
+    return ok({ cluster, endpoints, ...origin !== null && { origin } });
   }
 
   get self(): string {

@@ -48,9 +48,9 @@ export function shellCommand(context: Context, runCommand: Run) {
       const findProgram = (): never => {
         throw usageError('the shell cannot start programs; run "keva watch" outside of it');
       };
-      const withOtherMembers = await followMembers({ ...context, env });
+      const shellClientFor = await followMembers({ ...context, env });
       const runLine = (words: readonly string[]) =>
-        runCommand({ ...context, env, stdin, findProgram, withOtherMembers, args: words });
+        runCommand({ ...context, env, stdin, findProgram, shellClientFor, args: words });
       if (!context.stdin.isTerminal) return await piped(context, runLine);
       await interactive(context, runLine, command.parent as unknown as Command);
     });

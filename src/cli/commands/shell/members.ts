@@ -6,8 +6,8 @@ import { CommandError } from "../../error.ts";
 
 const TIMEOUT_SECONDS = 5;
 
-/** Returns `withOtherMembers` for the context of the lines. Only they report problems. */
-export async function followMembers(outer: Context): Promise<Context["withOtherMembers"]> {
+/** Returns `shellClientFor` for the context of the lines. Only they report problems. */
+export async function followMembers(outer: Context): Promise<Context["shellClientFor"]> {
   const context = { ...outer, stderr: { ...outer.stderr, write: () => {} } };
   try {
     const { client } = await LastingConnection.open(context, { timeout: TIMEOUT_SECONDS });
@@ -19,7 +19,7 @@ export async function followMembers(outer: Context): Promise<Context["withOtherM
       ending.abort();
       await asking;
     });
-    return (endpoints) => endpoints.join() === own ? client.knownEndpoints : endpoints;
+    return (endpoints) => endpoints.join() === own ? client : undefined;
   } catch (error) {
     if (error instanceof CommandError) return undefined;
     throw error;
