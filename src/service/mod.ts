@@ -30,7 +30,14 @@ export type { Action } from "../access/mod.ts";
 export type { Pauser, Scheduler, Turns } from "./sharing/scheduler.ts";
 export { EndingCredentials } from "./auth/ending_credentials.ts";
 export { fullestPrefixes, poolStatus, prefixQuotaView } from "./sharing/usage.ts";
-export { type Access, accountOf, type Caller, type Credentials, nobody } from "./access.ts";
+export {
+  type Access,
+  accountOf,
+  type Caller,
+  type Credentials,
+  nobody,
+  OPERATOR_ROLE,
+} from "./access.ts";
 export { Administration } from "./admin/administration.ts";
 export {
   type ErrorCode,

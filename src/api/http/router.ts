@@ -8,7 +8,7 @@
 
 import { AssertionError, limits, type Log, ok, type Result } from "../../base/mod.ts";
 import type { RequestSender } from "./context.ts";
-import { accountOf, type Caller, nobody, type Service } from "../../service/mod.ts";
+import { accountOf, type Caller, nobody, OPERATOR_ROLE, type Service } from "../../service/mod.ts";
 import type { AnswerCounter, HttpCounters } from "./counters.ts";
 import { type HttpError, refusal } from "./errors.ts";
 import {
@@ -106,7 +106,7 @@ export class Router {
       waitMsMax: route?.permission === "admin"
         ? limits.adminWaitMsMax
         : this.#options.service.requestTimeoutMs,
-      mayStay: route !== null && this.#mayStay({ route, request }),
+      mayStay: route !== null && this.#mayStay({ route, request }, caller),
     };
   }
 
@@ -143,7 +143,7 @@ export class Router {
     if (foreign !== null) return problemOf(route, request, foreign);
     const target = found.target ?? found.parseTarget(request.target);
     if (!target.ok) return problemOf(route, request, target.error);
-    const outage = this.#checkOutage({ route, request });
+    const outage = this.#checkOutage({ route, request }, caller.value);
     if (outage !== null) return problemOf(route, request, outage);
     try {
       const answer = route.handle(request, service, caller.value, target.value, counters);
@@ -155,17 +155,26 @@ export class Router {
     }
   }
 
-  #checkOutage(arrival: Arrival): HttpError | null {
-    const { service, sharedHosts } = this.#options;
+  #checkOutage(arrival: Arrival, caller: Caller): HttpError | null {
+    const { service } = this.#options;
     this.hasUnrepeatableRequests ||= isUnrepeatable(arrival);
     if (!service.isOut || !isForData(arrival.route)) return null;
-    return service.departure !== null && cannotMoveOn(arrival, sharedHosts) ? null : service.outage;
+    return service.departure !== null && this.#needsThisNode(arrival, caller)
+      ? null
+      : service.outage;
   }
 
-  #mayStay(arrival: Arrival): boolean {
-    const { service, sharedHosts } = this.#options;
-    return service.isOut && service.departure === "drained" && cannotMoveOn(arrival, sharedHosts) &&
+  #mayStay(arrival: Arrival, caller: Caller): boolean {
+    const { service } = this.#options;
+    return service.isOut && service.departure === "drained" &&
+      this.#needsThisNode(arrival, caller) &&
       (arrival.route.movesOn !== "never" || service.outageMs >= REBALANCE_MS);
+  }
+
+  /** No other node accepts the operator token of this one. */
+  #needsThisNode(arrival: Arrival, { roles }: Caller): boolean {
+    return (isForData(arrival.route) && roles.includes(OPERATOR_ROLE)) ||
+      cannotMoveOn(arrival, this.#options.sharedHosts);
   }
 
   #waitsForJoin(request: Request): boolean {

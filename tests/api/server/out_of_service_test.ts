@@ -47,6 +47,16 @@ for (const departure of ["drained", "leaving", "stopping"] as const) {
   });
 }
 
+etcdTest("a drained node serves its operator", { authenticated: true }, async (_, harness) => {
+  await harness.replica.drain();
+  const put = request(
+    "PUT /v1/storage/key/a",
+    [`Authorization: Bearer ${harness.operatorToken}`],
+    "1",
+  );
+  assert.equal(await outcomeOf(harness, put), 200);
+});
+
 etcdTest("a proxy's new watch lasts until a drained node stops", {}, async (_, harness) => {
   await harness.replica.drain();
   const client = await harness.connect();
