@@ -10,7 +10,7 @@ import { runCases } from "./cases.ts";
 const [task, database] = process.argv.slice(2);
 const isDeno = "Deno" in globalThis;
 const kv = isDeno ? await Deno.openKv(database) : await (await import("@deno/kv"))
-  .openKv(database, { encodeV8: serialize, decodeV8: deserialize }) as unknown as Deno.Kv;
+  .openKv(database, { encodeV8: serialize, decodeV8 }) as unknown as Deno.Kv;
 const COUNTER = ["counter"];
 
 if (task === "cases") {
@@ -54,6 +54,11 @@ async function watch(): Promise<void> {
       console.log(`watched ${last = value}`);
     }
   }
+}
+
+/** Node 20 refuses version 16 of V8's format, which Deno writes. Numbers are the same in version 15. */
+function decodeV8(bytes: Uint8Array): unknown {
+  return deserialize(bytes.with(1, 15));
 }
 
 function rest(): Promise<undefined> {

@@ -56,7 +56,8 @@ export async function startCounters(cluster: Cluster): Promise<Counters> {
   };
 }
 
-function lastWatched({ lines, text }: RunningProcess): number {
+function lastWatched({ lines, text, isRunning }: RunningProcess): number {
+  assert.ok(isRunning, text);
   assert.doesNotMatch(text, /increments are stored|the watch has/);
   return Number(lines.findLast((line) => line.startsWith("watched "))?.split(" ")[1] ?? 0);
 }
