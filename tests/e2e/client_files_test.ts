@@ -65,7 +65,10 @@ Deno.test("docs/client.md: a program waits for the cluster, and outlasts its cre
       await allSay("got synced");
       await admin("token create web-2 --prefix app/ --out ./web.token", "token revoke web");
       await admin("ca rotate", "ca show --out ./ca.pem", "ca issue shop --out ./shop.pem");
-      await admin("ca rotate --finish", "put app/in 1");
+      await admin("ca rotate --finish");
+      // Only new connections show that the programs have read the new files.
+      await restart();
+      await admin("put app/in 1");
       await allSay("got put 1");
       for (const file of ["ca.pem", "shop.pem"]) Deno.truncateSync(`${cwd}/${file}`, 300);
       await restart();
