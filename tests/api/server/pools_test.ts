@@ -180,7 +180,7 @@ const UNSHARED: Record<string, string> = {
     recordsMax recordNameBytesMax recordBodyBytesMax rolesPerTokenMax prefixesPerTokenMax loginMsMax
     loginsMax loginAuthorityBytesMax clientCertificatesMax clientCertificateMsMax policyRuleBytesMax
     policyRulesMax policyFileBytesMax nodesMax invitationsMax removedMembersMax prefixQuotasMax
-    quotaPrefixBytesMax`,
+    quotaPrefixBytesMax formerOwnersMax`,
   "between nodes": `
     callBytesMax digestsMax appendBytesMax appendEntriesMax inflightAppendsMax
     inflightAppendBytesMax logTailBytesMax logMemoryBytes peerFrameBytesMax peerQueueFramesMax
