@@ -20,7 +20,10 @@ Deno.test("endurance: every kind of load gets right answers", OPTIONS, async () 
   for (const samples of run.samples.values()) {
     assert.ok(Object.values(samples[0] as Sample).every((value) => value > 0), report);
   }
-  assert.match(report, /too short.*idempotency keys, the log of n1, the history of n1/);
+  assert.match(
+    report,
+    /too short.*idempotency keys, the log of n1, the cache of n1, the history of n1/,
+  );
 });
 
 /** Saw-teeth of different lengths, and single peaks. `leak` is added evenly over the whole time. */

@@ -47,6 +47,8 @@ export type Endurance = {
   readonly cores: number;
 };
 
+/** The values of the loads are short, and short values get only this share of the cache. */
+const CACHE = { bytes: 4 * 2 ** 20, shortShare: 3 / 4 };
 /** Small, so that every store that has a bound is full within minutes. */
 const SETTINGS = `[access]
 clients = "authenticated"
@@ -54,6 +56,7 @@ clients = "authenticated"
 segment_bytes = 524288
 snapshot_entries = 2000
 history_bytes = 4194304
+cache_bytes = ${CACHE.bytes}
 [backup]
 to = "backups"
 every = "1m"
@@ -212,6 +215,8 @@ class Run {
       const isTrimmed = valueOf("keva_snapshot_duration_seconds_count") >= SNAPSHOTS_MIN &&
         valueOf("keva_wal_size_bytes") < valueOf("keva_wal_written_bytes_total") / 2;
       if (!isTrimmed) found.push(`the log of ${node.name}`);
+      const cachedBytes = valueOf('keva_memory_bytes{part="cache"}');
+      if (cachedBytes < CACHE.shortShare * CACHE.bytes) found.push(`the cache of ${node.name}`);
       const first = await this.#ask(
         node,
         ({ keva }) =>
