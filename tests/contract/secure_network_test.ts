@@ -51,6 +51,12 @@ networkSuite("secureNetwork", () => ({
   halfClose: false,
 }));
 
+Deno.test("an endpoint starts no work before it is used, so a failure reaches its caller", async () => {
+  const broken = secureNetwork.as("no key");
+  await a.endpoint.use(a.pem); // Work in the background would fail meanwhile, without a handler.
+  await assert.rejects(broken.dial(LOCAL, 1_000, a.key));
+});
+
 /** The connections that a listener with key a accepts and refuses. It trusts key b. */
 class Door {
   readonly accepted: { connection: Connection; key: PublicKeyBytes }[] = [];

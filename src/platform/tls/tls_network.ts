@@ -4,7 +4,7 @@
  * saves memory and start-up time where TLS is not used.
  */
 
-import { err, type SecureNetwork, type TlsNetwork } from "../../base/mod.ts";
+import { err, type SecureEndpoint, type SecureNetwork, type TlsNetwork } from "../../base/mod.ts";
 import { checkAuthorities, checkCertificateAndKey } from "./tls_credentials.ts";
 
 export const tlsNetwork: TlsNetwork = {
@@ -27,13 +27,16 @@ export const tlsNetwork: TlsNetwork = {
 
 export const secureNetwork: SecureNetwork = {
   as: (privateKeyPem) => {
-    const endpoint = import("./tls_endpoint.ts").then(({ TlsEndpoint }) =>
-      new TlsEndpoint(privateKeyPem)
-    );
+    // Creating the endpoint starts to compute keys, which nobody would wait for until it is used.
+    let created: Promise<SecureEndpoint> | undefined;
+    const endpoint = () =>
+      created ??= import("./tls_endpoint.ts").then(({ TlsEndpoint }) =>
+        new TlsEndpoint(privateKeyPem)
+      );
     return {
-      listen: async (address, options) => (await endpoint).listen(address, options),
-      use: async (pem) => (await endpoint).use(pem),
-      dial: async (address, timeoutMs, key) => (await endpoint).dial(address, timeoutMs, key),
+      listen: async (address, options) => (await endpoint()).listen(address, options),
+      use: async (pem) => (await endpoint()).use(pem),
+      dial: async (address, timeoutMs, key) => (await endpoint()).dial(address, timeoutMs, key),
     };
   },
 };
