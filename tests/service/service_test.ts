@@ -299,7 +299,7 @@ const UNCHECKED = [
     "position",
   ],
   ...["reachesLeader", "awaitLeader", "isVoter", "compacted", "outage"],
-  ...["passwords.verifierOf", "passwords.logIn"],
+  ...["passwords.verifierOf", "passwords.matches", "passwords.logIn"],
   "users.status", // every caller may know whether it needs credentials
   "auth",
   "logins.redeem", // the secret of an invitation stands for a permission

@@ -74,6 +74,14 @@ export class Passwords {
       : token;
   }
 
+  /** Whether `check` verifies this password. Attempts are not limited, so it is not for logins. */
+  async matches(password: string, check: TokenVerifier): Answer<boolean> {
+    const { deadline, hash } = this.#options;
+    const turn = { account: NO_ACCOUNT, deadlineAt: deadline() };
+    const token = await this.#tokenOf(password, check, turn);
+    return token.ok ? ok(verifyTokenText(token.value.reveal(), check, hash)) : token;
+  }
+
   /** Returns the token of a user. `from` is the anonymous caller, which has the client's address. */
   logIn(from: Caller, name: string, password: string): Answer<Secret> {
     const { replica, deadline } = this.#options;

@@ -172,21 +172,20 @@ export class Users {
     });
   }
 
-  /** Sets the password, which ends the user's earlier logins. */
+  /** A new password ends the user's logins. The same one does not, so scripts can be repeated. */
   setPassword(caller: Caller, name: string, password: string): Answer<void> {
     return this.#withPassword(
       caller,
       { action: "user passwd", subject: name },
       password,
-      (next) => {
+      (next, sameAsId) => {
         const user = TOKENS.get(this.#state, name);
         if (user === undefined) return err(USER_ERRORS.userMissing);
         if (!user.check.isUser) return cannot(`${name} is a token, which has no password.`);
+        const checks = [TOKENS.isAt(name, user.revision)];
+        if (user.check.id === sameAsId) return ok({ checks });
         const check = { ...next, createdAtMs: user.check.createdAtMs };
-        return ok({
-          checks: [TOKENS.isAt(name, user.revision)],
-          mutations: [TOKENS.set({ name, check })],
-        });
+        return ok({ checks, mutations: [TOKENS.set({ name, check })] });
       },
     );
   }
@@ -370,20 +369,26 @@ export class Users {
     return refused === null ? look() : err(refused);
   }
 
+  /** `plan` gets a new verifier, and the id of the user's present one if the password is the same. */
   async #withPassword(
     caller: Caller,
-    action: AdminAction,
+    action: AdminAction & { readonly subject: string },
     password: string,
-    plan: (check: TokenVerifier) => Planned,
+    plan: (check: TokenVerifier, sameAsId: string | undefined) => Planned,
   ): Answer<void> {
     const { access, passwords } = this.#options;
     if (utf8(password).length > limits.passwordBytesMax) {
       return cannot(`A password has at most ${limits.passwordBytesMax} bytes.`);
     }
     // A caller that will be refused must not cost the time for a hash.
-    const check = await passwords.verifierOf(access.check(caller, "admin") ? "" : password);
+    const given = access.check(caller, "admin") ? "" : password;
+    const check = await passwords.verifierOf(given);
     if (!check.ok) return check;
-    return await this.#change(caller, action, () => plan(check.value));
+    const present = TOKENS.get(this.#state, action.subject)?.check;
+    const isSame = present && given !== "" ? await passwords.matches(given, present) : ok(false);
+    if (!isSame.ok) return isSame;
+    const sameAsId = isSame.value ? present?.id : undefined;
+    return await this.#change(caller, action, () => plan(check.value, sameAsId));
   }
 
   #change(caller: Caller, action: AdminAction, plan: () => Planned): Answer<void> {

@@ -103,6 +103,8 @@ Deno.test("a new password or a deletion ends logins and watches, and no roles ar
   valueOf(await users.add(OPERATOR, "ann", "old"));
   valueOf(await users.grantRole(OPERATOR, "ann", "root"));
   const before = await logIn("ann", "old");
+  valueOf(await users.setPassword(OPERATOR, "ann", "old"));
+  assert.equal(service.hasEnded(before), false);
   valueOf(await users.setPassword(OPERATOR, "ann", "new"));
   const after = await logIn("ann", "new");
   assert.deepEqual([service.hasEnded(before), may(after, "write", "a")], [true, true]);
