@@ -33,7 +33,7 @@ to programs for both. Earlier certificates with the same name stay valid.
 
 Examples:
   keva ca issue web --out web.pem
-  keva get greeting --cert web.pem --key web.pem
+  keva get greeting --cert web.pem
   keva ca issue system:apiserver --days 90 --out apiserver.pem`;
 
 const REVOKE_EPILOGUE = `

@@ -142,15 +142,18 @@ export function withTlsFiles<T>(
   use: (trust: TlsClientSettings) => Result<T, string>,
 ): T | undefined {
   const { cacert, cert, key } = tlsPaths(context, options);
-  if ((cert === undefined) !== (key === undefined)) {
+  const certificate = cert === undefined ? undefined : readPem(context, cert);
+  // `keva ca issue` writes the certificate and its key into one file.
+  const keyPath = key ?? (certificate?.includes("PRIVATE KEY-----") ? cert : undefined);
+  if ((cert === undefined) !== (keyPath === undefined)) {
     throw usageError("a client certificate needs its private key: give both --cert and --key");
   }
   if (cacert === undefined && cert === undefined) return undefined;
   const made = use({
     authorities: cacert === undefined ? undefined : readPem(context, cacert),
-    own: cert === undefined || key === undefined
+    own: certificate === undefined || keyPath === undefined
       ? undefined
-      : { certificate: readPem(context, cert), privateKey: readPem(context, key) },
+      : { certificate, privateKey: readPem(context, keyPath) },
   });
   if (made.ok) return made.value;
   const paths = [cacert, cert, key].filter((path) => path !== undefined);

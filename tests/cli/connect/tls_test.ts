@@ -210,6 +210,9 @@ Deno.test("client commands use the client certificate from flags or variables", 
   assert.deepEqual((await asked(["--cacert", "ca.pem", ...pair])).trust, WEB);
   const env = { KEVA_CACERT: "ca.pem", KEVA_CERT: "web.pem", KEVA_KEY: "web.key" };
   assert.deepEqual((await asked([], { env })).trust, WEB);
+  const both = server.certificate + server.privateKey;
+  const { trust } = await asked(["--cert", "both.pem"], { files: { "both.pem": both } });
+  assert.deepEqual(trust?.own, { certificate: both, privateKey: both });
 });
 
 Deno.test("client commands report errors in certificates", async () => {
@@ -218,7 +221,7 @@ Deno.test("client commands report errors in certificates", async () => {
     return stderr;
   };
   const both = "keva: a client certificate needs its private key: give both --cert and --key\n";
-  assert.equal(await complaint(["--cert", "web.pem"]), both);
+  assert.equal(await complaint(["--cert", "server.pem"], FILES), both);
   assert.equal(await complaint(["--key", "web.key"]), both);
   assert.equal(await complaint(["--cacert", "x"]), "keva: cannot read x: no such file\n");
   assert.equal(
