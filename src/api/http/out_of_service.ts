@@ -14,6 +14,7 @@
  * never sends a POST twice.
  */
 
+import { OPERATOR_ROLE, type Service } from "../../service/mod.ts";
 import type { ErrorCode, HttpError } from "./errors.ts";
 import type { Request } from "./request.ts";
 import { problemResponse, type Response } from "./response.ts";
@@ -34,12 +35,34 @@ const OUTAGES: readonly ErrorCode[] = ["stopping", "joining", "dataWrong"];
 /** A request with its route. */
 export type Arrival = { readonly route: Endpoint; readonly request: Request };
 
-export function isForData({ permission }: Endpoint): boolean {
+function isForData({ permission }: Endpoint): boolean {
   return permission === "read" || permission === "write" || permission === "watch";
 }
 
+/** Only with `serve` does the connection stay open afterwards. */
+export type Treatment = "refuse" | "serveAndClose" | "serve";
+
+type Circumstances = Pick<Service, "departure" | "outageMs"> & {
+  /** The host names that may stand for all nodes. */
+  readonly sharedHosts: readonly string[];
+  /** The roles of the caller. */
+  readonly roles: readonly string[];
+};
+
+export function treatmentOf(
+  arrival: Arrival,
+  { departure, outageMs, sharedHosts, roles }: Circumstances,
+): Treatment {
+  if (!isForData(arrival.route)) return "serveAndClose";
+  // No other node accepts the operator token of this one.
+  const needsThisNode = roles.includes(OPERATOR_ROLE) || cannotMoveOn(arrival, sharedHosts);
+  if (departure === null || !needsThisNode) return "refuse";
+  const isRebalancing = arrival.route.movesOn === "never" && outageMs < REBALANCE_MS;
+  return departure === "drained" && !isRebalancing ? "serve" : "serveAndClose";
+}
+
 /** Whether no refusal would make the client repeat this request on another node. */
-export function cannotMoveOn(arrival: Arrival, sharedHosts: readonly string[] = []): boolean {
+function cannotMoveOn(arrival: Arrival, sharedHosts: readonly string[]): boolean {
   const { movesOn, permission } = arrival.route;
   // Without a response, a client has to assume that its write may have happened.
   return movesOn === "never" || (movesOn === "hangUp" && permission === "write") ||

@@ -8,17 +8,16 @@
 
 import { AssertionError, limits, type Log, ok, type Result } from "../../base/mod.ts";
 import type { RequestSender } from "./context.ts";
-import { accountOf, type Caller, nobody, OPERATOR_ROLE, type Service } from "../../service/mod.ts";
+import { accountOf, type Caller, nobody, type Service } from "../../service/mod.ts";
 import type { AnswerCounter, HttpCounters } from "./counters.ts";
 import { type HttpError, refusal } from "./errors.ts";
 import {
   type Arrival,
-  cannotMoveOn,
-  isForData,
   isUnrepeatable,
   PROXY_WAIT_MS,
-  REBALANCE_MS,
   refusalFor,
+  type Treatment,
+  treatmentOf,
 } from "./out_of_service.ts";
 import type { Request } from "./request.ts";
 import { problemResponse, type Response, withConnectionClose } from "./response.ts";
@@ -106,7 +105,8 @@ export class Router {
       waitMsMax: route?.permission === "admin"
         ? limits.adminWaitMsMax
         : this.#options.service.requestTimeoutMs,
-      mayStay: route !== null && this.#mayStay({ route, request }, caller),
+      mayStay: route !== null && this.#options.service.isOut &&
+        this.#treatmentOf({ route, request }, caller) === "serve",
     };
   }
 
@@ -158,23 +158,13 @@ export class Router {
   #checkOutage(arrival: Arrival, caller: Caller): HttpError | null {
     const { service } = this.#options;
     this.hasUnrepeatableRequests ||= isUnrepeatable(arrival);
-    if (!service.isOut || !isForData(arrival.route)) return null;
-    return service.departure !== null && this.#needsThisNode(arrival, caller)
-      ? null
-      : service.outage;
+    if (!service.isOut) return null;
+    return this.#treatmentOf(arrival, caller) === "refuse" ? service.outage : null;
   }
 
-  #mayStay(arrival: Arrival, caller: Caller): boolean {
-    const { service } = this.#options;
-    return service.isOut && service.departure === "drained" &&
-      this.#needsThisNode(arrival, caller) &&
-      (arrival.route.movesOn !== "never" || service.outageMs >= REBALANCE_MS);
-  }
-
-  /** No other node accepts the operator token of this one. */
-  #needsThisNode(arrival: Arrival, { roles }: Caller): boolean {
-    return (isForData(arrival.route) && roles.includes(OPERATOR_ROLE)) ||
-      cannotMoveOn(arrival, this.#options.sharedHosts);
+  #treatmentOf(arrival: Arrival, { roles }: Caller): Treatment {
+    const { service: { departure, outageMs }, sharedHosts = [] } = this.#options;
+    return treatmentOf(arrival, { departure, outageMs, sharedHosts, roles });
   }
 
   #waitsForJoin(request: Request): boolean {
