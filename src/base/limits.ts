@@ -208,6 +208,8 @@ export const limits = {
   leaseTtlMsMax: 9e12,
   /** A new leader lets no lease expire for this long, or for half its TTL if that is less. */
   leaseGraceMs: 10_000,
+  /** A lease from before a node fell silent lasts this much longer, or half its TTL if less. */
+  leaseReconnectMs: 2_000,
 
   /**
    * Defaults for `storage.history`, and for `storage.history_bytes` on a disk of unknown size. Older

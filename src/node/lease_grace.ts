@@ -10,6 +10,9 @@
  * ```
  * setting  steady time u64 (ms) at which the leases had expired, time u64 (ms) that they have had
  * ```
+ *
+ * A node that falls silent interrupts only its own clients. Some, such as npm's etcd3, wait for a
+ * whole time to live before they try another node, so leases from before then last a little longer.
  */
 
 import { limits } from "../base/mod.ts";
@@ -47,6 +50,8 @@ export class LeaseGrace {
   #applied = { index: 0, atMs: 0 };
   #timed = { index: 0, atMs: 0 };
   #served: Served | null = null;
+  /** How many nodes do not answer, and when the last of them was found silent. */
+  readonly #silence = { nodes: 0, sinceMs: 0 };
 
   constructor(context: LeaseGraceContext) {
     this.#context = context;
@@ -75,6 +80,9 @@ export class LeaseGrace {
     if (applied >= this.#timed.index || isNew) this.#timed = { index: last.index, atMs: nowMs };
     if (isWorking && this.#served !== null) this.#served.servedMs += nowMs - this.#tickedMs;
     this.#tickedMs = nowMs;
+    const silentNodes = raft.unheard.length;
+    if (silentNodes > this.#silence.nodes) this.#silence.sinceMs = nowMs;
+    this.#silence.nodes = silentNodes;
     const [first] = state().leases.due(time.nowMs());
     if (first === undefined) this.#served = null;
     else if (!this.#isServed(first)) this.#served = { dueMs: nowMs, servedMs: 0, storedMs: 0 };
@@ -84,7 +92,8 @@ export class LeaseGrace {
   spares(lease: Lease): boolean {
     const servedMs = this.#isServed(lease) ? this.#served?.servedMs ?? 0 : 0;
     const graceMs = Math.min(limits.leaseGraceMs, lease.ttlMs / 2);
-    return Math.max(servedMs, this.#tickedMs - this.#interruptedMs) < graceMs;
+    return Math.max(servedMs, this.#tickedMs - this.#interruptedMs) < graceMs ||
+      this.#mayBeReconnecting(lease);
   }
 
   /** The command that stores how much of the grace period is used up, or null if none is due. */
@@ -94,6 +103,13 @@ export class LeaseGrace {
     if (this.#context.state().level < TIME_CORRECTION_FORMAT_LEVEL) return null;
     served.storedMs = served.servedMs;
     return { checks: [], mutations: [GRACE.set(served)] };
+  }
+
+  #mayBeReconnecting({ expiresMs, ttlMs }: Lease): boolean {
+    const dueMs = expiresMs - this.#context.state().timeSetting.correctionMs;
+    const { nodes, sinceMs } = this.#silence;
+    return nodes > 0 && dueMs - ttlMs <= sinceMs &&
+      this.#tickedMs < dueMs + Math.min(limits.leaseReconnectMs, ttlMs / 2);
   }
 
   #isServed({ expiresMs }: Lease): boolean {

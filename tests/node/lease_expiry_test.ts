@@ -71,6 +71,23 @@ Deno.test("leases: elections do not give them a new time to live", async () => {
   assertSoonAfter(await endOf(cluster, 1n) - grantedAt, 60_000);
 });
 
+for (const role of ["leader", "follower"]) {
+  Deno.test(`leases: the clients of a silent ${role} get time to reconnect, once`, async () => {
+    const cluster = await SimCluster.started({ nodes: 3 });
+    const leader = await cluster.leader();
+    const grantedAt = cluster.clock.now();
+    for (const id of [1n, 2n]) await act(cluster, { kind: "grant", id, ttlMs: 15_000 });
+    await cluster.converged();
+    const silent = cluster.ids.filter((id) => (id === leader) === (role === "leader")).slice(0, 1);
+    cluster.network.partition(silent, cluster.ids.filter((id) => !silent.includes(id)));
+    await cluster.clock.advance(16_000);
+    const renewedAt = cluster.clock.now();
+    await act(cluster, { kind: "renew", ids: [1n] });
+    assertSoonAfter(await endOf(cluster, 2n) - grantedAt, 17_000);
+    assertSoonAfter(await endOf(cluster, 1n) - renewedAt, 15_000);
+  });
+}
+
 /** Each begins an interruption of a cluster of so many nodes, and returns how to end it. */
 const INTERRUPTIONS: Record<string, [number, (cluster: SimCluster, leader: string) => () => void]> =
   {
