@@ -23,6 +23,8 @@ export type Program = Account & {
   /** Turns a line of the program's own log into one for the witness. */
   readonly translate?: (line: string) => string | undefined;
   readonly reloads?: { readonly ca?: Reload; readonly token?: Reload };
+  /** The command that takes a node out of its load balancer, or puts it back. */
+  readonly rebalance?: (node: string, isOut: boolean) => string;
 };
 
 const RESTART_MS = 1_000;
@@ -90,6 +92,15 @@ export class Application {
       } else await server.run(`(${this.#prelude(server)}; ${reload.command})`);
       await this.recovered();
     }
+  }
+
+  async rebalance(node: Machine, isOut: boolean): Promise<void> {
+    const command = this.program.rebalance?.(node.name, isOut);
+    if (command === undefined) return;
+    for (const server of this.#instances.keys()) {
+      await server.run(`(${this.#prelude(server)}; ${command})`);
+    }
+    await this.recovered();
   }
 
   /** Waits until it has done all its jobs again, or `only` one. Returns those that are late. */

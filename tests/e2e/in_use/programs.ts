@@ -168,7 +168,7 @@ const CURL_BEHIND_NGINX: Program = {
 const CURL_BEHIND_HAPROXY: Program = {
   name: "curl, HAProxy",
   ...tokenFor("balanced"),
-  needs: DENO_KV.needs,
+  needs: [...DENO_KV.needs, program("socat", "socat", "-V")],
   runsOnEtcd: false,
   jobs: ["write"],
   install: async ({ site }) => {
@@ -180,6 +180,8 @@ const CURL_BEHIND_HAPROXY: Program = {
   },
   commands: ["haproxy -f haproxy.cfg", `CURL_CA_BUNDLE=ca.pem curl.sh https://${BALANCER}:3802`],
   reloads: { ca: "restart" },
+  rebalance: (node, isOut) =>
+    `echo "set server keva/${node} state ${isOut ? "drain" : "ready"}" | socat - ./$INSTANCE.sock`,
 };
 
 export const PROGRAMS: readonly Program[] = [
@@ -203,10 +205,11 @@ async function bundle(site: Site, source: string, folder: string): Promise<void>
   await forNode(`${SOURCES}/${source}`, site.path(folder));
 }
 
-/** The configuration that the manual shows, with the CA in the application's folder. */
+/** The configuration that the manual shows, with its files in the application's folder. */
 function balancerOf(language: string, folder: string): string {
   const blocks = blocksOf(Deno.readTextFileSync(`${ROOT}/docs/load_balancers.md`));
   const block = blocks.find((one) => one.language === language);
   assert.ok(block, `the manual has no configuration for ${language}`);
-  return `${block.lines.join("\n")}\n`.replaceAll("/etc/keva/", `${SHARED}/${folder}/`);
+  return `${block.lines.join("\n")}\n`.replaceAll("/etc/keva/", `${SHARED}/${folder}/`)
+    .replace("/run/haproxy/admin.sock", `"${SHARED}/${folder}/$INSTANCE.sock"`);
 }

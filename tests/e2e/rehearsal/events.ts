@@ -106,10 +106,14 @@ function restart(cluster: InUse): Promise<void> {
 }
 
 async function upgrade(cluster: InUse): Promise<void> {
-  const { site, store } = cluster;
+  const { site, store, applications } = cluster;
   if (!(store instanceof KevaStore)) return await restart(cluster);
-  await inTurn(cluster, (node) => store.upgrade(node));
-  await store.healthy();
+  await inTurn(cluster, async (node) => {
+    for (const application of applications) await application.rebalance(node, true);
+    await store.upgrade(node);
+    await store.healthy();
+    for (const application of applications) await application.rebalance(node, false);
+  });
   await site.laptop.run("keva upgrade finish");
 }
 

@@ -99,22 +99,26 @@ for (const name of ["keva-logs", "etcd-logs"]) {
   rmSync(`${logs}/${name}`, { recursive: true, force: true });
 }
 console.log(`The logs are in ${logs}.`);
-// Both run at the same time, so that they meet the same load on this machine.
-const runs = [
-  withClusterInUse({
-    store: (site) => new KevaStore(site, release),
-    programs,
-    logs: `${logs}/keva-logs`,
-  }, rehearse),
-  ...hasEtcd
-    ? [withClusterInUse({
-      store: (site) => new EtcdStore(site),
-      programs: [...new Set(programs.map(counterpartOf))],
-      logs: `${logs}/etcd-logs`,
-    }, rehearse)]
-    : [],
+const runs: Parameters<typeof withClusterInUse>[0][] = [
+  { store: (site) => new KevaStore(site, release), programs, logs: `${logs}/keva-logs` },
 ];
-const areComplete = await Promise.all(runs.map((run) => run.then(() => true, console.error)));
+if (hasEtcd) {
+  const counterparts = [...new Set(programs.map(counterpartOf))];
+  runs.push({
+    store: (site) => new EtcdStore(site),
+    programs: counterparts,
+    logs: `${logs}/etcd-logs`,
+  });
+}
+// One cluster with its applications nearly fills two processors. Beside a second one, programs
+// would miss their timeouts because they wait for a processor.
+let isComplete = true;
+try {
+  for (const run of runs) await withClusterInUse(run, rehearse);
+} catch (error) {
+  console.error(error);
+  isComplete = false;
+}
 const cells = events.flatMap(({ name: event, isPlanned, isSilent, unavoidable }) =>
   programs.flatMap((program): Cell[] => {
     const keva = testimonies.get(["Keva", event, program.name].join());
@@ -127,5 +131,5 @@ const cells = events.flatMap(({ name: event, isPlanned, isSilent, unavoidable })
   })
 );
 console.log(`\n${reportOf(cells)}`);
-if (!areComplete.every(Boolean)) console.error("The rehearsal broke off with the error above.");
-Deno.exit(areComplete.every(Boolean) && !cells.some(faultOf) ? 0 : 1);
+if (!isComplete) console.error("The rehearsal broke off with the error above.");
+Deno.exit(isComplete && !cells.some(faultOf) ? 0 : 1);

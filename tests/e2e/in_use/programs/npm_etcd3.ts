@@ -23,6 +23,7 @@ const client = new Etcd3({
   hosts: ENDPOINTS,
   credentials: { rootCertificate: readFileSync("ca.pem") },
   ...password !== "" && { auth: { username: "token", password } },
+  grpcOptions: { "grpc.keepalive_time_ms": 10_000, "grpc.keepalive_timeout_ms": CALL_MS },
   defaultCallOptions: ({ isStream }) => isStream ? {} : { deadline: Date.now() + CALL_MS },
 }).namespace("etcd3/");
 
