@@ -32,6 +32,7 @@ export class CredentialStore {
   #accepted: Credentials | undefined;
   /** The tokens that nodes have accepted, the last used first. */
   #tokens: string[] = [];
+  #firstToken: string | undefined;
   readonly #onFormerToken: (() => void) | undefined;
   #reportedToken: string | undefined;
   #reading: Promise<void> | undefined;
@@ -71,7 +72,21 @@ export class CredentialStore {
 
   markAccepted(credentials: Credentials): void {
     if (credentials === this.#latest || this.#accepted === undefined) this.#accepted = credentials;
+    this.#firstToken ??= credentials.token;
     this.#keepToken(credentials);
+  }
+
+  isReplacement({ token }: Credentials): boolean {
+    return token !== (this.#firstToken ?? token);
+  }
+
+  /** Adds to the refusal of outdated credentials why there are no newer ones. */
+  explain(refusal: KevaError): KevaError {
+    const cause = this.#failure;
+    if (!(cause instanceof Error)) return refusal;
+    const { code, effect, status, message } = refusal;
+    const next = `Make the new credentials readable: ${cause.message}`;
+    return new KevaError({ code, effect, status, message, next, cause });
   }
 
   /** The TLS settings stay the same, so that a CA that was removed is not trusted again. */
@@ -124,6 +139,7 @@ export class CredentialStore {
       const read = await this.#source();
       const { token = this.#fixed.token, fetch = this.#fixed.fetch, subject } = read;
       validateHeaderValues(authorizationOf({ token }));
+      this.#failure = undefined;
       const last = this.#latest;
       if (last !== undefined && token === last.token && fetch === last.fetch) return;
       this.#latest = { token, fetch, subject };

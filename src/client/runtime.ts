@@ -31,7 +31,12 @@ export function builtIn<Name extends keyof Modules>(name: Name): Modules[Name] {
 
 export function fetchWithTls({ ca, cert, key }: TlsTexts): typeof fetch {
   const caCerts = ca === undefined ? [] : [ca];
-  const client = (globalThis as Runtime).Deno?.createHttpClient({ caCerts, cert, key });
+  const client = (globalThis as Runtime).Deno?.createHttpClient({
+    caCerts,
+    cert,
+    key,
+    poolIdleTimeout: IDLE_MS_MAX,
+  });
   if (client === undefined) return httpsFetch({ ca, cert, key });
   const settings: object = { client };
   return (input, init) => fetch(input, { ...init, ...settings });

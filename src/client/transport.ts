@@ -88,6 +88,9 @@ const RENEWAL_WAIT_MS = 5_000;
 /** If nodes hang up in this many rounds in a row, they refuse the client certificate. */
 const HANG_UPS_MIN = 4;
 
+/** Beyond this many failed writes, the client forgets with which token it sent the oldest. */
+const DOUBTFUL_WRITES_MAX = 10_000;
+
 /** An open watch. `move` makes it continue at another node. */
 export type Stream = { readonly endpoint: Endpoint; move(): void };
 
@@ -108,6 +111,8 @@ export class Transport {
   readonly cluster: OwnCluster;
   readonly #nodes: EndpointSelector;
   readonly #credentials: CredentialStore;
+  /** Who sent the failed writes that may have happened, by idempotency key. The newest is last. */
+  readonly #doubtfulWrites = new Map<string, Credentials>();
 
   constructor(nodes: EndpointSelector, credentials: CredentialStore) {
     this.cluster = new OwnCluster(nodes.given);
@@ -124,8 +129,19 @@ export class Transport {
   /** Returns the first successful answer. Throws {@link KevaError} if there is none. */
   async send(request: Request): Promise<Answer> {
     const deadline = begin(request);
+    const [key, doubts] = [request.idempotencyKey, this.#doubtfulWrites];
+    const effects = new EffectTracker(request, key ? doubts.get(key) : undefined);
     try {
-      return await this.#rounds(request, deadline, wholeAnswer);
+      const answer = await this.#rounds({ request, receive: wholeAnswer, effects }, deadline);
+      if (key) doubts.delete(key);
+      return answer;
+    } catch (error) {
+      // The program may send this write again after its token was replaced.
+      if (key && effects.doubtful && this.#credentials.expectsRenewal) {
+        doubts.set(key, effects.doubtful);
+      }
+      if (doubts.size > DOUBTFUL_WRITES_MAX) doubts.delete(doubts.keys().next().value as string);
+      throw error;
     } finally {
       deadline.clear();
     }
@@ -137,12 +153,16 @@ export class Transport {
    */
   async open(request: Request): Promise<Omit<Answer, "body">> {
     const deadline = begin(request);
+    const receive: Receive<Omit<Answer, "body">> = (endpoint, response, attempt) => {
+      deadline.lift();
+      attempt.lift();
+      return Promise.resolve({ endpoint, response });
+    };
     try {
-      return await this.#rounds(request, deadline, (endpoint, response, attempt) => {
-        deadline.lift();
-        attempt.lift();
-        return Promise.resolve({ endpoint, response });
-      });
+      return await this.#rounds(
+        { request, receive, effects: new EffectTracker(request) },
+        deadline,
+      );
     } catch (error) {
       deadline.clear();
       throw error;
@@ -161,12 +181,12 @@ export class Transport {
   }
 
   /** Tries all endpoints again and again until one answers or the deadline is reached. */
-  async #rounds<T>(request: Request, deadline: Deadline, receive: Receive<T>): Promise<T> {
-    const effects = new EffectTracker(request);
+  async #rounds<T>(call: Call<T>, deadline: Deadline): Promise<T> {
+    const { effects } = call;
     let failure: KevaError | null = null;
     let refused: { readonly sinceMs: number; rounds: number } | undefined;
     for (let pauseMs = PAUSE_MS_MIN;; pauseMs = Math.min(pauseMs * 2, PAUSE_MS_MAX)) {
-      const answer: T | KevaError = await this.#round({ request, receive, effects }, deadline);
+      const answer: T | KevaError = await this.#round(call, deadline);
       if (!(answer instanceof KevaError)) return answer;
       // If no node is reachable, fail at once, so that a wrong endpoint is noticed without a delay.
       const isUnreachable = answer.code === "unreachable" && !effects.isUnknown;
@@ -177,6 +197,7 @@ export class Transport {
         failure = ++refused.rounds >= HANG_UPS_MIN && isHangUp
           ? certificateRefused(answer)
           : answer;
+        failure = this.#credentials.explain(failure);
         const waitMs = this.#credentials.expectsRenewal || isHangUp ? RENEWAL_WAIT_MS : 0;
         if (performance.now() >= refused.sinceMs + waitMs) throw effects.addTo(failure);
       } else if (refused !== undefined && !deadline.signal.aborted) {
@@ -312,6 +333,10 @@ export class Transport {
     // A discovered address may expect TLS although the given endpoint, a proxy, does not.
     const isProbe = request.isPublic && !this.cluster.isGiven(url);
     const headers = fieldsOf(request, isProbe ? {} : credentials);
+    // Lists and watches would silently leave out a prefix that the new token lacks.
+    if (!isWrite && this.#credentials.isReplacement(credentials)) {
+      headers["prefer"] = "handling=strict";
+    }
     validateHeaderValues(headers);
     const isKept = mayHaveOpenConnection(call, endpoint);
     try {
@@ -363,8 +388,13 @@ class EffectTracker {
   /** The credentials of the first attempt that may have taken effect. */
   #doubtful: Credentials | undefined;
 
-  constructor(request: Request) {
+  constructor(request: Request, doubtful?: Credentials) {
     this.#request = request;
+    this.#doubtful = doubtful;
+  }
+
+  get doubtful(): Credentials | undefined {
+    return this.#doubtful;
   }
 
   get isUnknown(): boolean {

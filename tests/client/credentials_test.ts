@@ -84,3 +84,22 @@ Deno.test("KevaClient does not repeat a doubtful write with the former token", a
   await assert.rejects(keva.put("k", "v"), { effect: "unknown" });
   assert.deepEqual(tokens(), ["old", "new", "new"]);
 });
+
+Deno.test("KevaClient keeps the token of a doubtful write that the program sends again", async () => {
+  const { keva, tokens } = await renewed("reset", forbidden(), refused(), fine(), fine(), fine());
+  const put = () => keva.put("k", "v", { idempotencyKey: "order-17" });
+  await assert.rejects(put(), { effect: "unknown" });
+  await keva.get("k");
+  await put();
+  await keva.put("k", "v");
+  assert.deepEqual(tokens().slice(-3), ["new", "old", "new"]);
+});
+
+Deno.test("KevaClient says why it could not replace a token that is refused", async () => {
+  const { fetch, calls } = fakeCluster(fine(), ...Array.from({ length: 30 }, refused));
+  const credentials = () =>
+    calls.length === 0 ? { token: "old" } : assert.fail("EACCES: web.token");
+  const keva = new KevaClient({ endpoints: ["h"], fetch, credentials, discover: false });
+  await keva.get("k");
+  await assert.rejects(keva.get("k", { timeoutMs: 1_000 }), { status: 401, next: /EACCES/ });
+});

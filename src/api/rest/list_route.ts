@@ -25,6 +25,8 @@ import {
   flag,
   invalidParameter,
   limit,
+  PREFER_HEADER,
+  prefersStrict,
   prefixParameters,
   revision,
   REVISION_ERRORS,
@@ -88,6 +90,7 @@ export const listRoute: Route = defineRoute({
     consistency,
     timeout,
   },
+  headers: PREFER_HEADER,
   responses: success("A page.", { ...json(page), "application/x-ndjson": null }),
   errors: [...READ_ERRORS, ...REVISION_ERRORS],
   async run({ request, service, caller, query, options }) {
@@ -105,7 +108,12 @@ export const listRoute: Route = defineRoute({
     }
     const lines = new Accept(request.header("accept")).prefers(NDJSON_NAMES, JSON_TYPE);
     const list = { prefix, delimiter, start, end, after, reverse, limit, values };
-    const answer = await service.list(caller, list, { ...options, consistency, revision });
+    const answer = await service.list(caller, list, {
+      ...options,
+      consistency,
+      revision,
+      isStrict: prefersStrict(request),
+    });
     if (!answer.ok) return answer;
     const detail = { keysOnly, values, versions };
     return ok(

@@ -56,7 +56,7 @@ export class RenewedCredentials {
   }
 
   #renewTls(): void {
-    const { files: { cacert, cert, key } = {}, stored, trust } = this.#target;
+    const { files: { cacert, cert, key = cert } = {}, stored, trust } = this.#target;
     const ports = { ...this.#context.ports, disk: this.#copies };
     const read = (path: string) => readPem({ env: {}, ports }, path);
     const settings = {

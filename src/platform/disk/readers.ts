@@ -9,16 +9,18 @@ const GROUP_READS = 0o040;
 const OTHERS_READ = 0o004;
 const OTHERS_WRITE = 0o002;
 const STICKY = 0o1000;
+const SETGID = 0o2000;
 
 /** See `Disk.admitReaders`. */
 export function admitReaders(path: string, { of, isPublic }: Readers): boolean {
   if (Deno.build.os === "windows") return true;
+  const directoryMode = modeOf(Deno.statSync(dirname(path)));
   // In a directory such as /tmp, a stranger could have made the file in order to get the secret.
-  const isShared = (modeOf(Deno.statSync(dirname(path))) & (OTHERS_WRITE | STICKY)) !== 0;
+  const isShared = (directoryMode & (OTHERS_WRITE | STICKY)) !== 0;
   const created = Deno.statSync(path);
   const former = tryOrUndefined(() => Deno.statSync(of)) ?? created;
-  // A group that every new file gets was not chosen by anybody.
-  const isGroupChosen = !isShared && former.gid !== created.gid;
+  // A group that every new file gets was not chosen by anybody, unless the directory sets it.
+  const isGroupChosen = !isShared && (former.gid !== created.gid || (directoryMode & SETGID) !== 0);
   // Only root may give a file away, and some file systems have neither owners nor modes.
   if (isGroupChosen) tryOrUndefined(() => lchownSync(path, created.uid ?? 0, former.gid ?? 0));
   const { gid } = Deno.statSync(path);

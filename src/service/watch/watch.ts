@@ -10,6 +10,7 @@
 
 import {
   type Clock,
+  err,
   limits,
   type MaybePromise,
   type Moment,
@@ -55,6 +56,8 @@ export type WatchRequest = {
   readonly resumes?: boolean;
   /** Whether to send the existing items at the start (unless `after` is set) and after resets. */
   readonly initial: boolean;
+  /** Whether the watch is refused if the caller may see no key under the prefix. */
+  readonly isStrict?: boolean;
   /** With `stale`, the watch begins without asking other nodes. The default is `linearizable`. */
   readonly consistency?: Consistency;
 };
@@ -89,7 +92,10 @@ export class Watch {
   /** Starts a watch. Fails if the caller may watch nothing, or the policy is still loading. */
   static begin(options: WatchOptions): Result<Watch, ServiceError> {
     const permissions = WatchPermissions.of(options.access, options.caller);
-    return permissions.ok ? ok(new Watch(options, permissions.value)) : permissions;
+    if (!permissions.ok) return permissions;
+    const { isStrict, prefix } = options.request;
+    const refused = isStrict && permissions.value.checkRange(prefixRange(prefix));
+    return refused ? err(refused) : ok(new Watch(options, permissions.value));
   }
 
   private constructor(options: WatchOptions, permissions: WatchPermissions) {

@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { ok } from "../../../src/base/mod.ts";
 import { type Context, run } from "../../../src/cli/mod.ts";
+import { KevaClient } from "../../../src/client/mod.ts";
 import { fakeCluster, withoutMembers } from "../../client/fake_cluster.ts";
 import { until } from "../../support/wait.ts";
 import { keva, world } from "../fake_context.ts";
@@ -111,7 +112,7 @@ Deno.test(
       const profile = `user/profiles/${site.read("user/current").trim()}.pem`;
       await site.issue("shop");
       const pem = `${directory}/shop.pem`;
-      const certified = `-e ${endpoint} --cacert ${directory}/ca.pem --cert ${pem} --key ${pem}`;
+      const certified = `-e ${endpoint} --cacert ${directory}/ca.pem --cert ${pem}`;
       const all = ["", `-w ${directory}`, certified]
         .map((flags) => start(`watch k --initial ${flags}`.trim(), overrides));
       const ui = start("ui --no-open", overrides);
@@ -180,3 +181,30 @@ Deno.test("commands do not wait beyond --wait, or if no cluster is selected", as
     }
   }
 });
+
+Deno.test(
+  "a new token that lacks a prefix does not make it look empty",
+  LENIENT,
+  () =>
+    withSite(async (site) => {
+      const { directory, endpoint, overrides } = site;
+      await admin(site, "token create a --prefix app/ --prefix b/ --out ./token", "put b/1 x");
+      await admin(site, "ca show --out ./own.pem");
+      const [tokenFile, caFile] = [`${directory}/token`, `${directory}/own.pem`];
+      const flags = `-e ${endpoint} --cacert ${caFile} --token-file ${tokenFile}`;
+      const watch = start(`watch b/ --initial ${flags}`, overrides);
+      const client = new KevaClient({ endpoints: [endpoint], tokenFile, caFile, discover: false });
+      const listed = async (prefix: string) =>
+        (await Array.fromAsync(client.list({ prefix }))).length;
+      assert.deepEqual([await listed("b/"), await listed("never-visible/")], [1, 0]);
+      await watch.says("synced");
+
+      await admin(site, "token create b --prefix app/ --prefix new/ --out ./token");
+      await until("the new token", () => client.get("new/").then(() => true, () => false));
+      assert.equal(await listed("b/"), 1);
+      await admin(site, "token revoke a");
+      await assert.rejects(listed("b/"), { code: "forbidden" });
+      assert.equal(await watch.exit, 1);
+      assert.match(watch.stderr(), /does not give b the permission "watch"/);
+    }),
+);

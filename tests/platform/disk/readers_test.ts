@@ -13,6 +13,7 @@ const CASES: [
 ][] = [
   ["keeps its owner", 0o755, [7, 8, 0o600], [7, 8, 0o600], true],
   ["keeps a group that was chosen", 0o755, [0, 8, 0o640], [0, 8, 0o640], true],
+  ["keeps the group of its directory", 0o2750, [0, 0, 0o640], [0, 0, 0o640], true],
   ["is never for everybody", 0o755, [0, 0, 0o644], [0, 0, 0o600], false],
   ["is not given to a stranger in /tmp", 0o1777, [7, 8, 0o640], [0, 0, 0o600], false],
 ];
