@@ -400,11 +400,12 @@ export const limits = {
   openFilesReserved: 256,
   /**
    * Clients that have not finished their TLS handshake, in total and per address, and how long it
-   * may take. More or longer: closed. There may be more while connections are free.
+   * may take. More or longer: closed. There may be more while connections are free. When gRPC for
+   * Python reconnects in the background, it takes one step of its handshake every 5 s.
    */
   halfOpenClientsMax: 512,
   halfOpenClientsPerAddressMax: 256,
-  clientHandshakeTimeoutMs: 5_000,
+  clientHandshakeTimeoutMs: 20_000,
   /** Certificates read from a client's TLS chain, and signatures checked in it. More: ignored. */
   clientChainCertificatesMax: 32,
   clientChainSignaturesMax: 32,

@@ -29,7 +29,7 @@ import {
   type Pair,
 } from "../support/certificates.ts";
 import { Stopwatch } from "../support/processor.ts";
-import { until } from "../support/wait.ts";
+import { pause, until } from "../support/wait.ts";
 import { withLimits } from "../support/with_limits.ts";
 import { networkSuite } from "./network_suite.ts";
 
@@ -356,6 +356,13 @@ doorTest(
     for (const near of all) near.close();
   },
 );
+
+doorTest("anonymous", "waits for a client that is as slow as Python's gRPC", async (door) => {
+  const socket = connect(door.address).on("error", () => {});
+  await pause(6_000);
+  assert.deepEqual(door.refused, []);
+  await door.letsIn(dialByNode(door.address, { over: socket }));
+});
 
 /** The beginning of a handshake message that is never completed. */
 const BEGUN = Uint8Array.of(0x16, 3, 1, 0x40, 0, 1, 0, 0x3f, 0xfc, 3, 3);

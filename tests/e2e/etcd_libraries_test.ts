@@ -15,7 +15,10 @@ clusterTest("python3-etcd3: keys, transactions, watches, leases, a lock and memb
   needs: [PYTHON_ETCD3],
 }, async ({ cluster }) => {
   await cluster.start();
-  const ports = (await cluster.followers()).map(({ userPort }) => String(userPort));
+  const followers = await cluster.followers();
+  const ports = followers.map(({ userPort }) => String(userPort));
+  // This library has one endpoint and repeats no call, so a drained node has to serve it.
+  assert.equal((await cluster.keva(["drain", followers[0]!.name])).code, 0);
   const args = [`${PROGRAMS}/python_etcd3.py`, ...ports];
   assert.equal((await printed("/usr/bin/python3", { args })).trim(), (await cluster.leader()).name);
 });

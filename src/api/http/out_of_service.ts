@@ -5,6 +5,7 @@
  * | client                  | the node still works             | it cannot serve           |
  * | ----------------------- | -------------------------------- | ------------------------- |
  * | gRPC, HTTP API          | an error                         | an error                  |
+ * | gRPC's C core (Python)  | is served                        | an error                  |
  * | JSON gateway (`hangUp`) | no response; a write is served   | no response               |
  * | Deno KV (`never`)       | an error at first, then served   | an error, and it retries  |
  * | an HTTP proxy           | is served                        | no response; a POST waits |
@@ -57,13 +58,18 @@ export function treatmentOf(
   // No other node accepts the operator token of this one.
   const needsThisNode = roles.includes(OPERATOR_ROLE) || cannotMoveOn(arrival, sharedHosts);
   if (departure === null || !needsThisNode) return "refuse";
-  const isRebalancing = arrival.route.movesOn === "never" && outageMs < REBALANCE_MS;
+  const { movesOn, grpcType } = arrival.route;
+  // A connection of gRPC lasts for ever, so a balancer can move it only after a GOAWAY.
+  const isRebalancing = (movesOn === "never" && outageMs < REBALANCE_MS) ||
+    (grpcType === "unary" && isThroughBalancer(arrival, sharedHosts));
   return departure === "drained" && !isRebalancing ? "serve" : "serveAndClose";
 }
 
 /** Whether no refusal would make the client repeat this request on another node. */
 function cannotMoveOn(arrival: Arrival, sharedHosts: readonly string[]): boolean {
-  const { movesOn, permission } = arrival.route;
+  const { movesOn, permission, grpcType } = arrival.route;
+  // The libraries for Python, Ruby and PHP are built on gRPC's C core, and repeat no call.
+  if (grpcType !== undefined) return /\bgrpc-c\//.test(arrival.request.header("user-agent") ?? "");
   // Without a response, a client has to assume that its write may have happened.
   return movesOn === "never" || (movesOn === "hangUp" && permission === "write") ||
     isFromProxy(arrival) || isThroughBalancer(arrival, sharedHosts);
@@ -96,8 +102,7 @@ function isFromProxy({ route, request }: Arrival): boolean {
 }
 
 /** A balancer that passes TCP on shows only in the name that its clients use. */
-function isThroughBalancer({ route, request }: Arrival, sharedHosts: readonly string[]): boolean {
+function isThroughBalancer({ request }: Arrival, sharedHosts: readonly string[]): boolean {
   const host = request.header("host")?.replace(/\.?(:\d*)?$/, "").toLowerCase();
-  return route.grpcType === undefined && isForData(route) &&
-    sharedHosts.some((name) => name.toLowerCase() === host);
+  return sharedHosts.some((name) => name.toLowerCase() === host);
 }

@@ -19,10 +19,16 @@ const OUTAGES = [
 const MOVES_ON = "refuse refuse refuse refuse";
 const STAYS = "serve serve serveAndClose refuse";
 const BALANCED = { host: "Keva.Example.:3801" };
+const PYTHON = { "user-agent": "grpc-python/1.51.1 grpc-c/29.0.0 (linux; chttp2)" };
 
 const CASES: [string, Client, string][] = [
   ["the HTTP API", {}, MOVES_ON],
   ["gRPC behind a balancer", { route: { grpcType: "unary" }, headers: BALANCED }, MOVES_ON],
+  ["Python's gRPC", { route: { grpcType: "unary" }, headers: PYTHON }, STAYS],
+  ["Python's gRPC behind a balancer", {
+    route: { grpcType: "unary" },
+    headers: { ...PYTHON, ...BALANCED },
+  }, "serveAndClose serveAndClose serveAndClose refuse"],
   ["a read through the gateway", { route: { movesOn: "hangUp" } }, MOVES_ON],
   ["a write through the gateway", { route: { movesOn: "hangUp", permission: "write" } }, STAYS],
   ["an HTTP proxy", { headers: { via: "1.1 proxy" } }, STAYS],

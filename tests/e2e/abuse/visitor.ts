@@ -219,7 +219,9 @@ while (performance.now() < endsAt) {
   if (open >= OPEN_MAX) continue;
   const script = pick(pick(shares));
   const [last, ending] = [random.below(script.stages.length), pick(Object.keys(ENDINGS))];
-  const isShort = (script.stages[last]?.deadlineMs as number) <= limits.clientHandshakeTimeoutMs;
+  const deadlineMs = script.stages[last]?.deadlineMs as number;
+  const isShort = deadlineMs < limits.headerTimeoutMs ||
+    deadlineMs === limits.clientHandshakeTimeoutMs;
   const count = isShort && ending.includes("deadline") ? AT_DEADLINE.connections : 1;
   for (let i = 0; i < count; i++) start(visit(script, last, ending));
 }
