@@ -74,6 +74,14 @@ export const ETCD_MUTANTS: readonly Mutant[] = [
     expects: /events up to .* of the model/,
   },
   {
+    name: "etcd-quiet-span-hides-changes",
+    story: "A resumed watch skips to the end of a quiet span, although it is before its start.",
+    ...of("service/watch/quiet_spans.ts", ({ limits }) => limits.historyBytes <= 50_000),
+    find: "span.id === digest && span.after <= revision",
+    replace: "span.id === digest",
+    expects: /a watch at \d+ gets/,
+  },
+  {
     name: "etcd-revision-differs-after-crash",
     story: "After a restart, a node takes its snapshot for the state of all earlier revisions.",
     // Other clients would notice it first.
