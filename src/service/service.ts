@@ -55,7 +55,7 @@ import { KeyWatch } from "./watch/key_watch.ts";
 import { LeaseService } from "./kv/leases.ts";
 import { LockService } from "./locks/lock_service.ts";
 import { linearize } from "./linearize.ts";
-import { overlaps, prefixRange } from "./key_ranges.ts";
+import { overlaps } from "./key_ranges.ts";
 import {
   findPage,
   type FolderListRequest,
@@ -407,12 +407,6 @@ export class Service {
       : this.turnsOf(caller).beginLongRead());
     const readable = this.#access.readable(caller, "read");
     if (!readable.ok) return readable;
-    if (options.isStrict) {
-      const range = prefixRange(request.prefix, request.start, request.end);
-      const isHidden = !overlaps(range, readable.value.ranges());
-      const refused = isHidden && this.#access.checkRange(caller, "read", range);
-      if (refused) return err(refused);
-    }
     const [{ state }, turns] = [this.#replica, this.turnsOf(caller)];
     const revision = past.value ?? state.applied;
     const reader = past.value === undefined

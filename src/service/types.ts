@@ -19,8 +19,6 @@ export type ReadOptions = RequestOptions & { readonly consistency: Consistency }
 export type RevisionReadOptions = ReadOptions & {
   /** Reads the state of this moment instead of the newest one, if the node's history still has it. */
   readonly revision?: Moment | undefined;
-  /** Whether a list is refused, instead of empty, if the caller may see no key of its range. */
-  readonly isStrict?: boolean;
 };
 
 /** Conditions on the existing item; all must hold. */

@@ -25,8 +25,6 @@ import {
   flag,
   invalidParameter,
   limit,
-  PREFER_HEADER,
-  prefersStrict,
   prefixParameters,
   revision,
   REVISION_ERRORS,
@@ -90,7 +88,6 @@ export const listRoute: Route = defineRoute({
     consistency,
     timeout,
   },
-  headers: PREFER_HEADER,
   responses: success("A page.", { ...json(page), "application/x-ndjson": null }),
   errors: [...READ_ERRORS, ...REVISION_ERRORS],
   async run({ request, service, caller, query, options }) {
@@ -108,12 +105,7 @@ export const listRoute: Route = defineRoute({
     }
     const lines = new Accept(request.header("accept")).prefers(NDJSON_NAMES, JSON_TYPE);
     const list = { prefix, delimiter, start, end, after, reverse, limit, values };
-    const answer = await service.list(caller, list, {
-      ...options,
-      consistency,
-      revision,
-      isStrict: prefersStrict(request),
-    });
+    const answer = await service.list(caller, list, { ...options, consistency, revision });
     if (!answer.ok) return answer;
     const detail = { keysOnly, values, versions };
     return ok(

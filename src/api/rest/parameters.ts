@@ -13,7 +13,6 @@ import {
 import type { Consistency, RequestOptions, Service } from "../../service/mod.ts";
 import type { HeaderParameters, Parsed, QueryParameter } from "../http/define_route.ts";
 import { type HttpError, refusal } from "../http/errors.ts";
-import type { Request } from "../http/request.ts";
 import { type ParameterDoc, textParameter } from "../http/route.ts";
 import { type Parameters, quoteForErrorMessage } from "../http/target.ts";
 
@@ -224,15 +223,4 @@ export function disallowedValueError(
 
 export function invalidParameter(detail: string): Result<never, HttpError> {
   return err(refusal("parameterInvalid", detail));
-}
-
-export const PREFER_HEADER = {
-  "Prefer": textParameter(
-    "With handling=strict (RFC 7240), the answer is 403 if the caller may see no key of the range.",
-    "handling=strict",
-  ),
-};
-
-export function prefersStrict(request: Request): boolean {
-  return /\bhandling\s*=\s*"?strict\b/i.test(request.header("prefer") ?? "");
 }

@@ -34,8 +34,6 @@ import {
   moment,
   optional,
   parseMomentParameter,
-  PREFER_HEADER,
-  prefersStrict,
   prefixParameters,
   REVISION_ERRORS,
 } from "./parameters.ts";
@@ -64,7 +62,6 @@ export const watchRoute: Route = defineRoute({
   },
   headers: {
     "Last-Event-ID": textParameter("The id of the last event that was seen: go on behind it.", "1"),
-    ...PREFER_HEADER,
   },
   responses: success("Events, without an end.", { "text/event-stream": null }),
   errors: [...READ_ERRORS, ...REVISION_ERRORS, "keyTooLong"],
@@ -75,14 +72,7 @@ export const watchRoute: Route = defineRoute({
       : mapOk(resumed(lastEventId), (after) => ({ after }));
     if (!start.ok) return start;
     const resumes = lastEventId !== null;
-    const watch = {
-      prefix,
-      initial,
-      ...start.value,
-      resumes,
-      consistency,
-      isStrict: prefersStrict(request),
-    };
+    const watch = { prefix, initial, ...start.value, resumes, consistency };
     // A client that loses its connection during the initial items must get them again. Without an
     // event id it would resume at `from` and skip them, so they are preceded by the id 0.
     const idBeforeItems = from === undefined ? "" : "0";

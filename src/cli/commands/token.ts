@@ -230,7 +230,8 @@ function revokeCommand(context: Context) {
       const command = `keva lease revoke --owner ${shellWord(revoked.name)}`;
       printNotice(
         context,
-        `its leases (${revoked.leases}) stay until they expire; "${command}" ends them`,
+        `its leases (${revoked.leases}) stay until they expire, and a token that replaces it may ` +
+          `still renew them; if it was stolen, "${command}" ends them`,
       );
     });
 }

@@ -10,7 +10,6 @@
 
 import {
   type Clock,
-  err,
   limits,
   type MaybePromise,
   type Moment,
@@ -56,8 +55,6 @@ export type WatchRequest = {
   readonly resumes?: boolean;
   /** Whether to send the existing items at the start (unless `after` is set) and after resets. */
   readonly initial: boolean;
-  /** Whether the watch is refused if the caller may see no key under the prefix. */
-  readonly isStrict?: boolean;
   /** With `stale`, the watch begins without asking other nodes. The default is `linearizable`. */
   readonly consistency?: Consistency;
 };
@@ -92,10 +89,7 @@ export class Watch {
   /** Starts a watch. Fails if the caller may watch nothing, or the policy is still loading. */
   static begin(options: WatchOptions): Result<Watch, ServiceError> {
     const permissions = WatchPermissions.of(options.access, options.caller);
-    if (!permissions.ok) return permissions;
-    const { isStrict, prefix } = options.request;
-    const refused = isStrict && permissions.value.checkRange(prefixRange(prefix));
-    return refused ? err(refused) : ok(new Watch(options, permissions.value));
+    return permissions.ok ? ok(new Watch(options, permissions.value)) : permissions;
   }
 
   private constructor(options: WatchOptions, permissions: WatchPermissions) {
