@@ -5,6 +5,7 @@ import { openBackup } from "./backup.ts";
 import { type CredentialFiles, credentialsInFiles } from "./credential_files.ts";
 import { type CredentialSource, CredentialStore } from "./credentials.ts";
 import { pause } from "./deadline.ts";
+import { TokenReplacement } from "./token_replacement.ts";
 import { Discovery } from "./discovery.ts";
 import { requestDrain } from "./drain.ts";
 import { parseEndpoint, urlOf } from "./endpoint.ts";
@@ -116,8 +117,8 @@ export type KevaClientOptions = CredentialFiles & {
    * a node has refused them. If it throws, the last ones stay in use.
    */
   readonly credentials?: CredentialSource;
-  /** Called once per new token that lacks a permission, for which a former token is used. */
-  readonly onFormerToken?: () => void;
+  /** Called once for a new token that lacks a permission of its predecessor. */
+  readonly onNarrowerToken?: () => void;
   /**
    * Whether to find and follow the other members. If false, the client uses only `endpoints`,
    * beginning with the one that answered last. Default: true.
@@ -157,8 +158,12 @@ export class KevaClient {
     const [first, ...others] = endpoints;
     if (first === undefined) throw badEndpoint("no endpoint was given");
     const nodes = new EndpointSelector([first, ...others]);
-    this.#transport = new Transport(nodes, credentialStoreFor(options));
-    if (options.discover !== false) this.#discovery = new Discovery(this.#transport, nodes);
+    const credentials = credentialStoreFor(options);
+    this.#transport = new Transport(nodes, credentials);
+    const replacement = new TokenReplacement(credentials, options.onNarrowerToken);
+    if (options.discover !== false) {
+      this.#discovery = new Discovery(this.#transport, { nodes, replacement });
+    }
     this.#timeoutMs = options.timeoutMs ?? TIMEOUT_MS;
   }
 
@@ -822,7 +827,6 @@ function credentialStoreFor(options: KevaClientOptions): CredentialStore {
   return new CredentialStore(
     { token, fetch: options.fetch ?? fetch },
     source,
-    options.onFormerToken,
   );
 }
 

@@ -2,8 +2,8 @@
  * The token and the TLS settings of a client, which may be renewed while it runs.
  *
  * A file can be read while it is half written, and only a node can tell that. So the credentials
- * that a node accepted last stay in reserve until it accepts the new ones. A new token may also
- * lack some of its rules yet, which no success rules out. So former tokens stay until revoked.
+ * that a node accepted last stay in reserve until it accepts the new ones. A token that works is given
+ * up only by `useNewestToken`, because its successor may lack some of its rules yet.
  */
 
 import { unlessAborted } from "../base/mod.ts";
@@ -22,30 +22,19 @@ export type CredentialSource = () => Credentials | Promise<Credentials>;
 
 /** A request makes the client ask its source again if the last answer is older than this. */
 const AGE_MS_MAX = 1_000;
-/** Each token that is kept costs a forbidden request one more attempt. */
-const TOKENS_MAX = 4;
 
 export class CredentialStore {
   readonly #fixed: Credentials;
   readonly #source: CredentialSource | undefined;
   #latest: Credentials | undefined;
   #accepted: Credentials | undefined;
-  /** The tokens that nodes have accepted, the last used first. */
-  #tokens: string[] = [];
-  #firstToken: string | undefined;
-  readonly #onFormerToken: (() => void) | undefined;
-  #reportedToken: string | undefined;
+  #newestToken: string | undefined;
   #reading: Promise<void> | undefined;
   #readAtMs = -Infinity;
   #failure: unknown;
 
   /** `fixed` has what `source` leaves out. */
-  constructor(
-    fixed: Credentials,
-    source: CredentialSource | undefined,
-    onFormerToken?: () => void,
-  ) {
-    this.#onFormerToken = onFormerToken;
+  constructor(fixed: Credentials, source: CredentialSource | undefined) {
     this.#fixed = fixed;
     this.#source = source;
     if (source === undefined) this.#latest = fixed;
@@ -72,12 +61,23 @@ export class CredentialStore {
 
   markAccepted(credentials: Credentials): void {
     if (credentials === this.#latest || this.#accepted === undefined) this.#accepted = credentials;
-    this.#firstToken ??= credentials.token;
-    this.#keepToken(credentials);
   }
 
-  isReplacement({ token }: Credentials): boolean {
-    return token !== (this.#firstToken ?? token);
+  /** The token that requests are sent with. */
+  get token(): string | undefined {
+    return this.#latest?.token;
+  }
+
+  /** The token that the source gave last. */
+  get newestToken(): string | undefined {
+    return this.#newestToken;
+  }
+
+  useNewestToken(): void {
+    const token = this.#newestToken;
+    if (this.#source !== undefined && token !== this.token) {
+      this.#latest = { ...this.#latest, token };
+    }
   }
 
   /** Adds to the refusal of outdated credentials why there are no newer ones. */
@@ -87,31 +87,6 @@ export class CredentialStore {
     const { code, effect, status, message } = refusal;
     const next = `Make the new credentials readable: ${cause.message}`;
     return new KevaError({ code, effect, status, message, next, cause });
-  }
-
-  /** The TLS settings stay the same, so that a CA that was removed is not trusted again. */
-  withFormerTokens(current: Credentials): Credentials[] {
-    return this.#tokens.filter((one) => one !== current.token).map((token) => ({
-      ...current,
-      token,
-    }));
-  }
-
-  /** Records that a former token was allowed what the new one was not. */
-  markNeeded(former: Credentials): void {
-    this.#keepToken(former);
-    if (this.#reportedToken === this.#latest?.token) return;
-    this.#reportedToken = this.#latest?.token;
-    this.#onFormerToken?.();
-  }
-
-  forgetToken({ token }: Credentials): void {
-    this.#tokens = this.#tokens.filter((one) => one !== token);
-  }
-
-  #keepToken({ token }: Credentials): void {
-    if (token === undefined || token === this.#tokens[0]) return;
-    this.#tokens = [...new Set([token, ...this.#tokens])].slice(0, TOKENS_MAX);
   }
 
   /** Asks the source now. Throws only if it has never given any credentials. */
@@ -137,10 +112,11 @@ export class CredentialStore {
     if (this.#source === undefined) return;
     try {
       const read = await this.#source();
-      const { token = this.#fixed.token, fetch = this.#fixed.fetch, subject } = read;
-      validateHeaderValues(authorizationOf({ token }));
-      this.#failure = undefined;
+      const { token: newest = this.#fixed.token, fetch = this.#fixed.fetch, subject } = read;
+      validateHeaderValues(authorizationOf({ token: newest }));
+      [this.#newestToken, this.#failure] = [newest, undefined];
       const last = this.#latest;
+      const token = last?.token === this.#accepted?.token ? last?.token ?? newest : newest;
       if (last !== undefined && token === last.token && fetch === last.fetch) return;
       this.#latest = { token, fetch, subject };
     } catch (error) {

@@ -10,6 +10,7 @@ import { isLoopback, isWildcard, leaderAmong, servesClients } from "../base/mod.
 import { type Endpoint, endpointText, parseEndpoint } from "./endpoint.ts";
 import { KevaError } from "./error.ts";
 import type { DiscoveredMember, EndpointSelector } from "./node_order.ts";
+import type { TokenReplacement } from "./token_replacement.ts";
 import type { Transport } from "./transport.ts";
 import type { ClusterStatus, EndpointList } from "./types.ts";
 
@@ -25,6 +26,7 @@ const PROBE_TIMEOUT_MS = 1_000;
 export class Discovery {
   readonly #transport: Transport;
   readonly #nodes: EndpointSelector;
+  readonly #replacement: TokenReplacement;
   readonly #ending = new AbortController();
   #running: Promise<void> | null = null;
   #timer: AbortSignal | undefined;
@@ -36,7 +38,11 @@ export class Discovery {
   /** Whether the cluster is on this machine, so that its loopback addresses are valid here. */
   #isLocal = false;
 
-  constructor(transport: Transport, nodes: EndpointSelector) {
+  constructor(
+    transport: Transport,
+    { nodes, replacement }: { nodes: EndpointSelector; replacement: TokenReplacement },
+  ) {
+    this.#replacement = replacement;
     this.#transport = transport;
     this.#nodes = nodes;
     transport.onNodeFailed = () => this.begin();
@@ -64,7 +70,8 @@ export class Discovery {
   #start(): void {
     if (this.#running !== null || this.#ending.signal.aborted) return;
     this.#begunAtMs = performance.now();
-    this.#running = Promise.allSettled([this.#discover(), this.#checkStreams()]).then(() => {
+    const jobs = [this.#discover().then(() => this.#reviewToken()), this.#checkStreams()];
+    this.#running = Promise.allSettled(jobs).then(() => {
       this.#running = null;
       if (this.#ending.signal.aborted) return;
       this.#timer = Discovery.#startLater(new WeakRef(this));
@@ -163,6 +170,13 @@ export class Discovery {
       this.#nodes.failed(endpoint);
       for (const stream of streams) if (endpointText(stream.endpoint) === text) stream.move();
     }));
+  }
+
+  #reviewToken(): Promise<void> {
+    const call = { method: "GET", timeoutMs: TIMEOUT_MS, signal: this.#ending.signal } as const;
+    return this.#replacement.review((request) =>
+      this.#transport.sendTo(this.#nodes.order("read")[0] as Endpoint, { ...call, ...request })
+    );
   }
 
   async #failureOf(at: Endpoint, target: string, timeoutMs: number): Promise<KevaError | null> {

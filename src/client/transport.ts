@@ -50,6 +50,8 @@ export type Request = {
   readonly asOf?: AsOfRevisionHeader;
   /** True if nodes answer without looking at the token. Only given endpoints get it then. */
   readonly isPublic?: boolean;
+  /** Is sent in place of the token in use. */
+  readonly token?: string;
   /** True for a search for the members, which does not decide where other requests go. */
   readonly isDiscovery?: boolean;
   readonly headers?: Readonly<Record<string, string>>;
@@ -132,9 +134,7 @@ export class Transport {
     const [key, doubts] = [request.idempotencyKey, this.#doubtfulWrites];
     const effects = new EffectTracker(request, key ? doubts.get(key) : undefined);
     try {
-      const answer = await this.#rounds({ request, receive: wholeAnswer, effects }, deadline);
-      if (key) doubts.delete(key);
-      return answer;
+      return await this.#rounds({ request, receive: wholeAnswer, effects }, deadline);
     } catch (error) {
       // The program may send this write again after its token was replaced.
       if (key && effects.doubtful && this.#credentials.expectsRenewal) {
@@ -278,6 +278,10 @@ export class Transport {
   ): Promise<T | KevaError> {
     const [{ request, effects }, store] = [call, this.#credentials];
     if (!store.isLoaded) await store.reload(deadline.signal);
+    if (request.token !== undefined) {
+      const credentials = { ...store.candidates()[0], token: request.token };
+      return await this.#attempt(endpoint, { ...call, credentials }, deadline);
+    }
     const tried: Credentials[] = [];
     const untried = () => effects.usable(store.candidates()).find((one) => !tried.includes(one));
     for (let credentials = untried() as Credentials;;) {
@@ -287,38 +291,14 @@ export class Transport {
         return answer;
       }
       effects.note(answer, credentials);
-      if (answer.status === 403) {
-        return await this.#tryFormerTokens(endpoint, { ...call, credentials }, deadline) ?? answer;
-      }
       if (!mayBeRefusal(answer, credentials)) return answer;
       if (tried.push(credentials) === 1) await store.reload(deadline.signal);
+      if (answer.status === 401 && !answer.isTemporary) store.useNewestToken();
       const next = untried();
       const isHarmless = answer.effect === "none" || mayRepeat(request);
       if (next === undefined || !isHarmless || deadline.signal.aborted) return answer;
       credentials = next;
     }
-  }
-
-  /** Repeats a forbidden request with the tokens that worked before. Null if none may do it. */
-  async #tryFormerTokens<T>(
-    endpoint: Endpoint,
-    forbidden: Call<T> & { readonly credentials: Credentials },
-    deadline: Deadline,
-  ): Promise<T | KevaError | null> {
-    const [{ request, effects }, store] = [forbidden, this.#credentials];
-    if (request.isDiscovery || !effects.mayChangeCaller) return null;
-    for (const credentials of store.withFormerTokens(forbidden.credentials)) {
-      const answer = await this.#attempt(endpoint, { ...forbidden, credentials }, deadline);
-      if (answer instanceof KevaError) {
-        effects.note(answer, credentials);
-        if (answer.isTemporary || answer.effect === "unknown") return answer;
-        if (answer.status === 401) store.forgetToken(credentials);
-        if (answer.status === 401 || answer.status === 403) continue;
-      }
-      store.markNeeded(credentials);
-      return answer;
-    }
-    return null;
   }
 
   async #attempt<T>(
@@ -333,10 +313,6 @@ export class Transport {
     // A discovered address may expect TLS although the given endpoint, a proxy, does not.
     const isProbe = request.isPublic && !this.cluster.isGiven(url);
     const headers = fieldsOf(request, isProbe ? {} : credentials);
-    // Lists and watches would silently leave out a prefix that the new token lacks.
-    if (!isWrite && this.#credentials.isReplacement(credentials)) {
-      headers["prefer"] = "handling=strict";
-    }
     validateHeaderValues(headers);
     const isKept = mayHaveOpenConnection(call, endpoint);
     try {
@@ -406,13 +382,9 @@ class EffectTracker {
   }
 
   /** Each caller has its own idempotency keys, so as another one, a write could happen twice. */
-  get mayChangeCaller(): boolean {
-    return !this.isUnknown || this.#request.isRepeatable === true;
-  }
-
   usable(candidates: Credentials[]): Credentials[] {
     const doubtful = this.#doubtful;
-    if (doubtful === undefined || this.mayChangeCaller) return candidates;
+    if (doubtful === undefined || this.#request.isRepeatable) return candidates;
     return [...candidates.filter((one) => isSameCaller(one, doubtful)), doubtful];
   }
 
@@ -428,7 +400,8 @@ class EffectTracker {
     const next = isRepeatable
       ? "It may have happened, and is safe to repeat."
       : idempotencyKey
-      ? `It may have happened. Send it again with the idempotency key ${idempotencyKey}, so that it happens only once.`
+      ? `It may have happened. Send it again with the idempotency key ${idempotencyKey}, so that it happens only once.` +
+        (status === 401 ? " With another token that does not hold, so check first." : "")
       : "It may have happened; check that before you repeat it.";
     return new KevaError({ code, effect: "unknown", message, next, status, cause });
   }

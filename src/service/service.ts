@@ -142,7 +142,7 @@ type AuthServices = {
  */
 const LEADER_WAIT_MS = 250;
 const LEADER_POLL_MS = 20;
-const JOINED_POLL_MS = 100;
+const WAIT_POLL_MS = 100;
 const CUT_OFF = refusal("noLeader", "This node reaches no leader; use another one.");
 
 export class Service {
@@ -241,10 +241,10 @@ export class Service {
     return this.#clock.now() - this.#outageChangedAt;
   }
 
-  /** Waits until this node has joined its cluster, for at most `timeoutMs`. */
-  async untilJoined(timeoutMs: number): Promise<void> {
-    const polling = { pollMs: JOINED_POLL_MS, deadlineAt: this.#clock.now() + timeoutMs };
-    await pollUntil(this.#clock, () => this.#replica.outage?.code !== "joining", polling);
+  /** Waits until `holds` returns true, for at most `timeoutMs`. */
+  async waitFor(holds: () => boolean, timeoutMs: number): Promise<void> {
+    const polling = { pollMs: WAIT_POLL_MS, deadlineAt: this.#clock.now() + timeoutMs };
+    await pollUntil(this.#clock, holds, polling);
   }
 
   get #inability(): ServiceError | null {

@@ -104,3 +104,11 @@ export type PolicyVerdict = {
   readonly by: PolicyRule | null;
   readonly inForce: boolean;
 };
+
+/** The keys that a caller may use, as sorted ranges in hex. A range does not include its end. */
+export type OwnPermissions = Readonly<
+  Record<
+    "read" | "write" | "watch",
+    readonly { readonly start: string; readonly end: string | null }[]
+  >
+>;

@@ -12,18 +12,15 @@ const refused = () => problem(401, { code: "unauthenticated", effect: "none" });
 async function renewed(...steps: Step[]) {
   const { fetch, calls } = fakeCluster(fine(), ...steps);
   const credentials = () => ({ token: calls.length < 2 ? "old" : "new" });
-  const warnings: number[] = [];
-  const onFormerToken = () => warnings.push(calls.length);
   const keva = new KevaClient({
     endpoints: ["h"],
     fetch,
     credentials,
-    onFormerToken,
     discover: false,
   });
   await keva.get("k");
   const tokens = () => calls.slice(1).map(({ headers }) => headers.get("authorization")?.slice(7));
-  return { keva, tokens, warnings };
+  return { keva, tokens };
 }
 
 Deno.test("KevaClient repeats a refused write with the new token", async () => {
@@ -67,32 +64,23 @@ Deno.test("KevaClient.ready() waits for a node that lags, but not for a wrong to
 
 const forbidden = () => problem(403, { code: "forbidden", effect: "none" });
 
-Deno.test("KevaClient uses the former token for what the new one may not do", async () => {
-  const { keva, tokens, warnings } = await renewed(
-    ...[refused(), fine(), forbidden(), fine(), fine(), forbidden(), fine()],
-    ...[forbidden(), refused(), forbidden()],
-  );
-  for (let i = 0; i < 4; i++) await keva.put("k", "v");
-  assert.deepEqual(tokens(), ["old", "new", "new", "old", "new", "new", "old"]);
-  assert.equal(warnings.length, 1);
-  for (let i = 0; i < 2; i++) await assert.rejects(keva.get("k"), { code: "forbidden" });
-  assert.deepEqual(tokens().slice(7), ["new", "old", "new"]);
-});
-
-Deno.test("KevaClient does not repeat a doubtful write with the former token", async () => {
-  const { keva, tokens } = await renewed(refused(), "reset", forbidden());
-  await assert.rejects(keva.put("k", "v"), { effect: "unknown" });
-  assert.deepEqual(tokens(), ["old", "new", "new"]);
-});
-
 Deno.test("KevaClient keeps the token of a doubtful write that the program sends again", async () => {
-  const { keva, tokens } = await renewed("reset", forbidden(), refused(), fine(), fine(), fine());
+  const { keva, tokens } = await renewed(
+    "reset",
+    forbidden(),
+    refused(),
+    fine(),
+    fine(),
+    fine(),
+    fine(),
+  );
   const put = () => keva.put("k", "v", { idempotencyKey: "order-17" });
   await assert.rejects(put(), { effect: "unknown" });
   await keva.get("k");
   await put();
+  await put();
   await keva.put("k", "v");
-  assert.deepEqual(tokens().slice(-3), ["new", "old", "new"]);
+  assert.deepEqual(tokens().slice(-4), ["new", "old", "old", "new"]);
 });
 
 Deno.test("KevaClient says why it could not replace a token that is refused", async () => {

@@ -29,7 +29,7 @@ export function fakeCluster(...steps: Step[]): FakeCluster {
 /** For long-running commands, whose search for the members would use up the prepared responses. */
 export function withoutMembers({ fetch: send, calls }: FakeCluster): FakeCluster {
   const fake: typeof fetch = (input, init) =>
-    /\/(members\/endpoints|cluster\/status|readyz)$/.test(String(input))
+    /\/(members\/endpoints|cluster\/status|policy\/own|readyz)$/.test(String(input))
       ? Promise.resolve(problem(404, { code: "routeUnknown" }))
       : send(input, init);
   return { fetch: fake, calls };

@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { ROOT } from "../../tools/paths.ts";
 import { PYTHON_ETCD3 } from "../support/needs.ts";
+import { until } from "../support/wait.ts";
 import { clusterTest, PATIENT } from "./support/cluster.ts";
 import { textOf } from "./support/kv.ts";
 import { forNode } from "./support/node_program.ts";
@@ -21,6 +22,28 @@ clusterTest("python3-etcd3: keys, transactions, watches, leases, a lock and memb
   assert.equal((await cluster.keva(["drain", followers[0]!.name])).code, 0);
   const args = [`${PROGRAMS}/python_etcd3.py`, ...ports];
   assert.equal((await printed("/usr/bin/python3", { args })).trim(), (await cluster.leader()).name);
+});
+
+clusterTest("python3-etcd3: renewals that are under way outlast a drain", {
+  ...PATIENT,
+  needs: [PYTHON_ETCD3],
+}, async ({ cluster }) => {
+  await cluster.start();
+  const { name, userPort } = (await cluster.followers())[0]!;
+  const program = `import etcd3
+client = etcd3.client("127.0.0.1", ${userPort})
+lease = client.lease(600)
+client.put("renewing", "yes")
+while client.get("renewing")[0]:
+    for _ in range(50): assert lease.refresh()[0].TTL > 0`;
+  const drainRepeatedly = async () => {
+    await until("the program", async () => (await cluster.keva(["get", "renewing"])).code === 0);
+    for (const flags of [[], ["--undo"], [], ["--undo"], []]) {
+      assert.equal((await cluster.keva(["drain", name, ...flags])).code, 0);
+    }
+    await cluster.keva(["delete", "renewing"]);
+  };
+  await Promise.all([printed("/usr/bin/python3", { args: ["-c", program] }), drainRepeatedly()]);
 });
 
 clusterTest("npm's etcd3: keys, watches, leases, locks, transactions and an election", {

@@ -290,7 +290,7 @@ const UNCHECKED = [
     "isOut",
     "departure",
     "outageMs",
-    "untilJoined",
+    "waitFor",
     "outages",
     "level",
     "readRanges",
@@ -301,6 +301,7 @@ const UNCHECKED = [
   ...["reachesLeader", "awaitLeader", "isVoter", "compacted", "outage"],
   ...["passwords.verifierOf", "passwords.matches", "passwords.logIn"],
   "users.status", // every caller may know whether it needs credentials
+  "policies.own", // and what it may do
   "auth",
   "logins.redeem", // the secret of an invitation stands for a permission
 ];

@@ -4,6 +4,7 @@ import { err, limits, ok, type Result } from "../../base/mod.ts";
 import { accountOf, type RequestOptions, type ServiceError } from "../../service/mod.ts";
 import type { GrpcCallContext, StreamHandler, UnaryHandler } from "../grpc/method.ts";
 import { isFromGoClient } from "../http/go_client.ts";
+import { isFromGrpcCore } from "../http/out_of_service.ts";
 import { errors } from "./errors.ts";
 import { runIfLeaderReachable } from "./failover.ts";
 import type * as messages from "./messages.ts";
@@ -14,6 +15,7 @@ const SECONDS_MIN = 2;
 const MISSING = -1;
 /** The shortest timeout for a lease renewal, because a busy cluster may need this long. */
 const RENEWAL_MS_MIN = 1_000;
+const RENEWAL_GRACE_MS = 2_000;
 
 export const grant: UnaryHandler<typeof messages.GRANT_REQUEST, typeof messages.LEASE_RESPONSE> =
   async (
@@ -46,9 +48,16 @@ export const keepAlive: StreamHandler<typeof messages.LEASE_ID, typeof messages.
 ) => {
   const isGo = isFromGoClient(request);
   let options: RequestOptions = {};
+  let isFinished = false;
   return ok({
+    // python3-etcd3 opens a stream for each renewal, and raises an exception if that is cut short.
+    grace: () =>
+      !isFinished && service.departure !== null && isFromGrpcCore(request)
+        ? service.waitFor(() => isFinished, RENEWAL_GRACE_MS)
+        : null,
     async next() {
       const requests = await input.next();
+      isFinished = !requests.ok || requests.value === null;
       if (!requests.ok || requests.value === null) return requests;
       const ids = requests.value.map(({ ID }) => ID);
       const renew = () =>

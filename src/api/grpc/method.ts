@@ -43,6 +43,8 @@ export interface MessageStream<T> {
    * If true, `next` is still called after `end`, and returns the final messages soon.
    */
   readonly hasLastMessages?: boolean;
+  /** Is asked before the call is ended. Until a promise resolves, it may finish by itself. */
+  grace?(): Promise<void> | null;
   /** The memory for the last messages and for later ones. By default it is the length of the last. */
   heldBytes?(): number;
 }
@@ -207,10 +209,15 @@ function streamOf<Out extends Schema>(
     })();
     return await next();
   };
-  const end = (): void => {
+  const endNow = (): void => {
     error ??= STREAM_STOPPED;
     if (!messages.hasLastMessages) interrupt();
     messages.end?.();
+  };
+  const end = (): void => {
+    const grace = messages.grace?.();
+    if (grace) void grace.then(endNow);
+    else endNow();
   };
   const trailers = () => error === null ? SUCCESS : statusFields(error, translate);
   const stream = { next, end, heldBytes: () => messages.heldBytes?.() ?? longBytes };

@@ -61,18 +61,22 @@ export function treatmentOf(
   const { movesOn, grpcType } = arrival.route;
   // A connection of gRPC lasts for ever, so a balancer can move it only after a GOAWAY.
   const isRebalancing = (movesOn === "never" && outageMs < REBALANCE_MS) ||
-    (grpcType === "unary" && isThroughBalancer(arrival, sharedHosts));
+    (grpcType !== undefined && isThroughBalancer(arrival, sharedHosts));
   return departure === "drained" && !isRebalancing ? "serve" : "serveAndClose";
 }
 
 /** Whether no refusal would make the client repeat this request on another node. */
 function cannotMoveOn(arrival: Arrival, sharedHosts: readonly string[]): boolean {
   const { movesOn, permission, grpcType } = arrival.route;
-  // The libraries for Python, Ruby and PHP are built on gRPC's C core, and repeat no call.
-  if (grpcType !== undefined) return /\bgrpc-c\//.test(arrival.request.header("user-agent") ?? "");
+  if (grpcType !== undefined) return isFromGrpcCore(arrival.request);
   // Without a response, a client has to assume that its write may have happened.
   return movesOn === "never" || (movesOn === "hangUp" && permission === "write") ||
     isFromProxy(arrival) || isThroughBalancer(arrival, sharedHosts);
+}
+
+/** The libraries for Python, Ruby and PHP are built on gRPC's C core, and repeat no call. */
+export function isFromGrpcCore(request: Request): boolean {
+  return /\bgrpc-c\//.test(request.header("user-agent") ?? "");
 }
 
 /** Whether the request fails for good unless this node serves it. */

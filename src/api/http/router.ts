@@ -111,7 +111,9 @@ export class Router {
   }
 
   delay(request: Request): Promise<void> | null {
-    return this.#waitsForJoin(request) ? this.#options.service.untilJoined(PROXY_WAIT_MS) : null;
+    if (!this.#waitsForJoin(request)) return null;
+    const { service } = this.#options;
+    return service.waitFor(() => service.outage?.code !== "joining", PROXY_WAIT_MS);
   }
 
   /** The response to a request that is refused before its body is read, or null. */

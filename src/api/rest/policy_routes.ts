@@ -21,6 +21,7 @@ const questionSchema = z.lazy(() => {
 });
 
 const sourcedRule = () => z.strictObject({ rule: z.string(), source: z.string() });
+const ranges = () => z.array(z.strictObject({ start: z.string(), end: z.string().nullable() }));
 const changeAnswer = () =>
   z.strictObject({ rule: z.string(), revision: z.int().min(0), pending: z.array(z.string()) });
 
@@ -44,6 +45,20 @@ export const policyRoutes: readonly Route[] = [
     },
     errors: READ_ERRORS,
     run: ({ service, caller }) => service.auth.policies.list(caller),
+  }),
+  jsonRoute({
+    method: "GET",
+    path: "/v1/policy/own",
+    id: "ownPermissions",
+    summary: "The keys that the caller may use",
+    description: "The keys that the caller may read, write and watch. It needs no permission.",
+    permission: "own",
+    answer: {
+      description: "Ranges of keys in hex, without their ends. An end of null means no limit.",
+      schema: () => z.strictObject({ read: ranges(), write: ranges(), watch: ranges() }),
+    },
+    errors: ["joining"],
+    run: ({ service, caller }) => service.auth.policies.own(caller),
   }),
   jsonRoute({
     method: "POST",

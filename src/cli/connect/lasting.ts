@@ -15,8 +15,8 @@ const RETRY_MS = 500;
 const PROFILE_INTERVAL_MS = 3_000;
 /** Part of the text of every operator token, which the user may also have given as a file. */
 const OPERATOR_ID = "nodeoperator";
-const FORMER_TOKEN = "the new token lacks a permission, so the former one stays in use; " +
-  "add the rules before you revoke it";
+const NARROWER_TOKEN = "the new token lacks permissions of the former one; add its rules, " +
+  "or keys are refused or hidden once the former one is revoked";
 
 export type LastingOptions = ConnectOptions & {
   /** How many seconds to wait for the cluster at the start. Default: no limit. */
@@ -49,7 +49,7 @@ export class LastingConnection {
       endpoints,
       timeoutMs,
       credentials: () => credentials.read(),
-      onFormerToken: () => warn(context, FORMER_TOKEN),
+      onNarrowerToken: () => warn(context, NARROWER_TOKEN),
       discover: !token?.reveal().includes(OPERATOR_ID),
     });
     this.#timer = context.ports.clock.every(PROFILE_INTERVAL_MS, () => this.#updateProfile());

@@ -16,9 +16,9 @@ import {
   ruleText,
   type RuleWithLocation,
 } from "../../access/mod.ts";
-import { err, type Hash, limits, type Log, ok, type Result, utf8 } from "../../base/mod.ts";
+import { err, type Hash, hex, limits, type Log, ok, type Result, utf8 } from "../../base/mod.ts";
 import { SHARING_FORMAT_LEVEL } from "../../kv/mod.ts";
-import type { PolicyChange, PolicyVerdict, PolicyView } from "../../wire/mod.ts";
+import type { OwnPermissions, PolicyChange, PolicyVerdict, PolicyView } from "../../wire/mod.ts";
 import { type Caller, OPERATOR_ROLE } from "../access.ts";
 import {
   type AdminDependencies,
@@ -68,6 +68,21 @@ export class Policies {
 
   constructor(options: PoliciesOptions) {
     this.#options = options;
+  }
+
+  /** What the caller itself may do with keys, as far as this node knows. It needs no permission. */
+  own(caller: Caller): Result<OwnPermissions, ServiceError> {
+    let all: OwnPermissions = { read: [], write: [], watch: [] };
+    for (const action of ["read", "write", "watch"] as const) {
+      const keys = this.#options.access.readable(caller, action);
+      if (!keys.ok) return keys;
+      const ranges = keys.value.ranges().map(({ start, end }) => ({
+        start: hex(start),
+        end: end && hex(end),
+      }));
+      all = { ...all, [action]: ranges };
+    }
+    return ok(all);
   }
 
   list(caller: Caller): Answer<PolicyView> {

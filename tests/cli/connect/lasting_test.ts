@@ -183,28 +183,34 @@ Deno.test("commands do not wait beyond --wait, or if no cluster is selected", as
 });
 
 Deno.test(
-  "a new token that lacks a prefix does not make it look empty",
+  "a new token is used once it may do as much as the former one",
   LENIENT,
   () =>
     withSite(async (site) => {
       const { directory, endpoint, overrides } = site;
-      await admin(site, "token create a --prefix app/ --prefix b/ --out ./token", "put b/1 x");
+      await admin(site, "token create a --prefix app/ --out ./token", "put app/b/1 x");
       await admin(site, "ca show --out ./own.pem");
       const [tokenFile, caFile] = [`${directory}/token`, `${directory}/own.pem`];
       const flags = `-e ${endpoint} --cacert ${caFile} --token-file ${tokenFile}`;
-      const watch = start(`watch b/ --initial ${flags}`, overrides);
-      const client = new KevaClient({ endpoints: [endpoint], tokenFile, caFile, discover: false });
+      const watch = start(`watch app/ --initial ${flags}`, overrides);
+      let warnings = 0;
+      const onNarrowerToken = () => warnings++;
+      const client = new KevaClient({ endpoints: [endpoint], tokenFile, caFile, onNarrowerToken });
       const listed = async (prefix: string) =>
         (await Array.fromAsync(client.list({ prefix }))).length;
-      assert.deepEqual([await listed("b/"), await listed("never-visible/")], [1, 0]);
-      await watch.says("synced");
+      await Promise.all([client.get("app/"), watch.says("synced")]);
 
-      await admin(site, "token create b --prefix app/ --prefix new/ --out ./token");
+      await admin(site, "token create b --prefix app/a/ --out ./token");
+      await Promise.all([until("a warning", () => warnings > 0), watch.says("lacks permissions")]);
+      assert.equal(await listed("app/"), 1);
+      await admin(site, "token create c --prefix app/ --prefix new/ --out ./token");
       await until("the new token", () => client.get("new/").then(() => true, () => false));
-      assert.equal(await listed("b/"), 1);
-      await admin(site, "token revoke a");
-      await assert.rejects(listed("b/"), { code: "forbidden" });
-      assert.equal(await watch.exit, 1);
-      assert.match(watch.stderr(), /does not give b the permission "watch"/);
+      assert.deepEqual([await listed("app/"), await listed("never-visible/"), warnings], [1, 0, 1]);
+
+      await admin(site, "token create d --prefix app/ --out ./token", "token revoke c");
+      await until("a warning after the revocation", () => warnings === 2);
+      await client.close();
+      watch.raise("SIGINT");
+      assert.equal(await watch.exit, 0);
     }),
 );
