@@ -23,7 +23,7 @@ import { signWith } from "../../src/platform/ed25519.ts";
 import { handshakeMessageToSign } from "../../src/platform/tls/tls_endpoint.ts";
 import { Authority } from "../support/certificates.ts";
 import { Stopwatch } from "../support/processor.ts";
-import { until } from "../support/wait.ts";
+import { pause, until } from "../support/wait.ts";
 import { networkSuite } from "./network_suite.ts";
 
 type Holder = {
@@ -53,7 +53,7 @@ networkSuite("secureNetwork", () => ({
 
 Deno.test("an endpoint starts no work before it is used, so a failure reaches its caller", async () => {
   const broken = secureNetwork.as("no key");
-  await a.endpoint.use(a.pem); // Work in the background would fail meanwhile, without a handler.
+  await pause(200); // Work in the background would fail meanwhile, without a handler.
   await assert.rejects(broken.dial(LOCAL, 1_000, a.key));
 });
 
