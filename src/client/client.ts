@@ -117,7 +117,7 @@ export type KevaClientOptions = CredentialFiles & {
    * a node has refused them. If it throws, the last ones stay in use.
    */
   readonly credentials?: CredentialSource;
-  /** Called once for a new token that lacks a permission of its predecessor. */
+  /** Called once for a new token that is invalid, or lacks a permission of its predecessor. */
   readonly onNarrowerToken?: () => void;
   /**
    * Whether to find and follow the other members. If false, the client uses only `endpoints`,
@@ -160,7 +160,10 @@ export class KevaClient {
     const nodes = new EndpointSelector([first, ...others]);
     const credentials = credentialStoreFor(options);
     this.#transport = new Transport(nodes, credentials);
-    const replacement = new TokenReplacement(credentials, options.onNarrowerToken);
+    const replacement = new TokenReplacement(credentials, {
+      onNarrower: options.onNarrowerToken,
+      onOtherKeys: () => this.#transport.resetWatches(),
+    });
     if (options.discover !== false) {
       this.#discovery = new Discovery(this.#transport, { nodes, replacement });
     }

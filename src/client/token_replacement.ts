@@ -1,5 +1,5 @@
 /**
- * Changes over to a new token once it has all permissions for keys that the present one has.
+ * Changes over to a new token once it has all permissions that the present one has.
  *
  * Trying it would not tell, because lists and watches succeed and leave out what a token may not
  * see. So the client asks a node for the permissions of both.
@@ -13,18 +13,24 @@ import type { Answer, Request } from "./transport.ts";
 /** Makes one attempt at some node. */
 type Ask = (request: Pick<Request, "target" | "token">) => Promise<Answer | KevaError>;
 
-const ACTIONS = ["read", "write", "watch"] as const;
+type Listeners = {
+  /** The new token is invalid or lacks a permission. */
+  readonly onNarrower: (() => void) | undefined;
+  /** The new token is in use, and sees other keys than the former one. */
+  readonly onOtherKeys: () => void;
+};
 
 export class TokenReplacement {
   readonly #store: CredentialStore;
-  readonly #onNarrower: (() => void) | undefined;
+  readonly #listeners: Listeners;
   /** It is known in advance, because a token may be revoked right after it was replaced. */
   #known: { readonly token: string; readonly permissions: OwnPermissions } | undefined;
+  #refusedToken: string | undefined;
   #reportedToken: string | undefined;
 
-  constructor(store: CredentialStore, onNarrower: (() => void) | undefined) {
+  constructor(store: CredentialStore, listeners: Listeners) {
     this.#store = store;
-    this.#onNarrower = onNarrower;
+    this.#listeners = listeners;
   }
 
   /** Call it regularly. What a node does not answer is asked again the next time. */
@@ -32,25 +38,46 @@ export class TokenReplacement {
     const store = this.#store;
     const [former, newest] = [this.#known?.token ?? store.token, store.newestToken];
     if (!store.expectsRenewal || !former || !newest || this.#known?.token === newest) return;
-    const had = await permissionsOf(former, ask) ?? this.#known?.permissions;
+    const present = await permissionsOf(former, ask);
+    const had = present instanceof KevaError ? this.#known?.permissions : present;
     if (had === undefined) return;
     this.#known = { token: former, permissions: had };
     const has = former === newest ? had : await permissionsOf(newest, ask);
-    if (has === undefined || newest !== store.newestToken) return;
-    const isEnough = ACTIONS.every((action) => covers(has[action], had[action]));
-    if (isEnough) store.useNewestToken();
-    if (store.token === newest) this.#known = { token: newest, permissions: has };
-    if (isEnough || this.#reportedToken === newest) return;
-    this.#reportedToken = newest;
-    this.#onNarrower?.();
+    if (newest !== store.newestToken) return;
+    if (has instanceof KevaError) return this.#noteFailure(newest, has);
+    if (includesAll(has, had)) store.useNewestToken();
+    else this.#report(newest);
+    if (store.token !== newest) return;
+    this.#known = { token: newest, permissions: has };
+    if (!seesAll(has, had) || !seesAll(had, has)) this.#listeners.onOtherKeys();
+  }
+
+  /** The first refusal is not reported, because the file may have been half written. */
+  #noteFailure(token: string, { status, isTemporary }: KevaError): void {
+    if (status !== 401 || isTemporary) return;
+    if (this.#refusedToken === token) this.#report(token);
+    this.#refusedToken = token;
+  }
+
+  #report(token: string): void {
+    if (this.#reportedToken === token) return;
+    this.#reportedToken = token;
+    this.#listeners.onNarrower?.();
   }
 }
 
-async function permissionsOf(token: string, ask: Ask): Promise<OwnPermissions | undefined> {
+async function permissionsOf(token: string, ask: Ask): Promise<OwnPermissions | KevaError> {
   const answer = await ask({ target: "/v1/policy/own", token });
-  return answer instanceof KevaError
-    ? undefined
-    : JSON.parse(new TextDecoder().decode(answer.body));
+  return answer instanceof KevaError ? answer : JSON.parse(new TextDecoder().decode(answer.body));
+}
+
+function includesAll(outer: OwnPermissions, inner: OwnPermissions): boolean {
+  return seesAll(outer, inner) && covers(outer.write, inner.write) &&
+    (outer.inspect || !inner.inspect) && (outer.admin || !inner.admin);
+}
+
+function seesAll(outer: OwnPermissions, inner: OwnPermissions): boolean {
+  return covers(outer.read, inner.read) && covers(outer.watch, inner.watch);
 }
 
 /** Keys in hex have the same order as their bytes. */

@@ -93,8 +93,8 @@ const HANG_UPS_MIN = 4;
 /** Beyond this many failed writes, the client forgets with which token it sent the oldest. */
 const DOUBTFUL_WRITES_MAX = 10_000;
 
-/** An open watch. `move` makes it continue at another node. */
-export type Stream = { readonly endpoint: Endpoint; move(): void };
+/** An open watch. `move` makes it continue at another node if it can, and `end` in any case. */
+export type Stream = { readonly endpoint: Endpoint; move(): void; end(): void };
 
 /** A request with what its attempts share. */
 type Call<T> = {
@@ -110,6 +110,8 @@ export class Transport {
    */
   onNodeFailed = (): void => {};
   readonly streams = new Set<Stream>();
+  /** How often `resetWatches` was called, for the watches that had no connection then. */
+  watchResets = 0;
   readonly cluster: OwnCluster;
   readonly #nodes: EndpointSelector;
   readonly #credentials: CredentialStore;
@@ -126,6 +128,12 @@ export class Transport {
   get endpoints(): Endpoint[] {
     const all = [...this.#nodes.given, ...this.#nodes.members];
     return [...new Map(all.map((endpoint) => [endpointText(endpoint), endpoint])).values()];
+  }
+
+  /** Makes every watch of keys begin again with a `reset`. */
+  resetWatches(): void {
+    this.watchResets++;
+    for (const stream of this.streams) stream.end();
   }
 
   /** Returns the first successful answer. Throws {@link KevaError} if there is none. */

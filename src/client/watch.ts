@@ -43,6 +43,8 @@ const MEMBERS_PAUSE_MS = 250;
  * can try another.
  */
 const ACCEPT = "text/event-stream, application/problem+json";
+/** A node answers a position in the future with a `reset`. */
+const LOST_ID = "999999999999999";
 
 export async function* watch(
   transport: Transport,
@@ -53,11 +55,15 @@ export async function* watch(
   const interruption = new Interruption(request);
   // Among the initial items, a new connection would cost a reset.
   const mayMove = () => !request.isStale && !position.isAmongItems;
+  let resets = transport.watchResets;
   for (let isFirst = true; request.signal?.aborted !== true; isFirst = false) {
+    if (resets !== transport.watchResets) position.lose();
+    resets = transport.watchResets;
     const connection = new WatchConnection(transport, { ...request, mayMove });
     try {
       let isOpening = true;
       for await (const event of connection.events(position.connect(), decodeWatchEvent)) {
+        if (resets !== transport.watchResets) break;
         const isStart = isOpening && position.isStart(event, connection.startId);
         isOpening = false;
         interruption.end();
@@ -161,6 +167,10 @@ class Position {
     return this.#initial ? kind === "reset" : kind === "progress" && id === startId;
   }
 
+  lose(): void {
+    this.#id &&= LOST_ID;
+  }
+
   /** If no event has given a position yet, resumes where the last connection began. */
   startAt(startId: string | undefined): void {
     this.#id ??= startId;
@@ -198,7 +208,7 @@ class WatchConnection {
       throw notKevaError(`${response.url} did not answer with events`);
     }
     this.startId = response.headers.get("keva-revision") ?? undefined;
-    this.#stream = { endpoint, move: () => this.#request.mayMove() && this.#end() };
+    this.#stream = { endpoint, move: () => this.#request.mayMove() && this.#end(), end: this.#end };
     this.#transport.streams.add(this.#stream);
     const beforeRead = (): void => this.#startTimeout();
     for await (const event of readEvents(abortableBody(body, signal), { decode, beforeRead })) {

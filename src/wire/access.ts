@@ -105,10 +105,14 @@ export type PolicyVerdict = {
   readonly inForce: boolean;
 };
 
-/** The keys that a caller may use, as sorted ranges in hex. A range does not include its end. */
-export type OwnPermissions = Readonly<
-  Record<
-    "read" | "write" | "watch",
-    readonly { readonly start: string; readonly end: string | null }[]
-  >
->;
+/** Sorted ranges of keys in hex. A range does not include its end. */
+type HexRanges = readonly { readonly start: string; readonly end: string | null }[];
+
+/** What a caller may do. */
+export type OwnPermissions = {
+  readonly read: HexRanges;
+  readonly write: HexRanges;
+  readonly watch: HexRanges;
+  readonly inspect: boolean;
+  readonly admin: boolean;
+};

@@ -50,12 +50,19 @@ export const policyRoutes: readonly Route[] = [
     method: "GET",
     path: "/v1/policy/own",
     id: "ownPermissions",
-    summary: "The keys that the caller may use",
-    description: "The keys that the caller may read, write and watch. It needs no permission.",
+    summary: "What the caller may do",
+    description: "The caller's own permissions. It needs none for this.",
     permission: "own",
     answer: {
       description: "Ranges of keys in hex, without their ends. An end of null means no limit.",
-      schema: () => z.strictObject({ read: ranges(), write: ranges(), watch: ranges() }),
+      schema: () =>
+        z.strictObject({
+          read: ranges(),
+          write: ranges(),
+          watch: ranges(),
+          inspect: z.boolean(),
+          admin: z.boolean(),
+        }),
     },
     errors: ["joining"],
     run: ({ service, caller }) => service.auth.policies.own(caller),

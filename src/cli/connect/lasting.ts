@@ -15,8 +15,9 @@ const RETRY_MS = 500;
 const PROFILE_INTERVAL_MS = 3_000;
 /** Part of the text of every operator token, which the user may also have given as a file. */
 const OPERATOR_ID = "nodeoperator";
-const NARROWER_TOKEN = "the new token lacks permissions of the former one; add its rules, " +
-  "or keys are refused or hidden once the former one is revoked";
+const NARROWER_TOKEN = "the new token is invalid or lacks permissions of the former one, which " +
+  "is used until it is revoked; unless that is meant, correct the new one, or keys and leases " +
+  "get out of reach";
 
 export type LastingOptions = ConnectOptions & {
   /** How many seconds to wait for the cluster at the start. Default: no limit. */

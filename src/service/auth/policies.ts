@@ -70,11 +70,13 @@ export class Policies {
     this.#options = options;
   }
 
-  /** What the caller itself may do with keys, as far as this node knows. It needs no permission. */
+  /** What the caller itself may do, as far as this node knows. It needs no permission. */
   own(caller: Caller): Result<OwnPermissions, ServiceError> {
-    let all: OwnPermissions = { read: [], write: [], watch: [] };
+    const { access } = this.#options;
+    const [inspect, admin] = [!access.check(caller, "inspect"), !access.check(caller, "admin")];
+    let all: OwnPermissions = { read: [], write: [], watch: [], inspect, admin };
     for (const action of ["read", "write", "watch"] as const) {
-      const keys = this.#options.access.readable(caller, action);
+      const keys = access.readable(caller, action);
       if (!keys.ok) return keys;
       const ranges = keys.value.ranges().map(({ start, end }) => ({
         start: hex(start),

@@ -106,6 +106,7 @@ Deno.test("every route states the permission that the service checks", async () 
   const router = new Router({ routes, service, log, counters: new HttpCounters() });
   for (const { method, path, id, permission, key, query = {}, body } of routes) {
     if (id === "logIn") continue; // It checks a secret instead.
+    if (id === "ownPermissions") continue; // It asks for all of them, in order to report them.
     asked.clear();
     const parameters = Object.entries(query).filter(([, { required }]) => required)
       .map(([name, { example }]) => `${name}=${encodeURIComponent(example)}`)

@@ -188,11 +188,16 @@ Deno.test(
   () =>
     withSite(async (site) => {
       const { directory, endpoint, overrides } = site;
-      await admin(site, "token create a --prefix app/ --out ./token", "put app/b/1 x");
+      await admin(
+        site,
+        "token create a --prefix app/ --out ./token",
+        "put app/b/1 x",
+        "put apple x",
+      );
       await admin(site, "ca show --out ./own.pem");
       const [tokenFile, caFile] = [`${directory}/token`, `${directory}/own.pem`];
       const flags = `-e ${endpoint} --cacert ${caFile} --token-file ${tokenFile}`;
-      const watch = start(`watch app/ --initial ${flags}`, overrides);
+      const watch = start(`watch app --initial ${flags}`, overrides);
       let warnings = 0;
       const onNarrowerToken = () => warnings++;
       const client = new KevaClient({ endpoints: [endpoint], tokenFile, caFile, onNarrowerToken });
@@ -203,12 +208,18 @@ Deno.test(
       await admin(site, "token create b --prefix app/a/ --out ./token");
       await Promise.all([until("a warning", () => warnings > 0), watch.says("lacks permissions")]);
       assert.equal(await listed("app/"), 1);
-      await admin(site, "token create c --prefix app/ --prefix new/ --out ./token");
+      await admin(site, "token create c --prefix app --prefix new/ --out ./token");
       await until("the new token", () => client.get("new/").then(() => true, () => false));
       assert.deepEqual([await listed("app/"), await listed("never-visible/"), warnings], [1, 0, 1]);
+      await watch.says("put apple x");
+      assert.match(watch.stdout(), /reset/);
 
       await admin(site, "token create d --prefix app/ --out ./token", "token revoke c");
       await until("a warning after the revocation", () => warnings === 2);
+      await admin(site, "policy add p,d,*,inspect", "token create e --prefix app/ --out ./token");
+      await until("a warning of a lost permission without keys", () => warnings === 3);
+      Deno.truncateSync(tokenFile, 30);
+      await until("a warning of an invalid token", () => warnings === 4);
       await client.close();
       watch.raise("SIGINT");
       assert.equal(await watch.exit, 0);
