@@ -48,7 +48,9 @@ async function listen(options: Partial<TlsListenOptions> = {}): Promise<TlsListe
     credentials,
     clientsCertified: false,
     accept: async (client) => {
-      await client.write(utf8(`${client.certified ?? "nobody"} ${client.alpn}`.trim()));
+      const greeting = `${client.certified ?? "nobody"} ${client.alpn}`.trim();
+      // The client hangs up once it has the greeting, which may be before the write has returned.
+      await client.write(utf8(greeting)).catch(() => {});
       client.close();
     },
     refused: () => {},
