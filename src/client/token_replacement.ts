@@ -23,7 +23,7 @@ type Listeners = {
 export class TokenReplacement {
   readonly #store: CredentialStore;
   readonly #listeners: Listeners;
-  /** It is known in advance, because a token may be revoked right after it was replaced. */
+  /** Permissions are fetched in advance, because a token may be revoked right after it is replaced. */
   #known: { readonly token: string; readonly permissions: OwnPermissions } | undefined;
   #refusedToken: string | undefined;
   #reportedToken: string | undefined;

@@ -110,7 +110,7 @@ export class Transport {
    */
   onNodeFailed = (): void => {};
   readonly streams = new Set<Stream>();
-  /** How often `resetWatches` was called, for the watches that had no connection then. */
+  /** Counts the calls of `resetWatches`, so that a watch without a connection notices them too. */
   watchResets = 0;
   readonly cluster: OwnCluster;
   readonly #nodes: EndpointSelector;

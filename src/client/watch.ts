@@ -167,6 +167,7 @@ class Position {
     return this.#initial ? kind === "reset" : kind === "progress" && id === startId;
   }
 
+  /** Makes the next connection begin with a `reset`. */
   lose(): void {
     this.#id &&= LOST_ID;
   }

@@ -43,7 +43,7 @@ export interface MessageStream<T> {
    * If true, `next` is still called after `end`, and returns the final messages soon.
    */
   readonly hasLastMessages?: boolean;
-  /** Is asked before the call is ended. Until a promise resolves, it may finish by itself. */
+  /** If this returns a promise, ending the call waits for it, so that the call can finish. */
   grace?(): Promise<void> | null;
   /** The memory for the last messages and for later ones. By default it is the length of the last. */
   heldBytes?(): number;
