@@ -212,7 +212,7 @@ export class Http2Connection implements StreamConnectionContext {
       if (!hasEnded(stream.from.caller)) isShared = true;
       else if (!stream.isServing) stream.giveUp(Code.cancel);
     }
-    if (!isShared && hasEnded(this.#lastCaller)) this.drain();
+    if (hasEnded(this.#lastCaller) && !isShared) this.drain();
   }
 
   close(): void {

@@ -43,6 +43,7 @@ export class Connections {
   readonly #serving = new Set<ServerConnection>();
   #accessVersion: number | undefined;
   #reviewAt = Infinity;
+  readonly #endedCallers = new WeakSet<Caller>();
   #isClosed = false;
   #isExpiring = false;
   #whenEmpty: (() => void) | null = null;
@@ -235,14 +236,20 @@ export class Connections {
     const credentials = this.#credentials;
     if (credentials === undefined) return;
     const { accessVersion } = credentials;
-    if (nowMs >= this.#reviewAt) {
-      this.#reviewAt = Infinity;
-      const hasEnded = (caller: Caller) => credentials.hasEnded(caller);
-      for (const connection of this.#serving) connection.dropCallers(hasEnded);
-    }
-    if (accessVersion === this.#accessVersion) return;
+    const isDue = nowMs >= this.#reviewAt;
+    if (!isDue && (accessVersion === this.#accessVersion || this.#reviewAt < Infinity)) return;
     this.#accessVersion = accessVersion;
-    this.#reviewAt = Math.min(this.#reviewAt, nowMs + ENDED_TOKEN_MS);
+    this.#reviewAt = Infinity;
+    // One review notices a caller, and the next drops it, so that each gets the whole time.
+    const [noticed, ended] = [this.#endedCallers, new Set<Caller>()];
+    const isDropped = (caller: Caller): boolean => {
+      if (!credentials.hasEnded(caller)) return false;
+      if (!noticed.has(caller)) ended.add(caller);
+      return noticed.has(caller);
+    };
+    for (const connection of this.#serving) connection.dropCallers(isDropped);
+    for (const caller of ended) noticed.add(caller);
+    if (!isDue || ended.size > 0) this.#reviewAt = nowMs + ENDED_TOKEN_MS;
   }
 
   /** During a shutdown, closes the connections once all are idle. Until then any may send a request. */

@@ -70,6 +70,23 @@ http2Test(
   },
 );
 
+http2Test("tokens that are revoked in a row each get their notice", OPTIONS, async (_, harness) => {
+  const clients = [];
+  for (let number = 0; number < 8; number++) {
+    const { authorization } = await bearer(harness, `app${number}`);
+    const client = await harness.connect();
+    await client.exchange(request(READ, [`Authorization: ${authorization}`]));
+    clients.push(client);
+  }
+  for (const [number, client] of clients.entries()) {
+    await revoke(harness, `app${number}`);
+    await harness.clock.advance(700);
+    assert.equal(client.ended, false);
+  }
+  await harness.clock.advance(NOTICE_MS);
+  assert.ok(clients.every(({ ended }) => ended));
+});
+
 http2Test(
   "HTTP/2: a revoked token loses its streams, but not a running write or others' streams",
   OPTIONS,
