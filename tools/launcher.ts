@@ -6,6 +6,8 @@
 import { MAIN_MODULE } from "./bundle.ts";
 import { FOREIGN_VARIABLES, FORMER_PREFIX, variablesFor, withV8Flag } from "./npm/deno_options.js";
 
+const CACHE_FILLER = "fill_cache.js";
+
 /** The folder that belongs to the launcher at `path`. */
 export function libraryOf(path: string): string {
   return `${path}.lib`;
@@ -16,8 +18,9 @@ export async function writeLauncher(
   { files, flags }: { files: Map<string, Uint8Array>; flags: readonly string[] },
 ): Promise<void> {
   const library = libraryOf(path);
-  await Deno.mkdir(library, { recursive: true });
+  await Deno.mkdir(`${library}/cache`, { recursive: true });
   for (const [name, content] of files) await Deno.writeFile(`${library}/${name}`, content);
+  await writeCacheFiller(library, [...files.keys()].filter((name) => name.endsWith(".js")));
   // Otherwise the package.json of a folder further up would decide what kind of modules these are.
   await Deno.writeTextFile(`${library}/package.json`, `{ "type": "module" }\n`);
   // With its own Deno, the launcher survives `npm ci` and can be moved.
@@ -31,11 +34,21 @@ export async function writeLauncher(
   await Deno.writeTextFile(path, script(flags), { mode });
 }
 
+/** Writes a program that compiles all modules. None of them runs, because the first one throws. */
+async function writeCacheFiller(library: string, modules: readonly string[]): Promise<void> {
+  const imports = ["data:text/javascript,throw 0", ...modules.map((name) => `./${name}`)]
+    .map((specifier) => `import "${specifier}";\n`);
+  await Deno.writeTextFile(`${library}/all.js`, imports.join(""));
+  await Deno.writeTextFile(`${library}/${CACHE_FILLER}`, `import("./all.js").catch(() => {});\n`);
+}
+
 /**
- * Deno parses every module at each start, which takes twice as long as the rest, unless it finds the
- * result in its cache. That is in the library, where the build's trial run fills it for all users, also
- * for those without a home directory. The cache has only the functions that V8 compiled while it loaded
- * a module, so it is told to compile all of them. That saves a sixth of a node's start, for 5 MiB.
+ * Deno parses and compiles every module at each start, which doubles its time, unless it finds the
+ * result in its cache. That is in the library, so that it serves all users, also a service that may not
+ * write there. Its entries are valid for one path, so the first run at a path fills it if it may.
+ *
+ * The cache has only the functions that V8 compiled while it loaded a module, so it is told to compile
+ * all of them. That saves a sixth of a node's start, for 5 MiB.
  */
 function script(common: readonly string[]): string {
   const flags = withV8Flag(common, "--no-lazy");
@@ -60,6 +73,12 @@ ${former.join("\n")}
 unset ${FOREIGN_VARIABLES.join(" ")}
 export DENO_DIR="$keva_library/cache"
 ${variables.join("\n")}
+keva_filled=$DENO_DIR/filled$keva_library
+if [ ! -d "$keva_filled" ] && [ -w "$DENO_DIR" ] && command -p mkdir -p "$keva_filled" 2> /dev/null; then
+  "$keva_library/deno" run ${
+    flags.join(" ")
+  } "$keva_library/${CACHE_FILLER}" < /dev/null > /dev/null 2>&1
+fi
 exec "$keva_library/deno" run ${flags.join(" ")} "$keva_library/${MAIN_MODULE}" "$@"
 `;
 }

@@ -108,6 +108,9 @@ testWith(
         await Deno.symlink(`${root}/moved/keva.lib`, `${root}/bin/lib`);
         const script = `PATH=$PWD/bin; keva -V; moved/keva -V; "$PWD/bin/lib/../keva" -V`;
         assert.equal(await printed("sh", { args: ["-ec", script], cwd: root }), VERSION.repeat(3));
+        // A service may not write the cache, so the first command compiles its modules too.
+        const cached = "grep -l moved/keva.lib/serve- moved/keva.lib/cache/v8_code_cache*";
+        assert.match(await printed("sh", { args: ["-c", cached], cwd: root }), /v8_code_cache/);
       });
 
       await test.step("a copy without its folder says what is missing", async () => {
