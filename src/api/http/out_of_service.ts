@@ -89,7 +89,11 @@ export function isUnrepeatable(arrival: Arrival): boolean {
 export function refusalFor(arrival: Arrival, error: HttpError): Response {
   const { route, request } = arrival;
   const response = route.problem?.(error, request) ?? problemResponse(error);
-  if (!OUTAGES.includes(error.code) || !isForData(route)) return response;
+  if (!OUTAGES.includes(error.code)) return response;
+  // Patroni would stay with a node that answers its login with an error.
+  if (!isForData(route) && (route.movesOn !== "hangUp" || error.code !== "joining")) {
+    return response;
+  }
   const isWithheld = isFromProxy(arrival) ? route.method !== "POST" : route.movesOn === "hangUp";
   return { ...response, isWithheld };
 }

@@ -115,6 +115,13 @@ for (const [name, begin] of Object.entries(STARTS)) {
   );
 }
 
+etcdTest("a loading node hangs up on a login at the gateway", {}, async (_, harness) => {
+  const end = await STARTS.loads(harness);
+  assert.equal(await outcomeOf(harness, request("POST /v3/auth/authenticate", [], "{}")), "closed");
+  end();
+  await harness.clock.advance(1_000);
+});
+
 Deno.test("a stopping node reads the request of its last connection", async () => {
   const harness = await Harness.start();
   await harness.connect();
