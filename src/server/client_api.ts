@@ -89,7 +89,7 @@ export async function openClientApi(
   };
   keepRecords();
   policy.value.changes.listen(keepRecords);
-  const authority = authorityOptions(options);
+  const authority = await authorityOptions(options);
   const tls = authority
     ? await ClusterTls.open({ ...authority, replica: backend.node })
     : ok(undefined);
@@ -115,7 +115,7 @@ export async function serveProbesWhileLoading(
   options: KevaNodeOptions,
   budget: ClientConnectionLimit,
 ): Promise<Result<LoadingServer, string>> {
-  const authority = authorityOptions(options);
+  const authority = await authorityOptions(options);
   const issued = authority ? await credentialsWhileLoading(authority) : ok(undefined);
   if (!issued.ok) return issued;
   const network = new ClientPort({ ...options, ...budget, tls: portTls(options, issued.value) });
@@ -127,15 +127,18 @@ export async function serveProbesWhileLoading(
   }
 }
 
-function authorityOptions(
+async function authorityOptions(
   { config, ports, log, tls }: KevaNodeOptions,
-): Omit<ClusterTlsOptions, "replica"> | undefined {
+): Promise<Omit<ClusterTlsOptions, "replica"> | undefined> {
   return config.tls?.authority && {
     ...config.tls.authority,
     ports: { certificateSigner, ...ports },
     config,
     log,
     files: tls?.credentials ?? {},
+    // If the name has no address, opening the port fails and says so.
+    boundHosts: await ports.network.resolve?.(listenHost(config, config.self)).catch(() => []) ??
+      [],
   };
 }
 
@@ -221,7 +224,7 @@ async function serveClients(
   const network = new ClientPort({ ports, log, tls, connectionsMax, isMemoryShort });
   try {
     const http = await serveHttp({ ...options, network });
-    clusterTls?.start({ listener: network, counters: http.counters, boundHost: http.address.host });
+    clusterTls?.start({ listener: network, counters: http.counters });
     const certificate = nodeTls &&
       await ServerCertificate.open({
         ports,

@@ -43,6 +43,8 @@ export type ClusterTlsOptions = {
   readonly ports: SigningPorts & { readonly disk: Disk; readonly hash: Hash };
   readonly config: Pick<Config, "self" | "http" | "workingDirectory">;
   readonly lifetimeMs: number;
+  /** The IP addresses on which the client port may listen. */
+  readonly boundHosts?: readonly string[];
   readonly replica: Replica;
   readonly log: Log;
   /**
@@ -55,8 +57,6 @@ export type ClusterTlsOptions = {
 export type TlsPort = {
   readonly listener: { use(credentials: TlsCredentials): void };
   readonly counters: TlsCounters;
-  /** The IP address on which the port listens. */
-  readonly boundHost?: string;
 };
 
 type OwnCertificate = Pick<TlsCredentials, "certificate" | "privateKey"> & {
@@ -247,10 +247,7 @@ export class ClusterTls implements NodeTlsAuthorityState {
     const listed = isWildcard(self.address)
       ? replica.memberList().members.find(({ id }) => id === self.identity)?.clientAddress
       : undefined;
-    const hosts = hostsOf(config, parseAddress(listed ?? "")?.host ?? self.address);
-    // A node that has a name may replace one that clients know by the IP address of its machine.
-    const bound = normalizeHost(this.#port?.boundHost ?? self.address);
-    return isWildcard(bound) || hosts.includes(bound) ? hosts : [...hosts, bound];
+    return hostsOf(this.#options, parseAddress(listed ?? "")?.host ?? self.address);
   }
 
   #publish(): void {
@@ -276,7 +273,7 @@ export async function credentialsWhileLoading(
   const copy = new AuthorityFiles({ ...ports, path: config.workingDirectory }, log).read();
   if (!copy.ok) return copy;
   const trust = copy.value ?? await ownTrust(ports);
-  const hosts = hostsOf(config, config.self.address);
+  const hosts = hostsOf(options, config.self.address);
   const own = hasCertificate(files)
     ? undefined
     : await signedBy(trust.authority, { ...options, hosts });
@@ -313,8 +310,13 @@ async function signedBy(
   return { ...signed.value, privateKey, authority: authority.id, hosts: hosts.join(), madeAtMs };
 }
 
-function hostsOf({ self, http }: ClusterTlsOptions["config"], address: string): string[] {
-  const hosts = [address, self.identity, ...http.hosts, ...LOCAL_HOSTS];
+function hostsOf(
+  { config: { self, http }, boundHosts = [] }: Pick<ClusterTlsOptions, "config" | "boundHosts">,
+  address: string,
+): string[] {
+  // A node that has a name may replace one that clients know by the IP address of its machine.
+  const bound = boundHosts.filter((host) => !isWildcard(host));
+  const hosts = [address, self.identity, ...http.hosts, ...LOCAL_HOSTS, ...bound];
   return [...new Set(hosts.flatMap((host) => parseHost(host) ?? []).map(normalizeHost))];
 }
 

@@ -80,16 +80,6 @@ Deno.test("a node makes the authority and a certificate for all its names", asyn
   valueOf(await service.ready());
 });
 
-Deno.test("the certificate of a node with a name is also for the IP address of its port", async () => {
-  const { open, clock } = machine();
-  const tls = valueOf(await open(await newCluster(), { address: "host1" }));
-  const counters = { open: 0, handshakesFailed: 0, certificateEndsAtMs: null };
-  tls.start({ listener: { use() {} }, counters, boundHost: "10.0.0.7" });
-  await clock.advance(2_000);
-  const hosts = fakeCertificatesIn(tls.credentials.certificate)[0]?.hosts;
-  assert.deepEqual([hosts?.[0], hosts?.at(-1)], ["host1", "10.0.0.7"]);
-});
-
 Deno.test("an identity that is no host name is left out of the certificate", async () => {
   const { own } = await machine().start(await newCluster(), { identity: "eu/1" });
   assert.deepEqual([own().name, own().hosts?.[1]], ["eu/1", "kv.example.com"]);

@@ -43,7 +43,9 @@ for (const [scheme, settings] of [["http", ""], ["https", GUARDED]]) {
   Deno.test(`A node that loads answers /livez and refuses the rest, over ${scheme}`, async () => {
     const directory = await Deno.makeTempDir({ prefix: "keva-loading-" });
     const [peer, user] = freePorts(2);
-    const text = `${settings}[[node]]\nidentity = "a"\naddress = "127.0.0.1"\n` +
+    // The certificate must have the address of the port from the first connection on.
+    const text = `${settings}[network]\nlisten = "127.0.0.2"\n` +
+      `[[node]]\nidentity = "a"\naddress = "127.0.0.1"\n` +
       `keva_port = ${peer}\nuser_port = ${user}\nwait_time = 0.2\n`;
     const config = configFromText(text, { identity: "a", workingDirectory: directory });
     const first = valueOf(await KevaNode.start({ config, ports, log: silentLog }));
@@ -54,7 +56,7 @@ for (const [scheme, settings] of [["http", ""], ["https", GUARDED]]) {
 
     const caCerts = scheme === "http" ? [] : [Deno.readTextFileSync(pem)];
     const client = Deno.createHttpClient({ caCerts });
-    const url = `${scheme}://localhost:${user}`;
+    const url = `${scheme}://127.0.0.2:${user}`;
     const ask = (path: string, init: RequestInit = {}) =>
       fetch(url + path, { ...init, client })
         .then(async (answer) => ({ status: answer.status, text: await answer.text() }));
