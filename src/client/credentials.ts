@@ -28,6 +28,7 @@ export class CredentialStore {
   readonly #source: CredentialSource | undefined;
   #latest: Credentials | undefined;
   #accepted: Credentials | undefined;
+  #firstToken: string | undefined;
   #newestToken: string | undefined;
   #reading: Promise<void> | undefined;
   #readAtMs = -Infinity;
@@ -60,12 +61,18 @@ export class CredentialStore {
   }
 
   markAccepted(credentials: Credentials): void {
+    this.#firstToken ??= credentials.token;
     if (credentials === this.#latest || this.#accepted === undefined) this.#accepted = credentials;
   }
 
   /** The token that requests are sent with. */
   get token(): string | undefined {
     return this.#latest?.token;
+  }
+
+  /** The first token that a node has accepted. */
+  get firstToken(): string | undefined {
+    return this.#firstToken;
   }
 
   /** The token that the source gave last. */

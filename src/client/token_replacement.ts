@@ -36,11 +36,12 @@ export class TokenReplacement {
   /** Call it regularly. What a node does not answer is asked again the next time. */
   async review(ask: Ask): Promise<void> {
     const store = this.#store;
-    const [former, newest] = [this.#known?.token ?? store.token, store.newestToken];
+    const [former, newest] = [this.#known?.token ?? store.firstToken, store.newestToken];
     if (!store.expectsRenewal || !former || !newest || this.#known?.token === newest) return;
     const present = await permissionsOf(former, ask);
     const had = present instanceof KevaError ? this.#known?.permissions : present;
-    if (had === undefined) return;
+    if (had === undefined) return await this.#adopt(former, ask);
+
     this.#known = { token: former, permissions: had };
     const has = former === newest ? had : await permissionsOf(newest, ask);
     if (newest !== store.newestToken) return;
@@ -50,6 +51,16 @@ export class TokenReplacement {
     if (store.token !== newest) return;
     this.#known = { token: newest, permissions: has };
     if (!seesAll(has, had) || !seesAll(had, has)) this.#listeners.onOtherKeys();
+  }
+
+  /** If the first token has ended before its permissions were known, its successor may see other keys. */
+  async #adopt(first: string, ask: Ask): Promise<void> {
+    const { token = first } = this.#store;
+    if (token === first) return;
+    const permissions = await permissionsOf(token, ask);
+    if (permissions instanceof KevaError) return;
+    this.#known = { token, permissions };
+    this.#listeners.onOtherKeys();
   }
 
   /** The first refusal is not reported, because the file may have been half written. */

@@ -1,0 +1,40 @@
+/** A token that is replaced before the client has learnt what it may see. */
+
+import assert from "node:assert/strict";
+import { utf8 } from "../../src/base/mod.ts";
+import { CredentialStore } from "../../src/client/credentials.ts";
+import { KevaError } from "../../src/client/error.ts";
+import { TokenReplacement } from "../../src/client/token_replacement.ts";
+import type { Answer } from "../../src/client/transport.ts";
+
+const REFUSAL = new KevaError({
+  code: "unauthenticated",
+  status: 401,
+  effect: "none",
+  message: "the token is unknown",
+  next: "Use another.",
+});
+const PERMISSIONS = { body: utf8(JSON.stringify({ read: [], watch: [], write: [] })) } as Answer;
+
+Deno.test("watches are reset once if the first token ends with unknown permissions", async () => {
+  let [valid, resets] = ["", 0];
+  const store = new CredentialStore({}, () => ({ token: valid }));
+  const replacement = new TokenReplacement(store, {
+    onNarrower: undefined,
+    onOtherKeys: () => resets++,
+  });
+  const replaceBy = async (token: string) => {
+    valid = token;
+    await store.reload(new AbortController().signal);
+    store.useNewestToken();
+    store.markAccepted(store.candidates()[0]!);
+  };
+  await replaceBy("first");
+  for (const token of ["second", "second", "third"]) {
+    await replaceBy(token);
+    await replacement.review(({ token }) =>
+      Promise.resolve(token === valid ? PERMISSIONS : REFUSAL)
+    );
+    assert.equal(resets, 1);
+  }
+});
