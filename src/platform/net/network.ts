@@ -99,7 +99,7 @@ export async function dialTcp(address: Address, timeoutMs: number): Promise<Deno
     if (!signal.aborted) throw error;
     throw new NetworkError(
       "timeout",
-      `${hostAndPort(host, port)}: no answer within ${timeoutMs} ms`,
+      `${hostAndPort(host, port)}: no answer within ${Math.round(timeoutMs)} ms`,
     );
   }
 }

@@ -226,7 +226,9 @@ async function within(
     await run();
   } catch (error) {
     connection.close();
-    throw late ? new NetworkError("timeout", `no answer within ${timeoutMs} ms`) : error;
+    throw late
+      ? new NetworkError("timeout", `no answer within ${Math.round(timeoutMs)} ms`)
+      : error;
   } finally {
     clearTimeout(timer);
   }

@@ -16,7 +16,7 @@ export async function probeTls({ host, port }: Address, timeoutMs: number): Prom
   makeSocketSafeToDestroy(socket);
   // Only a timeout rejects. Other failures are left for the real connection to report.
   const ended = new Promise((resolve) => socket.on("secureConnect", resolve).on("close", resolve));
-  await withTimeout(ended, timeoutMs, `no answer within ${timeoutMs} ms`).finally(() =>
+  await withTimeout(ended, timeoutMs, `no answer within ${Math.round(timeoutMs)} ms`).finally(() =>
     socket.destroy()
   );
 }
