@@ -66,7 +66,8 @@ laptopTest(
     assert.equal(await ok("lease list --owner b --token-file a"), "There are no leases.");
     assert.match(await laptop.fails("lease revoke --owner b --token-file a".split(" ")), /"admin"/);
     const { stderr } = await laptop.keva(["token", "revoke", "a"]);
-    const [, command = ""] = /its leases \(2\) stay .*"keva (.*)" ends them/.exec(stderr) ?? [];
+    const [, command = ""] =
+      /its leases \(2\) stay .*if it was stolen, "keva (.*)" ends them/.exec(stderr) ?? [];
     assert.equal(await ok(command), "revoked 2 leases");
     assert.equal(await ok(command), "revoked 0 leases");
     assert.equal(await ok("list"), "b/2");
