@@ -3,6 +3,9 @@
 import { err, ok } from "../../base/mod.ts";
 import type { UnaryHandler } from "../grpc/method.ts";
 import { refusal } from "../http/errors.ts";
+import { jsonResponse } from "../http/response.ts";
+import type { Endpoint } from "../http/route.ts";
+import { gatewayProblem } from "./gateway.ts";
 import { authorization } from "./auth.ts";
 import type * as messages from "./messages.ts";
 import { buildResponseHeader, numericMemberId } from "./responses.ts";
@@ -12,6 +15,16 @@ import { buildResponseHeader, numericMemberId } from "./responses.ts";
  * relies on progress requests of watches from 3.5.13 on. It tries RangeStream whatever the version.
  */
 export const VERSION = { etcdserver: "3.5.33", etcdcluster: "3.5.0" } as const;
+
+/**
+ * A starting Patroni waits until it gets the version, and exits if it cannot write soon afterwards.
+ * etcd answers nothing before it has had a leader, whereas other programs may ask Keva at any time.
+ */
+export const version: Endpoint["handle"] = async (request, service) => {
+  const isPatroni = request.header("user-agent")?.startsWith("Patroni/");
+  const failure = isPatroni ? await service.awaitLeader() : null;
+  return failure === null ? jsonResponse(VERSION) : gatewayProblem(failure);
+};
 
 /**
  * Lists the members. As in etcd this needs no credentials, because Patroni and etcdctl ask before

@@ -11,7 +11,6 @@ import {
   type WaitingHandler,
 } from "../grpc/method.ts";
 import { refusal } from "../http/errors.ts";
-import { jsonResponse } from "../http/response.ts";
 import type { Endpoint } from "../http/route.ts";
 import type { Schema } from "../protobuf/schema.ts";
 import * as auth from "./auth.ts";
@@ -333,5 +332,5 @@ gateway.push(...etcdProbes, {
   method: "GET",
   path: "/version",
   isForAnyHost: true,
-  handle: () => jsonResponse(cluster.VERSION),
+  handle: cluster.version,
 });

@@ -31,3 +31,19 @@ etcdTest("a connection goes on after it has waited for a lock", {}, async (etcd,
   // A request that arrives during the wait is discarded, so its client must not wait for an answer.
   assert.deepEqual([statuses(hasty.take()), hasty.ended], [[200], true]);
 });
+
+etcdTest(
+  "a starting Patroni gets the version only once there is a leader",
+  {},
+  async (_, harness) => {
+    const ask = async (agent: string) => {
+      const client = await harness.connect();
+      client.send(request("GET /version", [`User-Agent: ${agent}`]));
+      await harness.clock.advance(1_000);
+      return statuses(client.take())[0];
+    };
+    assert.equal(await ask("Patroni/3.0.2"), 200);
+    harness.replica.leader = null;
+    assert.deepEqual([await ask("Patroni/3.0.2"), await ask("curl")], [503, 200]);
+  },
+);

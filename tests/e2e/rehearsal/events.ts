@@ -23,6 +23,8 @@ type Outage = (cluster: InUse, node: Machine, isOut: boolean) => Promise<void>;
 const OUTAGE_MS = 35_000;
 /** Several times the longest lease, because its next holder has to notice a silent node first. */
 const TAKEOVER_MS = 120_000;
+/** Longer than Patroni repeats its first write. */
+const ALONE_MS = 25_000;
 /** How long the programs run without the nodes after a loss of power. */
 const HEAD_START_MS = 10_000;
 /** An operator takes at least this long from one node to the next. */
@@ -52,7 +54,8 @@ export const EVENTS: readonly Event[] = [
   failure("failover, killed", (cluster) => failOver(cluster, killed)),
   FROZEN_FAILOVER,
   silence("failover, cut off", (cluster) => failOver(cluster, cutOff)),
-  failure("power loss", losePower),
+  failure("power loss", (cluster) => losePower(cluster, 0)),
+  failure("power loss, one node first", (cluster) => losePower(cluster, ALONE_MS)),
 ];
 
 export const SHORT_EVENTS: readonly Event[] = [
@@ -154,7 +157,8 @@ async function failOver(cluster: InUse, outage: Outage): Promise<void> {
   for (const application of cluster.applications) application.start();
 }
 
-async function losePower(cluster: InUse): Promise<void> {
+/** The first node returns `aloneMs` before the others. */
+async function losePower(cluster: InUse, aloneMs: number): Promise<void> {
   const { site, store, applications } = cluster;
   await Promise.all(site.nodes.map((node) => cutOff(cluster, node, true)));
   await Promise.all([
@@ -163,9 +167,11 @@ async function losePower(cluster: InUse): Promise<void> {
   ]);
   for (const application of applications) application.start();
   await pause(HEAD_START_MS);
-  await Promise.all(
-    site.nodes.map((node) => cutOff(cluster, node, false).then(() => store.start(node))),
-  );
+  await Promise.all(site.nodes.map(async (node, at) => {
+    if (at > 0) await pause(aloneMs);
+    await cutOff(cluster, node, false);
+    await store.start(node);
+  }));
 }
 
 /** Patroni stays with one node, while most other programs use all of them. */
