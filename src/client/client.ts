@@ -162,10 +162,11 @@ export class KevaClient {
     this.#transport = new Transport(nodes, credentials);
     const replacement = new TokenReplacement(credentials, {
       onNarrower: options.onNarrowerToken,
-      onOtherKeys: () => this.#transport.resetWatches(),
+      onOtherKeys: (isAffected) => this.#transport.resetWatches(isAffected),
     });
     if (options.discover !== false) {
       this.#discovery = new Discovery(this.#transport, { nodes, replacement });
+      credentials.onFirstAccepted = () => void this.#discovery?.reviewToken();
     }
     this.#timeoutMs = options.timeoutMs ?? TIMEOUT_MS;
   }
@@ -349,7 +350,13 @@ export class KevaClient {
     const target = withParameters("/v1/storage/watch", parameters);
     const { onInterrupted } = options;
     const after = options.after ?? (from === undefined ? undefined : String(from - 1));
-    const request = { target, initial, after, isStale: options.consistency === "stale" };
+    const request = {
+      target,
+      prefix: bytesOf(prefix),
+      initial,
+      after,
+      isStale: options.consistency === "stale",
+    };
     return watch(this.#transport, { ...request, timeoutMs, signal, onInterrupted });
   }
 

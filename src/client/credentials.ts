@@ -24,6 +24,7 @@ export type CredentialSource = () => Credentials | Promise<Credentials>;
 const AGE_MS_MAX = 1_000;
 
 export class CredentialStore {
+  onFirstAccepted = (): void => {};
   readonly #fixed: Credentials;
   readonly #source: CredentialSource | undefined;
   #latest: Credentials | undefined;
@@ -62,7 +63,9 @@ export class CredentialStore {
 
   markAccepted(credentials: Credentials): void {
     this.#firstToken ??= credentials.token;
-    if (credentials === this.#latest || this.#accepted === undefined) this.#accepted = credentials;
+    const isFirst = !this.hasWorked;
+    if (credentials === this.#latest || isFirst) this.#accepted = credentials;
+    if (isFirst) this.onFirstAccepted();
   }
 
   /** The token that requests are sent with. */

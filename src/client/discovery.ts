@@ -29,6 +29,7 @@ export class Discovery {
   readonly #replacement: TokenReplacement;
   readonly #ending = new AbortController();
   #running: Promise<void> | null = null;
+  #reviewing: Promise<unknown> | undefined;
   #timer: AbortSignal | undefined;
   #begunAtMs = -Infinity;
   #surveyedAtMs = -Infinity;
@@ -64,13 +65,21 @@ export class Discovery {
   /** Resolves when the running search has ended. No other begins after it. */
   async close(): Promise<void> {
     this.#ending.abort();
-    await this.#running;
+    await Promise.all([this.#running, this.#reviewing]);
+  }
+
+  /** Every search ends with this, but the first token may be revoked before the next search. */
+  reviewToken(): Promise<unknown> {
+    const call = { method: "GET", timeoutMs: TIMEOUT_MS, signal: this.#ending.signal } as const;
+    return this.#reviewing ??= this.#replacement.review((request) =>
+      this.#transport.sendTo(this.#nodes.order("read")[0] as Endpoint, { ...call, ...request })
+    ).catch(() => {}).finally(() => this.#reviewing = undefined);
   }
 
   #start(): void {
     if (this.#running !== null || this.#ending.signal.aborted) return;
     this.#begunAtMs = performance.now();
-    const jobs = [this.#discover().then(() => this.#reviewToken()), this.#checkStreams()];
+    const jobs = [this.#discover().then(() => this.reviewToken()), this.#checkStreams()];
     this.#running = Promise.allSettled(jobs).then(() => {
       this.#running = null;
       if (this.#ending.signal.aborted) return;
@@ -170,13 +179,6 @@ export class Discovery {
       this.#nodes.failed(endpoint);
       for (const stream of streams) if (endpointText(stream.endpoint) === text) stream.move();
     }));
-  }
-
-  #reviewToken(): Promise<void> {
-    const call = { method: "GET", timeoutMs: TIMEOUT_MS, signal: this.#ending.signal } as const;
-    return this.#replacement.review((request) =>
-      this.#transport.sendTo(this.#nodes.order("read")[0] as Endpoint, { ...call, ...request })
-    );
   }
 
   async #failureOf(at: Endpoint, target: string, timeoutMs: number): Promise<KevaError | null> {

@@ -5,6 +5,7 @@
  * see. So the client asks a node for the permissions of both.
  */
 
+import { hex } from "../base/mod.ts";
 import type { OwnPermissions } from "../wire/mod.ts";
 import type { CredentialStore } from "./credentials.ts";
 import { KevaError } from "./error.ts";
@@ -16,8 +17,8 @@ type Ask = (request: Pick<Request, "target" | "token">) => Promise<Answer | Keva
 type Listeners = {
   /** The new token is invalid or lacks a permission. */
   readonly onNarrower: (() => void) | undefined;
-  /** The new token is in use, and sees other keys than the former one. */
-  readonly onOtherKeys: () => void;
+  /** The new token is in use, and sees other keys than the former one under some prefixes. */
+  readonly onOtherKeys: (isAffected: (prefix: Uint8Array) => boolean) => void;
 };
 
 export class TokenReplacement {
@@ -50,7 +51,9 @@ export class TokenReplacement {
     else this.#report(newest);
     if (store.token !== newest) return;
     this.#known = { token: newest, permissions: has };
-    if (!seesAll(has, had) || !seesAll(had, has)) this.#listeners.onOtherKeys();
+    this.#listeners.onOtherKeys((prefix) => {
+      return !seesAll(has, under(prefix, had)) || !seesAll(had, under(prefix, has));
+    });
   }
 
   /** If the first token has ended before its permissions were known, its successor may see other keys. */
@@ -60,7 +63,7 @@ export class TokenReplacement {
     const permissions = await permissionsOf(token, ask);
     if (permissions instanceof KevaError) return;
     this.#known = { token, permissions };
-    this.#listeners.onOtherKeys();
+    this.#listeners.onOtherKeys(() => true);
   }
 
   /** The first refusal is not reported, because the file may have been half written. */
@@ -89,6 +92,18 @@ function includesAll(outer: OwnPermissions, inner: OwnPermissions): boolean {
 
 function seesAll(outer: OwnPermissions, inner: OwnPermissions): boolean {
   return covers(outer.read, inner.read) && covers(outer.watch, inner.watch);
+}
+
+/** The permissions to see keys that begin with `prefix`. */
+function under(prefix: Uint8Array, all: OwnPermissions): OwnPermissions {
+  // In hex, every key with the prefix sorts before the prefix followed by "g".
+  const [first, limit] = [hex(prefix), `${hex(prefix)}g`];
+  const clip = (ranges: OwnPermissions["read"]) =>
+    ranges.map(({ start, end }) => ({
+      start: start > first ? start : first,
+      end: end !== null && end < limit ? end : limit,
+    })).filter(({ start, end }) => start < end);
+  return { ...all, read: clip(all.read), watch: clip(all.watch) };
 }
 
 /** Keys in hex have the same order as their bytes. */

@@ -93,8 +93,8 @@ const HANG_UPS_MIN = 4;
 /** Beyond this many failed writes, the client forgets with which token it sent the oldest. */
 const DOUBTFUL_WRITES_MAX = 10_000;
 
-/** An open watch. `move` makes it continue at another node if it can, and `end` in any case. */
-export type Stream = { readonly endpoint: Endpoint; move(): void; end(): void };
+/** An open watch. `move` makes it continue at another node if it can. */
+export type Stream = { readonly endpoint: Endpoint; move(): void };
 
 /** A request with what its attempts share. */
 type Call<T> = {
@@ -110,8 +110,8 @@ export class Transport {
    */
   onNodeFailed = (): void => {};
   readonly streams = new Set<Stream>();
-  /** Counts the calls of `resetWatches`, so that a watch without a connection notices them too. */
-  watchResets = 0;
+  /** The watches of keys, also those that have no connection at present. */
+  readonly watches = new Set<{ readonly prefix: Uint8Array; reset(): void }>();
   readonly cluster: OwnCluster;
   readonly #nodes: EndpointSelector;
   readonly #credentials: CredentialStore;
@@ -130,10 +130,9 @@ export class Transport {
     return [...new Map(all.map((endpoint) => [endpointText(endpoint), endpoint])).values()];
   }
 
-  /** Makes every watch of keys begin again with a `reset`. */
-  resetWatches(): void {
-    this.watchResets++;
-    for (const stream of this.streams) stream.end();
+  /** Makes the watches of some prefixes begin again with a `reset`. */
+  resetWatches(isAffected: (prefix: Uint8Array) => boolean): void {
+    for (const watch of this.watches) if (isAffected(watch.prefix)) watch.reset();
   }
 
   /** Returns the first successful answer. Throws {@link KevaError} if there is none. */

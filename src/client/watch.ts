@@ -16,6 +16,7 @@ import type { InterruptionOptions, MemberUpdate, WatchEvent } from "./types.ts";
 
 export type WatchRequest = InterruptionOptions & {
   readonly target: string;
+  readonly prefix: Uint8Array;
   /** Whether the existing items come first. Has no effect with `after`. */
   readonly initial: boolean;
   /** The id of the event after which to begin. */
@@ -50,20 +51,48 @@ export async function* watch(
   transport: Transport,
   request: WatchRequest,
 ): AsyncGenerator<WatchEvent, void, void> {
+  const handle = new WatchHandle(request.prefix);
+  transport.watches.add(handle);
+  try {
+    yield* follow(transport, { ...request, handle });
+  } finally {
+    transport.watches.delete(handle);
+  }
+}
+
+/** Lets the client reset a running watch. */
+class WatchHandle {
+  readonly prefix: Uint8Array;
+  connection: WatchConnection | undefined;
+  isReset = false;
+
+  constructor(prefix: Uint8Array) {
+    this.prefix = prefix;
+  }
+
+  reset(): void {
+    this.isReset = true;
+    this.connection?.end();
+  }
+}
+
+async function* follow(
+  transport: Transport,
+  { handle, ...request }: WatchRequest & { readonly handle: WatchHandle },
+): AsyncGenerator<WatchEvent, void, void> {
   const position = new Position(request);
   let pauseMs = PAUSE_MS_MIN;
   const interruption = new Interruption(request);
   // Among the initial items, a new connection would cost a reset.
   const mayMove = () => !request.isStale && !position.isAmongItems;
-  let resets = transport.watchResets;
   for (let isFirst = true; request.signal?.aborted !== true; isFirst = false) {
-    if (resets !== transport.watchResets) position.lose();
-    resets = transport.watchResets;
-    const connection = new WatchConnection(transport, { ...request, mayMove });
+    if (handle.isReset) position.lose();
+    handle.isReset = false;
+    const connection = handle.connection = new WatchConnection(transport, { ...request, mayMove });
     try {
       let isOpening = true;
       for await (const event of connection.events(position.connect(), decodeWatchEvent)) {
-        if (resets !== transport.watchResets) break;
+        if (handle.isReset) break;
         const isStart = isOpening && position.isStart(event, connection.startId);
         isOpening = false;
         interruption.end();
@@ -77,7 +106,7 @@ export async function* watch(
     } catch (error) {
       position.startAt(connection.startId);
       if (request.signal?.aborted) return;
-      if (error instanceof KevaError) {
+      if (error instanceof KevaError && !handle.isReset) {
         if (isFirst) throw error;
         interruption.note(error);
       }
@@ -209,7 +238,7 @@ class WatchConnection {
       throw notKevaError(`${response.url} did not answer with events`);
     }
     this.startId = response.headers.get("keva-revision") ?? undefined;
-    this.#stream = { endpoint, move: () => this.#request.mayMove() && this.#end(), end: this.#end };
+    this.#stream = { endpoint, move: () => this.#request.mayMove() && this.#end() };
     this.#transport.streams.add(this.#stream);
     const beforeRead = (): void => this.#startTimeout();
     for await (const event of readEvents(abortableBody(body, signal), { decode, beforeRead })) {

@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { utf8 } from "../../src/base/mod.ts";
 import { CredentialStore } from "../../src/client/credentials.ts";
 import { KevaError } from "../../src/client/error.ts";
+import { KevaClient } from "../../src/client/mod.ts";
 import { TokenReplacement } from "../../src/client/token_replacement.ts";
 import type { Answer } from "../../src/client/transport.ts";
 
@@ -21,7 +22,7 @@ Deno.test("watches are reset once if the first token ends with unknown permissio
   const store = new CredentialStore({}, () => ({ token: valid }));
   const replacement = new TokenReplacement(store, {
     onNarrower: undefined,
-    onOtherKeys: () => resets++,
+    onOtherKeys: (isAffected) => resets += Number(isAffected(utf8(""))),
   });
   const replaceBy = async (token: string) => {
     valid = token;
@@ -37,4 +38,20 @@ Deno.test("watches are reset once if the first token ends with unknown permissio
     );
     assert.equal(resets, 1);
   }
+});
+
+Deno.test("the permissions of a token are fetched as soon as it has worked", async () => {
+  const asked: string[] = [];
+  const fetch: typeof globalThis.fetch = (input, init) => {
+    asked.push(new URL(String(input)).pathname);
+    if (String(input).includes("/storage/")) {
+      return Promise.resolve(new Response(null, { status: 204 }));
+    }
+    init?.signal?.throwIfAborted();
+    return new Promise((_, reject) => init?.signal?.addEventListener("abort", reject));
+  };
+  const keva = new KevaClient({ endpoints: ["h"], fetch, credentials: () => ({ token: "a" }) });
+  await keva.get("k");
+  assert.ok(asked.includes("/v1/policy/own"), asked.join());
+  await keva.close();
 });

@@ -198,12 +198,13 @@ Deno.test(
       const [tokenFile, caFile] = [`${directory}/token`, `${directory}/own.pem`];
       const flags = `-e ${endpoint} --cacert ${caFile} --token-file ${tokenFile}`;
       const watch = start(`watch app --initial ${flags}`, overrides);
+      const inner = start(`watch app/ --initial ${flags}`, overrides);
       let warnings = 0;
       const onNarrowerToken = () => warnings++;
       const client = new KevaClient({ endpoints: [endpoint], tokenFile, caFile, onNarrowerToken });
       const listed = async (prefix: string) =>
         (await Array.fromAsync(client.list({ prefix }))).length;
-      await Promise.all([client.get("app/"), watch.says("synced")]);
+      await Promise.all([client.get("app/"), watch.says("synced"), inner.says("synced")]);
 
       await admin(site, "token create b --prefix app/a/ --out ./token");
       await Promise.all([until("a warning", () => warnings > 0), watch.says("lacks permissions")]);
@@ -220,7 +221,11 @@ Deno.test(
       await until("a warning of a lost permission without keys", () => warnings === 3);
       Deno.truncateSync(tokenFile, 30);
       await until("a warning of an invalid token", () => warnings === 4);
-      await client.close();
+      await admin(site, "put app/last x");
+      await inner.says("put app/last x");
+      assert.doesNotMatch(inner.stdout(), /reset/, "all these tokens see the same under app/");
+      inner.raise("SIGINT");
+      await Promise.all([inner.exit, client.close()]);
       watch.raise("SIGINT");
       assert.equal(await watch.exit, 0);
     }),
