@@ -61,7 +61,15 @@ export async function printOrSave(
         `fewer users can read ${path} than before; if a service needs it, give it to that user with chown`,
       );
     };
+    const realPath = () => ignoreDiskError(() => disk.resolve?.(path).path);
+    const target = realPath();
     await writePrivateFile(context, { path, text, prepare });
+    // A link is not followed, because whoever made it could have any file overwritten.
+    if (target === undefined || target === realPath()) return;
+    printNotice(
+      context,
+      `${path} was a link to ${target}, which is unchanged; if a service reads that, copy the new file there`,
+    );
   } catch (error) {
     if (!(error instanceof DiskError)) throw error;
     throw new CommandError(`cannot write ${path}: ${error.reason}; ${consequence}`);

@@ -149,3 +149,12 @@ for (const hasClientCa of [false, true]) {
       await (hasClientCa ? foreign.put("k", "v") : assertCutOff(foreign));
     }, hasClientCa));
 }
+
+Deno.test("--out says that it has replaced a link, and not its target", () =>
+  withSite(async ({ directory, keva, read }) => {
+    const save = async () => (await keva("ca", "show", "--out", `${directory}/link`)).stderr;
+    Deno.writeTextFileSync(`${directory}/target`, "old");
+    Deno.symlinkSync("target", `${directory}/link`);
+    assert.match(await save(), /was a link to .*target, which is unchanged/);
+    assert.deepEqual([await save(), read("target")], ["", "old"]);
+  }));
