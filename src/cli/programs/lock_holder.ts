@@ -46,7 +46,7 @@ expires. If somebody deletes the key or revokes the lease, they are stopped when
 Processes of another user, as under sudo, cannot be stopped; keva says so, and keeps the lock as far
 as it can until they end. Without COMMAND, the key is printed and kept until Ctrl-C.
 
-Exit code: that of COMMAND, ${EXIT_BUSY} if --wait has passed, ${EXIT_LOST} if the key was lost.`;
+Exit code: that of COMMAND, ${EXIT_BUSY} if the key stayed taken, ${EXIT_LOST} if it was lost.`;
 
 export function lockHolderCommand(name: string) {
   return clientCommand(name)
