@@ -15,6 +15,8 @@ import { until } from "../support/wait.ts";
 
 const MIB = 1024 * 1024;
 const ports = realPorts();
+/** Only Linux has more than one loopback address. */
+const HOST = Deno.build.os === "linux" ? "127.0.0.2" : "127.0.0.1";
 const GUARDED = `[tls]\nauthority = "cluster"\n[access]\nclients = "authenticated"\n`;
 
 /** Ports with which a start hangs after it has read the files, until `goOn` is called. */
@@ -44,7 +46,7 @@ for (const [scheme, settings] of [["http", ""], ["https", GUARDED]]) {
     const directory = await Deno.makeTempDir({ prefix: "keva-loading-" });
     const [peer, user] = freePorts(2);
     // The certificate must have the address of the port from the first connection on.
-    const text = `${settings}[network]\nlisten = "127.0.0.2"\n` +
+    const text = `${settings}[network]\nlisten = "${HOST}"\n` +
       `[[node]]\nidentity = "a"\naddress = "127.0.0.1"\n` +
       `keva_port = ${peer}\nuser_port = ${user}\nwait_time = 0.2\n`;
     const config = configFromText(text, { identity: "a", workingDirectory: directory });
@@ -56,7 +58,7 @@ for (const [scheme, settings] of [["http", ""], ["https", GUARDED]]) {
 
     const caCerts = scheme === "http" ? [] : [Deno.readTextFileSync(pem)];
     const client = Deno.createHttpClient({ caCerts });
-    const url = `${scheme}://127.0.0.2:${user}`;
+    const url = `${scheme}://${HOST}:${user}`;
     const ask = (path: string, init: RequestInit = {}) =>
       fetch(url + path, { ...init, client })
         .then(async (answer) => ({ status: answer.status, text: await answer.text() }));
