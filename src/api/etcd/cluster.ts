@@ -3,9 +3,8 @@
 import { err, ok } from "../../base/mod.ts";
 import type { UnaryHandler } from "../grpc/method.ts";
 import { refusal } from "../http/errors.ts";
-import { jsonResponse } from "../http/response.ts";
+import { jsonResponse, textResponse } from "../http/response.ts";
 import type { Endpoint } from "../http/route.ts";
-import { gatewayProblem } from "./gateway.ts";
 import { authorization } from "./auth.ts";
 import type * as messages from "./messages.ts";
 import { buildResponseHeader, numericMemberId } from "./responses.ts";
@@ -23,7 +22,9 @@ export const VERSION = { etcdserver: "3.5.33", etcdcluster: "3.5.0" } as const;
 export const version: Endpoint["handle"] = async (request, service) => {
   const isPatroni = request.header("user-agent")?.startsWith("Patroni/");
   const failure = isPatroni ? await service.awaitLeader() : null;
-  return failure === null ? jsonResponse(VERSION) : gatewayProblem(failure);
+  if (failure === null) return jsonResponse(VERSION);
+  // With `use_proxies`, Patroni 4 would exit at the gateway's usual code 14.
+  return textResponse(503, "This node cannot serve yet; try again, or use another node.");
 };
 
 /**

@@ -163,7 +163,7 @@ export function jsonStream<In extends Schema, Out extends Schema>(
   });
 }
 
-export function gatewayProblem(original: CallError): Response {
+function gatewayProblem(original: CallError): Response {
   const { grpcCode: code, message } = etcdError(original);
   const body = toAsciiJsonString({ error: message, code, message });
   const status = STATUSES[code] ?? 500;

@@ -40,7 +40,9 @@ etcdTest(
       const client = await harness.connect();
       client.send(request("GET /version", [`User-Agent: ${agent}`]));
       await harness.clock.advance(1_000);
-      return statuses(client.take())[0];
+      const answer = client.take();
+      assert.doesNotMatch(answer, /"code":14/);
+      return statuses(answer)[0];
     };
     assert.equal(await ask("Patroni/3.0.2"), 200);
     harness.replica.leader = null;
