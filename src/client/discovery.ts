@@ -68,7 +68,7 @@ export class Discovery {
     await Promise.all([this.#running, this.#reviewing]);
   }
 
-  /** Every search ends with this, but the first token may be revoked before the next search. */
+  /** Fetches and compares the permissions of the tokens, without waiting for the next search. */
   reviewToken(): Promise<unknown> {
     const call = { method: "GET", timeoutMs: TIMEOUT_MS, signal: this.#ending.signal } as const;
     return this.#reviewing ??= this.#replacement.review((request) =>

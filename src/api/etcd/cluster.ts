@@ -17,7 +17,7 @@ export const VERSION = { etcdserver: "3.5.33", etcdcluster: "3.5.0" } as const;
 
 /**
  * A starting Patroni waits until it gets the version, and exits if it cannot write soon afterwards.
- * etcd answers nothing before it has had a leader, whereas other programs may ask Keva at any time.
+ * So it gets the version only from a node that reaches the leader. Other programs always get it.
  */
 export const version: Endpoint["handle"] = async (request, service) => {
   const isPatroni = request.header("user-agent")?.startsWith("Patroni/");

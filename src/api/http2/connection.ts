@@ -212,6 +212,7 @@ export class Http2Connection implements StreamConnectionContext {
       if (!hasEnded(stream.from.caller)) isShared = true;
       else if (!stream.isServing) stream.giveUp(Code.cancel);
     }
+    // `hasEnded` comes first, because asking it starts the caller's grace period.
     if (hasEnded(this.#lastCaller) && !isShared) this.drain();
   }
 

@@ -240,7 +240,7 @@ export class Connections {
     if (!isDue && (accessVersion === this.#accessVersion || this.#reviewAt < Infinity)) return;
     this.#accessVersion = accessVersion;
     this.#reviewAt = Infinity;
-    // One review notices a caller, and the next drops it, so that each gets the whole time.
+    // One review notices a caller, and the next drops it, so that each gets `ENDED_TOKEN_MS`.
     const [noticed, ended] = [this.#endedCallers, new Set<Caller>()];
     const isDropped = (caller: Caller): boolean => {
       if (!credentials.hasEnded(caller)) return false;
