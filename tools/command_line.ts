@@ -1,6 +1,7 @@
 /** Reads the flags of development tasks, and prints how a task is used. */
 
 import { parseArgs } from "node:util";
+import { skipRuntimeTeardown } from "./exit.ts";
 
 type FlagKind =
   | "switch" // Has no value.
@@ -28,6 +29,7 @@ export function taskFlags<const F extends Flags>(usage: string, flags: F): FlagV
  * and ends the process. If `parse` throws, it prints the message and the first paragraph of `usage`.
  */
 export function orUsage<T>(usage: string, parse: () => T | undefined): T {
+  skipRuntimeTeardown(); // Every task begins here.
   try {
     const parsed = parse();
     if (parsed !== undefined) return parsed;

@@ -4,6 +4,7 @@
  */
 
 import { bundle, BUNDLE_INPUTS, bundleClient } from "../bundle.ts";
+import { skipRuntimeTeardown } from "../exit.ts";
 import { fingerprint, restrictUmask, ROOT } from "../paths.ts";
 
 const OUTPUT = `${ROOT}/dist/npm`;
@@ -36,6 +37,7 @@ function stamp(): string {
   return fingerprint([...BUNDLE_INPUTS, "tools/npm", "dist/npm"]);
 }
 
+skipRuntimeTeardown();
 // `npm ci` in a clone also runs this script, but only packing needs the files. An installation from
 // git runs it twice.
 const isNeeded = Deno.env.get("npm_command") !== "ci" &&
