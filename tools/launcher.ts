@@ -74,10 +74,12 @@ unset ${FOREIGN_VARIABLES.join(" ")}
 export DENO_DIR="$keva_library/cache"
 ${variables.join("\n")}
 keva_filled=$DENO_DIR/filled$keva_library
-if [ ! -d "$keva_filled" ] && [ -w "$DENO_DIR" ] && command -p mkdir -p "$keva_filled" 2> /dev/null; then
+if [ ! -d "$keva_filled/done" ] && [ -w "$DENO_DIR" ] &&
+  command -p mkdir -p "$keva_filled" 2> /dev/null && [ -w "$keva_filled" ]; then
   "$keva_library/deno" run ${
     flags.join(" ")
-  } "$keva_library/${CACHE_FILLER}" < /dev/null > /dev/null 2>&1
+  } "$keva_library/${CACHE_FILLER}" < /dev/null > /dev/null 2>&1 &&
+    command -p mkdir -p "$keva_filled/done" 2> /dev/null
 fi
 exec "$keva_library/deno" run ${flags.join(" ")} "$keva_library/${MAIN_MODULE}" "$@"
 `;

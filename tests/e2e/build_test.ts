@@ -113,6 +113,15 @@ testWith(
         assert.match(await printed("sh", { args: ["-c", cached], cwd: root }), /v8_code_cache/);
       });
 
+      await test.step("the next run fills the cache if the first one was interrupted", async () => {
+        const script = `cd moved/keva.lib; rm -r cache/filled
+          echo 'Deno.kill(Deno.pid, "SIGKILL")' > fill_cache.js; ../keva -V > /dev/null 2>&1
+          echo 'Deno.writeTextFileSync("runs", "x", { append: true })' > fill_cache.js
+          ../keva -V; ../keva -V; cat runs`;
+        const text = await printed("sh", { args: ["-ec", script], cwd: root });
+        assert.equal(text, `${VERSION.repeat(2)}x`);
+      });
+
       await test.step("a copy without its folder says what is missing", async () => {
         await Deno.copyFile(`${root}/moved/keva`, `${root}/copy`);
         const { code, stderr } = await output(`${root}/copy`, { args: ["--version"] });
