@@ -25,12 +25,20 @@ function machine() {
   const ports = { clock, random, disk, hash: nativeHash(), certificateSigner: fakeSigner(random) };
   const open = (
     replica: FakeReplica,
-    { address = "10.0.0.1", identity = "n1", files = {} } = {},
+    { address = "10.0.0.1", identity = "n1", files = {}, boundHosts = [] as string[] } = {},
   ) => {
     const text = `insecure = true\n[http]\nhosts = ["KV.example.com.", "10.9.9.9"]\n[[node]]\n` +
       `identity = "${identity}"\naddress = "${address}"\nkeva_port = 1\nuser_port = 2\n`;
     const config = configFromText(text, { identity, workingDirectory: "/data" });
-    return ClusterTls.open({ ports, config, lifetimeMs: MINUTE_MS, replica, log, files });
+    return ClusterTls.open({
+      ports,
+      config,
+      lifetimeMs: MINUTE_MS,
+      replica,
+      log,
+      files,
+      boundHosts,
+    });
   };
   const start = async (...given: Parameters<typeof open>) => {
     const tls = valueOf(await open(...given));
@@ -78,6 +86,13 @@ Deno.test("a node makes the authority and a certificate for all its names", asyn
     origin: new FakeReplica().origin,
   });
   valueOf(await service.ready());
+});
+
+Deno.test("the first certificate of a node with a name is also for the IP address of its port", async () => {
+  const given = { address: "host1", boundHosts: ["10.0.0.7"] };
+  const tls = valueOf(await machine().open(await newCluster(), given));
+  const hosts = fakeCertificatesIn(tls.credentials.certificate)[0]?.hosts;
+  assert.deepEqual([hosts?.[0], hosts?.at(-1)], ["host1", "10.0.0.7"]);
 });
 
 Deno.test("an identity that is no host name is left out of the certificate", async () => {
