@@ -66,7 +66,9 @@ async function open(path: string, mode: "read" | "create"): Promise<BackgroundFi
     );
   return {
     readAt: async (offset, lengthBytes) =>
-      new Uint8Array(await use("read", () => thread.call("readAt", offset, lengthBytes))),
+      new Uint8Array(
+        await use("read", () => thread.call("readAt", offset, new ArrayBuffer(lengthBytes))),
+      ),
     append: (bytes) => use("write", () => thread.call("append", new Uint8Array(bytes).buffer)),
     size: () => use("stat", () => thread.call("size")),
     sync: () => use("sync", () => thread.call("sync")),

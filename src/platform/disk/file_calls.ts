@@ -19,7 +19,11 @@ export type FileCalls = {
   remove(path: string): void;
   open(path: string | null, mode: "read" | "create"): void;
   openDirectory(path: string, options: Deno.OpenOptions): void;
-  readAt(offset: number, lengthBytes: number): ArrayBuffer;
+  /**
+   * Fills the caller's buffer, and returns the filled part. A buffer that this thread allocates would
+   * lie in an arena of its own, whose end glibc does not return to the system.
+   */
+  readAt(offset: number, into: ArrayBuffer): ArrayBuffer;
   append(buffer: ArrayBuffer): void;
   size(): number;
   sync(): void;
@@ -37,9 +41,9 @@ export function fileCalls(
   /** The current file position, or -1 if unknown. It saves seeks, which pipes do not support. */
   let position = 0;
 
-  /** Reads up to `lengthBytes`. The buffer starts at `expectedBytes` and doubles as needed. */
-  function readOn(lengthBytes: number, expectedBytes: number): ArrayBuffer {
-    let bytes = new Uint8Array(Math.min(lengthBytes, expectedBytes));
+  /** Reads up to `lengthBytes`. A buffer that is too small doubles as needed. */
+  function readOn(lengthBytes: number, into: ArrayBuffer): ArrayBuffer {
+    let bytes = new Uint8Array(into);
     let filled = 0;
     while (filled < lengthBytes) {
       if (filled === bytes.length) {
@@ -59,7 +63,7 @@ export function fileCalls(
     readStart(path, lengthBytes): ArrayBuffer {
       calls.open(path, "read");
       try {
-        return readOn(lengthBytes, PART_BYTES);
+        return readOn(lengthBytes, new ArrayBuffer(Math.min(lengthBytes, PART_BYTES)));
       } finally {
         calls.close();
       }
@@ -84,10 +88,10 @@ export function fileCalls(
       else file = createFor(path, () => Deno.openSync(path, created));
     },
     openDirectory: (path, options) => void (file = Deno.openSync(path, options)),
-    readAt(offset, lengthBytes): ArrayBuffer {
+    readAt(offset, into): ArrayBuffer {
       if (offset !== position) file?.seekSync(offset, Deno.SeekMode.Start);
       position = -1;
-      const buffer = readOn(lengthBytes, lengthBytes);
+      const buffer = readOn(into.byteLength, into);
       position = offset + buffer.byteLength;
       return buffer;
     },
@@ -99,6 +103,7 @@ export function fileCalls(
         if (!count) throw Object.assign(new Error("nothing was written"), { code: "ENOSPC" });
         written += count;
       }
+      buffer.transfer(0); // This frees it now, as the thread rarely collects garbage.
     },
     size: () => file?.statSync().size ?? 0,
     sync: () => file?.syncSync(),
