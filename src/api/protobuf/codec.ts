@@ -298,7 +298,9 @@ export class MessageEncoder<S extends Schema> {
 
   /** Yields `head` and the message, which is encoded as it is read. Call `measure` first. */
   async *pieces(head: Uint8Array): AsyncGenerator<Uint8Array, void> {
-    const output = new Pieces();
+    // A long batch may consist of short messages, which must not take a whole piece each.
+    const neededBytes = this.hasLongLists ? Infinity : head.length + this.length + VARINT_BYTES_MAX;
+    const output = new Pieces(Math.min(neededBytes, PIECE_BYTES));
     yield* output.add([head]);
     let from = 0;
     const { all } = this.#parts;
@@ -375,29 +377,39 @@ class Parts {
   }
 }
 
-/** Packs parts into pieces of about `PIECE_BYTES`. Longer byte fields are split, not copied. */
+/** Packs parts into pieces of at most `pieceBytes`. Longer byte fields are split, not copied. */
 class Pieces {
-  #bytes = new Uint8Array(PIECE_BYTES);
+  readonly #pieceBytes: number;
+  #bytes: Uint8Array | undefined;
   #length = 0;
 
+  constructor(pieceBytes: number) {
+    this.#pieceBytes = pieceBytes;
+  }
+
   *add(parts: readonly Part[]): Generator<Uint8Array> {
+    const pieceBytes = this.#pieceBytes;
     for (const part of parts as readonly (number | Uint8Array)[]) {
       const length = typeof part === "number" ? VARINT_BYTES_MAX : part.length;
-      if (this.#length + length > PIECE_BYTES) yield* this.flush();
-      if (typeof part === "number") this.#length = writeVarint(this.#bytes, this.#length, part);
-      else if (length <= PIECE_BYTES) {
-        this.#bytes.set(part, this.#length);
+      if (this.#length + length > pieceBytes) yield* this.flush();
+      if (typeof part === "number") this.#length = writeVarint(this.#buffer(), this.#length, part);
+      else if (length <= pieceBytes) {
+        this.#buffer().set(part, this.#length);
         this.#length += length;
       } else {
-        for (let at = 0; at < length; at += PIECE_BYTES) yield part.subarray(at, at + PIECE_BYTES);
+        for (let at = 0; at < length; at += pieceBytes) yield part.subarray(at, at + pieceBytes);
       }
     }
   }
 
   *flush(): Generator<Uint8Array> {
     if (this.#length === 0) return;
-    yield this.#bytes.subarray(0, this.#length);
-    [this.#bytes, this.#length] = [new Uint8Array(PIECE_BYTES), 0];
+    yield this.#buffer().subarray(0, this.#length);
+    [this.#bytes, this.#length] = [undefined, 0];
+  }
+
+  #buffer(): Uint8Array {
+    return this.#bytes ??= new Uint8Array(this.#pieceBytes);
   }
 }
 

@@ -110,3 +110,13 @@ Deno.test("protobuf: long lists give the same bytes, and are read as these are n
   assert.equal(encoder.length, whole.length);
   assert.deepEqual(concat([first, ...await Array.fromAsync(pieces)]), whole);
 });
+
+Deno.test("a short message that is sent in pieces takes little more memory than its length", async () => {
+  const schema = { text: [1, "string"], n: [2, "int"] } as const;
+  for (const length of [0, 100, 20_000]) {
+    const [head, message] = [new Uint8Array(5), { text: "x".repeat(length), n: -1 }];
+    const pieces = await Array.fromAsync(new MessageEncoder(schema, message).pieces(head));
+    assert.deepEqual(pieces, [concat([head, ...encodeMessage(schema, message)])]);
+    assert.ok(pieces.every(({ buffer }) => buffer.byteLength < length + 50));
+  }
+});
