@@ -14,8 +14,13 @@ const CHANGES_MIN = 100_000;
 const CHECKPOINT_COST = 6;
 /** Checkpoints that only shorten a start write this much on average, which takes 2 % of a core. */
 const AFFORDABLE_BYTES_PER_MS = 640;
-/** A shorter log is applied within a moment. */
+/** A burst of fewer changes causes no checkpoint. */
 const SHORT_LOG = { changes: 10_000, shareOfSetting: 1 / 10 };
+/**
+ * A start runs code that is not optimized yet, so on a busy machine even a short log takes seconds.
+ * Once a minute, a checkpoint is therefore worth it for this share of such a log.
+ */
+const OLD_LOG = { ageMs: 60_000, share: 1 / 5 };
 /** Applying a change takes about as long as loading this much of a checkpoint. */
 const BYTES_PER_CHANGE = 512;
 
@@ -47,11 +52,15 @@ export function checkpointCostBytes(
   return Math.max(checkpointBytes, Math.min(CHECKPOINT_COST * checkpointBytes, dataBytes));
 }
 
-/** Whether a checkpoint would make the next start much quicker. */
-export function slowsStart({ settings, state, log }: Omit<LogGrowth, "diskFreeBytes">): boolean {
+/** Whether a checkpoint would make the next start much quicker. `ageMs` is that of the log. */
+export function slowsStart(
+  { settings, state, log }: Omit<LogGrowth, "diskFreeBytes">,
+  ageMs: number,
+): boolean {
+  const share = ageMs < OLD_LOG.ageMs ? 1 : OLD_LOG.share;
   return log.changes >= Math.max(
-    SHORT_LOG.changes,
-    SHORT_LOG.shareOfSetting * settings.snapshotEntries,
+    share * SHORT_LOG.changes,
+    share * SHORT_LOG.shareOfSetting * settings.snapshotEntries,
     state.sizeBytes / BYTES_PER_CHANGE,
   );
 }

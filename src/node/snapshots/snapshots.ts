@@ -111,6 +111,7 @@ export class Snapshots {
   #bytes = 0;
   /** The size of the log between the newest snapshot and the one that is being taken. */
   #logBytes = 0;
+  readonly #startedAt: number;
   #takenAt = -Infinity;
   /** The last snapshot that this process has written, and the cluster time of its state. */
   #written = { index: 0, timeMs: 0 };
@@ -136,6 +137,7 @@ export class Snapshots {
     const { node, clock, log, directory, links, raft, input } = context;
     const store = directory.snapshots;
     this.#context = context;
+    this.#startedAt = clock.now();
     this.#newest = directory.recovered.snapshot.position.index;
     this.#measure();
     this.#snapshotter = new Snapshotter({ clock, log, store });
@@ -209,7 +211,7 @@ export class Snapshots {
     const { applier, clock, raft } = this.#context;
     const [now, growth] = [clock.now(), this.#growth(this.#nextBytes)];
     if (applier.applied !== this.#seen.applied) this.#seen = { applied: applier.applied, at: now };
-    const isWorthwhile = slowsStart(growth) ||
+    const isWorthwhile = slowsStart(growth, this.#logAgeMs) ||
       (this.#startNeedsValues && (this.isFailing || now >= this.#takenAt + EARLY_INTERVAL_MS));
     this.#longLogSince = isWorthwhile ? this.#longLogSince ?? now : null;
     if (this.#longLogSince === null || applier.kv.level < CHECKPOINT_FORMAT_LEVEL) return;
@@ -221,6 +223,13 @@ export class Snapshots {
       ? this.#isLogAwaited
       : this.#followersBehind().length > 0;
     if (isCaughtUp && !isLogNeeded) void this.#take({ isRoutine: true });
+  }
+
+  /** The age does not count while a follower is away, because the log may spare it a transfer. */
+  get #logAgeMs(): number {
+    const { clock, raft, links, self } = this.#context;
+    for (const [id] of raft.matched) if (id !== self && !links.isUp(id)) return 0;
+    return clock.now() - Math.max(this.#takenAt, this.#startedAt);
   }
 
   /**

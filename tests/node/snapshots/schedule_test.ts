@@ -65,7 +65,7 @@ Deno.test("A checkpoint that only shortens a start waits longer the more it writ
     const state = { applied: 1_000, sizeBytes: mib * MIB };
     const log = { entries: 1_000, bytes: 100 * changes, changes };
     const growth = { settings, state, log, phase: 0 };
-    return slowsStart(growth) && affordableAfterMs(growth) <= 1_000 * seconds;
+    return slowsStart(growth, 1_000 * seconds) && affordableAfterMs(growth) <= 1_000 * seconds;
   };
   assert.deepEqual([5, 15].map((seconds) => isWorthwhile(6, 20_000, seconds)), [false, true]);
   assert.deepEqual([15, 150].map((seconds) => isWorthwhile(30, 90_000, seconds)), [false, true]);
