@@ -58,6 +58,7 @@ clusterTest("a removal that waited in a frozen node leaves the next member of th
   const n4 = await addNode(cluster, "n4", { at: leader });
   frozen.freeze();
   const byHand = fetch(`http://${frozen.endpoint}/v1/members?name=n4`, { method: "DELETE" });
+  byHand.catch(() => {}); // It is awaited below, and must not hide an earlier failure.
   const both = `${frozen.endpoint},${leader.endpoint}`;
   const removed = await cluster.keva(["member", "remove", "n4", "-e", both, "--timeout", "10"]);
   assert.equal(removed.code, 0, removed.stderr);

@@ -1,7 +1,14 @@
 /** `keva member`: lists and changes the members of a running cluster. */
 
 import { Argument, Command } from "@commander-js/extra-typings";
-import { limits, listText, locationText, printableText } from "../../base/mod.ts";
+import {
+  type Clock,
+  limits,
+  listText,
+  locationText,
+  printableText,
+  sleep,
+} from "../../base/mod.ts";
 import type { Invitation, KevaClient, MemberList, Removal } from "../../client/mod.ts";
 import { faultToleranceText, roleText } from "../../diagnosis/mod.ts";
 import type { Context } from "../context.ts";
@@ -20,6 +27,8 @@ import {
 import { printSecret, secretOutputFileOption } from "../io/secret_output.ts";
 import { table } from "../io/table.ts";
 import { withCompletionKind } from "../io/value_kind.ts";
+
+const REMOVAL_POLL_MS = 200;
 
 const EPILOGUE = `
 A new node counts for a majority only when it has all data. A change that would stop writes is
@@ -170,7 +179,12 @@ function removeCommand(context: Context) {
     .action(async (names, options) => {
       const client = await connect(context, options);
       for (const name of names.length === 1 ? names : await removalOrder(client, names)) {
-        context.stdout.write(`${memberRemovalText(await client.removeMember(name))}\n`);
+        const removed = await awaitRemoval(client.removeMember(name), {
+          client,
+          clock: context.ports.clock,
+          timeoutMs: 1_000 * options.timeout,
+        });
+        context.stdout.write(`${memberRemovalText(removed)}\n`);
       }
     });
 }
@@ -206,7 +220,11 @@ function replaceCommand(context: Context) {
     .action(async (name, options) => {
       const client = await connect(context, options);
       await printSecret(context, options.out, async () => {
-        const replaced = await client.replaceMember(name);
+        const replaced = await awaitRemoval(client.replaceMember(name), {
+          client,
+          clock: context.ports.clock,
+          timeoutMs: 1_000 * options.timeout,
+        });
         context.stderr.write(`The old ${memberRemovalText(replaced)}\n`);
         return joinCommandText(context, replaced, `the new ${name}`);
       });
@@ -238,6 +256,33 @@ function joinCommandText(context: Context, { invitation }: Invitation, where: st
       "explains address and data directory):\n",
   );
   return `keva join ${printableText(invitation)}\n`;
+}
+
+/**
+ * Waits for the rest of the timeout, of which a node gets only a part. It only reads meanwhile,
+ * because a repeated request could remove the next member of that name.
+ */
+export async function awaitRemoval<T extends Removal>(
+  request: Promise<T>,
+  { client, clock, timeoutMs }: {
+    client: Pick<KevaClient, "members">;
+    clock: Clock;
+    timeoutMs: number;
+  },
+): Promise<T> {
+  const deadlineAt = clock.now() + timeoutMs;
+  const removal = await request;
+  while (!removal.isComplete && clock.now() < deadlineAt) {
+    const leftMs = Math.ceil(deadlineAt - clock.now());
+    // The removal is stored, which an error of this read would hide from the user.
+    const list = await client.members({ timeoutMs: Math.max(leftMs, 1) }).catch(() => undefined);
+    if (list?.members.every(({ id }) => id !== removal.name)) {
+      const voters = list.members.filter(({ role }) => role === "voter").map(({ id }) => id);
+      return { ...removal, isComplete: true, voters };
+    }
+    await sleep(clock, REMOVAL_POLL_MS);
+  }
+  return removal;
 }
 
 /** The message for a removed member. Throws {@link CommandError} if it is still leaving. */
