@@ -259,8 +259,9 @@ function joinCommandText(context: Context, { invitation }: Invitation, where: st
 }
 
 /**
- * Waits for the rest of the timeout, of which a node gets only a part. It only reads meanwhile,
- * because a repeated request could remove the next member of that name.
+ * Waits until the member is gone or the timeout is over. The node may answer earlier, because the
+ * client gives it only a part of the timeout. The request is not repeated, because that could remove
+ * the next member of that name.
  */
 export async function awaitRemoval<T extends Removal>(
   request: Promise<T>,
@@ -274,7 +275,7 @@ export async function awaitRemoval<T extends Removal>(
   const removal = await request;
   while (!removal.isComplete && clock.now() < deadlineAt) {
     const leftMs = Math.ceil(deadlineAt - clock.now());
-    // The removal is stored, which an error of this read would hide from the user.
+    // Errors are ignored, so that the user still learns that the removal goes on.
     const list = await client.members({ timeoutMs: Math.max(leftMs, 1) }).catch(() => undefined);
     if (list?.members.every(({ id }) => id !== removal.name)) {
       const voters = list.members.filter(({ role }) => role === "voter").map(({ id }) => id);

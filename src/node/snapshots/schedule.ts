@@ -18,7 +18,7 @@ const AFFORDABLE_BYTES_PER_MS = 640;
 const SHORT_LOG = { changes: 10_000, shareOfSetting: 1 / 10 };
 /**
  * A start runs code that is not optimized yet, so on a busy machine even a short log takes seconds.
- * Once a minute, a checkpoint is therefore worth it for this share of such a log.
+ * So the limits of `SHORT_LOG` shrink to `share` when the last checkpoint is `ageMs` old.
  */
 const OLD_LOG = { ageMs: 60_000, share: 1 / 5 };
 /** Applying a change takes about as long as loading this much of a checkpoint. */
