@@ -30,6 +30,12 @@ const SHORT_TAIL = {
   inflightAppendBytesMax: 128 * KIB,
 };
 
+const LONG_LOG = {
+  snapshotBytes: 64 * KIB * KIB,
+  snapshotEntries: 100_000,
+  segmentBytes: 64 * KIB * KIB,
+};
+
 function checkpointTest(
   name: string,
   options: Partial<SimClusterOptions>,
@@ -217,9 +223,7 @@ Deno.test("before the upgrade is finished, snapshots are images, and a stop leav
 });
 
 checkpointTest("one is taken early to shorten a start, but not while a follower needs the log", {
-  snapshotBytes: 64 * KIB * KIB,
-  snapshotEntries: 100_000,
-  segmentBytes: 64 * KIB * KIB,
+  ...LONG_LOG,
 }, async (cluster, leader) => {
   const [absent, present] = cluster.ids.filter((id) => id !== leader) as [string, string];
   const takenBy = (id: string) => cluster.node(id).status().snapshotIndex;
@@ -239,9 +243,7 @@ checkpointTest("one is taken early to shorten a start, but not while a follower 
 });
 
 checkpointTest("a log that grows slowly is kept shorter, except for an absent follower", {
-  snapshotBytes: 64 * KIB * KIB,
-  snapshotEntries: 100_000,
-  segmentBytes: 64 * KIB * KIB,
+  ...LONG_LOG,
 }, async (cluster, leader) => {
   const [absent, present] = cluster.ids.filter((id) => id !== leader) as [string, string];
   await cluster.stop(absent);
@@ -260,9 +262,7 @@ checkpointTest("a log that grows slowly is kept shorter, except for an absent fo
 });
 
 checkpointTest("many changes cause no checkpoint while a slow follower needs the log", {
-  snapshotBytes: 64 * KIB * KIB,
-  snapshotEntries: 100_000,
-  segmentBytes: 64 * KIB * KIB,
+  ...LONG_LOG,
 }, async (cluster, leader) => {
   const [slow, quick] = cluster.ids.filter((id) => id !== leader) as [string, string];
   const takenBy = (id: string) => cluster.node(id).status().snapshotIndex;
@@ -290,9 +290,7 @@ checkpointTest("many changes cause no checkpoint while a slow follower needs the
 });
 
 checkpointTest("an early one waits for the end of a burst of writes, but not for ever", {
-  snapshotBytes: 64 * KIB * KIB,
-  snapshotEntries: 100_000,
-  segmentBytes: 64 * KIB * KIB,
+  ...LONG_LOG,
 }, async (cluster, leader) => {
   const isTaken = () => cluster.node(leader).status().snapshotIndex > 0;
   const put = (key: string) =>
