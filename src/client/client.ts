@@ -18,6 +18,7 @@ import { bytesOf, bytesParameter, keyTarget, withParameters } from "./key_target
 import { list, type ListPageFetcher, queryParametersForRead, revisionAt } from "./list.ts";
 import { acquireLock, holder, watchHolder } from "./lock.ts";
 import { EndpointSelector } from "./node_order.ts";
+import { awaitRemoval } from "./removal.ts";
 import {
   type Answer,
   AsOfRevisionHeader,
@@ -561,12 +562,12 @@ export class KevaClient {
 
   /** Removes a member for good, or withdraws its invitation. Refused if writes would stop. */
   removeMember(name: string, options: CallOptions = {}): Promise<Removal> {
-    return this.#changeMember({ method: "DELETE", target: MEMBERS, name }, options);
+    return this.#removeMember({ method: "DELETE", target: MEMBERS, name }, options);
   }
 
   /** Removes a member that is down, and invites a new node with the same name. */
   replaceMember(name: string, options: CallOptions = {}): Promise<Invitation & Removal> {
-    return this.#changeMember({ method: "POST", target: `${MEMBERS}/replace`, name }, options);
+    return this.#removeMember({ method: "POST", target: `${MEMBERS}/replace`, name }, options);
   }
 
   /** Records where a member runs now: `host:port,host:port`, for other nodes and for clients. */
@@ -753,6 +754,15 @@ export class KevaClient {
       : withParameters(target, { name: encodeURIComponent(name) });
     const request = { method, target: named, sendsTimeout: true, isRepeatable: true };
     return await this.#json({ ...request, asOf: new AsOfRevisionHeader() }, options);
+  }
+
+  #removeMember<T extends Removal>(
+    request: Pick<Request, "method" | "target"> & { readonly name: string },
+    options: CallOptions,
+  ): Promise<T> {
+    const { timeoutMs = this.#timeoutMs, signal } = options;
+    const members = (signal: AbortSignal) => this.members({ timeoutMs, signal });
+    return awaitRemoval(this.#changeMember<T>(request, options), { members, timeoutMs, signal });
   }
 
   #changeAuthority<T>(

@@ -1,14 +1,7 @@
 /** `keva member`: lists and changes the members of a running cluster. */
 
 import { Argument, Command } from "@commander-js/extra-typings";
-import {
-  type Clock,
-  limits,
-  listText,
-  locationText,
-  printableText,
-  sleep,
-} from "../../base/mod.ts";
+import { limits, listText, locationText, printableText } from "../../base/mod.ts";
 import type { Invitation, KevaClient, MemberList, Removal } from "../../client/mod.ts";
 import { faultToleranceText, roleText } from "../../diagnosis/mod.ts";
 import type { Context } from "../context.ts";
@@ -27,8 +20,6 @@ import {
 import { printSecret, secretOutputFileOption } from "../io/secret_output.ts";
 import { table } from "../io/table.ts";
 import { withCompletionKind } from "../io/value_kind.ts";
-
-const REMOVAL_POLL_MS = 200;
 
 const EPILOGUE = `
 A new node counts for a majority only when it has all data. A change that would stop writes is
@@ -179,12 +170,7 @@ function removeCommand(context: Context) {
     .action(async (names, options) => {
       const client = await connect(context, options);
       for (const name of names.length === 1 ? names : await removalOrder(client, names)) {
-        const removed = await awaitRemoval(client.removeMember(name), {
-          client,
-          clock: context.ports.clock,
-          timeoutMs: 1_000 * options.timeout,
-        });
-        context.stdout.write(`${memberRemovalText(removed)}\n`);
+        context.stdout.write(`${memberRemovalText(await client.removeMember(name))}\n`);
       }
     });
 }
@@ -220,11 +206,7 @@ function replaceCommand(context: Context) {
     .action(async (name, options) => {
       const client = await connect(context, options);
       await printSecret(context, options.out, async () => {
-        const replaced = await awaitRemoval(client.replaceMember(name), {
-          client,
-          clock: context.ports.clock,
-          timeoutMs: 1_000 * options.timeout,
-        });
+        const replaced = await client.replaceMember(name);
         context.stderr.write(`The old ${memberRemovalText(replaced)}\n`);
         return joinCommandText(context, replaced, `the new ${name}`);
       });
@@ -256,34 +238,6 @@ function joinCommandText(context: Context, { invitation }: Invitation, where: st
       "explains address and data directory):\n",
   );
   return `keva join ${printableText(invitation)}\n`;
-}
-
-/**
- * Waits until the member is gone or the timeout is over. The node may answer earlier, because the
- * client gives it only a part of the timeout. The request is not repeated, because that could remove
- * the next member of that name.
- */
-export async function awaitRemoval<T extends Removal>(
-  request: Promise<T>,
-  { client, clock, timeoutMs }: {
-    client: Pick<KevaClient, "members">;
-    clock: Clock;
-    timeoutMs: number;
-  },
-): Promise<T> {
-  const deadlineAt = clock.now() + timeoutMs;
-  const removal = await request;
-  while (!removal.isComplete && clock.now() < deadlineAt) {
-    const leftMs = Math.ceil(deadlineAt - clock.now());
-    // Errors are ignored, so that the user still learns that the removal goes on.
-    const list = await client.members({ timeoutMs: Math.max(leftMs, 1) }).catch(() => undefined);
-    if (list?.members.every(({ id }) => id !== removal.name)) {
-      const voters = list.members.filter(({ role }) => role === "voter").map(({ id }) => id);
-      return { ...removal, isComplete: true, voters };
-    }
-    await sleep(clock, REMOVAL_POLL_MS);
-  }
-  return removal;
 }
 
 /** The message for a removed member. Throws {@link CommandError} if it is still leaving. */
