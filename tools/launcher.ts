@@ -74,13 +74,15 @@ unset ${FOREIGN_VARIABLES.join(" ")}
 export DENO_DIR="$keva_library/cache"
 ${variables.join("\n")}
 keva_filled=$DENO_DIR/filled$keva_library
-if [ ! -d "$keva_filled/done" ] && [ -w "$DENO_DIR" ] &&
-  command -p mkdir -p "$keva_filled" 2> /dev/null && [ -w "$keva_filled" ]; then
-  "$keva_library/deno" run ${
+if [ ! -d "$keva_filled/done" ] && [ -w "$DENO_DIR" ]; then (
+  # The cache holds only compiled code, and a service of another user has to read it.
+  umask 022
+  command -p mkdir -p "$keva_filled" 2> /dev/null && [ -w "$keva_filled" ] &&
+    "$keva_library/deno" run ${
     flags.join(" ")
   } "$keva_library/${CACHE_FILLER}" < /dev/null > /dev/null 2>&1 &&
     command -p mkdir -p "$keva_filled/done" 2> /dev/null
-fi
+) fi
 exec "$keva_library/deno" run ${flags.join(" ")} "$keva_library/${MAIN_MODULE}" "$@"
 `;
 }

@@ -113,6 +113,12 @@ testWith(
         assert.match(await printed("sh", { args: ["-c", cached], cwd: root }), /v8_code_cache/);
       });
 
+      await test.step("other users can read a cache that was filled under a strict umask", async () => {
+        const script = `cd moved/keva.lib; rm -r cache/*; umask 077; ../keva -V
+          find cache -mindepth 1 ! -perm -o=r`;
+        assert.equal(await printed("sh", { args: ["-ec", script], cwd: root }), VERSION);
+      });
+
       await test.step("the next run fills the cache if the first one was interrupted", async () => {
         const script = `cd moved/keva.lib; rm -r cache/filled
           echo 'Deno.kill(Deno.pid, "SIGKILL")' > fill_cache.js; ../keva -V > /dev/null 2>&1
