@@ -16,6 +16,7 @@ import {
   editorRunner,
   gunzip,
   keepDebuggerClosed,
+  prepareAclCopy,
   realPorts,
   relaunchAsChildIfPid1,
   revokeSpawnPermissions,
@@ -43,6 +44,7 @@ const noProxy = Deno.env.get("NO_PROXY") ?? Deno.env.get("no_proxy") ?? "";
 Deno.env.set("NO_PROXY", `${noProxy},localhost,127.0.0.0/8,::1`);
 
 if (commandMayStartNode(process.args)) runPrivilegedSetup();
+else prepareAclCopy();
 if (!needsSubprocessPermission(process.args)) await revokeSpawnPermissions();
 const ports = realPorts();
 

@@ -34,6 +34,7 @@ export * from "./process/browser.ts";
 export * from "./process/editor.ts";
 export * from "./tls/certificate_signer.ts";
 export * from "./clock.ts";
+export { prepareAclCopy } from "./disk/acl.ts";
 export * from "./disk/disk.ts";
 export * from "./ed25519.ts";
 export * from "./process/guarded_program.ts";

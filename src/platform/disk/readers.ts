@@ -4,6 +4,7 @@ import { lchownSync } from "node:fs";
 import { dirname } from "node:path";
 import type { Readers } from "../../base/mod.ts";
 import { tryOrUndefined } from "../calls.ts";
+import { copyAcl } from "./acl.ts";
 
 const GROUP_READS = 0o040;
 const OTHERS_READ = 0o004;
@@ -24,7 +25,10 @@ export function admitReaders(path: string, { of, isPublic }: Readers): boolean {
   // Only root may give a file away, and some file systems have neither owners nor modes.
   if (isGroupChosen) tryOrUndefined(() => lchownSync(path, created.uid ?? 0, former.gid ?? 0));
   const { gid } = Deno.statSync(path);
-  const group = isGroupChosen && gid === former.gid ? modeOf(former) & GROUP_READS : 0;
+  const keepsGroup = isGroupChosen && gid === former.gid;
+  const keepsAcl = isShared || isPublic ? undefined : copyAcl(of, path, keepsGroup);
+  // With an ACL, the group's bits of the mode limit all its entries, and do not describe the group.
+  const group = (keepsAcl ?? keepsGroup) ? modeOf(former) & GROUP_READS : 0;
   tryOrUndefined(() => Deno.chmodSync(path, isPublic ? 0o644 : 0o600 | group));
   // Root reads the file in any case, so the owner of the directory may keep it.
   if (!isShared && former.uid) tryOrUndefined(() => lchownSync(path, former.uid ?? 0, gid ?? 0));
