@@ -16,7 +16,7 @@ export async function awaitRemoval<T extends Removal>(request: Promise<T>, wait:
   const deadline = new Deadline(wait.timeoutMs, wait.signal);
   try {
     const removal = await request;
-    while (!removal.isComplete && !deadline.signal.aborted) {
+    while (removal.isComplete === false && !deadline.signal.aborted) {
       // An error of this read is dropped, because it would hide that the removal is stored.
       const list = await wait.members(deadline.signal).catch(() => undefined);
       if (list?.members.every(({ id }) => id !== removal.name)) {
