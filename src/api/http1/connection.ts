@@ -164,6 +164,10 @@ export class ServerConnection implements UnsentAnswer {
     else if (!this.#over) this.#sendLast(response).catch(() => this.close());
   }
 
+  callers(): Caller[] {
+    return this.#http2?.callers() ?? [this.#lastCaller];
+  }
+
   /** Ends the connection, or its streams, if the credentials of their callers have ended. */
   dropCallers(hasEnded: (caller: Caller) => boolean): void {
     if (this.#http2 !== null) return this.#http2.dropCallers(hasEnded);

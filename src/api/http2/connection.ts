@@ -205,6 +205,10 @@ export class Http2Connection implements StreamConnectionContext {
     this.#closeAt = clock.now() + limits.lingerTimeoutMs;
   }
 
+  callers(): Caller[] {
+    return [this.#lastCaller, ...this.#streams.values().map(({ from }) => from.caller)];
+  }
+
   /** Ends the streams of callers whose credentials have ended, and a connection that has no others. */
   dropCallers(hasEnded: (caller: Caller) => boolean): void {
     let isShared = false;
@@ -212,7 +216,6 @@ export class Http2Connection implements StreamConnectionContext {
       if (!hasEnded(stream.from.caller)) isShared = true;
       else if (!stream.isServing) stream.giveUp(Code.cancel);
     }
-    // `hasEnded` comes first, because asking it starts the caller's grace period.
     if (hasEnded(this.#lastCaller) && !isShared) this.drain();
   }
 

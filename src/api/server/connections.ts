@@ -242,12 +242,13 @@ export class Connections {
     this.#reviewAt = Infinity;
     // One review notices a caller, and the next drops it, so that each gets `ENDED_TOKEN_MS`.
     const [noticed, ended] = [this.#endedCallers, new Set<Caller>()];
-    const isDropped = (caller: Caller): boolean => {
-      if (!credentials.hasEnded(caller)) return false;
-      if (!noticed.has(caller)) ended.add(caller);
-      return noticed.has(caller);
-    };
-    for (const connection of this.#serving) connection.dropCallers(isDropped);
+    const isDropped = (caller: Caller) => noticed.has(caller) && credentials.hasEnded(caller);
+    for (const connection of this.#serving) {
+      for (const caller of connection.callers()) {
+        if (!noticed.has(caller) && credentials.hasEnded(caller)) ended.add(caller);
+      }
+      connection.dropCallers(isDropped);
+    }
     for (const caller of ended) noticed.add(caller);
     if (!isDue || ended.size > 0) this.#reviewAt = nowMs + ENDED_TOKEN_MS;
   }
