@@ -1,12 +1,12 @@
 /** `KevaClient`: each operation of a cluster as a method. */
 
 import { hex, utf8 } from "../base/mod.ts";
+import { BackgroundChecks } from "./background_checks.ts";
 import { openBackup } from "./backup.ts";
 import { type CredentialFiles, credentialsInFiles } from "./credential_files.ts";
 import { type CredentialSource, CredentialStore } from "./credentials.ts";
 import { pause } from "./deadline.ts";
 import { TokenReplacement } from "./token_replacement.ts";
-import { Discovery } from "./discovery.ts";
 import { requestDrain } from "./drain.ts";
 import { parseEndpoint, urlOf } from "./endpoint.ts";
 import { KevaError, notKevaError } from "./error.ts";
@@ -146,7 +146,7 @@ const JSON_TYPE = "application/json";
  */
 export class KevaClient {
   readonly #transport: Transport;
-  readonly #discovery: Discovery | undefined;
+  readonly #checks: BackgroundChecks | undefined;
   readonly #timeoutMs: number;
 
   constructor(options: KevaClientOptions) {
@@ -166,8 +166,8 @@ export class KevaClient {
       onOtherKeys: (isAffected) => this.#transport.resetWatches(isAffected),
     });
     if (options.discover !== false) {
-      this.#discovery = new Discovery(this.#transport, { nodes, replacement });
-      credentials.onFirstAccepted = () => void this.#discovery?.reviewToken();
+      this.#checks = new BackgroundChecks(this.#transport, { nodes, replacement });
+      credentials.onFirstAccepted = () => void this.#checks?.reviewToken();
     }
     this.#timeoutMs = options.timeoutMs ?? TIMEOUT_MS;
   }
@@ -196,7 +196,7 @@ export class KevaClient {
       try {
         await this.#send({ method: "GET", target: "/readyz", isPublic: true }, call);
         await this.endpoints(call);
-        return await this.#discovery?.refresh();
+        return await this.#checks?.refresh();
       } catch (error) {
         if (!(error instanceof KevaError) || performance.now() >= endsAtMs) throw error;
         interruption.note(error);
@@ -342,7 +342,7 @@ export class KevaClient {
   watch(options: WatchOptions = {}): AsyncGenerator<WatchEvent, void, void> {
     const { prefix = "", initial = false, from, timeoutMs = this.#timeoutMs, signal } = options;
     if (typeof from === "object") return this.#watchAfter(from, options);
-    this.#discovery?.begin();
+    this.#checks?.begin();
     const parameters = {
       ...bytesParameter("prefix", prefix.length === 0 ? undefined : prefix),
       ...initial && { initial: "true" },
@@ -471,7 +471,7 @@ export class KevaClient {
    */
   backup(options: CallOptions = {}): Promise<BackupStream> {
     const { timeoutMs = this.#timeoutMs, signal } = options;
-    this.#discovery?.begin();
+    this.#checks?.begin();
     return openBackup(this.#transport, { timeoutMs, signal });
   }
 
@@ -537,7 +537,7 @@ export class KevaClient {
     options: CallOptions & InterruptionOptions = {},
   ): AsyncGenerator<MemberUpdate, void, void> {
     const { timeoutMs = this.#timeoutMs, signal } = options;
-    this.#discovery?.begin();
+    this.#checks?.begin();
     return watchMembers(this.#transport, { ...options, timeoutMs, signal });
   }
 
@@ -742,7 +742,7 @@ export class KevaClient {
 
   /** Stops the search for members, which runs in the background. Calls still work afterwards. */
   async close(): Promise<void> {
-    await this.#discovery?.close();
+    await this.#checks?.close();
   }
 
   async #changeMember<T>(
@@ -816,7 +816,7 @@ export class KevaClient {
   }
 
   #send(request: Call, options: CallOptions): Promise<Answer> {
-    this.#discovery?.begin();
+    this.#checks?.begin();
     const timeoutMs = options.timeoutMs ?? this.#timeoutMs;
     return this.#transport.send({ ...request, timeoutMs, signal: options.signal });
   }

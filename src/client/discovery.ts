@@ -1,23 +1,16 @@
 /**
- * Follows the members of the cluster, from the first call until the client is closed.
- *
- * This runs in the background, and no call fails because of it. Every few seconds it asks one node
- * for the members' addresses, which is cheap and needs no permission. Less often it surveys them:
- * which answer and, if the caller may inspect the cluster, which leads and which are healthy.
+ * Finds the members of the cluster. Each search asks one node for their addresses, which is cheap and
+ * needs no permission. Less often it surveys them: which answer and, if the caller may inspect the
+ * cluster, which leads and which are healthy.
  */
 
 import { isLoopback, isWildcard, leaderAmong, servesClients } from "../base/mod.ts";
 import { type Endpoint, endpointText, parseEndpoint } from "./endpoint.ts";
 import { KevaError } from "./error.ts";
 import type { DiscoveredMember, EndpointSelector } from "./node_order.ts";
-import type { TokenReplacement } from "./token_replacement.ts";
 import type { Transport } from "./transport.ts";
 import type { ClusterStatus, EndpointList } from "./types.ts";
 
-/** Much less than the time in which all nodes can be replaced. */
-const INTERVAL_MS = 3_000;
-/** After a failure or a change of leader, the members are looked up again this soon. */
-const INTERVAL_MS_MIN = 500;
 const SURVEY_INTERVAL_MS = 30_000;
 const TIMEOUT_MS = 3_000;
 /** A member that has never answered in this time, for example behind a firewall, is not used. */
@@ -26,12 +19,7 @@ const PROBE_TIMEOUT_MS = 1_000;
 export class Discovery {
   readonly #transport: Transport;
   readonly #nodes: EndpointSelector;
-  readonly #replacement: TokenReplacement;
-  readonly #ending = new AbortController();
-  #running: Promise<void> | null = null;
-  #reviewing: Promise<unknown> | undefined;
-  #timer: AbortSignal | undefined;
-  #begunAtMs = -Infinity;
+  readonly #signal: AbortSignal;
   #surveyedAtMs = -Infinity;
   #changedAtMs = -Infinity;
   #listed: readonly Endpoint[] = [];
@@ -39,66 +27,13 @@ export class Discovery {
   /** Whether the cluster is on this machine, so that its loopback addresses are valid here. */
   #isLocal = false;
 
-  constructor(
-    transport: Transport,
-    { nodes, replacement }: { nodes: EndpointSelector; replacement: TokenReplacement },
-  ) {
-    this.#replacement = replacement;
+  constructor(transport: Transport, nodes: EndpointSelector, signal: AbortSignal) {
     this.#transport = transport;
     this.#nodes = nodes;
-    transport.onNodeFailed = () => this.begin();
+    this.#signal = signal;
   }
 
-  /** Starts a background search for the members if one is due. Call it with every request. */
-  begin(): void {
-    const intervalMs = this.#nodes.isOutdated ? INTERVAL_MS_MIN : INTERVAL_MS;
-    if (performance.now() >= this.#begunAtMs + intervalMs) this.#start();
-  }
-
-  /** Resolves after a search that began after this call. */
-  async refresh(): Promise<void> {
-    await this.#running;
-    this.#start();
-    await this.#running;
-  }
-
-  /** Resolves when the running search has ended. No other begins after it. */
-  async close(): Promise<void> {
-    this.#ending.abort();
-    await Promise.all([this.#running, this.#reviewing]);
-  }
-
-  /** Fetches and compares the permissions of the tokens, without waiting for the next search. */
-  reviewToken(): Promise<unknown> {
-    const call = { method: "GET", timeoutMs: TIMEOUT_MS, signal: this.#ending.signal } as const;
-    return this.#reviewing ??= this.#replacement.review((request) =>
-      this.#transport.sendTo(this.#nodes.order("read")[0] as Endpoint, { ...call, ...request })
-    ).catch(() => {}).finally(() => this.#reviewing = undefined);
-  }
-
-  #start(): void {
-    if (this.#running !== null || this.#ending.signal.aborted) return;
-    this.#begunAtMs = performance.now();
-    const jobs = [this.#discover().then(() => this.reviewToken()), this.#checkStreams()];
-    this.#running = Promise.allSettled(jobs).then(() => {
-      this.#running = null;
-      if (this.#ending.signal.aborted) return;
-      this.#timer = Discovery.#startLater(new WeakRef(this));
-    });
-  }
-
-  /** This kind of timer keeps neither the process alive, nor a client that nobody has closed. */
-  static #startLater(reference: WeakRef<Discovery>): AbortSignal {
-    const timer = AbortSignal.timeout(INTERVAL_MS);
-    // On Deno, the signal's own method would keep the process alive after all.
-    EventTarget.prototype.addEventListener.call(timer, "abort", () => {
-      const discovery = reference.deref();
-      if (discovery !== undefined && discovery.#timer === timer) discovery.#start();
-    }, { once: true });
-    return timer;
-  }
-
-  async #discover(): Promise<void> {
+  async search(): Promise<void> {
     // If no known node answers, a listed one that has not answered so far may do so now.
     const hasChanged = await this.#list().catch(() => false);
     const nowMs = performance.now();
@@ -148,7 +83,7 @@ export class Discovery {
       const isFit = isUnknown || servesClients(member, leader);
       return reached.map((one) => ({ ...one, id, isServing: one.isServing && isFit }));
     }));
-    if (!this.#ending.signal.aborted) this.#nodes.setMembers(found.flat(), leader?.id ?? null);
+    if (!this.#signal.aborted) this.#nodes.setMembers(found.flat(), leader?.id ?? null);
   }
 
   /**
@@ -165,27 +100,16 @@ export class Discovery {
 
   /** A member that has answered before stays known while it is down: it may be the first back. */
   async #probe(endpoint: Endpoint): Promise<DiscoveredMember[]> {
-    const isServing = await this.#failureOf(endpoint, "/livez", PROBE_TIMEOUT_MS) === null;
+    const answer = await this.#transport.sendTo(endpoint, {
+      method: "GET",
+      target: "/livez",
+      isPublic: true,
+      timeoutMs: PROBE_TIMEOUT_MS,
+      signal: this.#signal,
+    });
+    const isServing = !(answer instanceof KevaError);
     const isKnown = this.#nodes.members.map(endpointText).includes(endpointText(endpoint));
     return isServing || isKnown ? [{ endpoint, isServing }] : [];
-  }
-
-  /** Moves watches away from a node that is cut off, where they would look merely quiet. */
-  async #checkStreams(): Promise<void> {
-    const streams = [...this.#transport.streams];
-    const nodes = new Map(streams.map(({ endpoint }) => [endpointText(endpoint), endpoint]));
-    await Promise.all([...nodes].map(async ([text, endpoint]) => {
-      if (!(await this.#failureOf(endpoint, "/readyz", TIMEOUT_MS))?.isTemporary) return;
-      this.#nodes.failed(endpoint);
-      for (const stream of streams) if (endpointText(stream.endpoint) === text) stream.move();
-    }));
-  }
-
-  async #failureOf(at: Endpoint, target: string, timeoutMs: number): Promise<KevaError | null> {
-    const { signal } = this.#ending;
-    const request = { method: "GET", target, isPublic: true, timeoutMs, signal } as const;
-    const answer = await this.#transport.sendTo(at, request);
-    return answer instanceof KevaError ? answer : null;
   }
 
   async #ask<T>(target: string): Promise<{ endpoint: Endpoint; value: T }> {
@@ -194,7 +118,7 @@ export class Discovery {
       target,
       isDiscovery: true,
       timeoutMs: TIMEOUT_MS,
-      signal: this.#ending.signal,
+      signal: this.#signal,
     });
     return { endpoint, value: JSON.parse(new TextDecoder().decode(body)) };
   }
