@@ -18,6 +18,7 @@ import {
   type Index,
   type InstallSnapshotMessage,
   isVoter,
+  memberIds,
   type NodeId,
   type SnapshotRef,
 } from "../../raft/mod.ts";
@@ -225,10 +226,10 @@ export class Snapshots {
     if (isCaughtUp && !isLogNeeded) void this.#take({ isRoutine: true });
   }
 
-  /** The age does not count while a follower is away, because the log may spare it a transfer. */
+  /** The age does not count while a member is away, because any node may have to send it the log. */
   get #logAgeMs(): number {
     const { clock, raft, links, self } = this.#context;
-    for (const [id] of raft.matched) if (id !== self && !links.isUp(id)) return 0;
+    if (memberIds(raft.membership).some((id) => id !== self && !links.isUp(id))) return 0;
     return clock.now() - Math.max(this.#takenAt, this.#startedAt);
   }
 

@@ -246,16 +246,23 @@ checkpointTest("a log that grows slowly is kept shorter, except for an absent fo
   ...LONG_LOG,
 }, async (cluster, leader) => {
   const [absent, present] = cluster.ids.filter((id) => id !== leader) as [string, string];
-  await cluster.stop(absent);
   const put = { kind: "put", key: utf8("k"), value: utf8("v"), contentType: "" } as const;
   const execute = () =>
     cluster.node(leader).execute({ checks: [], mutations: [put] }, cluster.clock.now() + 5_000);
   const node = cluster.node(present);
-  for (let count = 0; count < 6_000; count += 250) {
-    (await cluster.wait(Promise.all(Array.from({ length: 250 }, execute)))).forEach(valueOf);
-    await cluster.clock.advance(6_000);
-    assert.ok(node.applied - node.status().snapshotIndex < 3_000);
-  }
+  const writeSlowly = async () => {
+    let longest = 0;
+    for (let count = 0; count < 6_000; count += 250) {
+      (await cluster.wait(Promise.all(Array.from({ length: 250 }, execute)))).forEach(valueOf);
+      await cluster.clock.advance(6_000);
+      longest = Math.max(longest, node.applied - node.status().snapshotIndex);
+    }
+    return longest;
+  };
+  assert.ok(await writeSlowly() < 3_000);
+  await cluster.stop(absent);
+  await writeSlowly();
+  await cluster.stop(leader);
   await cluster.start(absent);
   await cluster.converged();
   assert.equal(cluster.node(absent).metrics().snapshots.received, 0);
