@@ -74,7 +74,7 @@ unset ${FOREIGN_VARIABLES.join(" ")}
 export DENO_DIR="$keva_library/cache"
 ${variables.join("\n")}
 keva_filled=$DENO_DIR/filled$keva_library
-if [ ! -d "$keva_filled/done" ] && [ -w "$DENO_DIR" ]; then (
+if [ ! -d "$keva_filled/done" ] && { [ -w "$DENO_DIR" ] || [ -w "$keva_library" ]; }; then (
   # The cache holds only compiled code, and a service of another user has to read it.
   umask 022
   command -p mkdir -p "$keva_filled" 2> /dev/null && [ -w "$keva_filled" ] &&

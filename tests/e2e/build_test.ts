@@ -114,8 +114,8 @@ testWith(
       });
 
       await test.step("other users can read a cache that was filled under a strict umask", async () => {
-        const script = `cd moved/keva.lib; rm -r cache/*; umask 077; ../keva -V
-          find cache -mindepth 1 ! -perm -o=r`;
+        const script = `cd moved/keva.lib; rm -r cache; umask 077; ../keva -V
+          find cache ! -perm -o=r`;
         assert.equal(await printed("sh", { args: ["-ec", script], cwd: root }), VERSION);
       });
 
