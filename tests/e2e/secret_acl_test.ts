@@ -6,6 +6,14 @@ import { until } from "../support/wait.ts";
 import { clusterTest, type Node } from "./support/cluster.ts";
 import { printed } from "./support/process.ts";
 
+const ONE_USER = "user:7:r-- group::--- mask::r--";
+const CASES = [
+  { setUp: "chgrp 8 t; setfacl -m u:7:r t", acl: ONE_USER, warns: false },
+  { setUp: "chmod 644 t; setfacl -m u:7:r t", acl: ONE_USER, warns: true },
+  { setUp: "chgrp 8 t; chmod 640 t; setfacl -dm u:7:r .", acl: "group::r--", warns: false },
+  { setUp: "chmod 640 t; setfacl -m u:7:r t", acl: ONE_USER, warns: true },
+];
+
 clusterTest("--out keeps the user that an ACL names, and admits nobody else", {
   settings: '[access]\nclients = "authenticated"\n[tls]\nauthority = "cluster"\n',
   needs: [ROOT_USER, program("acl", "setfacl", "--version")],
@@ -18,17 +26,14 @@ clusterTest("--out keeps the user that an ACL names, and admits nobody else", {
       ...["--token-file", `${node.data}/operator.token`, "--cacert", `${node.data}/ca.pem`],
     ]);
   await until("a write", async () => (await keva("put", "a", "b")).code === 0);
-  for (const [gid, mode] of [[0, 0o644], [8, 0o600]] as const) {
-    const path = `${node.data}/token-${gid}`;
-    Deno.writeTextFileSync(path, "", { mode });
-    Deno.chownSync(path, 0, gid);
-    await printed("setfacl", { args: ["--modify", "user:7:r", path] });
-    const { code, stderr } = await keva("token", "create", `t${gid}`, "--prefix", "a", "-o", path);
+  for (const [at, { setUp, acl, warns }] of CASES.entries()) {
+    const cwd = `${cluster.directory}/secrets-${at}`;
+    Deno.mkdirSync(cwd);
+    await printed("sh", { args: ["-ec", `umask 077; touch t; ${setUp}`], cwd });
+    const { code, stderr } = await keva("token", "create", `t${at}`, "-o", `${cwd}/t`);
     assert.equal(code, 0, stderr);
-    assert.equal(/fewer users/.test(stderr), mode === 0o644);
-    assert.deepEqual(
-      (await printed("getfacl", { args: ["-cnp", path] })).trim().split("\n"),
-      ["user::rw-", "user:7:r--", "group::---", "mask::r--", "other::---"],
-    );
+    assert.equal(/fewer users/.test(stderr), warns, setUp);
+    const entries = await printed("getfacl", { args: ["-cn", "t"], cwd });
+    assert.equal(entries.trim().replaceAll("\n", " "), `user::rw- ${acl} other::---`, setUp);
   }
 });

@@ -4,7 +4,7 @@ import { lchownSync } from "node:fs";
 import { dirname } from "node:path";
 import type { Readers } from "../../base/mod.ts";
 import { tryOrUndefined } from "../calls.ts";
-import { copyAcl } from "./acl.ts";
+import { aclAdmitsGroup, copyAcl } from "./acl.ts";
 
 const GROUP_READS = 0o040;
 const OTHERS_READ = 0o004;
@@ -26,7 +26,8 @@ export function admitReaders(path: string, { of, isPublic }: Readers): boolean {
   if (isGroupChosen) tryOrUndefined(() => lchownSync(path, created.uid ?? 0, former.gid ?? 0));
   const { gid } = Deno.statSync(path);
   const keepsGroup = isGroupChosen && gid === former.gid;
-  const keepsAcl = isShared || isPublic ? undefined : copyAcl(of, path, keepsGroup);
+  const replacesSecret = !isShared && !isPublic && former !== created;
+  const keepsAcl = replacesSecret ? copyAcl(of, path, keepsGroup) : undefined;
   // With an ACL, the group's bits of the mode limit all its entries, and do not describe the group.
   const group = (keepsAcl ?? keepsGroup) ? modeOf(former) & GROUP_READS : 0;
   tryOrUndefined(() => Deno.chmodSync(path, isPublic ? 0o644 : 0o600 | group));
@@ -35,6 +36,7 @@ export function admitReaders(path: string, { of, isPublic }: Readers): boolean {
 
   const now = Deno.statSync(path);
   if (modeOf(now) & OTHERS_READ) return true;
+  if (modeOf(former) & GROUP_READS && !keepsGroup && aclAdmitsGroup(of)) return false;
   return (former.uid === 0 || now.uid === former.uid) &&
     (modeOf(former) & ~modeOf(now) & (GROUP_READS | OTHERS_READ)) === 0;
 }
