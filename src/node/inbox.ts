@@ -93,11 +93,15 @@ export class Inbox {
   }
 
   onPeerUp(peer: NodeId): void {
-    const { time, digests, raft, forks } = this.#loop.parts;
+    const { time, digests, raft, forks, reads } = this.#loop.parts;
     forks.connected(peer);
     time.connected(peer);
     digests.connected(peer);
-    this.#loop.input(() => raft.connected(peer));
+    this.#loop.input(() => {
+      raft.connected(peer);
+      // A node that had no link to a leader may have missed entries.
+      if ((raft.leader ?? peer) === peer) reads.beginCatchUp(raft.read());
+    });
   }
 
   onPeerDown(peer: NodeId): void {

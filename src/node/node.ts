@@ -82,6 +82,10 @@ export class Node implements Replica {
     return leader === this.id || (leader !== null && this.parts.links.isConnected(leader));
   }
 
+  get isCatchingUp(): boolean {
+    return this.reachesLeader && this.parts.reads.isCatchingUp;
+  }
+
   get term(): number {
     return this.parts.raft.term;
   }

@@ -23,6 +23,7 @@ export class Reads {
   /** The waiting batches of reads, oldest first. Their read indexes never decrease. */
   #batches: Batch[] = [];
   #count = 0;
+  #catchUp: Omit<Batch, "readers"> | null = null;
   /** Number of reads in each released batch. */
   readonly batchReads = Histogram.ofBatches();
 
@@ -48,7 +49,17 @@ export class Reads {
     return new Promise((settle) => readers.push({ deadlineAt, settle }));
   }
 
+  get isCatchingUp(): boolean {
+    return this.#catchUp !== null;
+  }
+
+  /** The node counts as catching up until a read with `ticket` would be released. */
+  beginCatchUp(ticket: ReadBatchId): void {
+    this.#catchUp = { ticket, index: null };
+  }
+
   confirmed({ through, index }: ConfirmedReads): void {
+    if (this.#catchUp !== null && this.#catchUp.ticket <= through) this.#catchUp.index ??= index;
     for (const batch of this.#batches) {
       if (batch.ticket <= through) batch.index ??= index;
     }
@@ -56,6 +67,7 @@ export class Reads {
 
   /** Releases all batches whose index is applied. */
   applied(index: Index): void {
+    if ((this.#catchUp?.index ?? Infinity) <= index) this.#catchUp = null;
     while (this.#batches.length > 0) {
       const batch = this.#batches[0] as Batch;
       if (batch.index === null || batch.index > index) return;

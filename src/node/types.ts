@@ -116,6 +116,8 @@ export interface Replica {
   readonly term: number;
   /** Whether this node leads, or has links with the leader in both directions. */
   readonly reachesLeader: boolean;
+  /** Whether this node reaches the leader again, but may still lack entries from its absence. */
+  readonly isCatchingUp?: boolean;
   /** The time by which items and leases expire, as far as this node knows it. */
   readonly clusterTimeMs: number;
   /**

@@ -304,8 +304,12 @@ export class Raft {
     else if (direction === "from" && core.leader === peer) core.heardLeader(peer);
   }
 
-  /** Reports that the link to `peer` is up, so that a leader probes its log without delay. */
+  /**
+   * Reports that the link to `peer` is up, so that a leader probes its log without delay, and a
+   * follower repeats a read request that may have been dropped.
+   */
   connected(peer: NodeId): void {
+    if (peer === this.#core.leader) this.#core.reads.restart = true;
     this.#core.leadership?.progress.get(peer)?.heartbeat(this.#core.log.last.index);
   }
 

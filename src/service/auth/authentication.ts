@@ -174,9 +174,10 @@ export class Authentication {
     if (expired && verifyTokenText(text, expired, this.#options.hash)) return err(EXPIRED_TOKEN);
     const holder = this.#holders.get(id);
     if (holder === undefined || !verifyTokenText(text, holder.check, this.#options.hash)) {
-      const { outage, reachesLeader } = this.#options.replica;
+      const { outage, reachesLeader, isCatchingUp } = this.#options.replica;
       if (outage?.code === "joining") return err(readFailure(outage));
       if (tokenIdOf(text) === null) return err(NO_TOKEN);
+      if (isCatchingUp) return err(CATCHING_UP);
       const isCurrent = reachesLeader && (outage === null || outage.code === "stopping");
       return err(isCurrent ? WRONG_TOKEN : TOKEN_UNKNOWN_ON_STALE_NODE);
     }
@@ -253,6 +254,8 @@ const WRONG_TOKEN = refusal(
   "This node knows no such token: it is wrong, was revoked, or is the operator token of another " +
     "node or of an earlier start.",
 );
+/** Its code makes clients and proxies try another node, which they would not do after a 401. */
+const CATCHING_UP = refusal("joining", "This node is catching up, and knows no such token so far.");
 export const TOKEN_UNKNOWN_ON_STALE_NODE = refusal(
   "unauthenticated",
   `${WRONG_TOKEN.detail} If it is new, use another node, because this one is not up to date.`,

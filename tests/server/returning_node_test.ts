@@ -1,0 +1,44 @@
+/** A node that returns does not know the tokens that were made while it was away. */
+
+import assert from "node:assert/strict";
+import { Authentication, Service } from "../../src/service/mod.ts";
+import { authOptions } from "../support/auth_options.ts";
+import { SimCluster } from "../support/sim_cluster.ts";
+import { valueOf } from "../support/value_of.ts";
+
+const ROOT = { name: "root", roles: [] };
+
+for (const absence of ["stopped", "cut off"]) {
+  Deno.test(`a node that was ${absence} calls a token wrong only after it has caught up`, async () => {
+    const cluster = await SimCluster.started({ nodes: 3 });
+    const { clock, network } = cluster;
+    network.set({ delayMsMin: 2, delayMsMax: 4 });
+    const [replica, absent] = [cluster.node(await cluster.leader()), await cluster.follower()];
+    const auth = await authOptions(replica);
+    const { tokens } = new Service({ replica, clock, auth }).auth;
+    if (absence === "stopped") await cluster.stop(absent);
+    else network.partition([absent], cluster.ids.filter((id) => id !== absent));
+    await clock.advance(60_000);
+    valueOf(await cluster.put(replica.id, "missed", "x".repeat(500_000)));
+    const made = valueOf(await cluster.wait(tokens.create(ROOT, { name: "new", roles: [] })));
+    if (absence === "stopped") await cluster.start(absent);
+    else network.heal();
+
+    const node = cluster.node(absent);
+    const authentication = new Authentication({ ...auth, replica: node });
+    const answer = () => {
+      const caller = authentication.identify({ authorization: `Bearer ${made.token.reveal()}` });
+      return caller.ok ? "accepted" : caller.error.code;
+    };
+    const answers = new Set<string>();
+    for (const endAt = clock.now() + 30_000; !answers.has("accepted") && clock.now() < endAt;) {
+      await clock.advance(0.2);
+      if (node.reachesLeader) answers.add(answer());
+    }
+    assert.deepEqual([...answers], ["joining", "accepted"]);
+    valueOf(await cluster.wait(tokens.revoke(ROOT, "new")));
+    await cluster.converged();
+    assert.equal(answer(), "unauthenticated");
+    for (const id of cluster.ids) await cluster.stop(id);
+  });
+}
