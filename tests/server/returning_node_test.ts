@@ -1,7 +1,7 @@
-/** A node that returns does not know the tokens that were made while it was away. */
+/** A node that returns does not know the tokens and users that were made while it was away. */
 
 import assert from "node:assert/strict";
-import { Authentication, Service } from "../../src/service/mod.ts";
+import { Authentication, nobody, Service } from "../../src/service/mod.ts";
 import { authOptions } from "../support/auth_options.ts";
 import { SimCluster } from "../support/sim_cluster.ts";
 import { valueOf } from "../support/value_of.ts";
@@ -9,23 +9,25 @@ import { valueOf } from "../support/value_of.ts";
 const ROOT = { name: "root", roles: [] };
 
 for (const absence of ["stopped", "cut off"]) {
-  Deno.test(`a node that was ${absence} calls a token wrong only after it has caught up`, async () => {
+  Deno.test(`a node that was ${absence} calls credentials wrong only after it has caught up`, async () => {
     const cluster = await SimCluster.started({ nodes: 3 });
     const { clock, network } = cluster;
     network.set({ delayMsMin: 2, delayMsMax: 4 });
     const [replica, absent] = [cluster.node(await cluster.leader()), await cluster.follower()];
     const auth = await authOptions(replica);
-    const { tokens } = new Service({ replica, clock, auth }).auth;
+    const { tokens, users } = new Service({ replica, clock, auth }).auth;
     if (absence === "stopped") await cluster.stop(absent);
     else network.partition([absent], cluster.ids.filter((id) => id !== absent));
     await clock.advance(60_000);
     valueOf(await cluster.put(replica.id, "missed", "x".repeat(500_000)));
     const made = valueOf(await cluster.wait(tokens.create(ROOT, { name: "new", roles: [] })));
+    valueOf(await cluster.wait(users.add(ROOT, "ann", "secret")));
     if (absence === "stopped") await cluster.start(absent);
     else network.heal();
 
     const node = cluster.node(absent);
     const authentication = new Authentication({ ...auth, replica: node });
+    const { passwords } = new Service({ replica: node, clock, auth }).auth;
     const answer = () => {
       const caller = authentication.identify({ authorization: `Bearer ${made.token.reveal()}` });
       return caller.ok ? "accepted" : caller.error.code;
@@ -33,7 +35,12 @@ for (const absence of ["stopped", "cut off"]) {
     const answers = new Set<string>();
     for (const endAt = clock.now() + 30_000; !answers.has("accepted") && clock.now() < endAt;) {
       await clock.advance(0.2);
-      if (node.reachesLeader) answers.add(answer());
+      if (!node.reachesLeader) continue;
+      if (answers.size === 0) {
+        const login = await passwords.logIn(nobody, "ann", "secret");
+        assert.equal(login.ok || login.error.code, "joining");
+      }
+      answers.add(answer());
     }
     assert.deepEqual([...answers], ["joining", "accepted"]);
     valueOf(await cluster.wait(tokens.revoke(ROOT, "new")));

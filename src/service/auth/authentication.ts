@@ -255,7 +255,10 @@ const WRONG_TOKEN = refusal(
     "node or of an earlier start.",
 );
 /** Its code makes clients and proxies try another node, which they would not do after a 401. */
-const CATCHING_UP = refusal("joining", "This node is catching up, and knows no such token so far.");
+export const CATCHING_UP = refusal(
+  "joining",
+  "This node is catching up, and does not know these credentials so far.",
+);
 export const TOKEN_UNKNOWN_ON_STALE_NODE = refusal(
   "unauthenticated",
   `${WRONG_TOKEN.detail} If it is new, use another node, because this one is not up to date.`,

@@ -17,7 +17,8 @@ import {
 } from "../../base/mod.ts";
 import type { Replica } from "../../node/mod.ts";
 import { accountOf, type Caller } from "../access.ts";
-import { type Answer, refusal } from "../errors.ts";
+import { type Answer, refusal, type ServiceError } from "../errors.ts";
+import { CATCHING_UP } from "./authentication.ts";
 import { HashQueue, type Turn } from "./hash_queue.ts";
 import {
   newTokenId,
@@ -86,7 +87,7 @@ export class Passwords {
   logIn(from: Caller, name: string, password: string): Answer<Secret> {
     const { replica, deadline } = this.#options;
     const isUser = TOKENS.get(replica.state, name)?.check.isUser;
-    if (!isUser || password === "") return Promise.resolve(err(WRONG_PASSWORD));
+    if (!isUser || password === "") return Promise.resolve(err(this.#mismatch));
     const turn = { account: accountOf(from), deadlineAt: deadline() };
     const key = `${name} ${turn.account}`;
     const attempt = () => this.#attempt({ key, name, password }, turn);
@@ -104,7 +105,9 @@ export class Passwords {
     const penaltyMs = (this.#forgivenAt.get(key) ?? 0) - clock.now();
     if (penaltyMs > (limits.wrongPasswordsMax - 1) * limits.wrongPasswordMs) return err(TOO_MANY);
     const check = TOKENS.get(replica.state, name)?.check;
-    if (!check?.isUser) return err(WRONG_PASSWORD);
+    // The error is chosen now, because the node may catch up while it hashes.
+    const mismatch = this.#mismatch;
+    if (!check?.isUser) return err(mismatch);
     const digest = hex(hash.sha256(utf8(hex(check.salt) + password)));
     const known = this.#known.get(check);
     if (known?.digest === digest) return ok(known.token);
@@ -117,7 +120,11 @@ export class Passwords {
     const now = clock.now();
     for (const [other, at] of this.#forgivenAt) if (at <= now) this.#forgivenAt.delete(other);
     this.#forgivenAt.set(key, (this.#forgivenAt.get(key) ?? now) + limits.wrongPasswordMs);
-    return err(WRONG_PASSWORD);
+    return err(mismatch);
+  }
+
+  get #mismatch(): ServiceError {
+    return this.#options.replica.isCatchingUp ? CATCHING_UP : WRONG_PASSWORD;
   }
 
   async #tokenOf(password: string, { id, salt }: TokenVerifier, turn: Turn): Answer<Secret> {
