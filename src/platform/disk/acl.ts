@@ -56,5 +56,5 @@ function permissionsAt(acl: Uint8Array, tag: number): number {
 }
 
 function cString(text: string) {
-  return utf8(`${text}\0`);
+  return utf8(`${text}\0`) as Uint8Array<ArrayBuffer>;
 }
