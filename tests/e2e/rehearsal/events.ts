@@ -165,8 +165,10 @@ async function losePower(cluster: InUse, aloneMs: number): Promise<void> {
     ...applications.map((application) => application.kill()),
     ...site.nodes.map((node) => store.kill(node).then(() => site.dropUnsynced(node))),
   ]);
+  // The time runs from here, so that the outage is not longer for the store with more applications.
+  const headStart = pause(HEAD_START_MS);
   for (const application of applications) application.start();
-  await pause(HEAD_START_MS);
+  await headStart;
   await Promise.all(site.nodes.map(async (node, at) => {
     if (at > 0) await pause(aloneMs);
     await cutOff(cluster, node, false);
