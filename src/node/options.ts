@@ -64,6 +64,8 @@ export type NodeOptions = {
   readonly bootstrap?: "all" | "majority" | undefined;
   /** If true, clients are refused while the cluster has only one voter, and so only one disk. */
   readonly needsTwoVoters?: boolean | undefined;
+  /** Whether clients know this node by a name that may be that of a load balancer. */
+  readonly mayHaveBalancer?: boolean | undefined;
   /** Where else to look for members that cannot be reached. */
   readonly seeds?: readonly Seed[] | undefined;
   /** A spare node replaces a voter that has been unreachable for this long. Absent: never. */

@@ -29,6 +29,8 @@ const INCOMPLETE =
 
 /** How long a leaving node still works, for the requests that were on their way. */
 const LEAVING_MS = 1_000;
+/** A load balancer sends new requests until its next check, so a node behind one works longer. */
+const LEAVING_BALANCED_MS = 3_000;
 const KINDS = [null, "unable", "drained", "leaving", "stopping"] as const;
 
 export class OutageTracker {
@@ -99,9 +101,10 @@ export class OutageTracker {
   }
 
   tick(): void {
-    const { clock, members } = this.#context;
+    const { clock, members, node } = this.#context;
     this.#leavingSince = members.isLeaving ? Math.min(this.#leavingSince, clock.now()) : Infinity;
-    const hasLeft = clock.now() >= this.#leavingSince + LEAVING_MS;
+    const leavingMs = node.mayHaveBalancer ? LEAVING_BALANCED_MS : LEAVING_MS;
+    const hasLeft = clock.now() >= this.#leavingSince + leavingMs;
     if (hasLeft === this.#hasLeft) return;
     this.#hasLeft = hasLeft;
     this.review();

@@ -110,6 +110,7 @@ export class KevaNode {
       mayFound: config.cluster.mayFound,
       bootstrap: bootstrapQuorum(config),
       needsTwoVoters: options.autopilot?.needsTwoVoters,
+      mayHaveBalancer: config.http.hosts.length > 0,
       seeds: config.cluster.seeds,
       replaceAfterMs: config.cluster.replaceAfterMs,
       sharedSettings: {

@@ -40,6 +40,7 @@ import { itemIn, readDirectly } from "./state.ts";
 export type SimClusterOptions = {
   readonly nodes: number;
   readonly seed?: number;
+  readonly mayHaveBalancer?: boolean;
   readonly electionTimeoutMs?: number;
   readonly snapshotEntries?: number;
   readonly snapshotBytes?: number;
@@ -212,6 +213,7 @@ export class SimCluster {
       mayFound: this.mayFound && !isOfJoinedNode,
       bootstrap: this.bootstrap,
       seeds: this.seeds,
+      mayHaveBalancer: this.#options.mayHaveBalancer,
       replaceAfterMs: this.#options.replaceAfterMs,
       ...this.#options.isKeyed && {
         keys: {

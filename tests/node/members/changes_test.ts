@@ -283,6 +283,19 @@ Deno.test("member changes: of two voters that are removed at once, one is refuse
   assert.match(reasonOf(second), /n2 is still being removed, and voters leave one at a time/);
 });
 
+Deno.test("member changes: a leaving node works for two checks of a load balancer", async () => {
+  for (const role of ["leader", "follower"] as const) {
+    const cluster = await SimCluster.started({ nodes: 3, mayHaveBalancer: true });
+    const id = await cluster[role]();
+    const other = cluster.node(cluster.ids.find((one) => one !== id) as string);
+    const removal = other.memberOperations.remove(id, cluster.terms());
+    await cluster.clock.advance(2_500);
+    assert.equal(cluster.node(id).departure, "leaving");
+    assert.ok((await cluster.put(id, "late", "write")).ok);
+    assert.equal(reasonOf(await cluster.wait(removal)), "accepted");
+  }
+});
+
 Deno.test("member changes: they wait for the end of an upgrade", async () => {
   const cluster = new SimCluster({ nodes: 2 });
   cluster.levelMax.set("n2", LEVELS.min);
