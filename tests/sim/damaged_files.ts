@@ -4,6 +4,7 @@
  */
 
 import assert from "node:assert/strict";
+import { limits } from "../../src/base/mod.ts";
 import { nativeHash } from "../../src/platform/mod.ts";
 import {
   describeWithoutRemedy,
@@ -65,7 +66,8 @@ export class DamagedFiles {
     const ids = cluster.running.filter((_, at) => at === 0 || random.chance(1, 2));
     for (const id of ids) for (let left = random.between(1, 3); left > 0; left--) this.#damage(id);
     const isIdle = random.chance(1, 2);
-    const endMs = cluster.clock.now() + REPAIR_MS;
+    const endMs = cluster.clock.now() + REPAIR_MS +
+      Math.max(...ids.map((id) => this.#backlogMs(id)));
     for (const id of ids) {
       for (let fault; (fault = this.#faultOf(id)) !== null;) {
         assert.ok(cluster.clock.now() < endMs, `${id} never repairs its files: ${fault}`);
@@ -75,6 +77,17 @@ export class DamagedFiles {
     }
     this.#isOver = true;
     for (const id of ids) nemesis.replaceProcess(id);
+  }
+
+  /**
+   * A repair needs a checkpoint, which waits for the values before it. If the seed gives each value a
+   * file of its own, that takes two syncs for each entry.
+   */
+  #backlogMs(id: string): number {
+    const { cluster, swarm } = this.#options;
+    if (limits.valueFileBytesMax > swarm.valueBytesMax) return 0;
+    const node = cluster.node(id);
+    return (node.applied - node.status().snapshotIndex) * 2 * swarm.syncMsMax;
   }
 
   #damage(id: string): void {
