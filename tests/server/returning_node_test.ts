@@ -14,11 +14,15 @@ for (const absence of ["stopped", "cut off"]) {
     const { clock, network } = cluster;
     network.set({ delayMsMin: 2, delayMsMax: 4 });
     const [replica, absent] = [cluster.node(await cluster.leader()), await cluster.follower()];
-    const auth = await authOptions(replica);
+    const options = await authOptions(replica);
+    // The real scrypt runs on another thread, for which the virtual clock does not wait.
+    const scrypt = (password: Uint8Array) => Promise.resolve(options.hash.sha256(password));
+    const auth = { ...options, hash: { ...options.hash, scrypt } };
     const { tokens, users } = new Service({ replica, clock, auth }).auth;
     if (absence === "stopped") await cluster.stop(absent);
     else network.partition([absent], cluster.ids.filter((id) => id !== absent));
     await clock.advance(60_000);
+    // Without this value, the first message from the leader would bring the credentials too.
     valueOf(await cluster.put(replica.id, "missed", "x".repeat(500_000)));
     const made = valueOf(await cluster.wait(tokens.create(ROOT, { name: "new", roles: [] })));
     valueOf(await cluster.wait(users.add(ROOT, "ann", "secret")));
