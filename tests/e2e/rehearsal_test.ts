@@ -29,8 +29,8 @@ Deno.test("faultOf(): a planned event may do no harm, and a failure no more than
   const saw = (seconds: number, ...kinds: Harm["kind"][]): Testimony => (
     { pauseMs: seconds * 1000, harms: kinds.map((kind) => ({ kind, text: "" })) }
   );
-  const passes = (isPlanned: boolean, keva: Testimony, etcd?: Testimony) =>
-    faultOf({ event: "", program: "", isPlanned, keva, etcd }) === undefined;
+  const passes = (isPlanned: boolean, keva: Testimony, etcd?: Testimony, equalLoad?: Testimony) =>
+    faultOf({ event: "", program: "", isPlanned, keva, etcd, equalLoad }) === undefined;
   assert.ok(passes(true, saw(1)));
   assert.ok(!passes(true, saw(1, "error"), saw(1, "error")));
   assert.ok(!passes(true, saw(35)));
@@ -39,4 +39,8 @@ Deno.test("faultOf(): a planned event may do no harm, and a failure no more than
   assert.ok(!passes(false, saw(1, "lost"), saw(1, "error")));
   assert.ok(!passes(false, saw(50), saw(25)));
   assert.ok(!passes(false, saw(1, "stuck")));
+  assert.ok(passes(false, saw(50), saw(25), saw(30)));
+  assert.ok(!passes(false, saw(30), saw(25), saw(50)));
+  assert.ok(!passes(false, saw(1, "lost"), saw(1), saw(1)));
+  assert.ok(!passes(false, saw(1), saw(1), saw(1, "lost")));
 });

@@ -11,6 +11,8 @@ export type Event = {
   readonly isPlanned: boolean;
   /** Whether a node falls silent, so that programs notice it only by their timeouts. */
   readonly isSilent?: boolean;
+  /** Whether all programs start at once, so that their pauses depend on how many there are. */
+  readonly startsAll?: boolean;
   /** Harm that is shown but not judged, because no change of this version can prevent it. */
   readonly unavoidable?: RegExp;
   readonly run: (cluster: InUse) => Promise<void>;
@@ -54,8 +56,8 @@ export const EVENTS: readonly Event[] = [
   failure("failover, killed", (cluster) => failOver(cluster, killed)),
   FROZEN_FAILOVER,
   silence("failover, cut off", (cluster) => failOver(cluster, cutOff)),
-  failure("power loss", (cluster) => losePower(cluster, 0)),
-  failure("power loss, one node first", (cluster) => losePower(cluster, ALONE_MS)),
+  powerLoss("power loss", 0),
+  powerLoss("power loss, one node first", ALONE_MS),
 ];
 
 export const SHORT_EVENTS: readonly Event[] = [
@@ -81,6 +83,10 @@ function failure(name: string, run: Event["run"]): Event {
 
 function silence(name: string, run: Event["run"]): Event {
   return { ...failure(name, run), isSilent: true };
+}
+
+function powerLoss(name: string, aloneMs: number): Event {
+  return { ...failure(name, (cluster) => losePower(cluster, aloneMs)), startsAll: true };
 }
 
 /** Going through all nodes meets the leader, and the node of every connection. */

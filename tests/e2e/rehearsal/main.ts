@@ -14,7 +14,7 @@ import { SITE } from "../in_use/site.ts";
 import type { Testimony } from "../in_use/witness.ts";
 import { BINARY } from "../support/cluster.ts";
 import { releasedBinary, releaseNeeds, RELEASES } from "../support/release.ts";
-import { EVENTS, settle, SHORT_EVENTS, UPGRADE } from "./events.ts";
+import { type Event, EVENTS, settle, SHORT_EVENTS, UPGRADE } from "./events.ts";
 import { type Cell, examplesOf, faultOf, reportOf, summaryOf } from "./verdict.ts";
 
 const USAGE =
@@ -25,6 +25,8 @@ const USAGE =
   --programs LIST  the same for programs, as in patroni,lock
   --without-etcd   does not run the same on etcd
   --logs PATH      the folder for the logs (default dist/rehearsal)`;
+
+const EQUAL_LOAD = "Keva with equal load";
 
 const flags = taskFlags(USAGE, {
   "short": "switch",
@@ -74,21 +76,39 @@ function counterpartOf(program: typeof GO_CLIENT): typeof GO_CLIENT {
 }
 
 async function rehearse(cluster: InUse): Promise<void> {
-  const { site, store, applications } = cluster;
+  const { store } = cluster;
   for (const event of events) {
-    site.log("operator", `--- ${event.name}`);
-    await Promise.race([event.run(cluster).then(() => settle(cluster)), interruption.promise]);
-    console.log(`${new Date().toISOString().slice(11, 19)} ${store.name}: ${event.name}`);
-    for (const { program, witness } of applications) {
-      const testimony = witness.take();
-      testimonies.set([store.name, event.name, program.name].join(), testimony);
-      if (summaryOf(testimony) === "clean") continue;
-      console.log(
-        [`  ${program.name}: ${summaryOf(testimony)}`, ...examplesOf(testimony)].join("\n"),
-      );
-    }
+    if (event.startsAll) await runWithEqualLoad(cluster, event);
+    await runEvent(cluster, event, store.name);
   }
   if (store instanceof KevaStore) await store.check();
+}
+
+/** Runs the event without the programs that etcd does not have to carry. */
+async function runWithEqualLoad(cluster: InUse, event: Event): Promise<void> {
+  const applications = cluster.applications.filter(({ program }) => program.runsOnEtcd);
+  const others = cluster.applications.filter(({ program }) => !program.runsOnEtcd);
+  if (applications.length === 0 || others.length === 0) return;
+  await Promise.all(others.map((application) => application.kill()));
+  await runEvent({ ...cluster, applications }, event, EQUAL_LOAD);
+  for (const application of others) application.start();
+  await settle(cluster);
+  // Their pause was no result of the event, but harm at their start still counts.
+  for (const { witness } of others) for (const harm of witness.take().harms) witness.add(harm);
+}
+
+async function runEvent(cluster: InUse, event: Event, label: string): Promise<void> {
+  cluster.site.log("operator", `--- ${event.name}`);
+  await Promise.race([event.run(cluster).then(() => settle(cluster)), interruption.promise]);
+  console.log(`${new Date().toISOString().slice(11, 19)} ${label}: ${event.name}`);
+  for (const { program, witness } of cluster.applications) {
+    const testimony = witness.take();
+    testimonies.set([label, event.name, program.name].join(), testimony);
+    if (summaryOf(testimony) === "clean") continue;
+    console.log(
+      [`  ${program.name}: ${summaryOf(testimony)}`, ...examplesOf(testimony)].join("\n"),
+    );
+  }
 }
 
 exitUnlessNeedsAreMet();
@@ -122,11 +142,12 @@ try {
 const cells = events.flatMap(({ name: event, isPlanned, isSilent, unavoidable }) =>
   programs.flatMap((program): Cell[] => {
     const keva = testimonies.get(["Keva", event, program.name].join());
+    const equalLoad = testimonies.get([EQUAL_LOAD, event, program.name].join());
     const etcd = testimonies.get(["etcd", event, counterpartOf(program).name].join());
     const alike = events.filter((other) => program.runsOnEtcd && isSilent && other.isSilent)
       .flatMap(({ name }) => testimonies.get(["etcd", name, program.name].join()) ?? []);
     return keva
-      ? [{ event, program: program.name, isPlanned, unavoidable, keva, etcd, alike }]
+      ? [{ event, program: program.name, isPlanned, unavoidable, keva, equalLoad, etcd, alike }]
       : [];
   })
 );

@@ -10,6 +10,8 @@ export type Cell = {
   readonly isPlanned: boolean;
   readonly unavoidable?: RegExp | undefined;
   readonly keva: Testimony;
+  /** From a run with only the programs that etcd carries too. Its pause is the one to compare. */
+  readonly equalLoad?: Testimony | undefined;
   readonly etcd?: Testimony | undefined;
   /**
    * What the same program has suffered on etcd from such a fault in other events. A single one is too
@@ -25,10 +27,12 @@ const CHANCE_MS = 15_000;
 
 /** Why the cell fails the rehearsal, if it does. */
 export function faultOf(cell: Cell): string | undefined {
-  const { isPlanned, unavoidable, etcd, alike = [] } = cell;
+  const { isPlanned, unavoidable, equalLoad, etcd, alike = [] } = cell;
   const keva = {
-    ...cell.keva,
-    harms: cell.keva.harms.filter(({ text }) => !unavoidable?.test(text)),
+    pauseMs: (equalLoad ?? cell.keva).pauseMs,
+    harms: cell.keva.harms.concat(equalLoad?.harms ?? []).filter(({ text }) =>
+      !unavoidable?.test(text)
+    ),
   };
   if (isPlanned && keva.harms.length > 0) return "a planned event did harm";
   // Without etcd's result, a planned event is expected to cause no pause.
@@ -70,7 +74,8 @@ export function examplesOf({ harms }: Testimony): string[] {
 }
 
 function cellText(cell: Cell): string {
-  const own = summaryOf(cell.keva);
+  const own = summaryOf(cell.keva) +
+    (cell.equalLoad ? `; equal load: ${summaryOf(cell.equalLoad)}` : "");
   const text = own === "clean" || !cell.etcd ? own : `${own} (etcd: ${summaryOf(cell.etcd)})`;
   return faultOf(cell) ? `**${text}**` : text;
 }
