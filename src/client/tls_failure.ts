@@ -19,7 +19,8 @@ const FAILURES: readonly [reported: RegExp, explain: (where: string) => Sentence
     (where) => ({
       message: `the certificate of ${where} is not signed by a trusted CA`,
       next:
-        "Trust the CA of the cluster: give keva its certificate by --cacert or KEVA_CACERT, and KevaClient by caFile.",
+        "Trust the CA of the cluster: give keva its certificate by --cacert or KEVA_CACERT, and KevaClient by caFile. " +
+        "If the node is still joining, wait until it has the data, which includes the CA.",
     }),
   ],
   [/not valid for (any )?name|NotValidForName|ALTNAME_INVALID/, (where) => ({

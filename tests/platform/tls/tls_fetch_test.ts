@@ -80,7 +80,7 @@ type Case = {
 const CASES: Record<string, Case> = {
   "an authority that is not trusted": {
     says: "the certificate of HERE is not signed by a trusted CA",
-    next: /--cacert/,
+    next: /--cacert.*still joining/,
     trust: { authority: theirs },
   },
   "no trusted authority at all": {
