@@ -91,13 +91,31 @@ export class LeaseKeeper implements KeptLease {
     }
   }
 
+  /**
+   * A renewal without an answer does not hold up the next one, because a load balancer may have
+   * passed it to a node that hangs. It is not given up either, because the cluster may be slow.
+   */
   async #renewAlways(client: LeaseRenewer, onRenewed: KeepOptions["onRenewed"]): Promise<void> {
+    const renewals = new Set<Promise<unknown>>();
     while (this.isHeld()) {
       const dueInMs = this.intervalMs - this.#sinceSent.elapsedMs;
-      if (dueInMs > 0) await pause(Math.min(dueInMs, TIMER_MS_MAX), this.signal);
-      else if (await this.#renew(client)) onRenewed?.();
-      else await pause(RETRY_MS, this.signal);
+      if (dueInMs > 0) {
+        await pause(Math.min(dueInMs, TIMER_MS_MAX), this.signal);
+        continue;
+      }
+      const ended = new AbortController();
+      const renewal: Promise<void> = this.#renew(client)
+        .then((isRenewed) => isRenewed ? void onRenewed?.() : pause(RETRY_MS, this.signal))
+        .finally(() => {
+          renewals.delete(renewal);
+          ended.abort();
+        });
+      renewals.add(renewal);
+      await pause(Math.min(this.intervalMs, RENEWAL_TIMEOUT_MS_MAX), ended.signal);
+      // An unexpected error has to end this loop.
+      if (ended.signal.aborted) await renewal;
     }
+    await Promise.all(renewals);
   }
 
   async #renew(client: LeaseRenewer): Promise<boolean> {
@@ -118,7 +136,7 @@ export class LeaseKeeper implements KeptLease {
     }
     // If this process was frozen past the deadline, a late renewal must not revive the lease.
     if (!this.isHeld()) return false;
-    this.#sinceSent = sinceSent;
+    if (sinceSent.elapsedMs < this.#sinceSent.elapsedMs) this.#sinceSent = sinceSent;
     this.#failure = undefined;
     return true;
   }

@@ -7,7 +7,7 @@ import { withCluster } from "../cli/machines.ts";
 import { pause, until } from "../support/wait.ts";
 import { fakeCluster, problem } from "./fake_cluster.ts";
 import { KevaClient } from "../../src/client/mod.ts";
-import { clientOf, textOf } from "./real_client.ts";
+import { clientOf, silence, textOf } from "./real_client.ts";
 
 const HOUR_MS = 3_600_000;
 
@@ -65,6 +65,22 @@ Deno.test("a lease refuses items above its limit", () =>
     await assert.rejects(counted.put("more", "", { lease }), { code: "leaseLimit", status: 507 });
     assert.equal(attempts, 1);
     assert.equal((await keva.lease(lease, { keys: true }))?.keys?.length, limits.leaseItemsMax);
+  }));
+
+Deno.test("keepLease() renews again while its only endpoint leaves a renewal unanswered", () =>
+  withCluster(async (cluster) => {
+    let renewals = 0;
+    const keva = clientOf(
+      cluster,
+      ({ method, signal }, send) =>
+        method === "POST" && ++renewals === 2 ? silence(signal) : send(),
+    );
+    const { id } = await clientOf(cluster).grantLease(14_000);
+    let isRenewed = false;
+    const kept = await keva.keepLease(id, { onRenewed: () => isRenewed = renewals > 2 });
+    await until("a renewal, or the loss of the lease", () => isRenewed || !kept.isHeld());
+    assert.ok(kept.isHeld());
+    await kept.stop();
   }));
 
 Deno.test("keepLease() counts from when a renewal was sent, and notices a revocation", () =>
