@@ -25,6 +25,9 @@ import type {
 } from "./types.ts";
 import { failures } from "./writes/submission.ts";
 
+/** How long a node that has started expects to find a leader. After that it counts as cut off. */
+const FINDING_LEADER_MS = 10_000;
+
 export class Node implements Replica {
   readonly id: NodeId;
   readonly parts: Parts;
@@ -34,11 +37,13 @@ export class Node implements Replica {
   readonly memberChanges: ChangeNotifier;
   readonly memberOperations: MemberOperations;
   readonly #loop: Loop;
+  readonly #startedAt: number;
 
   constructor(options: NodeOptions, started: OpenedNodeResources) {
     this.id = options.self;
     this.#loop = new Loop(options, started);
     this.parts = this.#loop.parts;
+    this.#startedAt = this.parts.clock.now();
     this.inbox = new Inbox(this.#loop);
     this.advances = this.#loop.advances;
     this.outages = this.parts.outage.changes;
@@ -83,7 +88,10 @@ export class Node implements Replica {
   }
 
   get isCatchingUp(): boolean {
-    return this.reachesLeader && this.parts.reads.isCatchingUp;
+    const { reads, clock } = this.parts;
+    return this.reachesLeader
+      ? reads.isCatchingUp
+      : clock.now() < this.#startedAt + FINDING_LEADER_MS;
   }
 
   get term(): number {

@@ -116,7 +116,7 @@ export interface Replica {
   readonly term: number;
   /** Whether this node leads, or has links with the leader in both directions. */
   readonly reachesLeader: boolean;
-  /** Whether this node reaches the leader again, but may still lack entries from its absence. */
+  /** Whether this node is returning, and may still lack entries from its absence. */
   readonly isCatchingUp?: boolean;
   /** The time by which items and leases expire, as far as this node knows it. */
   readonly clusterTimeMs: number;

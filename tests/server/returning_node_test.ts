@@ -1,15 +1,23 @@
-/** A node that returns does not know the tokens and users that were made while it was away. */
+/** A node that returns does not know the tokens, users and rules that were made while it was away. */
 
 import assert from "node:assert/strict";
-import { Authentication, nobody, Service } from "../../src/service/mod.ts";
+import { parsePolicy } from "../../src/access/mod.ts";
+import {
+  Authentication,
+  GuardedAccess,
+  nobody,
+  PolicyInForce,
+  Service,
+} from "../../src/service/mod.ts";
 import { authOptions } from "../support/auth_options.ts";
 import { SimCluster } from "../support/sim_cluster.ts";
 import { valueOf } from "../support/value_of.ts";
 
 const ROOT = { name: "root", roles: [] };
+const ANN = { name: "ann", roles: [] };
 
 for (const absence of ["stopped", "cut off"]) {
-  Deno.test(`a node that was ${absence} calls credentials wrong only after it has caught up`, async () => {
+  Deno.test(`a node that was ${absence} denies access only after it has caught up`, async () => {
     const cluster = await SimCluster.started({ nodes: 3 });
     const { clock, network } = cluster;
     network.set({ delayMsMin: 2, delayMsMax: 4 });
@@ -32,6 +40,19 @@ for (const absence of ["stopped", "cut off"]) {
     const node = cluster.node(absent);
     const authentication = new Authentication({ ...auth, replica: node });
     const { passwords } = new Service({ replica: node, clock, auth }).auth;
+    const files = () => parsePolicy("policy.csv", "p, root, *, admin");
+    const policy = valueOf(await PolicyInForce.open({ replica: node, log: auth.log, files }));
+    const guarded = new Service({
+      replica: node,
+      clock,
+      access: new GuardedAccess(authentication, policy),
+    });
+    const denials = async () =>
+      [
+        await guarded.read(ANN, Uint8Array.of(1), { consistency: "linearizable" }),
+        await guarded.delete(ANN, Uint8Array.of(1)),
+        await guarded.leases.grant(ANN, { ttlMs: 60_000 }),
+      ].map((denied) => denied.ok || denied.error.code);
     const answer = () => {
       const caller = authentication.identify({ authorization: `Bearer ${made.token.reveal()}` });
       return caller.ok ? "accepted" : caller.error.code;
@@ -39,10 +60,11 @@ for (const absence of ["stopped", "cut off"]) {
     const answers = new Set<string>();
     for (const endAt = clock.now() + 30_000; !answers.has("accepted") && clock.now() < endAt;) {
       await clock.advance(0.2);
-      if (!node.reachesLeader) continue;
+      if (absence === "cut off" && !node.reachesLeader) continue;
       if (answers.size === 0) {
         const login = await passwords.logIn(nobody, "ann", "secret");
         assert.equal(login.ok || login.error.code, "joining");
+        assert.deepEqual(await denials(), Array(3).fill("joining"));
       }
       answers.add(answer());
     }
@@ -50,6 +72,7 @@ for (const absence of ["stopped", "cut off"]) {
     valueOf(await cluster.wait(tokens.revoke(ROOT, "new")));
     await cluster.converged();
     assert.equal(answer(), "unauthenticated");
+    assert.deepEqual(await denials(), Array(3).fill("forbidden"));
     for (const id of cluster.ids) await cluster.stop(id);
   });
 }

@@ -105,7 +105,13 @@ class WatchSession implements MessageStream<Response> {
       this.#arrived = null;
       // The watches continue even after the client has sent its last request.
       if (arrived.value !== null) void this.#read();
-      const responses = arrived.value?.flatMap((request) => this.#answer(request) ?? []) ?? [];
+      const responses: Response[] = [];
+      for (const request of arrived.value ?? []) {
+        const { create_request } = request;
+        const answer = create_request ? this.#create(create_request) : ok(this.#answer(request));
+        if (!answer.ok) return answer;
+        if (answer.value !== null) responses.push(answer.value);
+      }
       const events = this.#stream.take();
       if (!events.ok) return events;
       for (const event of events.value) this.#report(event, responses);
@@ -130,8 +136,7 @@ class WatchSession implements MessageStream<Response> {
     this.#stream.wake();
   }
 
-  #answer({ create_request, cancel_request, progress_request }: Request): Response | null {
-    if (create_request) return this.#create(create_request);
+  #answer({ cancel_request, progress_request }: Request): Response | null {
     if (progress_request && this.#watches.size > 0) this.#stream.requestProgress();
     if (cancel_request === undefined) return null;
     const { watch_id } = cancel_request;
@@ -141,7 +146,7 @@ class WatchSession implements MessageStream<Response> {
     return { header: buildResponseHeader(this.#service), watch_id, canceled: true };
   }
 
-  #create(request: Decoded<typeof WATCH_CREATE>): Response {
+  #create(request: Decoded<typeof WATCH_CREATE>): Reply<Response> {
     // The keys are copied, so that the watch does not keep the whole request buffer in memory.
     const key = request.key.length === 0 ? FIRST_KEY : request.key.slice();
     const keys = keysOf(key, request.range_end.slice());
@@ -165,22 +170,21 @@ class WatchSession implements MessageStream<Response> {
     const added = this.#stream.add(watch);
     if (!added.ok) {
       const { code, detail } = added.error;
+      // Clients give up a cancelled watch, but repeat one whose stream has failed.
+      if (code === "joining") return added;
       if (code === "overloaded") return this.#refused(`keva: ${detail}`);
       const { message } = etcdError(added.error);
       return this.#refused(REASON_PREFIXES[code] ? REASON_PREFIXES[code] + message : message);
     }
     if (request.watch_id === 0n) this.#nextId++;
     this.#watches.set(watch.id, watch);
-    return {
-      header: buildResponseHeader(this.#service, added.value),
-      watch_id: watch.id,
-      created: true,
-    };
+    const header = buildResponseHeader(this.#service, added.value);
+    return ok({ header, watch_id: watch.id, created: true });
   }
 
-  #refused(reason: string): Response {
+  #refused(reason: string): Reply<Response> {
     const header = buildResponseHeader(this.#service);
-    return { header, watch_id: NO_ID, created: true, canceled: true, cancel_reason: reason };
+    return ok({ header, watch_id: NO_ID, created: true, canceled: true, cancel_reason: reason });
   }
 
   #report(event: StreamEvent<Watch>, responses: Response[]): void {

@@ -28,6 +28,7 @@ import {
   nobody,
   OPERATOR_ROLE,
 } from "../access.ts";
+import { deny } from "./denial.ts";
 import { FORMER_OWNERS } from "./former_owners.ts";
 import { uncorrectedClusterTimeMs } from "./login_records.ts";
 import { ENFORCEMENT } from "./policy_in_force.ts";
@@ -116,6 +117,11 @@ export class Authentication {
     return caller.name === null && this.#isRequired() ? NO_CREDENTIALS : null;
   }
 
+  /** The error for a request that this node's tokens or rules do not allow. */
+  deny(reason: ServiceError): ServiceError {
+    return deny(this.#options.replica, reason);
+  }
+
   /** The roles of the token with this name, if there is one. It may be any node's operator token. */
   rolesOf(name: string): readonly string[] {
     if (name.startsWith(OPERATOR_NAME_PREFIX)) return [OPERATOR_ROLE];
@@ -174,12 +180,11 @@ export class Authentication {
     if (expired && verifyTokenText(text, expired, this.#options.hash)) return err(EXPIRED_TOKEN);
     const holder = this.#holders.get(id);
     if (holder === undefined || !verifyTokenText(text, holder.check, this.#options.hash)) {
-      const { outage, reachesLeader, isCatchingUp } = this.#options.replica;
+      const { outage, reachesLeader } = this.#options.replica;
       if (outage?.code === "joining") return err(readFailure(outage));
       if (tokenIdOf(text) === null) return err(NO_TOKEN);
-      if (isCatchingUp) return err(CATCHING_UP);
       const isCurrent = reachesLeader && (outage === null || outage.code === "stopping");
-      return err(isCurrent ? WRONG_TOKEN : TOKEN_UNKNOWN_ON_STALE_NODE);
+      return err(this.deny(isCurrent ? WRONG_TOKEN : TOKEN_UNKNOWN_ON_STALE_NODE));
     }
     const identified = ok(holder.caller);
     if (this.#known.size >= limits.knownTokensMax) this.#known.clear();
@@ -253,11 +258,6 @@ const WRONG_TOKEN = refusal(
   "unauthenticated",
   "This node knows no such token: it is wrong, was revoked, or is the operator token of another " +
     "node or of an earlier start.",
-);
-/** Its code makes clients and proxies try another node, which they would not do after a 401. */
-export const CATCHING_UP = refusal(
-  "joining",
-  "This node is catching up, and does not know these credentials so far.",
 );
 export const TOKEN_UNKNOWN_ON_STALE_NODE = refusal(
   "unauthenticated",

@@ -51,7 +51,7 @@ export class GuardedAccess implements Access {
     const permissions = this.#permissionsOf(caller);
     if (!permissions.ok) return permissions.error;
     if (permissions.value === null || permissions.value.of(caller).allows(action, key)) return null;
-    return forbidden(caller, action, key === undefined ? "" : ` for the key ${shown(key)}`);
+    return this.#forbid(caller, action, key === undefined ? "" : ` for the key ${shown(key)}`);
   }
 
   checkRange(caller: Caller, action: Action, { start, end }: KeyRange): ServiceError | null {
@@ -61,7 +61,7 @@ export class GuardedAccess implements Access {
       return null;
     }
     const until = end === null ? "" : ` up to ${shown(end)}`;
-    return forbidden(caller, action, ` for every key from ${shown(start)}${until}`);
+    return this.#forbid(caller, action, ` for every key from ${shown(start)}${until}`);
   }
 
   readable(caller: Caller, action: "read" | "watch" | "write"): Result<VisibleKeys, ServiceError> {
@@ -103,6 +103,11 @@ export class GuardedAccess implements Access {
     return this.#policy.version;
   }
 
+  #forbid({ name }: Caller, permission: Action, what: string): ServiceError {
+    const detail = `The policy does not give ${name} the permission "${permission}"${what}.`;
+    return this.#authentication.deny({ ...refusal("forbidden", detail), permission });
+  }
+
   #callerOf({ account: name }: LeaseOwner): Caller {
     return { name, roles: this.#authentication.rolesOf(name) };
   }
@@ -134,11 +139,6 @@ const REVOKED = err(
 function contains(outer: KeyRange, { start, end }: KeyRange): boolean {
   return compareBytes(outer.start, start) <= 0 &&
     (outer.end === null || (end !== null && compareBytes(end, outer.end) <= 0));
-}
-
-function forbidden({ name }: Caller, permission: Action, what: string): ServiceError {
-  const detail = `The policy does not give ${name} the permission "${permission}"${what}.`;
-  return { ...refusal("forbidden", detail), permission };
 }
 
 function shown(key: Uint8Array): string {

@@ -17,8 +17,8 @@ import {
 } from "../../base/mod.ts";
 import type { Replica } from "../../node/mod.ts";
 import { accountOf, type Caller } from "../access.ts";
-import { type Answer, refusal, type ServiceError } from "../errors.ts";
-import { CATCHING_UP } from "./authentication.ts";
+import { type Answer, refusal } from "../errors.ts";
+import { deny } from "./denial.ts";
 import { HashQueue, type Turn } from "./hash_queue.ts";
 import {
   newTokenId,
@@ -87,7 +87,7 @@ export class Passwords {
   logIn(from: Caller, name: string, password: string): Answer<Secret> {
     const { replica, deadline } = this.#options;
     const isUser = TOKENS.get(replica.state, name)?.check.isUser;
-    if (!isUser || password === "") return Promise.resolve(err(this.#mismatch));
+    if (!isUser || password === "") return Promise.resolve(err(deny(replica, WRONG_PASSWORD)));
     const turn = { account: accountOf(from), deadlineAt: deadline() };
     const key = `${name} ${turn.account}`;
     const attempt = () => this.#attempt({ key, name, password }, turn);
@@ -106,7 +106,7 @@ export class Passwords {
     if (penaltyMs > (limits.wrongPasswordsMax - 1) * limits.wrongPasswordMs) return err(TOO_MANY);
     const check = TOKENS.get(replica.state, name)?.check;
     // The error is chosen now, because the node may catch up while it hashes.
-    const mismatch = this.#mismatch;
+    const mismatch = deny(replica, WRONG_PASSWORD);
     if (!check?.isUser) return err(mismatch);
     const digest = hex(hash.sha256(utf8(hex(check.salt) + password)));
     const known = this.#known.get(check);
@@ -121,10 +121,6 @@ export class Passwords {
     for (const [other, at] of this.#forgivenAt) if (at <= now) this.#forgivenAt.delete(other);
     this.#forgivenAt.set(key, (this.#forgivenAt.get(key) ?? now) + limits.wrongPasswordMs);
     return err(mismatch);
-  }
-
-  get #mismatch(): ServiceError {
-    return this.#options.replica.isCatchingUp ? CATCHING_UP : WRONG_PASSWORD;
   }
 
   async #tokenOf(password: string, { id, salt }: TokenVerifier, turn: Turn): Answer<Secret> {

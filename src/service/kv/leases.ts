@@ -34,6 +34,7 @@ import {
 import type { Replica } from "../../node/mod.ts";
 import type { AdminGate, AdminOptions } from "../admin_gate.ts";
 import { type Access, accountOf, ALL_KEYS, type Caller, PermissionCheck } from "../access.ts";
+import { deny } from "../auth/denial.ts";
 import type { Commands } from "../commands.ts";
 import { type Answer, refusal, REFUSALS, type ServiceError } from "../errors.ts";
 import { firstError } from "../validation.ts";
@@ -208,13 +209,14 @@ export class LeaseService {
   }
 
   #checkRenewal(caller: Caller, id: LeaseId): ServiceError | null {
-    const { access, replica: { state: { leases } } } = this.#options;
+    const { access, replica } = this.#options;
+    const { leases } = replica.state;
     const owner = leases.get(id)?.owner;
     const needsOneItem = leases.itemCount(id) > 0 &&
       (this.#isOwner(caller, id) || (owner !== undefined && access.isNarrowerThan(caller, owner)));
     if (!needsOneItem) return this.checkItems(caller, id);
     const writesOne = leases.keys(id).some((key) => access.check(caller, "write", key) === null);
-    return writesOne ? null : HIDDEN_ITEMS;
+    return writesOne ? null : deny(replica, HIDDEN_ITEMS);
   }
 
   /** Whether the lease is the caller's, or everybody's. A missing one is left to the command. */
@@ -231,7 +233,7 @@ export class LeaseService {
     const { access, replica } = this.#options;
     if (this.#writesAll(caller)) return null;
     if (replica.state.leases.itemCount(id) === 0) {
-      return this.#isOwner(caller, id) ? null : OF_ANOTHER;
+      return this.#isOwner(caller, id) ? null : deny(replica, OF_ANOTHER);
     }
     const { applied, leases } = replica.state;
     let last = this.#allowed;
@@ -241,7 +243,7 @@ export class LeaseService {
     const isAllowed = last.ids.has(id) ||
       leases.keys(id).every((key) => access.check(caller, "write", key) === null);
     if (isAllowed && leases.get(id) !== undefined) last.ids.add(id);
-    return isAllowed ? null : HIDDEN_ITEMS;
+    return isAllowed ? null : deny(replica, HIDDEN_ITEMS);
   }
 
   async #readable(
@@ -263,10 +265,10 @@ export class LeaseService {
 
   /** Refuses a caller that may write no key. */
   #checkWriter(caller: Caller): ServiceError | null {
-    const { access } = this.#options;
+    const { access, replica } = this.#options;
     const writable = access.readable(caller, "write");
     if (!writable.ok) return writable.error;
-    return writable.value.ranges().length > 0 ? null : NO_WRITER;
+    return writable.value.ranges().length > 0 ? null : deny(replica, NO_WRITER);
   }
 }
 

@@ -209,6 +209,16 @@ accessTest(
 );
 
 accessTest(
+  "a node that is catching up cancels no watch for lack of a rule",
+  async ({ ann }, harness) => {
+    Object.assign(harness.replica, { isCatchingUp: true });
+    const call = ann.open("Watch/Watch").send({ create_request: { key: SECRET } });
+    assert.deepEqual(await call.take(), []);
+    assert.match(call.status ?? "", /^14 /);
+  },
+);
+
+accessTest(
   "watches leave out hidden items, and end when the rules for their keys change",
   async ({ ann, root }, harness) => {
     const call = ann.open("Watch/Watch")
