@@ -8,7 +8,10 @@ export class Deadline {
   #timedOut = false;
   readonly #controller = new AbortController();
   readonly #outer: AbortSignal | undefined;
-  readonly #abort = (): void => this.#controller.abort();
+  readonly #abort = (): void => {
+    this.lift();
+    this.#controller.abort();
+  };
   readonly #timer: ReturnType<typeof setTimeout>;
 
   constructor(timeoutMs: number, outer: AbortSignal | Deadline | undefined) {
