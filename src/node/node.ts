@@ -26,7 +26,7 @@ import type {
 import { failures } from "./writes/submission.ts";
 
 /** How long a node that has started expects to find a leader. After that it counts as cut off. */
-const FINDING_LEADER_MS = 10_000;
+const FINDING_LEADER_MS = 30_000;
 
 export class Node implements Replica {
   readonly id: NodeId;

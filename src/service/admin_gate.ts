@@ -162,7 +162,8 @@ export class AdminGate {
   #checkPermission(caller: Caller, action: AdminAction): ServiceError | null {
     const { access, log } = this.#options;
     const refused = access.check(caller, "admin");
-    if (refused?.code === "forbidden") log?.warn("administration denied", fieldsOf(caller, action));
+    const isDenied = refused?.code === "forbidden" || refused?.code === "joining";
+    if (isDenied) log?.warn("administration denied", fieldsOf(caller, action));
     return refused;
   }
 

@@ -202,12 +202,16 @@ Deno.test("a denied action is logged, unless its caller is a stranger", () => {
   const clock = new VirtualClock();
   const access: Access = {
     ...openAccess,
-    check: ({ name }) => refusal(name === null ? "unauthenticated" : "forbidden", "No."),
+    check: ({ name }) =>
+      refusal(name === null ? "unauthenticated" : name === "eve" ? "forbidden" : "joining", "No."),
   };
   const gate = new AdminGate({ replica: new FakeReplica(), clock, log, access, deadline: () => 0 });
-  for (const caller of [nobody, { name: "eve", roles: [] }]) {
+  for (const caller of [nobody, { name: "eve", roles: [] }, { name: "early", roles: [] }]) {
     assert.notEqual(gate.admit(caller, { action: "backup" }), null);
   }
-  assert.deepEqual(log.of("administration denied").map(({ fields }) => fields["by"]), ["eve"]);
+  assert.deepEqual(log.of("administration denied").map(({ fields }) => fields["by"]), [
+    "eve",
+    "early",
+  ]);
   assert.deepEqual(log.of("administration"), []);
 });

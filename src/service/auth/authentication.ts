@@ -28,7 +28,7 @@ import {
   nobody,
   OPERATOR_ROLE,
 } from "../access.ts";
-import { deny } from "./denial.ts";
+import { deny } from "../denial.ts";
 import { FORMER_OWNERS } from "./former_owners.ts";
 import { uncorrectedClusterTimeMs } from "./login_records.ts";
 import { ENFORCEMENT } from "./policy_in_force.ts";

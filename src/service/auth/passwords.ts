@@ -18,7 +18,7 @@ import {
 import type { Replica } from "../../node/mod.ts";
 import { accountOf, type Caller } from "../access.ts";
 import { type Answer, refusal } from "../errors.ts";
-import { deny } from "./denial.ts";
+import { deny } from "../denial.ts";
 import { HashQueue, type Turn } from "./hash_queue.ts";
 import {
   newTokenId,

@@ -34,7 +34,7 @@ import {
 import type { Replica } from "../../node/mod.ts";
 import type { AdminGate, AdminOptions } from "../admin_gate.ts";
 import { type Access, accountOf, ALL_KEYS, type Caller, PermissionCheck } from "../access.ts";
-import { deny } from "../auth/denial.ts";
+import { deny } from "../denial.ts";
 import type { Commands } from "../commands.ts";
 import { type Answer, refusal, REFUSALS, type ServiceError } from "../errors.ts";
 import { firstError } from "../validation.ts";

@@ -3,8 +3,8 @@
  * rule that allows a request, so it sends the client to another node instead.
  */
 
-import type { Replica } from "../../node/mod.ts";
-import { refusal, type ServiceError } from "../errors.ts";
+import type { Replica } from "../node/mod.ts";
+import { refusal, type ServiceError } from "./errors.ts";
 
 /** Its code makes clients and proxies try another node, which they would not do after 401 or 403. */
 const CATCHING_UP = refusal(
