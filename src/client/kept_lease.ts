@@ -136,6 +136,7 @@ export class LeaseKeeper implements KeptLease {
     }
     // If this process was frozen past the deadline, a late renewal must not revive the lease.
     if (!this.isHeld()) return false;
+    // Renewals can overlap, so the answer to an older one may arrive last.
     if (sinceSent.elapsedMs < this.#sinceSent.elapsedMs) this.#sinceSent = sinceSent;
     this.#failure = undefined;
     return true;

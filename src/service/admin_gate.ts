@@ -162,6 +162,7 @@ export class AdminGate {
   #checkPermission(caller: Caller, action: AdminAction): ServiceError | null {
     const { access, log } = this.#options;
     const refused = access.check(caller, "admin");
+    // A node that is catching up reports a denial as "joining".
     const isDenied = refused?.code === "forbidden" || refused?.code === "joining";
     if (isDenied) log?.warn("administration denied", fieldsOf(caller, action));
     return refused;

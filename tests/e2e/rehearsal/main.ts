@@ -84,7 +84,7 @@ async function rehearse(cluster: InUse): Promise<void> {
   if (store instanceof KevaStore) await store.check();
 }
 
-/** Runs the event without the programs that etcd does not have to carry. */
+/** Runs the event with only the programs that also run on etcd. */
 async function runWithEqualLoad(cluster: InUse, event: Event): Promise<void> {
   const applications = cluster.applications.filter(({ program }) => program.runsOnEtcd);
   const others = cluster.applications.filter(({ program }) => !program.runsOnEtcd);
