@@ -8,7 +8,7 @@ export class Deadline {
   #timedOut = false;
   readonly #controller = new AbortController();
   readonly #outer: AbortSignal | undefined;
-  readonly #abort = (): void => {
+  readonly abort = (): void => {
     this.lift();
     this.#controller.abort();
   };
@@ -21,10 +21,10 @@ export class Deadline {
     this.#outer = outer instanceof Deadline ? outer.signal : outer;
     this.#timer = setTimeout(() => {
       this.#timedOut = true;
-      this.#abort();
+      this.abort();
     }, timeoutMs);
-    this.#outer?.addEventListener("abort", this.#abort);
-    if (this.#outer?.aborted) this.#abort();
+    this.#outer?.addEventListener("abort", this.abort);
+    if (this.#outer?.aborted) this.abort();
   }
 
   /** The limit for a message. That of an attempt also names the one that the user has set. */
@@ -58,7 +58,7 @@ export class Deadline {
 
   clear(): void {
     this.lift();
-    this.#outer?.removeEventListener("abort", this.#abort);
+    this.#outer?.removeEventListener("abort", this.abort);
   }
 }
 

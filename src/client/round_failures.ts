@@ -7,9 +7,11 @@ export class RoundFailures {
   readonly #refusers = new Set<string>();
   #refusal: KevaError | null = null;
   #other: KevaError | null = null;
+  #timeout: KevaError | null = null;
 
   /** `isRefusal` says that one side does not accept the credentials of the other. */
   add(endpoint: Endpoint, failure: KevaError, isRefusal: boolean): void {
+    if (failure.code === "timeout") this.#timeout ??= failure;
     if (isRefusal) {
       this.#refusers.add(endpointText(endpoint));
       this.#refusal = moreSpecific(this.#refusal, failure);
@@ -21,7 +23,9 @@ export class RoundFailures {
    * if they outnumber the other `nodes`, which may accept the credentials once they are back.
    */
   verdict(nodes: readonly Endpoint[]): KevaError {
-    const [refusal, other] = [this.#refusal, this.#other];
+    const refusal = this.#refusal;
+    // A drained node is meant to refuse, so the call has failed because of the one that was slow.
+    const other = this.#other?.code === "stopping" ? this.#timeout ?? this.#other : this.#other;
     if (refusal === null || other === null) return refusal ?? other as KevaError;
     const undecided = nodes.filter((one) => !this.#refusers.has(endpointText(one)));
     return this.#refusers.size > undecided.length ? moreSpecific(other, refusal) : other;

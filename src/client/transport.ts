@@ -23,6 +23,7 @@ import {
   mayHaveOpenConnection,
 } from "./kept_connections.ts";
 import type { EndpointSelector } from "./node_order.ts";
+import { OverdueAttempts } from "./overdue_attempts.ts";
 import { OwnCluster } from "./own_cluster.ts";
 import { moreSpecific, RoundFailures } from "./round_failures.ts";
 import { validateHeaderValues } from "./sendable.ts";
@@ -101,6 +102,7 @@ type Call<T> = {
   readonly request: Request;
   readonly receive: Receive<T>;
   readonly effects: EffectTracker;
+  readonly overdue?: OverdueAttempts<T> | undefined;
 };
 
 export class Transport {
@@ -140,16 +142,20 @@ export class Transport {
     const deadline = begin(request);
     const [key, doubts] = [request.idempotencyKey, this.#doubtfulWrites];
     const effects = new EffectTracker(request, key ? doubts.get(key) : undefined);
+    const overdue = mayOverlap(request) ? new OverdueAttempts<Answer>(deadline) : undefined;
     try {
-      return await this.#rounds({ request, receive: wholeAnswer, effects }, deadline);
+      return await this.#rounds({ request, receive: wholeAnswer, effects, overdue }, deadline);
     } catch (error) {
+      const late = overdue?.result;
+      if (late !== undefined && !(late instanceof KevaError)) return late;
       // The program may send this write again after its token was replaced.
       if (key && effects.doubtful && this.#credentials.expectsRenewal) {
         doubts.set(key, effects.doubtful);
       }
       if (doubts.size > DOUBTFUL_WRITES_MAX) doubts.delete(doubts.keys().next().value as string);
-      throw error;
+      throw late ?? error;
     } finally {
+      overdue?.close();
       deadline.clear();
     }
   }
@@ -160,7 +166,7 @@ export class Transport {
    */
   async open(request: Request): Promise<Omit<Answer, "body">> {
     const deadline = begin(request);
-    const receive: Receive<Omit<Answer, "body">> = (endpoint, response, attempt) => {
+    const receive: Receive<Omit<Answer, "body">> = (endpoint, response, { attempt }) => {
       deadline.lift();
       attempt.lift();
       return Promise.resolve({ endpoint, response });
@@ -313,7 +319,7 @@ export class Transport {
     sending: Call<T> & { readonly credentials: Credentials },
     deadline: Deadline,
   ): Promise<T | KevaError> {
-    const { request, receive, credentials } = sending;
+    const { request, receive, credentials, overdue } = sending;
     const isWrite = request.method !== "GET";
     const call = credentials.fetch ?? fetch;
     const url = `${urlOf(endpoint)}${targetOf(request, deadline)}`;
@@ -322,25 +328,28 @@ export class Transport {
     const headers = fieldsOf(request, isProbe ? {} : credentials);
     validateHeaderValues(headers);
     const isKept = mayHaveOpenConnection(call, endpoint);
-    try {
+    const exchange = async (signal: AbortSignal): Promise<T | KevaError> => {
       const response = await this.cluster.confine(call)(url, {
         method: request.method,
         headers,
         redirect: "error",
-        signal: deadline.signal,
+        signal,
         ...request.body === undefined ? {} : { body: request.body as BodyInit },
       });
       markConnectionOpen(call, endpoint);
       const stamp = response.status === 412 ? response.headers.get(AS_OF) : null;
       if (request.asOf !== undefined && stamp !== null) {
-        await unlessAborted(response.arrayBuffer(), deadline.signal);
+        await unlessAborted(response.arrayBuffer(), signal);
         request.asOf.text = stamp;
         return await this.#attempt(endpoint, sending, deadline);
       }
       if (!response.ok) {
-        return await unlessAborted(errorFromResponse(response, isWrite), deadline.signal);
+        return await unlessAborted(errorFromResponse(response, isWrite), signal);
       }
-      return await receive(endpoint, response, deadline);
+      return await receive(endpoint, response, { attempt: deadline, signal });
+    };
+    try {
+      return await (overdue?.run(exchange, deadline) ?? exchange(deadline.signal));
     } catch (cause) {
       const refusal = refusalOf(cause);
       if (refusal !== null) markConnectionRefused(call, endpoint);
@@ -359,6 +368,14 @@ function fieldsOf(request: Request, credentials: Credentials): Record<string, st
 /** Whether the request can safely be sent several times. */
 function mayRepeat({ method, idempotencyKey, isRepeatable = false }: Request): boolean {
   return method === "GET" || isRepeatable || (idempotencyKey ?? null) !== null;
+}
+
+/**
+ * Whether the answer to an attempt stays true if a later attempt is executed too. That is not so for
+ * every repeatable request: a second invitation, for example, replaces the first.
+ */
+function mayOverlap({ method, idempotencyKey, asOf }: Request): boolean {
+  return method === "GET" || ((idempotencyKey ?? null) !== null && asOf === undefined);
 }
 
 /**
@@ -427,15 +444,18 @@ function targetOf({ target, sendsTimeout }: Request, { leftMs }: Deadline): stri
   return `${target}${target.includes("?") ? "&" : "?"}timeout=${+(ms / 1000).toFixed(3)}`;
 }
 
+/** `signal` ends the reading of a response, which may go on after the deadline of its attempt. */
+type Reading = { readonly attempt: Deadline; readonly signal: AbortSignal };
+
 /** Reads a successful response. */
-type Receive<T> = (endpoint: Endpoint, response: Response, attempt: Deadline) => Promise<T>;
+type Receive<T> = (endpoint: Endpoint, response: Response, reading: Reading) => Promise<T>;
 
 async function wholeAnswer(
   endpoint: Endpoint,
   response: Response,
-  attempt: Deadline,
+  { attempt, signal }: Reading,
 ): Promise<Answer> {
-  const body = new Uint8Array(await unlessAborted(response.arrayBuffer(), attempt.signal));
+  const body = new Uint8Array(await unlessAborted(response.arrayBuffer(), signal));
   attempt.clear();
   return { endpoint, response, body };
 }

@@ -6,7 +6,8 @@ import type { ListOptions } from "../../src/mod.ts";
 import { withCluster } from "../cli/machines.ts";
 import { pause, until } from "../support/wait.ts";
 import { fakeCluster, problem } from "./fake_cluster.ts";
-import { KevaClient } from "../../src/client/mod.ts";
+import { LeaseKeeper, Stopwatch } from "../../src/client/kept_lease.ts";
+import { KevaClient, type Lease } from "../../src/client/mod.ts";
 import { clientOf, silence, textOf } from "./real_client.ts";
 
 const HOUR_MS = 3_600_000;
@@ -82,6 +83,21 @@ Deno.test("keepLease() renews again while its only endpoint leaves a renewal una
     assert.ok(kept.isHeld());
     await kept.stop();
   }));
+
+Deno.test("keepLease() loses no time if an older renewal is answered last", async () => {
+  const lease = { id: "1", ttlMs: 8_000 } as Lease;
+  const answers: ((lease: Lease) => void)[] = [];
+  const remaining: number[] = [];
+  const renewLease = () =>
+    new Promise<Lease>((answer) => {
+      if (answers.push(answer) >= 2) { for (const one of answers.toReversed()) one(lease); }
+    });
+  const onRenewed = (): void => void remaining.push(kept.remainingMs);
+  const kept = new LeaseKeeper({ renewLease }, { lease, sinceSent: new Stopwatch(), onRenewed });
+  await until("both answers", () => remaining.length >= 2);
+  await kept.stop();
+  assert.ok(remaining[1] as number > lease.ttlMs - kept.intervalMs);
+});
 
 Deno.test("keepLease() counts from when a renewal was sent, and notices a revocation", () =>
   withCluster(async (cluster) => {
