@@ -13,6 +13,7 @@ import {
   limits,
   type Result,
   shellWord,
+  sleep,
   type Timer,
   untilDeadline,
 } from "../base/mod.ts";
@@ -33,7 +34,7 @@ import type { LoopControl } from "./context.ts";
 import { logForkAdviceText, recoverCommandLineText } from "./forks.ts";
 import type { NodeHaltOptions, NodeOptions } from "./options.ts";
 import { type OpenedNodeResources, Parts } from "./parts.ts";
-import { finishRequests } from "./shutdown.ts";
+import { finishRequests, needsBalancerNotice } from "./shutdown.ts";
 import type { Failure } from "./types.ts";
 import { failures } from "./writes/submission.ts";
 
@@ -284,7 +285,8 @@ export class Loop implements LoopControl {
 
   /**
    * Hands leadership over, finishes open requests for at most `timeoutMs`, and closes the node. It
-   * takes new requests until `dismissClients` has resolved, for at most half of that time.
+   * takes new requests while it waits for load balancers, and then for `dismissClients`. Each of
+   * these waits gets at most half of the remaining time.
    */
   async stop(timeoutMs: number, dismissClients?: () => Promise<void>): Promise<void> {
     const { backups, clock, raft, snapshots, outage } = this.parts;
@@ -295,8 +297,11 @@ export class Loop implements LoopControl {
     const finish = (ms: number) => finishRequests(this.parts, () => void raft.transfer(), ms);
     if (dismissClients !== undefined) {
       outage.beginStop();
-      const dismissed = untilDeadline(clock, dismissClients(), deadlineAt - timeoutMs / 2);
-      await Promise.all([dismissed, finish(timeoutMs / 2)]);
+      const noticeMs = needsBalancerNotice(this.parts) ? timeoutMs / 2 : 0;
+      const servingMs = noticeMs + (timeoutMs - noticeMs) / 2;
+      const closing = noticeMs > 0 ? sleep(clock, noticeMs).then(dismissClients) : dismissClients();
+      const dismissed = untilDeadline(clock, closing, clock.now() + servingMs);
+      await Promise.all([dismissed, finish(servingMs)]);
     }
     this.#stopping = true;
     await finish(deadlineAt - clock.now());

@@ -36,6 +36,11 @@ export async function finishRequests(
   await untilIdle();
 }
 
+/** Whether a load balancer may still send clients here, although another node could serve them. */
+export function needsBalancerNotice({ node, raft, links }: NodeContext): boolean {
+  return node.mayHaveBalancer === true && raft.membership.voters.some(({ id }) => links.isUp(id));
+}
+
 /** Whether this node leads and a majority is reachable, so that another node can take over. */
 function canHandOver({ raft, links }: NodeContext): boolean {
   const { voters } = raft.membership;

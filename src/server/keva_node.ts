@@ -238,10 +238,11 @@ export class KevaNode {
   async stop(): Promise<void> {
     const { node, api } = this.#parts;
     api.inProcess.close();
-    const dismissClients = async () => await api.http?.drain(DRAIN_TIMEOUT_MS);
+    const { clock } = node.parts;
+    const closeAt = clock.now() + DRAIN_TIMEOUT_MS;
+    const dismissClients = async () => await api.http?.drain(Math.max(closeAt - clock.now(), 0));
     await Promise.all([
-      node.stop(STOP_TIMEOUT_MS, dismissClients),
-      dismissClients(),
+      node.stop(STOP_TIMEOUT_MS, dismissClients).finally(dismissClients),
       api.clusterTls?.stop(),
     ]);
     api.service.scheduler.stop();

@@ -76,3 +76,14 @@ for (const absence of ["stopped", "cut off"]) {
     for (const id of cluster.ids) await cluster.stop(id);
   });
 }
+
+Deno.test("a node that starts without a leader puts off denials for 30 seconds", async () => {
+  const cluster = await SimCluster.started({ nodes: 3 });
+  for (const id of cluster.ids) await cluster.stop(id);
+  await cluster.start("n1");
+  await cluster.clock.advance(29_000);
+  assert.ok(cluster.node("n1").isCatchingUp);
+  await cluster.clock.advance(1_000);
+  assert.ok(!cluster.node("n1").isCatchingUp);
+  await cluster.stop("n1");
+});
