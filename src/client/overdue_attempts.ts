@@ -9,6 +9,9 @@ import { unlessAborted } from "../base/mod.ts";
 import type { Deadline } from "./deadline.ts";
 import { KevaError } from "./error.ts";
 
+/** Every node would give these errors. Others may come from a node that was frozen and lags. */
+const RESULTS: readonly KevaError["code"][] = ["conditionFailed", "stepFailed", "leaseMissing"];
+
 export class OverdueAttempts<T> {
   /** The first late answer that decides the call. Its arrival aborts the deadline of the call. */
   result: T | KevaError | undefined;
@@ -41,8 +44,7 @@ export class OverdueAttempts<T> {
   }
 
   #accept(answer: T | KevaError): void {
-    // Other errors may come from a node that was frozen and lags, so the next node decides.
-    if (answer instanceof KevaError && answer.code !== "conditionFailed") return;
+    if (answer instanceof KevaError && !RESULTS.includes(answer.code)) return;
     this.result ??= answer;
     this.#call.abort();
   }

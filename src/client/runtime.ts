@@ -9,7 +9,6 @@ type Modules = {
   "node:crypto": typeof import("node:crypto");
   "node:fs/promises": typeof import("node:fs/promises");
   "node:https": typeof import("node:https");
-  "node:tls": typeof import("node:tls");
 };
 
 type Runtime = {
@@ -46,14 +45,7 @@ export function fetchWithTls({ ca, cert, key }: TlsTexts): typeof fetch {
 /** As much of `fetch` as the client uses, because that of Node takes no TLS settings. */
 function httpsFetch(tls: TlsTexts): typeof fetch {
   const { Agent, request } = builtIn("node:https");
-  // Without a shared context, Node would parse the certificates again for every connection.
-  const secureContext = builtIn("node:tls").createSecureContext(tls);
-  const agent = new Agent({
-    secureContext,
-    keepAlive: true,
-    timeout: IDLE_MS_MAX,
-    maxCachedSessions: 0,
-  });
+  const agent = new Agent({ ...tls, keepAlive: true, timeout: IDLE_MS_MAX, maxCachedSessions: 0 });
   return async (input, init = {}) => {
     const url = String(input);
     if (!url.startsWith("https:")) return await fetch(input, init);

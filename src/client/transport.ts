@@ -147,13 +147,16 @@ export class Transport {
       return await this.#rounds({ request, receive: wholeAnswer, effects, overdue }, deadline);
     } catch (error) {
       const late = overdue?.result;
-      if (late !== undefined && !(late instanceof KevaError)) return late;
+      if (late !== undefined && !(late instanceof KevaError)) {
+        if (!request.isDiscovery) this.#nodes.answered(late.endpoint);
+        return late;
+      }
       // The program may send this write again after its token was replaced.
       if (key && effects.doubtful && this.#credentials.expectsRenewal) {
         doubts.set(key, effects.doubtful);
       }
       if (doubts.size > DOUBTFUL_WRITES_MAX) doubts.delete(doubts.keys().next().value as string);
-      throw late ?? error;
+      throw late === undefined ? error : effects.addTo(late);
     } finally {
       overdue?.close();
       deadline.clear();

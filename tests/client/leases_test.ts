@@ -90,7 +90,8 @@ Deno.test("keepLease() loses no time if an older renewal is answered last", asyn
   const remaining: number[] = [];
   const renewLease = () =>
     new Promise<Lease>((answer) => {
-      if (answers.push(answer) >= 2) { for (const one of answers.toReversed()) one(lease); }
+      if (answers.push(answer) < 2) return;
+      queueMicrotask(() => answers.toReversed().forEach((one) => one(lease)));
     });
   const onRenewed = (): void => void remaining.push(kept.remainingMs);
   const kept = new LeaseKeeper({ renewLease }, { lease, sinceSent: new Stopwatch(), onRenewed });

@@ -13,28 +13,34 @@ const OPTIONS = { endpoints: ["a:1", "b:1"], discover: false, timeoutMs: 4_000 }
 function slowClient(late: Response | null, next?: Response) {
   const first = Promise.withResolvers<Response>();
   const signals: AbortSignal[] = [];
-  const fetch: Fetch = (_, init) => {
+  const hosts: string[] = [];
+  const fetch: Fetch = (url, init) => {
+    hosts.push(new URL(String(url)).hostname);
     const signal = init?.signal as AbortSignal;
     if (signals.push(signal) === 1) return unlessAborted(first.promise, signal);
     if (late !== null) first.resolve(late);
     return next ? pause(10).then(() => next) : silence(signal);
   };
-  return { keva: new KevaClient({ ...OPTIONS, fetch }), signals };
+  return { keva: new KevaClient({ ...OPTIONS, fetch }), signals, hosts };
 }
 
 Deno.test("a late answer decides a read or a write with an idempotency key", async () => {
   const reader = slowClient(new Response(null, { status: 204 }));
   const writer = slowClient(done({ revision: 7 }));
   const loser = slowClient(problem(412, { code: "conditionFailed", effect: "none" }));
+  const orphan = slowClient(problem(404, { code: "leaseMissing", effect: "none" }));
   const [item, written] = await Promise.all([
     reader.keva.get("k"),
     writer.keva.put("k", "v"),
+    assert.rejects(orphan.keva.put("k", "v"), { code: "leaseMissing" }),
     assert.rejects(loser.keva.put("k", "v"), { code: "conditionFailed", effect: "none" }),
   ]);
   assert.deepEqual([item, written], [null, { revision: 7 }]);
   for (const { signals } of [reader, writer, loser]) {
     assert.deepEqual(signals.map(({ aborted }) => aborted), [true, true]);
   }
+  await assert.rejects(reader.keva.get("k", { timeoutMs: 50 }));
+  assert.deepEqual(reader.hosts, ["a", "b", "a"]);
 });
 
 Deno.test("the next node decides after silence, a late denial or a late invitation", async () => {
