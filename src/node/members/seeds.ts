@@ -88,11 +88,19 @@ export class Seeds {
     ]);
     const others = found.value.filter((address) => !contains(ownAddresses, address));
     // An authenticated call must list the nodes that may answer. Their keys are tried from the end
-    // of the list, so the missing members go last.
-    const expected = [...linked.map(([id]) => id), ...missing];
+    // of the list, and the other side logs each wrong one, so the likeliest member goes last.
+    const expectedAt = (address: Address) => {
+      const names = [address, { ...address, host: seed.host }];
+      const likely = missing.filter((id) => peers.get(id)?.some((one) => contains(names, one)));
+      return [
+        ...linked.map(([id]) => id),
+        ...missing.filter((id) => !likely.includes(id)),
+        ...likely,
+      ];
+    };
     const answers = await Promise.all(
       others.map(async (address) =>
-        contains(linkedAddresses, address) || await this.#visit(expected, address)
+        contains(linkedAddresses, address) || await this.#visit(expectedAt(address), address)
       ),
     );
     if (others.length === 0 || answers.includes(true)) return null;

@@ -1,6 +1,8 @@
 /** Seeds that fail are reported once, and those that work are not. */
 
 import assert from "node:assert/strict";
+import type { MemberParts } from "../../../src/node/members/parts.ts";
+import { Seeds } from "../../../src/node/members/seeds.ts";
 import type { Seed } from "../../../src/node/options.ts";
 import { SimCluster } from "../../support/sim_cluster.ts";
 
@@ -48,6 +50,19 @@ for (const isKeyed of [false, true]) {
     assert.equal(cluster.node("n1").status().seedProblems, undefined);
   });
 }
+
+Deno.test("seeds: the key of the member that is known at an address is tried first", async () => {
+  const cluster = await withSeeds([{ host: "n2" }, { host: "n3" }], true);
+  for (const id of ["n2", "n3"]) cluster.crash(id);
+  await cluster.clock.advance(MINUTE_MS);
+  const tried: string[] = [];
+  new Seeds(cluster.node("n1").parts as unknown as MemberParts, (peers, { host }) => {
+    tried.push(`${host}: ${peers.toReversed()}`);
+    return Promise.resolve(true);
+  }).search();
+  await cluster.clock.advance(1_000);
+  assert.deepEqual(tried.sort(), ["n2: n2,n3", "n3: n3,n2"]);
+});
 
 Deno.test("seeds: one that fails again and again does not flood the log", async () => {
   const cluster = await withSeeds([{ host: "n3" }]);
