@@ -10,6 +10,7 @@ import {
   ok,
   peerAddressOf,
   type Result,
+  untilDeadline,
 } from "../../base/mod.ts";
 import type { NodeId } from "../../raft/mod.ts";
 import { ownLocation, type Seed } from "../options.ts";
@@ -34,6 +35,8 @@ export const SEED_WARNING = "a seed does not work";
 
 const ADDRESSES_MAX = 100;
 const ADDRESSES_SHOWN = 3;
+/** How long a search waits for the address of a missing member, whose name may no longer resolve. */
+const LOOKUP_MS = 1_000;
 /** A failing seed (DNS name of members) is logged only after this time, as nodes start slowly. */
 const GRACE_MS = 3_000;
 const CHECK_INTERVAL_MS = 60_000;
@@ -77,21 +80,21 @@ export class Seeds {
    * no member answers at any address other than this node's.
    */
   async #follow(seed: Seed, missing: readonly NodeId[]): Promise<string | null> {
-    const { registry: { peers }, links, node } = this.#parts;
+    const { registry: { peers }, links, node, clock } = this.#parts;
     const own = peerAddressOf(ownLocation(node));
     const found = await resolveSeed(node.ports.network, seed, own.port);
     if (!found.ok) return found.error;
     const linked = [...peers].filter(([id]) => links.isUp(id));
-    const [ownAddresses, linkedAddresses] = await Promise.all([
+    const [ownAddresses, linkedAddresses, ...missingAddresses] = await Promise.all([
       this.#withResolved([own]),
       this.#withResolved(linked.flatMap(([, addresses]) => addresses.slice(0, 1))),
+      ...missing.map((id) => this.#withResolved(peers.get(id) ?? [], clock.now() + LOOKUP_MS)),
     ]);
     const others = found.value.filter((address) => !contains(ownAddresses, address));
     // An authenticated call must list the nodes that may answer. Their keys are tried from the end
     // of the list, and the other side logs each wrong one, so the likeliest member goes last.
     const expectedAt = (address: Address) => {
-      const names = [address, { ...address, host: seed.host }];
-      const likely = missing.filter((id) => peers.get(id)?.some((one) => contains(names, one)));
+      const likely = missing.filter((_, at) => contains(missingAddresses[at] ?? [], address));
       return [
         ...linked.map(([id]) => id),
         ...missing.filter((id) => !likely.includes(id)),
@@ -110,10 +113,12 @@ export class Seeds {
   }
 
   /** The addresses as they are, and with their names resolved. */
-  async #withResolved(addresses: readonly Address[]): Promise<Address[]> {
-    const { network } = this.#parts.node.ports;
-    const found = await Promise.all(addresses.map((one) => resolveSeed(network, one, one.port)));
-    return [...addresses, ...found.flatMap((one) => one.ok ? one.value : [])];
+  async #withResolved(addresses: readonly Address[], deadlineAt = Infinity): Promise<Address[]> {
+    const { node: { ports: { network } }, clock } = this.#parts;
+    const found = await Promise.all(
+      addresses.map((one) => untilDeadline(clock, resolveSeed(network, one, one.port), deadlineAt)),
+    );
+    return [...addresses, ...found.flatMap((one) => one?.ok ? one.value : [])];
   }
 
   #recordResult(state: SeedState, problem: string | null): void {

@@ -52,16 +52,21 @@ for (const isKeyed of [false, true]) {
 }
 
 Deno.test("seeds: the key of the member that is known at an address is tried first", async () => {
-  const cluster = await withSeeds([{ host: "n2" }, { host: "n3" }], true);
+  const cluster = await withSeeds([{ host: "10.0.0.2" }, { host: "10.0.0.3" }], true);
   for (const id of ["n2", "n3"]) cluster.crash(id);
   await cluster.clock.advance(MINUTE_MS);
   const tried: string[] = [];
-  new Seeds(cluster.node("n1").parts as unknown as MemberParts, (peers, { host }) => {
+  const parts = cluster.node("n1").parts as unknown as MemberParts;
+  // The lookup of n3 never ends, which must not hold up the search.
+  const resolve = (host: string) =>
+    host === "n3" ? new Promise(() => {}) : Promise.resolve([host.replace("n", "10.0.0.")]);
+  Object.assign(parts.node.ports.network, { resolve });
+  new Seeds(parts, (peers, { host }) => {
     tried.push(`${host}: ${peers.toReversed()}`);
     return Promise.resolve(true);
   }).search();
-  await cluster.clock.advance(1_000);
-  assert.deepEqual(tried.sort(), ["n2: n2,n3", "n3: n3,n2"]);
+  await cluster.clock.advance(2_000);
+  assert.deepEqual(tried.sort(), ["10.0.0.2: n2,n3", "10.0.0.3: n3,n2"]);
 });
 
 Deno.test("seeds: one that fails again and again does not flood the log", async () => {
