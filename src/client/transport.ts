@@ -377,8 +377,8 @@ function mayRepeat({ method, idempotencyKey, isRepeatable = false }: Request): b
  * Whether the answer to an attempt stays true if a later attempt is executed too. That is not so for
  * every repeatable request: a second invitation, for example, replaces the first.
  */
-function mayOverlap({ method, idempotencyKey, asOf }: Request): boolean {
-  return method === "GET" || ((idempotencyKey ?? null) !== null && asOf === undefined);
+function mayOverlap({ method, idempotencyKey }: Request): boolean {
+  return method === "GET" || (idempotencyKey ?? null) !== null;
 }
 
 /**

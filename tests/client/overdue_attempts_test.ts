@@ -29,10 +29,12 @@ Deno.test("a late answer decides a read or a write with an idempotency key", asy
   const writer = slowClient(done({ revision: 7 }));
   const loser = slowClient(problem(412, { code: "conditionFailed", effect: "none" }));
   const orphan = slowClient(problem(404, { code: "leaseMissing", effect: "none" }));
+  const refused = slowClient(problem(409, { code: "stepFailed", effect: "none" }));
   const [item, written] = await Promise.all([
     reader.keva.get("k"),
     writer.keva.put("k", "v"),
     assert.rejects(orphan.keva.put("k", "v"), { code: "leaseMissing" }),
+    assert.rejects(refused.keva.put("k", "v"), { code: "stepFailed" }),
     assert.rejects(loser.keva.put("k", "v"), { code: "conditionFailed", effect: "none" }),
   ]);
   assert.deepEqual([item, written], [null, { revision: 7 }]);
