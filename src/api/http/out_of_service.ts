@@ -15,6 +15,7 @@
  * never sends a POST twice.
  */
 
+import { addressOfAccount, isLoopback, normalizeHost } from "../../base/mod.ts";
 import { OPERATOR_ROLE, type Service } from "../../service/mod.ts";
 import type { ErrorCode, HttpError } from "./errors.ts";
 import type { Request } from "./request.ts";
@@ -31,6 +32,7 @@ export const PROXY_WAIT_MS = 30_000;
 export const REBALANCE_MS = 3_000;
 
 const PROXY_HEADERS = ["x-forwarded-for", "x-forwarded-proto", "x-real-ip", "forwarded", "via"];
+const HOST_AND_PORT = /^\[?(.*?)\]?(?::(\d{0,5}))?$/;
 const OUTAGES: readonly ErrorCode[] = ["stopping", "joining", "dataWrong"];
 
 /** A request with its route. */
@@ -43,35 +45,41 @@ function isForData({ permission }: Endpoint): boolean {
 /** Only with `serve` does the connection stay open afterwards. */
 export type Treatment = "refuse" | "serveAndClose" | "serve";
 
-type Circumstances = Pick<Service, "departure" | "outageMs"> & {
+/** How clients address a node. */
+export type Addressing = {
   /** The host names that may stand for all nodes. */
-  readonly sharedHosts: readonly string[];
+  readonly sharedHosts?: readonly string[] | undefined;
+  /** The node's own port, or 0 if the system has chosen it. */
+  readonly port?: number | undefined;
+};
+
+type Circumstances = Pick<Service, "departure" | "outageMs"> & Addressing & {
   /** The roles of the caller. */
   readonly roles: readonly string[];
 };
 
 export function treatmentOf(
   arrival: Arrival,
-  { departure, outageMs, sharedHosts, roles }: Circumstances,
+  { departure, outageMs, roles, ...addressing }: Circumstances,
 ): Treatment {
   if (!isForData(arrival.route)) return "serveAndClose";
   // No other node accepts the operator token of this one.
-  const needsThisNode = roles.includes(OPERATOR_ROLE) || cannotMoveOn(arrival, sharedHosts);
+  const needsThisNode = roles.includes(OPERATOR_ROLE) || cannotMoveOn(arrival, addressing);
   if (departure === null || !needsThisNode) return "refuse";
   const { movesOn, grpcType } = arrival.route;
   // A connection of gRPC lasts for ever, so a balancer can move it only after a GOAWAY.
   const isRebalancing = (movesOn === "never" && outageMs < REBALANCE_MS) ||
-    (grpcType !== undefined && isThroughBalancer(arrival, sharedHosts));
+    (grpcType !== undefined && isThroughBalancer(arrival, addressing));
   return departure === "drained" && !isRebalancing ? "serve" : "serveAndClose";
 }
 
 /** Whether no refusal would make the client repeat this request on another node. */
-function cannotMoveOn(arrival: Arrival, sharedHosts: readonly string[]): boolean {
+function cannotMoveOn(arrival: Arrival, addressing: Addressing): boolean {
   const { movesOn, permission, grpcType } = arrival.route;
   if (grpcType !== undefined) return isFromGrpcCore(arrival.request);
   // Without a response, a client has to assume that its write may have happened.
   return movesOn === "never" || (movesOn === "hangUp" && permission === "write") ||
-    isFromProxy(arrival) || isThroughBalancer(arrival, sharedHosts);
+    isFromProxy(arrival) || isThroughBalancer(arrival, addressing);
 }
 
 /** The libraries for Python, Ruby and PHP are built on gRPC's C core, and repeat no call. */
@@ -109,8 +117,14 @@ function isFromProxy({ route, request }: Arrival): boolean {
     PROXY_HEADERS.some((name) => request.header(name) !== null);
 }
 
-/** A balancer that passes TCP on shows only in the name that its clients use. */
-function isThroughBalancer({ request }: Arrival, sharedHosts: readonly string[]): boolean {
-  const host = request.header("host")?.replace(/\.?(:\d*)?$/, "").toLowerCase();
-  return sharedHosts.some((name) => name.toLowerCase() === host);
+/** A balancer that passes TCP on shows only in the address that its clients use. */
+function isThroughBalancer({ request }: Arrival, { sharedHosts = [], port }: Addressing): boolean {
+  const used = sharedHosts.length > 0 && HOST_AND_PORT.exec(request.header("host") ?? "");
+  if (!used) return false;
+  const [, host = "", usedPort] = used;
+  if (sharedHosts.some((name) => normalizeHost(name) === normalizeHost(host))) return true;
+  // Every certificate has the loopback addresses, so nothing makes an operator list them.
+  const from = addressOfAccount(request.anonymous?.address ?? "");
+  const isOtherPort = Boolean(port && usedPort) && Number(usedPort) !== port;
+  return isLoopback(host) && (isOtherPort || (from !== null && !isLoopback(from)));
 }

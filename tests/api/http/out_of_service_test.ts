@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { type Arrival, REBALANCE_MS, treatmentOf } from "../../../src/api/http/out_of_service.ts";
 import { OPERATOR_ROLE } from "../../../src/service/mod.ts";
+import { Harness, request, statuses } from "../support.ts";
 
 type Client = {
   readonly route?: Partial<Arrival["route"]>;
@@ -33,6 +34,7 @@ const CASES: [string, Client, string][] = [
   ["a write through the gateway", { route: { movesOn: "hangUp", permission: "write" } }, STAYS],
   ["an HTTP proxy", { headers: { via: "1.1 proxy" } }, STAYS],
   ["a TCP balancer", { headers: BALANCED }, STAYS],
+  ["a TCP balancer with IPv6", { headers: { host: "[fd00::1]:3801" } }, STAYS],
   ["the operator", { roles: [OPERATOR_ROLE] }, STAYS],
   ["Deno KV", { route: { movesOn: "never" } }, "serveAndClose serve serveAndClose refuse"],
   ["a probe", { route: { permission: "public" } }, "serveAndClose ".repeat(4).trim()],
@@ -44,8 +46,27 @@ for (const [name, { route, headers, roles = [] }, expected] of CASES) {
     const request = { minorVersion: 1, header: (name: string) => all[name] ?? null };
     const arrival = { route: { permission: "read", ...route }, request } as Arrival;
     const found = OUTAGES.map((outage) =>
-      treatmentOf(arrival, { ...outage, roles, sharedHosts: ["keva.example"] })
+      treatmentOf(arrival, { ...outage, roles, sharedHosts: ["keva.example", "fd00::1"] })
     );
     assert.equal(found.join(" "), expected);
   });
 }
+
+Deno.test("a drained node serves the clients of a balancer at a loopback address", async () => {
+  const harness = await Harness.start();
+  await harness.replica.drain();
+  const cases = [
+    ["10.0.0.9", "localhost:380", 200],
+    ["10.0.0.9", "[::1]:380", 200],
+    ["127.0.0.1", "127.0.0.1:2379", 200],
+    ["127.0.0.1", "127.0.0.1:380", 503],
+    ["10.0.0.9", "n1:2379", 503],
+  ] as const;
+  for (const [from, host, status] of cases) {
+    const client = await harness.connect(from);
+    const put = request("PUT /v1/storage/key/a", [], "x").replace("Host: n1", `Host: ${host}`);
+    assert.deepEqual(statuses(await client.exchange(put)), [status], `${host} from ${from}`);
+    client.close();
+  }
+  await harness.stop();
+});
