@@ -315,7 +315,8 @@ export class Members {
   /** Logs why this node cannot take part, at most once a minute. */
   #logProblem(): void {
     const { clock, log } = this.#parts;
-    if (clock.now() < this.#logAt) return;
+    // The others refuse a leaving node a moment before it learns that its removal is complete.
+    if (clock.now() < this.#logAt || this.#isLeaving) return;
     const reason = this.problem;
     if (reason === null) return;
     this.#logAt = clock.now() + REPEAT_MS;

@@ -296,6 +296,18 @@ Deno.test("member changes: a leaving node works for two checks of a load balance
   }
 });
 
+Deno.test("member changes: a node does not report its planned removal as a problem", async () => {
+  for (const seed of [1, 2, 3]) {
+    const cluster = await SimCluster.started({ nodes: 3, seed, mayHaveBalancer: true });
+    await cluster.clock.advance(10_000);
+    const id = await cluster.follower();
+    const leader = cluster.node(await cluster.leader());
+    await cluster.wait(leader.memberOperations.remove(id, cluster.terms()));
+    await cluster.clock.advance(10_000);
+    assert.deepEqual(cluster.logged.get(id)?.filter((line) => line.includes("takes no part")), []);
+  }
+});
+
 Deno.test("member changes: they wait for the end of an upgrade", async () => {
   const cluster = new SimCluster({ nodes: 2 });
   cluster.levelMax.set("n2", LEVELS.min);
