@@ -17,7 +17,7 @@ import {
   utf8,
 } from "../../src/base/mod.ts";
 import { privateKeyPem } from "../../src/keys/mod.ts";
-import { ed25519, secureNetwork } from "../../src/platform/mod.ts";
+import { ed25519, network, secureNetwork } from "../../src/platform/mod.ts";
 import { createNodeKeyCertificate, importSigningKey } from "../../src/platform/tls/certificate.ts";
 import { signWith } from "../../src/platform/ed25519.ts";
 import { handshakeMessageToSign } from "../../src/platform/tls/tls_endpoint.ts";
@@ -144,6 +144,19 @@ doorTest("does not talk to a listener with another key than the one wanted", asy
   await assert.rejects(b.endpoint.dial(door.address, 5_000, c.key), { code: "denied" });
   await door.until(() => door.refused.length === 1);
   assert.equal(door.accepted.length, 0);
+});
+
+Deno.test("secureNetwork does not blame the key of a listener without TLS", async () => {
+  const open: Connection[] = [];
+  const listener = await network.listen(LOCAL, (connection) => {
+    open.push(connection);
+    void connection.write(utf8("the id of a data directory"));
+  });
+  await assert.rejects(b.endpoint.dial(listener.address, 5_000, a.key), {
+    code: "denied",
+    reason: /^127.0.0.1:\d+: it does not speak TLS/,
+  });
+  for (const one of [...open, listener]) one.close();
 });
 
 doorTest("trusts from then on, and only then, whom trust() names", async (door) => {

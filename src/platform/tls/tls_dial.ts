@@ -13,13 +13,16 @@ import { withTimeout } from "../calls.ts";
 import { TcpConnection, withNetworkErrors } from "../net/network.ts";
 import { type DenoTlsOptions, denoTlsOptions } from "./tls_fetch.ts";
 
+/** Deno has one class for all errors of TLS, so only their messages tell them apart. */
+export const NOT_TLS = /corrupt message/;
+
 const TLS_FAILURES: readonly (readonly [RegExp, string])[] = [
   [/UnknownIssuer|BadSignature/, "its certificate is not signed by the given CA"],
   [
     /alert: .*(Certificate|UnknownCA)/,
     "it needs a client certificate of a CA that it trusts",
   ],
-  [/corrupt message/, "it does not speak TLS"],
+  [NOT_TLS, "it does not speak TLS"],
 ];
 
 /** Returns a function that dials with TLS, or which certificate or key is invalid. */

@@ -40,6 +40,7 @@ import { dialTcp, setNoDelay, TcpConnection, withNetworkErrors } from "../net/ne
 import { SocketConnection } from "../net/socket_connection.ts";
 import { peerCertificateOf, probeTls } from "../workarounds/start_tls.ts";
 import { listenTls, type TlsContext, type TlsServer } from "./tls_server.ts";
+import { NOT_TLS } from "./tls_dial.ts";
 
 const NONCE_BYTES = 32;
 const KEY_BYTES = 32;
@@ -126,7 +127,11 @@ export class TlsEndpoint implements SecureEndpoint {
       await within(timeoutMs, connection, async () => {
         await tls.handshake().catch((error) => {
           if (error instanceof Deno.errors.Interrupted) this.#noteStalled(where);
-          throw error;
+          if (!NOT_TLS.test(error.message)) throw error;
+          throw new NetworkError(
+            "denied",
+            `${where}: it does not speak TLS, like a node that is still joining or has no keys`,
+          );
         });
         if (!certifiesKey(peerCertificateOf(tls), key)) throw new Deno.errors.InvalidData();
         const nonce = await readExactly(connection, NONCE_BYTES);
