@@ -19,6 +19,12 @@ const SHARE_MS_MIN = 250;
 const tried = new Map<string, number>();
 
 /**
+ * Callers share the running lookup of a name. It cannot be cancelled, and occupies one of the threads
+ * that also write to the disk, so repeated lookups at a silent DNS server would stop the node.
+ */
+const lookups = new Map<string, Promise<string[]>>();
+
+/**
  * Resolves with the first connection that `dialOne` makes. If all fail, rejects with all reasons.
  */
 export async function dialFirstReachableAddress<T>(
@@ -53,7 +59,13 @@ export async function dialFirstReachableAddress<T>(
 }
 
 /** The addresses of `host`, in the order of the system's resolver. */
-export async function resolveHost(host: string): Promise<string[]> {
+export function resolveHost(host: string): Promise<string[]> {
+  const running = lookups.get(host) ?? askResolver(host).finally(() => lookups.delete(host));
+  lookups.set(host, running);
+  return running;
+}
+
+async function askResolver(host: string): Promise<string[]> {
   const { lookup } = await import("node:dns/promises");
   try {
     const found = await lookup(host, { all: true });

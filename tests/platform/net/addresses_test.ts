@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { type Address, NetworkError } from "../../../src/base/mod.ts";
-import { dialFirstReachableAddress } from "../../../src/platform/net/addresses.ts";
+import { dialFirstReachableAddress, resolveHost } from "../../../src/platform/net/addresses.ts";
 
 const refused = ({ host }: Address) =>
   Promise.reject(new NetworkError("refused", `${host}: nothing listens there`));
@@ -70,4 +70,13 @@ Deno.test("dialFirstReachableAddress() reports an unknown name, and keeps its ti
   );
   const silent = () => new Promise<never>(() => {});
   await assert.rejects(dialFirstReachableAddress(at, 20, refused, silent), { code: "timeout" });
+});
+
+Deno.test("resolveHost() shares a running lookup, and keeps no result", async () => {
+  const first = resolveHost("localhost");
+  assert.equal(resolveHost("localhost"), first);
+  const found = await first;
+  const again = await resolveHost("localhost");
+  assert.notEqual(again, found);
+  assert.deepEqual(again, found);
 });
