@@ -1,11 +1,14 @@
 /** Starts or ends the drain of a node. The request must go to that node itself. */
 
-import { parseEndpoint } from "./endpoint.ts";
+import { type Endpoint, endpointText, parseEndpoint } from "./endpoint.ts";
 import { KevaError } from "./error.ts";
 import { type Answer, AsOfRevisionHeader, type Transport } from "./transport.ts";
 import type { ClusterStatus } from "./types.ts";
 
 const TARGET = "/v1/cluster/drain";
+const STATUS = { method: "GET", target: "/v1/cluster/status" } as const;
+/** The part of the remaining time that one step of the search for the node may take. */
+const SEARCH_SHARE = 0.25;
 
 type DrainRequest = {
   /** POST begins the drain, DELETE ends it. */
@@ -19,17 +22,20 @@ type DrainRequest = {
 export async function requestDrain(transport: Transport, request: DrainRequest): Promise<Answer> {
   const { method, node, timeoutMs, signal } = request;
   const endsAtMs = performance.now() + timeoutMs;
-  const known = await transport.send({
-    method: "GET",
-    target: "/v1/cluster/status",
-    timeoutMs,
-    signal,
-  });
-  const { answeredBy, members } = JSON.parse(new TextDecoder().decode(known.body)) as ClusterStatus;
+  const known = await transport.send({ ...STATUS, timeoutMs, signal });
+  const { answeredBy, members } = statusOf(known);
   const member = members.find(({ id }) => id === node);
   if (member === undefined) throw nodeUnknown(node, members.map(({ id }) => id));
   const own = parseEndpoint(member.clientAddress, known.endpoint.scheme);
-  const endpoint = answeredBy === node || !own.ok ? known.endpoint : own.value;
+  const addresses = [endpointText(known.endpoint), ...members.map((one) => one.clientAddress)];
+  const forwarded = transport.endpoints.filter((one) => !addresses.includes(endpointText(one)));
+  const search = {
+    ...request,
+    timeoutMs: Math.max(1, (endsAtMs - performance.now()) * SEARCH_SHARE),
+  };
+  const endpoint = answeredBy === node || !own.ok
+    ? known.endpoint
+    : await endpointOf(transport, [own.value, ...forwarded], search);
   const answer = await transport.sendTo(endpoint, {
     method,
     target: `${TARGET}?node=${encodeURIComponent(node)}`,
@@ -41,6 +47,25 @@ export async function requestDrain(transport: Transport, request: DrainRequest):
   if (!(answer instanceof KevaError)) return answer;
   if (answer.code === "routeUnknown") throw tooOld(node, answer);
   throw answer.effect === "unknown" ? unanswered(answer) : answer;
+}
+
+/** Prefers the node's own address. One in a container may answer only at a forwarded port. */
+async function endpointOf(
+  transport: Transport,
+  [own, ...forwarded]: readonly [Endpoint, ...Endpoint[]],
+  { node, timeoutMs, signal }: DrainRequest,
+): Promise<Endpoint> {
+  const isNodeAt = async (endpoint: Endpoint) => {
+    const answer = await transport.sendTo(endpoint, { ...STATUS, timeoutMs, signal });
+    return !(answer instanceof KevaError) && statusOf(answer).answeredBy === node;
+  };
+  if (forwarded.length === 0 || await isNodeAt(own)) return own;
+  const found = await Promise.all(forwarded.map(isNodeAt));
+  return forwarded[found.indexOf(true)] ?? own;
+}
+
+function statusOf({ body }: Answer): ClusterStatus {
+  return JSON.parse(new TextDecoder().decode(body));
 }
 
 function unanswered({ code, effect, message, status, cause }: KevaError): KevaError {

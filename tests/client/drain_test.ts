@@ -2,8 +2,9 @@
 
 import assert from "node:assert/strict";
 import { createTestCluster, KevaError } from "../../src/mod.ts";
-import { fakeCluster, problem } from "./fake_cluster.ts";
-import { KevaClient } from "../../src/client/mod.ts";
+import { done, fakeCluster, problem } from "./fake_cluster.ts";
+import { type Fetch, KevaClient } from "../../src/client/mod.ts";
+import { silence } from "./real_client.ts";
 
 /** For a busy machine. */
 const PATIENT = { timeoutMs: 60_000 };
@@ -62,4 +63,19 @@ Deno.test("KevaClient.drain() says that an old version cannot be drained", async
     .then(() => null, (error) => error);
   assert.ok(error instanceof KevaError);
   assert.match(`${error.message}. ${error.next}`, /^n1 runs a version .*SIGTERM/);
+});
+
+Deno.test("KevaClient.drain() finds a node that answers only at a forwarded port", async () => {
+  const members = [1, 2, 3].map((n) => ({ id: `n${n}`, clientAddress: `container${n}:3801` }));
+  const fetch: Fetch = (url, init) => {
+    const { hostname, port } = new URL(String(url));
+    if (hostname !== "localhost") return silence(init?.signal as AbortSignal);
+    const id = `n${port}`;
+    return Promise.resolve(
+      done(init?.method === "GET" ? { answeredBy: id, members } : { node: id }),
+    );
+  };
+  const endpoints = ["localhost:1", "localhost:2", "localhost:3"];
+  const keva = new KevaClient({ endpoints, fetch, discover: false });
+  assert.equal((await keva.drain("n3", { timeoutMs: 8_000 })).node, "n3");
 });
