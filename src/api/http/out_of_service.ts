@@ -15,7 +15,7 @@
  * never sends a POST twice.
  */
 
-import { addressOfAccount, isLoopback, normalizeHost } from "../../base/mod.ts";
+import { normalizeHost } from "../../base/mod.ts";
 import { OPERATOR_ROLE, type Service } from "../../service/mod.ts";
 import type { ErrorCode, HttpError } from "./errors.ts";
 import type { Request } from "./request.ts";
@@ -32,7 +32,6 @@ export const PROXY_WAIT_MS = 30_000;
 export const REBALANCE_MS = 3_000;
 
 const PROXY_HEADERS = ["x-forwarded-for", "x-forwarded-proto", "x-real-ip", "forwarded", "via"];
-const HOST_AND_PORT = /^\[?(.*?)\]?(?::(\d{0,5}))?$/;
 const OUTAGES: readonly ErrorCode[] = ["stopping", "joining", "dataWrong"];
 
 /** A request with its route. */
@@ -45,41 +44,35 @@ function isForData({ permission }: Endpoint): boolean {
 /** Only with `serve` does the connection stay open afterwards. */
 export type Treatment = "refuse" | "serveAndClose" | "serve";
 
-/** How clients address a node. */
-export type Addressing = {
+type Circumstances = Pick<Service, "departure" | "outageMs"> & {
   /** The host names that may stand for all nodes. */
-  readonly sharedHosts?: readonly string[] | undefined;
-  /** The node's own port, or 0 if the system has chosen it. */
-  readonly port?: number | undefined;
-};
-
-type Circumstances = Pick<Service, "departure" | "outageMs"> & Addressing & {
+  readonly sharedHosts: readonly string[];
   /** The roles of the caller. */
   readonly roles: readonly string[];
 };
 
 export function treatmentOf(
   arrival: Arrival,
-  { departure, outageMs, roles, ...addressing }: Circumstances,
+  { departure, outageMs, sharedHosts, roles }: Circumstances,
 ): Treatment {
   if (!isForData(arrival.route)) return "serveAndClose";
   // No other node accepts the operator token of this one.
-  const needsThisNode = roles.includes(OPERATOR_ROLE) || cannotMoveOn(arrival, addressing);
+  const needsThisNode = roles.includes(OPERATOR_ROLE) || cannotMoveOn(arrival, sharedHosts);
   if (departure === null || !needsThisNode) return "refuse";
   const { movesOn, grpcType } = arrival.route;
   // A connection of gRPC lasts for ever, so a balancer can move it only after a GOAWAY.
   const isRebalancing = (movesOn === "never" && outageMs < REBALANCE_MS) ||
-    (grpcType !== undefined && isThroughBalancer(arrival, addressing));
+    (grpcType !== undefined && isThroughBalancer(arrival, sharedHosts));
   return departure === "drained" && !isRebalancing ? "serve" : "serveAndClose";
 }
 
 /** Whether no refusal would make the client repeat this request on another node. */
-function cannotMoveOn(arrival: Arrival, addressing: Addressing): boolean {
+function cannotMoveOn(arrival: Arrival, sharedHosts: readonly string[]): boolean {
   const { movesOn, permission, grpcType } = arrival.route;
   if (grpcType !== undefined) return isFromGrpcCore(arrival.request);
   // Without a response, a client has to assume that its write may have happened.
   return movesOn === "never" || (movesOn === "hangUp" && permission === "write") ||
-    isFromProxy(arrival) || isThroughBalancer(arrival, addressing);
+    isFromProxy(arrival) || isThroughBalancer(arrival, sharedHosts);
 }
 
 /** The libraries for Python, Ruby and PHP are built on gRPC's C core, and repeat no call. */
@@ -117,14 +110,11 @@ function isFromProxy({ route, request }: Arrival): boolean {
     PROXY_HEADERS.some((name) => request.header(name) !== null);
 }
 
-/** A balancer that passes TCP on shows only in the address that its clients use. */
-function isThroughBalancer({ request }: Arrival, { sharedHosts = [], port }: Addressing): boolean {
-  const used = sharedHosts.length > 0 && HOST_AND_PORT.exec(request.header("host") ?? "");
-  if (!used) return false;
-  const [, host = "", usedPort] = used;
-  if (sharedHosts.some((name) => normalizeHost(name) === normalizeHost(host))) return true;
-  // Every certificate has the loopback addresses, so nothing makes an operator list them.
-  const from = addressOfAccount(request.anonymous?.address ?? "");
-  const isOtherPort = Boolean(port && usedPort) && Number(usedPort) !== port;
-  return isLoopback(host) && (isOtherPort || (from !== null && !isLoopback(from)));
+/**
+ * A balancer that passes TCP on shows only in the name that its clients use. That name must be
+ * configured, because a port that is forwarded to this node alone looks the same.
+ */
+function isThroughBalancer({ request }: Arrival, sharedHosts: readonly string[]): boolean {
+  const host = (request.header("host") ?? "").replace(/:\d*$/, "").replace(/^\[|\]$/g, "");
+  return sharedHosts.some((name) => normalizeHost(name) === normalizeHost(host));
 }

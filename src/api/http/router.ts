@@ -12,7 +12,6 @@ import { accountOf, type Caller, nobody, type Service } from "../../service/mod.
 import type { AnswerCounter, HttpCounters } from "./counters.ts";
 import { type HttpError, refusal } from "./errors.ts";
 import {
-  type Addressing,
   type Arrival,
   isUnrepeatable,
   PROXY_WAIT_MS,
@@ -40,7 +39,9 @@ const REFUSED_METHODS = ["CONNECT", "TRACE"];
 const ALL_METHODS = "GET, HEAD, PUT, POST, DELETE, OPTIONS";
 const FORM_TYPES = /^$|text\/plain|multipart\/form-data|application\/x-www-form-urlencoded/i;
 
-export type RouterOptions = Addressing & {
+export type RouterOptions = {
+  /** The host names that may stand for all nodes. */
+  readonly sharedHosts?: readonly string[] | undefined;
   readonly routes: readonly Endpoint[];
   readonly service: Service;
   readonly log: Log;
@@ -164,8 +165,8 @@ export class Router {
   }
 
   #treatmentOf(arrival: Arrival, { roles }: Caller): Treatment {
-    const { service: { departure, outageMs }, sharedHosts, port } = this.#options;
-    return treatmentOf(arrival, { departure, outageMs, sharedHosts, port, roles });
+    const { service: { departure, outageMs }, sharedHosts = [] } = this.#options;
+    return treatmentOf(arrival, { departure, outageMs, sharedHosts, roles });
   }
 
   #waitsForJoin(request: Request): boolean {

@@ -106,7 +106,6 @@ export async function serveHttp(options: HttpOptions): Promise<HttpServer> {
   const counters = new HttpCounters();
   const router = new Router({
     sharedHosts: options.sharedHosts,
-    port: options.address.port,
     routes: endpoints,
     service,
     log,

@@ -1,7 +1,6 @@
 import assert from "node:assert/strict";
 import { type Arrival, REBALANCE_MS, treatmentOf } from "../../../src/api/http/out_of_service.ts";
 import { OPERATOR_ROLE } from "../../../src/service/mod.ts";
-import { Harness, request, statuses } from "../support.ts";
 
 type Client = {
   readonly route?: Partial<Arrival["route"]>;
@@ -35,6 +34,7 @@ const CASES: [string, Client, string][] = [
   ["an HTTP proxy", { headers: { via: "1.1 proxy" } }, STAYS],
   ["a TCP balancer", { headers: BALANCED }, STAYS],
   ["a TCP balancer with IPv6", { headers: { host: "[fd00::1]:3801" } }, STAYS],
+  ["a forwarded port", { headers: { host: "localhost:3802" } }, MOVES_ON],
   ["the operator", { roles: [OPERATOR_ROLE] }, STAYS],
   ["Deno KV", { route: { movesOn: "never" } }, "serveAndClose serve serveAndClose refuse"],
   ["a probe", { route: { permission: "public" } }, "serveAndClose ".repeat(4).trim()],
@@ -51,22 +51,3 @@ for (const [name, { route, headers, roles = [] }, expected] of CASES) {
     assert.equal(found.join(" "), expected);
   });
 }
-
-Deno.test("a drained node serves the clients of a balancer at a loopback address", async () => {
-  const harness = await Harness.start();
-  await harness.replica.drain();
-  const cases = [
-    ["10.0.0.9", "localhost:380", 200],
-    ["10.0.0.9", "[::1]:380", 200],
-    ["127.0.0.1", "127.0.0.1:2379", 200],
-    ["127.0.0.1", "127.0.0.1:380", 503],
-    ["10.0.0.9", "n1:2379", 503],
-  ] as const;
-  for (const [from, host, status] of cases) {
-    const client = await harness.connect(from);
-    const put = request("PUT /v1/storage/key/a", [], "x").replace("Host: n1", `Host: ${host}`);
-    assert.deepEqual(statuses(await client.exchange(put)), [status], `${host} from ${from}`);
-    client.close();
-  }
-  await harness.stop();
-});
