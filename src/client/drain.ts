@@ -41,12 +41,14 @@ export async function requestDrain(transport: Transport, request: DrainRequest):
     target: `${TARGET}?node=${encodeURIComponent(node)}`,
     sendsTimeout: method === "POST",
     asOf: new AsOfRevisionHeader(),
-    timeoutMs: Math.max(1, endsAtMs - performance.now()),
+    timeoutMs: Math.max(1, Math.ceil(endsAtMs - performance.now())),
     signal,
   });
   if (!(answer instanceof KevaError)) return answer;
   if (answer.code === "routeUnknown") throw tooOld(node, answer);
-  throw answer.effect === "unknown" ? unanswered(answer) : answer;
+  throw answer.effect === "unknown" || answer.code === "unreachable"
+    ? unanswered(node, answer)
+    : answer;
 }
 
 /** Prefers the node's own address. One in a container may answer only at a forwarded port. */
@@ -68,8 +70,10 @@ function statusOf({ body }: Answer): ClusterStatus {
   return JSON.parse(new TextDecoder().decode(body));
 }
 
-function unanswered({ code, effect, message, status, cause }: KevaError): KevaError {
-  const next = "The status of the cluster shows whether the node is drained.";
+function unanswered(node: string, { code, effect, message, status, cause }: KevaError): KevaError {
+  const next = effect === "unknown"
+    ? "The status of the cluster shows whether the node is drained."
+    : `If ${node} is running, do this on its machine, or add an endpoint that leads only to it.`;
   return new KevaError({ code, effect, message, next, status, cause });
 }
 

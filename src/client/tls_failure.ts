@@ -25,7 +25,8 @@ const FAILURES: readonly [reported: RegExp, explain: (where: string) => Sentence
   ],
   [/not valid for (any )?name|NotValidForName|ALTNAME_INVALID/, (where) => ({
     message: `the certificate of ${where} is not valid for this name`,
-    next: "Use a name or address of the node that is in its certificate.",
+    next:
+      "Use a name or address of the node that is in its certificate. With the cluster's own CA, add the name to http.hosts of every node.",
   })],
   [/certificate: (certificate )?expired|CERT_HAS_EXPIRED/i, (where) => ({
     message: `the certificate of ${where} has expired`,

@@ -79,3 +79,13 @@ Deno.test("KevaClient.drain() finds a node that answers only at a forwarded port
   const keva = new KevaClient({ endpoints, fetch, discover: false });
   assert.equal((await keva.drain("n3", { timeoutMs: 8_000 })).node, "n3");
 });
+
+Deno.test("KevaClient.drain() says that it must reach the node itself", async () => {
+  const status = { answeredBy: "n1", members: [{ id: "n2", clientAddress: "n2:3801" }] };
+  const fetch: Fetch = (url) =>
+    String(url).includes("//balancer")
+      ? Promise.resolve(done(status))
+      : Promise.reject(new TypeError("fetch failed", { cause: { code: "ECONNREFUSED" } }));
+  const keva = new KevaClient({ endpoints: ["balancer:3801"], fetch, discover: false });
+  await assert.rejects(keva.drain("n2"), { code: "unreachable", next: /^If n2 is running/ });
+});

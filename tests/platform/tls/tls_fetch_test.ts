@@ -90,7 +90,7 @@ const CASES: Record<string, Case> = {
   },
   "another name": {
     says: "the certificate of HERE is not valid for this name",
-    next: /a name or address/,
+    next: /a name or address.*http\.hosts/,
     pair: await ours.issue({ ...named, names: [{ type: "dns", value: "kv.example.com" }] }),
   },
   "no name at all": {
