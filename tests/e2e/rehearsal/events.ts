@@ -15,6 +15,8 @@ export type Event = {
   readonly startsAll?: boolean;
   /** Harm that is shown but not judged, because no change of this version can prevent it. */
   readonly unavoidable?: RegExp;
+  /** For programs whose pauses differ by more than usual between runs on etcd: by how much. */
+  readonly spreadMs?: Readonly<Record<string, number>>;
   readonly run: (cluster: InUse) => Promise<void>;
 };
 
@@ -40,7 +42,12 @@ const cutOff: Outage = ({ site }, node, isOut) => site.machines.setConnected(nod
 /** A node of 0.3.0 sends this to the watches of the Go client whenever it is drained or stopped. */
 export const UPGRADE = { ...planned("upgrade", upgrade), unavoidable: /a response without events/ };
 const RESTART = planned("rolling restart", restart);
-const FROZEN_FAILOVER = silence("failover, frozen", (cluster) => failOver(cluster, frozen));
+const FROZEN_FAILOVER = {
+  ...silence("failover, frozen", (cluster) => failOver(cluster, frozen)),
+  // A controller manager that wins its lease while the API server still calls the frozen node often
+  // loses it again, and then has to wait for it to expire.
+  spreadMs: { Kubernetes: 34_000 },
+};
 
 export const EVENTS: readonly Event[] = [
   UPGRADE,

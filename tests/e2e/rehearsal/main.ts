@@ -139,16 +139,15 @@ try {
   console.error(error);
   isComplete = false;
 }
-const cells = events.flatMap(({ name: event, isPlanned, isSilent, unavoidable }) =>
+const cells = events.flatMap(({ name: event, isPlanned, isSilent, unavoidable, spreadMs }) =>
   programs.flatMap((program): Cell[] => {
     const keva = testimonies.get(["Keva", event, program.name].join());
     const equalLoad = testimonies.get([EQUAL_LOAD, event, program.name].join());
     const etcd = testimonies.get(["etcd", event, counterpartOf(program).name].join());
     const alike = events.filter((other) => program.runsOnEtcd && isSilent && other.isSilent)
       .flatMap(({ name }) => testimonies.get(["etcd", name, program.name].join()) ?? []);
-    return keva
-      ? [{ event, program: program.name, isPlanned, unavoidable, keva, equalLoad, etcd, alike }]
-      : [];
+    const rules = { isPlanned, unavoidable, chanceMs: spreadMs?.[program.name] };
+    return keva ? [{ event, program: program.name, ...rules, keva, equalLoad, etcd, alike }] : [];
   })
 );
 console.log(`\n${reportOf(cells)}`);

@@ -9,6 +9,8 @@ export type Cell = {
   readonly program: string;
   readonly isPlanned: boolean;
   readonly unavoidable?: RegExp | undefined;
+  /** By how much the pauses of this program differ between runs on etcd, if by more than usual. */
+  readonly chanceMs?: number | undefined;
   readonly keva: Testimony;
   /** From a run with only the programs that etcd carries too. Its pause is the one to compare. */
   readonly equalLoad?: Testimony | undefined;
@@ -27,7 +29,7 @@ const CHANCE_MS = 15_000;
 
 /** Why the cell fails the rehearsal, if it does. */
 export function faultOf(cell: Cell): string | undefined {
-  const { isPlanned, unavoidable, equalLoad, etcd, alike = [] } = cell;
+  const { isPlanned, unavoidable, equalLoad, etcd, alike = [], chanceMs = CHANCE_MS } = cell;
   const keva = {
     pauseMs: (equalLoad ?? cell.keva).pauseMs,
     harms: cell.keva.harms.concat(equalLoad?.harms ?? []).filter(({ text }) =>
@@ -44,7 +46,7 @@ export function faultOf(cell: Cell): string | undefined {
   if (worstOf(keva) > allowed) {
     return etcd ? "more harm than on etcd" : "it did not recover correctly";
   }
-  if (etcd && keva.pauseMs > etcd.pauseMs + CHANCE_MS) return "a longer pause than on etcd";
+  if (etcd && keva.pauseMs > etcd.pauseMs + chanceMs) return "a longer pause than on etcd";
   return undefined;
 }
 
