@@ -15,8 +15,8 @@ export type Event = {
   readonly startsAll?: boolean;
   /** Harm that is shown but not judged, because no change of this version can prevent it. */
   readonly unavoidable?: RegExp;
-  /** For programs whose pauses differ by more than usual between runs on etcd: by how much. */
-  readonly spreadMs?: Readonly<Record<string, number>>;
+  /** How much longer than on etcd these programs may pause, in place of the usual margin. */
+  readonly chanceMs?: Readonly<Record<string, number>>;
   readonly run: (cluster: InUse) => Promise<void>;
 };
 
@@ -46,7 +46,7 @@ const FROZEN_FAILOVER = {
   ...silence("failover, frozen", (cluster) => failOver(cluster, frozen)),
   // A controller manager that wins its lease while the API server still calls the frozen node often
   // loses it again, and then has to wait for it to expire.
-  spreadMs: { Kubernetes: 34_000 },
+  chanceMs: { Kubernetes: 34_000 },
 };
 
 export const EVENTS: readonly Event[] = [

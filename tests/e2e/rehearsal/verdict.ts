@@ -9,7 +9,7 @@ export type Cell = {
   readonly program: string;
   readonly isPlanned: boolean;
   readonly unavoidable?: RegExp | undefined;
-  /** By how much the pauses of this program differ between runs on etcd, if by more than usual. */
+  /** Replaces {@link CHANCE_MS} for this cell. */
   readonly chanceMs?: number | undefined;
   readonly keva: Testimony;
   /** From a run with only the programs that etcd carries too. Its pause is the one to compare. */
