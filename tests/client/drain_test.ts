@@ -1,4 +1,4 @@
-/** KevaClient.drain() with real nodes. */
+/** KevaClient.drain() with real and fake nodes. */
 
 import assert from "node:assert/strict";
 import { createTestCluster, KevaError } from "../../src/mod.ts";
@@ -88,4 +88,12 @@ Deno.test("KevaClient.drain() says that it must reach the node itself", async ()
       : Promise.reject(new TypeError("fetch failed", { cause: { code: "ECONNREFUSED" } }));
   const keva = new KevaClient({ endpoints: ["balancer:3801"], fetch, discover: false });
   await assert.rejects(keva.drain("n2"), { code: "unreachable", next: /^If n2 is running/ });
+});
+
+Deno.test("KevaClient.drain() gives its timeout in whole milliseconds", async () => {
+  const status = { answeredBy: "n1", members: [{ id: "n1", clientAddress: "n1:3801" }] };
+  const fetch: Fetch = (_, init) =>
+    init?.method === "GET" ? Promise.resolve(done(status)) : silence(init?.signal as AbortSignal);
+  const keva = new KevaClient({ endpoints: ["n1:3801"], fetch, discover: false });
+  await assert.rejects(keva.drain("n1", { timeoutMs: 300 }), { message: /within \d+ ms/ });
 });
