@@ -61,7 +61,14 @@ export class Seeds {
   }
 
   get problems(): string[] {
-    return this.#states.flatMap(({ problem }) => problem ?? []);
+    return this.#states.flatMap(({ seed, problem }) => this.#isObsolete(seed) ? [] : problem ?? []);
+  }
+
+  /** `keva join` writes the members' addresses as seeds, so that of a removed one is no mistake. */
+  #isObsolete({ host, port }: Seed): boolean {
+    return this.#parts.registry.applied?.removed.some(({ location }) =>
+      isSameAddress(peerAddressOf(location), { host, port: port ?? location.peerPort })
+    ) ?? false;
   }
 
   search(): void {
@@ -138,7 +145,7 @@ export class Seeds {
     state.checkAt = isLasting ? now + CHECK_INTERVAL_MS : now;
     if (!isLasting) return;
     state.problem = problem;
-    if (state.isLogged || now < state.quietUntil) return;
+    if (state.isLogged || now < state.quietUntil || this.#isObsolete(state.seed)) return;
     log.warn(SEED_WARNING, { reason: problem });
     state.isLogged = true;
     state.quietUntil = now + QUIET_MS;

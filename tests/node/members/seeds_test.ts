@@ -95,3 +95,19 @@ Deno.test("seeds: a node that cannot join names those that have failed", async (
   assert.match(joined.error.reason, /; seed elsewhere: .*; seed _typo\S+ cannot be resolved/);
   assert.equal(seedLines(cluster, "n2").length, 1);
 });
+
+Deno.test("seeds: the address of a removed member is not reported", async () => {
+  const cluster = await SimCluster.started({ nodes: 3 });
+  await cluster.grow("n4", "n1");
+  cluster.scrap("n4");
+  const { memberOperations } = cluster.node("n1");
+  assert.ok((await cluster.wait(memberOperations.remove("n4", cluster.terms(MINUTE_MS)))).ok);
+  cluster.seeds = [{ host: "n4" }, { host: "n4", port: 9 }];
+  await cluster.stop("n1");
+  await cluster.start("n1");
+  await cluster.clock.advance(MINUTE_MS);
+  assert.deepEqual(cluster.node("n1").status().seedProblems, [
+    "seed n4:9: no other member answers at n4:9",
+  ]);
+  assert.equal(seedLines(cluster).length, 1);
+});
