@@ -9,7 +9,8 @@ import { pause } from "./deadline.ts";
 import { TokenReplacement } from "./token_replacement.ts";
 import { requestDrain } from "./drain.ts";
 import { parseEndpoint, urlOf } from "./endpoint.ts";
-import { KevaError, notKevaError } from "./error.ts";
+import { KevaError } from "./error.ts";
+import { json } from "./json_answer.ts";
 import { diff, history, revert } from "./history.ts";
 import { Interruption } from "./interruption.ts";
 import { base64, bytesFromJsonField } from "./json_fields.ts";
@@ -882,17 +883,6 @@ function conditions(options: WriteOptions): Record<string, string> {
   const { ifRevision } = options;
   if (ifRevision === undefined) return {};
   return ifRevision === 0 ? { "if-none-match": "*" } : { "if-match": `"${ifRevision}"` };
-}
-
-function json({ response, body }: Answer): Record<string, unknown> {
-  try {
-    const value: unknown = JSON.parse(new TextDecoder().decode(body));
-    if (typeof value === "object" && value !== null) return value as Record<string, unknown>;
-  } catch {
-    // Invalid JSON gets the same error as a value that is no object.
-  }
-  const message = `${response.url} answered ${response.status} without a JSON object`;
-  throw notKevaError(message, { effect: "unknown", status: response.status });
 }
 
 function badEndpoint(message: string): KevaError {

@@ -1,14 +1,12 @@
-/** Starts or ends the drain of a node. The request must go to that node itself. */
+/** Starts or ends the drain of a node. */
 
-import { type Endpoint, endpointText, parseEndpoint } from "./endpoint.ts";
+import { parseEndpoint } from "./endpoint.ts";
 import { KevaError } from "./error.ts";
+import { json } from "./json_answer.ts";
 import { type Answer, AsOfRevisionHeader, type Transport } from "./transport.ts";
 import type { ClusterStatus } from "./types.ts";
 
 const TARGET = "/v1/cluster/drain";
-const STATUS = { method: "GET", target: "/v1/cluster/status" } as const;
-/** The part of the remaining time that one step of the search for the node may take. */
-const SEARCH_SHARE = 0.25;
 
 type DrainRequest = {
   /** POST begins the drain, DELETE ends it. */
@@ -18,27 +16,27 @@ type DrainRequest = {
   readonly signal: AbortSignal | undefined;
 };
 
-/** Looks up the node's address in the cluster status, and sends the request there. */
+/** Sends the request to any node if that can forward it, and otherwise to the node's own address. */
 export async function requestDrain(transport: Transport, request: DrainRequest): Promise<Answer> {
   const { method, node, timeoutMs, signal } = request;
   const endsAtMs = performance.now() + timeoutMs;
-  const known = await transport.send({ ...STATUS, timeoutMs, signal });
-  const { answeredBy, members } = statusOf(known);
+  const known = await transport.send({
+    method: "GET",
+    target: "/v1/cluster/status",
+    timeoutMs,
+    signal,
+  });
+  const { answeredBy, members } = json(known) as unknown as ClusterStatus;
   const member = members.find(({ id }) => id === node);
   if (member === undefined) throw nodeUnknown(node, members.map(({ id }) => id));
   const own = parseEndpoint(member.clientAddress, known.endpoint.scheme);
-  const addresses = [endpointText(known.endpoint), ...members.map((one) => one.clientAddress)];
-  const forwarded = transport.endpoints.filter((one) => !addresses.includes(endpointText(one)));
-  const search = {
-    ...request,
-    timeoutMs: Math.max(1, (endsAtMs - performance.now()) * SEARCH_SHARE),
-  };
-  const endpoint = answeredBy === node || !own.ok
-    ? known.endpoint
-    : await endpointOf(transport, [own.value, ...forwarded], search);
+  // A load balancer may choose another node for each request, so all must be able to forward it.
+  const forward = member.reachable &&
+    members.every(({ reachable, status }) => !reachable || status?.forwardsDrains);
+  const endpoint = forward || answeredBy === node || !own.ok ? known.endpoint : own.value;
   const answer = await transport.sendTo(endpoint, {
     method,
-    target: `${TARGET}?node=${encodeURIComponent(node)}`,
+    target: `${TARGET}?node=${encodeURIComponent(node)}${forward ? "&forward=true" : ""}`,
     sendsTimeout: method === "POST",
     asOf: new AsOfRevisionHeader(),
     timeoutMs: Math.max(1, Math.ceil(endsAtMs - performance.now())),
@@ -46,34 +44,14 @@ export async function requestDrain(transport: Transport, request: DrainRequest):
   });
   if (!(answer instanceof KevaError)) return answer;
   if (answer.code === "routeUnknown") throw tooOld(node, answer);
-  throw answer.effect === "unknown" || answer.code === "unreachable"
-    ? unanswered(node, answer)
-    : answer;
-}
-
-/** Prefers the node's own address. One in a container may answer only at a forwarded port. */
-async function endpointOf(
-  transport: Transport,
-  [own, ...forwarded]: readonly [Endpoint, ...Endpoint[]],
-  { node, timeoutMs, signal }: DrainRequest,
-): Promise<Endpoint> {
-  const isNodeAt = async (endpoint: Endpoint) => {
-    const answer = await transport.sendTo(endpoint, { ...STATUS, timeoutMs, signal });
-    return !(answer instanceof KevaError) && statusOf(answer).answeredBy === node;
-  };
-  if (forwarded.length === 0 || await isNodeAt(own)) return own;
-  const found = await Promise.all(forwarded.map(isNodeAt));
-  return forwarded[found.indexOf(true)] ?? own;
-}
-
-function statusOf({ body }: Answer): ClusterStatus {
-  return JSON.parse(new TextDecoder().decode(body));
+  const isMissed = answer.code === "unreachable" || answer.code === "nodeElsewhere";
+  throw answer.effect === "unknown" || isMissed ? unanswered(node, answer) : answer;
 }
 
 function unanswered(node: string, { code, effect, message, status, cause }: KevaError): KevaError {
   const next = effect === "unknown"
     ? "The status of the cluster shows whether the node is drained."
-    : `If ${node} is running, do this on its machine, or add an endpoint that leads only to it.`;
+    : `If ${node} is running, do this on its machine, or with only its own endpoint.`;
   return new KevaError({ code, effect, message, next, status, cause });
 }
 

@@ -3,6 +3,7 @@
 import { printableText } from "../base/mod.ts";
 import { availabilityFindings } from "./availability.ts";
 import { backupFindings, backupState } from "./backups.ts";
+import { clientPortFindings } from "./client_ports.ts";
 import { clockFindings } from "./clocks.ts";
 import { memberFindings } from "./members.ts";
 import { quotaFindings, resourceFindings } from "./resources.ts";
@@ -23,6 +24,7 @@ export function diagnose(status: Cluster): Diagnosis {
     ...quotaFindings(members, leader),
     ...members.flatMap(resourceFindings),
     ...sharingFindings(members, leader),
+    ...clientPortFindings(members, leader),
     ...clockFindings(members),
     ...backupFindings(members, backup),
     // Without a leader, a node may not know the format level yet, so upgrades are not judged.

@@ -58,6 +58,8 @@ export type FindingKind =
   | "diskSlow"
   | "processSlow"
   | "clientAddress"
+  | "httpHosts"
+  | "caRotation"
   | "clockSkew"
   | "backupMissing"
   | "backupBehind"

@@ -7,6 +7,7 @@ import { encodeStatus } from "./cluster_view.ts";
 import { UNREQUESTED_STATUS_ID } from "./disk/full_disk.ts";
 import type { Loop } from "./loop.ts";
 import { KEY_REPORT_MESSAGE_ID } from "./members/founder_keys.ts";
+import { RELAY_MESSAGE_ID } from "./relay.ts";
 
 export class Inbox {
   readonly #loop: Loop;
@@ -44,6 +45,9 @@ export class Inbox {
         }
         if (message.id === UNREQUESTED_STATUS_ID) {
           return this.#loop.input(() => room.onStatus(from, message.status));
+        }
+        if (message.id === RELAY_MESSAGE_ID) {
+          return this.#loop.parts.relay.received(from, message.status);
         }
         return cluster.answered(from, message.id, message.status);
       case "digest":
@@ -148,7 +152,7 @@ export class Inbox {
 /** Whether a message is accepted even from a peer whose log has forked from this node's. */
 function isForRivals(message: PeerMessage): boolean {
   if (message.kind === "statusReply") {
-    return message.id !== KEY_REPORT_MESSAGE_ID && message.id !== UNREQUESTED_STATUS_ID;
+    return ![KEY_REPORT_MESSAGE_ID, UNREQUESTED_STATUS_ID, RELAY_MESSAGE_ID].includes(message.id);
   }
   return message.kind === "history" || message.kind === "statusRequest";
 }

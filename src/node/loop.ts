@@ -320,6 +320,7 @@ export class Loop implements LoopControl {
     writes.close();
     reads.failAll(failures.stopping(raft.leader));
     cluster.close();
+    this.parts.relay.close();
     this.parts.repair.close();
     const snapshotsClosed = snapshots.close();
     const backupsClosed = backups?.close();

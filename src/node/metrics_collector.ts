@@ -232,6 +232,7 @@ export class NodeMetricsCollector {
       ...(pendingSyncMs > limits.diskStallMs && { diskStalledMs: Math.round(pendingSyncMs) }),
       ...time.status,
       ...(drain.isLeaving && { drained: true }),
+      forwardsDrains: true,
       ...(registry.storedRevision > 0 && { bookRevision: registry.storedRevision }),
       ...(members.isLeaving && this.#context.outage.inability !== null &&
         writes.count + reads.count === 0 && { hasLeft: true }),

@@ -21,6 +21,7 @@ import type {
   Failure,
   MemberOperations,
   NodeMetrics,
+  RelayFailure,
   Replica,
 } from "./types.ts";
 import { failures } from "./writes/submission.ts";
@@ -137,6 +138,14 @@ export class Node implements Replica {
 
   endDrain(): Promise<void> {
     return this.parts.drain.end();
+  }
+
+  relay(to: NodeId, request: object, deadlineAt: number): Promise<Result<unknown, RelayFailure>> {
+    return this.parts.relay.ask(to, request, deadlineAt);
+  }
+
+  answerRelayed(answer: (request: unknown) => Promise<object | null>): void {
+    this.parts.relay.onRequest = answer;
   }
 
   backup(): Result<Backup, Failure> {

@@ -31,6 +31,7 @@ import { NodeMetricsCollector } from "./metrics_collector.ts";
 import type { NodeOptions } from "./options.ts";
 import { OutageTracker } from "./outage.ts";
 import { Reads } from "./reads.ts";
+import { Relay } from "./relay.ts";
 import { Scrubber } from "./scrubber.ts";
 import { Snapshots } from "./snapshots/snapshots.ts";
 import { TimeCorrection } from "./time_correction.ts";
@@ -88,6 +89,7 @@ export class Parts implements NodeContext {
   readonly collector: NodeMetricsCollector;
   readonly expirer: Expirer;
   readonly drain: Drain;
+  readonly relay: Relay;
   readonly backups: Backups | undefined;
   readonly digests: StateDigestComparer;
   readonly forks: LogForkDetector;
@@ -205,6 +207,7 @@ export class Parts implements NodeContext {
     this.repair = new ValueRepair(this);
     this.members = new Members(this);
     this.drain = new Drain(this);
+    this.relay = new Relay(this);
     this.outage = new OutageTracker(this);
     this.replacedValues = new ReplacedValues(this);
     this.collector = new NodeMetricsCollector(this);

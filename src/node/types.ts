@@ -67,6 +67,9 @@ export type Failure = {
 /** Why a node that still works sends its clients to other nodes. */
 export type Departure = "drained" | "leaving" | "stopping";
 
+/** Why a request to another member has failed. Only an `unanswered` one may have had an effect. */
+export type RelayFailure = "unreachable" | "unsupported" | "unanswered";
+
 export type FailureCode =
   /** No leader is known, or the request could not be sent to it. */
   | "noLeader"
@@ -147,6 +150,8 @@ export interface Replica {
   transferLeadership(to: NodeId, deadlineAt: number): Promise<boolean>;
   /** Returns this node to service. */
   endDrain(): Promise<void>;
+  /** Sends `request` as JSON to the service of another member, and returns the answer. */
+  relay(to: NodeId, request: object, deadlineAt: number): Promise<Result<unknown, RelayFailure>>;
   /** Begins a backup of the state. Fails while the state is ahead of the log (full disk). */
   backup(): Result<Backup, Failure>;
   /** Notifies its listeners once per turn in which entries were applied. */
@@ -236,6 +241,8 @@ export type ClientsStatus = Pick<
   | "reads"
   | "writes"
   | "pools"
+  | "hosts"
+  | "isCaRotating"
   | "fullPrefixes"
   | "endingCredentials"
 >;

@@ -96,6 +96,7 @@ export async function openClientApi(
   if (!tls.ok) return err({ reason: tls.error });
   const parts = { operator: operator.value, policy: policy.value, clusterTls: tls.value };
   const service = serviceOf(options, backend, parts);
+  backend.node.answerRelayed((request) => service.admin.drains.answerForwarded(request));
   const hold = () => policy.value.reloading;
   const api = { ...parts, service, inProcess: new InProcessHttp({ service, log, hold }) };
   if (options.http === false) {
@@ -249,6 +250,8 @@ async function serveClients(
         connections: { open, max: connectionsMax, configured },
         ...openFilesMax !== undefined && { openFilesMax },
         ...expiresMs !== null && { certificate: { expiresMs, isRenewed } },
+        hosts: config.http.hosts,
+        ...clusterTls?.isRotating && { isCaRotating: true },
         reads: reads.counts,
         writes: writes.counts,
         pools: [...http.pools(), ...service.pools],

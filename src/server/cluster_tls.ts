@@ -133,6 +133,10 @@ export class ClusterTls implements NodeTlsAuthorityState {
     return !hasCertificate(this.#files);
   }
 
+  get isRotating(): boolean {
+    return this.#trust.authority.former !== undefined;
+  }
+
   get isReady(): boolean {
     return hasCertificate(this.#files) || this.certificates !== null;
   }

@@ -156,6 +156,25 @@ export class AdminGate {
   }
 
   /**
+   * Authorises a change of another node, which checks and logs it. `send` always gets a stamp,
+   * because the request can be delayed between the nodes too.
+   */
+  async changeOtherNode<T>(
+    caller: Caller,
+    request: AdminAction & AdminOptions,
+    send: (asOf: string) => Answer<T>,
+  ): Answer<T> {
+    const { replica } = this.#options;
+    const refused = this.#checkPermission(caller, request);
+    if (refused !== null) return err(refused);
+    if (request.asOf !== undefined) return await send(request.asOf);
+    if (replica.hasHung) return err(TOO_OLD);
+    const asked = await send("now");
+    if (asked.ok || asked.error.asOf === undefined) return asked;
+    return replica.hasHung ? err(TOO_OLD) : await send(asked.error.asOf);
+  }
+
+  /**
    * Checks the permission `admin`. It logs denied callers, but not unauthenticated ones, which
    * could otherwise fill the log.
    */

@@ -139,6 +139,15 @@ export type NodeStatus = {
   readonly fullPrefixes?: readonly PrefixQuotaView[];
   /** The few tokens and client certificates that end first or have ended lately, in that order. */
   readonly endingCredentials?: readonly EndingCredential[];
+
+  // Version 0.3.0 reports none of the following.
+
+  /** The node forwards requests for a drain to other members, and accepts theirs. */
+  readonly forwardsDrains?: boolean;
+  /** The setting `http.hosts`. */
+  readonly hosts?: readonly string[];
+  /** The cluster's former CA is still valid, because its rotation is not finished. */
+  readonly isCaRotating?: boolean;
 };
 
 /** How far back this node's history reaches. Nodes may differ in this. */

@@ -65,22 +65,44 @@ Deno.test("KevaClient.drain() says that an old version cannot be drained", async
   assert.match(`${error.message}. ${error.next}`, /^n1 runs a version .*SIGTERM/);
 });
 
-Deno.test("KevaClient.drain() finds a node that answers only at a forwarded port", async () => {
-  const members = [1, 2, 3].map((n) => ({ id: `n${n}`, clientAddress: `container${n}:3801` }));
-  const fetch: Fetch = (url, init) => {
-    const { hostname, port } = new URL(String(url));
-    if (hostname !== "localhost") return silence(init?.signal as AbortSignal);
-    const id = `n${port}`;
-    return Promise.resolve(
-      done(init?.method === "GET" ? { answeredBy: id, members } : { node: id }),
-    );
-  };
-  const endpoints = ["localhost:1", "localhost:2", "localhost:3"];
-  const keva = new KevaClient({ endpoints, fetch, discover: false });
-  assert.equal((await keva.drain("n3", { timeoutMs: 8_000 })).node, "n3");
+Deno.test("KevaClient.drain() and endDrain() need only the address of another node", async () => {
+  const cluster = await createTestCluster(3);
+  try {
+    const keva = cluster.node("n1").client();
+    const drained = async () =>
+      (await keva.status()).members.filter(({ status }) => status?.drained).map(({ id }) => id);
+    assert.deepEqual(await keva.drain("n3", PATIENT), { node: "n3", complete: ["n1", "n2"] });
+    assert.deepEqual(await drained(), ["n3"]);
+    await keva.endDrain("n3", PATIENT);
+    assert.deepEqual(await drained(), []);
+  } finally {
+    await cluster.close();
+  }
 });
 
-Deno.test("KevaClient.drain() says that it must reach the node itself", async () => {
+Deno.test("KevaClient.drain() asks the node itself while any member is too old to forward", async () => {
+  const members = [1, 2, 3].map((n) => ({
+    id: `n${n}`,
+    clientAddress: `n${n}:3801`,
+    reachable: true,
+    status: n === 3 ? {} : { forwardsDrains: true },
+  }));
+  const urls: string[] = [];
+  const fetch: Fetch = (url) => {
+    urls.push(String(url));
+    return Promise.resolve(done({ answeredBy: "n1", members }));
+  };
+  await new KevaClient({ endpoints: ["balancer:3801"], fetch, discover: false }).endDrain("n2");
+  assert.equal(urls.at(-1), "http://n2:3801/v1/cluster/drain?node=n2");
+});
+
+Deno.test("KevaClient.drain() says so if the endpoint is not Keva", async () => {
+  const fetch: Fetch = () => Promise.resolve(new Response("<html>"));
+  const keva = new KevaClient({ endpoints: ["web:80"], fetch, discover: false });
+  await assert.rejects(keva.drain("n1"), { message: /without a JSON object/ });
+});
+
+Deno.test("KevaClient.drain() says what to do if neither way leads to the node", async () => {
   const status = { answeredBy: "n1", members: [{ id: "n2", clientAddress: "n2:3801" }] };
   const fetch: Fetch = (url) =>
     String(url).includes("//balancer")

@@ -5,6 +5,7 @@
  */
 
 import assert from "node:assert/strict";
+import { nobody, Service } from "../../src/service/mod.ts";
 import type { SeededRandom } from "../support/seeded_random.ts";
 import type { SimCluster } from "../support/sim_cluster.ts";
 import type { Swarm } from "./swarm.ts";
@@ -27,6 +28,7 @@ const TIMEOUT_MS_MAX = 6_000;
 
 export class Drains {
   readonly #options: DrainsOptions;
+  readonly #services = new WeakMap<object, Service>();
   #active = true;
   /** The last entry that a client knows to be committed. */
   #acknowledged = 0;
@@ -65,7 +67,8 @@ export class Drains {
     const nodes = new Map(cluster.running.map((other) => [other, cluster.node(other)]));
     const node = cluster.node(id);
     const before = this.#acknowledged;
-    const complete = await this.#ask(id, 500 + random.below(TIMEOUT_MS_MAX));
+    const via = cluster.running[random.below(cluster.running.length)] as string;
+    const complete = await this.#ask(id, via, 500 + random.below(TIMEOUT_MS_MAX));
     trace.add("operator", `${id} is ${complete === null ? "needed" : `safe to stop: ${complete}`}`);
     if (complete === null) return;
     for (const other of complete) {
@@ -85,21 +88,35 @@ export class Drains {
     else await node.endDrain();
   }
 
-  /** Null if the node is needed, or does not answer. */
-  #ask(id: string, timeoutMs: number): Promise<readonly string[] | null> {
+  /** Sends the request to the node `via`. Null if the node `id` is needed, or does not answer. */
+  #ask(id: string, via: string, timeoutMs: number): Promise<readonly string[] | null> {
     const { cluster } = this.#options;
-    const { clock } = cluster.host(id);
-    const node = cluster.node(id);
+    const { clock } = cluster.host(via);
+    const { admin } = this.#serviceOf(via);
+    this.#serviceOf(id);
     return new Promise((resolve) => {
       const patience = cluster.clock.after(2 * timeoutMs, () => resolve(null));
       clock.soon(() => {
         if (!this.#active) return resolve(null); // it was paused meanwhile
-        void node.drain(clock.now() + timeoutMs).then((answer) => {
+        void admin.drain(nobody, id, { timeoutMs, forward: true }).then((answer) => {
           patience.cancel();
-          resolve(answer.ok ? answer.value : null);
+          resolve(answer.ok ? answer.value.complete : null);
         });
       });
     });
+  }
+
+  /** Starts the service of a node, unless it runs. */
+  #serviceOf(id: string): Service {
+    const { cluster } = this.#options;
+    const replica = cluster.node(id);
+    const service = this.#services.get(replica) ??
+      new Service({ replica, clock: cluster.host(id).clock });
+    this.#services.set(replica, service);
+    replica.answerRelayed((request) =>
+      this.#active ? service.admin.drains.answerForwarded(request) : Promise.resolve(null)
+    );
+    return service;
   }
 
   #sleep(ms: number): Promise<void> {

@@ -119,6 +119,10 @@ export class FakeReplica implements Replica {
     return Promise.resolve(to === this.id);
   }
 
+  relay(): ReturnType<Replica["relay"]> {
+    return Promise.resolve({ ok: false, error: "unreachable" });
+  }
+
   endDrain(): Promise<void> {
     return Promise.resolve(this.setOutage(null));
   }

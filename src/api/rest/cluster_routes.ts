@@ -127,6 +127,9 @@ const statusFields = () => ({
       isReplaced: z.boolean().optional(),
     }),
   ).optional(),
+  forwardsDrains: z.boolean().optional(),
+  hosts: z.array(z.string()).optional(),
+  isCaRotating: z.boolean().optional(),
 } satisfies Record<keyof NodeStatus, z.ZodType>);
 
 const clusterAnswer = () =>

@@ -3,14 +3,16 @@
 import * as z from "zod";
 import { jsonRoute } from "../http/define_route.ts";
 import type { Route } from "../http/route.ts";
-import { asOfHeader, optionalTextParameter, required, timeout } from "./parameters.ts";
+import { asOfHeader, flag, optionalTextParameter, required, timeout } from "./parameters.ts";
 
 const path = "/v1/cluster/drain";
 
 const node = required(
-  optionalTextParameter("The name of the node that the request is sent to.", "n1"),
+  optionalTextParameter("The name of the node. Without `forward`, send the request to it.", "n1"),
   "the name of this node",
 );
+
+const forward = flag("Pass the request on if it is for another node, as behind a load balancer.");
 
 export const drainRoutes: readonly Route[] = [
   jsonRoute({
@@ -24,6 +26,7 @@ export const drainRoutes: readonly Route[] = [
     headers: asOfHeader,
     query: {
       node,
+      forward,
       timeout: { ...timeout, description: "How long to wait for the other nodes, in seconds." },
     },
     answer: {
@@ -31,7 +34,8 @@ export const drainRoutes: readonly Route[] = [
       schema: () => z.strictObject({ node: z.string(), complete: z.array(z.string()) }),
     },
     errors: ["nodeNeeded", "nodeElsewhere", "outdated", "timeout"],
-    run: ({ service, caller, query, options }) => service.admin.drain(caller, query.node, options),
+    run: ({ service, caller, query, options }) =>
+      service.admin.drain(caller, query.node, { ...options, forward: query.forward }),
   }),
   jsonRoute({
     method: "DELETE",
@@ -41,13 +45,13 @@ export const drainRoutes: readonly Route[] = [
     description: "Lets a drained node serve clients again. Without a drain, nothing changes.",
     permission: "admin",
     headers: asOfHeader,
-    query: { node },
+    query: { node, forward },
     answer: {
       description: "The node serves clients.",
       schema: () => z.strictObject({ node: z.string() }),
     },
     errors: ["nodeElsewhere", "outdated", "timeout"],
     run: ({ service, caller, query, options }) =>
-      service.admin.endDrain(caller, query.node, options),
+      service.admin.endDrain(caller, query.node, { ...options, forward: query.forward }),
   }),
 ];

@@ -1,6 +1,6 @@
 /** Operations on a node and its cluster: status, metrics, backup, upgrade, drain and keys. */
 
-import { err, ok, printableText, type Result } from "../../base/mod.ts";
+import { err, ok, type Result } from "../../base/mod.ts";
 import {
   ERASURE,
   ERASURE_FORMAT_LEVEL,
@@ -17,12 +17,12 @@ import type {
 } from "../../wire/mod.ts";
 import type { Caller } from "../access.ts";
 import {
-  type AdminAction,
   type AdminDependencies,
   type AdminOptions,
   OUTDATED_REQUEST_ERROR,
 } from "../admin_gate.ts";
 import { type Answer, readFailure, refusal, type ServiceError, writeFailure } from "../errors.ts";
+import { type DrainOptions, Drains } from "./drains.ts";
 import type { KeyRing } from "./key_ring.ts";
 import { linearizeInService } from "../linearize.ts";
 import { revisionOfOutcome, updateRecords, waitUntilApplied } from "../record_change.ts";
@@ -35,10 +35,12 @@ export type AdministrationOptions = AdminDependencies & {
 };
 
 export class Administration {
+  readonly drains: Drains;
   readonly #options: AdministrationOptions;
 
   constructor(options: AdministrationOptions) {
     this.#options = options;
+    this.drains = new Drains(options);
   }
 
   status(caller: Caller): Result<NodeStatus, ServiceError> {
@@ -136,20 +138,9 @@ export class Administration {
     });
   }
 
-  /**
-   * Prepares this node for being stopped. `node` must be this node's name, so that a request sent
-   * to a wrong address drains nothing.
-   */
-  drain(caller: Caller, node: string, options: AdminOptions = {}): Answer<DrainAnswer> {
-    const { replica, gate, deadline } = this.#options;
-    const request = { action: "drain", subject: node, ...options };
-    if (node !== replica.id) return this.#elsewhere(caller, request);
-    return gate.changeNode(caller, request, async () => {
-      const complete = await replica.drain(deadline(options));
-      return complete.ok
-        ? ok({ node, complete: complete.value })
-        : err(refusal("nodeNeeded", complete.error));
-    });
+  /** Prepares a node for being stopped. */
+  drain(caller: Caller, node: string, options: DrainOptions = {}): Answer<DrainAnswer> {
+    return this.drains.run(caller, { action: "drain", subject: node, ...options });
   }
 
   /** Makes the voter `to` the leader. This node must lead. */
@@ -163,24 +154,14 @@ export class Administration {
   }
 
   /** Returns a drained node to service. */
-  endDrain(
+  async endDrain(
     caller: Caller,
     node: string,
-    options: AdminOptions = {},
+    options: DrainOptions = {},
   ): Answer<{ readonly node: string }> {
-    const { replica, gate } = this.#options;
-    const request = { action: "drain --undo", subject: node, ...options };
-    if (node !== replica.id) return this.#elsewhere(caller, request);
-    return gate.changeNode(caller, request, async () => {
-      await replica.endDrain();
-      return ok({ node });
-    });
-  }
-
-  #elsewhere(caller: Caller, request: Required<AdminAction>): Answer<never> {
-    const { gate, replica } = this.#options;
-    const detail = `This is ${replica.id}, not ${printableText(request.subject)}.`;
-    return gate.run(caller, request, () => Promise.resolve(err(refusal("nodeElsewhere", detail))));
+    const request = { action: "drain --undo", subject: node, ...options } as const;
+    const ended = await this.drains.run(caller, request);
+    return ended.ok ? ok({ node }) : ended;
   }
 
   keys(caller: Caller): Result<KeysView, ServiceError> {

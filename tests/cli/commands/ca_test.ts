@@ -158,3 +158,11 @@ Deno.test("--out says that it has replaced a link, and not its target", () =>
     assert.match(await save(), /was a link to .*target, which is unchanged/);
     assert.deepEqual([await save(), read("target")], ["", "old"]);
   }));
+
+Deno.test("keva doctor reminds of a rotation until it is finished", () =>
+  withSite(async ({ keva }) => {
+    await keva("ca", "rotate");
+    assert.match((await keva("doctor")).stdout, /rotation of the CA is not finished/);
+    await keva("ca", "rotate", "--finish");
+    assert.doesNotMatch((await keva("doctor")).stdout, /rotation/);
+  }));
