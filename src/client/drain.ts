@@ -1,6 +1,6 @@
 /** Starts or ends the drain of a node. */
 
-import { parseEndpoint } from "./endpoint.ts";
+import { parseEndpoint, urlOf } from "./endpoint.ts";
 import { KevaError } from "./error.ts";
 import { json } from "./json_answer.ts";
 import { type Answer, AsOfRevisionHeader, type Transport } from "./transport.ts";
@@ -16,7 +16,7 @@ type DrainRequest = {
   readonly signal: AbortSignal | undefined;
 };
 
-/** Sends the request to any node if that can forward it, and otherwise to the node's own address. */
+/** Lets any node forward the request. If that is impossible or fails, asks the node itself. */
 export async function requestDrain(transport: Transport, request: DrainRequest): Promise<Answer> {
   const { method, node, timeoutMs, signal } = request;
   const endsAtMs = performance.now() + timeoutMs;
@@ -29,29 +29,47 @@ export async function requestDrain(transport: Transport, request: DrainRequest):
   const { answeredBy, members } = json(known) as unknown as ClusterStatus;
   const member = members.find(({ id }) => id === node);
   if (member === undefined) throw nodeUnknown(node, members.map(({ id }) => id));
-  const own = parseEndpoint(member.clientAddress, known.endpoint.scheme);
   // A load balancer may choose another node for each request, so all must be able to forward it.
-  const forward = member.reachable &&
-    members.every(({ reachable, status }) => !reachable || status?.forwardsDrains);
-  const endpoint = forward || answeredBy === node || !own.ok ? known.endpoint : own.value;
-  const answer = await transport.sendTo(endpoint, {
-    method,
-    target: `${TARGET}?node=${encodeURIComponent(node)}${forward ? "&forward=true" : ""}`,
-    sendsTimeout: method === "POST",
-    asOf: new AsOfRevisionHeader(),
-    timeoutMs: Math.max(1, Math.ceil(endsAtMs - performance.now())),
-    signal,
-  });
-  if (!(answer instanceof KevaError)) return answer;
-  if (answer.code === "routeUnknown") throw tooOld(node, answer);
-  const isMissed = answer.code === "unreachable" || answer.code === "nodeElsewhere";
-  throw answer.effect === "unknown" || isMissed ? unanswered(node, answer) : answer;
+  const areAllNew = members.every(({ reachable, status }) => !reachable || status?.forwardsDrains);
+  const forward = member.reachable && areAllNew;
+  // A proxy may speak plain HTTP although the nodes do not, and the token must not travel in clear.
+  const hasTls = (member.status ? [member] : members).some(({ status }) => status?.certificate);
+  const own = parseEndpoint(member.clientAddress, hasTls ? "https" : known.endpoint.scheme);
+  const direct = own.ok && urlOf(own.value) !== urlOf(known.endpoint) ? [own.value] : [];
+  const isKnownUseful = forward || answeredBy === node || direct.length === 0;
+  const failures: KevaError[] = [];
+  for (const endpoint of isKnownUseful ? [known.endpoint, ...direct] : direct) {
+    const answer = await transport.sendTo(endpoint, {
+      method,
+      target: `${TARGET}?node=${encodeURIComponent(node)}${forward ? "&forward=true" : ""}`,
+      sendsTimeout: method === "POST",
+      asOf: new AsOfRevisionHeader(),
+      timeoutMs: Math.max(1, Math.ceil(endsAtMs - performance.now())),
+      signal,
+    });
+    if (!(answer instanceof KevaError)) return answer;
+    if (answer.code === "routeUnknown") throw tooOld(node, answer);
+    if (failures.length === 0 && !isUnanswered(answer)) throw answer;
+    failures.push(answer);
+    if (signal?.aborted || performance.now() >= endsAtMs) break;
+  }
+  const doubtful = failures.find(({ effect }) => effect === "unknown");
+  if (doubtful) {
+    throw withAdvice(doubtful, "The status of the cluster shows whether the node is drained.");
+  }
+  throw failures.find((failure) => !isUnanswered(failure)) ?? withAdvice(
+    failures[0] as KevaError,
+    `If ${node} is running, do this on its machine, or with only its own endpoint.` +
+      (areAllNew ? "" : " Nodes forward the request only once all run 0.4.0 or later."),
+  );
 }
 
-function unanswered(node: string, { code, effect, message, status, cause }: KevaError): KevaError {
-  const next = effect === "unknown"
-    ? "The status of the cluster shows whether the node is drained."
-    : `If ${node} is running, do this on its machine, or with only its own endpoint.`;
+/** Whether the error is about the way to the node, and is not the node's own refusal. */
+function isUnanswered({ code, effect, status }: KevaError): boolean {
+  return effect === "unknown" || status === undefined || code === "nodeElsewhere";
+}
+
+function withAdvice({ code, effect, message, status, cause }: KevaError, next: string): KevaError {
   return new KevaError({ code, effect, message, next, status, cause });
 }
 

@@ -164,14 +164,20 @@ export class AdminGate {
     request: AdminAction & AdminOptions,
     send: (asOf: string) => Answer<T>,
   ): Answer<T> {
-    const { replica } = this.#options;
+    const { replica, clock } = this.#options;
     const refused = this.#checkPermission(caller, request);
     if (refused !== null) return err(refused);
     if (request.asOf !== undefined) return await send(request.asOf);
-    if (replica.hasHung) return err(TOO_OLD);
-    const asked = await send("now");
-    if (asked.ok || asked.error.asOf === undefined) return asked;
-    return replica.hasHung ? err(TOO_OLD) : await send(asked.error.asOf);
+    const lateAt = clock.now() + limits.adminWaitMsMax;
+    let asOf = "now";
+    while (!replica.hasHung && clock.now() < lateAt) {
+      const answer = await send(asOf);
+      if (answer.ok || answer.error.asOf === undefined) return answer;
+      asOf = answer.error.asOf;
+    }
+    return err(
+      refusal("timeout", "A node has hung, so the request may be old, and was not carried out."),
+    );
   }
 
   /**

@@ -119,3 +119,19 @@ Deno.test("KevaClient.drain() gives its timeout in whole milliseconds", async ()
   const keva = new KevaClient({ endpoints: ["n1:3801"], fetch, discover: false });
   await assert.rejects(keva.drain("n1", { timeoutMs: 300 }), { message: /within \d+ ms/ });
 });
+
+Deno.test("KevaClient.drain() asks the node itself, with TLS, if the forwarding one stops", async () => {
+  const status = { forwardsDrains: true, certificate: { expiresMs: 1, isRenewed: true } };
+  const members = [{ id: "n2", clientAddress: "n2:3801", reachable: true, status }];
+  let isDirectOpen = true;
+  const fetch: Fetch = (url, init) => {
+    if (init?.method === "GET") return Promise.resolve(done({ answeredBy: "n1", members }));
+    if (!String(url).startsWith("https://n2:")) return Promise.reject(new TypeError("reset"));
+    if (isDirectOpen) return Promise.resolve(done({ node: "n2" }));
+    return Promise.reject(new TypeError("fetch failed", { cause: { code: "ECONNREFUSED" } }));
+  };
+  const keva = new KevaClient({ endpoints: ["proxy:80"], fetch, discover: false });
+  assert.equal((await keva.drain("n2")).node, "n2");
+  isDirectOpen = false;
+  await assert.rejects(keva.drain("n2"), { code: "connectionLost", effect: "unknown" });
+});

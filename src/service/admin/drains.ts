@@ -91,7 +91,13 @@ function relayError(failure: RelayFailure, self: string, node: string): ServiceE
         `This is ${self}, and ${node} is still starting or too old for a forwarded request.`,
       );
     case "unanswered":
-      return { ...refusal("timeout", `${node} has not answered ${self}.`), effect: "unknown" };
+      return {
+        ...refusal(
+          "timeout",
+          `${self} has forwarded the request to ${node}, but could wait no longer.`,
+        ),
+        effect: "unknown",
+      };
   }
 }
 

@@ -86,3 +86,17 @@ Deno.test("a node ignores forwarded messages that it does not understand", async
   cluster.node("n2").answerRelayed(() => Promise.resolve({ ok: false, error: { code: "new" } }));
   assert.equal(await resultOf(n1.drain(ADMIN, "n2", FORWARD)), "timeout unknown");
 });
+
+Deno.test("an undoing that has waited for the other node leaves a newer drain alone", async () => {
+  const { cluster, n1, n2, resultOf, drained } = await setUp();
+  const arrival = Promise.withResolvers<void>();
+  cluster.node("n2").answerRelayed((request) =>
+    arrival.promise.then(() => n2.drains.answerForwarded(request))
+  );
+  const undoing = n1.endDrain(ADMIN, "n2", FORWARD);
+  await cluster.clock.advance(2_000);
+  assert.equal(await resultOf(n2.drain(ADMIN, "n2")), "done");
+  arrival.resolve();
+  assert.equal(await resultOf(undoing), "timeout none");
+  assert.deepEqual(drained(), ["n2"]);
+});
