@@ -16,32 +16,41 @@ const CA_ROTATION: Finding = {
   nodes: [],
   problem: "the rotation of the CA is not finished",
   cause: "The old CA and its client certificates are still valid.",
-  fix: "Give all clients the new CA and new certificates, restart or reload them, and then run:",
+  fix: "Give clients and load balancers the new files, restart or reload them, and then run:",
   command: "keva ca rotate --finish",
 };
 
 function missingHosts(members: readonly Member[]): Finding[] {
-  const ownNames = members.flatMap((
-    { id, clientAddress },
-  ) => [id, parseAddress(clientAddress)?.host ?? id]).map(normalizeHost);
-  const nodes = members.flatMap(({ id, role, status }) =>
-    status?.hosts && role !== "leaving" ? [{ id, hosts: status.hosts.map(normalizeHost) }] : []
-  );
+  const nodes = members.flatMap(({ id, role, status }) => {
+    if (status?.hosts === undefined || role === "leaving") return [];
+    const hosts = status.hosts.map(normalizeHost).filter((name) => !isOfMember(name, members));
+    return [{ id, hosts }];
+  });
   return [...new Set(nodes.flatMap(({ hosts }) => hosts))].flatMap((name) => {
-    const lacking = nodes.filter(({ hosts }) => !hosts.includes(name));
-    // A name on one node may lead to that node alone. That is likely if the others have theirs too.
-    const isShared = nodes.length - lacking.length > 1;
-    const isSuspect = lacking.some(({ hosts }) => isShared || hosts.length === 0);
-    if (!isSuspect || ownNames.includes(name)) return [];
+    const having = nodes.filter(({ hosts }) => hosts.includes(name));
+    const lacking = nodes.filter((node) => !having.includes(node));
+    // A name on one node may lead to that node alone. That is likely if the others have as many.
+    const isShared = having.length > 1;
+    const count = having[0]?.hosts.length ?? 0;
+    if (!lacking.some(({ hosts }) => isShared || hosts.length < count)) return [];
     const ids = lacking.map(({ id }) => id);
     return [{
       kind: "httpHosts",
       severity: isShared ? "warning" : "hint",
       nodes: ids,
-      problem: `${name} is missing in http.hosts of ${listText(ids)}`,
-      cause: "Clients that reach such a node by this name, as through a load balancer, get errors.",
-      fix: "Add it to keva.toml there, and restart one node at a time. If the name leads to only " +
-        "one node, keep it only on that one.",
+      problem: `${name} is in http.hosts of ${listText(having.map(({ id }) => id))}, ` +
+        `but not of ${listText(ids)}`,
+      cause: "Clients get errors if this name leads them to a node that lacks it.",
+      fix:
+        "If it is the name of a load balancer, add it to every keva.toml, and restart one node " +
+        "at a time. If it leads to only one node, " +
+        (isShared ? "remove it from the others." : "nothing is wrong."),
     }];
   });
+}
+
+function isOfMember(name: string, members: readonly Member[]): boolean {
+  return members.some(({ id, clientAddress }) =>
+    [id, parseAddress(clientAddress)?.host ?? id].map(normalizeHost).includes(name)
+  );
 }

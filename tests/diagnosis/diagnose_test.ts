@@ -406,7 +406,12 @@ Deno.test("diagnose: a name of the cluster must be in http.hosts of every node",
     found(clusterOf({ n1: { hosts: a }, n2: { hosts: b }, n3: c ? { hosts: c } : {} }));
   assert.equal(withHosts(["lb"], ["LB"], ["typo"]), "warning httpHosts n3");
   assert.equal(withHosts(["lb"], [], []), "hint httpHosts n2 n3");
-  assert.equal(withHosts(["lb", "a"], ["lb", "b"], ["LB"]), "", "nodes have names of their own");
+  assert.equal(
+    withHosts(["lb", "a"], ["lb", "b"], ["LB", "c"]),
+    "",
+    "nodes have names of their own",
+  );
+  assert.match(withHosts(["lb", "a"], ["b"], ["c"]), /^hint httpHosts n2 n3/);
   assert.equal(withHosts(["n1"], ["n1"], []), "", "a member's name leads to no other");
   assert.equal(withHosts(["lb"], ["lb"]), "", "an older node does not report the setting");
 });

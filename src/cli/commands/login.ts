@@ -7,9 +7,9 @@
 
 import { Command } from "@commander-js/extra-typings";
 import { hex, printableText, utf8 } from "../../base/mod.ts";
-import { type Fetch, KevaClient, KevaError } from "../../client/mod.ts";
+import { type Fetch, KevaClient, KevaError, parseEndpoints, urlOf } from "../../client/mod.ts";
 import type { Context } from "../context.ts";
-import { CommandError } from "../error.ts";
+import { CommandError, usageError } from "../error.ts";
 import { findProfileOverride } from "../connect/configured_nodes.ts";
 import { clientTlsFromFlagsOrEnv, createClientTls, type TlsFlags } from "../connect/credentials.ts";
 import { type LoginInvitation, parseLoginInvitation } from "../connect/login_invitation.ts";
@@ -45,6 +45,7 @@ export function loginCommand(context: Context) {
     .argument("[text...]", "the invitation; line breaks and spaces in it do no harm")
     .option("-f, --file <path>", "read the invitation from this file; - is standard input")
     .option("--profile <name>", "the name of the new profile (default: that of the cluster)")
+    .option("-e, --endpoints <host:port>", "use these addresses instead of the invitation's")
     .addOption(certOption())
     .addOption(privateKeyOption())
     .addOption(timeoutOption().default(TIMEOUT_SECONDS))
@@ -53,10 +54,11 @@ export function loginCommand(context: Context) {
       const givenName = options.profile === undefined
         ? undefined
         : checkProfileName(options.profile);
-      const invitation = await readInvitation(context, { words, file: options.file }, {
+      const received = await readInvitation(context, { words, file: options.file }, {
         madeBy: "keva token invite",
         parse: parseLoginInvitation,
       });
+      const invitation = withEndpoints(context, received, options.endpoints);
       const profiles = new Profiles(context);
       const connection = {
         fetch: pinnedFetch(context, invitation, options),
@@ -75,6 +77,24 @@ export function loginCommand(context: Context) {
       }
       report(context, profile);
     });
+}
+
+function withEndpoints(
+  context: Context,
+  invitation: Invitation,
+  text: string | undefined,
+): Invitation {
+  if (text === undefined) return invitation;
+  const scheme = invitation.authority === "" ? "http" : "https";
+  const parsed = parseEndpoints(text, scheme);
+  if (!parsed.ok) throw usageError(`--endpoints: ${parsed.error}`);
+  for (const endpoint of parsed.value) {
+    if (endpoint.scheme !== scheme) {
+      throw usageError(`--endpoints: this invitation needs addresses with ${scheme}`);
+    }
+    if (endpoint.warning !== undefined) warn(context, `--endpoints: ${endpoint.warning}`);
+  }
+  return { ...invitation, endpoints: parsed.value.map(urlOf) };
 }
 
 /** A `fetch` that trusts only the invitation's certificate authority, and ignores KEVA_CACERT. */
@@ -141,6 +161,12 @@ async function redeem(
   } catch (error) {
     if (!(error instanceof KevaError)) throw error;
     if (error.code === "loginRefused" && error.effect === "none") profiles.removeFile(nonceFile);
+    if (error.code === "unreachable") {
+      const { code, effect, message, cause } = error;
+      const next =
+        `${error.next} If you reach the cluster at another address, give that with --endpoints.`;
+      throw new KevaError({ code, effect, message, next, cause });
+    }
     if (!isUntrustedCaError(error)) throw error;
     throw new CommandError(
       `the server at ${invitation.endpoints.join(" or ")} has no certificate of the invitation's ` +

@@ -161,7 +161,7 @@ Deno.test("--out says that it has replaced a link, and not its target", () =>
 
 Deno.test("keva doctor reminds of a rotation until it is finished", () =>
   withSite(async ({ keva }) => {
-    await keva("ca", "rotate");
+    assert.match((await keva("ca", "rotate")).stdout, /load balancers too, and reload them/);
     assert.match((await keva("doctor")).stdout, /rotation of the CA is not finished/);
     await keva("ca", "rotate", "--finish");
     assert.doesNotMatch((await keva("doctor")).stdout, /rotation/);

@@ -360,3 +360,13 @@ laptopTest("a damaged profile stops only the commands that need it", async (test
   await laptop.ok(["profile", "remove", "keva"]);
   assert.deepEqual(laptop.disk.list(`${FOLDER}/profiles`), []);
 });
+
+laptopTest("keva login works on a machine that reaches only a load balancer", async (test) => {
+  const { site, cluster, laptop } = test;
+  const login = ["login", await site.invite(cluster, "ann")];
+  cluster.hosts = ["balancer"];
+  assert.match(await laptop.fails(login), /give that with --endpoints/);
+  assert.match(await laptop.fails([...login, "-e", "http://balancer"]), /addresses with https/);
+  await laptop.ok([...login, "-e", "balancer"]);
+  await laptop.ok(["put", "a", "1"]);
+});
