@@ -90,6 +90,8 @@ const NODE_SHARE = 0.9;
 const RENEWAL_WAIT_MS = 5_000;
 /** If nodes hang up in this many rounds in a row, they refuse the client certificate. */
 const HANG_UPS_MIN = 4;
+/** A load balancer cuts the TLS handshakes with a node that it gives up, and then uses another. */
+const HANDSHAKE_RETRIES = 2;
 
 /** Beyond this many failed writes, the client forgets with which token it sent the oldest. */
 const DOUBTFUL_WRITES_MAX = 10_000;
@@ -200,13 +202,16 @@ export class Transport {
   async #rounds<T>(call: Call<T>, deadline: Deadline): Promise<T> {
     const { effects } = call;
     let failure: KevaError | null = null;
+    let cuts = 0;
     let refused: { readonly sinceMs: number; rounds: number } | undefined;
     for (let pauseMs = PAUSE_MS_MIN;; pauseMs = Math.min(pauseMs * 2, PAUSE_MS_MAX)) {
       const answer: T | KevaError = await this.#round(call, deadline);
       if (!(answer instanceof KevaError)) return answer;
       // If no node is reachable, fail at once, so that a wrong endpoint is noticed without a delay.
       const isUnreachable = answer.code === "unreachable" && !effects.isUnknown;
-      if (isUnreachable) throw unreachable(this.endpoints, answer.cause);
+      if (isUnreachable && (!isHandshakeCut(answer.cause) || ++cuts > HANDSHAKE_RETRIES)) {
+        throw unreachable(this.endpoints, answer.cause);
+      }
       if (this.#mayBeRefusal(answer)) {
         refused ??= { sinceMs: performance.now(), rounds: 0 };
         const isHangUp = answer.code === "connectionLost";
@@ -550,6 +555,12 @@ function refusalOf(error: unknown): "certain" | "last" | null {
   if (cause?.message === "bad port") return "certain"; // a port that `fetch` refuses
   if (/before secure TLS connection was established/.test(String(cause?.message))) return "certain";
   return NEVER_CONNECTED.includes(String(cause?.code ?? "")) ? "certain" : null;
+}
+
+/** Whether a connection that `fetch` has failed to set up was accepted at first. */
+function isHandshakeCut(error: unknown): boolean {
+  return error instanceof TypeError &&
+    /handshake eof|reset by peer|ECONNRESET/.test(fetchErrorText(error));
 }
 
 const NEVER_CONNECTED = [
