@@ -59,13 +59,14 @@ export function loginCommand(context: Context) {
         parse: parseLoginInvitation,
       });
       const invitation = withEndpoints(context, received, options.endpoints);
+      const hasGivenEndpoints = options.endpoints !== undefined;
       const profiles = new Profiles(context);
       const connection = {
         fetch: pinnedFetch(context, invitation, options),
         timeoutMs: options.timeout * 1000,
       };
       const { profile, isNew } = await profiles.locked(() =>
-        logIn(context, { profiles, invitation, givenName, connection })
+        logIn(context, { profiles, invitation, givenName, connection, hasGivenEndpoints })
       );
       let isRefused = false;
       const onFailure = ({ code }: KevaError) => isRefused ||= code === "unauthenticated";
@@ -112,6 +113,7 @@ type Attempt = {
   readonly invitation: Invitation;
   /** The profile name from `--profile`. */
   readonly givenName: string | undefined;
+  readonly hasGivenEndpoints: boolean;
   readonly connection: { readonly fetch: Fetch; readonly timeoutMs: number };
 };
 
@@ -141,6 +143,13 @@ async function logIn(
       ...{ authority, isExternal, invitation: secretHash },
     };
     await profiles.write(profile);
+  } else if (attempt.hasGivenEndpoints) {
+    // The members stay, so that a mistyped address does not make a working profile useless.
+    profile = {
+      ...profile,
+      endpoints: [...new Set([...invitation.endpoints, ...profile.members])],
+    };
+    await profiles.write(profile);
   }
   await profiles.use(profile.name);
   profiles.removeFile(nonceFile);
@@ -161,7 +170,7 @@ async function redeem(
   } catch (error) {
     if (!(error instanceof KevaError)) throw error;
     if (error.code === "loginRefused" && error.effect === "none") profiles.removeFile(nonceFile);
-    if (error.code === "unreachable") {
+    if (error.code === "unreachable" || (error.code === "timeout" && error.status === undefined)) {
       const { code, effect, message, cause } = error;
       const next =
         `${error.next} If you reach the cluster at another address, give that with --endpoints.`;

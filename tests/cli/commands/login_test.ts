@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { invitationText } from "../../../src/members/mod.ts";
 import { nativeHash } from "../../../src/platform/mod.ts";
+import { silence } from "../../client/real_client.ts";
 import { INVITATION } from "../../members/samples.ts";
 import { until } from "../../support/wait.ts";
 import { authorityNamed, FOLDER, Laptop, laptopTest, writeFile } from "../machines.ts";
@@ -367,6 +368,16 @@ laptopTest("keva login works on a machine that reaches only a load balancer", as
   cluster.hosts = ["balancer"];
   assert.match(await laptop.fails(login), /give that with --endpoints/);
   assert.match(await laptop.fails([...login, "-e", "http://balancer"]), /addresses with https/);
-  await laptop.ok([...login, "-e", "balancer"]);
-  await laptop.ok(["put", "a", "1"]);
+  for (const host of ["balancer", "next-balancer"]) {
+    cluster.hosts = [host];
+    await laptop.ok([...login, "-e", host]);
+    await laptop.ok(["put", "a", "1"]);
+  }
+});
+
+laptopTest("keva login names --endpoints also if a firewall drops its packets", async (test) => {
+  const { site, cluster, laptop } = test;
+  const login = ["login", await site.invite(cluster, "ann"), "--timeout", "0.1"];
+  site.fetchTrusting = () => (_, init) => silence(init?.signal as AbortSignal);
+  assert.match(await laptop.fails(login), /did not answer.*give that with --endpoints/s);
 });
