@@ -53,13 +53,17 @@ export async function requestDrain(transport: Transport, request: DrainRequest):
     failures.push(answer);
     if (signal?.aborted || performance.now() >= endsAtMs) break;
   }
+  const note = member.reachable ? "" : `${answeredBy} cannot reach ${node} either. `;
   const doubtful = failures.find(({ effect }) => effect === "unknown");
   if (doubtful) {
-    throw withAdvice(doubtful, "The status of the cluster shows whether the node is drained.");
+    throw withAdvice(
+      doubtful,
+      `${note}The status of the cluster shows whether the node is drained.`,
+    );
   }
   throw failures.find((failure) => !isUnanswered(failure)) ?? withAdvice(
     failures[0] as KevaError,
-    `If ${node} is running, do this on its machine, or with only its own endpoint.` +
+    `${note}If ${node} is running, do this on its machine, or with only its own endpoint.` +
       (areAllNew ? "" : " Nodes forward the request only once all run 0.4.0 or later."),
   );
 }

@@ -35,7 +35,8 @@ function evenVoters({ voters, members }: ClusterHealthView): Finding[] {
     nodes: [],
     problem: "the number of voters is even",
     cause: faultToleranceText(voters.length),
-    fix: 'Add a node: one more replica with "keva replica", and otherwise:',
+    fix: "If you are replacing or removing nodes, finish that. Or add a node: one more replica " +
+      'with "keva replica", and otherwise:',
     command: "keva member invite NAME",
   }];
 }
@@ -131,7 +132,8 @@ function drained({ id, status }: Member): Found | undefined {
     kind: "drained",
     severity: "hint",
     problem: `${id} is drained`,
-    cause: "It was prepared for being stopped, and serves no clients.",
+    cause: "It was prepared for being stopped, and serves no clients. Until it stops, it still " +
+      "counts towards the failures that the cluster tolerates.",
     fix: "Restart it, or return it to service:",
     command: `keva drain ${shellWord(id)} --undo`,
     brief: `${id} is drained: it serves no clients until it restarts.`,

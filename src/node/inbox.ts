@@ -109,9 +109,10 @@ export class Inbox {
   }
 
   onPeerDown(peer: NodeId): void {
-    const { snapshots, writes, members, raft } = this.#loop.parts;
+    const { snapshots, writes, members, raft, relay } = this.#loop.parts;
     snapshots.sender.cancel(peer);
     writes.disconnected(peer);
+    relay.disconnected(peer);
     members.disconnected();
     this.#loop.input(() => raft.disconnected(peer));
   }

@@ -59,6 +59,11 @@ export class Relay {
     if (pending?.to === from) pending.resolve(answer);
   }
 
+  /** The request or its answer may be lost, so the caller need not wait for its deadline. */
+  disconnected(peer: NodeId): void {
+    for (const { to, resolve } of this.#pending.values()) if (to === peer) resolve(undefined);
+  }
+
   close(): void {
     for (const { resolve } of this.#pending.values()) resolve(undefined);
   }

@@ -109,7 +109,10 @@ Deno.test("KevaClient.drain() says what to do if neither way leads to the node",
       ? Promise.resolve(done(status))
       : Promise.reject(new TypeError("fetch failed", { cause: { code: "ECONNREFUSED" } }));
   const keva = new KevaClient({ endpoints: ["balancer:3801"], fetch, discover: false });
-  await assert.rejects(keva.drain("n2"), { code: "unreachable", next: /^If n2 is running/ });
+  await assert.rejects(keva.drain("n2"), {
+    code: "unreachable",
+    next: /^n1 cannot reach n2 either. If n2 is running/,
+  });
 });
 
 Deno.test("KevaClient.drain() gives its timeout in whole milliseconds", async () => {

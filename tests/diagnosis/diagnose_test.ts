@@ -415,3 +415,9 @@ Deno.test("diagnose: a name of the cluster must be in http.hosts of every node",
   assert.equal(withHosts(["n1"], ["n1"], []), "", "a member's name leads to no other");
   assert.equal(withHosts(["lb"], ["lb"]), "", "an older node does not report the setting");
 });
+
+Deno.test("diagnose: the advice allows for maintenance that is under way", () => {
+  assert.match(diagnose(clusterOf({}, 4)).findings[0]?.fix ?? "", /removing nodes, finish that/);
+  const [drained] = diagnose(clusterOf({ n2: { drained: true } })).findings;
+  assert.match(drained?.cause ?? "", /still counts/);
+});

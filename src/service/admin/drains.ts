@@ -94,7 +94,7 @@ function relayError(failure: RelayFailure, self: string, node: string): ServiceE
       return {
         ...refusal(
           "timeout",
-          `${self} has forwarded the request to ${node}, but could wait no longer.`,
+          `${self} has forwarded the request to ${node}, but has no answer.`,
         ),
         effect: "unknown",
       };

@@ -100,3 +100,14 @@ Deno.test("an undoing that has waited for the other node leaves a newer drain al
   assert.equal(await resultOf(undoing), "timeout none");
   assert.deepEqual(drained(), ["n2"]);
 });
+
+Deno.test("a forwarded drain ends early if the other node dies", async () => {
+  const { cluster, n1, resultOf } = await setUp();
+  cluster.kill("n3");
+  const draining = n1.drain(ADMIN, "n2", { ...FORWARD, timeoutMs: 60_000 });
+  await cluster.clock.advance(500);
+  const killedAt = cluster.clock.now();
+  cluster.kill("n2");
+  assert.equal(await resultOf(draining), "timeout unknown");
+  assert.ok(cluster.clock.now() < killedAt + 30_000);
+});
