@@ -2,6 +2,7 @@
 
 import { type Endpoint, endpointText } from "./endpoint.ts";
 import type { KevaError } from "./error.ts";
+import { isHandshakeCut } from "./tls_failure.ts";
 
 export class RoundFailures {
   readonly #refusers = new Set<string>();
@@ -37,8 +38,9 @@ export function moreSpecific(former: KevaError | null, latter: KevaError): KevaE
 }
 
 /** Ranks errors by how much they explain: a node's answer most, and a refused connection least. */
-function specificity({ status, code, isTemporary }: KevaError): number {
+function specificity({ status, code, isTemporary, cause }: KevaError): number {
   // A node that has accepted the token outweighs one that has not, which may lag.
-  if (status !== undefined) return status !== 401 ? 5 : isTemporary ? 3 : 4;
-  return code === "tlsFailed" ? 2 : code === "unreachable" ? 0 : 1;
+  if (status !== undefined) return status !== 401 ? 6 : isTemporary ? 4 : 5;
+  if (code === "unreachable") return isHandshakeCut(cause) ? 1 : 0;
+  return code === "tlsFailed" ? 3 : 2;
 }

@@ -68,6 +68,12 @@ export function fetchErrorText(failure: TypeError): string {
   return `${failure.message} ${cause?.code ?? cause?.message ?? ""}`;
 }
 
+/** Whether a connection that `fetch` has failed to set up was accepted at first. */
+export function isHandshakeCut(error: unknown): boolean {
+  return error instanceof TypeError &&
+    /handshake eof|reset by peer|ECONNRESET/.test(fetchErrorText(error));
+}
+
 /** Explains a failed `fetch`. Returns null if the failure has nothing to do with TLS. */
 export function tlsFailure(endpoint: Endpoint, failure: unknown): TlsFailure | null {
   if (!(failure instanceof TypeError)) return null;

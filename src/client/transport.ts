@@ -27,7 +27,12 @@ import { OverdueAttempts } from "./overdue_attempts.ts";
 import { OwnCluster } from "./own_cluster.ts";
 import { moreSpecific, RoundFailures } from "./round_failures.ts";
 import { validateHeaderValues } from "./sendable.ts";
-import { clientCertificateHint, fetchErrorText, tlsFailure } from "./tls_failure.ts";
+import {
+  clientCertificateHint,
+  fetchErrorText,
+  isHandshakeCut,
+  tlsFailure,
+} from "./tls_failure.ts";
 
 export type Fetch = typeof fetch;
 
@@ -555,12 +560,6 @@ function refusalOf(error: unknown): "certain" | "last" | null {
   if (cause?.message === "bad port") return "certain"; // a port that `fetch` refuses
   if (/before secure TLS connection was established/.test(String(cause?.message))) return "certain";
   return NEVER_CONNECTED.includes(String(cause?.code ?? "")) ? "certain" : null;
-}
-
-/** Whether a connection that `fetch` has failed to set up was accepted at first. */
-function isHandshakeCut(error: unknown): boolean {
-  return error instanceof TypeError &&
-    /handshake eof|reset by peer|ECONNRESET/.test(fetchErrorText(error));
 }
 
 const NEVER_CONNECTED = [

@@ -24,14 +24,19 @@ for (const cut of ["destroy", "resetAndDestroy"] as const) {
   });
 }
 
-Deno.test("KevaClient knows Node's error for a cut handshake too", async () => {
+Deno.test("KevaClient knows Node's error for a cut handshake, also among refusals", async () => {
   const message = "Client network socket disconnected before secure TLS connection was established";
   const error = new TypeError("fetch failed", { cause: { code: "ECONNRESET", message } });
   let calls = 0;
-  const send: Fetch = () =>
-    ++calls === 1 ? Promise.reject(error) : Promise.resolve(done({ cluster: "keva" }));
+  const refused = new TypeError("fetch failed", { cause: { code: "ECONNREFUSED" } });
+  const send: Fetch = (url) =>
+    String(url).includes("//n1")
+      ? Promise.reject(refused)
+      : ++calls === 1
+      ? Promise.reject(error)
+      : Promise.resolve(done({ cluster: "keva" }));
   const keva = new KevaClient({
-    endpoints: ["https://balancer:3801"],
+    endpoints: ["https://balancer:3801", "https://n1:3801"],
     fetch: send,
     discover: false,
   });

@@ -144,11 +144,10 @@ async function logIn(
     };
     await profiles.write(profile);
   } else if (attempt.hasGivenEndpoints) {
-    // The members stay, so that a mistyped address does not make a working profile useless.
-    profile = {
-      ...profile,
-      endpoints: [...new Set([...invitation.endpoints, ...profile.members])],
-    };
+    const [{ endpoints }, { token }] = [invitation, profile];
+    // A mistyped address fails here, before it can make a working profile useless.
+    await new KevaClient({ ...attempt.connection, endpoints, token, discover: false }).endpoints();
+    profile = { ...profile, endpoints };
     await profiles.write(profile);
   }
   await profiles.use(profile.name);

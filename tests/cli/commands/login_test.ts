@@ -371,6 +371,7 @@ laptopTest("keva login works on a machine that reaches only a load balancer", as
   for (const host of ["balancer", "next-balancer"]) {
     cluster.hosts = [host];
     await laptop.ok([...login, "-e", host]);
+    assert.match(await laptop.fails([...login, "-e", "typo"]), /no node answers at typo/);
     await laptop.ok(["put", "a", "1"]);
   }
 });
