@@ -30,7 +30,7 @@ export type LeaseGraceContext = NodeContext & {
  * The leases that had expired by `dueMs` have used `servedMs` of their grace period. The replicated
  * state has recorded `storedMs` of that.
  */
-type Served = { readonly dueMs: number; servedMs: number; storedMs: number };
+type Served = { dueMs: number; servedMs: number; storedMs: number };
 
 const GRACE = new SettingRecord<Omit<Served, "storedMs">>({
   name: "grace",
@@ -39,17 +39,22 @@ const GRACE = new SettingRecord<Omit<Served, "storedMs">>({
   ignoresMalformed: true,
 });
 const STORE_INTERVAL_MS = 1_000;
+/** Leases that expire within this time begin their grace period together. */
+const GROUP_MS = 250;
+const LOG_INTERVAL_MS = 10_000;
 
 /** All times in this class are steady time: cluster time without the corrections made to it. */
 export class LeaseGrace {
   readonly #context: LeaseGraceContext;
   #term = 0;
   #tickedMs = 0;
-  #interruptedMs = 0;
+  #interruption = { atMs: 0, reason: "" };
+  #loggedMs = -Infinity;
   /** The last applied index and when it was seen, to notice that applying has stalled. */
   #applied = { index: 0, atMs: 0 };
   #timed = { index: 0, atMs: 0 };
-  #served: Served | null = null;
+  /** The groups of expired leases, the oldest first. */
+  #served: Served[] = [];
   /** How many nodes do not answer, and when the last of them was found silent. */
   readonly #silence = { nodes: 0, sinceMs: 0 };
 
@@ -62,7 +67,7 @@ export class LeaseGrace {
    * tick, and before it ends leases.
    */
   review(): void {
-    const { time, raft, state, node, room, outage } = this.#context;
+    const { time, raft, state, node, room, outage, log } = this.#context;
     // If the process pauses or a commit takes longer than this, the cluster counts as interrupted.
     const interruptionMs = node.timing.electionTimeoutMs / 2;
     const isRefusing = (room.refusal ?? outage.failure ?? outage.lackOfVoters) !== null;
@@ -74,32 +79,37 @@ export class LeaseGrace {
     if (applied > this.#applied.index || applied === last.index) {
       this.#applied = { index: applied, atMs: nowMs };
     }
-    const idleMs = nowMs - Math.min(this.#tickedMs, this.#applied.atMs);
-    const isWorking = !isNew && idleMs <= interruptionMs && raft.hearsMajority && !isRefusing;
-    if (!isWorking || nowMs - this.#timed.atMs > interruptionMs) this.#interruptedMs = nowMs;
+    const isLongAgo = (atMs: number) => nowMs - atMs > interruptionMs;
+    const standstill = (isNew && "the leader is new") ||
+      (isLongAgo(this.#tickedMs) && "the leader was paused") ||
+      (!raft.hearsMajority && "no majority answered") ||
+      (isLongAgo(this.#applied.atMs) && "writes stalled") ||
+      (isRefusing && "writes were refused");
+    const reason = standstill || (isLongAgo(this.#timed.atMs) && "writes were slow");
+    if (reason) this.#interruption = { atMs: nowMs, reason };
     if (applied >= this.#timed.index || isNew) this.#timed = { index: last.index, atMs: nowMs };
-    if (isWorking && this.#served !== null) this.#served.servedMs += nowMs - this.#tickedMs;
+    if (!standstill) this.#served.forEach((group) => group.servedMs += nowMs - this.#tickedMs);
     this.#tickedMs = nowMs;
     const silentNodes = raft.unheard.length;
     if (silentNodes > this.#silence.nodes) this.#silence.sinceMs = nowMs;
     this.#silence.nodes = silentNodes;
     const [first] = state().leases.due(time.nowMs());
-    if (first === undefined) this.#served = null;
-    else if (!this.#isServed(first)) this.#served = { dueMs: nowMs, servedMs: 0, storedMs: 0 };
+    if (first === undefined) return void (this.#served.length = 0);
+    this.#regroup(first);
+    if (nowMs < this.#loggedMs + LOG_INTERVAL_MS || !this.#isInGrace(first)) return;
+    this.#loggedMs = nowMs;
+    log.info("expired leases get a grace period", { reason: this.#interruption.reason });
   }
 
-  /** Whether the expired `lease` is still within its grace period. */
+  /** Whether the expired `lease` must not end yet. */
   spares(lease: Lease): boolean {
-    const servedMs = this.#isServed(lease) ? this.#served?.servedMs ?? 0 : 0;
-    const graceMs = Math.min(limits.leaseGraceMs, lease.ttlMs / 2);
-    return Math.max(servedMs, this.#tickedMs - this.#interruptedMs) < graceMs ||
-      this.#mayBeReconnecting(lease);
+    return this.#isInGrace(lease) || this.#mayBeReconnecting(lease);
   }
 
   /** The command that stores how much of the grace period is used up, or null if none is due. */
   takeCommand(): Write | null {
-    const served = this.#served;
-    if (served === null || served.servedMs < served.storedMs + STORE_INTERVAL_MS) return null;
+    const [served] = this.#served;
+    if (served === undefined || served.servedMs < served.storedMs + STORE_INTERVAL_MS) return null;
     if (this.#context.state().level < TIME_CORRECTION_FORMAT_LEVEL) return null;
     served.storedMs = served.servedMs;
     return { checks: [], mutations: [GRACE.set(served)] };
@@ -112,9 +122,26 @@ export class LeaseGrace {
       this.#tickedMs < dueMs + Math.min(limits.leaseReconnectMs, ttlMs / 2);
   }
 
-  #isServed({ expiresMs }: Lease): boolean {
-    const { correctionMs } = this.#context.state().timeSetting;
-    return this.#served !== null && expiresMs - correctionMs <= this.#served.dueMs;
+  #isInGrace(lease: Lease): boolean {
+    const servedMs = this.#served.find((group) => this.#covers(group, lease))?.servedMs ?? 0;
+    const graceMs = Math.min(limits.leaseGraceMs, lease.ttlMs / 2);
+    return Math.max(servedMs, this.#tickedMs - this.#interruption.atMs) < graceMs;
+  }
+
+  /** Begins a group for newly expired leases. Of those whose time is up, only the last is needed. */
+  #regroup(first: Lease): void {
+    this.#served = this.#served.filter((group, at, all) =>
+      this.#covers(group, first) && (all[at + 1]?.servedMs ?? 0) < limits.leaseGraceMs
+    );
+    const last = this.#served.at(-1);
+    if (last?.servedMs === 0) last.dueMs = this.#tickedMs;
+    else if (last === undefined || last.servedMs >= GROUP_MS) {
+      this.#served.push({ dueMs: this.#tickedMs, servedMs: 0, storedMs: 0 });
+    }
+  }
+
+  #covers({ dueMs }: Served, { expiresMs }: Lease): boolean {
+    return expiresMs - this.#context.state().timeSetting.correctionMs <= dueMs;
   }
 
   #takeOver(term: number): void {
@@ -122,8 +149,8 @@ export class LeaseGrace {
     const stored = GRACE.get(this.#context.state());
     if (stored === undefined) return;
     const { dueMs, servedMs } = stored;
-    const own = this.#served;
-    const isOwnNewer = own !== null && (own.dueMs - dueMs || own.servedMs - servedMs) > 0;
-    if (!isOwnNewer) this.#served = { dueMs, servedMs, storedMs: servedMs };
+    const [own] = this.#served;
+    const isOwnNewer = own !== undefined && (own.dueMs - dueMs || own.servedMs - servedMs) > 0;
+    if (!isOwnNewer) this.#served = [{ dueMs, servedMs, storedMs: servedMs }];
   }
 }

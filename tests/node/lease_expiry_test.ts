@@ -191,3 +191,21 @@ Deno.test("leases: many that expire at once end in several entries, each with al
     assert.equal(state.applied - before.revision, 4);
   });
 });
+
+Deno.test("leases: the grace period of one does not wait for that of an earlier one", async () => {
+  const cluster = await SimCluster.started({ nodes: 1 });
+  await act(cluster, { kind: "grant", id: 1n, ttlMs: 15_000 });
+  await cluster.clock.advance(1_000);
+  await act(cluster, { kind: "grant", id: 2n, ttlMs: 15_000 });
+  const dueAt = cluster.clock.now() + 15_000;
+  for (const waitMs of [13_000, 6_000]) {
+    await cluster.clock.advance(waitMs);
+    const resume = freeze(cluster, cluster.ids);
+    await cluster.clock.advance(600);
+    resume();
+  }
+  const lateMs = await endOf(cluster, 2n) - dueAt;
+  assert.ok(lateMs >= 7_500 + 600 && lateMs < 9_000, `${lateMs} ms`);
+  const lines = cluster.logged.get("n1")?.filter((line) => line.startsWith("expired leases"));
+  assert.deepEqual(lines, ['expired leases get a grace period {"reason":"the leader was paused"}']);
+});
