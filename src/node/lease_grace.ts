@@ -94,7 +94,10 @@ export class LeaseGrace {
     if (silentNodes > this.#silence.nodes) this.#silence.sinceMs = nowMs;
     this.#silence.nodes = silentNodes;
     const [first] = state().leases.due(time.nowMs());
-    if (first === undefined) return void (this.#served.length = 0);
+    if (first === undefined) {
+      this.#served = [];
+      return;
+    }
     this.#regroup(first);
     if (nowMs < this.#loggedMs + LOG_INTERVAL_MS || !this.#isInGrace(first)) return;
     this.#loggedMs = nowMs;

@@ -3,9 +3,9 @@
  * balancer cannot do that, because it avoids a drained node. The service defines the contents.
  */
 
-import { err, fromUtf8, hex, ok, type Result, untilDeadline, utf8 } from "../base/mod.ts";
+import { err, hex, ok, type Result, untilDeadline, utf8 } from "../base/mod.ts";
 import type { NodeId } from "../raft/mod.ts";
-import type { ClusterView } from "./cluster_view.ts";
+import { type ClusterView, decodeStatus } from "./cluster_view.ts";
 import type { NodeContext } from "./context.ts";
 import type { RelayFailure } from "./types.ts";
 
@@ -50,7 +50,7 @@ export class Relay {
   }
 
   received(from: NodeId, bytes: Uint8Array): void {
-    const { id, request, answer } = decodeEnvelope(bytes);
+    const { id, request, answer }: Envelope = decodeStatus(bytes) ?? {};
     if (typeof id !== "string" || id.length !== 2 * ID_BYTES) return;
     if (request !== undefined) {
       return void this.onRequest(request).then((answer) => this.#send(from, { id, answer }));
@@ -71,14 +71,5 @@ export class Relay {
   #send(to: NodeId, envelope: Envelope): boolean {
     const status = utf8(JSON.stringify(envelope));
     return this.#context.links.send(to, { kind: "statusReply", id: RELAY_MESSAGE_ID, status });
-  }
-}
-
-function decodeEnvelope(bytes: Uint8Array): Envelope {
-  const text = fromUtf8(bytes);
-  try {
-    return text.ok ? Object(JSON.parse(text.value)) : {};
-  } catch {
-    return {};
   }
 }
