@@ -68,7 +68,7 @@ export function fetchErrorText(failure: TypeError): string {
   return `${failure.message} ${cause?.code ?? cause?.message ?? ""}`;
 }
 
-/** Whether a connection that `fetch` has failed to set up was accepted at first. */
+/** Whether `fetch` could not connect because the other side hung up in the TLS handshake. */
 export function isHandshakeCut(error: unknown): boolean {
   return error instanceof TypeError &&
     /handshake eof|reset by peer|ECONNRESET/.test(fetchErrorText(error));

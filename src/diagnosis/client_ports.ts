@@ -29,7 +29,8 @@ function missingHosts(members: readonly Member[]): Finding[] {
   return [...new Set(nodes.flatMap(({ hosts }) => hosts))].flatMap((name) => {
     const having = nodes.filter(({ hosts }) => hosts.includes(name));
     const lacking = nodes.filter((node) => !having.includes(node));
-    // A name on one node may lead to that node alone. That is likely if the others have as many.
+    // A name that only one node lists may be its own alias. It is reported only if another node
+    // lists fewer names, and so seems to lack one.
     const isShared = having.length > 1;
     const count = having[0]?.hosts.length ?? 0;
     if (!lacking.some(({ hosts }) => isShared || hosts.length < count)) return [];

@@ -131,7 +131,10 @@ export class LeaseGrace {
     return Math.max(servedMs, this.#tickedMs - this.#interruption.atMs) < graceMs;
   }
 
-  /** Begins a group for newly expired leases. Of those whose time is up, only the last is needed. */
+  /**
+   * Begins a group for newly expired leases. A group is dropped when its leases have ended, or when
+   * the next group, which includes them, has used up the longest grace period.
+   */
   #regroup(first: Lease): void {
     this.#served = this.#served.filter((group, at, all) =>
       this.#covers(group, first) && (all[at + 1]?.servedMs ?? 0) < limits.leaseGraceMs

@@ -9,7 +9,7 @@ import { type ClusterView, decodeStatus } from "./cluster_view.ts";
 import type { NodeContext } from "./context.ts";
 import type { RelayFailure } from "./types.ts";
 
-/** The message id that marks a status reply as one of this file. Keva 0.3.0 ignores such replies. */
+/** A status reply with this id carries a relayed request or answer. Keva 0.3.0 ignores it. */
 export const RELAY_MESSAGE_ID = Number.MAX_SAFE_INTEGER - 1;
 
 type Context = NodeContext & { readonly cluster: ClusterView };
@@ -22,7 +22,7 @@ export class Relay {
   /** Answers a request from another member, or returns null if it cannot. It must not reject. */
   onRequest: (request: unknown) => Promise<object | null> = () => Promise.resolve(null);
   readonly #context: Context;
-  /** Each belongs to an open request of a client, so the limits on those bound this map. */
+  /** This map needs no limit of its own, because each entry belongs to an open client request. */
   readonly #pending = new Map<unknown, Pending>();
 
   constructor(context: Context) {

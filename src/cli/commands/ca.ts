@@ -188,7 +188,7 @@ function rotationText({ authority, former, isChanged }: Rotation): string {
   }
   return `${isChanged ? "The new CA is" : "A rotation is under way already, to"} ${id}.\n` +
     'Give clients the output of "keva ca show" and new certificates, and restart those that do ' +
-    "not read them again. Give it to load balancers too, and reload them.\n" +
+    "not read them again. Give the CA to load balancers too, and reload them.\n" +
     'Then run "keva ca rotate --finish".\n';
 }
 

@@ -64,7 +64,7 @@ export class Seeds {
     return this.#states.flatMap(({ seed, problem }) => this.#isObsolete(seed) ? [] : problem ?? []);
   }
 
-  /** `keva join` writes the members' addresses as seeds, so that of a removed one is no mistake. */
+  /** Whether a seed is a removed member's address. `keva join` wrote it, so it is no mistake. */
   #isObsolete({ host, port }: Seed): boolean {
     return this.#parts.registry.applied?.removed.some(({ location }) =>
       isSameAddress(peerAddressOf(location), { host, port: port ?? location.peerPort })

@@ -15,7 +15,7 @@ import {
 } from "../errors.ts";
 
 export type DrainOptions = AdminOptions & {
-  /** Without it, a request that was sent to a wrong address changes nothing. */
+  /** Whether to pass on a request for another node. By default, such a request is refused. */
   readonly forward?: boolean;
 };
 
