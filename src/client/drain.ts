@@ -26,7 +26,7 @@ export async function requestDrain(transport: Transport, request: DrainRequest):
     timeoutMs,
     signal,
   });
-  const { answeredBy, members } = json(known) as unknown as ClusterStatus;
+  const { answeredBy, members } = json(known, "none") as unknown as ClusterStatus;
   const member = members.find(({ id }) => id === node);
   if (member === undefined) throw nodeUnknown(node, members.map(({ id }) => id));
   // A load balancer may choose another node for each request, so all must be able to forward it.

@@ -1,9 +1,13 @@
 /** Reads an answer that must be a JSON object. */
 
-import { notKevaError } from "./error.ts";
+import { type KevaError, notKevaError } from "./error.ts";
 import type { Answer } from "./transport.ts";
 
-export function json({ response, body }: Answer): Record<string, unknown> {
+/** `effect` is that of the error for any other answer. */
+export function json(
+  { response, body }: Answer,
+  effect: KevaError["effect"] = "unknown",
+): Record<string, unknown> {
   try {
     const value: unknown = JSON.parse(new TextDecoder().decode(body));
     if (typeof value === "object" && value !== null) return value as Record<string, unknown>;
@@ -11,5 +15,5 @@ export function json({ response, body }: Answer): Record<string, unknown> {
     // Invalid JSON gets the same error as a value that is no object.
   }
   const message = `${response.url} answered ${response.status} without a JSON object`;
-  throw notKevaError(message, { effect: "unknown", status: response.status });
+  throw notKevaError(message, { effect, status: response.status });
 }

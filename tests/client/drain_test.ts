@@ -99,7 +99,7 @@ Deno.test("KevaClient.drain() asks the node itself while any member is too old t
 Deno.test("KevaClient.drain() says so if the endpoint is not Keva", async () => {
   const fetch: Fetch = () => Promise.resolve(new Response("<html>"));
   const keva = new KevaClient({ endpoints: ["web:80"], fetch, discover: false });
-  await assert.rejects(keva.drain("n1"), { message: /without a JSON object/ });
+  await assert.rejects(keva.drain("n1"), { message: /without a JSON object/, effect: "none" });
 });
 
 Deno.test("KevaClient.drain() says what to do if neither way leads to the node", async () => {
