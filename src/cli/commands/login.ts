@@ -13,7 +13,7 @@ import { CommandError, usageError } from "../error.ts";
 import { findProfileOverride } from "../connect/configured_nodes.ts";
 import { clientTlsFromFlagsOrEnv, createClientTls, type TlsFlags } from "../connect/credentials.ts";
 import { type LoginInvitation, parseLoginInvitation } from "../connect/login_invitation.ts";
-import { isUntrustedCaError, updateProfile } from "../connect/profile_update.ts";
+import { isUntrustedCaError, reachesMembers, updateProfile } from "../connect/profile_update.ts";
 import { checkProfileName, type Profile, Profiles } from "../connect/profiles.ts";
 import { readInvitation } from "../io/input.ts";
 import { printNotice, warn } from "../io/messages.ts";
@@ -143,11 +143,11 @@ async function logIn(
       ...{ authority, isExternal, invitation: secretHash },
     };
     await profiles.write(profile);
-  } else if (attempt.hasGivenEndpoints) {
-    const [{ endpoints }, { token }] = [invitation, profile];
+  }
+  if (attempt.hasGivenEndpoints) {
+    profile = { ...profile, endpoints: invitation.endpoints, members: [] };
     // A mistyped address fails here, before it can make a working profile useless.
-    await new KevaClient({ ...attempt.connection, endpoints, token, discover: false }).endpoints();
-    profile = { ...profile, endpoints };
+    profile = { ...profile, hasFixedEndpoints: !await reachesMembers(profile, attempt.connection) };
     await profiles.write(profile);
   }
   await profiles.use(profile.name);
@@ -210,12 +210,20 @@ function profileName(
   }
 }
 
-function report(context: Context, { name, cluster, user, authority }: Profile): void {
+function report(context: Context, profile: Profile): void {
+  const { name, cluster, user, authority } = profile;
   context.stdout.write(
     `${printableText(`Logged in to ${cluster} as ${user}. The current profile is ${name}.`)}\n`,
   );
   if (authority === "") {
     warn(context, "the cluster has no TLS, so the token is sent in clear");
+  }
+  if (profile.hasFixedEndpoints) {
+    printNotice(
+      context,
+      "the profile uses only the given endpoints, because no node answered at its own address; " +
+        "if that changes, run this command again",
+    );
   }
   const source = findProfileOverride(context, name);
   if (source === undefined) return;

@@ -30,6 +30,7 @@ export type ProfileUpdateOptions = {
 
 /** How long a command that has finished waits for the profile update. */
 const GRACE_MS = 500;
+const PROBE_MS = 3_000;
 
 export function updateProfileInBackground(
   context: Context,
@@ -89,6 +90,20 @@ export async function updateProfile(
   return updated;
 }
 
+/** Whether any member answers at its own address. Throws if the profile's endpoints do not answer. */
+export async function reachesMembers(
+  profile: Profile,
+  options: ProfileUpdateOptions,
+): Promise<boolean> {
+  const { endpoints } = await clientOf(profile, options.fetch).endpoints(options);
+  const ending = new AbortController();
+  const probes = memberUrls(endpoints, profile.endpoints[0] ?? "").map((url) =>
+    clientOf({ ...profile, endpoints: [url] }, options.fetch)
+      .endpoints({ timeoutMs: Math.min(options.timeoutMs, PROBE_MS), signal: ending.signal })
+  );
+  return await Promise.any(probes).then(() => true, () => false).finally(() => ending.abort());
+}
+
 /** Turns addresses into URLs. Drops wildcards, and loopback unless `reached` is loopback too. */
 export function memberUrls(addresses: readonly string[], reached: string): string[] {
   const scheme = reached.startsWith("https:") ? "https" : "http";
@@ -121,6 +136,7 @@ async function newEndpoints(
   profile: Profile,
   options: ProfileUpdateOptions,
 ): Promise<Partial<Profile>> {
+  if (profile.hasFixedEndpoints) return {};
   let [reached = ""] = profile.endpoints;
   const noting: Fetch = async (input, init) => {
     const response = await options.fetch(input, init);

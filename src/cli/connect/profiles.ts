@@ -29,6 +29,8 @@ export type Profile = {
   readonly endpoints: readonly string[];
   /** The `endpoints` that are members. Updates keep all other endpoints, such as load balancers. */
   readonly members: readonly string[];
+  /** Set if this machine reaches no member directly. Updates then leave `endpoints` as they are. */
+  readonly hasFixedEndpoints?: boolean;
   /** The certificates of the trusted authority, as PEM. Empty without TLS. */
   readonly authority: string;
   /** True if `authority` is not the cluster's own CA, and so may also sign for other servers. */

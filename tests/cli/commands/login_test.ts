@@ -373,7 +373,11 @@ laptopTest("keva login works on a machine that reaches only a load balancer", as
     await laptop.ok([...login, "-e", host]);
     assert.match(await laptop.fails([...login, "-e", "typo"]), /no node answers at typo/);
     await laptop.ok(["put", "a", "1"]);
+    assert.doesNotMatch(await laptop.ok(["profile", "list"]), /\/\/a1:/);
   }
+  cluster.hosts = ["balancer", "a1"];
+  await laptop.ok([...login, "-e", "balancer"]);
+  assert.match(await laptop.ok(["profile", "list"]), /\/\/a1:/);
 });
 
 laptopTest("keva login names --endpoints also if a firewall drops its packets", async (test) => {
