@@ -222,7 +222,7 @@ function report(context: Context, profile: Profile): void {
     printNotice(
       context,
       "the profile uses only the given endpoints, because no node answered at its own address; " +
-        "if that changes, run this command again",
+        "if that changes, log in again with --endpoints",
     );
   }
   const source = findProfileOverride(context, name);

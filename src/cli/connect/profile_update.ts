@@ -99,9 +99,11 @@ export async function reachesMembers(
   const ending = new AbortController();
   const probes = memberUrls(endpoints, profile.endpoints[0] ?? "").map((url) =>
     clientOf({ ...profile, endpoints: [url] }, options.fetch)
-      .endpoints({ timeoutMs: Math.min(options.timeoutMs, PROBE_MS), signal: ending.signal })
+      .endpoints({ timeoutMs: Math.min(options.timeoutMs, PROBE_MS), signal: ending.signal }).then(
+        () => ending.abort(),
+      )
   );
-  return await Promise.any(probes).then(() => true, () => false).finally(() => ending.abort());
+  return (await Promise.allSettled(probes)).some(({ status }) => status === "fulfilled");
 }
 
 /** Turns addresses into URLs. Drops wildcards, and loopback unless `reached` is loopback too. */
