@@ -3,6 +3,9 @@
  * renewal. The leader assumes an interruption if its term is new, its process was paused, it hears
  * no majority, it refuses writes, or writes are slow.
  *
+ * Clients retry sooner after a short interruption, so the grace period grows with its length. A busy
+ * machine, which stalls often but briefly, therefore delays a failover only a little.
+ *
  * A lease ends when the cluster has worked again for the grace period. Further interruptions do not
  * start that time again, or a dead holder's lease could live for ever. For the same reason the time
  * used is stored in the setting `grace` (format level 4), from which the next leader continues:
@@ -24,6 +27,7 @@ import type { ClusterRoom } from "./disk/cluster_room.ts";
 export type LeaseGraceContext = NodeContext & {
   readonly time: ClusterTime;
   readonly room: ClusterRoom;
+  readonly tickMs: number;
 };
 
 /**
@@ -32,12 +36,19 @@ export type LeaseGraceContext = NodeContext & {
  */
 type Served = { dueMs: number; servedMs: number; storedMs: number };
 
+/** The cluster has worked for `servedMs` since the interruption. */
+type Interruption = { reason: string; lengthMs: number; servedMs: number };
+
 const GRACE = new SettingRecord<Omit<Served, "storedMs">>({
   name: "grace",
   read: (reader) => ({ dueMs: reader.u64(), servedMs: reader.u64() }),
   write: (writer, { dueMs, servedMs }) => writer.u64(dueMs).u64(servedMs),
   ignoresMalformed: true,
 });
+/** The grace period is at most so many times as long as the interruption. */
+const GRACE_FACTOR = 4;
+/** A longer delay can cost a short lease its renewal, even if the election timeout is long. */
+const DELAY_MS_MAX = 500;
 const STORE_INTERVAL_MS = 1_000;
 /** Leases that expire within this time begin their grace period together. */
 const GROUP_MS = 250;
@@ -48,7 +59,10 @@ export class LeaseGrace {
   readonly #context: LeaseGraceContext;
   #term = 0;
   #tickedMs = 0;
-  #interruption = { atMs: 0, reason: "" };
+  /** Each is later and shorter than the one before it. */
+  #interruptions: Interruption[] = [];
+  /** When the present interruption began, or Infinity if there is none. */
+  #interruptedSinceMs = Infinity;
   #loggedMs = -Infinity;
   /** The last applied index and when it was seen, to notice that applying has stalled. */
   #applied = { index: 0, atMs: 0 };
@@ -67,10 +81,7 @@ export class LeaseGrace {
    * tick, and before it ends leases.
    */
   review(): void {
-    const { time, raft, state, node, room, outage, log } = this.#context;
-    // If the process pauses or a commit takes longer than this, the cluster counts as interrupted.
-    const interruptionMs = node.timing.electionTimeoutMs / 2;
-    const isRefusing = (room.refusal ?? outage.failure ?? outage.lackOfVoters) !== null;
+    const { time, raft, state, log } = this.#context;
     const nowMs = time.steadyNowMs();
     const { applied } = state();
     const { last, term } = raft.status;
@@ -79,16 +90,8 @@ export class LeaseGrace {
     if (applied > this.#applied.index || applied === last.index) {
       this.#applied = { index: applied, atMs: nowMs };
     }
-    const isLongAgo = (atMs: number) => nowMs - atMs > interruptionMs;
-    const standstill = (isNew && "the leader is new") ||
-      (isLongAgo(this.#tickedMs) && "the leader was paused") ||
-      (!raft.hearsMajority && "no majority answered") ||
-      (isLongAgo(this.#applied.atMs) && "writes stalled") ||
-      (isRefusing && "writes were refused");
-    const reason = standstill || (isLongAgo(this.#timed.atMs) && "writes were slow");
-    if (reason) this.#interruption = { atMs: nowMs, reason };
+    this.#countTime(nowMs, isNew);
     if (applied >= this.#timed.index || isNew) this.#timed = { index: last.index, atMs: nowMs };
-    if (!standstill) this.#served.forEach((group) => group.servedMs += nowMs - this.#tickedMs);
     this.#tickedMs = nowMs;
     const silentNodes = raft.unheard.length;
     if (silentNodes > this.#silence.nodes) this.#silence.sinceMs = nowMs;
@@ -99,14 +102,15 @@ export class LeaseGrace {
       return;
     }
     this.#regroup(first);
-    if (nowMs < this.#loggedMs + LOG_INTERVAL_MS || !this.#isInGrace(first)) return;
+    const cause = this.#causeOfGrace(first);
+    if (cause === undefined || nowMs < this.#loggedMs + LOG_INTERVAL_MS) return;
     this.#loggedMs = nowMs;
-    log.info("expired leases get a grace period", { reason: this.#interruption.reason });
+    log.info("expired leases get a grace period", { reason: cause.reason });
   }
 
   /** Whether the expired `lease` must not end yet. */
   spares(lease: Lease): boolean {
-    return this.#isInGrace(lease) || this.#mayBeReconnecting(lease);
+    return this.#causeOfGrace(lease) !== undefined || this.#mayBeReconnecting(lease);
   }
 
   /** The command that stores how much of the grace period is used up, or null if none is due. */
@@ -125,10 +129,40 @@ export class LeaseGrace {
       this.#tickedMs < dueMs + Math.min(limits.leaseReconnectMs, ttlMs / 2);
   }
 
-  #isInGrace(lease: Lease): boolean {
-    const servedMs = this.#served.find((group) => this.#covers(group, lease))?.servedMs ?? 0;
-    const graceMs = Math.min(limits.leaseGraceMs, lease.ttlMs / 2);
-    return Math.max(servedMs, this.#tickedMs - this.#interruption.atMs) < graceMs;
+  /** The interruption for which `lease` is in its grace period, if any. */
+  #causeOfGrace(lease: Lease): Interruption | undefined {
+    const ownMs = this.#served.find((group) => this.#covers(group, lease))?.servedMs ?? 0;
+    const graceMsMax = Math.min(limits.leaseGraceMs, lease.ttlMs / 2);
+    return this.#interruptions.find(({ lengthMs, servedMs }) =>
+      Math.max(ownMs, servedMs) < Math.min(graceMsMax, GRACE_FACTOR * lengthMs)
+    );
+  }
+
+  /** Counts the time since the last review as an interruption, as used grace period, or as both. */
+  #countTime(nowMs: number, isNew: boolean): void {
+    const { raft, node, room, outage, tickMs } = this.#context;
+    const silenceMs = node.timing.electionTimeoutMs / 2;
+    const delayMsMax = Math.min(silenceMs, Math.max(DELAY_MS_MAX, 2 * tickMs));
+    const isRefusing = (room.refusal ?? outage.failure ?? outage.lackOfVoters) !== null;
+    const delay = (reason: string, sinceMs: number) =>
+      nowMs - sinceMs > delayMsMax && { reason, sinceMs };
+    const standstill = (isNew && { reason: "the leader is new", sinceMs: -Infinity }) ||
+      (isRefusing && { reason: "writes were refused", sinceMs: -Infinity }) ||
+      delay("the leader was paused", this.#tickedMs) ||
+      (!raft.hearsMajority && { reason: "no majority answered", sinceMs: nowMs - silenceMs }) ||
+      delay("writes stalled", this.#applied.atMs);
+    if (!standstill) {
+      for (const one of [...this.#served, ...this.#interruptions]) {
+        one.servedMs += nowMs - this.#tickedMs;
+      }
+    }
+    const found = standstill || delay("writes were slow", this.#timed.atMs);
+    this.#interruptedSinceMs = found ? Math.min(this.#interruptedSinceMs, found.sinceMs) : Infinity;
+    if (!found) return;
+    const lengthMs = nowMs - this.#interruptedSinceMs;
+    this.#interruptions = this.#interruptions
+      .filter((earlier) => earlier.lengthMs > lengthMs && earlier.servedMs < limits.leaseGraceMs)
+      .concat({ reason: found.reason, lengthMs, servedMs: 0 });
   }
 
   /**

@@ -198,14 +198,45 @@ Deno.test("leases: the grace period of one does not wait for that of an earlier 
   await cluster.clock.advance(1_000);
   await act(cluster, { kind: "grant", id: 2n, ttlMs: 15_000 });
   const dueAt = cluster.clock.now() + 15_000;
-  for (const waitMs of [13_000, 6_000]) {
+  for (const waitMs of [11_600, 6_000]) {
     await cluster.clock.advance(waitMs);
     const resume = freeze(cluster, cluster.ids);
-    await cluster.clock.advance(600);
+    await cluster.clock.advance(2_000);
     resume();
   }
   const lateMs = await endOf(cluster, 2n) - dueAt;
-  assert.ok(lateMs >= 7_500 + 600 && lateMs < 9_000, `${lateMs} ms`);
+  assert.ok(lateMs >= 7_500 + 2_000 && lateMs < 10_400, `${lateMs} ms`);
   const lines = cluster.logged.get("n1")?.filter((line) => line.startsWith("expired leases"));
-  assert.deepEqual(lines, ['expired leases get a grace period {"reason":"the leader was paused"}']);
+  const line = 'expired leases get a grace period {"reason":"the leader was paused"}';
+  assert.deepEqual(lines, [line, line]);
+});
+
+for (const role of ["leader", "follower"]) {
+  Deno.test(`leases: short stalls of the ${role} delay a failover only a little`, async () => {
+    const cluster = await SimCluster.started({ nodes: 3 });
+    const leader = await cluster.leader();
+    const [dead, follower] = cluster.ids.filter((id) => id !== leader) as [string, string];
+    const dueAt = cluster.clock.now() + 15_000;
+    await act(cluster, { kind: "grant", id: 1n, ttlMs: 15_000 });
+    cluster.kill(dead);
+    await cluster.clock.advance(14_000);
+    while (cluster.node(leader).state.leases.size > 0) {
+      const resume = freeze(cluster, [role === "leader" ? leader : follower]);
+      await cluster.clock.advance(600);
+      resume();
+      await cluster.clock.advance(1_000);
+      assert.ok(cluster.clock.now() - dueAt < 6_000);
+    }
+  });
+}
+
+Deno.test("leases: a pause spares a short one also if the election timeout is long", async () => {
+  const cluster = await SimCluster.started({ nodes: 1, electionTimeoutMs: 10_000 });
+  await cluster.clock.advance(20_000);
+  await act(cluster, { kind: "grant", id: 1n, ttlMs: 3_000 });
+  const resume = freeze(cluster, cluster.ids);
+  await cluster.clock.advance(3_500);
+  resume();
+  await cluster.clock.advance(1_000);
+  assert.equal(cluster.node("n1").state.leases.size, 1);
 });
