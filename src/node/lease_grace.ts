@@ -3,8 +3,8 @@
  * renewal. The leader assumes an interruption if its term is new, its process was paused, it hears
  * no majority, it refuses writes, or writes are slow.
  *
- * Clients retry sooner after a short interruption, so the grace period grows with its length. A busy
- * machine, which stalls often but briefly, therefore delays a failover only a little.
+ * A short interruption delays renewals only a little, so it lets a lease outlive its expiry only a
+ * little. Otherwise a busy machine, which stalls often but briefly, would slow every failover.
  *
  * A lease ends when the cluster has worked again for the grace period. Further interruptions do not
  * start that time again, or a dead holder's lease could live for ever. For the same reason the time
@@ -134,7 +134,7 @@ export class LeaseGrace {
     const ownMs = this.#served.find((group) => this.#covers(group, lease))?.servedMs ?? 0;
     const graceMsMax = Math.min(limits.leaseGraceMs, lease.ttlMs / 2);
     return this.#interruptions.find(({ lengthMs, servedMs }) =>
-      Math.max(ownMs, servedMs) < Math.min(graceMsMax, GRACE_FACTOR * lengthMs)
+      servedMs < graceMsMax && ownMs < Math.min(graceMsMax, GRACE_FACTOR * lengthMs)
     );
   }
 

@@ -240,3 +240,14 @@ Deno.test("leases: a pause spares a short one also if the election timeout is lo
   await cluster.clock.advance(1_000);
   assert.equal(cluster.node("n1").state.leases.size, 1);
 });
+
+Deno.test("leases: a holder that skips a renewal because of a pause can make the next", async () => {
+  const cluster = await SimCluster.started({ nodes: 1 });
+  await act(cluster, { kind: "grant", id: 1n, ttlMs: 15_000 });
+  await cluster.clock.advance(10_500);
+  const resume = freeze(cluster, cluster.ids);
+  await cluster.clock.advance(700);
+  resume();
+  await cluster.clock.advance(5_000);
+  assert.equal(cluster.node("n1").state.leases.size, 1);
+});
