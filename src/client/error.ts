@@ -53,8 +53,11 @@ export class KevaError extends Error {
 }
 
 /** The advice for a write whose effect is unknown. */
-export const UNKNOWN_EFFECT_ADVICE =
-  "Read the key to see whether the write happened before you send it again.";
+export function unknownEffectAdvice(target: string): string {
+  return target.startsWith("/v1/storage/")
+    ? "Read the key to see whether the write happened before you send it again."
+    : "The change may have happened, so check that before you repeat it.";
+}
 
 /** What a status means if a proxy in front of the nodes sent it. */
 const PROXY_STATUSES: Readonly<Record<number, string>> = {

@@ -16,7 +16,7 @@ import {
 } from "./credentials.ts";
 import { Deadline, pause } from "./deadline.ts";
 import { type Endpoint, endpointText, urlOf } from "./endpoint.ts";
-import { errorFromResponse, KevaError, UNKNOWN_EFFECT_ADVICE } from "./error.ts";
+import { errorFromResponse, KevaError, unknownEffectAdvice } from "./error.ts";
 import {
   markConnectionOpen,
   markConnectionRefused,
@@ -366,7 +366,15 @@ export class Transport {
     } catch (cause) {
       const refusal = refusalOf(cause);
       if (refusal !== null) markConnectionRefused(call, endpoint);
-      return attemptError({ endpoint, isWrite, isKept, refusal, cause, deadline });
+      return attemptError({
+        endpoint,
+        target: request.target,
+        isWrite,
+        isKept,
+        refusal,
+        cause,
+        deadline,
+      });
     }
   }
 }
@@ -483,6 +491,7 @@ function begin(request: Request): Deadline {
 
 type Attempt = {
   readonly endpoint: Endpoint;
+  readonly target: string;
   readonly isWrite: boolean;
   /** Whether a keep-alive connection may be open, so that `fetch` may send the request twice. */
   readonly isKept: boolean;
@@ -508,7 +517,7 @@ function certificateRefused({ effect, cause }: KevaError): KevaError {
 }
 
 function attemptError(
-  { endpoint, isWrite, isKept, refusal, cause, deadline }: Attempt,
+  { endpoint, target, isWrite, isKept, refusal, cause, deadline }: Attempt,
 ): KevaError {
   const tls = deadline.signal.aborted ? null : tlsFailure(endpoint, cause);
   if (tls !== null) {
@@ -520,7 +529,7 @@ function attemptError(
   if (nothingSent) return unreachable([endpoint], cause);
   const where = endpointText(endpoint);
   const effect = isWrite ? "unknown" : "none";
-  const next = isWrite ? UNKNOWN_EFFECT_ADVICE : "Try again.";
+  const next = isWrite ? unknownEffectAdvice(target) : "Try again.";
   if (deadline.signal.aborted) {
     const { timedOut } = deadline;
     return new KevaError({

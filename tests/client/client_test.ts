@@ -460,3 +460,11 @@ Deno.test("KevaClient sends every attempt of an administrative change with its f
     ["host1 now", "host1 o.7", "host2 o.7"],
   );
 });
+
+Deno.test("KevaClient advises to read the key only after the write of a key", async () => {
+  const fetch = () => Promise.reject(new TypeError("fetch failed", { cause: { code: "EPIPE" } }));
+  const keva = new KevaClient({ endpoints: ["n1:3801"], fetch, discover: false, timeoutMs: 200 });
+  const put = keva.put("a", "1", { idempotencyKey: null });
+  await assert.rejects(put, { effect: "unknown", next: /^Read the key/ });
+  await assert.rejects(keva.reloadKeys(), { effect: "unknown", next: /^The change may have/ });
+});

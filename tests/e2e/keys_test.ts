@@ -119,6 +119,9 @@ clusterTest("keys: a revoked node is disconnected within a second, and can be au
   authorise(cluster, [...keys.values()]);
   await n3.ready(); // Nodes reload the file when it changes.
   assert.equal(textOf(await get(n3.client, key) as Uint8Array), "without n3");
+  assert.doesNotMatch(reloaded.stderr, /leaves out/);
+  const partly = await cluster.keva(["keys", "reload", "--endpoints", n1.endpoint]);
+  assert.match(partly.stderr, /this leaves out n2, n3/);
 });
 
 clusterTest("keys: all nodes replace their keys under load without a restart or a failed request", {

@@ -82,15 +82,23 @@ async function each(
   ask: (client: KevaClient) => Promise<KeysView>,
 ): Promise<Problems> {
   const problems: Problems = { failures: [], gaps: [] };
+  const views: KeysView[] = [];
   for (const { endpoint, client } of await connectToEachNode(context, options)) {
     try {
       const view = await ask(client);
       context.stdout.write(options.json ? terminalSafeJson(view) : describe(view, endpoint));
+      views.push(view);
       problems.gaps.push(...gapsOf(view));
     } catch (error) {
       if (!(error instanceof KevaError)) throw error;
       problems.failures.push(describeError(error, false).text);
     }
+  }
+  const missed = new Set(views.flatMap(({ links = [] }) => links.map(({ node }) => node)));
+  for (const { node } of views) missed.delete(node);
+  if (missed.size > 0 || (views.length === 0 && problems.failures.length > 1)) {
+    const names = printableText([...missed].join(", ")) || "all nodes";
+    printNotice(context, `this leaves out ${names}; each node must be asked at its own address`);
   }
   return problems;
 }
