@@ -65,6 +65,11 @@ export class MemoryReleaseScheduler {
     if (bytes >= FREED_BYTES_MIN) this.#ports.process.returnMemory?.();
   }
 
+  /** Gives memory back after a short delay. Calls in quick succession count as one. */
+  returnSoon(): void {
+    this.#dueAt = this.#ports.clock.now() + DELAY_MS;
+  }
+
   tick(state: Pick<KvState, "sizeBytes" | "applied">, snapshot: Index): void {
     const { clock, process } = this.#ports;
     if (clock.now() >= this.#lookAt) this.#collectIfTight(clock.now());
@@ -74,7 +79,7 @@ export class MemoryReleaseScheduler {
     if (hasShrunk) this.#peakBytes = state.sizeBytes;
     if (hasShrunk || snapshot >= this.#deletedAt) {
       this.#deletedAt = hasShrunk ? state.applied : Infinity;
-      this.#dueAt = clock.now() + DELAY_MS;
+      this.returnSoon();
     }
     if (clock.now() < this.#dueAt) return;
     this.#dueAt = Infinity;

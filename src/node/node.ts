@@ -149,14 +149,19 @@ export class Node implements Replica {
   }
 
   backup(): Result<Backup, Failure> {
-    const { raft, snapshots, members, repair: { lost } } = this.parts;
+    const { raft, snapshots, members, memory, repair: { lost } } = this.parts;
     if (this.#loop.isStopped()) return err(failures.stopping(raft.leader));
     if (lost !== undefined) return err(failures.valueLost(lost, raft.leader));
     const backup = snapshots.backup();
     if (backup !== null) {
       const origin = members.origin ?? backup.clusterId;
       const backupId = backupIdOf(this.state, origin);
-      return ok({ ...backup, origin, ...backupId !== origin && { backupId } });
+      const close = () => {
+        backup.close();
+        // Sending a backup takes tens of MiB, which the process would otherwise keep.
+        memory.returnSoon();
+      };
+      return ok({ ...backup, close, origin, ...backupId !== origin && { backupId } });
     }
     const reason = "this node could not store its latest entries: ask another node";
     return err(failures.diskFull(reason, raft.leader));

@@ -238,3 +238,12 @@ Deno.test("backups: a start with clocks that are ahead deletes none", async () =
   await cluster.clock.advance(SPREAD_MS);
   assert.equal(count(cluster), 3);
 });
+
+Deno.test("backups: a node that has sent some to clients returns memory, once", async () => {
+  const cluster = await SimCluster.started({ nodes: 1 });
+  let returns = 0;
+  cluster.host("n1").process.returnMemory = () => returns++;
+  for (let count = 0; count < 3; count++) valueOf(cluster.node("n1").backup()).close();
+  await cluster.clock.advance(10_000);
+  assert.equal(returns, 1);
+});
