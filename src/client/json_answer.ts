@@ -3,7 +3,7 @@
 import { type KevaError, notKevaError } from "./error.ts";
 import type { Answer } from "./transport.ts";
 
-/** `effect` is that of the error for any other answer. */
+/** Throws an error with `effect` if the answer is not a JSON object. */
 export function json(
   { response, body }: Answer,
   effect: KevaError["effect"] = "unknown",

@@ -3,8 +3,8 @@
  * renewal. The leader assumes an interruption if its term is new, its process was paused, it hears
  * no majority, it refuses writes, or writes are slow.
  *
- * A short interruption delays renewals only a little, so it lets a lease outlive its expiry only a
- * little. Otherwise a busy machine, which stalls often but briefly, would slow every failover.
+ * A short interruption gives a short grace period. Otherwise a busy machine, which stalls often but
+ * briefly, would slow every failover.
  *
  * A lease ends when the cluster has worked again for the grace period. Further interruptions do not
  * start that time again, or a dead holder's lease could live for ever. For the same reason the time
@@ -47,7 +47,7 @@ const GRACE = new SettingRecord<Omit<Served, "storedMs">>({
 });
 /** The grace period is at most so many times as long as the interruption. */
 const GRACE_FACTOR = 4;
-/** A longer delay can cost a short lease its renewal, even if the election timeout is long. */
+/** A longer delay counts as an interruption, because it can cost a short lease its renewal. */
 const DELAY_MS_MAX = 500;
 const STORE_INTERVAL_MS = 1_000;
 /** Leases that expire within this time begin their grace period together. */
@@ -59,7 +59,7 @@ export class LeaseGrace {
   readonly #context: LeaseGraceContext;
   #term = 0;
   #tickedMs = 0;
-  /** Each is later and shorter than the one before it. */
+  /** Recent interruptions, the oldest first. A new one replaces all shorter ones. */
   #interruptions: Interruption[] = [];
   /** When the present interruption began, or Infinity if there is none. */
   #interruptedSinceMs = Infinity;

@@ -1,7 +1,7 @@
 /**
  * Decides when the process gives memory back to the system: after the items have shrunk by a
- * quarter or were replaced by a snapshot, and when the process is near its memory limit. Near that
- * limit it also lowers the limits of unsent answers (`bufferShare`).
+ * quarter or were replaced by a snapshot, after a backup was sent, and when the process is near its
+ * memory limit. Near that limit it also lowers the limits of unsent answers (`bufferShare`).
  */
 
 import type { Clock, Process } from "../base/mod.ts";

@@ -94,6 +94,7 @@ async function each(
       problems.failures.push(describeError(error, false).text);
     }
   }
+  // A load balancer leads to only one node, whose links name the others.
   const missed = new Set(views.flatMap(({ links = [] }) => links.map(({ node }) => node)));
   for (const { node } of views) missed.delete(node);
   if (missed.size > 0 || (views.length === 0 && problems.failures.length > 1)) {
