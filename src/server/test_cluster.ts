@@ -96,7 +96,9 @@ export class TestCluster {
     }
     const config = configFromText(this.#config, { identity: name, workingDirectory: "/data" });
     const network = this.#network.at(name);
-    const ports = { ...this.#ports, disk, network };
+    // Returning memory takes a timer and a worker, which a test runner would report as leaked.
+    const process = { ...this.#ports.process, returnMemory: () => {} };
+    const ports = { ...this.#ports, disk, network, process };
     const log = this.#log.with({ node: name });
     const started = await KevaNode.start({ config, ports, log, http: false });
     if (!started.ok) throw new Error(started.error.reason);
