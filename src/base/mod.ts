@@ -45,3 +45,4 @@ export * from "./text_file.ts";
 export * from "./turns.ts";
 export * from "./variables.ts";
 export * from "./deno_values.ts";
+export * from "./states.ts";
