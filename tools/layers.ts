@@ -103,6 +103,7 @@ export const SUBFOLDERS: Readonly<Record<string, string[][]>> = {
     ["server"],
     ["proxy"],
   ],
+  backup: [["format"], ["stores", "keep", "restore"]],
   cli: [
     ["io"],
     ["config", "formats", "history"],
@@ -115,6 +116,7 @@ export const SUBFOLDERS: Readonly<Record<string, string[][]>> = {
   kv: [["items"], ["commands", "history"], ["snapshot"]],
   platform: [["workarounds"], ["process", "net"], ["disk", "tls"]],
   service: [["sharing"], ["kv", "auth"], ["watch", "admin", "history"], ["locks"]],
+  storage: [["format"], ["files"], ["wal", "snapshots"], ["repair"], ["directory"]],
   ui: [["common"], ["overview", "keys", "leases"]],
 };
 

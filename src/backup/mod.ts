@@ -16,9 +16,9 @@ export {
   listClusters,
   traceText,
   unbrokenSince,
-} from "./chain.ts";
-export { CHANGES_FORMAT_LEVEL } from "./change_file.ts";
-export { ChangeKeeper } from "./change_keeper.ts";
+} from "./format/chain.ts";
+export { CHANGES_FORMAT_LEVEL } from "./format/change_file.ts";
+export { ChangeKeeper } from "./keep/change_keeper.ts";
 export {
   type Age,
   checkEncryptedFile,
@@ -26,11 +26,15 @@ export {
   keysIdOf,
   recipientsProblem,
   storedName,
-} from "./encryption.ts";
-export { type ReplayedState, replayTo, type RestoreTarget } from "./replay.ts";
-export { Scratch } from "./scratch.ts";
-export { type Verification, verifyCluster } from "./verify.ts";
-export { BackupToSnapshotConverter, readBackupTrailer, type RestorableBackup } from "./copy.ts";
+} from "./format/encryption.ts";
+export { type ReplayedState, replayTo, type RestoreTarget } from "./restore/replay.ts";
+export { Scratch } from "./restore/scratch.ts";
+export { type Verification, verifyCluster } from "./restore/verify.ts";
+export {
+  BackupToSnapshotConverter,
+  readBackupTrailer,
+  type RestorableBackup,
+} from "./restore/copy.ts";
 export {
   type BackupCheck,
   type BackupFault,
@@ -41,14 +45,18 @@ export {
   listFiles,
   pathInStore,
   readBackup,
-} from "./file.ts";
-export { encodeImportAsBackup, type ImportedDatabase, type ImportedDataBatch } from "./foreign.ts";
+} from "./format/file.ts";
+export {
+  encodeImportAsBackup,
+  type ImportedDatabase,
+  type ImportedDataBatch,
+} from "./keep/foreign.ts";
 export {
   type OwnFiles,
   ScheduledBackupManager,
   type ScheduledBackupSettings,
   type StoredBackup,
-} from "./keeper.ts";
+} from "./keep/keeper.ts";
 export {
   BACKUP_SUFFIX,
   backupName,
@@ -57,15 +65,15 @@ export {
   fileNameOf,
   NO_TERM_MARK,
   parseChangeFileName,
-} from "./name.ts";
-export { openStore, splitLocation } from "./open.ts";
-export type { S3Environment } from "./s3_access.ts";
-export { saveBackup } from "./save.ts";
-export { Spool } from "./spool.ts";
+} from "./format/name.ts";
+export { openStore, splitLocation } from "./stores/open.ts";
+export type { S3Environment } from "./stores/s3_access.ts";
+export { saveBackup } from "./keep/save.ts";
+export { Spool } from "./restore/spool.ts";
 export {
   BACKUP_CLEANUP_TIMEOUT_MS,
   type BackupStore,
   type StoredFile,
   StoreError,
 } from "./store.ts";
-export { type Gunzip, unpackBackup, type Unpacking } from "./unpack.ts";
+export { type Gunzip, unpackBackup, type Unpacking } from "./format/unpack.ts";

@@ -1,7 +1,7 @@
 /**
  * The replicated part of erasing the history. It is a setting without a body, whose revision is the
  * one up to which the history is erased. So a node that was down, or that replays its log, learns of
- * it too. Each node cleans its own files (`node/values/eraser.ts`).
+ * it too. Each node cleans its own files (`node/maintenance/eraser.ts`).
  */
 
 import { ByteWriter } from "../base/mod.ts";

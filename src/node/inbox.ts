@@ -3,11 +3,11 @@
 import type { PeerMessage, ReceivedCall } from "../peers/mod.ts";
 import type { LogWrite, Message, NodeId } from "../raft/mod.ts";
 import { describeStorageError, type StorageError } from "../storage/mod.ts";
-import { encodeStatus } from "./cluster_view.ts";
-import { UNREQUESTED_STATUS_ID } from "./disk/full_disk.ts";
+import { encodeStatus } from "./core/cluster_view.ts";
+import { UNREQUESTED_STATUS_ID } from "./space/full_disk.ts";
 import type { Loop } from "./loop.ts";
 import { KEY_REPORT_MESSAGE_ID } from "./members/founder_keys.ts";
-import { RELAY_MESSAGE_ID } from "./relay.ts";
+import { RELAY_MESSAGE_ID } from "./core/relay.ts";
 
 export class Inbox {
   readonly #loop: Loop;

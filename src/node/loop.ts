@@ -30,13 +30,13 @@ import {
 import { isDuplicateProcessRefusal } from "../peers/mod.ts";
 import type { LogDamage, Message } from "../raft/mod.ts";
 import { writeMarkerFile } from "../storage/mod.ts";
-import type { LoopControl } from "./context.ts";
-import { logForkAdviceText, recoverCommandLineText } from "./forks.ts";
-import type { NodeHaltOptions, NodeOptions } from "./options.ts";
+import type { LoopControl } from "./core/context.ts";
+import { logForkAdviceText, recoverCommandLineText } from "./integrity/forks.ts";
+import type { NodeHaltOptions, NodeOptions } from "./core/options.ts";
 import { type OpenedNodeResources, Parts } from "./parts.ts";
-import { finishRequests, needsBalancerNotice } from "./shutdown.ts";
-import type { Failure } from "./types.ts";
-import { failures } from "./writes/submission.ts";
+import { finishRequests, needsBalancerNotice } from "./serving/shutdown.ts";
+import type { Failure } from "./core/types.ts";
+import { failures } from "./core/failures.ts";
 
 const BACKLOG_SLICE_MS = 20;
 

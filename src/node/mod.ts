@@ -10,10 +10,10 @@
  */
 
 export { findOwnAddress, joinCluster, type JoinError } from "./startup/join.ts";
-export type { MemorySettings, NodeMember, Ports } from "./options.ts";
+export type { MemorySettings, NodeMember, Ports } from "./core/options.ts";
 export { openRecovery, type RecoveredState, type Recovery } from "./startup/recover.ts";
 export { type RestoredNode, restoreNode, type RestoreOptions } from "./startup/restore.ts";
 export { type StartError, startNode } from "./startup/start.ts";
 export type { Node } from "./node.ts";
-export type * from "./types.ts";
+export type * from "./core/types.ts";
 export { backupPadding } from "../storage/mod.ts";

@@ -12,7 +12,7 @@ import type { MemberList, NodeStatus } from "../wire/mod.ts";
 import { Inbox } from "./inbox.ts";
 import { Loop } from "./loop.ts";
 import { backupIdOf } from "./backups/backup_id.ts";
-import type { NodeOptions } from "./options.ts";
+import type { NodeOptions } from "./core/options.ts";
 import type { OpenedNodeResources, Parts } from "./parts.ts";
 import type {
   Backup,
@@ -23,8 +23,8 @@ import type {
   NodeMetrics,
   RelayFailure,
   Replica,
-} from "./types.ts";
-import { failures } from "./writes/submission.ts";
+} from "./core/types.ts";
+import { failures } from "./core/failures.ts";
 
 /** How long a node that has started expects to find a leader. After that it counts as cut off. */
 const FINDING_LEADER_MS = 30_000;

@@ -33,10 +33,10 @@ export {
   SNAPSHOT_LEVEL_BYTES,
   snapshotLevelOf,
   withoutPadding,
-} from "./backup.ts";
-export { BulkWriter, suppressUnhandledRejection } from "./bulk_writer.ts";
-export { openDataDirectory } from "./directory.ts";
-export { DirectoryErasure } from "./erasure.ts";
+} from "./snapshots/backup.ts";
+export { BulkWriter, suppressUnhandledRejection } from "./files/bulk_writer.ts";
+export { openDataDirectory } from "./directory/directory.ts";
+export { DirectoryErasure } from "./directory/erasure.ts";
 export {
   damagedValueError,
   describeStorageError,
@@ -45,14 +45,14 @@ export {
   type StorageError,
   storageError,
   type StorageErrorCode,
-} from "./errors.ts";
-export { deriveClusterId, readOwnerNodeName } from "./identity.ts";
+} from "./format/errors.ts";
+export { deriveClusterId, readOwnerNodeName } from "./files/identity.ts";
 export {
   inspectDirectory,
   type InspectOptions,
   inspectSegment,
   inspectSnapshot,
-} from "./inspect.ts";
+} from "./repair/inspect.ts";
 export {
   discardData,
   hasJoinedWith,
@@ -60,10 +60,10 @@ export {
   mayHaveIdentity,
   mayHaveJoined,
   openJoiningDirectory,
-} from "./joining.ts";
-export { syncAncestors } from "./initialise.ts";
-export { writeDurably } from "./segment.ts";
-export { readSideFile, SideFile } from "./side_files.ts";
+} from "./directory/joining.ts";
+export { syncAncestors } from "./directory/initialise.ts";
+export { writeDurably } from "./format/segment.ts";
+export { readSideFile, SideFile } from "./files/side_files.ts";
 export {
   checkDirectoryHasNoData,
   checkRestorable,
@@ -72,20 +72,21 @@ export {
   restoreDataDirectory,
   type RestoredRole,
   whileRestoring,
-} from "./restore.ts";
-export { readMarkerFile, removeMarkerFile, writeMarkerFile } from "./marker_files.ts";
+} from "./directory/restore.ts";
+export { readMarkerFile, removeMarkerFile, writeMarkerFile } from "./files/marker_files.ts";
 export {
   readTrailerDigest,
   snapshotFileBytes,
   snapshotFrames,
   SnapshotStream,
   TRAILER_BYTES,
-} from "./snapshot_file.ts";
+} from "./format/snapshot_file.ts";
 export {
   isDataDamage,
   openStoppedDirectory,
   readStoppedDirectory,
   type StoppedDirectory,
-} from "./stopped.ts";
+} from "./repair/stopped.ts";
 export * from "./types.ts";
-export { SPARE_STEP_BYTES, SpareFile } from "./spare.ts";
+export { SPARE_STEP_BYTES, SpareFile } from "./files/spare.ts";
+export type { Identity } from "./files/identity.ts";

@@ -14,30 +14,15 @@ import type {
   Term,
 } from "../raft/mod.ts";
 import type { FileExtent, ValueSettings, ValueStore } from "../values/mod.ts";
-import type { StorageError } from "./errors.ts";
-import type { RepairableFile } from "./repairable_file.ts";
-import type { SnapshotHead } from "./snapshot_file.ts";
+import type { Identity } from "./files/identity.ts";
+import type { RepairableFile } from "./files/repairable_file.ts";
+import type { StorageError } from "./format/errors.ts";
+import type { SnapshotHead } from "./format/snapshot_file.ts";
 
 export type StorageSettings = {
   /** A new WAL segment is started when the current one has reached this size. */
   readonly segmentBytes: number;
   readonly values?: ValueSettings;
-};
-
-/** The identity of a data directory. `directory` is a random id that never changes. */
-export type Identity = {
-  readonly formatVersion: number;
-  /** The id of the cluster, derived from its name and from `epoch`. */
-  readonly cluster: Uint8Array;
-  /**
-   * 16 bytes that distinguish clusters of the same name, such as a cluster and its restored copy.
-   * All zeros in a cluster that began without data.
-   */
-  readonly epoch: Uint8Array;
-  readonly node: NodeId;
-  readonly directory: Uint8Array;
-  /** The number of starts with this directory. An old copy of the directory has a lower count. */
-  readonly boot: number;
 };
 
 export type OpenOptions = {

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
 import { type BackupStore, openStore } from "../../src/backup/mod.ts";
-import type { S3Settings } from "../../src/backup/s3_access.ts";
+import type { S3Settings } from "../../src/backup/stores/s3_access.ts";
 import { type Disk, parseBackupLocation } from "../../src/base/mod.ts";
 import { MemoryDisk } from "../../src/memory/mod.ts";
 import { nativeHash, systemClock } from "../../src/platform/mod.ts";

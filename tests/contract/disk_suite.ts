@@ -10,7 +10,7 @@ import {
 } from "../../src/base/mod.ts";
 import { Stopwatch } from "../support/processor.ts";
 import { systemClock } from "../../src/platform/mod.ts";
-import { appendOnlyFile, BulkWriter } from "../../src/storage/bulk_writer.ts";
+import { appendOnlyFile, BulkWriter } from "../../src/storage/files/bulk_writer.ts";
 
 /** A disk and an empty folder on it. */
 export type DiskUnderTest = { disk: Disk; root: string; dispose: () => void };

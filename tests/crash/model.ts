@@ -4,7 +4,7 @@
  */
 
 import type { Entry, HardState, LogWrite, Position, RecoveredLog } from "../../src/raft/mod.ts";
-import { logWriteToRecords } from "../../src/storage/records.ts";
+import { logWriteToRecords } from "../../src/storage/format/records.ts";
 
 type State = { hard: HardState; snapshotRef: Position; entries: readonly Entry[] };
 

@@ -19,10 +19,10 @@ import {
   type RecoveredLog,
   type VoteReply,
 } from "../../src/raft/mod.ts";
-import { identityPath, readIdentity } from "../../src/storage/identity.ts";
+import { identityPath, readIdentity } from "../../src/storage/files/identity.ts";
 import { readSideFile } from "../../src/storage/mod.ts";
-import { recoverLog, recoverState } from "../../src/storage/recovery.ts";
-import { SnapshotFiles } from "../../src/storage/snapshots.ts";
+import { recoverLog, recoverState } from "../../src/storage/repair/recovery.ts";
+import { SnapshotFiles } from "../../src/storage/snapshots/snapshots.ts";
 import type { SimCluster } from "../support/sim_cluster.ts";
 
 /** Time between two checks of the acknowledgements of one node, or of the answers of all. */

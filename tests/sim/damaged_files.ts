@@ -11,8 +11,8 @@ import {
   openStoppedDirectory,
   readSideFile,
 } from "../../src/storage/mod.ts";
-import { checkSnapshot } from "../../src/storage/recovery.ts";
-import { snapshotPosition } from "../../src/storage/snapshot_file.ts";
+import { checkSnapshot } from "../../src/storage/repair/recovery.ts";
+import { snapshotPosition } from "../../src/storage/format/snapshot_file.ts";
 import { SeededRandom } from "../support/seeded_random.ts";
 import type { SimCluster } from "../support/sim_cluster.ts";
 import type { SimDisk } from "../support/sim_disk.ts";

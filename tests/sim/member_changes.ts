@@ -19,7 +19,7 @@ import {
   storedRegistry,
 } from "../../src/members/mod.ts";
 import type { Node } from "../../src/node/mod.ts";
-import { clusterId } from "../../src/node/options.ts";
+import { clusterId } from "../../src/node/core/options.ts";
 import { nativeHash } from "../../src/platform/mod.ts";
 import { isVoter, majority, type Membership } from "../../src/raft/mod.ts";
 import { nobody, type Service, type ServiceError } from "../../src/service/mod.ts";

@@ -3,8 +3,8 @@
 import assert from "node:assert/strict";
 import { type Disk, err, ok, type Result } from "../../src/base/mod.ts";
 import { formatLevelSetByCommand, type KvState, type Outcome } from "../../src/kv/mod.ts";
-import { loadSnapshot } from "../../src/node/applier.ts";
-import type { NodeOptions } from "../../src/node/options.ts";
+import { loadSnapshot } from "../../src/node/core/applier.ts";
+import type { NodeOptions } from "../../src/node/core/options.ts";
 import { Snapshotter } from "../../src/node/snapshots/snapshotter.ts";
 import { StateLoader } from "../../src/node/startup/state_loader.ts";
 import type { LogWrite, SnapshotRef } from "../../src/raft/mod.ts";

@@ -5,7 +5,7 @@ import {
   checkHeadRevisionMatchesData,
   type LoadOptions,
   readBackup,
-} from "../../src/backup/file.ts";
+} from "../../src/backup/format/file.ts";
 import { err, ok, type Result } from "../../src/base/mod.ts";
 import { type KvState, loadSnapshotData } from "../../src/kv/mod.ts";
 import type { BackupReader, BackupSource } from "../../src/storage/mod.ts";

@@ -17,7 +17,7 @@ import {
 import { openStore, type ScheduledBackupSettings } from "../../src/backup/mod.ts";
 import type { Outcome } from "../../src/kv/mod.ts";
 import { parseInvitation } from "../../src/members/mod.ts";
-import type { Seed } from "../../src/node/options.ts";
+import type { Seed } from "../../src/node/core/options.ts";
 import {
   type Failure,
   joinCluster,

@@ -8,7 +8,7 @@ import { CHANGES_FORMAT_LEVEL, NO_TERM_MARK, type OwnFiles } from "../../backup/
 import { err, hex, limits, ok, type Result, utf8 } from "../../base/mod.ts";
 import { type KvState, SettingRecord } from "../../kv/mod.ts";
 import type { Index } from "../../raft/mod.ts";
-import type { NodeContext } from "../context.ts";
+import type { NodeContext } from "../core/context.ts";
 
 const BACKUP_ID = new SettingRecord<{ readonly origin: string; readonly id: string }>({
   name: "backup-id",

@@ -17,7 +17,7 @@ import {
 import { err, ok, type Result } from "../../base/mod.ts";
 import type { Index } from "../../raft/mod.ts";
 import type { ContinuousBackupStatus, LastBackup } from "../../wire/mod.ts";
-import type { NodeContext } from "../context.ts";
+import type { NodeContext } from "../core/context.ts";
 import { leaveOtherHistory, termMarkAt } from "./backup_id.ts";
 import { committedEntries, hasLogAfter, LOG_GONE } from "./committed_log.ts";
 import type { MissingBackup, Unseen } from "./missing_backup.ts";

@@ -3,7 +3,7 @@
 import { StoreError } from "../../backup/mod.ts";
 import { sleep } from "../../base/mod.ts";
 import type { Entry, Index } from "../../raft/mod.ts";
-import type { NodeContext } from "../context.ts";
+import type { NodeContext } from "../core/context.ts";
 
 /** The beginning of the error about an entry that the log lacks. */
 export const LOG_GONE = "the log no longer has";

@@ -7,8 +7,8 @@ import { ChangeKeeper, CHANGES_FORMAT_LEVEL, StoreError } from "../../backup/mod
 import { untilDeadline } from "../../base/mod.ts";
 import type { Index } from "../../raft/mod.ts";
 import type { ContinuousBackupStatus, LastBackup } from "../../wire/mod.ts";
-import type { ClusterTime } from "../cluster_time.ts";
-import type { NodeContext } from "../context.ts";
+import type { ClusterTime } from "../time/cluster_time.ts";
+import type { NodeContext } from "../core/context.ts";
 import { ChangeWriter, type ChangeWriterOptions } from "./change_writer.ts";
 import type { Unseen } from "./missing_backup.ts";
 

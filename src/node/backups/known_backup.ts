@@ -7,7 +7,7 @@
 import { ENCRYPTED_SUFFIX, type ScheduledBackupManager } from "../../backup/mod.ts";
 import { fromUtf8, hex, limits, utf8 } from "../../base/mod.ts";
 import type { LastBackup } from "../../wire/mod.ts";
-import type { NodeContext } from "../context.ts";
+import type { NodeContext } from "../core/context.ts";
 import { backupIdOf } from "./backup_id.ts";
 
 const RECORD = { of: "setting", name: "backup" } as const;

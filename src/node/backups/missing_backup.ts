@@ -9,7 +9,7 @@
 
 import { memberIds, type NodeId } from "../../raft/mod.ts";
 import type { ContinuousBackupStatus, LastBackup, NodeStatus } from "../../wire/mod.ts";
-import type { NodeContext } from "../context.ts";
+import type { NodeContext } from "../core/context.ts";
 import type { KnownBackup } from "./known_backup.ts";
 
 /** `wasSeen` means that this leader has seen the backup before. */

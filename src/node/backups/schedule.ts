@@ -5,9 +5,9 @@
 
 import { memberIds, type NodeId } from "../../raft/mod.ts";
 import type { BackupStatus, NodeStatus } from "../../wire/mod.ts";
-import type { ClusterTime } from "../cluster_time.ts";
-import { checkReadiness } from "../cluster_view.ts";
-import type { NodeContext } from "../context.ts";
+import type { ClusterTime } from "../time/cluster_time.ts";
+import { checkReadiness } from "../core/cluster_view.ts";
+import type { NodeContext } from "../core/context.ts";
 import type { ContinuousBackup } from "./continuous.ts";
 import type { KnownBackup } from "./known_backup.ts";
 import type { MissingBackup } from "./missing_backup.ts";

@@ -57,16 +57,16 @@ import {
 import type { ReceivedCall } from "../../peers/mod.ts";
 import { isVoter, type NodeId } from "../../raft/mod.ts";
 import type { Removal } from "../../wire/mod.ts";
-import { checkReadiness } from "../cluster_view.ts";
-import { ownLocation } from "../options.ts";
-import { failures } from "../writes/submission.ts";
+import { checkReadiness } from "../core/cluster_view.ts";
+import { ownLocation } from "../core/options.ts";
+import { failures } from "../core/failures.ts";
 import type {
   MemberChangeOptions,
   MemberError,
   MemberOperationResult,
   MemberOperations,
   NewInvitation,
-} from "../types.ts";
+} from "../core/types.ts";
 import {
   addMemberRegistryChange,
   checkInvitation,

@@ -26,7 +26,7 @@ import {
 } from "../../members/mod.ts";
 import type { CallTarget, ReceivedCall } from "../../peers/mod.ts";
 import { type Member, type NodeId, TERM_ID_FORMAT_LEVEL } from "../../raft/mod.ts";
-import { ownLocation } from "../options.ts";
+import { ownLocation } from "../core/options.ts";
 import type { ForkedRegistryDetector } from "./foreign_registry.ts";
 import type { DuplicateClusterDetector } from "./other_cluster.ts";
 import type { MemberParts } from "./parts.ts";

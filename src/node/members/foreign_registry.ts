@@ -12,7 +12,7 @@ import {
   votersOf,
 } from "../../members/mod.ts";
 import { majority } from "../../raft/mod.ts";
-import { logForkAdviceText } from "../forks.ts";
+import { logForkAdviceText } from "../integrity/forks.ts";
 import type { MemberParts } from "./parts.ts";
 
 export class ForkedRegistryDetector {

@@ -39,7 +39,7 @@ import {
 import type { KeysByNode, PeerAddresses } from "../../peers/mod.ts";
 import { findMemberById, type Member, type Membership, type NodeId } from "../../raft/mod.ts";
 import { type Identity, SideFile } from "../../storage/mod.ts";
-import type { NodeOptions } from "../options.ts";
+import type { NodeOptions } from "../core/options.ts";
 
 const STORE_RETRY_MS = 1_000;
 

@@ -21,7 +21,7 @@ import {
   memberIds,
   type NodeId,
 } from "../../raft/mod.ts";
-import { clusterId } from "../options.ts";
+import { clusterId } from "../core/options.ts";
 import type { MemberParts } from "./parts.ts";
 
 /** A node of another cluster counts as running for this long after a call. It calls every 4 s. */

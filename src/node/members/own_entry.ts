@@ -11,7 +11,7 @@ import {
 } from "../../base/mod.ts";
 import type { Write } from "../../kv/mod.ts";
 import { changeRegistryCommand, entryOf, type RegistryEntry } from "../../members/mod.ts";
-import { ownLocation } from "../options.ts";
+import { ownLocation } from "../core/options.ts";
 import type { MemberParts } from "./parts.ts";
 import { recordUpdater } from "./record_updater.ts";
 

@@ -9,8 +9,8 @@ import {
   type Write,
 } from "../../kv/mod.ts";
 import { hasMember } from "../../members/mod.ts";
-import { diskBytesOf } from "../disk/space.ts";
-import type { MemorySettings } from "../options.ts";
+import { diskBytesOf } from "../space/space.ts";
+import type { MemorySettings } from "../core/options.ts";
 import type { MemberParts } from "./parts.ts";
 import { recordUpdater } from "./record_updater.ts";
 

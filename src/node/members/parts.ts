@@ -2,8 +2,8 @@
 
 import type { NodeId } from "../../raft/mod.ts";
 import type { NodeStatus } from "../../wire/mod.ts";
-import type { NodeContext } from "../context.ts";
-import type { LogForkDetector } from "../forks.ts";
+import type { NodeContext } from "../core/context.ts";
+import type { LogForkDetector } from "../integrity/forks.ts";
 import type { LocalRegistry } from "./local_registry.ts";
 
 export type MemberParts = NodeContext & {

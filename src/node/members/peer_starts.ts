@@ -8,7 +8,7 @@ import { readU8PrefixedList } from "../../members/mod.ts";
 import type { PeerBootRecord, PeerBootRecordStore } from "../../peers/mod.ts";
 import type { NodeId } from "../../raft/mod.ts";
 import { SideFile } from "../../storage/mod.ts";
-import type { NodeOptions } from "../options.ts";
+import type { NodeOptions } from "../core/options.ts";
 
 const ID_BYTES = 16;
 

@@ -4,7 +4,7 @@
  */
 
 import { type Address, hex, limits, type Listener, NetworkError } from "../../base/mod.ts";
-import type { Ports } from "../options.ts";
+import type { Ports } from "../core/options.ts";
 
 /**
  * Answers each connection with the id of the data directory, so that the cluster can check a

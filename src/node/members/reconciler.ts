@@ -34,7 +34,7 @@ import {
   type NodeId,
 } from "../../raft/mod.ts";
 import type { NodeStatus } from "../../wire/mod.ts";
-import { checkReadiness } from "../cluster_view.ts";
+import { checkReadiness } from "../core/cluster_view.ts";
 import type { MemberParts } from "./parts.ts";
 
 /** The pause after a command has failed. */

@@ -2,7 +2,7 @@
 
 import { limits } from "../../base/mod.ts";
 import type { Write } from "../../kv/mod.ts";
-import type { NodeContext } from "../context.ts";
+import type { NodeContext } from "../core/context.ts";
 
 /** The retry delay when the cluster has too many records. Each attempt costs a log entry. */
 const FULL_RETRY_MS = 10_000;

@@ -21,7 +21,7 @@ import {
 import { call, KeyedTransport, PlainTransport } from "../../peers/mod.ts";
 import { isVoter, majority, type Membership, type NodeId } from "../../raft/mod.ts";
 import type { Identity } from "../../storage/mod.ts";
-import { type NodeOptions, ownLocation } from "../options.ts";
+import { type NodeOptions, ownLocation } from "../core/options.ts";
 
 /**
  * Returns why a node without data must not found a cluster, or null if it may. The check matters

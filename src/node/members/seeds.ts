@@ -13,7 +13,7 @@ import {
   untilDeadline,
 } from "../../base/mod.ts";
 import type { NodeId } from "../../raft/mod.ts";
-import { ownLocation, type Seed } from "../options.ts";
+import { ownLocation, type Seed } from "../core/options.ts";
 import type { MemberParts } from "./parts.ts";
 
 /** Calls an address, and says whether one of `peers` is there. */

@@ -29,10 +29,10 @@ import {
   type SnapshotReader,
   type StorageError,
 } from "../../storage/mod.ts";
-import type { ClusterRoom } from "../disk/cluster_room.ts";
-import type { Scrubber } from "../scrubber.ts";
-import type { Backup, SnapshotMetrics } from "../types.ts";
-import { pauseWhenBusy } from "./pace.ts";
+import type { ClusterRoom } from "../space/cluster_room.ts";
+import type { Scrubber } from "../maintenance/scrubber.ts";
+import type { Backup, SnapshotMetrics } from "../core/types.ts";
+import { pauseWhenBusy } from "../core/pace.ts";
 import { SnapshotIntake } from "./intake/intake.ts";
 import type { IntakeContext } from "./intake/replies.ts";
 import {

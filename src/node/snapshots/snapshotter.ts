@@ -29,8 +29,8 @@ import {
   type SnapshotWriter,
   type StorageError,
 } from "../../storage/mod.ts";
-import type { SnapshotMetrics } from "../types.ts";
-import { Pacer } from "./pace.ts";
+import type { SnapshotMetrics } from "../core/types.ts";
+import { Pacer } from "../core/pace.ts";
 
 /** The pause after a snapshot has failed. */
 const RETRY_MS = 10_000;

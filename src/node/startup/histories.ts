@@ -1,4 +1,4 @@
-/** Compares the logs of stopped nodes, as `node/forks.ts` does for nodes that meet. */
+/** Compares the logs of stopped nodes, as `node/integrity/forks.ts` does for nodes that meet. */
 
 import { type Hash, hex } from "../../base/mod.ts";
 import {

@@ -48,7 +48,7 @@ import {
   type JoiningDirectory,
   openJoiningDirectory,
 } from "../../storage/mod.ts";
-import { clusterId, type MemorySettings, type Ports, type Seed } from "../options.ts";
+import { clusterId, type MemorySettings, type Ports, type Seed } from "../core/options.ts";
 import type { StartError } from "./start.ts";
 import { nameTakenText } from "../members/admission.ts";
 import { capacityOf, ownQuota } from "../members/own_quota.ts";

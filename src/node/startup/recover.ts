@@ -30,9 +30,9 @@ import {
   type StoppedDirectory,
   type StorageError,
 } from "../../storage/mod.ts";
-import { loadSnapshot, type SnapshotLoadOptions } from "../applier.ts";
+import { loadSnapshot, type SnapshotLoadOptions } from "../core/applier.ts";
 import { decodePeerBootRecords } from "../members/peer_starts.ts";
-import { clusterId, type Ports } from "../options.ts";
+import { clusterId, type Ports } from "../core/options.ts";
 import {
   findLogForkIndex,
   firstUnsharedIndex,

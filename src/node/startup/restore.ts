@@ -30,7 +30,7 @@ import {
   type RestoredRole,
 } from "../../storage/mod.ts";
 import type { RecordSource } from "../../kv/mod.ts";
-import { clusterId, type Ports } from "../options.ts";
+import { clusterId, type Ports } from "../core/options.ts";
 import { bootstrapMembership, type StartError } from "./start.ts";
 
 export type RestoreOptions = RestoreConfig & {

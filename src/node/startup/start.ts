@@ -34,11 +34,11 @@ import {
   type StorageError,
   writeMarkerFile,
 } from "../../storage/mod.ts";
-import { checkFormatLevelSupported, ClusterFormatLevel } from "../cluster_level.ts";
+import { checkFormatLevelSupported, ClusterFormatLevel } from "../core/cluster_level.ts";
 import { LocalRegistry } from "../members/local_registry.ts";
 import { Node } from "../node.ts";
 import type { OpenedNodeResources } from "../parts.ts";
-import { clusterId, type NodeHaltOptions, type NodeOptions, ownLocation } from "../options.ts";
+import { clusterId, type NodeHaltOptions, type NodeOptions, ownLocation } from "../core/options.ts";
 import { memoryOf } from "../members/own_quota.ts";
 import { PeerBootRecordFile } from "../members/peer_starts.ts";
 import { checkBootstrap, checkOldClusterStopped } from "../members/second_cluster.ts";

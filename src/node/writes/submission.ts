@@ -1,9 +1,6 @@
-/** A command that waits for its outcome, and the failures that are possible. */
+/** A command that waits for its outcome. */
 
-import type { Index, NodeId } from "../../raft/mod.ts";
-import { describeUnreadable, LOST_VALUE_ADVICE, type Unreadable } from "../../values/mod.ts";
 import type { ForwardedWriteReply } from "./reply.ts";
-import type { Failure, FailureCode } from "../types.ts";
 
 export type SubmittedCommand = {
   /** The encoded command. The leader writes its time into it before appending it. */
@@ -15,83 +12,3 @@ export type SubmittedCommand = {
   /** Called once with the outcome, or with "notLeader" if nothing was done with the command. */
   readonly settle: (reply: ForwardedWriteReply) => void;
 };
-
-/** The failures of reads and writes. */
-export const failures = {
-  noLeader: (leader: NodeId | null, problem: string | null = null): Failure => ({
-    code: "noLeader",
-    effect: "none",
-    reason: leader === null
-      ? problem ?? "no leader is known: a majority of the cluster may be down or cut off"
-      : `the leader ${leader} could not be reached`,
-    leader,
-  }),
-  overloaded: (what: string, leader: NodeId | null) =>
-    rejected("overloaded", `too many ${what} are waiting`, leader),
-  invalid: (problem: string, leader: NodeId | null) =>
-    rejected("parameterInvalid", `the cluster cannot store this change: ${problem}`, leader),
-  valueLost: (lost: Unreadable, leader: NodeId | null): Failure => ({
-    ...rejected("dataWrong", `${describeUnreadable(lost, false)}; ${LOST_VALUE_ADVICE}`, leader),
-    isValueLost: true,
-  }),
-  unreadable: (problem: string) =>
-    rejected("leaderChanged", `the leader cannot read the forwarded command: ${problem}`, null),
-  timedOut: fixed("timeout", "unknown", "the command was sent but not answered in time"),
-  valuesTimedOut: fixed("timeout", "none", "the disk did not deliver the needed values in time"),
-  blocked: fixed(
-    "timeout",
-    "none",
-    "this node is held up by a value that it cannot read; see its log",
-  ),
-  readTimedOut: fixed("timeout", "none", "the leader did not confirm the read in time"),
-  connectionLost: fixed(
-    "leaderChanged",
-    "unknown",
-    "the connection to the leader broke while the command was under way",
-  ),
-  overwritten: fixed(
-    "leaderChanged",
-    "none",
-    "another leader's entry took the command's place in the log",
-  ),
-  outcomeLost: fixed(
-    "leaderChanged",
-    "unknown",
-    "this node lost leadership while the command was under way",
-  ),
-  outcomeSkipped: fixed(
-    "leaderChanged",
-    "unknown",
-    "this node caught up by a snapshot that does not tell the command's outcome",
-  ),
-  diskFull: (reason: string, leader: NodeId | null) => rejected("diskFull", reason, leader),
-  stopping: fixed("stopping", "none", "this node is shutting down"),
-  dataWrong: (index: Index, leader: NodeId | null, other = "the majority") =>
-    rejected(
-      "dataWrong",
-      `at entry ${index} the data of this node differed from that of ${other}`,
-      leader,
-    ),
-  joining: (leader: NodeId | null, problem: string | null) =>
-    rejected(
-      "joining",
-      problem ?? "this node has joined the cluster, but does not have its data yet",
-      leader,
-    ),
-  leaving: fixed("stopping", "none", "this node is being removed from the cluster"),
-  drained: fixed("stopping", "none", "this node was drained, to be stopped"),
-} as const;
-
-/** A failure of a request that had no effect. */
-function rejected(code: FailureCode, reason: string, leader: NodeId | null): Failure {
-  return { code, effect: "none", reason, leader };
-}
-
-/** Makes the function for a failure whose reason is always the same. */
-function fixed(
-  code: FailureCode,
-  effect: Failure["effect"],
-  reason: string,
-): (leader: NodeId | null) => Failure {
-  return (leader) => ({ code, effect, reason, leader });
-}

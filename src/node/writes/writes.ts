@@ -13,13 +13,14 @@ import {
 } from "../../kv/mod.ts";
 import type { ForwardedCommands, ForwardReply } from "../../peers/mod.ts";
 import type { Entry, Index, NodeId } from "../../raft/mod.ts";
-import type { ClusterTime } from "../cluster_time.ts";
-import type { NodeContext } from "../context.ts";
+import type { NodeContext } from "../core/context.ts";
+import { failures } from "../core/failures.ts";
+import type { Failure } from "../core/types.ts";
+import type { ClusterTime } from "../time/cluster_time.ts";
 import { PendingWrites } from "./pending_writes.ts";
 import { Proposals } from "./proposals.ts";
 import { encodeReplies, type ForwardedWriteReply } from "./reply.ts";
-import { failures, type SubmittedCommand } from "./submission.ts";
-import type { Failure } from "../types.ts";
+import type { SubmittedCommand } from "./submission.ts";
 
 type Context = NodeContext & {
   readonly time: ClusterTime;

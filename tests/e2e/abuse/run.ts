@@ -8,7 +8,7 @@ import { fileURLToPath } from "node:url";
 import { openFilesOf, usageOf } from "../../../bench/usage.ts";
 import { ByteWriter, hex } from "../../../src/base/mod.ts";
 import { privateKeyPem } from "../../../src/keys/mod.ts";
-import { clusterId } from "../../../src/node/options.ts";
+import { clusterId } from "../../../src/node/core/options.ts";
 import { nativeHash } from "../../../src/platform/mod.ts";
 import { freePorts } from "../../support/ports.ts";
 import { PATIENCE_MS, pause, until } from "../../support/wait.ts";

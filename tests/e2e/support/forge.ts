@@ -10,7 +10,7 @@ import {
   snapshotFrames,
   type SnapshotReader,
 } from "../../../src/storage/mod.ts";
-import { snapshotName } from "../../../src/storage/snapshot_file.ts";
+import { snapshotName } from "../../../src/storage/format/snapshot_file.ts";
 
 /**
  * Replaces the snapshot from which the node starts by an image, in which the text `from` has become

@@ -2,12 +2,12 @@
 
 import { hex, utf8 } from "../../../src/base/mod.ts";
 import { type RecoveredLog, writeSnapshotRef } from "../../../src/raft/mod.ts";
-import { FrameWriter } from "../../../src/storage/frame.ts";
+import { FrameWriter } from "../../../src/storage/format/frame.ts";
 import { inspectDirectory } from "../../../src/storage/mod.ts";
-import { recoverLog } from "../../../src/storage/recovery.ts";
-import type { DataFileOwner } from "../../../src/storage/segment.ts";
-import { snapshotName } from "../../../src/storage/snapshot_file.ts";
-import { SnapshotFileReader } from "../../../src/storage/snapshot_reader.ts";
+import { recoverLog } from "../../../src/storage/repair/recovery.ts";
+import type { DataFileOwner } from "../../../src/storage/format/segment.ts";
+import { snapshotName } from "../../../src/storage/format/snapshot_file.ts";
+import { SnapshotFileReader } from "../../../src/storage/snapshots/reader.ts";
 import { openDataDirectory } from "../../../src/storage/mod.ts";
 import { checkpointSample } from "../../storage/checkpoint_sample.ts";
 import {

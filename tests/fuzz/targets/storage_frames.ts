@@ -3,8 +3,8 @@
  * so that recovery reads their content.
  */
 
-import { FRAME_KINDS, HEADER_BYTES, zeroSectors } from "../../../src/storage/frame.ts";
-import { recordsChecksumSeed } from "../../../src/storage/segment.ts";
+import { FRAME_KINDS, HEADER_BYTES, zeroSectors } from "../../../src/storage/format/frame.ts";
+import { recordsChecksumSeed } from "../../../src/storage/format/segment.ts";
 import { hash } from "../../storage/support.ts";
 import type { SeededRandom } from "../../support/seeded_random.ts";
 

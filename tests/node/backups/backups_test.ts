@@ -1,8 +1,8 @@
 /** Scheduled backups: one per interval, by one node, and known to all. */
 
 import assert from "node:assert/strict";
-import { checkBackup } from "../../../src/backup/file.ts";
-import { parseBackupName } from "../../../src/backup/name.ts";
+import { checkBackup } from "../../../src/backup/format/file.ts";
+import { parseBackupName } from "../../../src/backup/format/name.ts";
 import { hex } from "../../../src/base/mod.ts";
 import { nativeHash } from "../../../src/platform/mod.ts";
 import type { LastBackup } from "../../../src/wire/mod.ts";

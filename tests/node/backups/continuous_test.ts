@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { StoreError } from "../../../src/backup/mod.ts";
-import { parseBackupName } from "../../../src/backup/name.ts";
+import { parseBackupName } from "../../../src/backup/format/name.ts";
 import { DiskError, hex } from "../../../src/base/mod.ts";
 import type { ContinuousBackupStatus } from "../../../src/wire/mod.ts";
 import { fakeAge, restoredState, verified } from "../../support/backup_place.ts";

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import type { MemberParts } from "../../../src/node/members/parts.ts";
 import { Seeds } from "../../../src/node/members/seeds.ts";
-import type { Seed } from "../../../src/node/options.ts";
+import type { Seed } from "../../../src/node/core/options.ts";
 import { SimCluster } from "../../support/sim_cluster.ts";
 
 const MINUTE_MS = 60_000;

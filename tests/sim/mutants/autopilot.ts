@@ -33,7 +33,7 @@ export const AUTOPILOT_MUTANTS: readonly Mutant[] = [
   {
     name: "autopilot-one-voter-serves",
     story: "The founder acknowledges writes before another replica stores them.",
-    ...of("node/outage.ts"),
+    ...of("node/serving/outage.ts"),
     find: "!node.needsTwoVoters",
     replace: "true",
     expects: /one voter took a write/,

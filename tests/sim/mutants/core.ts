@@ -278,7 +278,7 @@ export const CORE_MUTANTS: readonly Mutant[] = [
     file: "src/raft/history.ts",
     find: "if (index === Infinity) return false;",
     replace: "if (index > 0) return false;",
-    net: "tests/node/forks_test.ts",
+    net: "tests/node/integrity/forks_test.ts",
     expects: /it answers no read/,
   },
   {
@@ -297,7 +297,7 @@ export const CORE_MUTANTS: readonly Mutant[] = [
     file: "src/raft/core.ts",
     find: "if (index > this.#commit) return true;",
     replace: "if (index >= 0) return true;",
-    net: "tests/node/forks_test.ts",
+    net: "tests/node/integrity/forks_test.ts",
     only: "the cluster has level",
     expects: /it answers no read/,
   },

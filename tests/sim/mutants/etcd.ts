@@ -137,11 +137,11 @@ export const ETCD_MUTANTS: readonly Mutant[] = [
   {
     name: "etcd-lease-ends-late",
     story: "The leader looks for expired leases by the time of the last command.",
-    file: "src/node/expirer.ts",
+    file: "src/node/time/expirer.ts",
     find: "leases.due(time.nowMs())",
     replace: "leases.due(state().timeMs)",
     // A simulated cluster is never idle, and any command moves the time on.
-    net: "tests/node/lease_expiry_test.ts",
+    net: "tests/node/time/lease_expiry_test.ts",
     only: "one ends soon after its time to live",
     expects: /AssertionError.*: [\d.]+ ms/,
   },

@@ -91,7 +91,7 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
   {
     name: "member-registry-not-stored",
     story: "A node reports a member registry that is not on its disk.",
-    ...of("storage/side_files.ts"),
+    ...of("storage/files/side_files.ts"),
     find: "this.write(prependChecksum(this.#hash, content))",
     replace: "Promise.resolve(ok())",
     expects: /M4: only .* have stored/,

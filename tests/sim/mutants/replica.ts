@@ -12,7 +12,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
   {
     name: "applied-taken-for-stored",
     story: "A leader treats entries that a follower with a full disk has applied as stored.",
-    ...of("node/disk/cluster_room.ts"),
+    ...of("node/space/cluster_room.ts"),
     find: "    if (!this.#context.links.isBusy(from)) this",
     replace: `    const { self: to, raft } = this.#context;
     const { term } = raft.status;
@@ -31,7 +31,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
   {
     name: "timeout-reported-as-failure",
     story: "A write without an answer is reported as having no effect.",
-    ...of("node/writes/submission.ts"),
+    ...of("node/core/failures.ts"),
     find: 'timedOut: fixed("timeout", "unknown",',
     replace: 'timedOut: fixed("timeout", "none",',
     scenario: "faults",
@@ -78,8 +78,8 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
   {
     name: "skipped-outcome-reported-as-failure",
     story: "A write whose outcome a snapshot has skipped is reported as having no effect.",
-    file: "src/node/writes/submission.ts",
-    net: "tests/node/catching_up_test.ts",
+    file: "src/node/core/failures.ts",
+    net: "tests/node/core/catching_up_test.ts",
     find: '    "unknown",\n    "this node caught up by a snapshot',
     replace: '    "none",\n    "this node caught up by a snapshot',
     expects: /a stored write is reported as having no effect/,
@@ -88,7 +88,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     name: "drained-without-the-others",
     firstSeed: 123,
     story: "A node is called safe to stop although other nodes lack acknowledged writes.",
-    ...of("node/cluster_view.ts"),
+    ...of("node/core/cluster_view.ts"),
     find: "  return missing > 0 ?",
     replace: "  return missing > 1_000_000 ?",
     expects: /is drained, but/,
@@ -98,7 +98,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
   {
     name: "majority-drained",
     story: "Nodes that are drained at the same time do not notice each other.",
-    ...of("node/drain.ts"),
+    ...of("node/serving/drain.ts"),
     find: "others.filter(({ lack }) => lack === null);",
     replace: "others.filter(({ lack, status }) => lack === null || status?.drained === true);",
     // Two operators drain a majority only of a small cluster, and it is checked only for fixed members.
@@ -108,7 +108,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
   {
     name: "wrong-data-unnoticed",
     story: "A node goes on although a majority has other data.",
-    ...of("node/digests.ts"),
+    ...of("node/integrity/digests.ts"),
     find: "    if (right === own) return outage.review();",
     replace: '    if (right !== "") return outage.review();',
     expects: /never: the wrong data of .* is found/,
@@ -124,7 +124,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
   {
     name: "time-from-the-wall",
     story: "Cluster time jumps with the clock of the leader's machine.",
-    ...of("node/cluster_time.ts"),
+    ...of("node/time/cluster_time.ts"),
     find: "    return Math.max(appliedMs, Math.floor(monotonicMs + this.#aheadMs));",
     replace: "    return Math.max(appliedMs, this.#context.clock.wallTime());",
     expects: /never: leases end|too early/,
@@ -156,7 +156,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
   {
     name: "read-before-applied",
     story: "A read is served before its index is applied.",
-    ...of("node/reads.ts"),
+    ...of("node/core/reads.ts"),
     find: "batch.index === null || batch.index > index) return;",
     replace: "batch.index === null || batch.index > index + 1_000_000) return;",
     expects: /a backup at .* lacks write|not linearizable/,
@@ -164,7 +164,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
   {
     name: "read-index-reused",
     story: "Later reads are served at the index that was confirmed for earlier ones.",
-    file: "src/node/reads.ts",
+    file: "src/node/core/reads.ts",
     net: "sim",
     scenario: "racingReads",
     find: "      if (batch.ticket <= through) batch.index ??= index;",
@@ -201,7 +201,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
   {
     name: "applied-while-restoring",
     story: "Entries are applied to the old state while a snapshot is loaded.",
-    ...of("node/applier.ts"),
+    ...of("node/core/applier.ts"),
     find: "    if (this.#loading || this.#isWaiting || this.isDiverged) return false;\n",
     replace: "    if (this.#isWaiting || this.isDiverged) return false;\n",
     expects: /invariant R1 broken/,
@@ -383,8 +383,8 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     name: "silence-keeps-items",
     story:
       "The leader uses only the time of the last command, which does not advance without writes.",
-    file: "src/node/expirer.ts",
-    net: "tests/node/expiry_test.ts",
+    file: "src/node/time/expirer.ts",
+    net: "tests/node/time/expiry_test.ts",
     only: "soon after its time",
     find: "kv.nextExpiryMs <= time.nowMs()",
     replace: "kv.nextExpiryMs <= kv.timeMs",

@@ -20,7 +20,7 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
   {
     name: "ack-before-sync",
     story: "The log reports a write as stored before its sync has ended.",
-    ...of("wal.ts", "sim"),
+    ...of("wal/wal.ts", "sim"),
     find: "        await this.#sync();",
     replace: "        this.#sync().catch(() => {});",
     expects: /but its disk (says|ends)|only the disks of/,
@@ -28,7 +28,7 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
   {
     name: "sync-error-ignored",
     story: "A failed sync counts as successful.",
-    ...of("wal.ts", "sim"),
+    ...of("wal/wal.ts", "sim"),
     find: "    await this.#file.sync();",
     replace: "    await this.#file.sync().catch(() => {});",
     expects: /but its disk (says|ends)|only the disks of/,
@@ -37,7 +37,7 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
   {
     name: "sync-error-retried",
     story: "A failed sync is repeated, although the kernel has marked the pages as clean.",
-    ...of("wal.ts", "sim"),
+    ...of("wal/wal.ts", "sim"),
     find: "    await this.#file.sync();",
     replace: "    for (let left = 50; left >= 0; left--) {\n" +
       "      const failed = await this.#file.sync().then(() => null, (error) => error);\n" +
@@ -51,7 +51,7 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
   {
     name: "new-file-name-not-synced",
     story: "A new segment is used before its name is durable in the directory.",
-    ...of("segment.ts", "crash"),
+    ...of("format/segment.ts", "crash"),
     find: '  await disk.syncDirectory(path.slice(0, path.lastIndexOf("/")));',
     replace: "",
     expects: /each start is counted/,
@@ -59,7 +59,7 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
   {
     name: "new-file-content-not-synced",
     story: "A new segment is renamed before its head is durable.",
-    ...of("segment.ts", "crash"),
+    ...of("format/segment.ts", "crash"),
     file: "src/base/replace_file.ts",
     find: "    await file.sync();\n  } finally {",
     replace: "  } finally {",
@@ -68,7 +68,7 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
   {
     name: "snapshot-name-not-synced",
     story: "The log starts at a snapshot whose name is not durable in the directory.",
-    ...of("snapshot_writer.ts", "crash"),
+    ...of("snapshots/writer.ts", "crash"),
     find: "      await disk.syncDirectory(path);\n",
     replace: "",
     expects: /found term \d+ vote/,
@@ -76,7 +76,7 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
   {
     name: "snapshot-content-not-synced",
     story: "The log starts at a snapshot whose bytes are not durable.",
-    ...of("snapshot_writer.ts", "crash"),
+    ...of("snapshots/writer.ts", "crash"),
     find: "await (this.#bulk?.finish() ?? this.#sync());",
     replace: "await this.#bulk?.finish();",
     expects: /found term \d+ vote/,
@@ -84,7 +84,7 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
   {
     name: "received-name-not-synced",
     story: "A received snapshot replaces the log before its name is durable.",
-    ...of("snapshot_receiver.ts", "crash"),
+    ...of("snapshots/receiver.ts", "crash"),
     find: "      await disk.syncDirectory(path);\n",
     replace: "",
     expects: /the snapshot is missing/,
@@ -92,7 +92,7 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
   {
     name: "received-content-not-synced",
     story: "A received snapshot replaces the log before its content is durable.",
-    ...of("snapshot_receiver.ts", "crash"),
+    ...of("snapshots/receiver.ts", "crash"),
     find: "      await this.#open().sync();\n      this.suspend();",
     replace: "      this.suspend();",
     expects: /the snapshot is damaged/,
@@ -100,7 +100,7 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
   {
     name: "truncation-not-recorded",
     story: "A truncation happens only in memory, not in the log on disk.",
-    ...of("records.ts", "crash"),
+    ...of("format/records.ts", "crash"),
     find: "  if (write.truncateFrom !== undefined) {\n    records",
     replace: "  if (write.truncateFrom === -1) {\n    records",
     expects: /invariant W8 broken/,
@@ -108,7 +108,7 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
   {
     name: "vote-not-recorded",
     story: "The hard state on disk contains the term but not the vote.",
-    ...of("records.ts", "crash"),
+    ...of("format/records.ts", "crash"),
     find: 'text(hard.vote ?? "");',
     replace: 'text("");',
     expects: /found term \d+ vote null/,
@@ -116,7 +116,7 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
   {
     name: "torn-frame-accepted",
     story: "The payload of a frame is not checked, so that a torn tail is accepted.",
-    ...of("frame.ts", "crash"),
+    ...of("format/frame.ts", "crash"),
     find: "  if (hash.crc32(bytes.subarray(start, endOffset), seed) !== header.payloadCheck) {",
     replace: "  if (hash.crc32(bytes.subarray(start, endOffset), seed) === -1) {",
     expects: /found term \d+ vote/,
@@ -125,7 +125,7 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     name: "torn-tail-refused",
     story:
       "A frame that was cut short by a loss of power counts as damage, and the start is refused.",
-    ...of("decision.ts", "crash"),
+    ...of("format/decision.ts", "crash"),
     find: '    action: "cut",\n    reason: "torn tail: the file ends inside the last frame",',
     replace: '    action: "refuse",\n    reason: "torn tail: the file ends inside the last frame",',
     expects: /refused: .*torn tail/,
@@ -135,7 +135,7 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     scenario: "faults",
     suits: ({ faults, safetyMs }) => faults.includes("bitFlip") && safetyMs <= 60_000,
     story: "A damaged frame and the sound ones after it are cut off like a torn tail.",
-    ...of("decision.ts", "sim"),
+    ...of("format/decision.ts", "sim"),
     find: '    action: "refuse",\n    code: "corrupt",\n' +
       '    reason: "a damaged frame stands before a sound one",',
     replace: '    action: "cut",\n    code: "corrupt",\n' +
@@ -145,7 +145,7 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
   {
     name: "page-cache-believed",
     story: "A start treats the last frame as durable, although its sync may have failed.",
-    ...of("directory.ts", "sim"),
+    ...of("directory/directory.ts", "sim"),
     find: "    file.writeAt(log.lastFrame.offset, log.lastFrame.bytes);\n",
     replace: "",
     expects: /a damaged frame stands before/,
@@ -154,7 +154,7 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     name: "boot-not-counted",
     story:
       "A start does not raise the boot counter, so that an earlier process looks like this one.",
-    ...of("directory.ts", "crash"),
+    ...of("directory/directory.ts", "crash"),
     find: "  const identity = { ...before, boot: before.boot + 1 };",
     replace: "  const identity = { ...before, boot: before.boot };",
     expects: /boot \d+ after \d+/,
@@ -162,7 +162,7 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
   {
     name: "segments-retired-too-far",
     story: "Segments are deleted before a durable snapshot covers their entries.",
-    ...of("wal.ts", "crash"),
+    ...of("wal/wal.ts", "crash"),
     find: "        if (this.#lastLiveIndex(oldest) > through) return;",
     replace: "        if (this.#lastLiveIndex(oldest) > through + 5) return;",
     expects: /log segments are missing/,
@@ -172,7 +172,7 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     firstSeed: 17,
     story:
       "A node rereads only the closed segments, so damage in the open one stays until the start.",
-    ...of("scrub.ts", "sim"),
+    ...of("repair/scrub.ts", "sim"),
     find: "of [...wal.segments])",
     replace: "of wal.segments.slice(0, -1))",
     suits: ({ damagesFiles }) => damagesFiles,
@@ -181,7 +181,7 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
   {
     name: "deleted-segment-acknowledged",
     story: "A write is reported as stored although its segment has lost its name.",
-    ...of("wal.ts", "tests/node/scrubber_test.ts"),
+    ...of("wal/wal.ts", "tests/node/maintenance/scrubber_test.ts"),
     only: "acknowledges nothing",
     find: "if (this.checkPlace()) this.#stored(sealed);",
     replace: "this.#stored(sealed);",

@@ -44,7 +44,7 @@ export const UNDO_MUTANTS: readonly Mutant[] = [
   {
     name: "changes-pruned-with-their-base",
     story: "Retention deletes the change file that has the entries right after a kept backup.",
-    ...of("backup/retention.ts"),
+    ...of("backup/keep/retention.ts"),
     find: "({ last }) => last <= revision",
     replace: "({ last }) => last <= revision + 20",
     expects: /is called restorable|the backups have faults/,

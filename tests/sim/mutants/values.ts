@@ -44,7 +44,10 @@ export const VALUE_MUTANTS: readonly Mutant[] = [
   {
     name: "values-of-checkpoint-deleted",
     story: "A value file is deleted while a checkpoint names it.",
-    ...of("storage/snapshots.ts", (swarm) => freesFiles(swarm) && swarm.snapshotEntries === 100),
+    ...of(
+      "storage/snapshots/snapshots.ts",
+      (swarm) => freesFiles(swarm) && swarm.snapshotEntries === 100,
+    ),
     find: "this.#hold(snapshotName(ref.position), valueFiles);",
     replace: "this.#hold(snapshotName(ref.position), []);",
     expects: /the checkpoint \d+ of \w+ lacks the value/,
@@ -60,7 +63,7 @@ export const VALUE_MUTANTS: readonly Mutant[] = [
   {
     name: "values-never-cleaned",
     story: "A file stays as long as it has one live value.",
-    ...of("node/values/cleaner.ts", (swarm) => cleans(swarm) && swarm.keys === 40),
+    ...of("node/maintenance/cleaner.ts", (swarm) => cleans(swarm) && swarm.keys === 40),
     find: "    if (file === undefined) return;\n",
     replace: "    if (file !== null) return;\n",
     expects: /never frees its value files/,
@@ -85,7 +88,7 @@ export const VALUE_MUTANTS: readonly Mutant[] = [
     name: "values-moved-after-overwrite",
     story: "Cleaning moves a value whose item was overwritten while the value was read.",
     file: "src/kv/data.ts",
-    net: "tests/node/values/cleaner_test.ts",
+    net: "tests/node/maintenance/cleaner_test.ts",
     find: "present?.file !== stored.file || present.offset !== stored.offset",
     replace: "present === undefined",
     expects: /a replaced value has returned/,

@@ -10,7 +10,7 @@ export const WORST_DAY_MUTANTS: readonly Mutant[] = [
   {
     name: "worst-day-backups-known-by-name",
     story: "A cluster takes all backups with its name for its own.",
-    ...of("backup/keeper.ts"),
+    ...of("backup/keep/keeper.ts"),
     find: " && id.startsWith(name.id);",
     replace: " && id !== this.#options.sharedId;",
     expects: /the newest valid backup of a cluster is gone/,
@@ -34,7 +34,7 @@ export const WORST_DAY_MUTANTS: readonly Mutant[] = [
   {
     name: "worst-day-damage-forgotten",
     story: "A node that has halted because of lost entries starts again.",
-    ...of("storage/directory.ts"),
+    ...of("storage/directory/directory.ts"),
     find: "if (!mayRun.ok) return mayRun;",
     replace: "",
     firstSeed: 24,

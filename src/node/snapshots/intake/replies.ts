@@ -3,10 +3,10 @@
 import type { SnapshotChunk } from "../../../peers/mod.ts";
 import type { NodeId } from "../../../raft/mod.ts";
 import { describeWithoutRemedy, type StorageError } from "../../../storage/mod.ts";
-import type { Applier } from "../../applier.ts";
-import type { NodeContext } from "../../context.ts";
-import type { FullDiskHandler } from "../../disk/full_disk.ts";
-import type { DiskSpace } from "../../disk/space.ts";
+import type { Applier } from "../../core/applier.ts";
+import type { NodeContext } from "../../core/context.ts";
+import type { FullDiskHandler } from "../../space/full_disk.ts";
+import type { DiskSpace } from "../../space/space.ts";
 
 export type IntakeContext = NodeContext & {
   readonly applier: Applier;

@@ -1,0 +1,263 @@
+/**
+ * Stores the scheduled backups of one cluster, and deletes old ones. Other clusters, even of the
+ * same name, may use the same directory or bucket. So only files with this cluster's origin (its
+ * unique id) are touched.
+ */
+
+import { err, type Hash, type Log, ok, type Result } from "../../base/mod.ts";
+import { type ClusterFiles, fullFilesAmong } from "../format/chain.ts";
+import { ChangeKeeper } from "./change_keeper.ts";
+import {
+  checkEncryptedFile,
+  CHECKSUM_SUFFIX,
+  type Encryption,
+  storedName,
+} from "../format/encryption.ts";
+import {
+  type BackupFault,
+  catchStoreErrors,
+  checkBackup,
+  type CheckedBackup,
+  listFiles,
+  type LoadOptions,
+  pathInStore,
+  tryStore,
+} from "../format/file.ts";
+import {
+  type BackupName,
+  backupName,
+  fileNameOf,
+  isEncryptedName,
+  parseBackupName,
+  sanitiseClusterName,
+  withoutFurtherSuffixes,
+} from "../format/name.ts";
+import { expiredFiles, type RetentionPeriods } from "./retention.ts";
+import { saveBackup } from "./save.ts";
+import { type BackupStore, TEMP_SUFFIX } from "../store.ts";
+
+/** What `keva.toml` says about scheduled backups. */
+export type ScheduledBackupSettings = {
+  readonly store: BackupStore;
+  readonly everyMs: number;
+  readonly keep: RetentionPeriods;
+  /** Whether the changes between the backups are stored too. */
+  readonly isContinuous?: boolean;
+  readonly encryption?: Encryption;
+};
+
+export type BackupManagerOptions = {
+  readonly plan: ScheduledBackupSettings;
+  readonly hash: Hash;
+  readonly log: Log;
+  readonly cluster: string;
+  /** The unique id of the cluster, in hex. */
+  readonly origin: () => string;
+  /** The id whose first digits are in the names of its backups. Usually it is the origin. */
+  readonly backupId: () => string;
+  /** The id that version 0.1.0 puts into the names of backups. Clusters of one name share it. */
+  readonly sharedId: string;
+  /** Reads the cluster's unique id from a backup. Backups of format level 1 have none. */
+  readonly originIn: (backup: CheckedBackup) => string | undefined;
+  readonly pause: LoadOptions["pause"];
+};
+
+export type StoredBackup = Pick<BackupName, "atMs" | "revision"> & {
+  /** The path of the file, including its directory or bucket. */
+  readonly path: string;
+};
+
+export type OwnFiles = Pick<ClusterFiles, "full" | "changes">;
+
+/** The change files that lead up to a backup may begin so much earlier. */
+const CHANGES_LAG_MS_MAX = 300_000;
+/** The age at which an unfinished backup counts as left by a killed process, and is deleted. */
+const ABANDONED_MS = 24 * 3_600_000;
+
+export class ScheduledBackupManager {
+  readonly #options: BackupManagerOptions;
+  /** Caches whether a backup of version 0.1.0, whose name does not tell, is this cluster's. */
+  readonly #isOwnByContent = new Map<string, boolean>();
+  readonly #changes: ChangeKeeper;
+  #hasReportedOthers = false;
+
+  constructor(options: BackupManagerOptions) {
+    const { store, encryption } = options.plan;
+    this.#options = options;
+    this.#changes = new ChangeKeeper({ ...options, store, encryption });
+  }
+
+  /** Makes calls that wait for the store fail soon. */
+  interrupt(): void {
+    this.#options.plan.store.interrupt?.();
+    this.#changes.interrupt();
+  }
+
+  /** This cluster's backups, and the change files that lead up to `last` or follow it. */
+  async list(
+    last: StoredBackup | undefined,
+  ): Promise<Result<OwnFiles, Pick<BackupFault, "reason" | "isPlaceGone">>> {
+    const names = await catchStoreErrors(async () => ok(await this.#options.plan.store.list()));
+    if (!names.ok) return names;
+    const full = fullFilesAmong(names.value).filter(({ file }) => this.hasOwnName(file));
+    const earlier = last &&
+      full.findLast(({ revision, atMs }) =>
+        revision < last.revision && atMs < last.atMs - CHANGES_LAG_MS_MAX
+      );
+    const changes = await this.#changes.after(earlier?.revision ?? 0);
+    return changes.ok ? ok({ full, changes: changes.value }) : err({ reason: changes.error });
+  }
+
+  /** Whether {@link list} has this backup. */
+  async has({ path }: StoredBackup): Promise<Result<boolean, string>> {
+    const names = await listFiles(this.#options.plan.store);
+    return names.ok ? ok(this.hasOwnName(path) && names.value.includes(fileNameOf(path))) : names;
+  }
+
+  /** Whether the name of the file at `path` contains this cluster's name and unique id. */
+  hasOwnName(path: string): boolean {
+    return this.#isNamedAfter(this.#options.backupId(), fileNameOf(path));
+  }
+
+  /** The newest backup of this cluster that can be restored. */
+  async newest(): Promise<Result<StoredBackup | undefined, string>> {
+    const { store } = this.#options.plan;
+    const names = await listFiles(store);
+    if (!names.ok) return names;
+    // A name has the revision before the time, so sorting names sorts the backups by age.
+    for (const file of names.value.filter((one) => this.hasOwnName(one)).sort().reverse()) {
+      const valid = await this.#isValid(file, names.value);
+      if (!valid.ok) return valid;
+      const { atMs, revision } = parseBackupName(file) as BackupName;
+      if (valid.value) return ok({ atMs, revision, path: pathInStore(store, file) });
+    }
+    return ok(undefined);
+  }
+
+  /** Stores a new backup, and resolves after it has been read back and compared. */
+  async save(
+    { revision, atMs, chunks }: {
+      readonly revision: number;
+      readonly atMs: number;
+      readonly chunks: AsyncIterable<Uint8Array>;
+    },
+  ): Promise<Result<StoredBackup, Pick<BackupFault, "reason" | "isStoreFull">>> {
+    const { plan: { store, encryption }, cluster, backupId, hash, pause } = this.#options;
+    const name = storedName(backupName({ cluster, id: backupId(), revision, atMs }), encryption);
+    const options = { hash, pause, encryption, check: checkBackup };
+    const saved = await saveBackup(store, { name, chunks }, options);
+    if (!saved.ok) return saved;
+    return ok({ revision, atMs, path: pathInStore(store, name) });
+  }
+
+  /** Deletes the backups and change files that are not kept any longer, and returns how many. */
+  async prune(
+    nowMs: number,
+    doubtfulSince?: (atMs: number) => number,
+    isStoreFull = false,
+  ): Promise<Result<number, string>> {
+    const { store, keep, isContinuous } = this.#options.plan;
+    const names = await listFiles(store);
+    if (!names.ok) return names;
+    const own = await this.#ownAmong(names.value, nowMs);
+    if (!own.ok) return own;
+    const changes = await this.#changes.all();
+    if (!changes.ok) return changes;
+    const isValid = (name: string) => this.#isValid(name, names.value);
+    const rules = { keep, nowMs, doubtfulSince, isValid, isContinuous, isStoreFull };
+    const expired = await expiredFiles({ full: own.value, changes: changes.value }, rules);
+    if (!expired.ok) return expired;
+    const abandoned = names.value.filter((name) => this.#isAbandoned(name, names.value, nowMs));
+    const all = [...expired.value.full, ...abandoned];
+    const removed = await tryStore(async () => {
+      for (const name of all) {
+        await store.remove(name);
+        if (isEncryptedName(name)) await store.remove(name + CHECKSUM_SUFFIX);
+      }
+    });
+    const done = removed.ok ? await this.#changes.remove(expired.value.changes) : removed;
+    return done.ok ? ok(all.length + expired.value.changes.length) : done;
+  }
+
+  /**
+   * Selects this cluster's backups. A file named by version 0.1.0 has no unique id in its name and
+   * must be read to find its owner, which is done only when it is old enough to be deleted.
+   */
+  async #ownAmong(names: readonly string[], nowMs: number): Promise<Result<string[], string>> {
+    const { plan: { keep }, origin, sharedId } = this.#options;
+    const known = this.#isOwnByContent;
+    for (const name of known.keys()) if (!names.includes(name)) known.delete(name);
+    const own: string[] = [];
+    const others: string[] = [];
+    for (const file of names) {
+      const name = parseBackupName(file);
+      if (name?.cluster !== sanitiseClusterName(this.#options.cluster)) continue;
+      const isShared = this.#isNamedAfter(sharedId, file);
+      if (isShared && nowMs - name.atMs <= keep.allMs) continue;
+      if (isShared && !known.has(file)) {
+        const read = await this.#read(file);
+        if (!read.ok) return read;
+        known.set(file, read.value?.origin === origin());
+      }
+      (known.get(file) ?? this.hasOwnName(file) ? own : others).push(file);
+    }
+    this.#reportOthers(others);
+    return ok(own);
+  }
+
+  #reportOthers(files: readonly string[]): void {
+    const { plan: { store }, log } = this.#options;
+    if (files.length === 0 || this.#hasReportedOthers) return;
+    this.#hasReportedOthers = true;
+    log.warn(
+      "backups of another or an unknown owner are kept; delete them when nobody needs them",
+      { count: files.length, example: pathInStore(store, files[0] as string) },
+    );
+  }
+
+  /** Whether a backup is intact and this cluster's. It is read each time, to notice new damage. */
+  async #isValid(name: string, listed: readonly string[]): Promise<Result<boolean, string>> {
+    if (isEncryptedName(name)) {
+      const { plan: { store, encryption }, pause } = this.#options;
+      if (encryption === undefined || !listed.includes(name + CHECKSUM_SUFFIX)) return ok(false);
+      const checked = await checkEncryptedFile(store, name, { age: encryption.age, pause });
+      if (checked.ok) return ok(true);
+      const noted = this.#noteDamage(checked.error);
+      return noted.ok ? ok(false) : noted;
+    }
+    const read = await this.#read(name);
+    if (!read.ok) return read;
+    const own = this.#options.origin();
+    return ok(read.value !== undefined && (read.value.origin ?? own) === own);
+  }
+
+  /** Checks a backup and returns the unique cluster id in it, or undefined if it is damaged. */
+  async #read(
+    name: string,
+  ): Promise<Result<{ readonly origin: string | undefined } | undefined, string>> {
+    const { plan: { store }, hash, originIn, pause } = this.#options;
+    const source = { path: pathInStore(store, name), chunks: store.read(name) };
+    const checked = await checkBackup(source, { hash, pause });
+    return checked.ok ? ok({ origin: originIn(checked.value) }) : this.#noteDamage(checked.error);
+  }
+
+  /** Logs damage, and returns any other fault as an error. */
+  #noteDamage({ reason, isDamaged }: BackupFault): Result<undefined, string> {
+    if (!isDamaged) return err(reason);
+    this.#options.log.warn("damaged backup found", { reason });
+    return ok(undefined);
+  }
+
+  #isNamedAfter(id: string, file: string): boolean {
+    const name = parseBackupName(file);
+    return name?.cluster === sanitiseClusterName(this.#options.cluster) && id.startsWith(name.id);
+  }
+
+  /** Whether a killed process has left `name`: an unfinished file, or a checksum without its file. */
+  #isAbandoned(name: string, listed: readonly string[], nowMs: number): boolean {
+    const file = withoutFurtherSuffixes(name);
+    const isLeft = name.endsWith(TEMP_SUFFIX) || !listed.includes(file);
+    if (!isLeft || !this.hasOwnName(file)) return false;
+    return nowMs - (parseBackupName(file) as BackupName).atMs > ABANDONED_MS;
+  }
+}

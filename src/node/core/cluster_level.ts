@@ -1,0 +1,62 @@
+/**
+ * The cluster's format level (the version of the data that nodes may write) according to this
+ * node's log, which may be ahead of the applied state. The node announces it in handshakes, and
+ * writes its files in that format.
+ *
+ * Invariant N9: an entry that raises the level is stored and sent only after older nodes have been
+ * disconnected, and the data directory is closed to older versions. So they never meet data that
+ * they cannot read.
+ */
+
+import type { Levels } from "../../base/mod.ts";
+import { formatLevelSetByCommand, type KvState } from "../../kv/mod.ts";
+import { type Entry, TERM_ID_FORMAT_LEVEL, termStartFromEntry } from "../../raft/mod.ts";
+
+export class ClusterFormatLevel implements Levels {
+  /** The highest format level that this node supports. */
+  readonly max: number;
+  #min: number;
+
+  /** `entries` are those in the log that `state` does not include yet. */
+  constructor(max: number, state: KvState, entries: readonly Entry[]) {
+    this.max = max;
+    this.#min = state.level;
+    this.#raiseBy(entries);
+  }
+
+  get min(): number {
+    return this.#min;
+  }
+
+  /** Raises the format level if the new `entries` require it. Returns whether it rose. */
+  appended(entries: readonly Entry[]): boolean {
+    // At the highest format level no entry can raise it, so the entries are not scanned.
+    return this.#min < this.max && this.#raiseBy(entries);
+  }
+
+  #raiseBy(entries: readonly Entry[]): boolean {
+    let level = 0;
+    for (const entry of entries) level = Math.max(level, formatLevelOfEntry(entry));
+    return this.raise(level);
+  }
+
+  /** Raises the format level to `level` if that is higher, and returns whether it was. */
+  raise(level: number): boolean {
+    if (level <= this.#min) return false;
+    this.#min = level;
+    return true;
+  }
+}
+
+/** The format level that an entry sets or requires, or 0 if it does neither. */
+export function formatLevelOfEntry(entry: Entry): number {
+  if (entry.kind === "command") return formatLevelSetByCommand(entry.payload);
+  return termStartFromEntry(entry) === undefined ? 0 : TERM_ID_FORMAT_LEVEL;
+}
+
+/** An error message if the data's format level is too high for this version, or else null. */
+export function checkFormatLevelSupported({ min, max }: Levels): string | null {
+  if (min <= max) return null;
+  return `the data has format version ${min}, but this version of Keva supports only those up to ${max}: ` +
+    "use the version that wrote it, or a newer one";
+}

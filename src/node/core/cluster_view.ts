@@ -1,0 +1,116 @@
+/** Asks members for their status over the links between nodes, with a time limit. */
+
+import {
+  fromUtf8,
+  healthProblemOf,
+  limits,
+  type MemberWithHealthReport,
+  sleep,
+  utf8,
+} from "../../base/mod.ts";
+import type { Index, NodeId } from "../../raft/mod.ts";
+import type { NodeStatus } from "../../wire/mod.ts";
+import type { NodeContext } from "./context.ts";
+
+type Context = NodeContext & { readonly collector: { probedStatus(): NodeStatus } };
+
+type Question = { readonly to: NodeId; answer(status?: NodeStatus): void };
+
+/** How long an answer may take, unless the election timeout is shorter. */
+const ANSWER_MS_MAX = 500;
+/** The pause between status requests while a member's disk sync is awaited. It doubles. */
+const PAUSE_MS_MIN = 2;
+const PAUSE_MS_MAX = 100;
+/** The longest wait for a member's disk sync. By then, it reports its disk as stalled. */
+const CHECK_MS_MAX = limits.diskStallMs + 2 * PAUSE_MS_MAX;
+
+export class ClusterView {
+  readonly #context: Context;
+  readonly #questions = new Map<number, Question>();
+  readonly #timeoutMs: number;
+  #lastId = 0;
+
+  constructor(context: Context) {
+    this.#context = context;
+    this.#timeoutMs = Math.min(ANSWER_MS_MAX, context.node.timing.electionTimeoutMs);
+  }
+
+  /**
+   * Gets the status of any member, including this node. Repeats the request until the member
+   * reports a recent disk sync or a stalled disk, or until `deadlineAt`.
+   */
+  async check(member: NodeId, deadlineAt = Infinity): Promise<NodeStatus | undefined> {
+    const { clock, self, collector } = this.#context;
+    const askedAt = clock.now();
+    const giveUpAt = Math.min(deadlineAt, askedAt + CHECK_MS_MAX);
+    for (let pauseMs = PAUSE_MS_MIN;; pauseMs = Math.min(2 * pauseMs, PAUSE_MS_MAX)) {
+      const status = member === self ? collector.probedStatus() : await this.ask(member);
+      if (status?.syncedAgoMs === undefined || status.diskStalledMs !== undefined) return status;
+      if (clock.now() - status.syncedAgoMs > askedAt - limits.diskProofMs) return status;
+      if (clock.now() >= giveUpAt) return { ...status, isDiskUnproven: true };
+      await sleep(clock, pauseMs);
+    }
+  }
+
+  /** The status of another member, or undefined if it did not answer in time. Never rejects. */
+  ask(member: NodeId, timeoutMs = this.#timeoutMs): Promise<NodeStatus | undefined> {
+    const id = ++this.#lastId;
+    return new Promise((resolve) => {
+      const answer = (status?: NodeStatus) => {
+        this.#questions.delete(id);
+        timer.cancel();
+        resolve(status);
+      };
+      const timer = this.#context.clock.after(timeoutMs, () => answer());
+      this.#questions.set(id, { to: member, answer });
+      if (!this.#context.links.send(member, { kind: "statusRequest", id })) answer();
+    });
+  }
+
+  answered(from: NodeId, id: number, bytes: Uint8Array): void {
+    const question = this.#questions.get(id);
+    if (question?.to === from) question.answer(decodeStatus(bytes));
+  }
+
+  close(): void {
+    for (const question of [...this.#questions.values()]) question.answer();
+  }
+}
+
+export function encodeStatus(status: Partial<NodeStatus>): Uint8Array {
+  return utf8(JSON.stringify(status));
+}
+
+/** Parses a JSON status, or returns undefined. Other versions may send more or fewer fields. */
+export function decodeStatus(bytes: Uint8Array): NodeStatus | undefined {
+  const text = fromUtf8(bytes);
+  if (!text.ok) return undefined;
+  try {
+    const status: unknown = JSON.parse(text.value);
+    const plausible = typeof status === "object" && status !== null && "id" in status;
+    return plausible ? status as NodeStatus : undefined;
+  } catch {
+    return undefined;
+  }
+}
+
+/**
+ * Why a member cannot be relied on to have the entries up to `commit` and to store more, or null.
+ * `status` comes from {@link ClusterView.check}. The report of `leader` can show a broken link that
+ * the member has not noticed yet.
+ */
+export function checkReadiness(
+  status: NodeStatus | undefined,
+  commit: Index,
+  leader?: MemberWithHealthReport,
+): string | null {
+  // A drained node is about to be stopped, so it is not ready, however healthy it is.
+  if (status?.drained === true) return "is drained";
+  const followed = status?.leader ? { id: status.leader } : undefined;
+  const problem = healthProblemOf({ id: status?.id ?? "", status }, leader ?? followed);
+  if (status === undefined || problem !== null) return problem?.text ?? null;
+  if (status.leader === null) return "knows no leader";
+  if (status.isDiskUnproven === true) return "has a disk that has not answered yet";
+  const missing = commit - status.applied;
+  return missing > 0 ? `is ${missing} entries behind` : null;
+}

@@ -1,0 +1,56 @@
+/**
+ * What every part of a node may use. A part that needs other parts adds them to this type, and
+ * `Parts` in parts.ts satisfies all of these types.
+ *
+ * The parts are created one after the other. So a constructor must not call these functions, and
+ * must not keep or copy a part that is created after its own.
+ */
+
+import type { Clock, Log, Result } from "../../base/mod.ts";
+import type { Command, KvState, Outcome } from "../../kv/mod.ts";
+import type { Links } from "../../peers/mod.ts";
+import type { NodeId, Raft } from "../../raft/mod.ts";
+import type { DataDirectory } from "../../storage/mod.ts";
+import type { ClusterFormatLevel } from "./cluster_level.ts";
+import type { NodeOptions } from "./options.ts";
+import type { Failure } from "./types.ts";
+
+/** The functions of the loop (loop.ts) that the parts of a node may call. */
+export type LoopControl = {
+  /** Calls `act`, which changes Raft, and schedules a turn. */
+  readonly input: (act: () => void) => void;
+  /** Replicates and applies a command, and returns its outcome. */
+  readonly execute: (command: Command, deadlineAt: number) => Promise<Result<Outcome, Failure>>;
+  /** Waits until this node has applied every write that was acknowledged before the call. */
+  readonly linearize: (deadlineAt: number) => Promise<Result<void, Failure>>;
+  /** Like `linearize`, but also works while this node serves no clients. */
+  readonly catchUp: (deadlineAt: number) => Promise<Result<void, Failure>>;
+  readonly halt: NodeOptions["onHalt"];
+  /** Halts the node, and marks its data directory so that every later start is refused. */
+  readonly haltForGood: (reason: string) => void;
+  readonly isStopped: () => boolean;
+};
+
+export type NodeContext = LoopControl & {
+  readonly node: NodeOptions;
+  readonly self: NodeId;
+  readonly clock: Clock;
+  readonly log: Log;
+  readonly directory: DataDirectory;
+  readonly raft: Raft;
+  readonly links: Links;
+  readonly level: ClusterFormatLevel;
+  /** Returns the applied state. Do not keep it: installing a snapshot replaces the object. */
+  readonly state: () => KvState;
+  /** Whether this node's state differs from the majority's, and waits to be replaced. */
+  readonly isDiverged: () => boolean;
+  /** The unique id of the cluster. Null while it is being founded. */
+  readonly origin: () => string | null;
+  /** Whether this node serves clients; see outage.ts. */
+  readonly outage: {
+    readonly failure: Failure | null;
+    readonly inability: Failure | null;
+    readonly lackOfVoters: Failure | null;
+    review(): void;
+  };
+};

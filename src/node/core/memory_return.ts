@@ -1,0 +1,118 @@
+/**
+ * Decides when the process gives memory back to the system: after the items have shrunk by a
+ * quarter or were replaced by a snapshot, after a backup was sent, and when the process is near its
+ * memory limit. Near that limit it also lowers the limits of unsent answers (`bufferShare`).
+ */
+
+import type { Clock, Process } from "../../base/mod.ts";
+import type { KvState } from "../../kv/mod.ts";
+import type { Index } from "../../raft/mod.ts";
+
+/** Memory is returned only if this much was freed. Less is not worth a garbage collection. */
+const FREED_BYTES_MIN = 16 * 1024 * 1024;
+const FREED_SHARE_MIN = 1 / 4;
+/** Memory is returned after this delay, because further deletes usually follow. */
+const DELAY_MS = 2_000;
+
+/**
+ * V8 does not know the node's memory limit, and lets garbage pile up. So a collection is forced,
+ * although it delays requests, if less than `leftBytes` is left and the heap has grown by both
+ * `garbageBytes` and `garbageShare`.
+ */
+const TIGHT = { leftBytes: 192 * 1024 * 1024, garbageBytes: 12 * 1024 * 1024, garbageShare: 1 / 4 };
+/**
+ * Freed buffers stay with the process, where objects cannot use their memory. So it is returned when
+ * the process has more than `share` of its limit, and has grown by `grownBytes` since the last time.
+ */
+const FULL = { share: 1 / 2, grownBytes: 32 * 1024 * 1024, intervalMs: 2_000 };
+/** Between these shares of the limit, unsent answers shrink to `shareMin`. */
+const SHRINKING = { from: 0.7, to: 0.85, shareMin: 1 / 4 };
+const LOOK_MS = { tight: 100, usual: 1_000 };
+/** How long the memory limit is cached. It rarely changes, and is slow to read. */
+const LIMIT_KEPT_MS = 10_000;
+
+type Ports = { readonly clock: Clock; readonly process: Omit<Process, "spareFiles"> };
+
+export class MemoryReleaseScheduler {
+  readonly #ports: Ports;
+  #peakBytes = 0;
+  #dueAt = Infinity;
+  /** The index of the last large deletion. Its values stay in memory until a snapshot covers it. */
+  #deletedAt: Index = Infinity;
+  readonly #memoryBytes: number | undefined;
+  #limit = { bytes: Infinity, until: 0 };
+  #lookAt = 0;
+  #bufferShare = 1;
+  /** The least resident memory since it was last returned for growth, and when that may recur. */
+  #residentBytesMin = Infinity;
+  #returnAt = 0;
+  /** The smallest heap since the last forced collection. */
+  #liveHeapBytes = Infinity;
+
+  /** `memoryBytes` overrides the memory limit that the system reports. */
+  constructor(ports: Ports, memoryBytes?: number) {
+    this.#ports = ports;
+    this.#memoryBytes = memoryBytes;
+  }
+
+  /** The share of their usual limits that buffers may use. It is below 1 near the memory limit. */
+  get bufferShare(): number {
+    return this.#bufferShare;
+  }
+
+  /** Gives memory back to the system at once if the `bytes` that became garbage are enough. */
+  dropped(bytes: number): void {
+    if (bytes >= FREED_BYTES_MIN) this.#ports.process.returnMemory?.();
+  }
+
+  /** Gives memory back after a short delay. Calls in quick succession count as one. */
+  returnSoon(): void {
+    this.#dueAt = this.#ports.clock.now() + DELAY_MS;
+  }
+
+  tick(state: Pick<KvState, "sizeBytes" | "applied">, snapshot: Index): void {
+    const { clock, process } = this.#ports;
+    if (clock.now() >= this.#lookAt) this.#collectIfTight(clock.now());
+    this.#peakBytes = Math.max(this.#peakBytes, state.sizeBytes);
+    const freedBytes = this.#peakBytes - state.sizeBytes;
+    const hasShrunk = freedBytes >= Math.max(FREED_BYTES_MIN, FREED_SHARE_MIN * this.#peakBytes);
+    if (hasShrunk) this.#peakBytes = state.sizeBytes;
+    if (hasShrunk || snapshot >= this.#deletedAt) {
+      this.#deletedAt = hasShrunk ? state.applied : Infinity;
+      this.returnSoon();
+    }
+    if (clock.now() < this.#dueAt) return;
+    this.#dueAt = Infinity;
+    process.returnMemory?.();
+  }
+
+  #returnIfGrown(residentBytes: number, nowMs: number): void {
+    const grownBytes = residentBytes - this.#residentBytesMin;
+    this.#residentBytesMin = Math.min(this.#residentBytesMin, residentBytes);
+    const isDue = residentBytes > FULL.share * this.#limit.bytes && nowMs >= this.#returnAt &&
+      grownBytes >= FULL.grownBytes;
+    if (!isDue) return;
+    [this.#returnAt, this.#residentBytesMin] = [nowMs + FULL.intervalMs, residentBytes];
+    this.#ports.process.returnMemory?.();
+  }
+
+  #collectIfTight(nowMs: number): void {
+    const { process } = this.#ports;
+    if (nowMs >= this.#limit.until) {
+      const bytes = this.#memoryBytes ?? process.memoryLimitBytes?.() ?? Infinity;
+      this.#limit = { bytes, until: nowMs + LIMIT_KEPT_MS };
+    }
+    const { residentBytes, heapBytes } = process.usage();
+    const usedShare = residentBytes / this.#limit.bytes;
+    const pressure = (usedShare - SHRINKING.from) / (SHRINKING.to - SHRINKING.from);
+    this.#bufferShare = 1 - (1 - SHRINKING.shareMin) * Math.min(1, Math.max(0, pressure));
+    this.#returnIfGrown(residentBytes, nowMs);
+    const isTight = this.#limit.bytes - residentBytes < TIGHT.leftBytes;
+    this.#lookAt = nowMs + (isTight || usedShare > FULL.share ? LOOK_MS.tight : LOOK_MS.usual);
+    const liveBytes = this.#liveHeapBytes = Math.min(this.#liveHeapBytes, heapBytes);
+    const garbageBytesMax = Math.max(TIGHT.garbageBytes, TIGHT.garbageShare * liveBytes);
+    if (!isTight || heapBytes - liveBytes < garbageBytesMax) return;
+    this.#liveHeapBytes = heapBytes;
+    process.collectGarbage?.();
+  }
+}

@@ -1,0 +1,118 @@
+/** The options of a node. */
+
+import {
+  type Address,
+  assert,
+  type Clock,
+  type Disk,
+  type Hash,
+  type Log,
+  type Network,
+  type NodeLocation,
+  type Process,
+  type PublicKeyBytes,
+  type Random,
+  type SecureEndpoint,
+  utf8,
+} from "../../base/mod.ts";
+import type { ScheduledBackupSettings } from "../../backup/mod.ts";
+import type { KeysByNode } from "../../peers/mod.ts";
+import type { NodeId } from "../../raft/mod.ts";
+import type { StartupLoadProgress } from "../../storage/mod.ts";
+
+export type Ports = {
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly hash: Hash;
+  readonly disk: Disk;
+  readonly network: Network;
+  readonly process: Process;
+  readonly log: Log;
+};
+
+export type NodeMember = { readonly id: NodeId; readonly location: NodeLocation };
+
+/** A DNS name under which members may be found. A host that begins with "_" names SRV records. */
+export type Seed = { readonly host: string; readonly port?: number };
+
+export type MemorySettings = {
+  /** How large and how old the history of changes may become. Absent: a default. */
+  readonly historyBytes?: number | undefined;
+  readonly historyMs?: number | undefined;
+  /** The memory for values that were read. Absent: it follows from the memory. */
+  readonly cacheBytes?: number | undefined;
+  /** The memory that the process may use. Absent: the limit that the system reports. */
+  readonly memoryBytes?: number | undefined;
+  /** How much data this node accepts. Absent: it follows from the disk. */
+  readonly quotaBytes?: number | undefined;
+};
+
+export type NodeOptions = {
+  readonly ports: Ports;
+  readonly self: NodeId;
+  /** Address on which to listen for other nodes, if it differs from the one that they use. */
+  readonly listen?: Address | undefined;
+  readonly version: string;
+  /** The highest format level that this node supports. Lower than the default only in tests. */
+  readonly levelMax?: number;
+  readonly clusterName: string;
+  /** All nodes of the configuration, including this one. They are the voters of a new cluster. */
+  readonly members: readonly NodeMember[];
+  /** If false, the node refuses to start without data, instead of founding a cluster. */
+  readonly mayFound?: boolean | undefined;
+  /** How many of `members` must run to found a new cluster. Absent: all. */
+  readonly bootstrap?: "all" | "majority" | undefined;
+  /** If true, clients are refused while the cluster has only one voter, and so only one disk. */
+  readonly needsTwoVoters?: boolean | undefined;
+  /** Whether clients know this node by a name that may be that of a load balancer. */
+  readonly mayHaveBalancer?: boolean | undefined;
+  /** Where else to look for members that cannot be reached. */
+  readonly seeds?: readonly Seed[] | undefined;
+  /** A spare node replaces a voter that has been unreachable for this long. Absent: never. */
+  readonly replaceAfterMs?: number | undefined;
+  /** The settings that invitations pass on to new nodes. */
+  readonly sharedSettings?: Readonly<Record<string, string>>;
+  /** The key of this node, and the keys of the other nodes. Absent: links are not authenticated. */
+  readonly keys?: {
+    readonly endpoint: SecureEndpoint;
+    readonly own: PublicKeyBytes;
+    /** Returns this node's private key as text. `members/receipts.ts` derives secrets from it. */
+    readonly privateKey: () => string;
+    readonly authorised: KeysByNode;
+    /** In these two functions, `secret` is the 32 bytes of a private key. */
+    readonly publicKeyOf: (secret: Uint8Array) => PublicKeyBytes;
+    readonly endpointOf: (secret: Uint8Array) => SecureEndpoint;
+  };
+  /** The data directory. */
+  readonly directory: string;
+  readonly timing: { readonly electionTimeoutMs: number; readonly heartbeatIntervalMs: number };
+  readonly storage: MemorySettings & {
+    readonly segmentBytes: number;
+    readonly snapshotBytes: number;
+    readonly snapshotEntries: number;
+    /** How much of the log is kept in memory. Only tests set this. */
+    readonly logMemoryBytes?: number | undefined;
+    /** Whether every read of a value file is made on another thread. Only tests set this. */
+    readonly neverBlocks?: boolean | undefined;
+  };
+  /** Absent: there are no scheduled backups. */
+  readonly backup?: ScheduledBackupSettings;
+  /** Reports the progress of the start. The node holds the lock of its directory by then. */
+  readonly onLoad?: (part: "log" | "snapshot", step: StartupLoadProgress) => void;
+  /** The node has stopped because of an error or its removal. Its process must end. */
+  readonly onHalt: (reason: string, permanence?: NodeHaltOptions) => void;
+};
+
+/** `isPermanent` means that restarting the node cannot help until an operator has acted. */
+export type NodeHaltOptions = { readonly isPermanent?: boolean };
+
+export function ownLocation({ self, members }: NodeOptions): NodeLocation {
+  const member = members.find(({ id }) => id === self);
+  assert(member !== undefined, "a node is in its own configuration");
+  return member.location;
+}
+
+/** The cluster id that nodes compare in handshakes: a hash of the cluster's name. */
+export function clusterId(hash: Hash, name: string): Uint8Array {
+  return hash.sha256(utf8(name)).slice(0, 16);
+}

@@ -1,0 +1,75 @@
+/**
+ * Passes an administrator's request to the member that it concerns, and returns the answer. A load
+ * balancer cannot do that, because it avoids a drained node. The service defines the contents.
+ */
+
+import { err, hex, ok, type Result, untilDeadline, utf8 } from "../../base/mod.ts";
+import type { NodeId } from "../../raft/mod.ts";
+import { type ClusterView, decodeStatus } from "./cluster_view.ts";
+import type { NodeContext } from "./context.ts";
+import type { RelayFailure } from "./types.ts";
+
+/** A status reply with this id carries a relayed request or answer. Keva 0.3.0 ignores it. */
+export const RELAY_MESSAGE_ID = Number.MAX_SAFE_INTEGER - 1;
+
+type Context = NodeContext & { readonly cluster: ClusterView };
+type Envelope = { readonly id?: unknown; readonly request?: unknown; readonly answer?: unknown };
+type Pending = { readonly to: NodeId; resolve(answer: unknown): void };
+
+const ID_BYTES = 12;
+
+export class Relay {
+  /** Answers a request from another member, or returns null if it cannot. It must not reject. */
+  onRequest: (request: unknown) => Promise<object | null> = () => Promise.resolve(null);
+  readonly #context: Context;
+  /** This map needs no limit of its own, because each entry belongs to an open client request. */
+  readonly #pending = new Map<unknown, Pending>();
+
+  constructor(context: Context) {
+    this.#context = context;
+  }
+
+  async ask(
+    to: NodeId,
+    request: object,
+    deadlineAt: number,
+  ): Promise<Result<unknown, RelayFailure>> {
+    const { clock, cluster, node } = this.#context;
+    const status = await cluster.ask(to, Math.max(0, deadlineAt - clock.now()));
+    if (status === undefined) return err("unreachable");
+    if (status.forwardsDrains !== true) return err("unsupported");
+    // With a counter, an answer from before a restart of this node could match a new request.
+    const id = hex(node.ports.random.bytes(ID_BYTES));
+    if (!this.#send(to, { id, request })) return err("unreachable");
+    const { promise, resolve } = Promise.withResolvers<unknown>();
+    this.#pending.set(id, { to, resolve });
+    const answer = await untilDeadline(clock, promise, deadlineAt);
+    this.#pending.delete(id);
+    if (answer === undefined) return err("unanswered");
+    return answer === null ? err("unsupported") : ok(answer);
+  }
+
+  received(from: NodeId, bytes: Uint8Array): void {
+    const { id, request, answer }: Envelope = decodeStatus(bytes) ?? {};
+    if (typeof id !== "string" || id.length !== 2 * ID_BYTES) return;
+    if (request !== undefined) {
+      return void this.onRequest(request).then((answer) => this.#send(from, { id, answer }));
+    }
+    const pending = this.#pending.get(id);
+    if (pending?.to === from) pending.resolve(answer);
+  }
+
+  /** The request or its answer may be lost, so the caller need not wait for its deadline. */
+  disconnected(peer: NodeId): void {
+    for (const { to, resolve } of this.#pending.values()) if (to === peer) resolve(undefined);
+  }
+
+  close(): void {
+    for (const { resolve } of this.#pending.values()) resolve(undefined);
+  }
+
+  #send(to: NodeId, envelope: Envelope): boolean {
+    const status = utf8(JSON.stringify(envelope));
+    return this.#context.links.send(to, { kind: "statusReply", id: RELAY_MESSAGE_ID, status });
+  }
+}

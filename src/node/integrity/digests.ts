@@ -1,0 +1,252 @@
+/**
+ * Compares the state of this node with that of the other nodes. At the same log indexes, every node
+ * sends a digest (hash) of its state to all others. The digests must be equal, because all nodes
+ * apply the same entries.
+ *
+ * If a majority has another digest, the state of this node is wrong. It then applies no entries,
+ * takes no snapshots and serves no clients, but still votes and stores entries, since its log is
+ * not affected. It asks the leader for a snapshot to replace its state. If no digest has a
+ * majority, nobody knows which nodes are wrong. Then all keep their states, and those that differ
+ * from the leader serve no clients, so that clients see only one state.
+ *
+ * A marker file in the data directory keeps a restart from clearing a wrong state, because the
+ * node's own snapshot may be wrong too.
+ *
+ * A state whose values were deleted to make room is replaced in the same way (`awaitSnapshot`).
+ *
+ * This finds entries that were applied differently. It does not find values that changed in memory.
+ */
+
+import { type Disk, limits } from "../../base/mod.ts";
+import type { KvState } from "../../kv/mod.ts";
+import type { StateDigest } from "../../peers/mod.ts";
+import { type Index, majority, memberIds, type NodeId } from "../../raft/mod.ts";
+import { readMarkerFile, removeMarkerFile, writeMarkerFile } from "../../storage/mod.ts";
+import type { Divergence } from "../../wire/mod.ts";
+import type { NodeContext } from "../core/context.ts";
+
+/** The first format level whose nodes understand the messages about state digests. */
+const LEVEL_MIN = 2;
+/** How many recent state hashes are sent to a peer that connects, as it may have missed them. */
+const REPEATED = 8;
+/** How long the nodes' state hashes may differ without a majority before an error is logged. */
+const GRACE_MS = 10_000;
+/** How often a node with a wrong state asks the leader for a snapshot to replace it. */
+const REQUEST_INTERVAL_MS = 5_000;
+
+type Dispute = {
+  readonly index: Index;
+  readonly since: number;
+  isReported: boolean;
+  /**
+   * Whether this node's digest differed from the leader's. It stays set when the leader changes, so
+   * that clients do not see two states alternate.
+   */
+  differsFromLeader: boolean;
+};
+
+export class StateDigestComparer {
+  readonly #context: NodeContext;
+  readonly #place: { readonly disk: Disk; readonly path: string };
+  /** The state hash that each node has reported, for the latest log indexes. */
+  readonly #known = new Map<Index, Map<NodeId, string>>();
+  /** The latest case, since the start, in which the state of this node was found to be wrong. */
+  #wrong: { readonly index: Index; readonly at: number; isReplaced: boolean } | null = null;
+  /** The index of a state that is not wrong, but lacks values which this node has deleted. */
+  #incompleteAt: Index | null = null;
+  #times = 0;
+  /** The last index at which a majority had the same digest. */
+  #decidedAt: Index = 0;
+  #dispute: Dispute | null = null;
+  #requestAt = 0;
+  /**
+   * The index of the snapshot that repaired the state. Until the log starts there, the marker file
+   * `diverged` stays on disk.
+   */
+  #markerNeededUntil: Index | null = null;
+
+  constructor(context: NodeContext) {
+    this.#context = context;
+    this.#place = { disk: context.node.ports.disk, path: context.node.directory };
+    const marker = readMarkerFile(this.#place, "diverged");
+    if (marker === undefined) return;
+    const index = Number.parseInt(marker) || 0;
+    this.#wrong = { index, at: context.clock.now(), isReplaced: false };
+    context.log.warn("the data of this node was wrong before its start, and is replaced", {
+      index,
+    });
+  }
+
+  /** The index at which the state was found to need replacing, or null if it does not. */
+  get divergedAt(): Index | null {
+    return this.#wrong?.isReplaced === false ? this.#wrong.index : this.#incompleteAt;
+  }
+
+  /** The latest case in which the state was wrong, or null if there was none since the start. */
+  get wrongData(): Divergence | null {
+    if (this.#wrong === null) return null;
+    const { at, ...wrong } = this.#wrong;
+    return { ...wrong, agoMs: Math.round(this.#context.clock.now() - at) };
+  }
+
+  /** An index at which nodes have different states, and no majority has the same. */
+  get disputedAt(): Index | null {
+    return this.#dispute?.isReported === true ? this.#dispute.index : null;
+  }
+
+  /** The index of an open dispute in which this node has another state than the leader. */
+  get differsFromLeaderAt(): Index | null {
+    return this.#dispute?.differsFromLeader === true ? this.#dispute.index : null;
+  }
+
+  /** How often the state of this node was wrong since the start. */
+  get times(): number {
+    return this.#times;
+  }
+
+  /**
+   * Computes and broadcasts the state's digest at fixed intervals. Call it after every applied
+   * entry.
+   */
+  applied(state: Pick<KvState, "applied" | "digest">): void {
+    const { applied: index } = state;
+    if (index % limits.digestIntervalEntries !== 0) return;
+    const { self, raft } = this.#context;
+    const own = { index, digest: state.digest() };
+    this.#add(self, own);
+    for (const id of memberIds(raft.membership)) if (id !== self) this.#send(id, own);
+  }
+
+  received(from: NodeId, digest: StateDigest): void {
+    this.#add(from, digest);
+  }
+
+  connected(peer: NodeId): void {
+    const own = [...this.#known].flatMap(([index, digests]) => {
+      const digest = digests.get(this.#context.self);
+      return digest === undefined ? [] : [{ index, digest }];
+    });
+    const latest = own.sort((a, b) => a.index - b.index).slice(-REPEATED);
+    for (const one of latest) this.#send(peer, one);
+  }
+
+  /** Treats the state as wrong, because it lacks a value that no node can supply any more. */
+  replaceState(reason: string): void {
+    if (this.divergedAt !== null) return;
+    this.#context.log.error("the data of this node is replaced by that of the leader", { reason });
+    this.#markWrong(this.#context.state().applied, reason);
+  }
+
+  /** Has the state replaced like a wrong one, but reports no fault (`disk/replaced_values.ts`). */
+  awaitSnapshot(): void {
+    this.#context.log.warn(
+      "outdated values were deleted before this start; waiting for a snapshot",
+    );
+    this.#incompleteAt = this.#context.state().applied;
+  }
+
+  /** Ends a divergence or dispute, because a snapshot from the leader has replaced the state. */
+  restored(index: Index): void {
+    const { self, log, outage } = this.#context;
+    for (const digests of this.#known.values()) digests.delete(self);
+    this.#decidedAt = Math.max(this.#decidedAt, index);
+    this.#dispute = this.#incompleteAt = null;
+    if (this.#wrong === null || this.#wrong.isReplaced) return outage.review();
+    this.#wrong.isReplaced = true;
+    this.#markerNeededUntil = index;
+    this.snapshotStored();
+    log.info("data replaced by that of the leader", { index });
+    outage.review();
+  }
+
+  tick(): void {
+    this.#reportDispute();
+    this.#compareWithLeader();
+    if (this.divergedAt !== null) this.#requestState();
+  }
+
+  /** Removes the marker file `diverged` once the log starts at the repairing snapshot. */
+  snapshotStored(): void {
+    const { index } = this.#context.directory.wal.status().snapshotRef;
+    if (index < (this.#markerNeededUntil ?? Infinity)) return;
+    this.#markerNeededUntil = null;
+    void removeMarkerFile(this.#place, "diverged");
+  }
+
+  #add(from: NodeId, { index, digest }: StateDigest): void {
+    const digests = this.#known.get(index) ?? new Map<NodeId, string>();
+    this.#known.set(index, digests.set(from, digest));
+    if (this.#known.size > limits.digestsMax) {
+      this.#known.delete(Math.min(...this.#known.keys()));
+    }
+    this.#compare(index, digests);
+  }
+
+  #compare(index: Index, digests: ReadonlyMap<NodeId, string>): void {
+    const { self, raft, clock, log, outage } = this.#context;
+    const own = digests.get(self);
+    if (own === undefined || index < this.#decidedAt || this.divergedAt !== null) return;
+    const voters = raft.membership.voters.flatMap(({ id }) => digests.get(id) ?? []);
+    const needed = majority(raft.membership.voters.length);
+    const right = voters.find((one) => voters.filter((other) => other === one).length >= needed);
+    if (right === undefined) {
+      const isEqual = voters.every((one) => one === own);
+      if (isEqual) return;
+      this.#dispute ??= { index, since: clock.now(), isReported: false, differsFromLeader: false };
+      return;
+    }
+    this.#decidedAt = index;
+    this.#dispute = null;
+    if (right === own) return outage.review();
+    log.error("the data of this node is wrong: a majority has other data", { index, own, right });
+    this.#markWrong(index, "a majority had other data here");
+  }
+
+  #markWrong(index: Index, reason: string): void {
+    const { clock, outage } = this.#context;
+    this.#wrong = { index, at: clock.now(), isReplaced: false };
+    this.#times++;
+    this.#markerNeededUntil = null;
+    void writeMarkerFile(this.#place, "diverged", `${index}: ${reason}`);
+    outage.review();
+  }
+
+  #reportDispute(): void {
+    const { clock, log } = this.#context;
+    const dispute = this.#dispute;
+    if (dispute === null || dispute.isReported) return;
+    if (clock.now() < dispute.since + GRACE_MS) return;
+    dispute.isReported = true;
+    const { index } = dispute;
+    const digests = Object.fromEntries(this.#known.get(index) ?? []);
+    log.error("nodes have different data, and no majority has the same", { index, ...digests });
+  }
+
+  #compareWithLeader(): void {
+    const { self, raft: { leader }, outage } = this.#context;
+    const dispute = this.#dispute;
+    if (dispute === null || dispute.differsFromLeader || leader === null) return;
+    const digests = this.#known.get(dispute.index);
+    const [own, theirs] = [digests?.get(self), digests?.get(leader)];
+    if (own === undefined || theirs === undefined || own === theirs) return;
+    dispute.differsFromLeader = true;
+    outage.review();
+  }
+
+  #requestState(): void {
+    const { clock, raft, self, links, state } = this.#context;
+    const { leader } = raft;
+    if (leader === null || leader === self || clock.now() < this.#requestAt) return;
+    if (!this.#understands(leader)) return;
+    this.#requestAt = clock.now() + REQUEST_INTERVAL_MS;
+    links.send(leader, { kind: "stateRequest", index: state().applied });
+  }
+
+  #send(to: NodeId, digest: StateDigest): void {
+    if (this.#understands(to)) this.#context.links.send(to, { kind: "digest", ...digest });
+  }
+
+  #understands(peer: NodeId): boolean {
+    return (this.#context.links.levelOf(peer) ?? 0) >= LEVEL_MIN;
+  }
+}

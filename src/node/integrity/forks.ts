@@ -1,0 +1,354 @@
+/**
+ * Keeps nodes apart whose log histories contradict each other (`raft/history.ts`), and stops the
+ * node whose history cannot go on. Its files stay as they are, because the other nodes lack its
+ * writes.
+ *
+ * Invariant N11: a peer gets the term starts of this node (the first entry of each term, with a
+ * random id) before any message that depends on them. So it can drop the messages of another
+ * history before Raft mistakes them for its own.
+ */
+
+import { EMPTY, limits, listText, shellWord } from "../../base/mod.ts";
+import { membersChangedAt, type StoredRegistry } from "../../members/mod.ts";
+import {
+  canBothReachQuorum,
+  findFork,
+  findRestoredCopy,
+  type Fork,
+  forkViolatesRaftSafety,
+  hasMajorityWithout,
+  isBootstrapping,
+  isVoter,
+  type LogHistorySummary,
+  type Member,
+  memberIds,
+  type Message,
+  type NodeId,
+  TERM_ID_BYTES,
+  TERM_ID_FORMAT_LEVEL,
+  TERM_STARTS_MAX,
+  type TermStart,
+} from "../../raft/mod.ts";
+import type { ForkStatus } from "../../wire/mod.ts";
+import type { NodeContext } from "../core/context.ts";
+import type { NodeOptions } from "../core/options.ts";
+
+type Context = NodeContext & {
+  readonly registry: { readonly self: Member; readonly applied: StoredRegistry | null };
+};
+
+/** A peer counts as running for this long after its last call. Running nodes call more often. */
+const PRESENT_MS = 15_000;
+/** A conflicting log history that a non-member has reported is forgotten after this time. */
+const STRANGER_MS = 3_600_000;
+/** A node whose log has forked halts only after this time, so that all peers learn of the fork. */
+const GRACE_MS = 3_000;
+const RUNBOOK = '"Nodes have different histories" in docs/runbooks.md';
+
+/** Why this node serves no clients. With `isFinal`, it halts and refuses to start again. */
+type Verdict = { readonly reason: string; readonly isFinal: boolean };
+
+type Report = {
+  readonly history: LogHistorySummary;
+  fork: Fork;
+  /** This node's term starts (the first entry of each term) when `fork` was computed. */
+  comparedWith: readonly TermStart[];
+  contradicts: boolean;
+  heardAt: number;
+};
+
+export class LogForkDetector {
+  readonly #context: Context;
+  /**
+   * The histories that other nodes reported, keyed by data directory, since names may not be
+   * unique.
+   */
+  readonly #reports = new Map<string, Report>();
+  /** The peers that have received the current summary of this node's log history. */
+  readonly #told = new Set<NodeId>();
+  #announced: { starts: readonly TermStart[]; committed: number } = { starts: [], committed: 0 };
+  #commitAtTick = 0;
+  #rivals: readonly Report[] = [];
+  #verdict: Verdict | null = null;
+  #wasSuperseded = false;
+  #haltAt = Infinity;
+
+  constructor(context: Context) {
+    this.#context = context;
+  }
+
+  get own(): LogHistorySummary {
+    const { registry: { self: from, applied: registry }, raft, origin } = this.#context;
+    const { term, commit, membership: { voters } } = raft;
+    const termStarts = raft.termStarts.slice(-TERM_STARTS_MAX);
+    const changedAt = registry === null ? 0 : membersChangedAt(registry);
+    const members = { voters, membersChangedAt: changedAt };
+    return { from, origin: origin() ?? "", term, commit, termStarts, ...members };
+  }
+
+  /**
+   * A random id for the no-op entry that begins a term. Empty if the format level allows no ids
+   * yet.
+   */
+  termId(): Uint8Array {
+    return this.#mayIdentify ? this.#context.node.ports.random.bytes(TERM_ID_BYTES) : EMPTY;
+  }
+
+  /**
+   * Whether a leader may give its term a random id, by which forked logs are told apart. That needs
+   * format level 4, which a new cluster gets if all its nodes support it.
+   */
+  get #mayIdentify(): boolean {
+    const { raft, self, links, state, level: { max: levelMax } } = this.#context;
+    const { termStarts, membership } = raft;
+    if (termStarts.length > 0 || state().level >= TERM_ID_FORMAT_LEVEL) return true;
+    if (!isBootstrapping(membership) || levelMax < TERM_ID_FORMAT_LEVEL) return false;
+    // An unconnected node may run an older version, so it counts as level 0, unless the cluster may
+    // be founded without it.
+    const absent = raft.bootstrapsWithMajority ? levelMax : 0;
+    return memberIds(membership)
+      .every((id) => id === self || (links.levelOf(id) ?? absent) >= TERM_ID_FORMAT_LEVEL);
+  }
+
+  /** Why a fork of the log keeps this node from serving clients, or null. */
+  get verdict(): string | null {
+    return this.#verdict?.reason ?? null;
+  }
+
+  /** An error message if this node has no leader and hears peers whose logs contradict its own. */
+  get problem(): string | null {
+    const present = this.#rivals.filter((one) => this.#isPresent(one));
+    if (present.length === 0 || this.#context.raft.leader !== null) return null;
+    return `${this.#finding(present)}; ${logForkAdviceText(this.#context.node)}`;
+  }
+
+  /**
+   * Whether this node has no leader, and hears at least half of the voters of another cluster that
+   * has the same name.
+   */
+  get isSuperseded(): boolean {
+    if (this.#rivals.length === 0 || this.#context.raft.leader !== null) return false;
+    const origin = this.#context.origin();
+    const others = this.#rivals.filter((one) => this.#isPresent(one)).map(({ history }) => history)
+      .filter((history) => history.origin !== origin);
+    const heard = others.map(({ from }) => from);
+    return others.some((theirs) => !hasMajorityWithout(theirs, heard));
+  }
+
+  /** The nodes with another log history, including those that have stopped since. */
+  get status(): ForkStatus[] {
+    return this.#rivals.map(({ history: { from, commit }, fork: { index } }) => (
+      { id: from.id, index, commit }
+    ));
+  }
+
+  /** Whether messages from and to `peer` must be dropped. */
+  isCutOff(peer: NodeId): boolean {
+    // If the log has forked and it is undecided which side continues, this node talks to nobody.
+    // Otherwise members that have not noticed the fork would go on serving with its vote.
+    if (this.#verdict?.isFinal === false) return true;
+    return this.#rivals.length > 0 &&
+      this.#rivals.some(({ history: { from } }) =>
+        from.id === peer && from.directory === this.#context.links.directoryOf(peer)
+      );
+  }
+
+  /**
+   * Whether a Raft message may be sent. First sends this node's log history if the receiver lacks
+   * it (invariant N11).
+   */
+  allows({ kind, to }: Message): boolean {
+    if (this.isCutOff(to) || (kind === "voteRequest" && this.#isBehind)) return false;
+    return this.#tell(to);
+  }
+
+  /**
+   * Whether a connected voter has committed entries beyond the end of this node's log. Only nodes
+   * that have lost those entries would elect this node, so it asks for no votes.
+   */
+  get #isBehind(): boolean {
+    const { raft } = this.#context;
+    const { last } = raft.status;
+    return this.#reports.values().some(({ history: { from, commit }, fork }) =>
+      commit > last.index && fork.ours.length === 0 && this.#isLinked(from) &&
+      isVoter(raft.membership, from.id, from.directory)
+    );
+  }
+
+  /** Records another node's log history. Returns whether it contradicts this node's. */
+  received(history: LogHistorySummary): boolean {
+    const { raft, self } = this.#context;
+    const { id, directory } = history.from;
+    if (id === self) return false;
+    // A new report replaces the earlier one from the same data directory. If its sender is
+    // connected, it also replaces those from other directories with the same node name.
+    for (const [key, { history: { from } }] of this.#reports) {
+      if (key === directory || (from.id === id && this.#isLinked(history.from))) {
+        this.#reports.delete(key);
+      }
+    }
+    const { termStarts: comparedWith } = raft;
+    const fork = findFork(comparedWith, history.termStarts);
+    const contradicts = this.#rivals.some((one) => one.history.from.directory === directory);
+    const report = { history, fork, comparedWith, contradicts, heardAt: this.#context.clock.now() };
+    this.#reports.set(directory, report);
+    if (this.#reports.size > 2 * limits.nodesMax) {
+      this.#reports.delete(this.#reports.keys().next().value as string);
+    }
+    this.#compare();
+    return report.contradicts;
+  }
+
+  connected(peer: NodeId): void {
+    this.#told.delete(peer);
+    this.#tell(peer);
+  }
+
+  /** Sends `peer` the history of this node, unless it has it. False if it could not be sent. */
+  #tell(peer: NodeId): boolean {
+    if (this.#told.has(peer)) return true;
+    const { links, level: { max: levelMax } } = this.#context;
+    const level = links.levelOf(peer);
+    if (level === null) return false;
+    const isTooOld = Math.min(level, levelMax) < TERM_ID_FORMAT_LEVEL;
+    if (!isTooOld && !links.send(peer, { kind: "history", history: this.own })) return false;
+    this.#told.add(peer);
+    return true;
+  }
+
+  /**
+   * Sends this node's log history to all members if it has changed. Called before a turn's
+   * messages.
+   */
+  review(): void {
+    const { raft: { termStarts: starts, commit, membership }, self } = this.#context;
+    const committed = starts.findLast(({ index }) => index <= commit)?.index ?? 0;
+    const before = this.#announced;
+    if (starts === before.starts && committed === before.committed) return;
+    this.#announced = { starts, committed };
+    this.#told.clear();
+    this.#compare();
+    for (const id of memberIds(membership)) if (id !== self) this.#tell(id);
+  }
+
+  tick(): void {
+    const { registry, haltForGood, node, raft } = this.#context;
+    const now = this.#context.clock.now();
+    if (raft.role === "leader" && raft.termStarts.length === 0 && this.#mayIdentify) {
+      raft.identifyTerm(this.termId());
+    }
+    // The commit index is stored once it stops changing. If this data directory is later restored
+    // from a copy, nothing else shows which of its entries were committed.
+    if (raft.commit === this.#commitAtTick) raft.storeCommit(raft.commit);
+    this.#commitAtTick = raft.commit;
+    for (const [key, report] of this.#reports) {
+      const { from } = report.history;
+      if (report.contradicts && this.#isLinked(from)) report.heardAt = now;
+      if (!report.contradicts || this.#isPresent(report)) continue;
+      const isForgotten = now > report.heardAt + STRANGER_MS &&
+        !memberIds(raft.membership).includes(from.id);
+      const isRemoved = registry.applied?.removed.some(({ directory }) =>
+        directory === from.directory
+      );
+      if (isForgotten || isRemoved) this.#reports.delete(key);
+    }
+    this.#compare();
+    if (this.#verdict === null || now < this.#haltAt) return;
+    haltForGood(`${this.#verdict.reason}; ${logForkAdviceText(node)}`);
+  }
+
+  #compare(): void {
+    const { raft, log } = this.#context;
+    const rivals = [];
+    for (const report of this.#reports.values()) {
+      if (report.comparedWith !== raft.termStarts) {
+        report.comparedWith = raft.termStarts;
+        report.fork = findFork(raft.termStarts, report.history.termStarts);
+      }
+      const { history, fork, contradicts: was } = report;
+      report.contradicts = forkViolatesRaftSafety(fork, raft, history);
+      if (report.contradicts) rivals.push(report);
+      if (was || !report.contradicts) continue;
+      log.error("a node has another history", { node: history.from.id, from: fork.index });
+      // The peer gets our history again, because its copy may be too old to show the contradiction.
+      this.connected(history.from.id);
+    }
+    this.#rivals = rivals;
+    this.#judge();
+    if (this.isSuperseded === this.#wasSuperseded) return;
+    this.#wasSuperseded = !this.#wasSuperseded;
+    this.#context.outage.review();
+  }
+
+  #judge(): void {
+    const verdict = this.#rivals.length === 0 ? null : this.#decide();
+    if (verdict?.isFinal === this.#verdict?.isFinal) return;
+    this.#verdict = verdict;
+    this.#haltAt = verdict?.isFinal ? this.#context.clock.now() + GRACE_MS : Infinity;
+    this.#context.outage.review();
+  }
+
+  #decide(): Verdict | null {
+    const { own } = this;
+    const present = [...this.#reports.values()].filter((one) => this.#isPresent(one));
+    const rivals = present.filter(({ contradicts }) => contradicts);
+    if (!hasMajorityWithout(own, rivals.map(({ history }) => history.from))) {
+      const reason = `${this.#finding(rivals)}, and no majority is left for its own`;
+      return { reason, isFinal: true };
+    }
+    // After changes of members, both sides of a fork can have a majority. This finds the rivals
+    // that have one, so that the side that was restored from a copy can stop.
+    const serving = rivals.filter(({ history: theirs }) => {
+      if (theirs.origin !== own.origin || !canBothReachQuorum(own, theirs)) return false;
+      const opponents = [own, ...present.map(({ history }) => history)].filter((one) =>
+        forkViolatesRaftSafety(findFork(one.termStarts, theirs.termStarts), one, theirs)
+      );
+      return hasMajorityWithout(theirs, opponents.map(({ from }) => from));
+    });
+    const original = serving.find(({ fork, history }) =>
+      findRestoredCopy(fork, own, history) === own
+    );
+    if (original !== undefined) {
+      const finding = this.#finding([original]);
+      const reason = `${finding}, and that cluster has gone on with other members`;
+      return { reason, isFinal: true };
+    }
+    const equals = serving.filter(({ fork, history }) => !findRestoredCopy(fork, own, history));
+    if (equals.length === 0) return null;
+    const reason = `${this.#finding(equals)}, and both sides have changed their members since; ` +
+      `stop the nodes of the side that you give up, and see ${RUNBOOK}`;
+    return { reason, isFinal: false };
+  }
+
+  #finding(rivals: readonly Report[]): string {
+    const { self } = this.#context;
+    const names = listText(rivals.map(({ history }) => history.from.id).sort());
+    const index = Math.min(...rivals.map(({ fork }) => fork.index));
+    const { origin } = this.own;
+    return rivals.every(({ history }) => origin !== "" && ![origin, ""].includes(history.origin))
+      ? `${self} has the data of another cluster than ${names}, as after the loss of their disks`
+      : `from entry ${index} on, ${self} has another history than ${names}, as after a restore ` +
+        "from copies of different ages";
+  }
+
+  #isPresent({ history, heardAt }: Report): boolean {
+    return this.#context.clock.now() < heardAt + PRESENT_MS || this.#isLinked(history.from);
+  }
+
+  #isLinked({ id, directory }: Member): boolean {
+    const { links } = this.#context;
+    return links.isConnected(id) && links.directoryOf(id) === directory;
+  }
+}
+
+/** The part of an error message that says how to save writes that only this node may have. */
+export function logForkAdviceText(node: NodeOptions): string {
+  return `${node.self} keeps its data, which ${
+    recoverCommandLineText(node)
+  } saves while it is stopped; ` +
+    `see ${RUNBOOK}`;
+}
+
+export function recoverCommandLineText({ directory }: NodeOptions): string {
+  return `"keva recover ${shellWord(directory)} --to FILE.snap"`;
+}

@@ -1,0 +1,59 @@
+/** How much history this node keeps. The history gives way before the disk becomes full. */
+
+import { limits } from "../../base/mod.ts";
+import type { NodeContext } from "../core/context.ts";
+import { diskBytesOf, type DiskSpace } from "../space/space.ts";
+
+const MIB = 1024 * 1024;
+const DEFAULT_SHARE_OF_DISK = 1 / 10;
+/** The history leaves this much room on the disk, so that a burst of writes finds some. */
+const ROOM = { shareOfDisk: 1 / 10, bytesMax: 2048 * MIB };
+const INTERVAL_MS = 500;
+
+type Context = NodeContext & {
+  readonly time: { readonly estimateMs: number };
+  readonly space: DiskSpace;
+};
+
+export class HistoryLimits {
+  readonly #context: Context;
+  #diskBytes: number | undefined;
+  #dueAt = 0;
+
+  constructor(context: Context) {
+    this.#context = context;
+  }
+
+  tick(): void {
+    const { clock, state, time, space } = this.#context;
+    const burstBytes = Math.min(ROOM.bytesMax, ROOM.shareOfDisk * (this.#diskBytes ?? 0));
+    // Space is freed in whole files, so the room varies by the size of one.
+    const wantedBytes = burstBytes && burstBytes + state().files.fileBytes;
+    const isUrgent = space.roomBytes < wantedBytes / 2;
+    if (clock.now() < this.#dueAt && !isUrgent) return;
+    this.apply();
+    state().tidy(time.estimateMs);
+    if (space.roomBytes >= wantedBytes) return;
+    space.measure();
+    const lackingBytes = wantedBytes - space.roomBytes - this.#releasedBytes;
+    if (lackingBytes > 0) state().history.giveWay(lackingBytes, time.estimateMs);
+  }
+
+  /** Sets the limits of the state. Call it when the state is replaced. */
+  apply(): void {
+    const { clock, node, state } = this.#context;
+    const { history } = state();
+    const diskBytes = this.#diskBytes = diskBytesOf(node) ?? this.#diskBytes;
+    this.#dueAt = clock.now() + INTERVAL_MS;
+    history.ageMsMax = node.storage.historyMs ?? limits.historyMs;
+    history.bytesMax = node.storage.historyBytes ??
+      (diskBytes ? DEFAULT_SHARE_OF_DISK * diskBytes : limits.historyBytes);
+  }
+
+  /** The files that the state has released, and that the next checkpoint frees. */
+  get #releasedBytes(): number {
+    const { directory: { snapshots, values }, state } = this.#context;
+    const { files } = state();
+    return values.sizeBytes(snapshots.valueFiles().values().filter((file) => !files.uses(file)));
+  }
+}

@@ -1,0 +1,323 @@
+/**
+ * Gets damaged values from other nodes, and gives them theirs. A value is named by its key and its
+ * revision, because each node has its own files. The store accepts an answer only if it matches the
+ * checksum in its index, and writes it back to the damaged place. A recent value is also in the log.
+ *
+ * The checksum must not choose between values: all records of one length that end in their own
+ * CRC-32 have the same one.
+ */
+
+import { bytesEqual, type Clock, type Hash, sleep } from "../../base/mod.ts";
+import {
+  candidateValues,
+  checkFile,
+  checkHistory,
+  CHECKPOINT_FORMAT_LEVEL,
+  type Cursor,
+  decodeCommand,
+  describeUnreadable,
+  type FoundBlock,
+  type KvState,
+  type StoredItem,
+  type Unreadable,
+} from "../../kv/mod.ts";
+import type { ValueReply, ValueRequest } from "../../peers/mod.ts";
+import { committedTerm, type Entry, type Index, memberIds, type NodeId } from "../../raft/mod.ts";
+import { damagedValueError, type FileDamage, type ScrubPause } from "../../storage/mod.ts";
+import { type Place, placeName, type ReadPurpose } from "../../values/mod.ts";
+import type { NodeContext } from "../core/context.ts";
+
+type Context = NodeContext & {
+  readonly scrubber: { report(damage: FileDamage): void; readonly hasUnrepaired: boolean };
+  readonly drain: { handOver(): void };
+  readonly digests: { replaceState(reason: string): void };
+};
+
+type NamedValue = Place & Pick<StoredItem, "key" | "revision">;
+
+/** How long a node waits for a value, and how long another searches its history for it. */
+const ANSWER_MS = 4_000;
+const SEARCH_MS = 3_000;
+/** The pause before a value that nobody had is requested again. */
+const RETRY_MS = 1_000;
+const RECHECK_MS = 5_000;
+const ATTEMPTS = { untilLasting: 3, betweenHandovers: 10 };
+
+export class ValueRepair {
+  /** The number of values that other nodes or the log have supplied since the start. */
+  repairedValues = 0;
+  readonly #context: Context;
+  readonly #asked = new Map<number, { to: NodeId; settle(reply: ValueReply | null): void }>();
+  #lastId: number;
+  /** The highest index of a node that lacked a value, since the last entry that had to wait. */
+  #lackingAt: Index = 0;
+  #blockedAt: Index | null = null;
+  /** How often the entry after `applied` has lacked a value. */
+  #attempts = { applied: 0, count: 0 };
+  /** The node that had the last value. It is asked first, so that a silent one delays few values. */
+  #supplier: NodeId | undefined;
+  #lost: Unreadable | undefined;
+
+  constructor(context: Context) {
+    this.#context = context;
+    // A late reply to an earlier process then matches no request of this one.
+    this.#lastId = context.directory.identity.boot * 2 ** 32 % 2 ** 52;
+    context.directory.values.repair = (damage, cached, purpose) =>
+      this.#repair(damage, cached, purpose);
+  }
+
+  /** Whether the next entry cannot be applied, because a value that it needs is lost. */
+  get isBlocked(): boolean {
+    return this.#blockedAt === this.#context.state().applied;
+  }
+
+  /** The value of a present item that nobody has supplied. Further ones are named after it. */
+  get lost(): Unreadable | undefined {
+    const { state, scrubber } = this.#context;
+    if (this.#lost === undefined) return undefined;
+    const { key, file, offset } = this.#lost.wanted;
+    const stored = scrubber.hasUnrepaired ? state().find(key as Uint8Array) : undefined;
+    if (stored?.file !== file || stored.offset !== offset) this.#lost = undefined;
+    return this.#lost;
+  }
+
+  /**
+   * Handles a value that the next entry needs and no node could supply. Resolves when it is time to
+   * try again.
+   */
+  async blocked(unreadable: Unreadable): Promise<void> {
+    const { clock, log, drain, state, digests, input } = this.#context;
+    const { applied } = state();
+    const reason = describeUnreadable(unreadable);
+    const count = this.#attempts.applied === applied ? this.#attempts.count + 1 : 1;
+    this.#attempts = { applied, count };
+    // A file may fail to open for a moment, because the process has too many open files.
+    const isLasting = unreadable.kind === "damaged" || count >= ATTEMPTS.untilLasting;
+    if (isLasting && !this.isBlocked) {
+      const next = "if this lasts on all nodes while all are running, stop them and run " +
+        '"keva recover --salvage"';
+      log.error("no entry is applied until a damaged value is repaired", { reason, next });
+      input(() => this.#blockedAt = applied);
+    }
+    // A leader answers no write meanwhile, although another node might.
+    if (count % ATTEMPTS.betweenHandovers === ATTEMPTS.untilLasting) input(() => drain.handOver());
+    // A node that is further has dropped the value, but has a state in which it is not needed.
+    if (unreadable.kind === "damaged" && this.#lackingAt > applied) digests.replaceState(reason);
+    this.#lackingAt = 0;
+    await sleep(clock, RETRY_MS);
+  }
+
+  async onRequest(from: NodeId, request: ValueRequest): Promise<void> {
+    const { clock, links, state, directory: { values }, isStopped, isDiverged } = this.#context;
+    const stored = isDiverged()
+      ? undefined
+      : await findVersion(state(), request, { clock, searchMs: SEARCH_MS });
+    const read = stored && await values.readAll([stored], "peer");
+    if (isStopped()) return;
+    const value = read?.ok ? read.value[0] as Uint8Array : null;
+    links.send(from, { kind: "valueReply", id: request.id, applied: state().applied, value });
+  }
+
+  onReply(from: NodeId, reply: ValueReply): void {
+    const asked = this.#asked.get(reply.id);
+    if (asked?.to === from) asked.settle(reply);
+  }
+
+  close(): void {
+    for (const { settle } of this.#asked.values()) settle(null);
+  }
+
+  async #repair(
+    damage: Unreadable,
+    cached: Uint8Array | undefined,
+    purpose: ReadPurpose,
+  ): Promise<Uint8Array | null> {
+    const { log, raft, state, halt, isStopped, isDiverged } = this.#context;
+    const { key, revision } = damage.wanted;
+    if (isStopped() || isDiverged()) return null;
+    this.#report(damage);
+    if (cached !== undefined || key === undefined || revision === undefined) return cached ?? null;
+    const wanted = { ...damage.wanted, key, revision };
+    const value = await this.#fromPeers(wanted, purpose) ?? await this.#fromLog(wanted);
+    if (value !== undefined) {
+      this.repairedValues++;
+      if (this.#lost && placeName(this.#lost.wanted) === placeName(wanted)) this.#lost = undefined;
+      return value.slice();
+    }
+    // An entry may write a key twice, and cleaning copies values, so the revision is not enough.
+    const present = state().find(key);
+    if (isStopped() || present === undefined || placeName(present) !== placeName(wanted)) {
+      return null;
+    }
+    const reason = describeUnreadable(damage);
+    // Until the upgrade is finished, snapshot and log have every value.
+    if (state().level < CHECKPOINT_FORMAT_LEVEL) {
+      halt(`${reason}; start the node again, which writes this file anew`);
+    } else if (
+      this.lost === undefined && Math.max(this.#lackingAt, raft.commit) <= state().applied
+    ) {
+      // A node that is behind calls no value lost, because a later entry may write the key again.
+      this.#lost = { ...damage, wanted: { ...wanted, key: key.slice() } };
+      const next = "if all nodes are up, write its key again or delete it";
+      log.error("no node has supplied a damaged value", { reason, next });
+    }
+    return null;
+  }
+
+  async #fromPeers(wanted: NamedValue, purpose: ReadPurpose): Promise<Uint8Array | undefined> {
+    const { self, clock, node, raft, links, state } = this.#context;
+    const { key, revision } = wanted;
+    // Images and cleaning read the items of a state, which has only the last value of each entry.
+    if (purpose !== "bulk" && !await isLastOfItsEntry(state(), wanted, clock)) return undefined;
+    const asOf = state().find(key)?.revision === revision ? state().applied : revision;
+    const peers = memberIds(raft.membership).filter((peer) =>
+      peer !== self && (links.levelOf(peer) ?? 0) >= CHECKPOINT_FORMAT_LEVEL
+    ).sort((a, b) => Number(b === this.#supplier) - Number(a === this.#supplier));
+    for (const peer of peers) {
+      const reply = await this.#ask(peer, { key, revision, asOf });
+      if (reply?.value && matches(reply.value, wanted, node.ports.hash)) {
+        this.#supplier = peer;
+        return reply.value;
+      }
+      this.#lackingAt = Math.max(this.#lackingAt, reply?.applied ?? 0);
+    }
+    return undefined;
+  }
+
+  /** Takes the value from the command that wrote it, if that is still on the disk. */
+  async #fromLog(wanted: NamedValue): Promise<Uint8Array | undefined> {
+    const { clock, node, isStopped } = this.#context;
+    await clock.yield(); // because reading the log blocks
+    const entry = isStopped() ? undefined : this.#committedEntry(wanted.revision);
+    return entry && valueWrittenBy(entry, wanted, node.ports.hash);
+  }
+
+  #committedEntry(index: Index): Entry | undefined {
+    const { raft, directory: { wal } } = this.#context;
+    const { snapshot, stable, applied } = raft.status;
+    if (index <= snapshot.index) {
+      const term = wal.termBeforeSnapshot(index) ??
+        committedTerm({ position: snapshot, termStarts: raft.termStarts }, index);
+      return wal.find(index, term);
+    }
+    if (index > Math.min(stable, applied)) return undefined;
+    const read = wal.read(index, [raft.snapshotAt(index).position.term], "send");
+    return read.ok ? read.value[0] : undefined;
+  }
+
+  /** Shows the damage in the status, and has the rest of its file checked. */
+  #report(damage: Unreadable): void {
+    const { clock, raft, state, scrubber, directory: { snapshots, values } } = this.#context;
+    const [{ file }, { applied }] = [damage.wanted, state()];
+    let checkAt = 0;
+    let lostKey: Uint8Array | undefined;
+    let hasCheckedHistory = false;
+    // As long as one value stays lost, it would be a waste to read all the others again.
+    const check = async (pause: ScrubPause) => {
+      const stored = lostKey && state().find(lostKey);
+      const read = stored?.file === file ? await values.readAll([stored], "check") : undefined;
+      return read?.ok === false ? read.error : await checkFile(state(), file, pause);
+    };
+    scrubber.report({
+      fault: damagedValueError(damage),
+      repair: async ({ pause, needSnapshot }) => {
+        if (clock.now() < checkAt) return false;
+        const unreadable = await check(pause);
+        // A lost value becomes part of the history when its key is written again.
+        const isReplaced = lostKey !== undefined && unreadable === null;
+        if (!hasCheckedHistory || isReplaced) await checkHistory(state(), pause, file);
+        hasCheckedHistory = true;
+        lostKey = unreadable?.wanted.key?.slice();
+        checkAt = unreadable === null ? 0 : clock.now() + RECHECK_MS;
+        // A start applies the entries after the checkpoint again, and they may need a lost value.
+        const isOutdated = raft.status.snapshot.index < applied && snapshots.valueFiles().has(file);
+        if (isOutdated) needSnapshot(applied);
+        return unreadable === null && !isOutdated && !values.isRepairing(file);
+      },
+    });
+  }
+
+  #ask(to: NodeId, request: Omit<ValueRequest, "kind" | "id">): Promise<ValueReply | null> {
+    const { clock, links, isStopped } = this.#context;
+    const id = ++this.#lastId;
+    if (isStopped() || !links.send(to, { kind: "valueRequest", id, ...request })) {
+      return Promise.resolve(null);
+    }
+    return new Promise((resolve) => {
+      const settle = (reply: ValueReply | null) => {
+        timer.cancel();
+        this.#asked.delete(id);
+        resolve(reply);
+      };
+      const timer = clock.after(ANSWER_MS, () => settle(null));
+      this.#asked.set(id, { to, settle });
+    });
+  }
+}
+
+/** The value in the command that wrote it, unless the command has several that it might be. */
+export function valueWrittenBy(
+  entry: Entry,
+  wanted: NamedValue,
+  hash: Hash,
+): Uint8Array | undefined {
+  const command = decodeCommand(entry.payload);
+  const [value, ...others] = (command.ok ? candidateValues(command.value, wanted) : [])
+    .filter((bytes) => matches(bytes, wanted, hash));
+  return value && others.every((other) => bytesEqual(other, value)) ? value : undefined;
+}
+
+function matches(bytes: Uint8Array, { length, check }: NamedValue, hash: Hash): boolean {
+  return bytes.length === length && hash.crc32(bytes) === check;
+}
+
+/** The item that `key` got at `revision`, also from the history. It was still there at `asOf`. */
+export async function findVersion(
+  state: KvState,
+  { key, revision, asOf }: Omit<ValueRequest, "kind" | "id">,
+  { clock, searchMs }: { readonly clock: Clock; readonly searchMs: number },
+): Promise<StoredItem | undefined> {
+  const present = state.find(key);
+  if (present?.revision === revision) return present;
+  const view = state.at(Math.min(state.applied, Math.max(asOf, state.history.floor)));
+  for (const giveUpAt = clock.now() + searchMs; clock.now() < giveUpAt;) {
+    const readiness = view.prepare(key);
+    if (readiness === "forgotten") break;
+    if (readiness === "ready") {
+      const found = view.get(key);
+      return found?.revision === revision ? found : undefined;
+    }
+    await (readiness === "behind" ? clock.yield() : readiness);
+  }
+  return undefined;
+}
+
+/** Whether a value is known to be the last that its entry gave the key. Peers send only that one. */
+async function isLastOfItsEntry(
+  state: KvState,
+  wanted: NamedValue,
+  clock: Clock,
+): Promise<boolean> {
+  const { key, revision } = wanted;
+  const isWanted = (item: StoredItem | null | undefined) =>
+    item?.file === wanted.file && item.offset === wanted.offset;
+  if (isWanted(state.find(key))) return true;
+  let cursor: Cursor | null = { revision: revision - 1, position: Infinity };
+  while (cursor !== null) {
+    if (state.isClosed) return false;
+    const found: FoundBlock | null = await state.history.blockAfter(cursor);
+    if (found === null) {
+      // The history has dropped the entry, but may still show that the value has outlived it.
+      const version = { key, revision, asOf: revision };
+      return !state.isClosed &&
+        isWanted(await findVersion(state, version, { clock, searchMs: SEARCH_MS }));
+    }
+    const { block, end } = found;
+    for (let at = block.firstAfter(cursor); at < block.length; at++) {
+      if (block.revision(at) > revision) return true;
+      if (isWanted(block.change(at).previous)) return false;
+    }
+    cursor = end;
+  }
+  return true;
+}

@@ -1,0 +1,134 @@
+/**
+ * Makes room on a follower whose disk cannot hold both its stored state and the newer one in its
+ * memory, which comes from the leader's snapshot or entries. The follower gives up the stored state,
+ * so that the values which only that one needs can be deleted.
+ *
+ * That is safe because the commands beyond its log are committed: a majority of other nodes has all
+ * of its data, and it cannot be elected. To keep that true, it adds no commands to its log until it
+ * has stored a complete snapshot. A marker file tells a later start the same.
+ */
+
+import type { Disk } from "../../base/mod.ts";
+import { type Index, majority } from "../../raft/mod.ts";
+import { readMarkerFile, removeMarkerFile, writeMarkerFile } from "../../storage/mod.ts";
+import type { Applier } from "../core/applier.ts";
+import type { ClusterView } from "../core/cluster_view.ts";
+import type { NodeContext } from "../core/context.ts";
+import type { StateDigestComparer } from "../integrity/digests.ts";
+import type { DiskSpace } from "../space/space.ts";
+
+type Context = NodeContext & {
+  readonly applier: Applier;
+  readonly cluster: ClusterView;
+  readonly digests: StateDigestComparer;
+  readonly fullDisk: { readonly isFull: boolean };
+  readonly snapshots: { readonly isIdle: boolean };
+  readonly space: DiskSpace;
+};
+
+const REQUEST_INTERVAL_MS = 2_000;
+/** A node stores how far the log is committed only a little later, so it is asked twice. */
+const CONFIRMATIONS = { count: 2, intervalMs: 1_000 };
+
+export class ReplacedValues {
+  readonly #context: Context;
+  readonly #place: { readonly disk: Disk; readonly path: string };
+  /** The indexes of the marker files. The snapshots up to the highest may lack their values. */
+  readonly #marked: Index[];
+  #isChangingMarker = false;
+  #requestAt = 0;
+  /** How often in a row the other nodes have reported a commit beyond `index`. */
+  #confirmed = { index: 0, count: 0 };
+  #confirmAt = 0;
+
+  constructor(context: Context) {
+    const { digests, directory, node } = context;
+    this.#context = context;
+    this.#place = { disk: node.ports.disk, path: node.directory };
+    this.#marked = [...directory.incomplete];
+    if (this.isIncomplete) digests.awaitSnapshot();
+  }
+
+  /** Whether the stored state may lack values, so that this node must not store commands. */
+  get isIncomplete(): boolean {
+    return this.#marked.length > 0 &&
+      this.#context.directory.wal.status().snapshotRef.index <= Math.max(...this.#marked);
+  }
+
+  /** Whether a full disk has no checkpoint to keep, so that a cleaned file is deleted at once. */
+  get isMakingRoom(): boolean {
+    const { directory: { snapshots }, fullDisk } = this.#context;
+    return fullDisk.isFull && this.isIncomplete && snapshots.valueFiles().size === 0;
+  }
+
+  tick(): void {
+    if (this.#isChangingMarker) return;
+    // Values that the cleaner has moved leave the memory as soon as there is room for them.
+    if (this.isMakingRoom) this.#context.directory.values.retry();
+    if (this.#wouldMakeRoom) this.#makeRoom();
+    else if (this.isIncomplete) this.#requestSnapshot();
+    else if (this.#marked.length > 0) {
+      this.#change(removeMarkerFile(this.#place, `incomplete-${this.#marked.pop() as Index}`));
+    }
+  }
+
+  /** Asks the other nodes, then writes the marker file, and deletes the values at a later tick. */
+  #makeRoom(): void {
+    const { directory: { snapshots }, log, raft } = this.#context;
+    const { index: beyond, count } = this.#confirmed;
+    if (beyond !== raft.status.last.index || count < CONFIRMATIONS.count) {
+      return void this.#confirm();
+    }
+    const index = snapshots.latest()?.position.index ?? 0;
+    const marker = `incomplete-${index}` as const;
+    if (!this.#marked.includes(index)) this.#marked.push(index);
+    if (readMarkerFile(this.#place, marker) === undefined) {
+      return this.#change(writeMarkerFile(this.#place, marker, "values deleted to make room"));
+    }
+    log.warn("outdated values deleted to make room for a snapshot");
+    snapshots.releaseValueFiles();
+  }
+
+  /**
+   * Asks whether a majority of other nodes knows of commits beyond this log. A next leader that did
+   * not could neither give this node a snapshot, nor commit anything without it.
+   */
+  async #confirm(): Promise<void> {
+    const { clock, cluster, raft, self } = this.#context;
+    if (clock.now() < this.#confirmAt) return;
+    this.#confirmAt = Infinity;
+    const [{ voters }, { index }] = [raft.membership, raft.status.last];
+    const others = voters.filter(({ id }) => id !== self);
+    const answers = await Promise.all(others.map(({ id }) => cluster.ask(id)));
+    const knowing = answers.filter((status) => (status?.commit ?? 0) > index).length;
+    const before = this.#confirmed.index === index ? this.#confirmed.count : 0;
+    this.#confirmed = { index, count: knowing >= majority(voters.length) ? before + 1 : 0 };
+    this.#confirmAt = clock.now() + CONFIRMATIONS.intervalMs;
+  }
+
+  get #wouldMakeRoom(): boolean {
+    const { applier, directory, fullDisk, raft, snapshots, space } = this.#context;
+    if (!fullDisk.isFull || applier.lastCommand <= raft.status.last.index) return false;
+    const [stored, { files }] = [directory.snapshots.valueFiles(), applier.kv];
+    if (!snapshots.isIdle || stored.size === 0) return false;
+    const unused = stored.values().filter((file) => !files.uses(file));
+    const lackingBytes = -space.cleanableBytes;
+    return lackingBytes > 0 &&
+      lackingBytes <= directory.values.sizeBytes(unused) + files.wasteBytes;
+  }
+
+  /** A leader whose log reaches back far enough would not offer a snapshot by itself. */
+  #requestSnapshot(): void {
+    const { clock, fullDisk, links, raft: { leader, status }, self } = this.#context;
+    if (fullDisk.isFull || leader === null || leader === self) return;
+    if (clock.now() < this.#requestAt) return;
+    this.#requestAt = clock.now() + REQUEST_INTERVAL_MS;
+    const index = Math.max(status.last.index, ...this.#marked) + 1;
+    links.send(leader, { kind: "stateRequest", index });
+  }
+
+  #change(marker: Promise<unknown>): void {
+    this.#isChangingMarker = true;
+    void marker.then(() => this.#isChangingMarker = false);
+  }
+}

@@ -1,0 +1,179 @@
+/**
+ * Rereads the files of the node slowly in the background, and has damage repaired. Otherwise damage
+ * would be found only when a file is needed, and the other copies may be gone by then.
+ */
+
+import { checkFile, checkHistory } from "../../kv/mod.ts";
+import type { Index } from "../../raft/mod.ts";
+import { describeWithoutRemedy, type FileDamage, type ScrubPause } from "../../storage/mod.ts";
+import type { DamageStatus } from "../../wire/mod.ts";
+import type { NodeContext } from "../core/context.ts";
+
+type Context = NodeContext & { readonly snapshots: { renew(index: Index): void } };
+
+/** The length of a pause: `share` times as long as the work before it, within the bounds. */
+type Rest = { readonly share: number; readonly msMin: number; readonly msMax: number };
+type Job = "pass" | "history" | "snapshots" | "repairs";
+
+const BETWEEN_PASSES: Rest = { share: 4, msMin: 10_000, msMax: Infinity };
+/** Pauses within a pass are bounded, so that it also ends on a busy machine. */
+const BETWEEN_PIECES: Rest = { share: 10, msMin: 8, msMax: 100 };
+/** The history may take hours, so it is checked apart from the rest, and evenly instead of in bursts. */
+const BETWEEN_PIECES_OF_HISTORY: Rest = { share: 50, msMin: 8, msMax: 250 };
+/** The pause between pieces of a file when a repair or a follower is waiting for that file. */
+const BETWEEN_URGENT_PIECES: Rest = { share: 1, msMin: 0, msMax: 100 };
+/** How often the node retries repairs, and checks that its data directory was not moved. */
+const REVIEW_MS = 500;
+
+export class Scrubber {
+  readonly #context: Context;
+  /** The damage that is not yet repaired, by file path. */
+  readonly #unrepaired = new Map<string, FileDamage>();
+  #found = 0;
+  #last: { readonly text: string; readonly at: number } | undefined;
+  #reviewAt = 0;
+  #passAt: number;
+  #historyAt: number;
+  readonly #jobs = new Map<Job, Promise<void>>();
+  /** Functions that end the present pauses early. */
+  readonly #sleepers = new Set<() => void>();
+  #isClosed = false;
+
+  constructor(context: Context) {
+    this.#context = context;
+    this.#passAt = this.#historyAt = context.clock.now() + BETWEEN_PASSES.msMin;
+  }
+
+  get status(): DamageStatus | undefined {
+    if (this.#last === undefined) return undefined;
+    const [open] = this.#unrepaired.values();
+    return {
+      found: this.#found,
+      unrepaired: this.#unrepaired.size,
+      reason: open === undefined ? this.#last.text : describeWithoutRemedy(open.fault),
+      agoMs: Math.round(this.#context.clock.now() - this.#last.at),
+    };
+  }
+
+  get hasUnrepaired(): boolean {
+    return this.#unrepaired.size > 0;
+  }
+
+  /** Records damage, and has it repaired. A file counts once until then. */
+  report(damage: FileDamage): void {
+    const { clock, log, directory } = this.#context;
+    // If the whole directory is gone, `checkPlace` halts the node, and no file is reported.
+    if (this.#isClosed || this.#unrepaired.has(damage.fault.path) || !directory.checkPlace()) {
+      return;
+    }
+    this.#unrepaired.set(damage.fault.path, damage);
+    this.#found++;
+    this.#last = { text: describeWithoutRemedy(damage.fault), at: clock.now() };
+    log.error("file damaged; keep the node running until it is replaced", {
+      reason: this.#last.text,
+    });
+  }
+
+  tick(): void {
+    const { clock, directory } = this.#context;
+    if (clock.now() < this.#reviewAt) return;
+    this.#reviewAt = clock.now() + REVIEW_MS;
+    if (!directory.checkPlace()) return;
+    if (this.#unrepaired.size > 0) this.#run("repairs", () => this.#repair());
+    // A state that waits to be replaced may lack values, and these are no damage.
+    if (this.#context.isDiverged()) return;
+    if (clock.now() >= this.#passAt) this.#run("pass", () => this.#pass());
+    if (clock.now() >= this.#historyAt) this.#run("history", () => this.#checkHistory());
+  }
+
+  /** Checks the snapshots at once, because one could not be sent or was refused as damaged. */
+  suspectSnapshot(): void {
+    const { scrub } = this.#context.directory;
+    this.#run(
+      "snapshots",
+      () => this.#record(scrub.neededSnapshots(this.#pauses(BETWEEN_URGENT_PIECES))),
+    );
+  }
+
+  /** Starts a pass over all files as soon as possible, because a log entry could not be read. */
+  suspectLog(): void {
+    this.#passAt = 0;
+  }
+
+  /** Ends all checks and repairs, so that the lock of the directory can be released. */
+  async close(): Promise<void> {
+    this.#isClosed = true;
+    for (const wake of this.#sleepers) wake();
+    await Promise.all(this.#jobs.values());
+  }
+
+  #run(name: Job, job: () => Promise<void>): void {
+    if (this.#isClosed || this.#jobs.has(name)) return;
+    this.#jobs.set(name, job().finally(() => this.#jobs.delete(name)));
+  }
+
+  async #pass(): Promise<void> {
+    const { clock, directory } = this.#context;
+    const startedAt = clock.now();
+    this.#passAt = Infinity;
+    await this.#record(directory.scrub.all(this.#pauses(BETWEEN_PIECES)));
+    await this.#checkValues();
+    // This keeps an earlier time if `suspectLog` asked for another pass while this one ran.
+    const nextAt = clock.now() + restMs(BETWEEN_PASSES, clock.now() - startedAt);
+    this.#passAt = Math.min(this.#passAt, nextAt);
+  }
+
+  async #record(findings: AsyncIterable<FileDamage>): Promise<void> {
+    for await (const damage of findings) {
+      if (this.#isClosed) return;
+      this.report(damage);
+    }
+  }
+
+  /** Reads all values. Damage is reported by `values/repair.ts`, as it is for every other read. */
+  async #checkValues(): Promise<void> {
+    const state = this.#context.state();
+    const rest = this.#pauses(BETWEEN_PIECES);
+    const pause = async () => await rest() && !state.isClosed;
+    for (const file of state.files.live()) await checkFile(state, file, pause);
+  }
+
+  async #checkHistory(): Promise<void> {
+    const state = this.#context.state();
+    const rest = this.#pauses(BETWEEN_PIECES_OF_HISTORY);
+    await checkHistory(state, async () => await rest() && !state.isClosed);
+    this.#historyAt = this.#context.clock.now() + BETWEEN_PASSES.msMin;
+  }
+
+  async #repair(): Promise<void> {
+    const { log, directory, snapshots, input } = this.#context;
+    const needSnapshot = (index: Index) => input(() => snapshots.renew(index));
+    for (const [path, damage] of this.#unrepaired) {
+      if (this.#isClosed || !directory.checkPlace()) return;
+      const pause = this.#pauses(BETWEEN_URGENT_PIECES);
+      if (!await damage.repair({ pause, needSnapshot })) continue;
+      this.#unrepaired.delete(path);
+      log.info("damaged file replaced", { path });
+    }
+  }
+
+  #pauses(rest: Rest): ScrubPause {
+    const { clock } = this.#context;
+    let resumedAt = clock.now();
+    return async () => {
+      if (this.#isClosed) return false;
+      const { promise, resolve: wake } = Promise.withResolvers<void>();
+      const timer = clock.after(restMs(rest, clock.now() - resumedAt), wake);
+      this.#sleepers.add(wake);
+      await promise;
+      this.#sleepers.delete(wake);
+      timer.cancel();
+      resumedAt = clock.now();
+      return !this.#isClosed;
+    };
+  }
+}
+
+function restMs({ share, msMin, msMax }: Rest, workedMs: number): number {
+  return Math.min(msMax, Math.max(msMin, share * workedMs));
+}

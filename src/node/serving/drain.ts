@@ -1,0 +1,195 @@
+/**
+ * Takes this node out of service while it runs, so that it can be stopped without failed requests
+ * and without stopping the writes of the cluster.
+ *
+ * The node first asks the other voters whether enough of them are healthy and have all data. Then
+ * it sends clients away, finishes open requests and hands leadership over. It still votes and
+ * stores entries, and leads only while no other node can. A restart returns it to service.
+ */
+
+import {
+  err,
+  isLinkBroken,
+  leaderAmong,
+  limits,
+  listText,
+  ok,
+  pollUntil,
+  type Result,
+  sleep,
+} from "../../base/mod.ts";
+import { type Index, majority, type NodeId } from "../../raft/mod.ts";
+import type { NodeStatus } from "../../wire/mod.ts";
+import { checkReadiness, type ClusterView } from "../core/cluster_view.ts";
+import { finishRequests, type ShutdownContext } from "./shutdown.ts";
+
+type Context = ShutdownContext & { readonly cluster: ClusterView };
+
+type Other = {
+  readonly id: NodeId;
+  readonly status: NodeStatus | undefined;
+  readonly lack: string | null;
+};
+
+const RETRY_MS = 100;
+/** The share of a drain's time limit that is reserved for finishing open requests. */
+const FINISHING_SHARE = 0.3;
+
+export class Drain {
+  readonly #context: Context;
+  #isDrained = false;
+  #isDeciding = false;
+  #running: Promise<Result<readonly NodeId[], string>> | null = null;
+  /** The other voters and their statuses at the last check. */
+  #others: readonly Other[] = [];
+
+  constructor(context: Context) {
+    this.#context = context;
+  }
+
+  /** Whether this node sends its clients away. */
+  get isDrained(): boolean {
+    return this.#isDrained;
+  }
+
+  /**
+   * Whether this node is drained or is deciding to be. The second case counts so that, of two nodes
+   * that are drained at the same time, at least one notices the other.
+   */
+  get isLeaving(): boolean {
+    return this.#isDrained || this.#isDeciding;
+  }
+
+  /**
+   * Drains this node, and returns the other nodes that have all data. If there are too few of them
+   * until `deadlineAt`, returns the reason and leaves the node as it was.
+   */
+  async begin(deadlineAt: number): Promise<Result<readonly NodeId[], string>> {
+    // A drain in progress may miss the latest writes, so this waits for it and then checks again.
+    const earlier = this.#running && await this.#running;
+    if (earlier?.ok === false) return earlier;
+    this.#running ??= this.#drain(deadlineAt).finally(() => {
+      this.#running = null;
+      this.#isDeciding = false;
+    });
+    return await this.#running;
+  }
+
+  /** Returns this node to service. */
+  async end(): Promise<void> {
+    while (this.#running !== null) await this.#running;
+    this.#set(false);
+  }
+
+  /** Transfers leadership to a node with all committed entries, so that writes hardly wait. */
+  handOver(): void {
+    const { raft } = this.#context;
+    const behind = [...raft.matched].filter(([, matched]) => matched < raft.commit);
+    // Drained nodes never get the leadership. Other problems exclude a node only while the drain
+    // runs, because afterwards the recorded statuses are outdated.
+    const unfit = this.#others.filter(({ status }) =>
+      this.#running === null
+        ? status?.drained === true
+        : status !== undefined && checkReadiness(status, 0) !== null
+    );
+    raft.transfer(new Set([...behind.map(([id]) => id), ...unfit.map(({ id }) => id)]));
+  }
+
+  /** Transfers leadership to `to` if that is ready for it, and returns whether it leads in time. */
+  async handOverTo(to: NodeId, deadlineAt: number): Promise<boolean> {
+    const { clock, raft, cluster, input, isStopped } = this.#context;
+    if (raft.leader === to) return true;
+    if (checkReadiness(await cluster.check(to, deadlineAt), 0) !== null) return false;
+    const others = raft.membership.voters.map(({ id }) => id).filter((id) => id !== to);
+    input(() => void raft.transfer(new Set(others)));
+    const isOver = () => raft.leader === to || isStopped();
+    await pollUntil(clock, isOver, { pollMs: RETRY_MS, deadlineAt });
+    return raft.leader === to;
+  }
+
+  async #drain(deadlineAt: number): Promise<Result<readonly NodeId[], string>> {
+    const { clock, raft } = this.#context;
+    const before = this.#isDrained;
+    const leftMs = deadlineAt - clock.now();
+    let complete = await this.#othersWithAllData(deadlineAt - FINISHING_SHARE * leftMs);
+    if (complete.ok) {
+      this.#set(true);
+      // Open requests get half of the remaining time. The other half is for checking again that the
+      // other voters have all data, including these last writes.
+      // Proxies may keep sending requests, so this waits no longer than one of them takes.
+      const finishingMs = Math.min((deadlineAt - clock.now()) / 2, limits.requestTimeoutMs);
+      await finishRequests(this.#context, () => this.handOver(), finishingMs);
+      complete = raft.role === "leader"
+        ? err("no other node has taken over the leadership")
+        : await this.#othersWithAllData(deadlineAt);
+    }
+    if (!complete.ok) this.#set(before);
+    return complete;
+  }
+
+  async #othersWithAllData(deadlineAt: number): Promise<Result<readonly NodeId[], string>> {
+    const { clock, node, raft, state, catchUp, isDiverged, isStopped } = this.#context;
+    // A node with wrong data applies nothing, so it cannot catch up.
+    const current = isDiverged() ? ok() : await catchUp(deadlineAt);
+    if (!current.ok) return err(current.error.reason);
+    // With a full disk, the applied index may be ahead of the log, so the higher one counts.
+    const commit = Math.max(raft.commit, state().applied);
+    while (true) {
+      this.#isDeciding = true;
+      const askedAt = clock.now();
+      const others = this.#others = await this.#look(commit, deadlineAt);
+      const complete = others.filter(({ lack }) => lack === null);
+      if (this.#canElect(complete) && !raft.isBootstrapping) {
+        return ok(complete.map(({ id }) => id));
+      }
+      const now = clock.now();
+      const nextEndsAt = now + 2 * RETRY_MS + (now - askedAt);
+      if (nextEndsAt > deadlineAt || isStopped()) return err(this.#whyNeeded(others));
+      // Two nodes that drain at once block each other, so each backs off for a random time.
+      this.#isDeciding = false;
+      await sleep(clock, RETRY_MS + node.ports.random.below(RETRY_MS));
+    }
+  }
+
+  /** Whether `nodes` can elect a leader: one of them has links with a majority of the voters. */
+  #canElect(nodes: readonly Other[]): boolean {
+    const needed = majority(this.#context.raft.membership.voters.length);
+    return nodes.some((one) => nodes.filter((other) => !isLinkBroken(one, other)).length >= needed);
+  }
+
+  /** Asks the other voters whether they have applied up to `commit`, and can store more. */
+  async #look(commit: Index, deadlineAt: number): Promise<Other[]> {
+    const { raft, self, cluster } = this.#context;
+    const ids = raft.membership.voters.map(({ id }) => id).filter((id) => id !== self);
+    const found = await Promise.all(
+      ids.map(async (id) => ({ id, status: await cluster.check(id, deadlineAt) })),
+    );
+    const leader = leaderAmong(found);
+    return found.map(({ id, status }) => ({
+      id,
+      status,
+      lack: checkReadiness(status, commit, leader),
+    }));
+  }
+
+  #whyNeeded(others: readonly Other[]): string {
+    const { raft, self } = this.#context;
+    if (raft.isBootstrapping) return "the cluster is new and needs all of its nodes once";
+    const lacks = others.flatMap(({ id, lack }) => lack === null ? [] : [`${id} ${lack}`]);
+    const voters = raft.membership.voters.length;
+    const left = others.length - lacks.length;
+    if (left >= majority(voters)) {
+      const names = listText(others.flatMap(({ id, lack }) => lack === null ? [id] : []));
+      return `without ${self} there could be no leader, because links between ${names} are down`;
+    }
+    return `without ${self}, ${left} of ${voters} nodes would be up with all data, and writes need ` +
+      `${majority(voters)}${lacks.length === 0 ? "" : `: ${lacks.join(", ")}`}`;
+  }
+
+  #set(isDrained: boolean): void {
+    if (isDrained === this.#isDrained) return;
+    this.#isDrained = isDrained;
+    this.#context.log.info(isDrained ? "drained" : "in service again");
+    this.#context.outage.review();
+  }
+}

@@ -1,0 +1,79 @@
+/**
+ * Decides which commands without values a leader accepts when the disks have only their reserve
+ * left. The next checkpoint must still fit, so this limits how much that checkpoint and the log grow.
+ */
+
+import { decodeCommand, deletesAtLeast } from "../../kv/mod.ts";
+import type { NodeContext } from "../core/context.ts";
+import type { Failure } from "../core/types.ts";
+import { failures } from "../core/failures.ts";
+import { type DiskSpace, REMEMBERED_COPIES } from "./space.ts";
+
+type Context = NodeContext & {
+  readonly space: DiskSpace;
+  readonly snapshots: { readonly isFreeing: boolean; readonly isFailing: boolean };
+};
+
+/** Short commands, such as renewals of leases, have a part of the reserve that long ones cannot take. */
+const SHORT = { bytesMax: 4 * 1024, ownBytes: 512 * 1024 };
+/** How much the remembered requests and leases may grow while there is no room. */
+const GROWTH_BYTES_MAX = 256 * 1024;
+/** What a remembered delete takes in a checkpoint, besides its name. */
+const REQUEST_BYTES = 32;
+
+export class ReserveAdmission {
+  readonly #context: Context;
+  /** The size of the commands that were admitted since the log was last short. */
+  #used = { bytes: 0, shortBytes: 0 };
+  /** The size of the remembered requests and leases when the room ran out. */
+  #growthBaseBytes = Infinity;
+
+  constructor(context: Context) {
+    this.#context = context;
+  }
+
+  tick(): void {
+    const { raft, snapshots, space } = this.#context;
+    if (raft.role !== "leader" && !space.isLow) this.sawRoom();
+    if (this.#used.bytes > 0 && !snapshots.isFreeing) this.#used = { bytes: 0, shortBytes: 0 };
+  }
+
+  sawRoom(): void {
+    this.#growthBaseBytes = Infinity;
+  }
+
+  admit(command: Uint8Array): Failure | null {
+    const { raft, snapshots, space, state } = this.#context;
+    const { uncountedBytes } = state();
+    this.#growthBaseBytes = Math.min(this.#growthBaseBytes, uncountedBytes);
+    if (uncountedBytes > this.#growthBaseBytes + GROWTH_BYTES_MAX && this.#onlyGrows(command)) {
+      const reason = "the disks are too full for more leases and idempotency keys, " +
+        "but deletes of whole prefixes or of large items still work, and free space";
+      return failures.diskFull(reason, raft.leader);
+    }
+    const [used, isShort] = [this.#used, command.length <= SHORT.bytesMax];
+    const fits = used.bytes + command.length <= space.deleteBytesMax ||
+      (isShort && used.shortBytes < SHORT.ownBytes) ||
+      (used.bytes === 0 && command.length <= space.cleanableBytes);
+    // If checkpoints fail anyway, only deletes can still make them small enough.
+    if (!fits && !snapshots.isFailing) {
+      return failures.overloaded("deletes on a full disk", raft.leader);
+    }
+    used.bytes += command.length;
+    if (isShort) used.shortBytes += command.length;
+    return null;
+  }
+
+  /** Whether the command adds to a checkpoint, and may free less. Administration is exempt. */
+  #onlyGrows(encoded: Uint8Array): boolean {
+    const decoded = decodeCommand(encoded);
+    if (!decoded.ok) return false;
+    const command = decoded.value;
+    if ("action" in command) return command.action.kind === "grant";
+    const isOfRecords = "mutations" in command &&
+      command.mutations.some(({ kind }) => kind === "setRecord" || kind === "deleteRecord");
+    if (command.named === undefined || isOfRecords) return false;
+    const bytes = REMEMBERED_COPIES * (command.named.name.length + REQUEST_BYTES);
+    return !deletesAtLeast(command, bytes, this.#context.state());
+  }
+}

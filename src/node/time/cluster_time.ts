@@ -1,0 +1,245 @@
+/**
+ * The time of the cluster, by which items expire. The leader writes it into every command.
+ *
+ * It is based on the monotonic clock, so changing the clock of a machine does not change the
+ * lifetime of items. Followers regularly ask the leader for the time, and continue from there if
+ * they become leader. After a restart of all nodes, nobody knows it. The leader then takes the
+ * median of the clocks of all nodes, so that a single wrong clock does not let items expire.
+ *
+ * What is counted here, and written into commands, is steady time: cluster time without the
+ * corrections of `time_correction.ts`.
+ *
+ * Invariant N8: cluster time is never behind the time of a command that this node has applied.
+ */
+
+import { assert } from "../../base/mod.ts";
+import {
+  recordTimeJumpCommand,
+  TIME_CORRECTION_FORMAT_LEVEL,
+  type TimeJump,
+  type Write,
+} from "../../kv/mod.ts";
+import { majority, type NodeId } from "../../raft/mod.ts";
+import type { NodeStatus } from "../../wire/mod.ts";
+import type { ClusterView } from "../core/cluster_view.ts";
+import type { NodeContext } from "../core/context.ts";
+
+type Context = NodeContext & { readonly cluster: ClusterView };
+
+export type ClockStatus = Pick<
+  NodeStatus,
+  "clusterTimeMs" | "timeCorrectionMs" | "wallTimeMs" | "clockSet"
+>;
+
+/** How often a follower asks the leader for the time. Clocks drift under 1 ms meanwhile. */
+const ASK_INTERVAL_MS = 10_000;
+const ASK_RETRY_MS = 500;
+/** How long a node waits for other nodes to report the time of their wall clocks. */
+export const PEER_CLOCKS_TIMEOUT_MS = 2_000;
+/** How often the clock of this machine is checked. */
+const LOOK_INTERVAL_MS = 1_000;
+/** Clocks that differ by less than this count as equal. Smaller changes are not reported. */
+export const CLOCK_SKEW_MS = 2_000;
+/** A forward leap of cluster time after a restart is recorded in the log from this size on. */
+const JUMP_MS_MIN = 60_000;
+
+export class ClusterTime {
+  readonly #context: Context;
+  #jump: TimeJump | null = null;
+  /** Uncorrected cluster time minus monotonic time. Null until this node knows the former. */
+  #aheadMs: number | null = null;
+  /** Wall time minus monotonic time of this machine, at the last check. */
+  #wallAheadMs: number;
+  /** Each peer's wall clock minus our monotonic time. Null if its version does not report it. */
+  readonly #othersAheadMs = new Map<NodeId, number | null>();
+  /** When this node, as leader, began to wait for the wall clocks of the other voters. */
+  #waitingSince: number | null = null;
+  #askAt = 0;
+  #asked: NodeId | null = null;
+  #lookAt = 0;
+  #set: { readonly byMs: number; readonly at: number } | null = null;
+  #timesSet = 0;
+
+  constructor(context: Context) {
+    this.#context = context;
+    this.#wallAheadMs = this.#readWall();
+  }
+
+  /** How often the clock of this machine has been changed since the start. */
+  get timesSet(): number {
+    return this.#timesSet;
+  }
+
+  get status(): ClockStatus {
+    const { clock, state } = this.#context;
+    const { correctionMs } = state().timeSetting;
+    return {
+      wallTimeMs: clock.wallTime(),
+      ...this.#aheadMs !== null && { clusterTimeMs: this.nowMs() },
+      ...correctionMs !== 0 && { timeCorrectionMs: correctionMs },
+      ...this.#set !== null && {
+        clockSet: { byMs: this.#set.byMs, agoMs: Math.round(this.#monotonicMs() - this.#set.at) },
+      },
+    };
+  }
+
+  /**
+   * How cluster time leapt forward when this leader took it from the wall clocks, after a restart
+   * of all nodes. Null if it did not, or once the log has recorded the leap.
+   */
+  get jump(): TimeJump | null {
+    if (this.#jump === null) return null;
+    const revision = this.#context.state().record("setting", "time")?.revision ?? 0;
+    return revision > this.#jump.revision ? null : this.#jump;
+  }
+
+  /** The command that writes `jump` into the log, or null. The leader appends it first. */
+  get firstCommand(): Write | null {
+    const { jump } = this;
+    return jump && recordTimeJumpCommand(this.#context.state(), jump);
+  }
+
+  /** Clears `jump`. Call it once `firstCommand`, which records it in the log, has been applied. */
+  forgetJump(): void {
+    this.#jump = null;
+  }
+
+  /** Whether this node knows the cluster time. Until it does, it appends no command as leader. */
+  get isKnown(): boolean {
+    return this.#aheadMs !== null;
+  }
+
+  /** The present cluster time. Must be called only if `isKnown` is true. */
+  nowMs(): number {
+    return this.steadyNowMs() + this.#context.state().timeSetting.correctionMs;
+  }
+
+  steadyNowMs(): number {
+    assert(this.#aheadMs !== null, "the time is known");
+    const { timeMs, timeSetting: { correctionMs } } = this.#context.state();
+    const [appliedMs, monotonicMs] = [timeMs - correctionMs, this.#monotonicMs()];
+    this.#aheadMs = Math.max(this.#aheadMs, appliedMs - monotonicMs);
+    return Math.max(appliedMs, Math.floor(monotonicMs + this.#aheadMs));
+  }
+
+  /** Cluster time, or while that is unknown, the time that this node would choose as leader. */
+  get estimateMs(): number {
+    if (this.#aheadMs !== null) return this.nowMs();
+    const { timeMs } = this.#context.state();
+    return Math.max(timeMs, Math.floor(this.#monotonicMs() + medianOf(this.#clocksAheadMs)));
+  }
+
+  tick(): void {
+    const { clock, raft: { leader, membership }, self } = this.#context;
+    const now = clock.now();
+    if (now >= this.#lookAt) {
+      this.#lookAt = now + LOOK_INTERVAL_MS;
+      this.#lookAtWall();
+    }
+    if (leader !== self) this.#waitingSince = null;
+    if (leader === null || (leader === self && this.#settle())) return;
+    if (leader === this.#asked && now < this.#askAt) return;
+    this.#asked = leader;
+    this.#askAt = now + ASK_RETRY_MS;
+    if (leader !== self) return void this.#ask(leader);
+    for (const { id } of membership.voters) if (id !== self) void this.#ask(id);
+  }
+
+  /**
+   * Lets a leader that does not know the cluster time take it from the voters' wall clocks, once
+   * its state is up to date and enough voters have answered. Returns whether the time is known.
+   */
+  #settle(): boolean {
+    if (this.#aheadMs !== null) return true;
+    const { clock, raft, state, self } = this.#context;
+    const { voters } = raft.membership;
+    this.#waitingSince ??= clock.now();
+    const hasClocks = majorityTimeMs(this.#clocksAheadMs, voters.length) !== null ||
+      voters.every(({ id }) => id === self || this.#othersAheadMs.has(id)) ||
+      clock.now() >= this.#waitingSince + PEER_CLOCKS_TIMEOUT_MS;
+    if (hasClocks && raft.termAt(state().applied) === raft.term) this.#takeFromClocks();
+    return this.isKnown;
+  }
+
+  /** Asks a newly connected member for the time, if this node does not know it yet. */
+  connected(member: NodeId): void {
+    if (this.#aheadMs === null) void this.#ask(member);
+  }
+
+  async #ask(member: NodeId): Promise<void> {
+    const { clock, cluster, raft } = this.#context;
+    // A node that lacks the cluster time waits longer, as a late answer is better than none.
+    const status = await cluster.ask(member, this.isKnown ? undefined : PEER_CLOCKS_TIMEOUT_MS);
+    if (status === undefined) return;
+    const { wallTimeMs, clusterTimeMs, timeCorrectionMs = 0 } = status;
+    const monotonicMs = this.#monotonicMs();
+    this.#othersAheadMs.set(member, wallTimeMs === undefined ? null : wallTimeMs - monotonicMs);
+    if (wallTimeMs === undefined) return;
+    const isLeader = member === raft.leader;
+    if (isLeader) this.#askAt = clock.now() + (clusterTimeMs === undefined ? 0 : ASK_INTERVAL_MS);
+    if (clusterTimeMs === undefined || !(isLeader || this.#aheadMs === null)) return;
+    // Network delay is not added, so this node's time is behind the sender's, never ahead.
+    this.#aheadMs = clusterTimeMs - timeCorrectionMs - monotonicMs;
+  }
+
+  #takeFromClocks(): void {
+    const { log, state } = this.#context;
+    const { applied: revision, timeMs: fromMs, level, timeSetting } = state();
+    const clocks = this.#clocksAheadMs;
+    const clocksMs = Math.floor(this.#monotonicMs() + medianOf(clocks));
+    // The gap between the last applied time and the wall clocks counts as downtime, except for what
+    // an earlier correction has set cluster time back by. That part must not expire items.
+    const gapMs = clocksMs - fromMs;
+    const withheldMs = gapMs < CLOCK_SKEW_MS ? 0 : Math.min(gapMs, timeSetting.setBackMs);
+    const toMs = clocksMs - withheldMs;
+    this.#aheadMs = medianOf(clocks) - withheldMs - timeSetting.correctionMs;
+    log.info("cluster time taken from clocks", { clocks: clocks.length });
+    if (fromMs - toMs > CLOCK_SKEW_MS) {
+      log.warn("clocks are behind the cluster's time, which goes on from where it was", {
+        behindMs: fromMs - toMs,
+      });
+    }
+    const isJump = level >= TIME_CORRECTION_FORMAT_LEVEL && fromMs > 0 &&
+      toMs - fromMs >= JUMP_MS_MIN;
+    if (isJump) this.#jump = { revision, fromMs, toMs };
+  }
+
+  get #clocksAheadMs(): number[] {
+    return [this.#readWall(), ...this.#othersAheadMs.values()].filter((ms) => ms !== null);
+  }
+
+  /** Logs when the clock of this machine was changed. */
+  #lookAtWall(): void {
+    const aheadMs = this.#readWall();
+    const byMs = Math.round(aheadMs - this.#wallAheadMs);
+    this.#wallAheadMs = aheadMs;
+    if (Math.abs(byMs) < CLOCK_SKEW_MS) return;
+    this.#timesSet++;
+    this.#set = { byMs, at: this.#monotonicMs() };
+    this.#context.log.warn("the clock of this machine was set; the cluster's time goes on", {
+      byMs,
+    });
+  }
+
+  #readWall(): number {
+    return this.#context.clock.wallTime() - this.#monotonicMs();
+  }
+
+  /** Monotonic time plus the time that the machine was suspended, during which items age too. */
+  #monotonicMs(): number {
+    const { clock } = this.#context;
+    return clock.now() + (clock.sleptMs?.() ?? 0);
+  }
+}
+
+/** The median of `times` if a majority of the voters is close to it, or else null. */
+export function majorityTimeMs(times: readonly number[], voters: number): number | null {
+  const median = medianOf(times);
+  const close = times.filter((ms) => Math.abs(ms - median) < CLOCK_SKEW_MS);
+  return close.length >= majority(voters) ? median : null;
+}
+
+/** The median. Of two middle times it takes the earlier, so that nothing expires too soon. */
+function medianOf(times: readonly number[]): number {
+  return times.toSorted((a, b) => a - b)[Math.floor((times.length - 1) / 2)] ?? NaN;
+}

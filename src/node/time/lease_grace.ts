@@ -1,0 +1,201 @@
+/**
+ * Gives expired leases a grace period if an interruption of the cluster may have prevented their
+ * renewal. The leader assumes an interruption if its term is new, its process was paused, it hears
+ * no majority, it refuses writes, or writes are slow.
+ *
+ * A short interruption gives a short grace period. Otherwise a busy machine, which stalls often but
+ * briefly, would slow every failover.
+ *
+ * A lease ends when the cluster has worked again for the grace period. Further interruptions do not
+ * start that time again, or a dead holder's lease could live for ever. For the same reason the time
+ * used is stored in the setting `grace` (format level 4), from which the next leader continues:
+ *
+ * ```
+ * setting  steady time u64 (ms) at which the leases had expired, time u64 (ms) that they have had
+ * ```
+ *
+ * A node that falls silent interrupts only its own clients. Some, such as npm's etcd3, wait for a
+ * whole time to live before they try another node, so leases from before then last a little longer.
+ */
+
+import { limits } from "../../base/mod.ts";
+import {
+  type Lease,
+  SettingRecord,
+  TIME_CORRECTION_FORMAT_LEVEL,
+  type Write,
+} from "../../kv/mod.ts";
+import type { ClusterTime } from "./cluster_time.ts";
+import type { NodeContext } from "../core/context.ts";
+import type { ClusterRoom } from "../space/cluster_room.ts";
+
+export type LeaseGraceContext = NodeContext & {
+  readonly time: ClusterTime;
+  readonly room: ClusterRoom;
+  readonly tickMs: number;
+};
+
+/**
+ * The leases that had expired by `dueMs` have used `servedMs` of their grace period. The replicated
+ * state has recorded `storedMs` of that.
+ */
+type Served = { dueMs: number; servedMs: number; storedMs: number };
+
+/** The cluster has worked for `servedMs` since the interruption. */
+type Interruption = { reason: string; lengthMs: number; servedMs: number };
+
+const GRACE = new SettingRecord<Omit<Served, "storedMs">>({
+  name: "grace",
+  read: (reader) => ({ dueMs: reader.u64(), servedMs: reader.u64() }),
+  write: (writer, { dueMs, servedMs }) => writer.u64(dueMs).u64(servedMs),
+  ignoresMalformed: true,
+});
+/** The grace period is at most so many times as long as the interruption. */
+const GRACE_FACTOR = 4;
+/** A longer delay counts as an interruption, because it can cost a short lease its renewal. */
+const DELAY_MS_MAX = 500;
+const STORE_INTERVAL_MS = 1_000;
+/** Leases that expire within this time begin their grace period together. */
+const GROUP_MS = 250;
+const LOG_INTERVAL_MS = 10_000;
+
+/** All times in this class are steady time: cluster time without the corrections made to it. */
+export class LeaseGrace {
+  readonly #context: LeaseGraceContext;
+  #term = 0;
+  #tickedMs = 0;
+  /** Recent interruptions, the oldest first. A new one replaces all shorter ones. */
+  #interruptions: Interruption[] = [];
+  /** When the present interruption began, or Infinity if there is none. */
+  #interruptedSinceMs = Infinity;
+  #loggedMs = -Infinity;
+  /** The last applied index and when it was seen, to notice that applying has stalled. */
+  #applied = { index: 0, atMs: 0 };
+  #timed = { index: 0, atMs: 0 };
+  /** The groups of expired leases, the oldest first. */
+  #served: Served[] = [];
+  /** How many nodes do not answer, and when the last of them was found silent. */
+  readonly #silence = { nodes: 0, sinceMs: 0 };
+
+  constructor(context: LeaseGraceContext) {
+    this.#context = context;
+  }
+
+  /**
+   * Detects interruptions and counts the grace period used. An up-to-date leader calls it at each
+   * tick, and before it ends leases.
+   */
+  review(): void {
+    const { time, raft, state, log } = this.#context;
+    const nowMs = time.steadyNowMs();
+    const { applied } = state();
+    const { last, term } = raft.status;
+    const isNew = term !== this.#term;
+    if (isNew) this.#takeOver(term);
+    if (applied > this.#applied.index || applied === last.index) {
+      this.#applied = { index: applied, atMs: nowMs };
+    }
+    this.#countTime(nowMs, isNew);
+    if (applied >= this.#timed.index || isNew) this.#timed = { index: last.index, atMs: nowMs };
+    this.#tickedMs = nowMs;
+    const silentNodes = raft.unheard.length;
+    if (silentNodes > this.#silence.nodes) this.#silence.sinceMs = nowMs;
+    this.#silence.nodes = silentNodes;
+    const [first] = state().leases.due(time.nowMs());
+    if (first === undefined) {
+      this.#served = [];
+      return;
+    }
+    this.#regroup(first);
+    const cause = this.#causeOfGrace(first);
+    if (cause === undefined || nowMs < this.#loggedMs + LOG_INTERVAL_MS) return;
+    this.#loggedMs = nowMs;
+    log.info("expired leases get a grace period", { reason: cause.reason });
+  }
+
+  /** Whether the expired `lease` must not end yet. */
+  spares(lease: Lease): boolean {
+    return this.#causeOfGrace(lease) !== undefined || this.#mayBeReconnecting(lease);
+  }
+
+  /** The command that stores how much of the grace period is used up, or null if none is due. */
+  takeCommand(): Write | null {
+    const [served] = this.#served;
+    if (served === undefined || served.servedMs < served.storedMs + STORE_INTERVAL_MS) return null;
+    if (this.#context.state().level < TIME_CORRECTION_FORMAT_LEVEL) return null;
+    served.storedMs = served.servedMs;
+    return { checks: [], mutations: [GRACE.set(served)] };
+  }
+
+  #mayBeReconnecting({ expiresMs, ttlMs }: Lease): boolean {
+    const dueMs = expiresMs - this.#context.state().timeSetting.correctionMs;
+    const { nodes, sinceMs } = this.#silence;
+    return nodes > 0 && dueMs - ttlMs <= sinceMs &&
+      this.#tickedMs < dueMs + Math.min(limits.leaseReconnectMs, ttlMs / 2);
+  }
+
+  /** The interruption for which `lease` is in its grace period, if any. */
+  #causeOfGrace(lease: Lease): Interruption | undefined {
+    const ownMs = this.#served.find((group) => this.#covers(group, lease))?.servedMs ?? 0;
+    const graceMsMax = Math.min(limits.leaseGraceMs, lease.ttlMs / 2);
+    return this.#interruptions.find(({ lengthMs, servedMs }) =>
+      servedMs < graceMsMax && ownMs < Math.min(graceMsMax, GRACE_FACTOR * lengthMs)
+    );
+  }
+
+  /** Counts the time since the last review as an interruption, as used grace period, or as both. */
+  #countTime(nowMs: number, isNew: boolean): void {
+    const { raft, node, room, outage, tickMs } = this.#context;
+    const silenceMs = node.timing.electionTimeoutMs / 2;
+    const delayMsMax = Math.min(silenceMs, Math.max(DELAY_MS_MAX, 2 * tickMs));
+    const isRefusing = (room.refusal ?? outage.failure ?? outage.lackOfVoters) !== null;
+    const delay = (reason: string, sinceMs: number) =>
+      nowMs - sinceMs > delayMsMax && { reason, sinceMs };
+    const standstill = (isNew && { reason: "the leader is new", sinceMs: -Infinity }) ||
+      (isRefusing && { reason: "writes were refused", sinceMs: -Infinity }) ||
+      delay("the leader was paused", this.#tickedMs) ||
+      (!raft.hearsMajority && { reason: "no majority answered", sinceMs: nowMs - silenceMs }) ||
+      delay("writes stalled", this.#applied.atMs);
+    if (!standstill) {
+      for (const one of [...this.#served, ...this.#interruptions]) {
+        one.servedMs += nowMs - this.#tickedMs;
+      }
+    }
+    const found = standstill || delay("writes were slow", this.#timed.atMs);
+    this.#interruptedSinceMs = found ? Math.min(this.#interruptedSinceMs, found.sinceMs) : Infinity;
+    if (!found) return;
+    const lengthMs = nowMs - this.#interruptedSinceMs;
+    this.#interruptions = this.#interruptions
+      .filter((earlier) => earlier.lengthMs > lengthMs && earlier.servedMs < limits.leaseGraceMs)
+      .concat({ reason: found.reason, lengthMs, servedMs: 0 });
+  }
+
+  /**
+   * Begins a group for newly expired leases. A group is dropped when its leases have ended, or when
+   * the next group, which includes them, has used up the longest grace period.
+   */
+  #regroup(first: Lease): void {
+    this.#served = this.#served.filter((group, at, all) =>
+      this.#covers(group, first) && (all[at + 1]?.servedMs ?? 0) < limits.leaseGraceMs
+    );
+    const last = this.#served.at(-1);
+    if (last?.servedMs === 0) last.dueMs = this.#tickedMs;
+    else if (last === undefined || last.servedMs >= GROUP_MS) {
+      this.#served.push({ dueMs: this.#tickedMs, servedMs: 0, storedMs: 0 });
+    }
+  }
+
+  #covers({ dueMs }: Served, { expiresMs }: Lease): boolean {
+    return expiresMs - this.#context.state().timeSetting.correctionMs <= dueMs;
+  }
+
+  #takeOver(term: number): void {
+    this.#term = term;
+    const stored = GRACE.get(this.#context.state());
+    if (stored === undefined) return;
+    const { dueMs, servedMs } = stored;
+    const [own] = this.#served;
+    const isOwnNewer = own !== undefined && (own.dueMs - dueMs || own.servedMs - servedMs) > 0;
+    if (!isOwnNewer) this.#served = [{ dueMs, servedMs, storedMs: servedMs }];
+  }
+}

@@ -1,0 +1,189 @@
+/**
+ * Brings cluster time back in line with the wall clocks of the machines.
+ *
+ * A difference alone does not tell which of the two is wrong, so as a rule an operator must ask for
+ * a correction. The leader makes two corrections by itself. It undoes a jump to a time that, by the
+ * clocks of a majority, has not come yet. And as those clocks may be the wrong ones, it follows
+ * them forward again, as far as cluster time was ever set back.
+ *
+ * No correction shortens the time that an item has left, and a restart does not count as elapsed
+ * what cluster time was set back by (`cluster_time.ts`). So following wrong clocks can only make
+ * lifetimes longer.
+ */
+
+import { err, limits, ok, pollUntil, type Result, sleep } from "../../base/mod.ts";
+import { correctTimeCommand, recentClockJumpsTotalMs } from "../../kv/mod.ts";
+import {
+  CLOCK_SKEW_MS,
+  type ClusterTime,
+  majorityTimeMs,
+  PEER_CLOCKS_TIMEOUT_MS,
+} from "./cluster_time.ts";
+import type { ClusterView } from "../core/cluster_view.ts";
+import type { NodeContext } from "../core/context.ts";
+import type { Failure } from "../core/types.ts";
+
+type Context = NodeContext & { readonly time: ClusterTime; readonly cluster: ClusterView };
+
+/**
+ * How often the leader checks cluster time against the voters' wall clocks while it may still
+ * correct it by itself. The shorter interval applies if its own clock disagrees.
+ */
+const REVIEW_MS = 5_000;
+const SUSPECT_REVIEW_MS = 500;
+/**
+ * If the cluster seems to have been stopped this long, the wall clocks may be wrong. Items that
+ * seem expired are then kept for `HOLD_MS`, in which a machine usually synchronises its clock.
+ */
+const LONG_STOP_MS = 600_000;
+const HOLD_MS = 20_000;
+const POLL_MS = 50;
+
+const DISAGREED =
+  "No majority of the voters has answered with clocks that agree; synchronise them.";
+const BUSY = "Another change of cluster time is under way; try again.";
+
+export class TimeCorrection {
+  readonly #context: Context;
+  #isBusy = false;
+  /** The number of running corrections. Between their steps, cluster time is still wrong. */
+  #correcting = 0;
+  #reviewed = { term: 0, at: -Infinity };
+
+  constructor(context: Context) {
+    this.#context = context;
+  }
+
+  /** Whether something that has expired at `expiresMs` must stay, because the time may be wrong. */
+  holds(expiresMs: number): boolean {
+    const { raft, time, state } = this.#context;
+    if (this.#correcting > 0 || (this.#isSuspect && this.#reviewed.term !== raft.term)) return true;
+    const jumps = [...state().timeSetting.jumps, ...time.jump ? [time.jump] : []];
+    return jumps.some(({ fromMs, toMs }) =>
+      time.nowMs() < toMs + HOLD_MS && expiresMs <= toMs && toMs - fromMs >= LONG_STOP_MS
+    );
+  }
+
+  tick(): void {
+    const { clock, raft, time, state } = this.#context;
+    if (raft.role !== "leader" || !time.isKnown || this.#isBusy) return;
+    const deadlineAt = clock.now() + limits.requestTimeoutMs;
+    if (time.jump !== null) return void this.#alone(this.#noteJump(deadlineAt));
+    const { timeSetting } = state();
+    if (
+      timeSetting.setBackMs < CLOCK_SKEW_MS &&
+      recentClockJumpsTotalMs(timeSetting, time.nowMs()) === 0
+    ) {
+      this.#reviewed.term = raft.term;
+      return;
+    }
+    const mayFollow = this.#nextStepMs(clock.wallTime() - time.nowMs(), true) > 0;
+    const pauseMs = this.#isSuspect || mayFollow ? SUSPECT_REVIEW_MS : REVIEW_MS;
+    if (clock.now() >= this.#reviewed.at + pauseMs) void this.#alone(this.#review(deadlineAt));
+  }
+
+  /**
+   * Sets cluster time to the voters' wall clocks, unless they are close to it, and returns by how
+   * much. This node must be up to date. With `isUnasked`, it makes only the corrections that need
+   * no operator.
+   */
+  async correct(deadlineAt: number, isUnasked = false): Promise<Result<number, string | Failure>> {
+    const { clock, log, time, state, execute } = this.#context;
+    const wantedMs = await this.#correctionByClocks();
+    if (wantedMs === null) return err(DISAGREED);
+    let doneMs = 0;
+    this.#correcting++;
+    try {
+      for (;;) {
+        const byMs = this.#nextStepMs(wantedMs - state().timeSetting.correctionMs, isUnasked);
+        if (byMs === 0) return ok(doneMs);
+        if (clock.now() >= deadlineAt) return err(BUSY);
+        if (state().timeSetting.move !== null) {
+          await sleep(clock, POLL_MS);
+          continue;
+        }
+        const command = correctTimeCommand(state(), time.estimateMs, byMs);
+        const outcome = await execute(command, deadlineAt);
+        if (!outcome.ok) return outcome;
+        if (outcome.value.kind !== "writeApplied") return err(BUSY);
+        log.warn("cluster time set to the clocks", { byMs });
+        doneMs += byMs;
+        // A follower gets the outcome before it applies the command, so this waits for that.
+        const { revision } = outcome.value;
+        await pollUntil(clock, () => state().applied >= revision, { pollMs: POLL_MS, deadlineAt });
+      }
+    } finally {
+      this.#correcting--;
+    }
+  }
+
+  /**
+   * The next step that moves cluster time towards wall clocks that are `offMs` ahead, or 0. Forward
+   * leaps from earlier restarts are undone one at a time, as each affects other items.
+   */
+  #nextStepMs(offMs: number, isUnasked: boolean): number {
+    const { time, state } = this.#context;
+    const { timeSetting } = state();
+    const forwardMs = isUnasked ? Math.min(offMs, timeSetting.setBackMs) : offMs;
+    if (forwardMs >= CLOCK_SKEW_MS) return forwardMs;
+    if (offMs > -CLOCK_SKEW_MS) return 0;
+    const last = timeSetting.jumps.at(-1);
+    if (last === undefined) return isUnasked ? 0 : offMs;
+    const nowMs = time.estimateMs;
+    const isJustAfter = nowMs < last.toMs + HOLD_MS;
+    const isExplained = nowMs + offMs < last.toMs &&
+      (isJustAfter || -offMs <= recentClockJumpsTotalMs(timeSetting, nowMs) + CLOCK_SKEW_MS);
+    if (isUnasked && !isExplained) return 0;
+    const undoMs = last.fromMs - last.toMs;
+    if (offMs <= undoMs - CLOCK_SKEW_MS) return undoMs;
+    // Undoing only a part of a restart's forward leap would leave items with shortened lifetimes.
+    // So this goes further back, and the next step forward postpones their expiry times.
+    const furtherMs = last.revision === 0 ? 0 : Math.min(offMs - undoMs, timeSetting.setBackMs);
+    return furtherMs < CLOCK_SKEW_MS ? offMs : offMs - furtherMs;
+  }
+
+  /** Whether cluster time once leapt to a time that this machine's wall clock has not reached. */
+  get #isSuspect(): boolean {
+    const { clock, state } = this.#context;
+    return state().timeSetting.jumps.some(({ toMs }) => clock.wallTime() + CLOCK_SKEW_MS < toMs);
+  }
+
+  async #alone(work: Promise<void>): Promise<void> {
+    this.#isBusy = true;
+    await work;
+    this.#isBusy = false;
+  }
+
+  /**
+   * Records in the log that cluster time leapt forward after a restart. An empty command is enough,
+   * because the leader puts that record (`ClusterTime.firstCommand`) before any command.
+   */
+  async #noteJump(deadlineAt: number): Promise<void> {
+    const { time, execute } = this.#context;
+    if ((await execute({ checks: [], mutations: [] }, deadlineAt)).ok) time.forgetJump();
+  }
+
+  async #review(deadlineAt: number): Promise<void> {
+    const { clock, raft: { term } } = this.#context;
+    const corrected = await this.correct(deadlineAt, true);
+    if (!corrected.ok && corrected.error === BUSY) return;
+    this.#reviewed = { term, at: clock.now() };
+  }
+
+  /**
+   * The correction that would make cluster time match the wall clocks of a majority of the voters,
+   * counted from uncorrected (steady) time. Null if no majority agrees.
+   */
+  async #correctionByClocks(): Promise<number | null> {
+    const { self, raft: { membership: { voters } }, time, cluster } = this.#context;
+    const answers = await Promise.all(
+      voters.map(({ id }) => id === self ? time.status : cluster.ask(id, PEER_CLOCKS_TIMEOUT_MS)),
+    );
+    const corrections = answers.flatMap((status) => {
+      const { wallTimeMs, clusterTimeMs, timeCorrectionMs = 0 } = status ?? {};
+      if (wallTimeMs === undefined || clusterTimeMs === undefined) return [];
+      return Math.round(wallTimeMs - clusterTimeMs + timeCorrectionMs);
+    });
+    return majorityTimeMs(corrections, voters.length);
+  }
+}

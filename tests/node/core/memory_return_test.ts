@@ -1,0 +1,68 @@
+import assert from "node:assert/strict";
+import { MemoryReleaseScheduler } from "../../../src/node/core/memory_return.ts";
+import { VirtualClock } from "../../support/virtual_clock.ts";
+
+const MIB = 2 ** 20;
+
+function usageOf(residentMib: number, heapMib: number) {
+  const [residentBytes, heapBytes] = [residentMib * MIB, heapMib * MIB];
+  return { cpuSeconds: 0, residentBytes, heapBytes, bufferBytes: 0, openFiles: undefined };
+}
+
+Deno.test("MemoryReturn acts once after many deletes, and again after the next snapshot", () => {
+  const clock = new VirtualClock();
+  let [returns, applied] = [0, 0];
+  const memory = new MemoryReleaseScheduler({
+    clock,
+    process: { usage: () => usageOf(0, 0), returnMemory: () => returns++ },
+  });
+  /** The sizes of the state in MiB, a second apart. */
+  const returnsAfter = (sizes: number[], snapshot = 0): number => {
+    for (const mib of sizes) {
+      clock.stall(1_000);
+      memory.tick({ sizeBytes: mib * 2 ** 20, applied: ++applied }, snapshot);
+    }
+    return returns;
+  };
+  assert.equal(returnsAfter([15, 0, 0, 0, 400, 310, 310, 310]), 0);
+  assert.equal(returnsAfter([200, 100, 10]), 0, "the deletes go on");
+  assert.equal(returnsAfter([10, 10, 10, 10]), 1);
+  assert.equal(returnsAfter([10, 10, 10], applied), 2);
+  assert.equal(returnsAfter([10, 10, 10], applied), 2);
+});
+
+Deno.test("MemoryReturn has garbage collected early, but only when little memory is left", () => {
+  const clock = new VirtualClock();
+  let [collections, usage] = [0, usageOf(0, 0)];
+  const process = {
+    usage: () => usage,
+    memoryLimitBytes: () => 512 * MIB,
+    collectGarbage: () => collections++,
+  };
+  const memory = new MemoryReleaseScheduler({ clock, process });
+  const collectionsAfter = (residentMib: number, heaps: number[]): number => {
+    for (const heapMib of heaps) {
+      usage = usageOf(residentMib, heapMib);
+      clock.stall(1_000);
+      memory.tick({ sizeBytes: 0, applied: 0 }, 0);
+    }
+    return collections;
+  };
+  assert.equal(collectionsAfter(300, [30, 60, 120, 30]), 0);
+  assert.equal(collectionsAfter(400, [30, 40, 45, 30]), 1);
+  assert.equal(collectionsAfter(400, [200, 200, 240, 200]), 2, "objects that stay cause only one");
+});
+
+Deno.test("Near the memory limit, buffers shrink, and freed memory is returned after growth", () => {
+  const clock = new VirtualClock();
+  let [returns, usage] = [0, usageOf(0, 0)];
+  const process = { usage: () => usage, returnMemory: () => returns++ };
+  const memory = new MemoryReleaseScheduler({ clock, process }, 1_000 * MIB);
+  const seen = [200, 450, 600, 610, 775, 900, 600].map((residentMib) => {
+    usage = usageOf(residentMib, 0);
+    clock.stall(2_000);
+    memory.tick({ sizeBytes: 0, applied: 1 }, 0);
+    return `${returns} ${memory.bufferShare.toFixed(3)}`;
+  });
+  assert.equal(seen.join(), "0 1.000,0 1.000,1 1.000,1 1.000,2 0.625,3 0.250,3 1.000");
+});

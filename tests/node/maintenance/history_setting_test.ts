@@ -1,0 +1,44 @@
+/** The limits of the history: the settings, and the size and free space of the disk. */
+
+import assert from "node:assert/strict";
+import { SimCluster } from "../../support/sim_cluster.ts";
+import { valueOf } from "../../support/value_of.ts";
+import { withLimits } from "../../support/with_limits.ts";
+
+const KIB = 1024;
+
+async function overwrite(cluster: SimCluster, times: number, bytes: number): Promise<void> {
+  const leader = await cluster.leader();
+  for (let left = times; left > 0; left--) {
+    valueOf(await cluster.put(leader, "key", "v".repeat(bytes)));
+  }
+}
+
+Deno.test("storage.history_bytes applies on every node, also after it has received a snapshot", () =>
+  withLimits({ logTailEntries: 1 }, async () => {
+    const historyBytes = 16 * KIB;
+    const cluster = await SimCluster.started({ nodes: 3, snapshotEntries: 20, historyBytes });
+    const late = await cluster.follower();
+    cluster.kill(late);
+    await overwrite(cluster, 50, KIB);
+    await cluster.start(late);
+    await cluster.converged();
+    assert.equal(cluster.node(late).metrics().snapshots.received, 1);
+    await overwrite(cluster, 50, KIB);
+    await cluster.converged();
+    for (const id of cluster.ids) {
+      const { sizeBytes } = cluster.node(id).state.history;
+      assert.ok(sizeBytes <= historyBytes && sizeBytes > historyBytes / 2, `${id}: ${sizeBytes}`);
+    }
+  }));
+
+Deno.test("storage.history drops changes when they are that old, also on an idle node", async () => {
+  const cluster = await SimCluster.started({ nodes: 1, historyMs: 60_000 });
+  const { state } = cluster.node("n1");
+  await overwrite(cluster, 3, KIB);
+  const { applied } = state;
+  await cluster.clock.advance(55_000);
+  assert.ok(state.history.floor <= applied - 3);
+  await cluster.clock.advance(10_000);
+  assert.deepEqual([state.history.floor, state.history.sizeBytes], [applied, 0]);
+});
