@@ -6,6 +6,7 @@
 
 import {
   type Address,
+  AUTOPILOT_FORMAT_LEVEL,
   ByteWriter,
   err,
   hostAndPort,
@@ -25,9 +26,7 @@ import { answerCall, call, type PeerConnection, type SelfIdentity } from "../pee
 import { type Answer, decodeMessage, encodeMessage, refusal, type Request } from "./messages.ts";
 import type { AutopilotOptions } from "./options.ts";
 
-/** The first format level at which autopilots exist. */
-const LEVEL_MIN = 3;
-const LEVELS_OF_CALLS = { min: LEVEL_MIN, max: LEVELS.max };
+const LEVELS_OF_CALLS = { min: AUTOPILOT_FORMAT_LEVEL, max: LEVELS.max };
 const NO_ID = new Uint8Array(16);
 const OTHER_KEY = "has another secret, --dns or cluster.name";
 

@@ -13,20 +13,21 @@
  * ```
  */
 
-import { type ByteReader, ByteWriter, decode, type Result, utf8 } from "../base/mod.ts";
+import {
+  type ByteReader,
+  ByteWriter,
+  decode,
+  type Result,
+  TERM_ID_FORMAT_LEVEL,
+  utf8,
+} from "../base/mod.ts";
 import {
   type MemberRegistry,
   readRegistry,
   readU8PrefixedList,
   writeRegistry,
 } from "../members/mod.ts";
-import {
-  type LogHistorySummary,
-  type NodeId,
-  readHistory,
-  TERM_ID_FORMAT_LEVEL,
-  writeHistory,
-} from "../raft/mod.ts";
+import { type LogHistorySummary, type NodeId, readHistory, writeHistory } from "../raft/mod.ts";
 
 /** What a replica has on disk. `memory` means no data, but the knowledge that a cluster exists. */
 const HOLDINGS = ["nothing", "memory", "data"] as const;

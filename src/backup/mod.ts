@@ -17,7 +17,6 @@ export {
   traceText,
   unbrokenSince,
 } from "./format/chain.ts";
-export { CHANGES_FORMAT_LEVEL } from "./format/change_file.ts";
 export { ChangeKeeper } from "./keep/change_keeper.ts";
 export {
   type Age,

@@ -1,6 +1,12 @@
 /** Rules about what is about to run out: quota, space, memory, files, time and certificates. */
 
-import { bytesText, listText, printableText, shellWord } from "../base/mod.ts";
+import {
+  bytesText,
+  DISK_QUOTA_FORMAT_LEVEL,
+  listText,
+  printableText,
+  shellWord,
+} from "../base/mod.ts";
 import { durationText } from "./text.ts";
 import { thresholds } from "./thresholds.ts";
 import type { Finding, Member } from "./types.ts";
@@ -39,8 +45,6 @@ const QUOTAS = [
   { used: "usedBytes", quota: "quotaBytes", own: "ownQuotaBytes", isOfKeys: false },
   { used: "usedKeyBytes", quota: "keyQuotaBytes", own: "ownKeyQuotaBytes", isOfKeys: true },
 ] as const;
-/** From this format version on, the quota follows from the disk. */
-const VALUES_ON_DISK_LEVEL = 4;
 
 /** Reports data near a quota. All nodes share the quotas, so each has one finding. */
 export function quotaFindings(members: readonly Member[], leader: Member | undefined): Finding[] {
@@ -79,7 +83,7 @@ function quotaWords(isOfKeys: boolean, level = 1): QuotaWords {
   }
   const share = (used: string, quota: string) => `the data takes ${used} of its quota of ${quota}`;
   const setting = "or a higher storage.quota_bytes and restart them";
-  return level >= VALUES_ON_DISK_LEVEL
+  return level >= DISK_QUOTA_FORMAT_LEVEL
     ? {
       share,
       why: "Every node stores all items, and needs room for them several times on its disk.",
@@ -87,7 +91,7 @@ function quotaWords(isOfKeys: boolean, level = 1): QuotaWords {
     }
     : {
       share,
-      why: `Below format version ${VALUES_ON_DISK_LEVEL}, all items must fit into the memory.`,
+      why: `Below format version ${DISK_QUOTA_FORMAT_LEVEL}, all items must fit into the memory.`,
       remedy: `finish the upgrade, or give these nodes more memory ${setting}`,
     };
 }

@@ -10,8 +10,6 @@ import type { ReplicatedData } from "./data.ts";
 import { SettingRecord } from "./record_table.ts";
 import type { ActionResult, OriginalOutcome, StepResult } from "./types.ts";
 
-export const ERASURE_FORMAT_LEVEL = 4;
-
 export const ERASURE = new SettingRecord<null>({
   name: "erasure",
   read: () => null,

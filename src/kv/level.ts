@@ -8,18 +8,6 @@ import { decodeCommand, WRITE_COMMAND_TAG } from "./commands/command.ts";
 import { SettingRecord } from "./record_table.ts";
 import type { StateRecord, Write } from "./types.ts";
 
-/** The first format level with actions (etcd's commands), leases and versions of items. */
-export const ETCD_API_FORMAT_LEVEL = 3;
-
-/** The first format level with owners of leases, quotas of prefixes, and requests by caller. */
-export const SHARING_FORMAT_LEVEL = 4;
-
-/** The first format level whose commands name their author. */
-export const AUTHOR_FORMAT_LEVEL = 4;
-
-/** The first format level whose snapshots are checkpoints, and whose nodes exchange values. */
-export const CHECKPOINT_FORMAT_LEVEL = 4;
-
 const LEVEL = new SettingRecord<number>({
   name: "level",
   read: (reader) => reader.u8(),

@@ -49,7 +49,7 @@ export type {
   LogEntryChangesBatch,
   LogEntryChangesQuery,
 } from "./history/change_reader.ts";
-export { ERASURE, ERASURE_FORMAT_LEVEL } from "./erasure.ts";
+export { ERASURE } from "./erasure.ts";
 export { checkFile, checkHistory, cleanFile } from "./file_reading.ts";
 export { withValue } from "./items/items.ts";
 export { imageBlocks, imageBlockSizes } from "./snapshot/image.ts";
@@ -69,15 +69,7 @@ export {
 export type { ItemVisitor } from "./snapshot/summary.ts";
 export { type SnapshotDataHead, SnapshotDataWriter } from "./snapshot/writer.ts";
 export { KvState } from "./store.ts";
-export {
-  AUTHOR_FORMAT_LEVEL,
-  checkCommandSupported,
-  CHECKPOINT_FORMAT_LEVEL,
-  ETCD_API_FORMAT_LEVEL,
-  formatLevelSetByCommand,
-  raiseLevelCommand,
-  SHARING_FORMAT_LEVEL,
-} from "./level.ts";
+export { checkCommandSupported, formatLevelSetByCommand, raiseLevelCommand } from "./level.ts";
 export { leaseIdOfLifetime } from "./items/leases.ts";
 export type { RevisionView } from "./history/revision_view.ts";
 export {
@@ -88,13 +80,12 @@ export {
   sortItems,
   valueBytesToCompare,
 } from "./commands/query.ts";
-export { type Quota, QUOTA_FORMAT_LEVEL, setQuotasCommand } from "./quota.ts";
+export { type Quota, setQuotasCommand } from "./quota.ts";
 export { RecordTable, SettingRecord, type WithRevision } from "./record_table.ts";
 export {
   correctTimeCommand,
   recentClockJumpsTotalMs,
   recordTimeJumpCommand,
   storedTimeCorrectionState,
-  TIME_CORRECTION_FORMAT_LEVEL,
 } from "./time_setting.ts";
 export type * from "./types.ts";

@@ -13,13 +13,10 @@
  * are part of the state, so all nodes refuse the same commands, however much they really use.
  */
 
-import { type Account, latin1Text, limits, utf8 } from "../base/mod.ts";
+import { type Account, latin1Text, limits, QUOTA_RECORDS_FORMAT_LEVEL, utf8 } from "../base/mod.ts";
 import { leaseIdOfLifetime, type Leases } from "./items/leases.ts";
 import { RecordTable, SettingRecord } from "./record_table.ts";
 import type { KeyMutation, LeaseId, Mutation, RecordSource, StoredItem, Write } from "./types.ts";
-
-export const QUOTA_FORMAT_LEVEL = 3;
-const OWN_RECORDS_LEVEL = 4;
 
 /** How much a member can hold. Without `keyBytes`, keys have no quota of their own. */
 export type Quota = { readonly bytes: number; readonly keyBytes?: number };
@@ -176,7 +173,7 @@ export function memberQuotas(source: Source): MemberQuotas {
  * effect if another one changes them first.
  */
 export function setQuotasCommand(source: Source, quotas: MemberQuotas): Write | null {
-  const isShared = source.level < OWN_RECORDS_LEVEL;
+  const isShared = source.level < QUOTA_RECORDS_FORMAT_LEVEL;
   const next = isShared ? smallestThatFit(quotas) : quotas;
   if (differences(memberQuotas(source), next).length === 0) return null;
   if (isShared) return SHARED.update(source, next);

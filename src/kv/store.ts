@@ -17,13 +17,16 @@ import {
   compareBytes,
   EMPTY,
   err,
+  ETCD_API_FORMAT_LEVEL,
   type Hash,
   invariant,
   limits,
   type MaybePromise,
   ok,
   type Pool,
+  QUOTA_FORMAT_LEVEL,
   type Result,
+  SHARING_FORMAT_LEVEL,
   utf8,
 } from "../base/mod.ts";
 import type { Unreadable, ValueStore } from "../values/mod.ts";
@@ -49,7 +52,7 @@ import { withValue } from "./items/items.ts";
 import type { StateFiles } from "./items/state_files.ts";
 import { PLACED_ITEM_BYTES_MAX, type SnapshotData } from "./snapshot_data.ts";
 import { leaseIdOfLifetime, type Leases } from "./items/leases.ts";
-import { ETCD_API_FORMAT_LEVEL, SHARING_FORMAT_LEVEL, storedFormatLevel } from "./level.ts";
+import { storedFormatLevel } from "./level.ts";
 import { planActionStep } from "./commands/action.ts";
 import { type RevisionView, RevisionViews } from "./history/revision_view.ts";
 import {
@@ -59,7 +62,6 @@ import {
   type MemberQuotas,
   memberQuotas,
   putBytesMax,
-  QUOTA_FORMAT_LEVEL,
 } from "./quota.ts";
 import type { StoredRequest } from "./request_queue.ts";
 import { PrefixQuotas } from "./prefix_quotas.ts";

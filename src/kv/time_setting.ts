@@ -17,8 +17,6 @@ import { readList, writeBoolean, writeList } from "./items/item_codec.ts";
 import { SettingRecord } from "./record_table.ts";
 import type { RecordSource, Revision, TimeJump, Write } from "./types.ts";
 
-export const TIME_CORRECTION_FORMAT_LEVEL = 4;
-
 /**
  * The progress of shifting expiry times by `byMs` after a correction, so that lifetimes keep their
  * length. If the correction undoes a forward jump of time, items older than that jump are not

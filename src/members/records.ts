@@ -36,18 +36,6 @@ import {
 } from "./registry.ts";
 import { ANY_NODE_NAME } from "./invitation.ts";
 
-/** The first format level with a member registry. */
-export const REGISTRY_FORMAT_LEVEL = 2;
-
-/**
- * The first format level at which invitations record who made them, and a restored cluster records
- * the cluster that it came from.
- */
-export const PROVENANCE_FORMAT_LEVEL = 3;
-
-/** The first format level with invitations for a number of nodes. */
-export const MULTI_INVITE_FORMAT_LEVEL = 3;
-
 const HEAD = new SettingRecord<Pick<StoredRegistry, "cluster" | "origin">>({
   name: "members",
   read: (reader) => ({ cluster: reader.text(), origin: reader.text() }),

@@ -9,6 +9,7 @@
 
 import {
   ChangeNotifier,
+  CHECKPOINT_FORMAT_LEVEL,
   err,
   limits,
   type Result,
@@ -18,7 +19,6 @@ import {
   untilDeadline,
 } from "../base/mod.ts";
 import {
-  CHECKPOINT_FORMAT_LEVEL,
   type Command,
   commandBytes,
   encodeCommand,

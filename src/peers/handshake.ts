@@ -25,6 +25,7 @@ import {
   type Levels,
   ok,
   printableText,
+  PROCESS_ID_FORMAT_LEVEL,
   type Result,
   utf8,
 } from "../base/mod.ts";
@@ -40,7 +41,6 @@ const WELCOME = 2;
 const REFUSAL = 3;
 const RENEWAL = 7;
 const CALL = 8;
-const PROCESS_LEVEL = 3;
 
 /** The identity that this node sends in the handshake of each connection. */
 export type SelfIdentity = {
@@ -159,7 +159,7 @@ function encodeGreeting(hash: Hash, kind: number, self: SelfIdentity, to: NodeId
   assert(self.cluster.length === ID_BYTES && self.directory.length === ID_BYTES, "ids of 16 bytes");
   const body = new ByteWriter().raw(MAGIC).u16(self.levels.min).u16(self.levels.max);
   body.raw(self.cluster).text(self.id).text(to).raw(self.directory).u64(self.boot);
-  if (self.levels.min >= PROCESS_LEVEL) body.u32(self.process ?? 0);
+  if (self.levels.min >= PROCESS_ID_FORMAT_LEVEL) body.u32(self.process ?? 0);
   return encodeFrame(hash, kind, body.finish());
 }
 
@@ -173,6 +173,6 @@ function readGreeting(reader: ByteReader): Greeting {
     directory: reader.raw(ID_BYTES),
     boot: reader.u64(),
   };
-  const process = greeting.levels.min >= PROCESS_LEVEL ? reader.u32() : 0;
+  const process = greeting.levels.min >= PROCESS_ID_FORMAT_LEVEL ? reader.u32() : 0;
   return process === 0 ? greeting : { ...greeting, process };
 }

@@ -25,9 +25,6 @@ import type {
   TermStart,
 } from "./types.ts";
 
-/** The first format level at which a leader begins its term with a no-op that has a unique id. */
-export const TERM_ID_FORMAT_LEVEL = 4;
-
 /** How many term ids a snapshot or message has at most. All versions must use the same limit. */
 export const TERM_STARTS_MAX = 128;
 

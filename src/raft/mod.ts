@@ -19,7 +19,6 @@ export {
   hasMajorityWithout,
   isSnapshotOfForkedLog,
   TERM_ID_BYTES,
-  TERM_ID_FORMAT_LEVEL,
   TERM_STARTS_MAX,
   termStartFromEntry,
 } from "./history.ts";

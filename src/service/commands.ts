@@ -3,28 +3,28 @@
 import {
   type Account,
   assert,
+  AUTHOR_FORMAT_LEVEL,
   type Clock,
   err,
+  ETCD_API_FORMAT_LEVEL,
   limits,
   NO_ACCOUNT,
   ok,
   type Result,
+  SHARING_FORMAT_LEVEL,
   sleep,
 } from "../base/mod.ts";
 import {
   type Action,
   type ActionResult,
-  AUTHOR_FORMAT_LEVEL,
   type Command,
   commandBytes,
   type CommandRefusalReason,
-  ETCD_API_FORMAT_LEVEL,
   leasesNamedBy,
   type OriginalOutcome,
   type Outcome,
   type Revision,
   type Sender,
-  SHARING_FORMAT_LEVEL,
 } from "../kv/mod.ts";
 import type { Replica } from "../node/mod.ts";
 import {

@@ -8,6 +8,7 @@ import {
   type ChangeNotifier,
   type Clock,
   err,
+  ETCD_API_FORMAT_LEVEL,
   healthProblemOf,
   limits,
   ok,
@@ -18,7 +19,6 @@ import {
 import type { Replica } from "../node/mod.ts";
 import {
   type Check,
-  ETCD_API_FORMAT_LEVEL,
   type Item,
   type KeyMutation,
   type KeyValue,

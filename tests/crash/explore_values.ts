@@ -6,7 +6,8 @@
  */
 
 import assert from "node:assert/strict";
-import { CHECKPOINT_FORMAT_LEVEL, cleanFile, raiseLevelCommand } from "../../src/kv/mod.ts";
+import { CHECKPOINT_FORMAT_LEVEL } from "../../src/base/mod.ts";
+import { cleanFile, raiseLevelCommand } from "../../src/kv/mod.ts";
 import { snapshotName } from "../../src/storage/format/snapshot_file.ts";
 import { EveryRevision, ValueCommands } from "../kv/every_revision.ts";
 import { blocksOf } from "../kv/twins.ts";

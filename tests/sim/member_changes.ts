@@ -10,11 +10,16 @@
  */
 
 import assert from "node:assert/strict";
-import { hex, locationText, type Result, sleep } from "../../src/base/mod.ts";
+import {
+  hex,
+  locationText,
+  MULTI_INVITE_FORMAT_LEVEL,
+  type Result,
+  sleep,
+} from "../../src/base/mod.ts";
 import {
   entryOf,
   matchesRegistry,
-  MULTI_INVITE_FORMAT_LEVEL,
   type StoredRegistry,
   storedRegistry,
 } from "../../src/members/mod.ts";

@@ -5,8 +5,7 @@
  */
 
 import assert from "node:assert/strict";
-import { hex, LEVELS, utf8 } from "../../src/base/mod.ts";
-import { CHECKPOINT_FORMAT_LEVEL } from "../../src/kv/mod.ts";
+import { CHECKPOINT_FORMAT_LEVEL, hex, LEVELS, utf8 } from "../../src/base/mod.ts";
 import { inspectDirectory } from "../../src/storage/mod.ts";
 import { UPDATE } from "../support/golden.ts";
 import { SimDisk } from "../support/sim_disk.ts";

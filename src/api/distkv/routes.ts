@@ -4,7 +4,15 @@
  */
 
 import * as z from "zod";
-import { EMPTY, err, fromUtf8, ok, type Result, utf8 } from "../../base/mod.ts";
+import {
+  EMPTY,
+  err,
+  fromUtf8,
+  ok,
+  REPLAYED_HEADER_FORMAT_LEVEL,
+  type Result,
+  utf8,
+} from "../../base/mod.ts";
 import type { Service, StepRequest, WriteAnswer } from "../../service/mod.ts";
 import { defineRoute, mapOk, type Parsed } from "../http/define_route.ts";
 import { refusal } from "../http/errors.ts";
@@ -97,7 +105,7 @@ export const distkvRoutes: readonly Route[] = [
  * at format level 1, where the cluster may have older nodes that do not send it on these routes.
  */
 function done({ replayed }: WriteAnswer, { level }: Service): Response {
-  const isReplayed = replayed === true && level > 1;
+  const isReplayed = replayed === true && level >= REPLAYED_HEADER_FORMAT_LEVEL;
   return isReplayed ? { ...DONE, headers: { ...DONE.headers, [REPLAYED_HEADER]: "true" } } : DONE;
 }
 

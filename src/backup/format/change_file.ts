@@ -26,7 +26,6 @@ import { type BackupSource, snapshotFrames } from "../../storage/mod.ts";
 import { type BackupFault, readBackup } from "./file.ts";
 import type { ChangeFileName } from "./name.ts";
 
-export const CHANGES_FORMAT_LEVEL = 4;
 const HEADER_TAG = 128;
 
 export type LoggedEntry = {

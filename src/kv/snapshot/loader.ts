@@ -9,6 +9,7 @@ import {
   limits,
   ok,
   type Result,
+  SHARING_FORMAT_LEVEL,
   withReserve,
 } from "../../base/mod.ts";
 import type { ValueStore } from "../../values/mod.ts";
@@ -33,7 +34,7 @@ import {
 } from "../snapshot_data.ts";
 import { readStoredItem, readVersionAndLease } from "../items/item_codec.ts";
 import { readLease, readOwnedLease } from "../items/leases.ts";
-import { levelRecord, SHARING_FORMAT_LEVEL, storedFormatLevel } from "../level.ts";
+import { levelRecord, storedFormatLevel } from "../level.ts";
 import { readRecordBody, readRecordName } from "../records.ts";
 import { readRequestName } from "../requests.ts";
 import { CheckpointReader } from "./checkpoint_reader.ts";

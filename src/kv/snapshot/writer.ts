@@ -3,7 +3,7 @@
  * keeping them in memory. All revisions before that of the snapshot count as compacted.
  */
 
-import type { Hash } from "../../base/mod.ts";
+import { ETCD_API_FORMAT_LEVEL, type Hash, SHARING_FORMAT_LEVEL } from "../../base/mod.ts";
 import {
   compactedBlock,
   headerBlock,
@@ -12,7 +12,7 @@ import {
   recordBlocks,
 } from "../snapshot_data.ts";
 import { SnapshotSummary } from "./summary.ts";
-import { ETCD_API_FORMAT_LEVEL, levelRecord, SHARING_FORMAT_LEVEL } from "../level.ts";
+import { levelRecord } from "../level.ts";
 import type { Item, Lease, Revision, StateRecord } from "../types.ts";
 
 /** The blocks of a snapshot. They share a buffer, so use each before taking the next. */

@@ -4,8 +4,8 @@
  * new id, and the files of the two histories are never mixed. The setting `backup-id` has it.
  */
 
-import { CHANGES_FORMAT_LEVEL, NO_TERM_MARK, type OwnFiles } from "../../backup/mod.ts";
-import { err, hex, limits, ok, type Result, utf8 } from "../../base/mod.ts";
+import { NO_TERM_MARK, type OwnFiles } from "../../backup/mod.ts";
+import { CHANGES_FORMAT_LEVEL, err, hex, limits, ok, type Result, utf8 } from "../../base/mod.ts";
 import { type KvState, SettingRecord } from "../../kv/mod.ts";
 import type { Index } from "../../raft/mod.ts";
 import type { NodeContext } from "../core/context.ts";

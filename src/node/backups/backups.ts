@@ -6,12 +6,11 @@
 
 import {
   BACKUP_CLEANUP_TIMEOUT_MS,
-  CHANGES_FORMAT_LEVEL,
   keysIdOf,
   ScheduledBackupManager,
   type ScheduledBackupSettings,
 } from "../../backup/mod.ts";
-import { hex, untilDeadline } from "../../base/mod.ts";
+import { CHANGES_FORMAT_LEVEL, hex, untilDeadline } from "../../base/mod.ts";
 import { storedRegistry } from "../../members/mod.ts";
 import type { NodeId } from "../../raft/mod.ts";
 import type { BackupStatus, NodeStatus } from "../../wire/mod.ts";

@@ -3,8 +3,8 @@
  * keeps the log that is not saved yet for a while, because it may be the next leader.
  */
 
-import { ChangeKeeper, CHANGES_FORMAT_LEVEL, StoreError } from "../../backup/mod.ts";
-import { untilDeadline } from "../../base/mod.ts";
+import { ChangeKeeper, StoreError } from "../../backup/mod.ts";
+import { CHANGES_FORMAT_LEVEL, untilDeadline } from "../../base/mod.ts";
 import type { Index } from "../../raft/mod.ts";
 import type { ContinuousBackupStatus, LastBackup } from "../../wire/mod.ts";
 import type { ClusterTime } from "../time/cluster_time.ts";

@@ -5,13 +5,12 @@
  */
 
 import { ENCRYPTED_SUFFIX, type ScheduledBackupManager } from "../../backup/mod.ts";
-import { fromUtf8, hex, limits, utf8 } from "../../base/mod.ts";
+import { fromUtf8, hex, limits, SETTINGS_FORMAT_LEVEL, utf8 } from "../../base/mod.ts";
 import type { LastBackup } from "../../wire/mod.ts";
 import type { NodeContext } from "../core/context.ts";
 import { backupIdOf } from "./backup_id.ts";
 
 const RECORD = { of: "setting", name: "backup" } as const;
-const SETTINGS_FORMAT_LEVEL = 2;
 
 export class KnownBackup {
   readonly #context: NodeContext;

@@ -10,9 +10,17 @@
  * or the value files are behind, the applier stops, and asks for a turn when it can go on.
  */
 
-import { type Clock, err, type Hash, invariant, limits, ok, type Result } from "../../base/mod.ts";
 import {
   CHECKPOINT_FORMAT_LEVEL,
+  type Clock,
+  err,
+  type Hash,
+  invariant,
+  limits,
+  ok,
+  type Result,
+} from "../../base/mod.ts";
+import {
   decodeCommand,
   keysReadBy,
   KvState,

@@ -8,9 +8,9 @@
  * they cannot read.
  */
 
-import type { Levels } from "../../base/mod.ts";
+import { type Levels, TERM_ID_FORMAT_LEVEL } from "../../base/mod.ts";
 import { formatLevelSetByCommand, type KvState } from "../../kv/mod.ts";
-import { type Entry, TERM_ID_FORMAT_LEVEL, termStartFromEntry } from "../../raft/mod.ts";
+import { type Entry, termStartFromEntry } from "../../raft/mod.ts";
 
 export class ClusterFormatLevel implements Levels {
   /** The highest format level that this node supports. */

@@ -17,7 +17,7 @@
  * This finds entries that were applied differently. It does not find values that changed in memory.
  */
 
-import { type Disk, limits } from "../../base/mod.ts";
+import { DIGEST_FORMAT_LEVEL, type Disk, limits } from "../../base/mod.ts";
 import type { KvState } from "../../kv/mod.ts";
 import type { StateDigest } from "../../peers/mod.ts";
 import { type Index, majority, memberIds, type NodeId } from "../../raft/mod.ts";
@@ -25,8 +25,6 @@ import { readMarkerFile, removeMarkerFile, writeMarkerFile } from "../../storage
 import type { Divergence } from "../../wire/mod.ts";
 import type { NodeContext } from "../core/context.ts";
 
-/** The first format level whose nodes understand the messages about state digests. */
-const LEVEL_MIN = 2;
 /** How many recent state hashes are sent to a peer that connects, as it may have missed them. */
 const REPEATED = 8;
 /** How long the nodes' state hashes may differ without a majority before an error is logged. */
@@ -247,6 +245,6 @@ export class StateDigestComparer {
   }
 
   #understands(peer: NodeId): boolean {
-    return (this.#context.links.levelOf(peer) ?? 0) >= LEVEL_MIN;
+    return (this.#context.links.levelOf(peer) ?? 0) >= DIGEST_FORMAT_LEVEL;
   }
 }

@@ -8,7 +8,7 @@
  * history before Raft mistakes them for its own.
  */
 
-import { EMPTY, limits, listText, shellWord } from "../../base/mod.ts";
+import { EMPTY, limits, listText, shellWord, TERM_ID_FORMAT_LEVEL } from "../../base/mod.ts";
 import { membersChangedAt, type StoredRegistry } from "../../members/mod.ts";
 import {
   canBothReachQuorum,
@@ -25,7 +25,6 @@ import {
   type Message,
   type NodeId,
   TERM_ID_BYTES,
-  TERM_ID_FORMAT_LEVEL,
   TERM_STARTS_MAX,
   type TermStart,
 } from "../../raft/mod.ts";

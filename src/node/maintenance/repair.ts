@@ -7,12 +7,17 @@
  * CRC-32 have the same one.
  */
 
-import { bytesEqual, type Clock, type Hash, sleep } from "../../base/mod.ts";
+import {
+  bytesEqual,
+  CHECKPOINT_FORMAT_LEVEL,
+  type Clock,
+  type Hash,
+  sleep,
+} from "../../base/mod.ts";
 import {
   candidateValues,
   checkFile,
   checkHistory,
-  CHECKPOINT_FORMAT_LEVEL,
   type Cursor,
   decodeCommand,
   describeUnreadable,

@@ -2,14 +2,16 @@
 
 import {
   bytesText,
+  CHECKPOINT_FORMAT_LEVEL,
   hostAndPort,
   isNodeName,
   limits,
   NODE_NAME_RULE,
   type NodeLocation,
+  QUOTA_FORMAT_LEVEL,
   shellWord,
 } from "../../base/mod.ts";
-import { CHECKPOINT_FORMAT_LEVEL, type KvState, QUOTA_FORMAT_LEVEL } from "../../kv/mod.ts";
+import type { KvState } from "../../kv/mod.ts";
 import {
   ANY_NODE_NAME,
   type Application,

@@ -11,7 +11,9 @@ import {
   type NodeLocation,
   peerAddressOf,
   printableText,
+  REGISTRY_FORMAT_LEVEL,
   type Result,
+  TERM_ID_FORMAT_LEVEL,
 } from "../../base/mod.ts";
 import {
   decodeMemberRpc,
@@ -22,10 +24,9 @@ import {
   type MemberRpcMessage,
   type PastMembershipProof,
   type PeerDiscoveryMessage,
-  REGISTRY_FORMAT_LEVEL,
 } from "../../members/mod.ts";
 import type { CallTarget, ReceivedCall } from "../../peers/mod.ts";
-import { type Member, type NodeId, TERM_ID_FORMAT_LEVEL } from "../../raft/mod.ts";
+import type { Member, NodeId } from "../../raft/mod.ts";
 import { ownLocation } from "../core/options.ts";
 import type { ForkedRegistryDetector } from "./foreign_registry.ts";
 import type { DuplicateClusterDetector } from "./other_cluster.ts";

@@ -6,14 +6,8 @@
  * directories. From then on, every majority has a member that refuses an emptied disk.
  */
 
-import { listText } from "../../base/mod.ts";
-import {
-  isBootstrapping,
-  majority,
-  memberIds,
-  type NodeId,
-  TERM_ID_FORMAT_LEVEL,
-} from "../../raft/mod.ts";
+import { listText, TERM_ID_FORMAT_LEVEL } from "../../base/mod.ts";
+import { isBootstrapping, majority, memberIds, type NodeId } from "../../raft/mod.ts";
 import type { MemberParts } from "./parts.ts";
 
 /** A majority waits this long before it founds a cluster, so that a node with data can object. */

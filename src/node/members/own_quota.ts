@@ -1,13 +1,12 @@
 /** How much data this node can hold, and its entry in the cluster's quota (`kv/quota.ts`). */
 
-import type { Disk, Process } from "../../base/mod.ts";
 import {
   CHECKPOINT_FORMAT_LEVEL,
-  type Quota,
+  type Disk,
+  type Process,
   QUOTA_FORMAT_LEVEL,
-  setQuotasCommand,
-  type Write,
-} from "../../kv/mod.ts";
+} from "../../base/mod.ts";
+import { type Quota, setQuotasCommand, type Write } from "../../kv/mod.ts";
 import { hasMember } from "../../members/mod.ts";
 import { diskBytesOf } from "../space/space.ts";
 import type { MemorySettings } from "../core/options.ts";

@@ -17,6 +17,7 @@ import {
   NetworkError,
   type PublicKeyBytes,
   type Result,
+  TERM_ID_FORMAT_LEVEL,
   utf8,
 } from "../../base/mod.ts";
 import { RecordTable, type Write } from "../../kv/mod.ts";
@@ -29,7 +30,7 @@ import {
   writeMembershipProof,
 } from "../../members/mod.ts";
 import { call, type CallTarget, KeyedTransport, type ReceivedCall } from "../../peers/mod.ts";
-import { isVoter, TERM_ID_FORMAT_LEVEL } from "../../raft/mod.ts";
+import { isVoter } from "../../raft/mod.ts";
 import type { MemberParts } from "./parts.ts";
 import { recordUpdater } from "./record_updater.ts";
 

@@ -4,7 +4,7 @@
  * the next leader continues where this one stops.
  */
 
-import { limits } from "../../base/mod.ts";
+import { limits, PROVENANCE_FORMAT_LEVEL, REGISTRY_FORMAT_LEVEL } from "../../base/mod.ts";
 import { type Command, raiseLevelCommand } from "../../kv/mod.ts";
 import {
   changeRegistryCommand,
@@ -15,9 +15,7 @@ import {
   membersToReadmit,
   nextMembershipStep,
   PREDECESSOR_CLUSTER_RECORD,
-  PROVENANCE_FORMAT_LEVEL,
   readmissionRecordName,
-  REGISTRY_FORMAT_LEVEL,
   type RegistryEntry,
   registryFromBackup,
   replacesOldCluster,

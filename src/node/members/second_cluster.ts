@@ -8,12 +8,12 @@ import {
   listText,
   NetworkError,
   peerAddressOf,
+  REGISTRY_FORMAT_LEVEL,
   shellWord,
 } from "../../base/mod.ts";
 import {
   encodeMemberRpc,
   entryOf,
-  REGISTRY_FORMAT_LEVEL,
   type RegistryEntry,
   type StoredRegistry,
   votersOf,

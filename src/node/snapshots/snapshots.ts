@@ -5,6 +5,7 @@
 
 import {
   assert,
+  CHECKPOINT_FORMAT_LEVEL,
   DiskError,
   err,
   hex,
@@ -13,7 +14,7 @@ import {
   type Result,
   sleep,
 } from "../../base/mod.ts";
-import { CHECKPOINT_FORMAT_LEVEL, imageBlocks } from "../../kv/mod.ts";
+import { imageBlocks } from "../../kv/mod.ts";
 import {
   type Index,
   type InstallSnapshotMessage,

@@ -5,6 +5,7 @@
  */
 
 import {
+  CHECKPOINT_FORMAT_LEVEL,
   type Clock,
   err,
   Histogram,
@@ -14,12 +15,7 @@ import {
   ok,
   type Result,
 } from "../../base/mod.ts";
-import {
-  CHECKPOINT_FORMAT_LEVEL,
-  imageBlocks,
-  type SnapshotData,
-  UnreadableError,
-} from "../../kv/mod.ts";
+import { imageBlocks, type SnapshotData, UnreadableError } from "../../kv/mod.ts";
 import type { SnapshotRef } from "../../raft/mod.ts";
 import {
   damagedValueError,

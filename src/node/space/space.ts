@@ -10,8 +10,7 @@
  * values, and none on a disk of unknown size.
  */
 
-import { type Disk, DiskError } from "../../base/mod.ts";
-import { CHECKPOINT_FORMAT_LEVEL } from "../../kv/mod.ts";
+import { CHECKPOINT_FORMAT_LEVEL, type Disk, DiskError } from "../../base/mod.ts";
 import { SPARE_STEP_BYTES, SpareFile } from "../../storage/mod.ts";
 import type { NodeContext } from "../core/context.ts";
 

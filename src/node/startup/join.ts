@@ -6,6 +6,7 @@
 
 import {
   type Address,
+  CHECKPOINT_FORMAT_LEVEL,
   err,
   hex,
   hostAndPort,
@@ -18,11 +19,12 @@ import {
   peerAddressOf,
   printableText,
   type PublicKeyBytes,
+  QUOTA_FORMAT_LEVEL,
+  REGISTRY_FORMAT_LEVEL,
   type Result,
   type SecureEndpoint,
   sleep,
 } from "../../base/mod.ts";
-import { CHECKPOINT_FORMAT_LEVEL, QUOTA_FORMAT_LEVEL } from "../../kv/mod.ts";
 import {
   type Application,
   decodeMemberRpc,
@@ -32,7 +34,6 @@ import {
   type Invitation,
   type JoinConflictKind,
   type MemberRegistry,
-  REGISTRY_FORMAT_LEVEL,
 } from "../../members/mod.ts";
 import {
   call,

@@ -10,15 +10,11 @@ import {
   NetworkError,
   ok,
   peerAddressOf,
+  REGISTRY_FORMAT_LEVEL,
   type Result,
   shellWord,
 } from "../../base/mod.ts";
-import {
-  entryOf,
-  REGISTRY_FORMAT_LEVEL,
-  registryFromBackup,
-  type StoredRegistry,
-} from "../../members/mod.ts";
+import { entryOf, registryFromBackup, type StoredRegistry } from "../../members/mod.ts";
 import { KeyedTransport, Links, PlainTransport, type Transport } from "../../peers/mod.ts";
 import {
   decodeMembership,

@@ -12,13 +12,8 @@
  * Invariant N8: cluster time is never behind the time of a command that this node has applied.
  */
 
-import { assert } from "../../base/mod.ts";
-import {
-  recordTimeJumpCommand,
-  TIME_CORRECTION_FORMAT_LEVEL,
-  type TimeJump,
-  type Write,
-} from "../../kv/mod.ts";
+import { assert, TIME_CORRECTION_FORMAT_LEVEL } from "../../base/mod.ts";
+import { recordTimeJumpCommand, type TimeJump, type Write } from "../../kv/mod.ts";
 import { majority, type NodeId } from "../../raft/mod.ts";
 import type { NodeStatus } from "../../wire/mod.ts";
 import type { ClusterView } from "../core/cluster_view.ts";

@@ -18,13 +18,8 @@
  * whole time to live before they try another node, so leases from before then last a little longer.
  */
 
-import { limits } from "../../base/mod.ts";
-import {
-  type Lease,
-  SettingRecord,
-  TIME_CORRECTION_FORMAT_LEVEL,
-  type Write,
-} from "../../kv/mod.ts";
+import { limits, TIME_CORRECTION_FORMAT_LEVEL } from "../../base/mod.ts";
+import { type Lease, SettingRecord, type Write } from "../../kv/mod.ts";
 import type { ClusterTime } from "./cluster_time.ts";
 import type { NodeContext } from "../core/context.ts";
 import type { ClusterRoom } from "../space/cluster_room.ts";

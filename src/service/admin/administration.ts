@@ -1,12 +1,13 @@
 /** Operations on a node and its cluster: status, metrics, backup, upgrade, drain and keys. */
 
-import { err, ok, type Result } from "../../base/mod.ts";
 import {
-  ERASURE,
   ERASURE_FORMAT_LEVEL,
-  type Revision,
+  err,
+  ok,
+  type Result,
   TIME_CORRECTION_FORMAT_LEVEL,
-} from "../../kv/mod.ts";
+} from "../../base/mod.ts";
+import { ERASURE, type Revision } from "../../kv/mod.ts";
 import type { Backup, ClusterStatus, NodeMetrics, Replica } from "../../node/mod.ts";
 import type {
   ClusterView,

@@ -1,13 +1,7 @@
 /** The quotas of key prefixes, with which applications cannot use up each other's space. */
 
-import { err, limits, ok, printedKey } from "../../base/mod.ts";
-import {
-  PREFIX_QUOTAS,
-  prefixQuotaName,
-  type PrefixUsage,
-  type Revision,
-  SHARING_FORMAT_LEVEL,
-} from "../../kv/mod.ts";
+import { err, limits, ok, printedKey, SHARING_FORMAT_LEVEL } from "../../base/mod.ts";
+import { PREFIX_QUOTAS, prefixQuotaName, type PrefixUsage, type Revision } from "../../kv/mod.ts";
 import type { Caller } from "../access.ts";
 import {
   type AdminDependencies,

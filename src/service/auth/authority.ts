@@ -8,6 +8,7 @@ import { callerNameFromCommonName } from "../../access/mod.ts";
 import {
   assert,
   err,
+  ETCD_API_FORMAT_LEVEL,
   type Hash,
   hex,
   limits,
@@ -16,12 +17,7 @@ import {
   parsePem,
   type Result,
 } from "../../base/mod.ts";
-import {
-  ETCD_API_FORMAT_LEVEL,
-  type Revision,
-  type WithRevision,
-  type Write,
-} from "../../kv/mod.ts";
+import type { Revision, WithRevision, Write } from "../../kv/mod.ts";
 import type { Replica } from "../../node/mod.ts";
 import type {
   AuthorityIds,

@@ -20,9 +20,6 @@ import {
   type TokenVerifier,
 } from "./token_text.ts";
 
-/** The first format level that can store invitations for users. */
-export const LOGIN_FORMAT_LEVEL = 3;
-
 export type Login = {
   readonly name: string;
   readonly check: TokenVerifier;

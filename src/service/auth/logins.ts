@@ -8,7 +8,7 @@
  * Invariant: the answer to a wrong secret does not depend on the stored names, and causes no write.
  */
 
-import { err, limits, ok, pollUntil, type Secret } from "../../base/mod.ts";
+import { err, limits, LOGIN_FORMAT_LEVEL, ok, pollUntil, type Secret } from "../../base/mod.ts";
 import type { KvState, WithRevision } from "../../kv/mod.ts";
 import { authorNotRevokedCheck } from "../../members/mod.ts";
 import type { OpenInvitation, UserInvitation } from "../../wire/mod.ts";
@@ -20,7 +20,6 @@ import { linearize } from "../linearize.ts";
 import {
   checkInvitationUsable,
   type Login,
-  LOGIN_FORMAT_LEVEL,
   LOGINS,
   uncorrectedClusterTimeMs,
   usableLoginInvitations,

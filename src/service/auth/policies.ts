@@ -16,8 +16,18 @@ import {
   ruleText,
   type RuleWithLocation,
 } from "../../access/mod.ts";
-import { err, type Hash, hex, limits, type Log, ok, type Result, utf8 } from "../../base/mod.ts";
-import { SHARING_FORMAT_LEVEL } from "../../kv/mod.ts";
+import {
+  ANY_NAMES_FORMAT_LEVEL,
+  err,
+  type Hash,
+  hex,
+  limits,
+  type Log,
+  ok,
+  type Result,
+  SHARING_FORMAT_LEVEL,
+  utf8,
+} from "../../base/mod.ts";
 import type { OwnPermissions, PolicyChange, PolicyVerdict, PolicyView } from "../../wire/mod.ts";
 import { type Caller, OPERATOR_ROLE } from "../access.ts";
 import {
@@ -59,9 +69,6 @@ export type PolicyQuestion = {
   /** The key to ask about. It is absent for actions that do not apply to keys. */
   readonly key?: Uint8Array | undefined;
 };
-
-/** The first format level at which rules may contain names that are not valid token names. */
-const ANY_NAMES_LEVEL = 3;
 
 export class Policies {
   readonly #options: PoliciesOptions;
@@ -111,7 +118,7 @@ export class Policies {
       }
       if (utf8(ruleText(rule.value)).length > limits.policyRuleBytesMax) return err(TOO_LONG);
       if (!hasOnlyTokenOrRoleNames(rule.value)) {
-        const refused = await commands.checkLevel(ANY_NAMES_LEVEL, deadlineAt);
+        const refused = await commands.checkLevel(ANY_NAMES_FORMAT_LEVEL, deadlineAt);
         if (refused !== null) return err(refused);
       }
       const isExact = rule.value.kind === "permission" && rule.value.isExact;

@@ -19,6 +19,7 @@ import {
   ChangeNotifier,
   DecodeError,
   err,
+  FIRST_RULE_FORMAT_LEVEL,
   fromUtf8,
   type Hash,
   hex,
@@ -78,8 +79,6 @@ export const ENFORCEMENT = new SettingRecord<boolean>({
 
 /** An empty record that is rewritten when a rule is added to an empty policy, to detect that. */
 const FIRST_RULE = new SettingRecord<null>({ name: "policy", read: () => null, write: () => {} });
-/** The first format level that can store the record `FIRST_RULE`. */
-const FIRST_RULE_LEVEL = 3;
 
 export class PolicyInForce {
   /** Notifies its listeners when the policy or any record has changed. */
@@ -246,7 +245,7 @@ export function ruleRecord(hash: Hash, rule: Rule): RuleRecord {
 export function policyExistenceGuard({ state }: Replica): Write {
   const [name] = RULES.names(state);
   if (name !== undefined) return { checks: [RULES.unchanged(state, name)], mutations: [] };
-  if (state.level < FIRST_RULE_LEVEL) return { checks: [], mutations: [] };
+  if (state.level < FIRST_RULE_FORMAT_LEVEL) return { checks: [], mutations: [] };
   return FIRST_RULE.update(state, null);
 }
 

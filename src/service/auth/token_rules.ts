@@ -12,7 +12,16 @@ import {
   type Rule,
   ruleText,
 } from "../../access/mod.ts";
-import { err, type Hash, latin1Text, limits, ok, type Result, utf8 } from "../../base/mod.ts";
+import {
+  err,
+  type Hash,
+  LARGER_COMMANDS_FORMAT_LEVEL,
+  latin1Text,
+  limits,
+  ok,
+  type Result,
+  utf8,
+} from "../../base/mod.ts";
 import type { Write } from "../../kv/mod.ts";
 import type { Replica } from "../../node/mod.ts";
 import type { TokenChange } from "../../wire/mod.ts";
@@ -155,7 +164,7 @@ export function rulesOfName(
 
 /** At format level 1, commands are too small for two rules instead of the one with `consume`. */
 function readingWords({ state }: Replica): string[] {
-  return state.level > 1 ? ["read", "watch"] : ["consume"];
+  return state.level >= LARGER_COMMANDS_FORMAT_LEVEL ? ["read", "watch"] : ["consume"];
 }
 
 function fullAccess(replica: Replica, names: readonly string[]): string[] {

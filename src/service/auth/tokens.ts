@@ -10,10 +10,12 @@ import {
   err,
   limits,
   type Log,
+  LOGIN_FORMAT_LEVEL,
   ok,
   type Random,
   type Result,
   type Secret,
+  SHARING_FORMAT_LEVEL,
   utf8,
 } from "../../base/mod.ts";
 import { isTokenOrRoleName } from "../../access/mod.ts";
@@ -24,7 +26,6 @@ import {
   PREFIX_QUOTAS,
   prefixQuotaName,
   type Revision,
-  SHARING_FORMAT_LEVEL,
 } from "../../kv/mod.ts";
 import type { Replica } from "../../node/mod.ts";
 import { planPrefixQuotas, prefixInWords } from "../sharing/prefix_quotas.ts";
@@ -39,7 +40,6 @@ import { type Answer, refusal, type ServiceError, UPGRADE_INCOMPLETE } from "../
 import {
   checkInvitationUsable,
   hasTokenExpired,
-  LOGIN_FORMAT_LEVEL,
   LOGINS,
   uncorrectedClusterTimeMs,
 } from "./login_records.ts";

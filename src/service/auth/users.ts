@@ -12,14 +12,8 @@ import {
   roleSubject,
   type Rule,
 } from "../../access/mod.ts";
-import { err, limits, ok, type Result, utf8 } from "../../base/mod.ts";
-import {
-  type Check,
-  type KeyOrRange,
-  type Mutation,
-  type Revision,
-  SHARING_FORMAT_LEVEL,
-} from "../../kv/mod.ts";
+import { err, limits, ok, type Result, SHARING_FORMAT_LEVEL, utf8 } from "../../base/mod.ts";
+import type { Check, KeyOrRange, Mutation, Revision } from "../../kv/mod.ts";
 import { type Caller, checkIdentity } from "../access.ts";
 import { type AdminAction, OUTDATED_REQUEST_ERROR } from "../admin_gate.ts";
 import { type Answer, refusal, type ServiceError, UPGRADE_INCOMPLETE } from "../errors.ts";

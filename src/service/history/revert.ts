@@ -1,9 +1,16 @@
 /** Plans and writes one transaction of a revert. It is an ordinary write with a check for each key. */
 
-import { assert, err, limits, ok, printedKey, type Result } from "../../base/mod.ts";
+import {
+  assert,
+  err,
+  ETCD_API_FORMAT_LEVEL,
+  limits,
+  ok,
+  printedKey,
+  type Result,
+} from "../../base/mod.ts";
 import {
   type Check,
-  ETCD_API_FORMAT_LEVEL,
   type Item,
   type KeyMutation,
   type KeyOrRange,

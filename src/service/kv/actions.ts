@@ -7,19 +7,25 @@
  * even its existence, needs the permission to read that item.
  */
 
-import { err, limits, ok, type Result, utf8 } from "../../base/mod.ts";
+import {
+  err,
+  ETCD_API_FORMAT_LEVEL,
+  limits,
+  ok,
+  type Result,
+  SHARING_FORMAT_LEVEL,
+  utf8,
+} from "../../base/mod.ts";
 import {
   actionBytes,
   type ActionCheck,
   type ActionStep,
   type ActionStepResult,
-  ETCD_API_FORMAT_LEVEL,
   forEachStep,
   type KeyOrRange,
   type KeyRange,
   rangeOfKeys,
   type Revision,
-  SHARING_FORMAT_LEVEL,
 } from "../../kv/mod.ts";
 import type { Replica } from "../../node/mod.ts";
 import { type Access, ALL_KEYS, type Caller, checkIdentity, PermissionCheck } from "../access.ts";

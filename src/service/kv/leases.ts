@@ -18,19 +18,14 @@ import {
   addressOfAccount,
   type Clock,
   err,
+  ETCD_API_FORMAT_LEVEL,
   limits,
   NO_ACCOUNT,
   ok,
   type Result,
-} from "../../base/mod.ts";
-import {
-  type ActionResult,
-  ETCD_API_FORMAT_LEVEL,
-  type Lease,
-  type LeaseId,
-  type Revision,
   SHARING_FORMAT_LEVEL,
-} from "../../kv/mod.ts";
+} from "../../base/mod.ts";
+import type { ActionResult, Lease, LeaseId, Revision } from "../../kv/mod.ts";
 import type { Replica } from "../../node/mod.ts";
 import type { AdminGate, AdminOptions } from "../admin_gate.ts";
 import { type Access, accountOf, ALL_KEYS, type Caller, PermissionCheck } from "../access.ts";

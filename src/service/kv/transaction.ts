@@ -5,10 +5,9 @@
  * would reveal which branch was taken, and so what is stored.
  */
 
-import { limits, VERSIONSTAMP_KEY_BYTES } from "../../base/mod.ts";
+import { ETCD_API_FORMAT_LEVEL, limits, VERSIONSTAMP_KEY_BYTES } from "../../base/mod.ts";
 import {
   type Check,
-  ETCD_API_FORMAT_LEVEL,
   type LeaseId,
   leaseIdOfLifetime,
   type Outcome,

@@ -1,6 +1,14 @@
 /** Plans the command that sets quotas of prefixes, and explains the refusal of a full quota. */
 
-import { bytesText, err, limits, ok, printedKey, type Result } from "../../base/mod.ts";
+import {
+  bytesText,
+  err,
+  limits,
+  ok,
+  printedKey,
+  type Result,
+  SHARING_FORMAT_LEVEL,
+} from "../../base/mod.ts";
 import {
   type Command,
   forEachStep,
@@ -9,7 +17,6 @@ import {
   leasesNamedBy,
   PREFIX_QUOTAS,
   prefixQuotaName,
-  SHARING_FORMAT_LEVEL,
   type Write,
 } from "../../kv/mod.ts";
 import { refusal, REFUSALS, type ServiceError, UPGRADE_INCOMPLETE } from "../errors.ts";

@@ -15,6 +15,7 @@ import {
   type Clock,
   compareBytes,
   err,
+  ETCD_API_FORMAT_LEVEL,
   type Hash,
   limits,
   ok,
@@ -25,7 +26,6 @@ import {
 } from "../../base/mod.ts";
 import {
   type Change,
-  ETCD_API_FORMAT_LEVEL,
   type KeyOrRange,
   type KeyRange,
   type LogEntryChangesBatch,

@@ -3,17 +3,19 @@
  * never been used, and an interrupted initialisation can be repeated from the start.
  */
 
-import { type Disk, DiskError, type DiskLock, err, LEVELS, type Result } from "../../base/mod.ts";
+import {
+  type Disk,
+  DiskError,
+  type DiskLock,
+  EPOCH_FORMAT_LEVEL,
+  err,
+  LEVELS,
+  type Result,
+} from "../../base/mod.ts";
 import { LOG_START, type Membership } from "../../raft/mod.ts";
 import { type StorageError, storageError, tryDisk } from "../format/errors.ts";
 import { FrameWriter } from "../format/frame.ts";
-import {
-  deriveClusterId,
-  EPOCH_FORMAT_LEVEL,
-  identityBytes,
-  identityPath,
-  NO_EPOCH,
-} from "../files/identity.ts";
+import { deriveClusterId, identityBytes, identityPath, NO_EPOCH } from "../files/identity.ts";
 import type { LogState } from "../format/log_shape.ts";
 import { incompleteIndexes, MARKER_FILES } from "../files/marker_files.ts";
 import { createSegment, ID_BYTES, writeDurably } from "../format/segment.ts";

@@ -7,6 +7,7 @@ import {
   ByteWriter,
   decode,
   type Disk,
+  EPOCH_FORMAT_LEVEL,
   err,
   type Hash,
   LEVELS,
@@ -36,8 +37,6 @@ export type Identity = {
 
 const SEED = 0;
 const IDENTITY_BYTES_MAX = 4096;
-/** The first format level whose identity file has an epoch, which marks a restored cluster. */
-export const EPOCH_FORMAT_LEVEL = 2;
 /** An epoch tells a restored cluster from its predecessor. A cluster that began empty has zeros. */
 export const NO_EPOCH: Uint8Array = new Uint8Array(ID_BYTES);
 

@@ -1,8 +1,7 @@
 /** Which data a recovery uses after the loss of a majority, and what it knows about the rest. */
 
 import assert from "node:assert/strict";
-import { type Disk, latin1Text, utf8 } from "../../../src/base/mod.ts";
-import { CHECKPOINT_FORMAT_LEVEL } from "../../../src/kv/mod.ts";
+import { CHECKPOINT_FORMAT_LEVEL, type Disk, latin1Text, utf8 } from "../../../src/base/mod.ts";
 import { openRecovery, type Recovery } from "../../../src/node/mod.ts";
 import { nativeHash, systemClock } from "../../../src/platform/mod.ts";
 import { TERM_STARTS_MAX } from "../../../src/raft/mod.ts";

@@ -9,14 +9,8 @@
  */
 
 import assert from "node:assert/strict";
-import { ok, type Result, sleep } from "../../../src/base/mod.ts";
-import {
-  type Command,
-  ETCD_API_FORMAT_LEVEL,
-  forEachStep,
-  type KeyValue,
-  type Lease,
-} from "../../../src/kv/mod.ts";
+import { ETCD_API_FORMAT_LEVEL, ok, type Result, sleep } from "../../../src/base/mod.ts";
+import { type Command, forEachStep, type KeyValue, type Lease } from "../../../src/kv/mod.ts";
 import type { Node } from "../../../src/node/mod.ts";
 import { REFUSALS } from "../../../src/service/errors.ts";
 import {

@@ -6,7 +6,8 @@
  */
 
 import assert from "node:assert/strict";
-import { ETCD_API_FORMAT_LEVEL, type Lease } from "../../../src/kv/mod.ts";
+import { ETCD_API_FORMAT_LEVEL } from "../../../src/base/mod.ts";
+import type { Lease } from "../../../src/kv/mod.ts";
 import type { Node } from "../../../src/node/mod.ts";
 import { nativeHash } from "../../../src/platform/mod.ts";
 import { Service } from "../../../src/service/mod.ts";

@@ -4,12 +4,11 @@
  */
 
 import assert from "node:assert/strict";
-import { latin1Text, utf8 } from "../../../src/base/mod.ts";
+import { ETCD_API_FORMAT_LEVEL, latin1Text, utf8 } from "../../../src/base/mod.ts";
 import {
   type Command,
   decodeCommand,
   encodeCommand,
-  ETCD_API_FORMAT_LEVEL,
   formatLevelSetByCommand,
   type KvState,
   leaseIdOfLifetime,

@@ -5,8 +5,7 @@
  */
 
 import assert from "node:assert/strict";
-import { type Result, sleep, utf8 } from "../../../src/base/mod.ts";
-import { SHARING_FORMAT_LEVEL } from "../../../src/kv/mod.ts";
+import { type Result, SHARING_FORMAT_LEVEL, sleep, utf8 } from "../../../src/base/mod.ts";
 import type { Service, ServiceError } from "../../../src/service/mod.ts";
 import { ADMIN, APP_1, APP_2, GREEDY, SOLO, type Tenant } from "../../service/kv/tenants.ts";
 import type { SeededRandom } from "../../support/seeded_random.ts";

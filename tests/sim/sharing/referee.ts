@@ -10,13 +10,18 @@
  */
 
 import assert from "node:assert/strict";
-import { latin1Text, limits, prefixEnd, withReserve } from "../../../src/base/mod.ts";
+import {
+  latin1Text,
+  limits,
+  prefixEnd,
+  SHARING_FORMAT_LEVEL,
+  withReserve,
+} from "../../../src/base/mod.ts";
 import {
   decodeCommand,
   type KvState,
   type Lease,
   type Outcome,
-  SHARING_FORMAT_LEVEL,
   type TimestampedCommand,
 } from "../../../src/kv/mod.ts";
 import {

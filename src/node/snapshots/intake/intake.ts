@@ -8,8 +8,7 @@
  * the leader's snapshot.
  */
 
-import { limits } from "../../../base/mod.ts";
-import { CHECKPOINT_FORMAT_LEVEL } from "../../../kv/mod.ts";
+import { CHECKPOINT_FORMAT_LEVEL, limits } from "../../../base/mod.ts";
 import type { SnapshotChunk } from "../../../peers/mod.ts";
 import type { Index, NodeId, SnapshotRef } from "../../../raft/mod.ts";
 import { snapshotLevelOf, type StorageError } from "../../../storage/mod.ts";
