@@ -24,6 +24,8 @@ export const REGISTRY_FORMAT_LEVEL = 2;
 export const EPOCH_FORMAT_LEVEL = 2;
 /** The messages with which nodes compare the digests of their states. */
 export const DIGEST_FORMAT_LEVEL = 2;
+/** The steps `combine` and `putStamped`, which Deno KV needs. */
+export const DENO_KV_STEPS_FORMAT_LEVEL = 2;
 /** A higher limit on the size of a command. */
 export const LARGER_COMMANDS_FORMAT_LEVEL = 2;
 /** Every node sends the header `Idempotency-Replayed` on the routes of `api/distkv`. */

@@ -5,6 +5,7 @@
 
 import { LEVELS } from "../base/mod.ts";
 import { decodeCommand, WRITE_COMMAND_TAG } from "./commands/command.ts";
+import { recordsChangedBy } from "./commands/footprint.ts";
 import { SettingRecord } from "./record_table.ts";
 import type { StateRecord, Write } from "./types.ts";
 
@@ -39,8 +40,8 @@ export function formatLevelSetByCommand(command: Uint8Array): number {
   // Decoding is slow, so first skip commands that are not writes beginning with a record check.
   if (command[0] !== WRITE_COMMAND_TAG || command[FIRST_CHECK_OFFSET] !== RECORD_CHECK) return 0;
   const decoded = decodeCommand(command);
-  if (!decoded.ok || !("mutations" in decoded.value)) return 0;
-  for (const mutation of decoded.value.mutations) {
+  if (!decoded.ok) return 0;
+  for (const mutation of recordsChangedBy(decoded.value)) {
     if (mutation.kind !== "setRecord" || mutation.of !== "setting") continue;
     if (mutation.name === LEVEL.name) return readLevel(mutation.body);
   }

@@ -9,7 +9,7 @@
  * maintain them. May import: base, values.
  */
 
-export { actionBytes, forEachStep, isStep } from "./commands/action_codec.ts";
+export { actionBytes, forEachStep } from "./commands/action_codec.ts";
 export {
   commandBytes,
   decodeCommand,
@@ -22,7 +22,16 @@ export {
   type TimestampedCommand,
   writeOutcome,
 } from "./commands/command.ts";
-export { leasesNamedBy } from "./commands/named_leases.ts";
+export {
+  actionKindOf,
+  isBlindWrite,
+  keysReadBy,
+  leasesNamedBy,
+  recordsChangedBy,
+  requiredLevel,
+  visitFootprint,
+  writingStepsOf,
+} from "./commands/footprint.ts";
 export { PREFIX_QUOTAS, prefixQuotaName, type PrefixUsage } from "./prefix_quotas.ts";
 export {
   candidateValues,
@@ -33,7 +42,6 @@ export {
 } from "./commands/written_values.ts";
 export { describeCommand } from "./commands/describe.ts";
 export type { NeededValues } from "./commands/needed_values.ts";
-export { keysReadBy } from "./commands/read_keys.ts";
 export type { Cursor, StoredChange } from "./history/change_block.ts";
 export type { FoundBlock } from "./history/history.ts";
 export {

@@ -39,10 +39,10 @@ import {
   type TimestampedCommand,
   writeOutcome,
 } from "./commands/command.ts";
+import { keysReadBy, leasesNamedBy, rangesDeletedBy } from "./commands/footprint.ts";
 import { ReplicatedData } from "./data.ts";
 import { type PlannedEntry, TransactionDraft } from "./commands/draft.ts";
 import { NeededValues } from "./commands/needed_values.ts";
-import { keysReadBy } from "./commands/read_keys.ts";
 import { applyErasure, ERASURE } from "./erasure.ts";
 import { expiryTimeMs } from "./items/expiries.ts";
 import type { Cursor } from "./history/change_block.ts";
@@ -65,8 +65,6 @@ import {
 } from "./quota.ts";
 import type { StoredRequest } from "./request_queue.ts";
 import { PrefixQuotas } from "./prefix_quotas.ts";
-import { rangesDeletedBy } from "./commands/deleted_ranges.ts";
-import { leasesNamedBy } from "./commands/named_leases.ts";
 import {
   applyTimeCorrection,
   recentClockJumpsTotalMs,

@@ -16,6 +16,7 @@ import {
 } from "../base/mod.ts";
 import {
   type Action,
+  actionKindOf,
   type ActionResult,
   type Command,
   commandBytes,
@@ -254,13 +255,13 @@ export class Commands {
   /** The name that the history keeps. Renewals are frequent and change no item, so they have none. */
   #authorOf({ name, shortName }: Caller, command: Command): string | null {
     if (name === null || !this.hasLevel(AUTHOR_FORMAT_LEVEL)) return null;
-    if ("action" in command && command.action.kind === "renew") return null;
+    if (actionKindOf(command) === "renew") return null;
     return name.length > AUTHOR_LENGTH_MAX ? shortName ?? name.slice(0, AUTHOR_LENGTH_MAX) : name;
   }
 
   /** The sender of a grant, or of a command about leases by a caller that may not use them all. */
   #senderOf(caller: Caller, command: Command): Sender | null {
-    const isGrant = "action" in command && command.action.kind === "grant";
+    const isGrant = actionKindOf(command) === "grant";
     if (!isGrant && (caller.name === null || leasesNamedBy(command).length === 0)) return null;
     const account = accountOf(caller);
     if (!this.hasLevel(SHARING_FORMAT_LEVEL) || account === NO_ACCOUNT) return null;

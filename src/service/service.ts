@@ -23,6 +23,7 @@ import {
   type KeyMutation,
   type KeyValue,
   type PutRequest,
+  requiredLevel,
   type Revision,
   withValue,
 } from "../kv/mod.ts";
@@ -80,7 +81,6 @@ import { RangeReader, valueBytesOf } from "./kv/range_reader.ts";
 import {
   appendSizeLimitsToTry,
   checkTransaction,
-  requiredLevel,
   revealsValues,
   stepFailedError,
   type TransactAnswer,
@@ -515,10 +515,13 @@ export class Service {
     // If the answer reveals values, permission is checked against up-to-date access rules.
     // Anonymous callers skip this, as no rule applies to them.
     const isGuarded = caller.name !== null && revealsValues(request);
-    const level = requiredLevel(request);
-    const refused = check() ??
+    const invalid = check();
+    if (invalid !== null) return err(invalid);
+    const transaction = transactionOf(request, valueBytesMax);
+    const level = requiredLevel(transaction);
+    const refused =
       (level > this.level ? await commands.checkLevel(level, deadlineAt) ?? check() : null) ??
-      (isGuarded ? await linearize(this.#replica, deadlineAt) ?? permission.recheck() : null);
+        (isGuarded ? await linearize(this.#replica, deadlineAt) ?? permission.recheck() : null);
     if (refused !== null) return err(refused);
     if (this.#hasNoKeys(caller, request)) {
       // An empty transaction passes every permission check, but such a caller must not write to
@@ -531,7 +534,7 @@ export class Service {
     const execute = (bytesMax: number) =>
       commands.execute(
         permission,
-        transactionOf(request, bytesMax),
+        bytesMax === valueBytesMax ? transaction : transactionOf(request, bytesMax),
         commands.until(deadlineAt, options),
       );
     const [appendBytesMax, otherBytesMax] = appendSizeLimitsToTry(

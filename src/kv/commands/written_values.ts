@@ -1,8 +1,8 @@
 /** Tells from a command, before it is applied, whether and how much it may write to the disk. */
 
 import { bytesEqual, latin1Text, limits } from "../../base/mod.ts";
-import type { ActionStep, Command, KeyRange, Mutation, Step, StoredItem } from "../types.ts";
-import { forEachStep, isStep } from "./action_codec.ts";
+import type { Command, KeyRange, StoredItem } from "../types.ts";
+import { unconditionalStepsOf, visitFootprint, writingStepsOf } from "./footprint.ts";
 import { stampedKey } from "./transaction.ts";
 
 type Items = {
@@ -12,16 +12,7 @@ type Items = {
 
 /** Whether any branch of the command writes a value. An overwrite takes new disk space too. */
 export function writesValues(command: Command): boolean {
-  if ("mutations" in command) return command.mutations.some(({ kind }) => kind === "put");
-  if ("steps" in command) {
-    return [...command.steps, ...command.elseSteps]
-      .some(({ kind }) => kind !== "get" && kind !== "delete" && kind !== "deleteRange");
-  }
-  let hasPut = false;
-  if (isStep(command.action)) {
-    forEachStep(command.action, ({ kind }) => void (hasPut ||= kind === "put"));
-  }
-  return hasPut;
+  return writingStepsOf(command).length > 0;
 }
 
 /**
@@ -32,13 +23,8 @@ export function candidateValues(
   command: Command,
   item: Pick<StoredItem, "key" | "revision" | "length">,
 ): Uint8Array[] {
-  const steps: (Mutation | Step | ActionStep)[] = [];
-  if ("mutations" in command) steps.push(...command.mutations);
-  else if ("steps" in command) steps.push(...command.steps, ...command.elseSteps);
-  else if (isStep(command.action)) forEachStep(command.action, (step) => void steps.push(step));
   const values: Uint8Array[] = [];
-  for (const step of steps) {
-    if (!("key" in step) || step.kind === "get" || step.kind === "delete") continue;
+  for (const step of writingStepsOf(command)) {
     const key = step.kind === "putStamped" ? stampedKey(step.key, item.revision) : step.key;
     if (!bytesEqual(key, item.key)) continue;
     const isVerbatim = step.kind === "put" || step.kind === "putStamped" ||
@@ -66,7 +52,7 @@ export function valueUseOf(
 ): ValueUse {
   const added = new Map<string, number>();
   let [rewritten, returned] = [0, 0];
-  const add = ({ key, value }: { readonly key: Uint8Array; readonly value: Uint8Array }) => {
+  const add = (key: Uint8Array, value: Uint8Array) => {
     const name = latin1Text(key);
     added.set(name, (added.get(name) ?? 0) + value.length);
   };
@@ -74,27 +60,21 @@ export function valueUseOf(
     const name = latin1Text(key);
     return (state.find(key)?.length ?? 0) + (pending.get(name) ?? 0) + (added.get(name) ?? 0);
   };
-  if (!("action" in command)) {
-    const steps = "steps" in command ? [...command.steps, ...command.elseSteps] : command.mutations;
-    for (const step of steps) {
-      if (step.kind === "get") returned += lengthOf(step.key);
+  visitFootprint(command, {
+    get: (key) => returned += lengthOf(key),
+    write: (step) => {
       if (step.kind === "append") rewritten += Math.min(lengthOf(step.key), step.bytesMax);
-      if (step.kind === "append" || step.kind === "put") add(step);
-    }
-  } else if (isStep(command.action)) {
-    forEachStep(command.action, (step) => {
-      if (step.kind !== "put") return;
+      else if (step.kind !== "put") return;
       if (step.value === null) rewritten += lengthOf(step.key);
-      else add({ key: step.key, value: step.value });
-    });
-  }
+      else add(step.key, step.value);
+    },
+  });
   return { rewritten, returned: Math.min(returned, limits.transactionResultBytesMax), added };
 }
 
 /** Whether the command deletes at least `bytes` of present keys and values without a condition. */
 export function deletesAtLeast(command: Command, bytes: number, state: Items): boolean {
-  if ("action" in command || command.checks.length > 0) return false;
-  for (const step of "steps" in command ? command.steps : command.mutations) {
+  for (const step of unconditionalStepsOf(command)) {
     const items = step.kind === "deleteRange"
       ? state.range(step.range, false)
       : [step.kind === "delete" ? state.find(step.key) : undefined];

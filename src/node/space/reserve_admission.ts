@@ -3,7 +3,7 @@
  * left. The next checkpoint must still fit, so this limits how much that checkpoint and the log grow.
  */
 
-import { decodeCommand, deletesAtLeast } from "../../kv/mod.ts";
+import { actionKindOf, decodeCommand, deletesAtLeast, recordsChangedBy } from "../../kv/mod.ts";
 import type { NodeContext } from "../core/context.ts";
 import type { Failure } from "../core/types.ts";
 import { failures } from "../core/failures.ts";
@@ -69,9 +69,9 @@ export class ReserveAdmission {
     const decoded = decodeCommand(encoded);
     if (!decoded.ok) return false;
     const command = decoded.value;
-    if ("action" in command) return command.action.kind === "grant";
-    const isOfRecords = "mutations" in command &&
-      command.mutations.some(({ kind }) => kind === "setRecord" || kind === "deleteRecord");
+    const action = actionKindOf(command);
+    if (action !== undefined) return action === "grant";
+    const isOfRecords = recordsChangedBy(command).length > 0;
     if (command.named === undefined || isOfRecords) return false;
     const bytes = REMEMBERED_COPIES * (command.named.name.length + REQUEST_BYTES);
     return !deletesAtLeast(command, bytes, this.#context.state());

@@ -111,14 +111,6 @@ export function checkTransaction(
     checkSize([...checks, ...steps, ...elseSteps]);
 }
 
-/** The lowest format level that supports everything in the transaction. */
-export function requiredLevel({ checks, steps, elseSteps }: TransactRequest): number {
-  if (steps.some(leaseIn) || elseSteps.some(leaseIn)) return ETCD_API_FORMAT_LEVEL;
-  const isNew = ({ kind }: StepRequest) => kind === "combine" || kind === "putStamped";
-  const isLarge = checks.length + steps.length + elseSteps.length > limits.operationsPerCommandMax;
-  return isLarge || steps.some(isNew) || elseSteps.some(isNew) ? 2 : 1;
-}
-
 /** Whether the answer can reveal stored values. */
 export function revealsValues({ checks, steps, elseSteps }: TransactRequest): boolean {
   return checks.some(({ kind }) => kind === "value") ||

@@ -11,13 +11,12 @@ import {
 } from "../../base/mod.ts";
 import {
   type Command,
-  forEachStep,
-  isStep,
   type KvState,
   leasesNamedBy,
   PREFIX_QUOTAS,
   prefixQuotaName,
   type Write,
+  writingStepsOf,
 } from "../../kv/mod.ts";
 import { refusal, REFUSALS, type ServiceError, UPGRADE_INCOMPLETE } from "../errors.ts";
 
@@ -46,7 +45,7 @@ export function planPrefixQuotas(
 
 /** The refusal of a command that exceeds the quota of a prefix. It names the fullest one. */
 export function prefixQuotaRefusal(command: Command, state: KvState): ServiceError {
-  const [fullest] = writtenKeys(command).flatMap((key) => state.prefixQuotas.covering(key))
+  const [fullest] = writingStepsOf(command).flatMap(({ key }) => state.prefixQuotas.covering(key))
     .sort((a, b) => a.quotaBytes - a.usedBytes - (b.quotaBytes - b.usedBytes));
   if (fullest === undefined) return REFUSALS.prefixQuotaExceeded;
   const { prefix, usedBytes, quotaBytes } = fullest;
@@ -58,7 +57,7 @@ export function prefixQuotaRefusal(command: Command, state: KvState): ServiceErr
 /** The refusal of a command beyond the cluster's quota. It explains the room for locks if need be. */
 export function clusterQuotaRefusal(command: Command, state: KvState): ServiceError {
   const isAboutLeases = leasesNamedBy(command).length > 0 ||
-    writtenKeys(command).some((key) => state.find(key)?.lease !== undefined);
+    writingStepsOf(command).some(({ key }) => state.find(key)?.lease !== undefined);
   if (!isAboutLeases || state.level < SHARING_FORMAT_LEVEL) return REFUSALS.quotaExceeded;
   const detail = "The cluster's quota is full. Each caller may still have " +
     `${bytesText(limits.lockBytesMax)} in its leases, and those items must keep their leases.`;
@@ -67,17 +66,4 @@ export function clusterQuotaRefusal(command: Command, state: KvState): ServiceEr
 
 export function prefixInWords(prefix: Uint8Array): string {
   return prefix.length === 0 ? "the empty prefix" : `the prefix ${printedKey(prefix)}`;
-}
-
-function writtenKeys(command: Command): Uint8Array[] {
-  if (!("action" in command)) {
-    const steps = "steps" in command ? [...command.steps, ...command.elseSteps] : command.mutations;
-    return steps.flatMap((step) =>
-      "key" in step && !/get|delete/.test(step.kind) ? [step.key] : []
-    );
-  }
-  const keys: Uint8Array[] = [];
-  if (!isStep(command.action)) return keys;
-  forEachStep(command.action, (step) => void (step.kind === "put" && keys.push(step.key)));
-  return keys;
 }

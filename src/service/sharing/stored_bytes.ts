@@ -3,11 +3,11 @@
 import { limits } from "../../base/mod.ts";
 import {
   type Command,
-  forEachStep,
-  isStep,
+  isBlindWrite,
   type KeyOrRange,
   keysReadBy,
   type KvState,
+  visitFootprint,
 } from "../../kv/mod.ts";
 
 /** A range with more items counts as the most that a transaction can read. */
@@ -39,6 +39,7 @@ export function storedBytesIn(
  * value counts as a whole even if one byte of it is compared, because all of it is read and verified.
  */
 export function storedBytesOf(command: Command, state: KvState): number {
+  if (isBlindWrite(command)) return 0;
   let bytes = 0;
   const count = (keys: KeyOrRange, page?: Page): void => {
     if (bytes < limits.transactionResultBytesMax) bytes += storedBytesIn(keys, state, page);
@@ -46,29 +47,24 @@ export function storedBytesOf(command: Command, state: KvState): number {
   for (const keys of keysReadBy(command)) {
     if (!("end" in keys)) bytes += storedBytesIn(keys, state);
   }
-  if ("steps" in command) {
-    for (const step of [...command.steps, ...command.elseSteps]) {
-      if (step.kind === "deleteRange") count(step.range);
-    }
-  } else if ("action" in command && isStep(command.action)) {
-    forEachStep(command.action, (step) => {
-      if (step.kind === "if") {
-        for (const { keys, target } of step.checks) {
-          if (!("end" in keys)) continue;
-          // Compared values are not returned, so no limit on results bounds them.
-          const hasMany = target === "value" && state.count(keys) > EXAMINED_ITEMS_MAX;
-          if (hasMany) bytes += limits.callerWriteBytesMax;
-          else if (target === "value") bytes += storedBytesIn(keys, state);
-          else count(keys);
-        }
-      } else if ("revision" in step && step.revision) {
-        // The present state does not tell how much there was at an earlier revision.
-        bytes += limits.longReadBytes;
-      } else if (step.kind === "put" || !("end" in step.keys)) return;
-      else if (step.kind === "range" && step.sortBy === "key" && step.limit > 0) {
-        count(step.keys, { limit: step.limit, reverse: step.descending });
-      } else count(step.keys);
-    });
-  }
+  visitFootprint(command, {
+    deleteRange: count,
+    compare: ({ keys, target }) => {
+      if (!("end" in keys)) return;
+      // Compared values are not returned, so no limit on results bounds them.
+      const hasMany = target === "value" && state.count(keys) > EXAMINED_ITEMS_MAX;
+      if (hasMany) bytes += limits.callerWriteBytesMax;
+      else if (target === "value") bytes += storedBytesIn(keys, state);
+      else count(keys);
+    },
+    query: (query) => {
+      const { keys, sortBy, limit, descending: reverse } = query;
+      // The present state does not tell how much there was at an earlier revision.
+      if ("revision" in query && query.revision) bytes += limits.longReadBytes;
+      else if ("end" in keys) {
+        count(keys, sortBy === "key" && limit > 0 ? { limit, reverse } : WHOLE);
+      }
+    },
+  });
   return Math.min(bytes, limits.callerWriteBytesMax);
 }

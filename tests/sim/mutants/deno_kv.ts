@@ -27,7 +27,7 @@ export const DENO_KV_MUTANTS: readonly Mutant[] = [
     name: "deno-step-at-level-1",
     story: "A new step is written while nodes of the older version take part.",
     ...of("service/service.ts"),
-    find: "const level = requiredLevel(request);",
+    find: "const level = requiredLevel(transaction);",
     replace: "const level = 1;",
     expects: /was written at level 1/,
   },
