@@ -2,7 +2,7 @@
 
 import { err, hex, type Listener, NetworkError, ok, type Result, sleep } from "../base/mod.ts";
 import type { Node } from "../node/mod.ts";
-import { AutopilotRpcChannel, isSharedKeyMismatch } from "./channel.ts";
+import { AutopilotRpcChannel } from "./channel.ts";
 import { answerFoundingRequest, type AutopilotParts, requestFoundingConsent } from "./founding.ts";
 import { answerInvitationRequest, joinReplicas } from "./joining.ts";
 import {
@@ -140,7 +140,7 @@ export class Autopilot {
     }
     // Replicas with another secret may be a healthy cluster, so this error does not suggest a
     // recovery.
-    const mismatches = silent.map(({ reason }) => reason).filter(isSharedKeyMismatch);
+    const mismatches = silent.filter(({ hasOtherKey }) => hasOtherKey).map(({ reason }) => reason);
     if (mismatches.length > 0 && !holders.some(({ hasLeader }) => hasLeader)) {
       return err(
         `${joinProblemsInOneLine(mismatches)}; start all replicas with the same ones, and let ` +
@@ -183,6 +183,6 @@ export class Autopilot {
  * Whether the node could serve clients if the autopilot had not blocked it because of a second
  * cluster. Counting that block would make two clusters of one name take turns in serving.
  */
-function isFit({ parts: { outage: { failure, objection } } }: Node): boolean {
-  return failure === null || failure.reason === objection;
+function isFit({ parts: { outage: { failure } } }: Node): boolean {
+  return failure === null || failure.isObjection === true;
 }

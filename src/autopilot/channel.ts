@@ -30,12 +30,8 @@ const LEVELS_OF_CALLS = { min: AUTOPILOT_FORMAT_LEVEL, max: LEVELS.max };
 const NO_ID = new Uint8Array(16);
 const OTHER_KEY = "has another secret, --dns or cluster.name";
 
-/**
- * Whether an error of {@link AutopilotRpcChannel.ask} says that the replicas' shared keys differ.
- */
-export function isSharedKeyMismatch(reason: string): boolean {
-  return reason.endsWith(OTHER_KEY);
-}
+/** `hasOtherKey`: the other replica runs, but the shared keys of the two differ. */
+export type AskError = { readonly reason: string; readonly hasOtherKey?: boolean };
 
 type SharedKey = { readonly endpoint: SecureEndpoint; readonly key: PublicKeyBytes };
 
@@ -74,22 +70,28 @@ export class AutopilotRpcChannel {
     address: Address,
     request: Request,
     expected: Kind,
-  ): Promise<Result<Extract<Answer, { kind: Kind }>, string>> {
+  ): Promise<Result<Extract<Answer, { kind: Kind }>, AskError>> {
     const { ports } = this.#options;
     const where = hostAndPort(address.host, address.port);
     let dialed = await dial(this.#current, address);
     if (!dialed.ok && this.#former !== undefined) dialed = await dial(this.#former, address);
-    if (!dialed.ok) return err(`${where} ${dialed.error}`);
+    if (!dialed.ok) {
+      const hasOtherKey = dialed.error.code === "denied";
+      return err({
+        reason: `${where} ${hasOtherKey ? OTHER_KEY : "does not answer"}`,
+        hasOtherKey,
+      });
+    }
     const side = { ports, self: role("caller") };
     const called = await call(side, dialed.value, (level) => encodeMessage(request, level));
-    if (!called.ok) return err(`${where} does not answer`);
+    if (!called.ok) return err({ reason: `${where} does not answer` });
     const answer = decodeMessage(called.value.body);
     if (answer.ok && answer.value.kind === "refusal") {
-      return err(printableText(answer.value.reason));
+      return err({ reason: printableText(answer.value.reason) });
     }
     return answer.ok && answer.value.kind === expected
       ? ok(answer.value as Extract<Answer, { kind: Kind }>)
-      : err(`${where} gave no valid answer`);
+      : err({ reason: `${where} gave no valid answer` });
   }
 }
 
@@ -106,12 +108,12 @@ function sharedKey(options: AutopilotOptions, secret: string): SharedKey {
 async function dial(
   { endpoint, key }: SharedKey,
   address: Address,
-): Promise<Result<PeerConnection, string>> {
+): Promise<Result<PeerConnection, NetworkError>> {
   try {
     return ok({ connection: await endpoint.dial(address, limits.dialTimeoutMs, key), key });
   } catch (error) {
     if (!(error instanceof NetworkError)) throw error;
-    return err(error.code === "denied" ? OTHER_KEY : "does not answer");
+    return err(error);
   }
 }
 

@@ -51,7 +51,7 @@ export async function requestFoundingConsent(
   for (const name of others) {
     const { address } = survey.found.find((one) => one.name === name) as FoundReplica;
     const promised = await channel.ask(address, request, "promise");
-    if (!promised.ok) return promised;
+    if (!promised.ok) return err(promised.error.reason);
   }
   return await volume.update({ stage: "founding" });
 }

@@ -47,7 +47,7 @@ export async function joinReplicas(
   if (!stored.ok) return stored;
   const request = { kind: "apply", name: self, asOf: member.registry.revision } as const;
   const invited = await channel.ask(member.address, request, "invitation");
-  if (!invited.ok) return invited;
+  if (!invited.ok) return err(invited.error.reason);
   const cleared = await volume.clear();
   return cleared.ok ? await join(parts.options, invited.value.text) : cleared;
 }

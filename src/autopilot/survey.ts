@@ -11,7 +11,7 @@ import {
   type Result,
 } from "../base/mod.ts";
 import { isAwaitingReadmission, type MemberRegistry } from "../members/mod.ts";
-import type { AutopilotRpcChannel } from "./channel.ts";
+import type { AskError, AutopilotRpcChannel } from "./channel.ts";
 import type { Report } from "./messages.ts";
 import type { AutopilotOptions } from "./options.ts";
 
@@ -21,7 +21,7 @@ export type ReplicaSurveyResult = {
   /** The replicas that have answered, including this one if DNS lists it. */
   readonly found: readonly FoundReplica[];
   /** The addresses at which no replica of this cluster has answered. */
-  readonly silent: readonly { readonly host: string; readonly reason: string }[];
+  readonly silent: readonly (AskError & { readonly host: string })[];
 };
 
 export async function surveyReplicas(
@@ -55,7 +55,7 @@ async function askAll(
   const silent = [];
   for (const { address, report } of answers) {
     if (report.ok) found.set(report.value.process, { ...report.value, address });
-    else silent.push({ host: address.host, reason: report.error });
+    else silent.push({ host: address.host, ...report.error });
   }
   return { found: [...found.values()], silent };
 }

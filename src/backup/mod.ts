@@ -37,6 +37,7 @@ export {
 export {
   type BackupCheck,
   type BackupFault,
+  catchStoreErrors,
   checkBackup,
   checkBackupOfAnyLevel,
   type CheckedBackup,

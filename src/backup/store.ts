@@ -78,6 +78,14 @@ export class NoDirectoryError extends StoreError {
 /** A file that will never be usable, unlike one that cannot be read at the moment. */
 export class DamagedFileError extends StoreError {
   override readonly name = "DamagedFileError";
+
+  constructor(readonly damage: string) {
+    super(withDamageAdvice(damage));
+  }
+}
+
+export function withDamageAdvice(damage: string): string {
+  return `${damage}; use another backup`;
 }
 
 /** An encrypted file that none of the given private keys opens. */

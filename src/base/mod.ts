@@ -34,6 +34,7 @@ export * from "./ports.ts";
 export * from "./printed.ts";
 export * from "./program.ts";
 export * from "./queue.ts";
+export * from "./remote_reason.ts";
 export * from "./replace_file.ts";
 export * from "./result.ts";
 export * from "./round_robin.ts";

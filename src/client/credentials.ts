@@ -94,9 +94,9 @@ export class CredentialStore {
   explain(refusal: KevaError): KevaError {
     const cause = this.#failure;
     if (!(cause instanceof Error)) return refusal;
-    const { code, effect, status, message } = refusal;
+    const { code, effect, status, message, certificateFault } = refusal;
     const next = `Make the new credentials readable: ${cause.message}`;
-    return new KevaError({ code, effect, status, message, next, cause });
+    return new KevaError({ code, effect, status, message, next, certificateFault, cause });
   }
 
   /** Asks the source now. Throws only if it has never given any credentials. */

@@ -1,7 +1,12 @@
 /** `KevaError`, the only error that the client throws. */
 
+import { parseRemoteReason } from "../base/mod.ts";
+
 /** Whether a failed request may have changed anything: `none` means certainly not. */
 export type Effect = "none" | "unknown";
+
+/** The faults of a server certificate that the command line treats specially. */
+export type CertificateFault = "untrusted" | "expired";
 
 export type KevaErrorDetails = {
   readonly code: string;
@@ -15,6 +20,7 @@ export type KevaErrorDetails = {
   readonly revision?: number | undefined;
   /** The leader, if the node that answered knows it. */
   readonly leader?: string | undefined;
+  readonly certificateFault?: CertificateFault | undefined;
   readonly cause?: unknown;
 };
 
@@ -31,6 +37,8 @@ export class KevaError extends Error {
   readonly status: number | undefined;
   readonly revision: number | undefined;
   readonly leader: string | undefined;
+  /** @internal With `tlsFailed`: what is wrong with the certificate of the node. */
+  declare readonly certificateFault?: CertificateFault;
 
   constructor(details: KevaErrorDetails) {
     super(details.message, details.cause === undefined ? {} : { cause: details.cause });
@@ -40,6 +48,7 @@ export class KevaError extends Error {
     this.status = details.status;
     this.revision = details.revision;
     this.leader = details.leader;
+    if (details.certificateFault) this.certificateFault = details.certificateFault;
   }
 
   /** Whether the cluster is down, starting or busy, so that the same call may succeed later. */
@@ -47,7 +56,7 @@ export class KevaError extends Error {
     const { status, code, message } = this;
     if (status === undefined) return ["unreachable", "connectionLost", "timeout"].includes(code);
     // A node that has just started may not know a valid token yet. Nodes say so only in words.
-    if (status === 401) return message.includes("is not up to date");
+    if (status === 401) return parseRemoteReason(message) === "staleNode";
     return status === 429 || (status >= 500 && status !== 501 && status !== 507);
   }
 }

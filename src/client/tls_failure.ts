@@ -1,10 +1,15 @@
 /** Explains failed TLS connections, which runtimes report only in their own words. */
 
 import { type Endpoint, endpointText } from "./endpoint.ts";
+import type { CertificateFault } from "./error.ts";
 
-type Sentences = { readonly message: string; readonly next: string };
+type Explanation = {
+  readonly message: string;
+  readonly next: string;
+  readonly certificateFault?: CertificateFault;
+};
 
-export type TlsFailure = Sentences & {
+export type TlsFailure = Explanation & {
   /** Whether TLS failed before any part of the request was sent. */
   readonly isBefore: boolean;
 };
@@ -13,11 +18,12 @@ export type TlsFailure = Sentences & {
 const HANDSHAKE_ALERT =
   /fatal alert: (HandshakeFailure|\w*Certificate\w*|UnknownCA|AccessDenied|ProtocolVersion|NoApplicationProtocol)/;
 
-const FAILURES: readonly [reported: RegExp, explain: (where: string) => Sentences][] = [
+const FAILURES: readonly [reported: RegExp, explain: (where: string) => Explanation][] = [
   [
     /UnknownIssuer|BadSignature|UNABLE_TO_VERIFY_LEAF|UNABLE_TO_GET_ISSUER|SELF_SIGNED_CERT|CERT_SIGNATURE_FAILURE/,
     (where) => ({
       message: `the certificate of ${where} is not signed by a trusted CA`,
+      certificateFault: "untrusted",
       next:
         "Trust the CA of the cluster: give keva its certificate by --cacert or KEVA_CACERT, and KevaClient by caFile. " +
         "If the node is still joining, wait until it has the data, which includes the CA.",
@@ -30,6 +36,7 @@ const FAILURES: readonly [reported: RegExp, explain: (where: string) => Sentence
   })],
   [/certificate: (certificate )?expired|CERT_HAS_EXPIRED/i, (where) => ({
     message: `the certificate of ${where} has expired`,
+    certificateFault: "expired",
     next: "Renew it on the node, or set this machine's clock.",
   })],
   [/NotValidYet|not valid yet|CERT_NOT_YET_VALID/, (where) => ({
@@ -90,8 +97,8 @@ export function tlsFailure(endpoint: Endpoint, failure: unknown): TlsFailure | n
       `Write http://${where} if the node has no TLS; otherwise check what answers there.`;
     return { message, next, isBefore: CONNECTING.test(text) };
   }
-  const sentences = FAILURES.find(([reported]) => reported.test(text))?.[1](where);
-  return sentences === undefined ? null : { ...sentences, isBefore: true };
+  const explanation = FAILURES.find(([reported]) => reported.test(text))?.[1](where);
+  return explanation === undefined ? null : { ...explanation, isBefore: true };
 }
 
 /**

@@ -441,14 +441,22 @@ class EffectTracker {
     const { idempotencyKey, isRepeatable, asOf } = this.#request;
     const hasAdvice = mayRepeat(this.#request) || asOf !== undefined;
     if (!this.isUnknown || isResult || !hasAdvice) return failure;
-    const { code, message, status, cause } = failure;
+    const { code, message, status, certificateFault, cause } = failure;
     const next = isRepeatable
       ? "It may have happened, and is safe to repeat."
       : idempotencyKey
       ? `It may have happened. Send it again with the idempotency key ${idempotencyKey}, so that it happens only once.` +
         (status === 401 ? " With another token that does not hold, so check first." : "")
       : "It may have happened; check that before you repeat it.";
-    return new KevaError({ code, effect: "unknown", message, next, status, cause });
+    return new KevaError({
+      code,
+      effect: "unknown",
+      message,
+      next,
+      status,
+      certificateFault,
+      cause,
+    });
   }
 }
 
@@ -521,9 +529,9 @@ function attemptError(
 ): KevaError {
   const tls = deadline.signal.aborted ? null : tlsFailure(endpoint, cause);
   if (tls !== null) {
-    const { message, next } = tls;
+    const { message, next, certificateFault } = tls;
     const effect = isWrite && (isKept || !tls.isBefore) ? "unknown" : "none";
-    return new KevaError({ code: "tlsFailed", effect, message, next, cause });
+    return new KevaError({ code: "tlsFailed", effect, message, next, certificateFault, cause });
   }
   const nothingSent = refusal === "certain" || (refusal === "last" && !(isWrite && isKept));
   if (nothingSent) return unreachable([endpoint], cause);

@@ -1,6 +1,6 @@
 /** Rules about what stops a cluster or a member from working: leader, data, disks and links. */
 
-import { isLinkBroken, listText, parseAddress, shellWord } from "../base/mod.ts";
+import { isLinkBroken, listText, parseAddress, parseRemoteReason, shellWord } from "../base/mod.ts";
 import { suggestDataDirectoryCommand } from "./resources.ts";
 import { namesWithAddresses } from "./text.ts";
 import { type ClusterHealthView, hasConnected } from "./topology.ts";
@@ -41,7 +41,7 @@ export function availabilityFindings(cluster: ClusterHealthView): Finding[] {
 
 /** If peers refuse a node because its data directory has changed, rewrites the finding's fix. */
 function withLostData(finding: Finding): Finding {
-  if (!finding.cause.includes(" is bound to data directory ")) return finding;
+  if (parseRemoteReason(finding.cause) !== "otherDirectory") return finding;
   const { command: _, runOn: __, ...rest } = finding;
   const fix = "Start the node on its own data directory. If that is gone, see " +
     '"A node lost its data" in docs/runbooks.md.';

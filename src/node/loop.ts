@@ -27,7 +27,6 @@ import {
   outcomeBytesMax,
   type Unreadable,
 } from "../kv/mod.ts";
-import { isDuplicateProcessRefusal } from "../peers/mod.ts";
 import type { LogDamage, Message } from "../raft/mod.ts";
 import { writeMarkerFile } from "../storage/mod.ts";
 import type { LoopControl } from "./core/context.ts";
@@ -216,8 +215,8 @@ export class Loop implements LoopControl {
     const { copyRefusal } = parts.links;
     if (copyRefusal !== null) {
       return this.#haltDamaged(
-        isDuplicateProcessRefusal(copyRefusal) ? "clone" : "lost",
-        copyRefusal,
+        copyRefusal.code === "duplicateProcess" ? "clone" : "lost",
+        copyRefusal.reason,
       );
     }
     const { to, from } = parts.links.takeProgress();

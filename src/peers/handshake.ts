@@ -34,6 +34,7 @@ import { encodeFrame, type Frame } from "./frame.ts";
 
 const MAGIC = utf8("KEVA");
 const ID_BYTES = 16;
+/** `parseRemoteReason` recognises these words. */
 const NAMESAKE = "claims the identity of this node";
 const SHOWN_CHARACTERS_MAX = 64;
 const HELLO = 1;
@@ -137,11 +138,6 @@ export function checkGreeting(greeting: Greeting, self: SelfIdentity): Result<vo
   }
   if (from === self.id) return err(`${name} ${NAMESAKE}`);
   return ok();
-}
-
-/** Whether `reason` says that the two nodes of a handshake have the same name. */
-export function isSameNameRefusal(reason: string): boolean {
-  return reason.endsWith(NAMESAKE);
 }
 
 function tooOld(name: string, level: { supports: number; needed: number }): string {

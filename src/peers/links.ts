@@ -9,6 +9,7 @@ import {
   err,
   limits,
   type Listener,
+  parseRemoteReason,
   type PublicKeyBytes,
   type Result,
   sleep,
@@ -23,7 +24,6 @@ import {
 import type { Greeting, SelfIdentity } from "./handshake.ts";
 import {
   duplicateProcessRefusal,
-  isCopiedDataDirRefusal,
   type MemberCheck,
   type PeerBootRecordStore,
   PeerIdentities,
@@ -284,9 +284,14 @@ export class Links {
   }
 
   /** A peer's reason for refusing this node if a copy of its data directory has run, or null. */
-  get copyRefusal(): string | null {
+  get copyRefusal():
+    | { readonly code: "duplicateProcess" | "oldCopy"; readonly reason: string }
+    | null {
     for (const [peer, refusal] of this.refusals) {
-      if (isCopiedDataDirRefusal(refusal)) return `${peer} has ${refusal}`;
+      const code = parseRemoteReason(refusal);
+      if (code === "duplicateProcess" || code === "oldCopy") {
+        return { code, reason: `${peer} has ${refusal}` };
+      }
     }
     return null;
   }

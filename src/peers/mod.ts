@@ -9,7 +9,7 @@
  */
 
 export { answerCall, call, type CallRequest, type ReceivedCall } from "./call.ts";
-export { isSameNameRefusal, type SelfIdentity } from "./handshake.ts";
+export type { SelfIdentity } from "./handshake.ts";
 export {
   type CallTarget,
   type LinkKeyStatus,
@@ -24,11 +24,7 @@ export {
   PlainTransport,
   type Transport,
 } from "./transport.ts";
-export {
-  isDuplicateProcessRefusal,
-  type PeerBootRecord,
-  type PeerBootRecordStore,
-} from "./peer_identities.ts";
+export type { PeerBootRecord, PeerBootRecordStore } from "./peer_identities.ts";
 export type { LinkDependencies } from "./outgoing.ts";
 export type {
   ForwardedCommands,

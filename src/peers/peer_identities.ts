@@ -23,21 +23,9 @@ export type PeerBootRecordStore = {
   set(peer: NodeId, start: PeerBootRecord): unknown;
 };
 
-const COPY_REFUSAL =
-  / was at start \d+ of its data directory before| already runs in another process/;
-
+/** `parseRemoteReason` recognises this sentence. */
 export function duplicateProcessRefusal(peer: NodeId): string {
   return `${peer} already runs in another process, on a copy of its data directory`;
-}
-
-/** Whether a peer has refused this node because it runs on a copy of a running node's data. */
-export function isDuplicateProcessRefusal(reason: string): boolean {
-  return reason.endsWith(duplicateProcessRefusal(""));
-}
-
-/** Whether a peer has refused this node because another copy of its data directory has run. */
-export function isCopiedDataDirRefusal(reason: string): boolean {
-  return COPY_REFUSAL.test(reason);
 }
 
 type Options = {

@@ -105,6 +105,12 @@ export type ServiceError = {
   readonly isOfPrefix?: true;
   /** With `dataWrong`: the node serves clients, but no node has supplied one of its values. */
   readonly isValueLost?: true;
+  /** With `unauthenticated`: the request has neither a token nor a client certificate. */
+  readonly lacksCredentials?: true;
+  /** With `unauthenticated`: this node lags behind, so another one may know the token. */
+  readonly isNodeStale?: true;
+  /** With `overloaded`: a lease has got items since the permission to revoke it was checked. */
+  readonly hasLeaseChanged?: true;
   /** With `forbidden`: the permission that the caller lacks. */
   readonly permission?: Action;
 };
@@ -134,7 +140,10 @@ export const REFUSALS: Readonly<Record<CommandRefusalReason, ServiceError>> = {
   leaseExists: refusal("leaseExists", "A lease with this id exists already."),
   leaseFull: refusal("leaseLimit", `A lease has at most ${limits.leaseItemsMax} items.`),
   leasesFull: refusal("leaseLimit", `A cluster has at most ${limits.leasesMax} leases.`),
-  leaseChanged: refusal("overloaded", "Items were added to the lease while it was being revoked."),
+  leaseChanged: {
+    ...refusal("overloaded", "Items were added to the lease while it was being revoked."),
+    hasLeaseChanged: true,
+  },
   compacted: refusal("revisionCompacted", "The changes since this revision are no longer kept."),
   futureRevision: refusal("revisionFuture", "The cluster has not reached this revision."),
   quotaExceeded: refusal(

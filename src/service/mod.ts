@@ -50,7 +50,6 @@ export {
 export {
   Authentication,
   makeOperatorToken,
-  NO_CREDENTIALS,
   type OperatorToken,
   TOKEN_UNKNOWN_ON_STALE_NODE,
 } from "./auth/authentication.ts";

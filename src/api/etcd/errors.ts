@@ -11,14 +11,11 @@
  */
 
 import { latin1Text } from "../../base/mod.ts";
-import { NO_CREDENTIALS, TOKEN_UNKNOWN_ON_STALE_NODE } from "../../service/mod.ts";
-import { invalidMessage } from "../grpc/frames.ts";
 import type { CallError, TranslateError } from "../grpc/method.ts";
 import { GrpcCode, grpcStatus } from "../grpc/status.ts";
 import { describeError, type ErrorCode, refusal } from "../http/errors.ts";
 import { ETCD_GO_CLIENT_RETRY_MESSAGE, isFromGoClient } from "../http/go_client.ts";
 import type { Request } from "../http/request.ts";
-import { TOO_MANY_ERROR_PREFIX } from "../protobuf/schema.ts";
 
 type Status = readonly [grpcCode: number, text: string];
 export type EtcdError = Required<Pick<CallError, "message" | "grpcCode">> & CallError;
@@ -84,18 +81,15 @@ export const errors = {
   authenticationOff: precondition("authentication is not enabled"),
 } as const;
 
-/** The start of the decoder's error message for a list with too many elements. */
-const TOO_LONG_LIST = invalidMessage(TOO_MANY_ERROR_PREFIX).detail.slice(0, -1);
-
 export function etcdError(error: CallError): EtcdError {
   if (error.grpcCode !== undefined) return error as EtcdError;
   const { code, effect, detail } = error;
-  if (detail.startsWith(TOO_LONG_LIST)) return errors.tooManyOperations;
+  if (error.hasTooManyElements) return errors.tooManyOperations;
   if (effect === "unknown" && code !== "timeout") {
     const reason = code === "leaderChanged" ? ", possibly due to previous leader failure" : "";
     return withStatus(error, [GrpcCode.unavailable, `request timed out${reason}`]);
   }
-  if (detail === NO_CREDENTIALS.detail) {
+  if (error.lacksCredentials) {
     return withStatus(error, [GrpcCode.invalidArgument, "user name is empty"]);
   }
   const status = STATUSES[code];
@@ -134,7 +128,7 @@ export function errorTranslator(request: Request): TranslateError {
     if (error.isValueLost) return { ...error, grpcCode: GrpcCode.dataLoss };
     const isOfThisNode = error.code === "noLeader"
       ? !wantsNoLeader
-      : describeError(error).status === 503 || error.detail === TOKEN_UNKNOWN_ON_STALE_NODE.detail;
+      : describeError(error).status === 503 || error.isNodeStale;
     return isGo && isOfThisNode
       ? { ...error, grpcCode: GrpcCode.unavailable, message: ETCD_GO_CLIENT_RETRY_MESSAGE }
       : error;

@@ -1,11 +1,20 @@
 /** The framing of gRPC messages: each has a prefix with a compression flag and its length. */
 
-import { concat, EMPTY, err, limits, ok, pooledBytes, type Result } from "../../base/mod.ts";
+import {
+  concat,
+  DecodeError,
+  EMPTY,
+  err,
+  limits,
+  ok,
+  pooledBytes,
+  type Result,
+} from "../../base/mod.ts";
 import { type HttpError, refusal } from "../http/errors.ts";
 import type { RequestStream } from "../http/request.ts";
 import { bigEndianU32At } from "../http2/frames.ts";
-import { decodeMessage, MessageEncoder } from "../protobuf/codec.ts";
-import type { Decoded, Encodable, Schema } from "../protobuf/schema.ts";
+import { decodeMessageWithCause, MessageEncoder } from "../protobuf/codec.ts";
+import { type Decoded, type Encodable, type Schema, TooManyError } from "../protobuf/schema.ts";
 
 export const MESSAGE_HEAD_BYTES = 5;
 /** The longest response message. gRPC clients keep its length in a signed 32-bit integer. */
@@ -21,8 +30,9 @@ export type ChunkedMessage = {
   readonly pieces: AsyncGenerator<Uint8Array, void>;
 };
 
-export function invalidMessage(reason: string): HttpError {
-  return refusal("bodyInvalid", `The message is not valid: ${reason}.`);
+export function invalidMessage(cause: DecodeError): HttpError {
+  const error = refusal("bodyInvalid", `The message is not valid: ${cause.message}.`);
+  return cause instanceof TooManyError ? { ...error, hasTooManyElements: true } : error;
 }
 
 export function decodeFrame<S extends Schema>(
@@ -36,7 +46,7 @@ export function decodeFrame<S extends Schema>(
   if (frame[0] !== 0) {
     return err(refusal("notImplemented", "Send the message without compression."));
   }
-  const message = decodeMessage(schema, frame.subarray(MESSAGE_HEAD_BYTES));
+  const message = decodeMessageWithCause(schema, frame.subarray(MESSAGE_HEAD_BYTES));
   return message.ok ? message : err(invalidMessage(message.error));
 }
 
@@ -68,7 +78,9 @@ export function frameDecoder<S extends Schema>(
       if (messages.length > 0) break;
       const more = await input.next();
       if (more === null) {
-        return rest.length > 0 ? err(invalidMessage("it is incomplete")) : ok(null);
+        return rest.length > 0
+          ? err(invalidMessage(new DecodeError("it is incomplete")))
+          : ok(null);
       }
       rest = rest.length === 0 ? more : concat([rest, more]);
     }

@@ -11,7 +11,11 @@ import {
   type ServiceError,
 } from "../../service/mod.ts";
 
-export type HttpError = Omit<ServiceError, "code"> & { readonly code: ErrorCode };
+export type HttpError = Omit<ServiceError, "code"> & {
+  readonly code: ErrorCode;
+  /** With `bodyInvalid`: a list of the message is too long, or it is nested too deeply. */
+  readonly hasTooManyElements?: true;
+};
 
 type Row = {
   readonly status: number;

@@ -30,7 +30,7 @@ import {
   type Schema,
   shouldEncodeField,
   type StreamedList,
-  tooManyErrorText,
+  TooManyError,
 } from "./schema.ts";
 
 const VARINT = 0;
@@ -49,11 +49,20 @@ export function decodeMessage<S extends Schema>(
   schema: S,
   bytes: Uint8Array,
 ): Result<Decoded<S>, string> {
+  const decoded = decodeMessageWithCause(schema, bytes);
+  return decoded.ok ? decoded : err(decoded.error.message);
+}
+
+/** Like {@link decodeMessage}, for a caller that answers a {@link TooManyError} in its own way. */
+export function decodeMessageWithCause<S extends Schema>(
+  schema: S,
+  bytes: Uint8Array,
+): Result<Decoded<S>, DecodeError> {
   try {
     const reader = new MessageReader(bytes, 0, bytes.length);
     return ok(new MessageDecoder().fields(reader, compileFieldTable(schema)) as Decoded<S>);
   } catch (error) {
-    if (error instanceof DecodeError) return err(error.message);
+    if (error instanceof DecodeError) return err(error);
     throw error;
   }
 }
@@ -91,9 +100,9 @@ class MessageDecoder {
           list.push(this.#value(packed, field));
         }
       } else list.push(this.#value(reader, field));
-      if (list.length > countMax) throw new DecodeError(tooManyErrorText(countMax, name));
+      if (list.length > countMax) throw new TooManyError(countMax, name);
       if (countMax < Infinity && ++this.#elements > ELEMENTS_MAX) {
-        throw new DecodeError(tooManyErrorText(ELEMENTS_MAX, "elements"));
+        throw new TooManyError(ELEMENTS_MAX, "elements");
       }
     }
     return values;
@@ -110,7 +119,7 @@ class MessageDecoder {
         return reader.value !== 0;
       case "message":
         if (field.isRecursive && ++this.#recursions > RECURSIONS_MAX) {
-          throw new DecodeError(tooManyErrorText(RECURSIONS_MAX, "nested messages"));
+          throw new TooManyError(RECURSIONS_MAX, "nested messages");
         }
         return this.fields(reader.inner(), field.table(), earlier as FieldValues | undefined);
     }

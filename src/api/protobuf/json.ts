@@ -16,7 +16,7 @@ import {
   type Schema,
   shouldEncodeField,
   type StreamedList,
-  tooManyErrorText,
+  TooManyError,
 } from "./schema.ts";
 
 const NUMBER = /^(-?(?:0|[1-9]\d{0,39}))(?:\.(\d{1,40}))?(?:[eE]([+-]?\d{1,2}))?$/;
@@ -42,11 +42,11 @@ export function exactNumberReviver(
 export function messageFromJson<S extends Schema>(
   schema: S,
   json: unknown,
-): Result<Decoded<S>, string> {
+): Result<Decoded<S>, DecodeError> {
   try {
     return ok(fieldsFrom(compileFieldTable(schema), json, { recursions: 0 }) as Decoded<S>);
   } catch (error) {
-    if (error instanceof DecodeError) return err(error.message);
+    if (error instanceof DecodeError) return err(error);
     throw error;
   }
 }
@@ -71,7 +71,7 @@ function fieldsFrom(table: FieldTable, json: unknown, counter: Counter): FieldVa
     }
     if (countMax === 0) values[name] = valueFrom(field, given, counter);
     else if (!Array.isArray(given)) throw new DecodeError(`the field ${name} is not a list`);
-    else if (given.length > countMax) throw new DecodeError(tooManyErrorText(countMax, name));
+    else if (given.length > countMax) throw new TooManyError(countMax, name);
     else values[name] = given.map((one) => valueFrom(field, one, counter));
   }
   return values;
@@ -81,7 +81,7 @@ function valueFrom(field: FieldInfo, given: unknown, counter: Counter): unknown 
   const { name, type, names } = field;
   if (type === "message") {
     if (field.isRecursive && ++counter.recursions > RECURSIONS_MAX) {
-      throw new DecodeError(tooManyErrorText(RECURSIONS_MAX, "nested messages"));
+      throw new TooManyError(RECURSIONS_MAX, "nested messages");
     }
     return fieldsFrom(field.table(), given, counter);
   }

@@ -1,5 +1,7 @@
 /** Describes proto3 messages as tables of fields, from which their TypeScript types are derived. */
 
+import { DecodeError } from "../../base/mod.ts";
+
 type Scalars = {
   /** Any integer type without zigzag encoding. Exact between ±2^53. */
   int: number;
@@ -157,8 +159,8 @@ export function shouldEncodeField({ isOneof }: FieldInfo, value: unknown): boole
 }
 
 /** What a decoder reports when a message has more of something than is allowed. */
-export function tooManyErrorText(countMax: number, what: string): string {
-  return `${TOO_MANY_ERROR_PREFIX} ${countMax} ${what}`;
+export class TooManyError extends DecodeError {
+  constructor(countMax: number, what: string) {
+    super(`it has more than ${countMax} ${what}`);
+  }
 }
-
-export const TOO_MANY_ERROR_PREFIX = "it has more than";

@@ -31,6 +31,7 @@ import {
   OtherKeyError,
   StoreError,
   StoreFullError,
+  withDamageAdvice,
 } from "../store.ts";
 
 export type CheckedBackup = {
@@ -52,6 +53,8 @@ export type LoadOptions = {
 /** Why a backup could not be read or written. `reason` is one clause that names the file. */
 export type BackupFault = {
   readonly reason: string;
+  /** If `reason` advises another backup: the same text without that advice. */
+  readonly damage?: string;
   /** True if the backup can never be restored, false if another attempt may succeed. */
   readonly isDamaged: boolean;
   /** Names what could not be removed after the failure. `reason` ends with this text. */
@@ -172,6 +175,7 @@ export async function catchStoreErrors<T>(
     const fault: BackupFault = {
       reason: error.message,
       isDamaged: error instanceof DamagedFileError,
+      ...error instanceof DamagedFileError && { damage: error.damage },
       ...error instanceof StoreFullError && { isStoreFull: true },
       ...error instanceof OtherKeyError && { isOtherKey: true },
       ...error.isPlaceGone && { isPlaceGone: true },
@@ -186,9 +190,7 @@ export function toBackupFault(
 ): BackupFault {
   const name = printableText(path);
   if (typeof error !== "string" && "isDamaged" in error) return error;
-  if (typeof error === "string") {
-    return { reason: `${name} is damaged: ${error}; use another backup`, isDamaged: true };
-  }
+  if (typeof error === "string") return damageFault(`${name} is damaged: ${error}`);
   const { code, reason, offset } = error;
   switch (code) {
     case "foreign":
@@ -197,12 +199,18 @@ export function toBackupFault(
       const text = `${name} was written by a newer version of Keva; use that version`;
       return { reason: text, isDamaged: false };
     }
-    case "corrupt": {
-      const text =
-        `${name} is damaged or incomplete: ${reason}, at byte ${offset}; use another backup`;
-      return { reason: text, isDamaged: true };
-    }
+    case "corrupt":
+      return damageFault(`${name} is damaged or incomplete: ${reason}, at byte ${offset}`);
     default:
       return { reason: `cannot read ${name}: ${reason}`, isDamaged: false };
   }
+}
+
+function damageFault(damage: string): BackupFault {
+  return { reason: withDamageAdvice(damage), damage, isDamaged: true };
+}
+
+/** The text of a fault for a file that the user has not chosen, and so cannot replace by another. */
+export function withoutDamageAdvice({ damage, reason }: BackupFault): string {
+  return damage ?? reason;
 }

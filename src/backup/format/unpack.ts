@@ -83,9 +83,7 @@ async function* decrypted(
   } catch (error) {
     if (!(error instanceof DecodeError)) throw error;
     throw new DamagedFileError(
-      `${name} is damaged or incomplete: age says "${
-        printableText(error.message)
-      }"; use another backup`,
+      `${name} is damaged or incomplete: age says "${printableText(error.message)}"`,
     );
   }
 }
@@ -102,7 +100,7 @@ async function* decompressed(
   } catch (error) {
     if (!(error instanceof DecodeError)) throw error;
     throw new DamagedFileError(
-      `${name} is damaged or incomplete: gzip says "${error.message}"; use another backup`,
+      `${name} is damaged or incomplete: gzip says "${error.message}"`,
     );
   }
 }

@@ -8,7 +8,7 @@ import { type KvState, storedTimeCorrectionState, type TimeJump } from "../../kv
 import type { BackupSource } from "../../storage/mod.ts";
 import { type ChangeFile, type ClusterFiles, newestRevision } from "../format/chain.ts";
 import { readChanges } from "../format/change_file.ts";
-import { checkBackup, type LoadOptions, pathInStore } from "../format/file.ts";
+import { checkBackup, type LoadOptions, pathInStore, withoutDamageAdvice } from "../format/file.ts";
 import { CHANGES_FOLDER } from "../format/name.ts";
 import type { BackupStore } from "../store.ts";
 
@@ -32,7 +32,7 @@ export async function stepsBack(
   const later = await stepsAfter(base.applied, options);
   if (!later.ok) {
     return err(
-      `${later.error.replace(/; use another backup$/, "")}\nthat file tells whether the ` +
+      `${later.error}\nthat file tells whether the ` +
         `cluster's time was set back; without it, ${revisionAdvice(timeMs, changes)}`,
     );
   }
@@ -61,7 +61,7 @@ async function stepsAfter(revision: number, options: Options): Promise<Steps> {
   const savedThrough = Math.max(revision, newestRevision({ full: [], changes }));
   if (newest !== undefined && changes.length > 0 && newest.revision > savedThrough) {
     const read = await checkBackup(sourceOf(store, newest.file), { hash, pause });
-    if (!read.ok) return err(read.error.reason);
+    if (!read.ok) return err(withoutDamageAdvice(read.error));
     return ok(storedTimeCorrectionState(read.value.records).reversals ?? []);
   }
   const lastStep = changes.reduce((max, { setBackAt = 0 }) => Math.max(max, setBackAt), 0);
@@ -74,7 +74,7 @@ async function stepsAfter(revision: number, options: Options): Promise<Steps> {
     const source = sourceOf(store.folder(CHANGES_FOLDER), file.file);
     const read = await readChanges(source, file, { hash, onEntries: (_, bytes) => pause(bytes) });
     if (read.ok) return ok(read.value.reversals);
-    error ||= read.error.reason;
+    error ||= withoutDamageAdvice(read.error);
   }
   return err(error);
 }

@@ -31,6 +31,7 @@ import {
   type LoadOptions,
   pathInStore,
   readBackup,
+  withoutDamageAdvice,
 } from "../format/file.ts";
 import { CHANGES_FOLDER } from "../format/name.ts";
 import type { Scratch } from "./scratch.ts";
@@ -79,10 +80,11 @@ export async function replayTo(
   for (const [at, base] of bases.entries()) {
     const loaded = await Replay.begin(base, options);
     if (!loaded.ok) {
-      const { reason, isDamaged, isOtherKey } = loaded.error;
+      const { reason, damage, isDamaged, isOtherKey } = loaded.error;
       if (isOtherKey) otherKey ??= reason;
-      else if (isDamaged && at < bases.length - 1) onSkipped?.(reason);
-      else return failed(reason);
+      else if (isDamaged && at < bases.length - 1) {
+        onSkipped?.(damage === undefined ? reason : `${damage}; trying the one before`);
+      } else return failed(reason);
       continue;
     }
     const replay = loaded.value;
@@ -172,7 +174,7 @@ class Replay {
       const read = await this.#apply(file, target);
       // Another file may have the same entries, so the search goes on.
       if (!read.ok) {
-        fault ??= read.error.reason.replace(/; use another backup$/, "");
+        fault ??= withoutDamageAdvice(read.error);
         continue;
       }
       if (read.value.digest !== state.digest()) {

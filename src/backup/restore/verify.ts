@@ -13,7 +13,13 @@ import {
 } from "../format/chain.ts";
 import { readChanges } from "../format/change_file.ts";
 import { type Age, checkEncryptedFile } from "../format/encryption.ts";
-import { type BackupFault, checkBackup, listFiles, pathInStore } from "../format/file.ts";
+import {
+  type BackupFault,
+  checkBackup,
+  listFiles,
+  pathInStore,
+  withoutDamageAdvice,
+} from "../format/file.ts";
 import { CHANGES_FOLDER, isEncryptedName } from "../format/name.ts";
 import { type ReplayOptions, replayTo } from "./replay.ts";
 import type { Scratch } from "./scratch.ts";
@@ -69,7 +75,7 @@ async function verifyListed(options: VerifyOptions): Promise<Verification> {
     // A running cluster may have deleted the file meanwhile.
     const names = checked.error.isDamaged ? undefined : await listFiles(place);
     if (!names?.ok || names.value.includes(one.file)) {
-      faults.push(checked.error.reason.replace(/; use another backup$/, ""));
+      faults.push(withoutDamageAdvice(checked.error));
     }
     return false;
   };

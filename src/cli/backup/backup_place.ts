@@ -210,8 +210,7 @@ export async function withBackup<T>(
         unpack: (source) => unpackBackup(source, { ...context, identities }),
         scratch,
         copies,
-        onSkipped: (reason) =>
-          warn(context, reason.replace(/use another backup$/, "trying the one before")),
+        onSkipped: (reason) => warn(context, reason),
       }));
     const isFuture = typeof target === "object" && target.timeMs > context.ports.clock.wallTime();
     if (!replayed.ok && isFuture) {

@@ -3,7 +3,7 @@
 import { Command } from "@commander-js/extra-typings";
 import { EtcdClient, type EtcdClientOptions, type EtcdEndpoint } from "../../api/mod.ts";
 import { decodeTextFile, DiskError, type Network, printableText, Secret } from "../../base/mod.ts";
-import { parseEndpoints } from "../../client/mod.ts";
+import { parseEndpoint, parseEndpoints } from "../../client/mod.ts";
 import type { Context } from "../context.ts";
 import { CommandError, usageError } from "../error.ts";
 import { type TlsFlags, withTlsFiles } from "../connect/credentials.ts";
@@ -54,7 +54,10 @@ export async function connectEtcd(
     part.trim().replace(/\/$/, "").replace(/^(?!\d+$|.*:\d+$).+/, `$&:${PORT}`)
   );
   const parsed = parseEndpoints(withPorts.join(","), dialTls === undefined ? "http" : "https");
-  if (!parsed.ok) throw usageError(parsed.error.replace("3801", String(PORT)));
+  if (!parsed.ok) {
+    const wrong = printableText(withPorts.find((part) => !parseEndpoint(part).ok) ?? given);
+    throw usageError(`"${wrong}" is not an endpoint; write host:port, as in localhost:${PORT}`);
+  }
   const endpoints = parsed.value.map(({ scheme, host, port, warning }): EtcdEndpoint => {
     if (warning !== undefined) warn(context, warning);
     const { network } = context.ports;

@@ -5,11 +5,11 @@ import {
   type BackupCheck,
   type BackupFault,
   type BackupStore,
+  catchStoreErrors,
   checkBackup,
   type CheckedBackup,
   ENCRYPTED_SUFFIX,
   type Encryption,
-  listFiles,
   openStore,
   pathInStore,
   readBackupTrailer,
@@ -27,6 +27,7 @@ import {
   type BackupLocation,
   type Clock,
   EMPTY,
+  ok,
   parseBackupLocation,
   printableText,
   type Result,
@@ -43,7 +44,7 @@ import {
 } from "../../kv/mod.ts";
 import { checkRestorable, describeStorageError, snapshotFrames } from "../../storage/mod.ts";
 import type { Context } from "../context.ts";
-import { CommandError, orThrow, usageError } from "../error.ts";
+import { CommandError, usageError } from "../error.ts";
 import { ProgressCounter } from "../io/counter.ts";
 import { openInput } from "../io/input.ts";
 import { IncompleteCleanupError } from "../io/interruption.ts";
@@ -259,11 +260,15 @@ export async function openBackupDestination(
   const store = await openBackupStore(context, place);
   interruptBy(signal, store);
   // Detects an unreadable store or a taken name now, not after the whole backup was made.
-  const listed = await listFiles(store);
-  if (!listed.ok && name === "" && listed.error.startsWith("there is no directory")) {
-    throw new CommandError(`${listed.error}, or name a file that ends in ${BACKUP_SUFFIX}`);
+  const listed = await catchStoreErrors(async () => ok(await store.list()));
+  if (!listed.ok) {
+    const { reason, isPlaceGone } = listed.error;
+    const mayMeanFile = isPlaceGone && place.kind === "path" && name === "";
+    throw new CommandError(
+      mayMeanFile ? `${reason}, or name a file that ends in ${BACKUP_SUFFIX}` : reason,
+    );
   }
-  const names = orThrow(listed);
+  const names = listed.value;
   const hasEncrypted = names.some((one) => one.endsWith(BACKUP_SUFFIX + ENCRYPTED_SUFFIX));
   if (hasEncrypted && encryption?.recipients.length === 0) {
     warn(context, "other backups there are encrypted, but this one is not without --age-recipient");

@@ -101,8 +101,8 @@ function noAnswer(errors: readonly KevaError[]): Finding {
   };
 }
 
-function isExpiry({ code, message }: KevaError): boolean {
-  return code === "tlsFailed" && message.endsWith("has expired");
+function isExpiry({ certificateFault }: KevaError): boolean {
+  return certificateFault === "expired";
 }
 
 /** Fails with the exit code for "unknown", because monitoring takes the usual 1 for a warning. */

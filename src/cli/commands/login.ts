@@ -13,7 +13,7 @@ import { CommandError, usageError } from "../error.ts";
 import { findProfileOverride } from "../connect/configured_nodes.ts";
 import { clientTlsFromFlagsOrEnv, createClientTls, type TlsFlags } from "../connect/credentials.ts";
 import { type LoginInvitation, parseLoginInvitation } from "../connect/login_invitation.ts";
-import { isUntrustedCaError, reachesMembers, updateProfile } from "../connect/profile_update.ts";
+import { reachesMembers, updateProfile } from "../connect/profile_update.ts";
 import { checkProfileName, type Profile, Profiles } from "../connect/profiles.ts";
 import { readInvitation } from "../io/input.ts";
 import { printNotice, warn } from "../io/messages.ts";
@@ -175,7 +175,7 @@ async function redeem(
         `${error.next} If you reach the cluster at another address, give that with --endpoints.`;
       throw new KevaError({ code, effect, message, next, cause });
     }
-    if (!isUntrustedCaError(error)) throw error;
+    if (error.certificateFault !== "untrusted") throw error;
     throw new CommandError(
       `the server at ${invitation.endpoints.join(" or ")} has no certificate of the invitation's ` +
         "CA: another cluster answers there, or the CA was replaced; ask for a new invitation",

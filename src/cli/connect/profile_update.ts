@@ -41,7 +41,7 @@ export function updateProfileInBackground(
   if (finishing === undefined) return;
   const ending = new AbortController();
   let isUntrusted = false;
-  const onFailure = (error: KevaError) => isUntrusted ||= isUntrustedCaError(error);
+  const onFailure = (error: KevaError) => isUntrusted ||= error.certificateFault === "untrusted";
   const updating = updateProfile(context, profile, {
     ...options,
     signal: ending.signal,
@@ -57,11 +57,6 @@ export function updateProfileInBackground(
         `"keva profile trust FILE --profile ${profile.name}"`,
     );
   });
-}
-
-/** Whether the server's certificate is not signed by a trusted authority. */
-export function isUntrustedCaError({ code, message }: KevaError): boolean {
-  return code === "tlsFailed" && message.endsWith("is not signed by a trusted CA");
 }
 
 /** Updates a profile from the cluster and returns it. On a failure, the stored one is kept. */

@@ -86,7 +86,9 @@ export class OutageTracker {
     const isGone = this.#hasLeft || members.isJoining || registry.removal !== null;
     if (members.isLeaving && isGone) return failures.leaving(leader);
     if (members.isJoining) return failures.joining(leader, members.problem);
-    return this.#objection === null ? null : failures.joining(leader, this.#objection);
+    return this.#objection === null
+      ? null
+      : { ...failures.joining(leader, this.#objection), isObjection: true };
   }
 
   /** A node that is out of service leaves tasks such as backups and repairs of members to others. */

@@ -16,6 +16,7 @@ import {
   NetworkError,
   type NodeLocation,
   ok,
+  parseRemoteReason,
   peerAddressOf,
   printableText,
   type PublicKeyBytes,
@@ -37,7 +38,6 @@ import {
 } from "../../members/mod.ts";
 import {
   call,
-  isSameNameRefusal,
   KeyedTransport,
   type PeerConnection,
   PlainTransport,
@@ -250,7 +250,7 @@ async function ask(
   if (!answer.ok) {
     const { reason, isRefused } = answer.error;
     // A member with this node's name refuses the handshake, which is reported as a name conflict.
-    if (isRefused && isSameNameRefusal(reason)) {
+    if (isRefused && parseRemoteReason(reason) === "sameName") {
       return err({ reason: nameTakenText(self.id), isFinal: true, isSent: true, conflict: "name" });
     }
     return err({ reason: `${where} ${reason}`, isFinal: isRefused, isSent: !isRefused });

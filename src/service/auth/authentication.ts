@@ -245,10 +245,13 @@ export class Authentication {
   }
 }
 
-export const NO_CREDENTIALS = refusal(
-  "unauthenticated",
-  "The request has neither a token nor a client certificate.",
-);
+export const NO_CREDENTIALS: ServiceError = {
+  ...refusal(
+    "unauthenticated",
+    "The request has neither a token nor a client certificate.",
+  ),
+  lacksCredentials: true,
+};
 const EXPIRED_TOKEN = refusal("unauthenticated", "This token has expired; ask for a new one.");
 const NO_TOKEN = refusal(
   "unauthenticated",
@@ -259,10 +262,13 @@ const WRONG_TOKEN = refusal(
   "This node knows no such token: it is wrong, was revoked, or is the operator token of another " +
     "node or of an earlier start.",
 );
-export const TOKEN_UNKNOWN_ON_STALE_NODE = refusal(
-  "unauthenticated",
-  `${WRONG_TOKEN.detail} If it is new, use another node, because this one is not up to date.`,
-);
+export const TOKEN_UNKNOWN_ON_STALE_NODE: ServiceError = {
+  ...refusal(
+    "unauthenticated",
+    `${WRONG_TOKEN.detail} If it is new, use another node, because this one is not up to date.`,
+  ),
+  isNodeStale: true,
+};
 
 function noName(reason: string): ServiceError {
   return refusal("unauthenticated", `The certificate of the connection names nobody: ${reason}.`);

@@ -128,7 +128,7 @@ export class LeaseService {
         this.checkItems(caller, id);
       if (denied !== null) return err(denied);
       const revoked = await revoke(replica.state.applied);
-      const hasChanged = !revoked.ok && revoked.error.detail === REFUSALS.leaseChanged.detail;
+      const hasChanged = !revoked.ok && revoked.error.hasLeaseChanged;
       if (!hasChanged || tries === REVOKE_TRIES) return revoked;
     }
   }

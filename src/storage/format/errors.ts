@@ -45,6 +45,8 @@ export type StorageError = {
   readonly reason: string;
   /** What the operator should do, as a sentence. */
   readonly remedy: string;
+  /** With `io`: the file could not be opened, so nothing is known about its content. */
+  readonly isOpenFailure?: true;
 };
 
 /** The advice for lost data: replace the member if a majority runs, or else salvage. */
@@ -103,7 +105,8 @@ export function damagedValueError(damage: Unreadable): StorageError {
 
 export function fromDiskError(error: DiskError): StorageError {
   const code = error.code === "exists" ? "io" : error.code;
-  return storageError(code, error.path, `${error.operation} failed: ${error.reason}`);
+  const fault = storageError(code, error.path, `${error.operation} failed: ${error.reason}`);
+  return code === "io" && error.operation === "open" ? { ...fault, isOpenFailure: true } : fault;
 }
 
 /** Runs disk calls and returns a {@link DiskError} as a result. Other exceptions are rethrown. */

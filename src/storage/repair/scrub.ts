@@ -192,6 +192,6 @@ export class DirectoryScrub implements Scrub {
 type Finding = StorageError | null | undefined;
 
 /** Whether an error proves damage. A failed open does not, because descriptors may have run out. */
-function isConclusive({ code, reason }: StorageError): boolean {
-  return code !== "io" || !reason.startsWith("open failed");
+function isConclusive({ isOpenFailure }: StorageError): boolean {
+  return !isOpenFailure;
 }

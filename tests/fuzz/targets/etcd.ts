@@ -57,7 +57,8 @@ const JSON_FORM: Codec = {
     } catch {
       return { ok: false, error: "no JSON" };
     }
-    return messageFromJson(schema, json);
+    const message = messageFromJson(schema, json);
+    return message.ok ? message : { ok: false, error: message.error.message };
   },
   encode: async (schema, message) =>
     concat(await Array.fromAsync(encodeJsonChunks(schema, [message]))),
