@@ -69,7 +69,7 @@ export const LONG_FILES: Readonly<Record<string, number>> = {
   "tests/api/server/openapi_test.ts": 10,
   "tests/kv/on_disk_test.ts": 10,
   "tests/node/members/quota_test.ts": 10,
-  "tests/node/startup/restore_test.ts": 10,
+  "tests/setup/restore/restore_test.ts": 10,
   "tests/kv/items/memory_test.ts": 10,
   "tests/api/etcd/large_test.ts": 10,
   "tests/cli/commands/export_import_test.ts": 10,

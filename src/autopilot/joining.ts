@@ -7,7 +7,8 @@
 
 import { err, listText, ok, type Result } from "../base/mod.ts";
 import { parseInvitation } from "../members/mod.ts";
-import { joinCluster, type Node } from "../node/mod.ts";
+import type { Node } from "../node/mod.ts";
+import { joinCluster } from "../setup/mod.ts";
 import { type AutopilotParts, RECOVERY_HINT } from "./founding.ts";
 import { type Answer, refusal, type ReplicaInvitationRequest } from "./messages.ts";
 import type { AutopilotOptions } from "./options.ts";

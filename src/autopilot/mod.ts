@@ -1,5 +1,5 @@
 /**
- * Layer 3: clusters that form themselves.
+ * Layer 4: clusters that form themselves.
  *
  * Duty: does for identical replicas (`keva replica`) what an operator does for other nodes, with
  * the ordinary changes of members. A replica without data asks all others what they have
@@ -7,7 +7,7 @@
  * none has data, the first initial member founds a cluster of one (founding.ts), which refuses
  * clients until it has a second voter. Replicas that were scaled away are removed (maintenance.ts).
  * Invariants: numbered A1… in the files that maintain them.
- * May import: base, raft, storage, peers, members, node.
+ * May import: base, raft, storage, peers, members, node, setup.
  */
 
 export { Autopilot, type NodeRunCallbacks } from "./autopilot.ts";

@@ -14,6 +14,7 @@ export * from "./authority_name.ts";
 export * from "./change_notifier.ts";
 export * from "./backup_location.ts";
 export * from "./bytes.ts";
+export * from "./command_error.ts";
 export * from "./connection_pool.ts";
 export * from "./duration.ts";
 export * from "./file_copies.ts";

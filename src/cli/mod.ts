@@ -1,7 +1,7 @@
 /**
  * Layer 4: the command line.
  *
- * Duty: one file per command; parse the arguments, call the client or start a node, print the
+ * Duty: one file per command; parse the arguments, call the client, setup or host, print the
  * result. An error is one sentence: what happened, where, and what to do.
  * Invariants: the exit code is 0 for success, 1 for a failure and 2 for wrong usage, except in
  * `keva doctor`; results go to standard output, everything else to standard error; `get` and `put`
@@ -9,5 +9,5 @@
  * May import: every lower layer. The disk, the network and the start of a node come from `Context`.
  */
 
-export type { Context, NodeStartOptions, RunningNode } from "./context.ts";
+export type { Context } from "./context.ts";
 export { commandMayStartNode, needsSubprocessPermission, reportCrash, run } from "./run.ts";

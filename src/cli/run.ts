@@ -2,18 +2,16 @@
 
 import { Command, CommanderError } from "@commander-js/extra-typings";
 import { closest, distance } from "fastest-levenshtein";
-import { cleanVariables, printableText } from "../base/mod.ts";
-import type { Context } from "./context.ts";
 import {
+  cleanVariables,
   type CommandError,
-  describeError,
   EXIT_FAILED,
   EXIT_USAGE,
-  formatUsageError,
-  QuietExit,
+  printableText,
   usageError,
-  withoutPrivateKeys,
-} from "./error.ts";
+} from "../base/mod.ts";
+import type { Context } from "./context.ts";
+import { describeError, formatUsageError, QuietExit, withoutPrivateKeys } from "./error.ts";
 import { ALIASES } from "./io/aliases.ts";
 
 type Make = (context: Context) => unknown;

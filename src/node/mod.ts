@@ -9,11 +9,26 @@
  * May import: base, raft, kv, storage, peers, backup, members; wire types.
  */
 
-export { findOwnAddress, joinCluster, type JoinError } from "./startup/join.ts";
-export type { MemorySettings, NodeMember, Ports } from "./core/options.ts";
-export { openRecovery, type RecoveredState, type Recovery } from "./startup/recover.ts";
-export { type RestoredNode, restoreNode, type RestoreOptions } from "./startup/restore.ts";
-export { type StartError, startNode } from "./startup/start.ts";
+export { loadSnapshot, type SnapshotLoadOptions } from "./core/applier.ts";
+export {
+  clusterId,
+  type MemorySettings,
+  type NodeMember,
+  type Ports,
+  type Seed,
+} from "./core/options.ts";
+export { findVersion, valueWrittenBy } from "./maintenance/repair.ts";
+export { nameTakenText } from "./members/admission.ts";
+export { capacityOf, ownQuota } from "./members/own_quota.ts";
+export { decodePeerBootRecords } from "./members/peer_starts.ts";
+export { answerProbes } from "./members/probe.ts";
+export { resolveSeed, SEED_WARNING, seedText } from "./members/seeds.ts";
+export {
+  bootstrapMembership,
+  latestMembership,
+  type StartError,
+  startNode,
+} from "./startup/start.ts";
 export type { Node } from "./node.ts";
 export type * from "./core/types.ts";
 export { backupPadding } from "../storage/mod.ts";

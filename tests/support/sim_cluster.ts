@@ -20,7 +20,6 @@ import { parseInvitation } from "../../src/members/mod.ts";
 import type { Seed } from "../../src/node/core/options.ts";
 import {
   type Failure,
-  joinCluster,
   type MemberChangeOptions,
   type Node,
   type NodeMember,
@@ -28,6 +27,7 @@ import {
 } from "../../src/node/mod.ts";
 import type { KeysByNode } from "../../src/peers/mod.ts";
 import { nativeHash } from "../../src/platform/mod.ts";
+import { joinCluster } from "../../src/setup/mod.ts";
 import { SeededRandom } from "./seeded_random.ts";
 import { type CrashMode, SimDisk } from "./sim_disk.ts";
 import { SimHost } from "./sim_host.ts";

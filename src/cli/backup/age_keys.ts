@@ -2,9 +2,15 @@
 
 import { Option } from "@commander-js/extra-typings";
 import { type Encryption, recipientsProblem } from "../../backup/mod.ts";
-import { ageRecipientProblem, decodeTextFile, DiskError, printableText } from "../../base/mod.ts";
+import {
+  ageRecipientProblem,
+  CommandError,
+  decodeTextFile,
+  DiskError,
+  printableText,
+  usageError,
+} from "../../base/mod.ts";
 import type { Context } from "../context.ts";
-import { CommandError, usageError } from "../error.ts";
 
 const FILE_BYTES_MAX = 64 * 1024;
 const PRIVATE_KEY = /^AGE-SECRET-KEY-/i;

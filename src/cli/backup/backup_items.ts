@@ -6,11 +6,17 @@
  * keeps only their expiry times, and a second pass streams the items.
  */
 
-import { bytesEqual, compareBytes, EMPTY, latin1Text, printableText } from "../../base/mod.ts";
+import {
+  bytesEqual,
+  CommandError,
+  compareBytes,
+  EMPTY,
+  latin1Text,
+  printableText,
+} from "../../base/mod.ts";
 import type { CheckedBackup } from "../../backup/mod.ts";
 import type { Item, Lease } from "../../kv/mod.ts";
 import type { Context } from "../context.ts";
-import { CommandError } from "../error.ts";
 import type { ExportedItem } from "../formats/item_line.ts";
 import {
   backupDisplayName,

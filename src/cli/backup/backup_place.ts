@@ -18,9 +18,17 @@ import {
   type Verification,
   verifyCluster,
 } from "../../backup/mod.ts";
-import { type BackupLocation, type Moment, printableText, timeText } from "../../base/mod.ts";
+import {
+  type BackupLocation,
+  CommandError,
+  ignoreDiskError,
+  type Moment,
+  orThrow,
+  printableText,
+  timeText,
+  usageError,
+} from "../../base/mod.ts";
 import type { Context } from "../context.ts";
-import { CommandError, ignoreDiskError, orThrow, usageError } from "../error.ts";
 import { warn } from "../io/messages.ts";
 import { momentOption } from "../io/options.ts";
 import { readIdentities } from "./age_keys.ts";

@@ -2,10 +2,17 @@
 
 import { Command } from "@commander-js/extra-typings";
 import { EtcdClient, type EtcdClientOptions, type EtcdEndpoint } from "../../api/mod.ts";
-import { decodeTextFile, DiskError, type Network, printableText, Secret } from "../../base/mod.ts";
+import {
+  CommandError,
+  decodeTextFile,
+  DiskError,
+  type Network,
+  printableText,
+  Secret,
+  usageError,
+} from "../../base/mod.ts";
 import { parseEndpoint, parseEndpoints } from "../../client/mod.ts";
 import type { Context } from "../context.ts";
-import { CommandError, usageError } from "../error.ts";
 import { type TlsFlags, withTlsFiles } from "../connect/credentials.ts";
 import { warn } from "../io/messages.ts";
 import { timeoutOption } from "../io/options.ts";

@@ -7,6 +7,7 @@ import type { EtcdClient, EtcdFailure, EtcdItem } from "../../api/mod.ts";
 import type { ImportedDatabase, ImportedDataBatch } from "../../backup/mod.ts";
 import {
   type Clock,
+  CommandError,
   formatLeaseId,
   limits,
   printedKey,
@@ -16,7 +17,6 @@ import {
   unlessAborted,
 } from "../../base/mod.ts";
 import type { Item, Lease } from "../../kv/mod.ts";
-import { CommandError } from "../error.ts";
 import type { ProgressCounter } from "../io/counter.ts";
 
 export type EtcdReaderOptions = {

@@ -1,8 +1,7 @@
 /** Writes the items of a backup into an empty etcd, so that those that expire still do. */
 
 import type { EtcdClient, EtcdFailure } from "../../api/mod.ts";
-import type { Clock } from "../../base/mod.ts";
-import { CommandError } from "../error.ts";
+import { type Clock, CommandError } from "../../base/mod.ts";
 import type { BackupItem } from "./backup_items.ts";
 import { ALL_KEYS, etcdValueOf, shownKey } from "./etcd_data.ts";
 

@@ -1,14 +1,18 @@
 /** Makes a data directory from a backup, for `keva restore`, `init --from` and `recover`. */
 
 import type { ClusterFiles, RestorableBackup } from "../../backup/mod.ts";
-import { bytesText, DiskError, listText, printableText } from "../../base/mod.ts";
+import { bytesText, CommandError, DiskError, listText, printableText } from "../../base/mod.ts";
 import type { Config } from "../../config/mod.ts";
-import { REVISIONS_SKIPPED } from "../../members/mod.ts";
-import { type RestoredNode, restoreNode, type RestoreOptions } from "../../node/mod.ts";
+import { nodeHostAndPorts } from "../../host/mod.ts";
+import {
+  checkRevisionsUnused,
+  type RestoredNode,
+  restoreNode,
+  type RestoreOptions,
+} from "../../setup/mod.ts";
 import { whileRestoring } from "../../storage/mod.ts";
-import { nodeHostAndPorts } from "../config/config_file.ts";
 import type { Context } from "../context.ts";
-import { CommandError, describeError } from "../error.ts";
+import { describeError } from "../error.ts";
 import { IncompleteCleanupError, runInterruptibly } from "../io/interruption.ts";
 import { warn } from "../io/messages.ts";
 import { type PlaceFlags, withBackup } from "./backup_place.ts";
@@ -99,7 +103,7 @@ export function restoreConfiguredNode(
   const scratch = {
     copies: 1,
     checkChoice: (chosen: ClusterFiles, all: readonly ClusterFiles[]) => {
-      refusalAsFounder = earlierRestoreText(chosen, all, request.afterRevision ?? 0);
+      refusalAsFounder = checkRevisionsUnused(chosen, all, request.afterRevision ?? 0);
       // A node that only joins again may be restored when the new cluster has its first backups.
       const mayJoin = request.isOfJoinedNode && !request.asConfigured;
       if (refusalAsFounder !== undefined && !mayJoin) throw new CommandError(refusalAsFounder);
@@ -120,25 +124,4 @@ export function restoreConfiguredNode(
     "nothing was restored",
     (signal) => whileRestoring({ ...context.ports, path: directory }, () => restore(signal)),
   );
-}
-
-/**
- * A cluster that was restored from the same backups has used the revisions that come next. It may
- * have any name, because a restore does not keep settings.
- */
-function earlierRestoreText(
-  chosen: ClusterFiles,
-  all: readonly ClusterFiles[],
-  afterRevision: number,
-): string | undefined {
-  const restoresOf = (revision: number) => Math.floor(revision / REVISIONS_SKIPPED);
-  const highestOf = ({ full }: ClusterFiles) => full.at(-1)?.revision ?? 0;
-  const latest = all.reduce((one, other) => highestOf(other) > highestOf(one) ? other : one);
-  const highest = highestOf(latest);
-  const isPassed = restoresOf(highest) <= restoresOf(Math.max(afterRevision, highestOf(chosen)));
-  const name = `${printableText(latest.cluster)} (${latest.id})`;
-  return isPassed
-    ? undefined
-    : `the place also has backups of the restored cluster ${name}, whose ` +
-      `revisions must not be used again; give --after-revision ${highest}`;
 }

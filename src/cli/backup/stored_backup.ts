@@ -26,15 +26,16 @@ import {
 import {
   type BackupLocation,
   type Clock,
+  CommandError,
   EMPTY,
   ok,
   parseBackupLocation,
   printableText,
   type Result,
   unlessAborted,
+  usageError,
 } from "../../base/mod.ts";
 import type { BackupConfig } from "../../config/mod.ts";
-import type { RecoveredState } from "../../node/mod.ts";
 import {
   imageBlocks,
   type ItemVisitor,
@@ -42,9 +43,9 @@ import {
   type SnapshotData,
   UnreadableError,
 } from "../../kv/mod.ts";
+import type { RecoveredState } from "../../setup/mod.ts";
 import { checkRestorable, describeStorageError, snapshotFrames } from "../../storage/mod.ts";
 import type { Context } from "../context.ts";
-import { CommandError, usageError } from "../error.ts";
 import { ProgressCounter } from "../io/counter.ts";
 import { openInput } from "../io/input.ts";
 import { IncompleteCleanupError } from "../io/interruption.ts";

@@ -11,10 +11,9 @@ import {
   pathInStore,
   storedName,
 } from "../../backup/mod.ts";
-import { OutputError, printableText, unlessAborted } from "../../base/mod.ts";
+import { OutputError, printableText, unlessAborted, usageError } from "../../base/mod.ts";
 import type { BackupStream, KevaClient } from "../../client/mod.ts";
 import type { Context } from "../context.ts";
-import { usageError } from "../error.ts";
 import { readBackupItems } from "../backup/backup_items.ts";
 import { ageIdentityOption, ageRecipientOption, encryptionFor } from "../backup/age_keys.ts";
 import { atOption, clusterIdOption, momentText, withBackup } from "../backup/backup_place.ts";

@@ -8,7 +8,7 @@ import {
   splitLocation,
   type Verification,
 } from "../../backup/mod.ts";
-import { printableText, timeText } from "../../base/mod.ts";
+import { CommandError, printableText, timeText } from "../../base/mod.ts";
 import { ageIdentityOption, readIdentities } from "../backup/age_keys.ts";
 import {
   clusterIdOption,
@@ -26,7 +26,6 @@ import {
   withCounter,
 } from "../backup/stored_backup.ts";
 import type { Context } from "../context.ts";
-import { CommandError } from "../error.ts";
 import { itemCountText, sizeText } from "../io/counter.ts";
 import { runInterruptibly } from "../io/interruption.ts";
 import { warn } from "../io/messages.ts";

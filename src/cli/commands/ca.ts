@@ -1,10 +1,9 @@
 /** `keva ca`: the certificate authority of the cluster, and client certificates. */
 
 import { Argument, Command, InvalidArgumentError, Option } from "@commander-js/extra-typings";
-import { limits, printableText } from "../../base/mod.ts";
+import { limits, printableText, usageError } from "../../base/mod.ts";
 import type { CertificateList, CertificateView, Rotation } from "../../client/mod.ts";
 import type { Context } from "../context.ts";
-import { usageError } from "../error.ts";
 import { connect } from "../connect/connect.ts";
 import { printNotice, reportUnconfirmedNodes } from "../io/messages.ts";
 import { clientCommand, durationMs, timeoutOption } from "../io/options.ts";

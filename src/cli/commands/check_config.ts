@@ -3,7 +3,7 @@
 import { Command } from "@commander-js/extra-typings";
 import { readPolicyFiles } from "../../access/mod.ts";
 import { checkStore, recipientsProblem } from "../../backup/mod.ts";
-import type { CertificateExpiry } from "../../base/mod.ts";
+import { type CertificateExpiry, CommandError, orThrow } from "../../base/mod.ts";
 import {
   CLIENT_THREADS_WARNING,
   clientFacingHostNames,
@@ -13,19 +13,18 @@ import {
   securityWarnings,
   settings,
 } from "../../config/mod.ts";
-import type { Context } from "../context.ts";
-import { CommandError, orThrow } from "../error.ts";
-import { openBackupStore } from "../backup/stored_backup.ts";
 import {
+  checkNodeKeys,
   configPaths,
   identityFromFlagOrEnv,
   type NodeSelectionFlags,
   readConfig,
+  readTlsCredentials,
   selectNodeConfig,
   withReachableListenAddress,
-} from "../config/config_file.ts";
-import { checkNodeKeys } from "../config/node_keys.ts";
-import { readTlsCredentials } from "../config/tls_files.ts";
+} from "../../host/mod.ts";
+import type { Context } from "../context.ts";
+import { openBackupStore } from "../backup/stored_backup.ts";
 import { isOutsideSandbox, withLocalConfig } from "../connect/local_nodes.ts";
 import { warn } from "../io/messages.ts";
 import {

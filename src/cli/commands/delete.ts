@@ -1,13 +1,13 @@
 /** `keva delete`: removes one key, or all keys with a prefix. */
 
-import { printedKey } from "../../base/mod.ts";
+import { CommandError, printedKey, usageError } from "../../base/mod.ts";
 import { type KevaClient, KevaError } from "../../client/mod.ts";
 import { connect } from "../connect/connect.ts";
 import type { Context } from "../context.ts";
 import { permissionError } from "../history/permission.ts";
 import { printUndo, writesAt } from "../history/undo_command.ts";
 import { itemCountText } from "../io/counter.ts";
-import { CommandError, describeError, usageError } from "../error.ts";
+import { describeError } from "../error.ts";
 import { keyBase64Option, keyHexOption, parseKey, parsePrefix } from "../io/key_argument.ts";
 import { warn } from "../io/messages.ts";
 import {

@@ -1,6 +1,6 @@
 /** `keva doctor`: asks all nodes, and lists what is wrong with its cause and its fix. */
 
-import { printableText, sleep } from "../../base/mod.ts";
+import { CommandError, EXIT_USAGE, printableText, sleep } from "../../base/mod.ts";
 import type { KevaError } from "../../client/mod.ts";
 import {
   diagnose,
@@ -9,7 +9,7 @@ import {
   type Finding,
 } from "../../diagnosis/mod.ts";
 import type { Context } from "../context.ts";
-import { CommandError, describeError, EXIT_USAGE, QuietExit } from "../error.ts";
+import { describeError, QuietExit } from "../error.ts";
 import { fetchStatusFromAllNodes } from "../connect/ask_all_nodes.ts";
 import {
   type ClusterConnectionSettings,

@@ -1,6 +1,6 @@
 /** `keva drain`: prepares a node for being stopped. */
 
-import { listText, printableText } from "../../base/mod.ts";
+import { CommandError, listText, printableText, usageError } from "../../base/mod.ts";
 import {
   type ClusterConnectionSettings,
   type ConnectOptions,
@@ -9,7 +9,6 @@ import {
   SHELL_DIRECTORY,
 } from "../connect/connect.ts";
 import type { Context } from "../context.ts";
-import { CommandError, usageError } from "../error.ts";
 import { clientCommand, timeoutOption } from "../io/options.ts";
 
 const EPILOGUE = `

@@ -2,17 +2,19 @@
 
 import {
   bytesEqual,
+  CommandError,
   EMPTY,
   fromUtf8,
   limits,
   printedKey,
+  readOrFail,
   shellPath,
   shellWord,
 } from "../../base/mod.ts";
 import { type Item, KevaError, type PutOptions } from "../../client/mod.ts";
 import { connect } from "../connect/connect.ts";
 import type { Context } from "../context.ts";
-import { CommandError, describeError, readOrFail } from "../error.ts";
+import { describeError } from "../error.ts";
 import { TEXT_TYPE } from "../formats/entry.ts";
 import { onSignals } from "../io/interruption.ts";
 import { keyBase64Option, keyHexOption, parseKey } from "../io/key_argument.ts";

@@ -1,10 +1,9 @@
 /** `keva elect`: runs a program as the leader of an election, or shows the leader. */
 
 import { Option } from "@commander-js/extra-typings";
-import { escapeForTerminal, printedKey } from "../../base/mod.ts";
+import { CommandError, escapeForTerminal, printedKey, usageError } from "../../base/mod.ts";
 import type { Holder } from "../../client/mod.ts";
 import type { Context } from "../context.ts";
-import { CommandError, usageError } from "../error.ts";
 import { runUntilSignal } from "../io/interruption.ts";
 import { keyValueJsonLine } from "../io/json_line.ts";
 import { parseKey } from "../io/key_argument.ts";

@@ -1,11 +1,10 @@
 /** `keva erase-history`: removes all overwritten and deleted data from the files of all nodes. */
 
 import { Option } from "@commander-js/extra-typings";
-import { listText, printableText, sleep } from "../../base/mod.ts";
+import { CommandError, listText, printableText, sleep } from "../../base/mod.ts";
 import { type ClusterStatus, type KevaClient, KevaError } from "../../client/mod.ts";
 import type { Context } from "../context.ts";
 import { connect } from "../connect/connect.ts";
-import { CommandError } from "../error.ts";
 import { askClusterName } from "../io/cluster_name.ts";
 import { printNotice } from "../io/messages.ts";
 import { clientCommand, parseSecondsOrZero, timeoutOption } from "../io/options.ts";

@@ -1,16 +1,15 @@
 /** `keva export`: writes items as lines of JSON, or as configuration. */
 
-import { DiskError, printableText, shellPath } from "../../base/mod.ts";
+import { CommandError, DiskError, printableText, shellPath, usageError } from "../../base/mod.ts";
 import { type Consistency, type KevaClient, KevaError, type Moment } from "../../client/mod.ts";
+import { isStandardOutput } from "../../host/mod.ts";
 import type { Context } from "../context.ts";
-import { CommandError, usageError } from "../error.ts";
 import { connect, type ConnectOptions } from "../connect/connect.ts";
 import { asFolder } from "../formats/entry.ts";
 import { type Format, formatOfFile, formatOption } from "../formats/format_option.ts";
 import { type ItemSink, openSink } from "../formats/item_sink.ts";
 import { cannotWrite } from "../formats/output.ts";
 import { itemCountText, ProgressCounter } from "../io/counter.ts";
-import { isStandardOutput } from "../io/given_path.ts";
 import { runInterruptibly } from "../io/interruption.ts";
 import { keyBase64Option, keyHexOption, parsePrefix, prefixArgument } from "../io/key_argument.ts";
 import { warn } from "../io/messages.ts";

@@ -1,8 +1,7 @@
 /** `keva get`: prints a value. */
 
-import { escapeForTerminal, printedKey } from "../../base/mod.ts";
+import { CommandError, escapeForTerminal, printedKey } from "../../base/mod.ts";
 import type { Context } from "../context.ts";
-import { CommandError } from "../error.ts";
 import { connect } from "../connect/connect.ts";
 import { keyValueJsonLine } from "../io/json_line.ts";
 import { keyBase64Option, keyHexOption, parseKey, parsePrefix } from "../io/key_argument.ts";

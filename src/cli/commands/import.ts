@@ -1,10 +1,17 @@
 /** `keva import`: stores configuration under a prefix, or the items of an export. */
 
 import { Option } from "@commander-js/extra-typings";
-import { EMPTY, limits, printedKey, shellPath } from "../../base/mod.ts";
+import {
+  CommandError,
+  EMPTY,
+  limits,
+  printedKey,
+  readOrFail,
+  shellPath,
+  usageError,
+} from "../../base/mod.ts";
 import type { KevaClient } from "../../client/mod.ts";
 import type { Context } from "../context.ts";
-import { CommandError, readOrFail, usageError } from "../error.ts";
 import { connect, type ConnectOptions } from "../connect/connect.ts";
 import { resolvePath } from "../formats/directory.ts";
 import { asFolder } from "../formats/entry.ts";

@@ -1,13 +1,12 @@
 /** `keva inspect`: prints the files of a node as text. */
 
 import { Argument, Command } from "@commander-js/extra-typings";
-import { DiskError, printableText } from "../../base/mod.ts";
+import { CommandError, DiskError, printableText, usageError } from "../../base/mod.ts";
+import { NodeFilesDenied } from "../../host/mod.ts";
 import { describeCommand } from "../../kv/mod.ts";
 import { inspectDirectory, inspectSegment, inspectSnapshot } from "../../storage/mod.ts";
 import type { Context } from "../context.ts";
-import { NodeFilesDenied } from "../config/config_file.ts";
 import { onlyLocalDirectory } from "../connect/local_nodes.ts";
-import { CommandError, usageError } from "../error.ts";
 
 const EPILOGUE = `
 This only reads and takes no lock, so the node may be running. Keys are shown, but not values. For

@@ -1,10 +1,10 @@
 /** `keva keygen`: creates or checks the key of a node. */
 
 import { Command, Option } from "@commander-js/extra-typings";
+import { usageError } from "../../base/mod.ts";
+import { createKeyFile, KEY_FILE, readKeyFile } from "../../host/mod.ts";
 import { fingerprint, isValidComment, publicKeyLine } from "../../keys/mod.ts";
 import type { Context } from "../context.ts";
-import { usageError } from "../error.ts";
-import { createKeyFile, KEY_FILE, readKeyFile } from "../config/key_file.ts";
 import { warn } from "../io/messages.ts";
 
 const EPILOGUE = `

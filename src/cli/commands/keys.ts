@@ -1,10 +1,10 @@
 /** `keva keys`: shows or reloads the authorised keys of each node. */
 
 import { Command } from "@commander-js/extra-typings";
-import { printableText } from "../../base/mod.ts";
+import { CommandError, printableText } from "../../base/mod.ts";
 import { type KevaClient, KevaError, type KeysView } from "../../client/mod.ts";
 import type { Context } from "../context.ts";
-import { CommandError, describeError } from "../error.ts";
+import { describeError } from "../error.ts";
 import { type ConnectOptions, connectToEachNode } from "../connect/connect.ts";
 import { terminalSafeJson } from "../io/json_line.ts";
 import { printNotice } from "../io/messages.ts";

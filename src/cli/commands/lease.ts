@@ -2,10 +2,9 @@
 
 import { Argument, Command, InvalidArgumentError, Option } from "@commander-js/extra-typings";
 import { parseCallerName } from "../../access/mod.ts";
-import { printableText, printedKey } from "../../base/mod.ts";
+import { CommandError, printableText, printedKey, usageError } from "../../base/mod.ts";
 import type { Lease } from "../../client/mod.ts";
 import type { Context } from "../context.ts";
-import { CommandError, usageError } from "../error.ts";
 import { connect } from "../connect/connect.ts";
 import { LastingConnection } from "../connect/lasting.ts";
 import { runUntilSignal, untilAnyAborted } from "../io/interruption.ts";

@@ -1,10 +1,9 @@
 /** `keva list`: prints keys in order. */
 
 import { Option } from "@commander-js/extra-typings";
-import { escapedValuePreview, limits, printedKey } from "../../base/mod.ts";
+import { escapedValuePreview, limits, printedKey, usageError } from "../../base/mod.ts";
 import type { ListEntry } from "../../client/mod.ts";
 import type { Context } from "../context.ts";
-import { usageError } from "../error.ts";
 import { connect } from "../connect/connect.ts";
 import { keyValueJsonLine } from "../io/json_line.ts";
 import { keyBase64Option, keyHexOption, parsePrefix, prefixArgument } from "../io/key_argument.ts";

@@ -1,7 +1,7 @@
 /** `keva lock`: runs a program while it holds a lock. */
 
+import { usageError } from "../../base/mod.ts";
 import type { Context } from "../context.ts";
-import { usageError } from "../error.ts";
 import { parseKey } from "../io/key_argument.ts";
 import {
   LOCK_HOLDER_HELP,

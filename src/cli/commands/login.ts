@@ -6,10 +6,9 @@
  */
 
 import { Command } from "@commander-js/extra-typings";
-import { hex, printableText, utf8 } from "../../base/mod.ts";
+import { CommandError, hex, printableText, usageError, utf8 } from "../../base/mod.ts";
 import { type Fetch, KevaClient, KevaError, parseEndpoints, urlOf } from "../../client/mod.ts";
 import type { Context } from "../context.ts";
-import { CommandError, usageError } from "../error.ts";
 import { findProfileOverride } from "../connect/configured_nodes.ts";
 import { clientTlsFromFlagsOrEnv, createClientTls, type TlsFlags } from "../connect/credentials.ts";
 import { type LoginInvitation, parseLoginInvitation } from "../connect/login_invitation.ts";

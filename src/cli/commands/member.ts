@@ -1,11 +1,17 @@
 /** `keva member`: lists and changes the members of a running cluster. */
 
 import { Argument, Command } from "@commander-js/extra-typings";
-import { limits, listText, locationText, printableText } from "../../base/mod.ts";
+import {
+  CommandError,
+  limits,
+  listText,
+  locationText,
+  printableText,
+  usageError,
+} from "../../base/mod.ts";
 import type { Invitation, KevaClient, MemberList, Removal } from "../../client/mod.ts";
 import { faultToleranceText, roleText } from "../../diagnosis/mod.ts";
 import type { Context } from "../context.ts";
-import { CommandError, usageError } from "../error.ts";
 import { connect } from "../connect/connect.ts";
 import { LastingConnection } from "../connect/lasting.ts";
 import { runInterruptibly } from "../io/interruption.ts";

@@ -1,7 +1,7 @@
 /** `keva policy`: shows, changes and tests the rules of access control. */
 
 import { Argument, Command } from "@commander-js/extra-typings";
-import { printableText } from "../../base/mod.ts";
+import { CommandError, printableText, usageError } from "../../base/mod.ts";
 import {
   KevaError,
   type PolicyChange,
@@ -10,7 +10,6 @@ import {
   type PolicyView,
 } from "../../client/mod.ts";
 import type { Context } from "../context.ts";
-import { CommandError, usageError } from "../error.ts";
 import { connect } from "../connect/connect.ts";
 import { keyBase64Option, keyHexOption, parseKey } from "../io/key_argument.ts";
 import { reportUnconfirmedNodes, warn } from "../io/messages.ts";

@@ -1,10 +1,9 @@
 /** `keva profile`: the profiles of `keva login`. */
 
 import { Argument, Command } from "@commander-js/extra-typings";
-import { printableText } from "../../base/mod.ts";
+import { CommandError, printableText } from "../../base/mod.ts";
 import { KevaClient, KevaError } from "../../client/mod.ts";
 import type { Context } from "../context.ts";
-import { CommandError } from "../error.ts";
 import { profileTls } from "../connect/connect.ts";
 import { type ClientTls, clientTlsFromFlagsOrEnv } from "../connect/credentials.ts";
 import { certificatesToPem, derCertificatesIn } from "../connect/login_invitation.ts";

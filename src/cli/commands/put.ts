@@ -1,10 +1,9 @@
 /** `keva put`: stores a value. */
 
 import { Option } from "@commander-js/extra-typings";
-import { utf8 } from "../../base/mod.ts";
+import { usageError, utf8 } from "../../base/mod.ts";
 import { connect } from "../connect/connect.ts";
 import type { Context } from "../context.ts";
-import { usageError } from "../error.ts";
 import { readWholeInput } from "../io/input.ts";
 import { keyBase64Option, keyHexOption, parseKey } from "../io/key_argument.ts";
 import {

@@ -1,9 +1,8 @@
 /** `keva quota`: sets, lists and removes the quotas of key prefixes. */
 
 import { Argument, Command } from "@commander-js/extra-typings";
-import { bytesText, EMPTY, printedKey } from "../../base/mod.ts";
+import { bytesText, EMPTY, printedKey, usageError } from "../../base/mod.ts";
 import type { Context } from "../context.ts";
-import { usageError } from "../error.ts";
 import { connect } from "../connect/connect.ts";
 import { terminalSafeJson } from "../io/json_line.ts";
 import {

@@ -5,17 +5,23 @@
 
 import { Command } from "@commander-js/extra-typings";
 import { BACKUP_SUFFIX, checkBackup, pathInStore } from "../../backup/mod.ts";
-import { DiskError, listText, printable, printableText, shellPath, utf8 } from "../../base/mod.ts";
-import { loadConfig } from "../../config/mod.ts";
-import { openRecovery, type RecoveredState, type Recovery } from "../../node/mod.ts";
 import {
-  checkRestorable,
-  describeStorageError,
-  markRestoring,
-  writeDurably,
-} from "../../storage/mod.ts";
+  CommandError,
+  listText,
+  printable,
+  printableText,
+  shellPath,
+  usageError,
+} from "../../base/mod.ts";
+import { checkedPathFromFlagOrEnv } from "../../host/mod.ts";
+import {
+  carryOverNodeFiles,
+  openRecovery,
+  type RecoveredState,
+  type Recovery,
+  singleNodeConfig,
+} from "../../setup/mod.ts";
 import type { Context } from "../context.ts";
-import { CommandError, usageError } from "../error.ts";
 import {
   type BackupToSave,
   encodeStateAsBackup,
@@ -23,14 +29,10 @@ import {
   saveBackupTo,
 } from "../backup/stored_backup.ts";
 import { restoreDirectory } from "../backup/restore_directory.ts";
-import { CONFIG_FILE } from "../config/config_file.ts";
-import { KEY_FILE } from "../config/key_file.ts";
 import { onlyLocalDirectory } from "../connect/local_nodes.ts";
 import { askClusterName } from "../io/cluster_name.ts";
 import { itemCountText, sizeText } from "../io/counter.ts";
-import { checkedPathFromFlagOrEnv } from "../io/given_path.ts";
 import { runInterruptibly } from "../io/interruption.ts";
-import { readTextFile } from "../io/text_file.ts";
 
 const EPILOGUE = `
 For a cluster that can never have a majority again, because too many nodes have lost their data. Stop the
@@ -104,7 +106,7 @@ export function recoverCommand(context: Context) {
           }
           await toFile(context, loaded, { ...file, signal });
           const path = pathInStore(file.store, file.name);
-          const step = ownConfig(context, old, node) === undefined
+          const step = singleNodeConfig(context, old, node) === undefined
             ? `restore it for all nodes of the new one: keva restore ${shellPath(path)}`
             : `make a new one, which the other machines join: keva init --from ${shellPath(path)}`;
           context.stdout.write(`Only if the old cluster is given up, ${step}\n`);
@@ -246,45 +248,6 @@ async function toFile(
   context.stdout.write(`Wrote ${path} (${itemCountText(size)}, ${sizeText(sizeBytes)}).\n`);
 }
 
-/** The text of the `keva.toml` in a data directory, if it lists only `node`. */
-function ownConfig(context: Context, directory: string, node: string): string | undefined {
-  const path = `${directory}/${CONFIG_FILE}`;
-  const text = readTextFile(context, path);
-  if (text === undefined) return undefined;
-  const loaded = loadConfig({ file: { path, text }, env: context.env, set: [] });
-  const nodes = loaded.ok ? loaded.value.config.nodes : [];
-  return nodes.length === 1 && nodes[0]?.identity === node ? text : undefined;
-}
-
-/**
- * Copies the node key and `keva.toml` to the new directory, unless it has them. Old nodes recognise
- * the new cluster by that key, and stop. Returns a note to print.
- */
-async function carryOver(context: Context, { old, directory, node }: SingleNode): Promise<string> {
-  const { disk } = context.ports;
-  const unused = checkRestorable({ ...context.ports, path: directory });
-  if (!unused.ok) throw new CommandError(printableText(describeStorageError(unused.error)));
-  const files = {
-    [KEY_FILE]: readTextFile(context, `${old}/${KEY_FILE}`),
-    [CONFIG_FILE]: ownConfig(context, old, node),
-  };
-  try {
-    for (const [name, text] of Object.entries(files)) {
-      if (text === undefined || disk.exists(`${directory}/${name}`)) continue;
-      // Marks the restore as unfinished, or a node with only these files would start empty.
-      await markRestoring({ disk, path: directory });
-      await writeDurably(disk, `${directory}/${name}`, utf8(text));
-    }
-  } catch (error) {
-    if (!(error instanceof DiskError)) throw error;
-    throw new CommandError(printableText(`cannot write ${error.path}: ${error.reason}`));
-  }
-  const copied = Object.keys(files).filter((name) =>
-    files[name as keyof typeof files] === (readTextFile(context, `${directory}/${name}`) ?? null)
-  );
-  return copied.length === 0 ? "" : `It has the ${listText(copied)} of ${printableText(old)}.\n`;
-}
-
 type SingleNode = {
   readonly directory: string;
   /** The directory whose data is used. */
@@ -299,9 +262,12 @@ async function toDirectory(
   recovered: RecoveredState,
   single: SingleNode,
 ): Promise<void> {
-  const { directory, cluster, node, signal } = single;
+  const { directory, old, cluster, node, signal } = single;
   // The key and configuration are copied first, so that complete data never lacks them.
-  const carried = await carryOver(context, single);
+  const copied = await carryOverNodeFiles(context, single);
+  const carried = copied.length === 0
+    ? ""
+    : `It has the ${listText(copied)} of ${printableText(old)}.\n`;
   const restored = await restoreDirectory(context, encodeStateAsBackup(context, recovered), {
     self: node,
     clusterName: cluster,
@@ -311,7 +277,7 @@ async function toDirectory(
     signal,
   });
   const path = printableText(directory);
-  const start = ownConfig(context, directory, node) === undefined
+  const start = singleNodeConfig(context, directory, node) === undefined
     ? `If keva.toml lists other nodes, remove them. Then start ${node} with`
     : `Start it on the machine of ${node}: keva serve`;
   context.stdout.write(

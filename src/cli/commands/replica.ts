@@ -4,37 +4,53 @@ import { Command, InvalidArgumentError, Option } from "@commander-js/extra-typin
 import { Autopilot, statefulSetPodNames } from "../../autopilot/mod.ts";
 import {
   type Address,
+  CommandError,
   decodeTextFile,
   DiskError,
   isNodeName,
   limits,
   NODE_NAME_RULE,
   type NodeLocation,
+  orThrow,
   parseAddress,
   printableText,
+  readOrFail,
   replaceFileEvenIfFull,
   Secret,
+  usageError,
   utf8,
 } from "../../base/mod.ts";
 import { type Config, defaultDataDirectory, listenHost } from "../../config/mod.ts";
+import {
+  checkSecretFilePermissions,
+  CONFIG_FILE,
+  dataDirectoryFromFlagOrEnv,
+  logWarningsOnce,
+  openStartupLog,
+  readOrCreateKey,
+  readTextFile,
+  selectNodeConfig,
+  type WarningHandler,
+  withReachableListenAddress,
+  writeTextFile,
+} from "../../host/mod.ts";
 import { privateKeyPem } from "../../keys/mod.ts";
 import type { Node } from "../../node/mod.ts";
 import { storePresetToken } from "../../service/mod.ts";
+import {
+  addInitialAdminPolicy,
+  ADMIN_NAME,
+  checkNodeCanStart,
+  DEFAULT_PORTS,
+  defaultNodeName,
+  generateNodeConfig,
+  hostListedInDns,
+  lockForSetup,
+  newNodeNameFromFlagOrEnv,
+  type NodeStartFlags,
+  SECURE_SETTINGS,
+} from "../../setup/mod.ts";
 import type { Context } from "../context.ts";
-import { CommandError, orThrow, readOrFail, usageError } from "../error.ts";
-import {
-  CONFIG_FILE,
-  dataDirectoryFromFlagOrEnv,
-  openStartupLog,
-  selectNodeConfig,
-  withReachableListenAddress,
-} from "../config/config_file.ts";
-import {
-  checkSecretFilePermissions,
-  logWarningsOnce,
-  type WarningHandler,
-} from "../config/key_file.ts";
-import { readOrCreateKey } from "../config/node_keys.ts";
 import {
   addressOption,
   locationOption,
@@ -42,19 +58,7 @@ import {
   settingOverrideOption,
   workingDirectoryOption,
 } from "../io/options.ts";
-import { readTextFile, writeTextFile } from "../io/text_file.ts";
-import { addInitialAdminPolicy, ADMIN_NAME } from "../setup/first_access.ts";
-import { DEFAULT_PORTS, hostListedInDns } from "../setup/new_address.ts";
-import {
-  checkNodeCanStart,
-  defaultNodeName,
-  generateNodeConfig,
-  lockForSetup,
-  newNodeNameFromFlagOrEnv,
-  type NodeStartFlags,
-  SECURE_SETTINGS,
-} from "../setup/new_node.ts";
-import { runNode } from "./serve.ts";
+import { serveNode } from "./serve.ts";
 
 const DEFAULT_SIZE = 3;
 const DEFAULT_PORT = 3821;
@@ -209,7 +213,7 @@ async function runReplica(context: Context, replica: Replica): Promise<void> {
   const ended = await autopilot.run({
     found: () => found(context, { start, token }),
     serve: () =>
-      runNode(context, start, {
+      serveNode(context, start, {
         autopilot: {
           needsTwoVoters: initialMembers.length > 1,
           tend: (node) => autopilot.tend(node),
@@ -279,7 +283,7 @@ function found(
   { start, token }: Pick<Replica, "start" | "token">,
 ): Promise<void> {
   let replica: Node;
-  return runNode(context, { ...start, set: [...start.set, "cluster.may_found=true"] }, {
+  return serveNode(context, { ...start, set: [...start.set, "cluster.may_found=true"] }, {
     isBrief: true,
     autopilot: { tend: (node) => replica = node },
     work: async (node) => {

@@ -3,23 +3,28 @@
  */
 
 import { Command } from "@commander-js/extra-typings";
-import { listText, printableText, shellPath } from "../../base/mod.ts";
+import {
+  CommandError,
+  ignoreDiskError,
+  listText,
+  printableText,
+  shellPath,
+} from "../../base/mod.ts";
 import { type Config, isJoinedNodeConfig, usesNodeKeys } from "../../config/mod.ts";
+import {
+  configPath,
+  hasKeyFile,
+  hasLegacyEnv,
+  keyPath,
+  type NodeSelectionFlags,
+  readConfig,
+  selectNodeConfig,
+} from "../../host/mod.ts";
 import type { Context } from "../context.ts";
 import { ageIdentityOption } from "../backup/age_keys.ts";
 import { atOption, clusterIdOption, momentText } from "../backup/backup_place.ts";
 import { restoreConfiguredNode, type RestoredMoment } from "../backup/restore_directory.ts";
-import {
-  configPath,
-  hasLegacyEnv,
-  type NodeSelectionFlags,
-  readConfig,
-  selectNodeConfig,
-} from "../config/config_file.ts";
-import { hasKeyFile } from "../config/key_file.ts";
-import { keyPath } from "../config/node_keys.ts";
 import { withLocalConfig } from "../connect/local_nodes.ts";
-import { CommandError, ignoreDiskError } from "../error.ts";
 import { itemCountText } from "../io/counter.ts";
 import {
   afterRevisionOption,

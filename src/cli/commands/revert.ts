@@ -1,6 +1,6 @@
 /** `keva revert`: shows what going back to a moment would change, asks, and does it. */
 
-import { limits, printedKey } from "../../base/mod.ts";
+import { CommandError, limits, printedKey, usageError } from "../../base/mod.ts";
 import {
   type Difference,
   type KevaClient,
@@ -9,7 +9,7 @@ import {
 } from "../../client/mod.ts";
 import type { Context } from "../context.ts";
 import { connect } from "../connect/connect.ts";
-import { CommandError, describeError, usageError } from "../error.ts";
+import { describeError } from "../error.ts";
 import { differenceLines, keptLine } from "../history/difference_lines.ts";
 import { permissionError } from "../history/permission.ts";
 import {

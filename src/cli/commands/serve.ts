@@ -1,11 +1,8 @@
 /** `keva serve`: runs one node of a cluster in the foreground. */
 
 import { Command, Option } from "@commander-js/extra-typings";
-import { hostAndPort, type Log, type Timer } from "../../base/mod.ts";
-import type { KevaClient } from "../../client/mod.ts";
-import { type Config, securityWarnings, tlsFiles } from "../../config/mod.ts";
-import type { Context, NodeStartOptions, RunningNode } from "../context.ts";
-import { CommandError, EXIT_FAILED, ignoreDiskError } from "../error.ts";
+import { CommandError, hostAndPort, ignoreDiskError } from "../../base/mod.ts";
+import { type Config, securityWarnings } from "../../config/mod.ts";
 import {
   CONFIG_FILE,
   configPath,
@@ -14,16 +11,17 @@ import {
   flagsForDataDirectoryConfig,
   hasConfigFile,
   hasLegacyEnv,
+  type NodeLifecycleHooks,
   type NodeSelectionFlags,
   openStartupLog,
+  type RunningNode,
+  runNode,
+  type RunNodeFlags,
   SYSTEM_DIRECTORY,
   withReachableListenAddress,
-} from "../config/config_file.ts";
-import { loadNodeKeys, watchedKeyFiles } from "../config/node_keys.ts";
-import { FileChangeReloader } from "../config/reloader.ts";
-import { loadNodeTls } from "../config/tls_files.ts";
+} from "../../host/mod.ts";
+import type { Context } from "../context.ts";
 import { loadLocalNodeConfig } from "../connect/own_node.ts";
-import { onSignals } from "../io/interruption.ts";
 import {
   configFileOption,
   nodeIdentityOption,
@@ -52,9 +50,6 @@ Examples:
   keva serve --node-identity host1
   keva serve --config-file /etc/keva.toml --working-directory /var/lib/keva`;
 
-/** How long a node may take to stop: less than the five seconds that the help promises. */
-const STOP_TIMEOUT_MS = 4_500;
-
 export function serveCommand(context: Context) {
   return new Command("serve")
     .summary("run one node of a cluster")
@@ -79,39 +74,16 @@ export function serveCommand(context: Context) {
         ? undefined
         : partitionableNetwork(context, options.cuts);
       const ports = { ...context.ports, ...network && { network } };
-      await runNode({ ...context, ports }, seedFlagsToSetting(options)).finally(() =>
+      await serveNode({ ...context, ports }, seedFlagsToSetting(options)).finally(() =>
         network?.cancel()
       );
     });
 }
 
-export type StartedNode = {
-  readonly client: KevaClient;
-  readonly config: Config;
-  /** Aborted when the node stops. */
-  readonly signal: AbortSignal;
-};
+type ServeFlags = NodeSelectionFlags & RunNodeFlags;
 
-/** Callbacks and options with which `keva init`, `join` and `replica` customise `runNode`. */
-export type NodeLifecycleHooks = {
-  /** Observes the running node until the returned timer is cancelled. */
-  readonly observe?: (node: RunningNode) => Timer;
-  /** Runs once after the start. If it fails, the node is stopped. */
-  readonly work?: (node: StartedNode) => Promise<void>;
-  /** The node serves no clients, logs only problems, and stops after `work`. */
-  readonly isBrief?: boolean;
-  readonly autopilot?: NodeStartOptions["autopilot"];
-  /** Runs when a stop is requested, while the node still works. */
-  readonly beforeStop?: { readonly run: () => Promise<void>; readonly timeoutMs: number };
-};
-
-type ServeFlags = NodeSelectionFlags & {
-  readonly untilStdinEnds?: true | undefined;
-  readonly permanentExitCode?: number | undefined;
-};
-
-/** Runs a node until it is stopped. Throws {@link CommandError} if it fails. */
-export async function runNode(
+/** Finds the configuration that the flags select, and runs its node until it is stopped. */
+export async function serveNode(
   context: Context,
   given: ServeFlags,
   hooks: NodeLifecycleHooks = {},
@@ -134,20 +106,8 @@ export async function runNode(
   for (const warning of [...loaded.warnings, ...warnings, ...securityWarnings(config)]) {
     log.warn(warning);
   }
-  const reloader = new FileChangeReloader(context, log, [
-    watchedKeyFiles(context, config, flags),
-    tlsFiles(config.tls),
-    config.access.policy,
-  ]);
-  try {
-    // The files are read before `serve` handles signals, so Ctrl-C works even if a read hangs.
-    await reloader.prepare();
-    const tls = config.tls && await loadNodeTls(context, config.tls, log);
-    const keys = await loadNodeKeys(context, config, { flags, log });
-    await serve(context, { flags, config, log, keys, tls, reloader, hooks });
-  } finally {
-    reloader.stop();
-  }
+  const onReady = (node: RunningNode) => context.stdout.write(readyLine(config, node));
+  await runNode(context, { flags, config, log, hooks: { ...hooks, onReady } });
 }
 
 /** Refuses a data directory without a node if no file lists one, as after the loss of a disk. */
@@ -177,48 +137,6 @@ function checkIsNoService(context: Context, given: ServeFlags): void {
   );
 }
 
-type Serving = Pick<NodeStartOptions, "config" | "log" | "keys" | "tls"> & {
-  readonly flags: ServeFlags;
-  readonly reloader: FileChangeReloader;
-  readonly hooks: NodeLifecycleHooks;
-};
-
-async function serve(context: Context, serving: Serving): Promise<void> {
-  const { flags, config, log, keys, tls, reloader, hooks } = serving;
-  const { ports, outside } = context;
-  const failure = (reason: string, isPermanent = false) =>
-    new CommandError(reason, isPermanent ? flags.permanentExitCode : undefined);
-  const stop = stopRequest(context, log, {
-    untilStdinEnds: flags.untilStdinEnds === true,
-    timeoutMs: STOP_TIMEOUT_MS + (hooks.beforeStop?.timeoutMs ?? 0),
-  });
-  try {
-    const options = { config, ports, log, keys, tls, outside, ...hooks.isBrief && { http: false } };
-    const started = await context.startNode({ ...options, autopilot: hooks.autopilot });
-    if (!started.ok) throw failure(started.error.reason, started.error.isPermanent);
-    const node = started.value;
-    reloader.start(() => node.reload({ background: true }));
-    if (!hooks.isBrief) context.stdout.write(readyLine(config, node));
-    if (!hooks.isBrief) void context.notifyReady(log);
-    const observer = hooks.observe?.(node);
-    const stopping = new AbortController();
-    const working = hooks.work?.({ client: node.client(), config, signal: stopping.signal });
-    const reason = await ended(node, stop, { working, isBrief: hooks.isBrief === true });
-    observer?.cancel();
-    stopping.abort();
-    if (reason.kind === "failed") throw failure(reason.text, node.isHaltPermanent);
-    if (reason.kind === "requested") log.info("stopping", { reason: reason.text });
-    if (reason.kind === "requested") await hooks.beforeStop?.run();
-    await node.stop();
-    if (reason.kind === "thrown") throw reason.error;
-    if (reason.kind === "requested" && hooks.isBrief) {
-      throw new CommandError(`interrupted by ${reason.text}; the same command continues`);
-    }
-  } finally {
-    stop.dispose();
-  }
-}
-
 function readyLine(config: Config, node: RunningNode): string {
   const { host, port } = node.userAddress;
   const peers = node.peerAddress;
@@ -230,64 +148,4 @@ function readyLine(config: Config, node: RunningNode): string {
   ];
   return `${config.self.identity} of cluster ${config.cluster.name} serves ` +
     `${scheme}://${hostAndPort(host, port)} (${details.join(", ")})\n`;
-}
-
-type Ending =
-  | { readonly kind: "failed"; readonly text: string }
-  | { readonly kind: "requested"; readonly text: string }
-  | { readonly kind: "done" }
-  | { readonly kind: "thrown"; readonly error: unknown };
-
-function ended(
-  node: RunningNode,
-  stop: StopRequest,
-  { working, isBrief }: { readonly working: Promise<void> | undefined; readonly isBrief: boolean },
-): Promise<Ending> {
-  return new Promise((resolve) => {
-    working?.then(
-      () => isBrief && resolve({ kind: "done" }),
-      (error: unknown) => resolve({ kind: "thrown", error }),
-    );
-    void stop.requested.then((text) => resolve({ kind: "requested", text }));
-    void node.done.then((text) => resolve({ kind: "failed", text }));
-  });
-}
-
-type StopRequest = {
-  /** Resolves with the reason when a stop is requested. */
-  readonly requested: Promise<string>;
-  dispose(): void;
-};
-
-/**
- * Listens for SIGINT and SIGTERM. The process exits at most `timeoutMs` after the first signal,
- * even if the node is still starting, and at once on a second one.
- */
-function stopRequest(
-  context: Context,
-  log: Log,
-  { untilStdinEnds, timeoutMs }: { readonly untilStdinEnds: boolean; readonly timeoutMs: number },
-): StopRequest {
-  const { promise, resolve } = Promise.withResolvers<string>();
-  let timer: Timer | undefined;
-  const request = (reason: string): void => {
-    timer ??= context.ports.clock.after(timeoutMs, () => {
-      log.error("the node did not stop in time and is ended; acknowledged writes are on disk");
-      context.exit(EXIT_FAILED);
-    });
-    resolve(reason);
-  };
-  let signals = 0;
-  const stopListening = onSignals(context, ["SIGINT", "SIGTERM"], (name) => {
-    if (++signals > 1) context.exit(EXIT_FAILED);
-    request(name);
-  });
-  if (untilStdinEnds) void context.stdin.ended().then(() => request("standard input ended"));
-  return {
-    requested: promise,
-    dispose: () => {
-      timer?.cancel();
-      stopListening();
-    },
-  };
 }

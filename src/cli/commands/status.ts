@@ -1,6 +1,6 @@
 /** `keva status`: shows the state of the cluster, and advice if something is wrong. */
 
-import { printableText, shellWord } from "../../base/mod.ts";
+import { CommandError, printableText, shellWord } from "../../base/mod.ts";
 import type { ClusterStatus, MemberStatus } from "../../client/mod.ts";
 import {
   type BackupState,
@@ -14,7 +14,6 @@ import {
   versionOf,
 } from "../../diagnosis/mod.ts";
 import type { Context } from "../context.ts";
-import { CommandError } from "../error.ts";
 import { connect } from "../connect/connect.ts";
 import { clientCommand, timeoutOption } from "../io/options.ts";
 import { table } from "../io/table.ts";

@@ -1,7 +1,14 @@
 /** `keva token`: creates, lists and revokes the tokens of clients, and invitations for them. */
 
 import { Argument, Command } from "@commander-js/extra-typings";
-import { lengthOf, limits, printableText, shellWord } from "../../base/mod.ts";
+import {
+  CommandError,
+  lengthOf,
+  limits,
+  printableText,
+  shellWord,
+  usageError,
+} from "../../base/mod.ts";
 import {
   type KevaClient,
   KevaError,
@@ -10,7 +17,6 @@ import {
   type TokenView,
 } from "../../client/mod.ts";
 import type { Context } from "../context.ts";
-import { CommandError, usageError } from "../error.ts";
 import {
   type ClusterConnectionSettings,
   connect,

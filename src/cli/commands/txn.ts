@@ -1,10 +1,9 @@
 /** `keva txn`: checks, reads and changes several keys in one transaction. */
 
-import { fromUtf8, limits } from "../../base/mod.ts";
+import { fromUtf8, limits, usageError } from "../../base/mod.ts";
 import type { Transaction, TransactionResult } from "../../client/mod.ts";
 import { connect } from "../connect/connect.ts";
 import type { Context } from "../context.ts";
-import { usageError } from "../error.ts";
 import { openInput } from "../io/input.ts";
 import { terminalSafeJson } from "../io/json_line.ts";
 import { readJsonValues } from "../formats/json_values.ts";

@@ -2,10 +2,9 @@
 
 import { Option } from "@commander-js/extra-typings";
 import type { PageProxy } from "../../api/mod.ts";
-import { limits, NetworkError } from "../../base/mod.ts";
+import { CommandError, limits, NetworkError } from "../../base/mod.ts";
 import { type KevaClient, KevaError } from "../../client/mod.ts";
 import type { Context } from "../context.ts";
-import { CommandError } from "../error.ts";
 import { createClusterClient, createClusterFetch, withMembers } from "../connect/connect.ts";
 import { LastingConnection } from "../connect/lasting.ts";
 import { runUntilSignal, untilAnyAborted } from "../io/interruption.ts";

@@ -1,10 +1,9 @@
 /** `keva watch`: prints changes as they happen, or runs a program for each. */
 
 import { Option } from "@commander-js/extra-typings";
-import { escapedValuePreview, printedKey } from "../../base/mod.ts";
+import { escapedValuePreview, printedKey, usageError } from "../../base/mod.ts";
 import type { WatchEvent } from "../../client/mod.ts";
 import type { Context } from "../context.ts";
-import { usageError } from "../error.ts";
 import { LastingConnection } from "../connect/lasting.ts";
 import { runUntilSignal } from "../io/interruption.ts";
 import { keyValueJsonLine } from "../io/json_line.ts";

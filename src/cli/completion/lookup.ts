@@ -81,8 +81,8 @@ const NAMES = {
 
 /** The node names of `keva dev`. The imports are lazy, so that other completions are quicker. */
 async function devNames(context: Context, given: string | undefined): Promise<string[]> {
-  const { CONFIG_FILE, readConfig } = await import("../config/config_file.ts");
-  const { DEV_DIRECTORY, devNodes } = await import("../config/dev_config.ts");
+  const { CONFIG_FILE, readConfig } = await import("../../host/mod.ts");
+  const { DEV_DIRECTORY, devNodes } = await import("../connect/dev_config.ts");
   const data = given ?? DEV_DIRECTORY;
   const configFile = `${data}/${CONFIG_FILE}`;
   const { config } = readConfig(context, { configFile });

@@ -3,7 +3,7 @@
  * because the configuration code would be a third of the modules that `keva get` loads.
  */
 
-import { containsClusterCaName, hostAndPort } from "../../base/mod.ts";
+import { catchCommandError, containsClusterCaName, hostAndPort } from "../../base/mod.ts";
 import {
   type BackupConfig,
   CA_CERTIFICATE_FILE,
@@ -15,17 +15,17 @@ import {
   CONFIG_FILE,
   configPath,
   dataDirectoryFromFlagOrEnv,
+  DEV_CONFIG_FILE,
   fileListsNodes,
   flagsForDataDirectoryConfig,
   hasConfigFile,
   leadsTo,
   readConfig,
+  readTextFile,
   SYSTEM_CONFIG_FILE,
-} from "../config/config_file.ts";
+} from "../../host/mod.ts";
 import type { Context } from "../context.ts";
-import { catchCommandError } from "../error.ts";
-import { DEV_CONFIG_FILE, DEV_DIRECTORY, devNodes } from "../config/dev_config.ts";
-import { readTextFile } from "../io/text_file.ts";
+import { DEV_DIRECTORY, devNodes } from "./dev_config.ts";
 import { derCertificatesIn } from "./login_invitation.ts";
 
 /** The URLs of the nodes, beginning with `first`. Null without a configuration. */

@@ -6,10 +6,9 @@
  * that a command has found by itself goes only to its own node.
  */
 
-import { Secret, type TlsClientSettings } from "../../base/mod.ts";
+import { CommandError, Secret, type TlsClientSettings, usageError } from "../../base/mod.ts";
 import { type Fetch, KevaClient, KevaError, parseEndpoints, urlOf } from "../../client/mod.ts";
 import type { Context } from "../context.ts";
-import { CommandError, usageError } from "../error.ts";
 import { printNotice, warn } from "../io/messages.ts";
 import {
   type ClientTls,

@@ -1,20 +1,21 @@
 /** Finds the token, the trusted authorities and the client certificate of a command. */
 
 import {
+  CommandError,
   decodeTextFile,
   type FileReader,
   ok,
   printableText,
+  readOrFail,
   type Result,
   Secret,
   type TlsClientSettings,
+  usageError,
 } from "../../base/mod.ts";
 import type { Fetch } from "../../client/mod.ts";
 import type { Config } from "../../config/mod.ts";
+import { checkedPathFromFlagOrEnv, readPem } from "../../host/mod.ts";
 import type { Context } from "../context.ts";
-import { CommandError, readOrFail, usageError } from "../error.ts";
-import { checkedPathFromFlagOrEnv } from "../io/given_path.ts";
-import { readPem } from "../config/tls_files.ts";
 import type { FollowedProfile } from "./followed_profile.ts";
 
 /** Where requests go, and with which credentials. */

@@ -5,8 +5,11 @@
 
 import {
   type Address,
+  catchCommandError,
+  CommandError,
   DiskError,
   hostAndPort,
+  ignoreDiskError,
   isLoopback,
   isWildcard,
   NetworkError,
@@ -20,11 +23,15 @@ import {
   listenHost,
   requiresClientAuthentication,
 } from "../../config/mod.ts";
+import {
+  configPath,
+  dataDirectoryFromFlagOrEnv,
+  directoryOf,
+  NodeFilesDenied,
+  readTextFile,
+} from "../../host/mod.ts";
 import type { Context } from "../context.ts";
-import { catchCommandError, CommandError, ignoreDiskError } from "../error.ts";
-import { configPath, dataDirectoryFromFlagOrEnv, NodeFilesDenied } from "../config/config_file.ts";
 import { printNotice } from "../io/messages.ts";
-import { directoryOf, readTextFile } from "../io/text_file.ts";
 import { type ClusterConnectionSettings, createClientTls } from "./credentials.ts";
 import {
   localDirectories,

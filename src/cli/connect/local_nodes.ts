@@ -1,14 +1,19 @@
 /** Finds the nodes of this machine by their data directories. */
 
-import { DiskError, printableText } from "../../base/mod.ts";
+import {
+  catchCommandError,
+  CommandError,
+  DiskError,
+  ignoreDiskError,
+  printableText,
+  usageError,
+} from "../../base/mod.ts";
 import { type BackupConfig, type Config, DEFAULT_DATA_ROOT } from "../../config/mod.ts";
-import { readOwnerNodeName } from "../../storage/mod.ts";
-import type { Context } from "../context.ts";
-import { catchCommandError, CommandError, ignoreDiskError, usageError } from "../error.ts";
 import {
   CONFIG_FILE,
   configFileFromFlagOrEnv,
   dataDirectoryFromFlagOrEnv,
+  directoryOf,
   fileListsNodes,
   flagsForDataDirectoryConfig,
   hasLegacyEnv,
@@ -18,8 +23,9 @@ import {
   type NodeSelectionFlags,
   SYSTEM_CONFIG_FILE,
   SYSTEM_DIRECTORY,
-} from "../config/config_file.ts";
-import { directoryOf } from "../io/text_file.ts";
+} from "../../host/mod.ts";
+import { readOwnerNodeName } from "../../storage/mod.ts";
+import type { Context } from "../context.ts";
 import { loadLocalNodeConfig } from "./own_node.ts";
 
 /** In a container, the data is in a folder of the volume. */

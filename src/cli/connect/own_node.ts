@@ -1,8 +1,6 @@
 /** Finds the configuration and the name of the node that a data directory belongs to. */
 
 import type { Config, LoadedConfig } from "../../config/mod.ts";
-import { readOwnerNodeName } from "../../storage/mod.ts";
-import type { Context } from "../context.ts";
 import {
   dataDirectoryFromFlagOrEnv,
   flagsForDataDirectoryConfig,
@@ -10,7 +8,9 @@ import {
   type NodeSelectionFlags,
   readConfig,
   selectNodeConfig,
-} from "../config/config_file.ts";
+} from "../../host/mod.ts";
+import { readOwnerNodeName } from "../../storage/mod.ts";
+import type { Context } from "../context.ts";
 
 export type LocalNodeConfig = {
   /** The given flags, with the configuration file that applies. */

@@ -5,7 +5,14 @@
  * be gone before the next command. The file is written only if something has changed.
  */
 
-import { bytesEqual, isLoopback, isWildcard, limits, unlessAborted } from "../../base/mod.ts";
+import {
+  bytesEqual,
+  CommandError,
+  isLoopback,
+  isWildcard,
+  limits,
+  unlessAborted,
+} from "../../base/mod.ts";
 import {
   type Endpoint,
   type Fetch,
@@ -15,7 +22,6 @@ import {
   urlOf,
 } from "../../client/mod.ts";
 import type { Context } from "../context.ts";
-import { CommandError } from "../error.ts";
 import { printNotice } from "../io/messages.ts";
 import { certificatesToPem, derCertificatesIn } from "./login_invitation.ts";
 import { type Profile, Profiles } from "./profiles.ts";

@@ -10,12 +10,23 @@
  * ```
  */
 
-import { DiskError, type DiskLock, err, ok, type Result, sleep } from "../../base/mod.ts";
+import {
+  CommandError,
+  DiskError,
+  type DiskLock,
+  err,
+  ignoreDiskError,
+  ok,
+  orThrow,
+  readOrFail,
+  type Result,
+  sleep,
+  usageError,
+} from "../../base/mod.ts";
 import { parseEndpoint } from "../../client/mod.ts";
+import { readTextFile } from "../../host/mod.ts";
 import type { Context } from "../context.ts";
-import { CommandError, ignoreDiskError, orThrow, readOrFail, usageError } from "../error.ts";
 import { writePrivateFile } from "../io/secret_output.ts";
-import { readTextFile } from "../io/text_file.ts";
 
 export type Profile = {
   readonly name: string;

@@ -1,11 +1,15 @@
 /** Reads the credentials of a running command again, from where they came at its start. */
 
-import { FileCopies, type TlsClientSettings } from "../../base/mod.ts";
+import {
+  catchCommandError,
+  CommandError,
+  FileCopies,
+  type TlsClientSettings,
+} from "../../base/mod.ts";
 import type { Credentials } from "../../client/mod.ts";
+import { readPem } from "../../host/mod.ts";
 import type { Context } from "../context.ts";
-import { catchCommandError, CommandError } from "../error.ts";
 import { warn } from "../io/messages.ts";
-import { readPem } from "../config/tls_files.ts";
 import { createClusterFetch } from "./connect.ts";
 import { type ClusterConnectionSettings, createClientTls, readToken } from "./credentials.ts";
 

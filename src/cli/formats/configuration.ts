@@ -1,8 +1,7 @@
 /** Reads and writes configuration in any format. Commands load this, and so the parsers, on demand. */
 
-import { concat, decodeTextFile, limits, utf8 } from "../../base/mod.ts";
+import { CommandError, concat, decodeTextFile, limits, usageError, utf8 } from "../../base/mod.ts";
 import type { Context } from "../context.ts";
-import { CommandError, usageError } from "../error.ts";
 import { readWholeInput } from "../io/input.ts";
 import { warn } from "../io/messages.ts";
 import { isHidden, readDirectory } from "./directory.ts";

@@ -1,8 +1,17 @@
 /** Directories: each file is a key, and its bytes are the value. */
 
-import { bytesText, DiskError, fromUtf8, limits, shellPath, utf8 } from "../../base/mod.ts";
+import {
+  bytesText,
+  CommandError,
+  DiskError,
+  fromUtf8,
+  ignoreDiskError,
+  limits,
+  readOrFail,
+  shellPath,
+  utf8,
+} from "../../base/mod.ts";
 import type { Context } from "../context.ts";
-import { CommandError, ignoreDiskError, readOrFail } from "../error.ts";
 import { warn } from "../io/messages.ts";
 import { cannotExport, type Entry, TEXT_TYPE } from "./entry.ts";
 import { unfinishedPath } from "./output.ts";

@@ -1,7 +1,6 @@
 /** What every format reads and writes: values with names that are relative to a prefix. */
 
-import { concat, fromUtf8, printedKey, utf8 } from "../../base/mod.ts";
-import { CommandError } from "../error.ts";
+import { CommandError, concat, fromUtf8, printedKey, utf8 } from "../../base/mod.ts";
 
 export const TEXT_TYPE = "text/plain; charset=utf-8";
 

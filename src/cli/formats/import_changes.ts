@@ -2,6 +2,7 @@
 
 import {
   bytesEqual,
+  CommandError,
   concat,
   escapedValuePreview,
   latin1Text,
@@ -11,7 +12,7 @@ import {
   timeText,
 } from "../../base/mod.ts";
 import { type KevaClient, KevaError, type TransactionStep } from "../../client/mod.ts";
-import { CommandError, describeError } from "../error.ts";
+import { describeError } from "../error.ts";
 
 type Stored = { readonly value: Uint8Array; readonly contentType: string };
 export type SourceItem = Stored & {

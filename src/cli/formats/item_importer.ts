@@ -1,8 +1,8 @@
 /** Stores a stream of items, several at a time. */
 
-import { bytesText, limits } from "../../base/mod.ts";
+import { bytesText, CommandError, limits } from "../../base/mod.ts";
 import { KevaError } from "../../client/mod.ts";
-import { CommandError, describeError } from "../error.ts";
+import { describeError } from "../error.ts";
 import { itemCountText, type ProgressCounter } from "../io/counter.ts";
 import type { ImportItemParser } from "./foreign_items.ts";
 import type { ExportedItem } from "./item_line.ts";

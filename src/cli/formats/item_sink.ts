@@ -1,9 +1,15 @@
 /** Takes the items of an export, and writes them in its format. */
 
-import { bytesText, fromUtf8, limits, printedKey } from "../../base/mod.ts";
+import {
+  bytesText,
+  CommandError,
+  fromUtf8,
+  limits,
+  printedKey,
+  usageError,
+} from "../../base/mod.ts";
+import { isStandardOutput } from "../../host/mod.ts";
 import type { Context } from "../context.ts";
-import { CommandError, usageError } from "../error.ts";
-import { isStandardOutput } from "../io/given_path.ts";
 import { type ExportedItem, formatItem } from "./item_line.ts";
 import { writeDirectory } from "./directory.ts";
 import type { Entry } from "./entry.ts";

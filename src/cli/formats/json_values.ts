@@ -1,6 +1,6 @@
 /** Reads a sequence of JSON values. Each is on one line, or formatted over several lines. */
 
-import { usageError } from "../error.ts";
+import { usageError } from "../../base/mod.ts";
 import type { Line } from "../io/lines.ts";
 
 export type JsonValueWithLineNumber = {

@@ -1,10 +1,17 @@
 /** Where the text of an export goes: to standard output, or to a file that appears as a whole. */
 
-import { DiskError, type DiskFile, printableText, shellPath, utf8 } from "../../base/mod.ts";
+import {
+  CommandError,
+  DiskError,
+  type DiskFile,
+  printableText,
+  shellPath,
+  usageError,
+  utf8,
+} from "../../base/mod.ts";
+import { isStandardOutput } from "../../host/mod.ts";
 import type { Context } from "../context.ts";
-import { CommandError, usageError } from "../error.ts";
 import { BufferedOutput } from "../io/buffered_output.ts";
-import { isStandardOutput } from "../io/given_path.ts";
 
 export interface Output {
   write(text: string): Promise<void> | void;

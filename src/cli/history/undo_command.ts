@@ -1,8 +1,7 @@
 /** The `keva revert` command that undoes what another command has written. */
 
-import { printedKey } from "../../base/mod.ts";
+import { CommandError, printedKey } from "../../base/mod.ts";
 import type { Context } from "../context.ts";
-import { CommandError } from "../error.ts";
 import { type ConnectionFlags, connectionWords } from "../io/connection_flags.ts";
 import { isFolder, type Selection } from "./selection.ts";
 

@@ -6,8 +6,7 @@
  * that the client continues to read slowly.
  */
 
-import type { Clock } from "../../base/mod.ts";
-import { CommandError } from "../error.ts";
+import { type Clock, CommandError } from "../../base/mod.ts";
 
 export type BufferedOutputOptions = {
   readonly clock: Clock;

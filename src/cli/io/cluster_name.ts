@@ -1,7 +1,7 @@
 /** The confirmation of commands that cannot be undone. */
 
+import { CommandError, usageError } from "../../base/mod.ts";
 import type { Context } from "../context.ts";
-import { CommandError, usageError } from "../error.ts";
 
 /**
  * Asks for the cluster's name, so that nobody acts on the wrong one or skips what was printed.

@@ -1,6 +1,7 @@
 /** Input of commands, from a file or from standard input. */
 
 import {
+  CommandError,
   concat,
   decodeTextFile,
   type DiskFile,
@@ -8,10 +9,11 @@ import {
   limits,
   ok,
   printableText,
+  readOrFail,
   type Result,
+  usageError,
 } from "../../base/mod.ts";
 import type { Context } from "../context.ts";
-import { CommandError, readOrFail, usageError } from "../error.ts";
 
 const CHUNK_BYTES = 256 * 1024;
 

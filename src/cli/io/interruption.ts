@@ -3,10 +3,15 @@
  * it waits for a pipe or a disk, and at once on the second signal.
  */
 
-import { type SignalName, type Timer, unlessAborted } from "../../base/mod.ts";
+import {
+  CommandError,
+  EXIT_FAILED,
+  type SignalName,
+  type Timer,
+  unlessAborted,
+} from "../../base/mod.ts";
 import { KevaError } from "../../client/mod.ts";
 import type { Context } from "../context.ts";
-import { CommandError, EXIT_FAILED } from "../error.ts";
 import { printNotice } from "./messages.ts";
 
 /** A failure after which the command could not remove all that it had written. */

@@ -4,8 +4,7 @@
  */
 
 import { Argument, Option } from "@commander-js/extra-typings";
-import { limits, parseQuotedKey, utf8 } from "../../base/mod.ts";
-import { usageError } from "../error.ts";
+import { limits, parseQuotedKey, usageError, utf8 } from "../../base/mod.ts";
 
 export type KeyEncodingFlags = { readonly keyBase64?: true; readonly keyHex?: true };
 

@@ -1,7 +1,6 @@
 /** Reads text line by line, with the line ends of any system. */
 
-import { concat, fromUtf8, utf16Decoder, utf8 } from "../../base/mod.ts";
-import { CommandError } from "../error.ts";
+import { CommandError, concat, fromUtf8, utf16Decoder, utf8 } from "../../base/mod.ts";
 
 const NEWLINE = 0x0a;
 

@@ -1,12 +1,18 @@
 /** Secrets and certificates that commands print, or write into the file of `--out`. */
 
 import { Option } from "@commander-js/extra-typings";
-import { DiskError, hex, replaceFile, utf8 } from "../../base/mod.ts";
+import {
+  CommandError,
+  DiskError,
+  hex,
+  ignoreDiskError,
+  replaceFile,
+  usageError,
+  utf8,
+} from "../../base/mod.ts";
+import { checkedPathFromFlagOrEnv, directoryOf, isStandardOutput } from "../../host/mod.ts";
 import type { Context } from "../context.ts";
-import { CommandError, ignoreDiskError, usageError } from "../error.ts";
-import { checkedPathFromFlagOrEnv, isStandardOutput } from "./given_path.ts";
 import { printNotice } from "./messages.ts";
-import { directoryOf } from "./text_file.ts";
 
 /** Paths of devices. They are refused, because renaming a file to one would replace the device. */
 const DEVICE = /^\/+(dev\/(?!shm\/)|proc\/)/;

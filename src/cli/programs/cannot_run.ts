@@ -1,7 +1,6 @@
 /** The error for a program of the user that does not start. */
 
-import type { ProgramFailure } from "../../base/mod.ts";
-import { CommandError } from "../error.ts";
+import { CommandError, type ProgramFailure } from "../../base/mod.ts";
 
 /** The exit codes that shells use for a program that cannot run or is not found. */
 const EXIT_CANNOT_RUN = 126;

@@ -1,9 +1,8 @@
 /** Runs a program for each event of `keva watch`, one after another. */
 
-import { fromUtf8, printedKey, type RunProgram, utf8 } from "../../base/mod.ts";
+import { CommandError, fromUtf8, printedKey, type RunProgram, utf8 } from "../../base/mod.ts";
 import type { WatchEvent } from "../../client/mod.ts";
 import type { Context } from "../context.ts";
-import { CommandError } from "../error.ts";
 import { keyValueJsonLine } from "../io/json_line.ts";
 import { looksLikeQuotedKey } from "../io/key_argument.ts";
 import { printNotice, warn } from "../io/messages.ts";

@@ -3,6 +3,7 @@
 import {
   bytesEqual,
   bytesText,
+  CommandError,
   EMPTY,
   limits,
   printedKey,
@@ -13,7 +14,6 @@ import {
 import { type KevaClient, KevaError } from "../../client/mod.ts";
 import { isLockedOut } from "../connect/lasting.ts";
 import type { Context } from "../context.ts";
-import { CommandError } from "../error.ts";
 import { warn } from "../io/messages.ts";
 import { keyVariables, type PrefixItems, type VariableOptions } from "./key_variables.ts";
 

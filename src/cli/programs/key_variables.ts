@@ -1,7 +1,6 @@
 /** Turns keys into the environment variables of a program. */
 
-import { bytesText, fromUtf8, printedKey, utf8 } from "../../base/mod.ts";
-import { CommandError } from "../error.ts";
+import { bytesText, CommandError, fromUtf8, printedKey, utf8 } from "../../base/mod.ts";
 import { variableName } from "../formats/variable_name.ts";
 
 /**

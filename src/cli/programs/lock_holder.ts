@@ -2,6 +2,7 @@
 
 import { InvalidArgumentError } from "@commander-js/extra-typings";
 import {
+  CommandError,
   fromUtf8,
   type GuardedProgram,
   printedKey,
@@ -9,6 +10,7 @@ import {
   SIGNALS,
   sleep,
   unlessAborted,
+  usageError,
 } from "../../base/mod.ts";
 import {
   type KevaClient,
@@ -18,7 +20,7 @@ import {
   type LockOptions,
 } from "../../client/mod.ts";
 import type { Context } from "../context.ts";
-import { CommandError, QuietExit, usageError } from "../error.ts";
+import { QuietExit } from "../error.ts";
 import type { ConnectOptions } from "../connect/connect.ts";
 import { LastingConnection } from "../connect/lasting.ts";
 import { onSignals, untilAnyAborted } from "../io/interruption.ts";

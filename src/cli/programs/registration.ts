@@ -1,10 +1,9 @@
 /** Holds a key on a lease, and puts it back whenever it has been lost. */
 
-import { printedKey, sleep, unlessAborted } from "../../base/mod.ts";
+import { CommandError, printedKey, sleep, unlessAborted } from "../../base/mod.ts";
 import { type KevaClient, KevaError } from "../../client/mod.ts";
 import { isLockedOut } from "../connect/lasting.ts";
 import type { Context } from "../context.ts";
-import { CommandError } from "../error.ts";
 import { printNotice, warn } from "../io/messages.ts";
 
 /** Enough renewals that three in a row may fail. */

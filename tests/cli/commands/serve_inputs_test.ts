@@ -2,10 +2,11 @@
 
 import assert from "node:assert/strict";
 import { ok, type TlsClientSettings } from "../../../src/base/mod.ts";
+import type { NodeStartOptions } from "../../../src/host/mod.ts";
 import { privateKeyPem, publicKeyLine } from "../../../src/keys/mod.ts";
 import { MemoryDisk } from "../../../src/memory/mod.ts";
 import { ed25519, systemClock } from "../../../src/platform/mod.ts";
-import { type Context, type NodeStartOptions, run } from "../../../src/cli/mod.ts";
+import { type Context, run } from "../../../src/cli/mod.ts";
 import { keva, world, type WorldOptions } from "../fake_context.ts";
 import { done, fakeCluster } from "../../client/fake_cluster.ts";
 

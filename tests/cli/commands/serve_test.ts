@@ -1,11 +1,7 @@
 import assert from "node:assert/strict";
 import { type Clock, err, ok, utf8 } from "../../../src/base/mod.ts";
-import {
-  type Context,
-  type NodeStartOptions,
-  run,
-  type RunningNode,
-} from "../../../src/cli/mod.ts";
+import { type Context, run } from "../../../src/cli/mod.ts";
+import type { NodeStartOptions, RunningNode } from "../../../src/host/mod.ts";
 import { type PublicKey, publicKeyLine } from "../../../src/keys/mod.ts";
 import { systemClock } from "../../../src/platform/mod.ts";
 import type { ReloadableNodeKeys } from "../../../src/service/mod.ts";

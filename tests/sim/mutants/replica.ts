@@ -428,8 +428,8 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
   {
     name: "recovery-from-the-longest-log",
     story: "A recovery uses the longest log, even if another one has a later term.",
-    file: "src/node/startup/recover.ts",
-    net: "tests/node/startup/recover_test.ts",
+    file: "src/setup/recover/recover.ts",
+    net: "tests/setup/recover/recover_test.ts",
     only: "even if another one is longer",
     find: "return one.term > other.term ||",
     replace: "return one.index > other.index ||",

@@ -1,18 +1,18 @@
 /** `keva dev`: runs a whole cluster on this machine, each node as a child process. */
 
 import { Argument, Command, InvalidArgumentError } from "@commander-js/extra-typings";
+import { CommandError } from "../../../base/mod.ts";
 import type { NodeConfig } from "../../../config/mod.ts";
+import { probeListenError } from "../../../setup/mod.ts";
 import type { Context } from "../../context.ts";
-import { CommandError } from "../../error.ts";
 import {
   DEV_DIRECTORY,
   devNodes,
   type DevOptions,
   prepareDevCluster,
-} from "../../config/dev_config.ts";
+} from "../../connect/dev_config.ts";
 import { wholeNumberParser } from "../../io/options.ts";
 import { withCompletionKind } from "../../io/value_kind.ts";
-import { probeListenError } from "../../setup/new_address.ts";
 import { DevRequestHandler } from "./request_handler.ts";
 import { type DevRequest, sendDevRequest, serveDevRequests } from "./requests.ts";
 import { DevNodeLogs } from "./node_logs.ts";

@@ -4,8 +4,8 @@
  */
 
 import { type Connection, type Network, NetworkError, type Timer } from "../../../base/mod.ts";
+import { readTextFile } from "../../../host/mod.ts";
 import type { Context } from "../../context.ts";
-import { readTextFile } from "../../io/text_file.ts";
 
 const POLL_MS = 50;
 

@@ -1,9 +1,8 @@
 /** The output of the nodes of `keva dev`: all of it goes to files, and trouble to the terminal. */
 
-import { type DiskFile, printableText, utf8 } from "../../../base/mod.ts";
+import { type DiskFile, ignoreDiskError, printableText, utf8 } from "../../../base/mod.ts";
 import type { Context } from "../../context.ts";
-import { ignoreDiskError } from "../../error.ts";
-import type { DevNode } from "../../config/dev_config.ts";
+import type { DevNode } from "../../connect/dev_config.ts";
 
 const COLOURS = [36, 35, 33, 32, 34];
 /** A file of this size becomes the former one, as that of the last run does. */

@@ -1,15 +1,21 @@
 /** The processes of the nodes of `keva dev`. */
 
-import { hostAndPort, printableText, shellWord, sleep } from "../../../base/mod.ts";
+import {
+  CommandError,
+  EXIT_FAILED,
+  hostAndPort,
+  printableText,
+  shellWord,
+  sleep,
+} from "../../../base/mod.ts";
 import { KevaClient, KevaError } from "../../../client/mod.ts";
 import type { ChildProcess, Context } from "../../context.ts";
-import { CommandError, EXIT_FAILED } from "../../error.ts";
 import {
   type DevCluster,
   type DevNode,
   devNodes,
   markDevNodeRemoved,
-} from "../../config/dev_config.ts";
+} from "../../connect/dev_config.ts";
 import { onSignals } from "../../io/interruption.ts";
 import { printNotice } from "../../io/messages.ts";
 import type { DevNodeLogs } from "./node_logs.ts";

@@ -1,12 +1,11 @@
 /** Carries out subcommands such as `keva dev kill` inside the running `keva dev`. */
 
-import { hostAndPort, listText, locationText, sleep } from "../../../base/mod.ts";
+import { CommandError, hostAndPort, listText, locationText, sleep } from "../../../base/mod.ts";
 import { KevaClient } from "../../../client/mod.ts";
 import { usesNodeKeys } from "../../../config/mod.ts";
+import { readTextFile, writeTextFile } from "../../../host/mod.ts";
 import type { Context } from "../../context.ts";
-import { CommandError } from "../../error.ts";
 import { memberRemovalText } from "../member.ts";
-import { readTextFile, writeTextFile } from "../../io/text_file.ts";
 import { faultToleranceText, roleText } from "../../../diagnosis/mod.ts";
 import {
   allocateDevNode,
@@ -14,7 +13,7 @@ import {
   type DevNode,
   devNodes,
   markDevNodeRemoved,
-} from "../../config/dev_config.ts";
+} from "../../connect/dev_config.ts";
 import type { DevRequest } from "./requests.ts";
 import type { DevProcesses } from "./processes.ts";
 

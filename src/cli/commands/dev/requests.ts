@@ -3,10 +3,10 @@
  * only those who may change the data can send requests, and no further port is needed.
  */
 
-import { hex, sleep, type Timer } from "../../../base/mod.ts";
+import { CommandError, hex, sleep, type Timer } from "../../../base/mod.ts";
+import { readTextFile, writeTextFile } from "../../../host/mod.ts";
 import type { Context } from "../../context.ts";
-import { CommandError, describeError } from "../../error.ts";
-import { readTextFile, writeTextFile } from "../../io/text_file.ts";
+import { describeError } from "../../error.ts";
 
 export type DevRequest =
   | { readonly kind: "add"; readonly isSpare: boolean }

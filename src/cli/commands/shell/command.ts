@@ -1,10 +1,9 @@
 /** `keva shell`: reads and runs commands one after another. */
 
 import type { Command } from "@commander-js/extra-typings";
-import { ok, type Result } from "../../../base/mod.ts";
+import { CommandError, EXIT_USAGE, ok, type Result, usageError } from "../../../base/mod.ts";
 import { analyzeCursorPosition } from "../../completion/cursor_context.ts";
 import type { Context } from "../../context.ts";
-import { CommandError, EXIT_USAGE, usageError } from "../../error.ts";
 import { readLines } from "../../io/lines.ts";
 import { clientCommand } from "../../io/options.ts";
 import { ShellHistory } from "./history.ts";

@@ -3,10 +3,9 @@
  * reveal them. In memory, the history has all lines of the current session.
  */
 
-import { fromUtf8, utf8 } from "../../../base/mod.ts";
+import { fromUtf8, ignoreDiskError, utf8 } from "../../../base/mod.ts";
 import type { Context } from "../../context.ts";
 import { splitWords } from "./words.ts";
-import { ignoreDiskError } from "../../error.ts";
 
 const FILE = "history";
 const LINES_MAX = 1_000;

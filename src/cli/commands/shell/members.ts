@@ -1,8 +1,8 @@
 /** Follows the members while a shell is open, because each line connects only for a moment. */
 
+import { CommandError } from "../../../base/mod.ts";
 import type { Context } from "../../context.ts";
 import { LastingConnection } from "../../connect/lasting.ts";
-import { CommandError } from "../../error.ts";
 
 const TIMEOUT_SECONDS = 5;
 

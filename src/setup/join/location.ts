@@ -4,6 +4,7 @@
  */
 
 import {
+  CommandError,
   type DiskLock,
   isLoopback,
   limits,
@@ -12,19 +13,17 @@ import {
   sleep,
 } from "../../base/mod.ts";
 import { type ClusterConfig, defaultDataDirectory } from "../../config/mod.ts";
+import { CONFIG_FILE, dataDirectoryFromFlagOrEnv, type HostContext } from "../../host/mod.ts";
 import { ANY_NODE_NAME, type Invitation } from "../../members/mod.ts";
-import { findOwnAddress, type Ports } from "../../node/mod.ts";
+import type { Ports } from "../../node/mod.ts";
 import { hasJoinedWith } from "../../storage/mod.ts";
-import type { Context } from "../context.ts";
-import { CommandError } from "../error.ts";
-import { CONFIG_FILE, dataDirectoryFromFlagOrEnv } from "../config/config_file.ts";
 import {
   addressesOfName,
   externalAddresses,
   findFreePorts,
   isIpAddress,
   isThisMachine,
-} from "./new_address.ts";
+} from "../new_node/address.ts";
 import {
   defaultNodeName,
   directoryInUseError,
@@ -32,7 +31,8 @@ import {
   lockForSetup,
   type NewNodeFlags,
   tryLockForSetup,
-} from "./new_node.ts";
+} from "../new_node/new_node.ts";
+import { findOwnAddress } from "./application.ts";
 
 /** The file that holds a node's configuration while its request to join is unanswered. */
 export const PENDING_JOIN_CONFIG_FILE = `${CONFIG_FILE}.join`;
@@ -55,7 +55,7 @@ export type JoinDirectory = {
 
 /** Locks the given data directory, else that of an earlier run here, else the first unused one. */
 export async function chooseJoinDirectory(
-  context: Context,
+  context: HostContext,
   options: JoinOptions,
 ): Promise<JoinDirectory> {
   const path = dataDirectoryFromFlagOrEnv(context, options) ??
@@ -76,7 +76,7 @@ export async function chooseJoinDirectory(
 
 /** Locks the data directory `path` for this join. Returns null if it belongs to another node. */
 async function tryDirectory(
-  context: Context,
+  context: HostContext,
   path: string,
   { invitation, isBeside, timeoutMs, listen, address }: JoinOptions & {
     readonly isBeside: boolean;
@@ -104,14 +104,17 @@ async function tryDirectory(
   }
 }
 
-function hostIn(context: Context, path: string): string | undefined {
+function hostIn(context: HostContext, path: string): string | undefined {
   const node = firstNodeInConfig(context, `${path}/${PENDING_JOIN_CONFIG_FILE}`) ??
     firstNodeInConfig(context, `${path}/${CONFIG_FILE}`);
   return node?.location.host;
 }
 
 /** Whether a member runs on this machine, which shows that several nodes are wanted here. */
-export async function hasLocalMember(context: Context, { contacts }: Invitation): Promise<boolean> {
+export async function hasLocalMember(
+  context: HostContext,
+  { contacts }: Invitation,
+): Promise<boolean> {
   const found = await Promise.all(
     contacts.map(({ location }) => isThisMachine(context, location.host)),
   );
@@ -131,7 +134,7 @@ export type JoinLocationOptions = JoinOptions & {
 
 /** Chooses host and ports: by default the ports of the inviting node, or the next free ones. */
 export async function chooseJoinLocation(
-  context: Context,
+  context: HostContext,
   search: JoinLocationOptions,
 ): Promise<NodeLocation> {
   const { invitation: { contacts }, config, refused, portOffset } = search;
@@ -149,7 +152,7 @@ export async function chooseJoinLocation(
   return { host, ...ports };
 }
 
-async function joinHost(context: Context, search: JoinLocationOptions): Promise<string> {
+async function joinHost(context: HostContext, search: JoinLocationOptions): Promise<string> {
   const { invitation, name, config, log, timeoutMs } = search;
   const location = inviter(invitation);
   if (isLoopback(location.host)) return location.host;
@@ -173,7 +176,7 @@ async function joinHost(context: Context, search: JoinLocationOptions): Promise<
  * loopback. A name that the node chose itself must resolve to an external address of this machine.
  */
 async function isNameAddress(
-  context: Context,
+  context: HostContext,
   { invitation, name, config }: JoinLocationOptions,
 ): Promise<boolean> {
   const usesNames = !isIpAddress(inviter(invitation).host);

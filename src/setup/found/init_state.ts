@@ -1,9 +1,7 @@
 /** What `keva init` remembers in the data directory, so that a repetition changes nothing. */
 
-import type { Moment } from "../../base/mod.ts";
-import type { Context } from "../context.ts";
-import { CommandError } from "../error.ts";
-import { readTextFile, writeTextFile } from "../io/text_file.ts";
+import { CommandError, type Moment } from "../../base/mod.ts";
+import { type HostContext, readTextFile, writeTextFile } from "../../host/mod.ts";
 
 export type PrintedInvitation = {
   readonly text: string;
@@ -32,7 +30,7 @@ export type InitState = InitSource & {
 };
 
 /** Undefined if `keva init` has not made this directory. */
-export function readInitState(context: Context, directory: string): InitState | undefined {
+export function readInitState(context: HostContext, directory: string): InitState | undefined {
   const text = readTextFile(context, pathIn(directory));
   try {
     return text === undefined ? undefined : { ...JSON.parse(text) };
@@ -44,7 +42,7 @@ export function readInitState(context: Context, directory: string): InitState | 
 }
 
 export function writeInitState(
-  context: Context,
+  context: HostContext,
   directory: string,
   state: InitState,
 ): Promise<void> {

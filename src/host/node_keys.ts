@@ -2,27 +2,28 @@
 
 import {
   bytesEqual,
+  catchCommandError,
   decodeTextFile,
   DiskError,
   err,
   FileCopies,
   type Log,
   ok,
+  orThrow,
   printableText,
   problemListText,
   type Result,
-} from "../../base/mod.ts";
+} from "../base/mod.ts";
 import {
   type ClusterConfig,
   type Config,
   isNodeKeyInMemberRegistry,
   usesNodeKeys,
-} from "../../config/mod.ts";
-import { AUTHORISED_KEYS_BYTES_MAX, parseAuthorisedKeys, publicKeyLine } from "../../keys/mod.ts";
-import type { NodeKey, ReloadableNodeKeys } from "../../service/mod.ts";
-import type { Context, FileReadingContext } from "../context.ts";
-import { catchCommandError, orThrow } from "../error.ts";
-import { directoryOf } from "../io/text_file.ts";
+} from "../config/mod.ts";
+import { AUTHORISED_KEYS_BYTES_MAX, parseAuthorisedKeys, publicKeyLine } from "../keys/mod.ts";
+import type { NodeKey, ReloadableNodeKeys } from "../service/mod.ts";
+import type { FileReadingContext, HostContext } from "./context.ts";
+import { directoryOf } from "./text_file.ts";
 import { type ConfigFlags, configPaths, readConfig } from "./config_file.ts";
 import {
   createKeyFile,
@@ -39,7 +40,7 @@ import {
  * not use keys. Throws {@link CommandError}.
  */
 export async function loadNodeKeys(
-  context: Context,
+  context: HostContext,
   config: Config,
   { flags, log }: { readonly flags: ConfigFlags; readonly log: Log },
 ): Promise<ReloadableNodeKeys | undefined> {
@@ -94,13 +95,21 @@ export async function loadNodeKeys(
 }
 
 /** Returns the files that a node watches in order to reload its keys when one changes. */
-export function watchedKeyFiles(context: Context, config: Config, flags: ConfigFlags): string[] {
+export function watchedKeyFiles(
+  context: HostContext,
+  config: Config,
+  flags: ConfigFlags,
+): string[] {
   if (!usesNodeKeys(config)) return [];
   return [...configPaths(context, flags), ...authorisedFiles(config), keyPath(config)];
 }
 
 /** Checks the same files as {@link loadNodeKeys}, but creates no key. Returns notes, or throws. */
-export function checkNodeKeys(context: Context, config: Config, warn: WarningHandler): string[] {
+export function checkNodeKeys(
+  context: HostContext,
+  config: Config,
+  warn: WarningHandler,
+): string[] {
   if (!usesNodeKeys(config)) return [];
   const authorised = orThrow(authorisedKeys(context, config, warn));
   const path = keyPath(config);
@@ -117,7 +126,7 @@ type KeyPlace = Pick<Config, "keys" | "workingDirectory">;
 
 /** Reads the node's key, or creates it. Throws {@link CommandError}. */
 export async function readOrCreateKey(
-  context: Context,
+  context: HostContext,
   place: KeyPlace,
   warn?: WarningHandler,
 ): Promise<KeyPair> {

@@ -10,10 +10,10 @@ import {
   type StoredItem,
   type Unreadable,
 } from "../../kv/mod.ts";
+import { findVersion, valueWrittenBy } from "../../node/mod.ts";
 import { type Entry, type Index, termStartFromEntry } from "../../raft/mod.ts";
 import type { StoppedDirectory } from "../../storage/mod.ts";
 import type { Repairer } from "../../values/mod.ts";
-import { findVersion, valueWrittenBy } from "../maintenance/repair.ts";
 
 export type LostValues = {
   /** The number of keys whose values were lost, and the first few of them. */

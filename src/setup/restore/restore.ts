@@ -23,6 +23,7 @@ import {
   REVISIONS_SKIPPED,
   storedRegistry,
 } from "../../members/mod.ts";
+import { bootstrapMembership, clusterId, type Ports, type StartError } from "../../node/mod.ts";
 import {
   type BackupReader,
   describeStorageError,
@@ -30,8 +31,6 @@ import {
   type RestoredRole,
 } from "../../storage/mod.ts";
 import type { RecordSource } from "../../kv/mod.ts";
-import { clusterId, type Ports } from "../core/options.ts";
-import { bootstrapMembership, type StartError } from "./start.ts";
 
 export type RestoreOptions = RestoreConfig & {
   readonly ports: Pick<Ports, "clock" | "disk" | "hash" | "random">;

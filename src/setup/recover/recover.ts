@@ -17,6 +17,15 @@ import {
   hasChangedMembers,
   storedRegistry,
 } from "../../members/mod.ts";
+import {
+  clusterId,
+  decodePeerBootRecords,
+  latestMembership,
+  loadSnapshot,
+  type Ports,
+  type SnapshotLoadOptions,
+  type StartError,
+} from "../../node/mod.ts";
 import type { PeerBootRecord } from "../../peers/mod.ts";
 import { majority, type NodeId, type Position } from "../../raft/mod.ts";
 import {
@@ -30,9 +39,6 @@ import {
   type StoppedDirectory,
   type StorageError,
 } from "../../storage/mod.ts";
-import { loadSnapshot, type SnapshotLoadOptions } from "../core/applier.ts";
-import { decodePeerBootRecords } from "../members/peer_starts.ts";
-import { clusterId, type Ports } from "../core/options.ts";
 import {
   findLogForkIndex,
   firstUnsharedIndex,
@@ -41,7 +47,6 @@ import {
   summarizeRaftLog,
 } from "./histories.ts";
 import { type LostValues, repairFrom, ValueSalvage } from "./lost_values.ts";
-import { latestMembership, type StartError } from "./start.ts";
 
 export type RecoveryOptions = {
   readonly ports: Pick<Ports, "clock" | "disk" | "hash">;

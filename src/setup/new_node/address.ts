@@ -1,6 +1,7 @@
 /** Chooses the address and the ports of a node that `keva init` or `keva join` sets up. */
 
 import {
+  CommandError,
   isLoopback,
   listenFailureText,
   listText,
@@ -11,10 +12,9 @@ import {
   normalizeHost,
   parseHost,
   sleep,
+  usageError,
 } from "../../base/mod.ts";
-import type { Context } from "../context.ts";
-import { CommandError, usageError } from "../error.ts";
-import { resolveHost } from "../config/config_file.ts";
+import { type HostContext, resolveHost } from "../../host/mod.ts";
 
 export type PortPair = Pick<NodeLocation, "peerPort" | "userPort">;
 
@@ -37,7 +37,7 @@ export type ChosenHost = {
 };
 
 /** Chooses a first node's address. Throws {@link CommandError} if several are equally likely. */
-export async function chooseFirstNodeHost(context: Context): Promise<ChosenHost> {
+export async function chooseFirstNodeHost(context: HostContext): Promise<ChosenHost> {
   const all = externalAddresses(context);
   const named = await addressesOfName(context, context.hostname());
   const preferences = [
@@ -60,7 +60,11 @@ export async function chooseFirstNodeHost(context: Context): Promise<ChosenHost>
 }
 
 /** Chooses a replica's address. If the machine has several, waits until DNS lists one of them. */
-export async function hostListedInDns(context: Context, name: string, log: Log): Promise<string> {
+export async function hostListedInDns(
+  context: HostContext,
+  name: string,
+  log: Log,
+): Promise<string> {
   const { clock } = context.ports;
   for (let round = 1;; round++) {
     const own = externalAddresses(context).map(({ host }) => host);
@@ -81,14 +85,14 @@ export async function hostListedInDns(context: Context, name: string, log: Log):
 
 /** The addresses of this machine that others may be able to reach. */
 export function externalAddresses(
-  { ports: { network } }: Context,
+  { ports: { network } }: HostContext,
 ): { host: string; device: string }[] {
   const own = network.ownAddresses?.() ?? [];
   return own.filter(({ host }) => !isLoopback(host) && !LINK_LOCAL.test(host));
 }
 
 /** Whether `host` stands for this machine. */
-export async function isThisMachine(context: Context, host: string): Promise<boolean> {
+export async function isThisMachine(context: HostContext, host: string): Promise<boolean> {
   const own = externalAddresses(context).map((one) => normalizeHost(one.host));
   const found = isIpAddress(host) || isLoopback(host)
     ? [host]
@@ -97,7 +101,7 @@ export async function isThisMachine(context: Context, host: string): Promise<boo
 }
 
 /** Resolves a host name to its addresses. Empty if `name` is invalid or cannot be resolved. */
-export async function addressesOfName(context: Context, name: string): Promise<string[]> {
+export async function addressesOfName(context: HostContext, name: string): Promise<string[]> {
   return parseHost(name) === null ? [] : await resolveHost(context, name).catch(() => []);
 }
 
@@ -116,7 +120,7 @@ export type FreePortSearchOptions = {
 
 /** The first free pair of ports from `first` on, or else from `DEFAULT_PORTS` on. */
 export async function findFreePorts(
-  context: Context,
+  context: HostContext,
   { listen, first, taken = [] }: FreePortSearchOptions,
 ): Promise<PortPair> {
   const isFree = async (port: number) =>
@@ -133,7 +137,7 @@ export async function findFreePorts(
 
 /** Why this process cannot listen on the port, or null. Throws if the host is the reason. */
 export async function portUnavailableReason(
-  { ports: { network } }: Context,
+  { ports: { network } }: HostContext,
   host: string,
   port: number,
 ): Promise<string | null> {

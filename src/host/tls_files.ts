@@ -1,15 +1,17 @@
 /** Reads certificates and private keys from files. */
 
 import {
+  catchCommandError,
   type CertificateExpiry,
+  CommandError,
   decodeTextFile,
   FileCopies,
   type Log,
+  readOrFail,
   type TlsCredentials,
-} from "../../base/mod.ts";
-import { type TlsConfig, tlsFiles } from "../../config/mod.ts";
-import type { Context, FileReadingContext, ReloadableTls } from "../context.ts";
-import { catchCommandError, CommandError, readOrFail } from "../error.ts";
+} from "../base/mod.ts";
+import { type TlsConfig, tlsFiles } from "../config/mod.ts";
+import type { FileReadingContext, HostContext, ReloadableTls } from "./context.ts";
 import { checkSecretFilePermissions, logWarningsOnce, type WarningHandler } from "./key_file.ts";
 
 /** The largest PEM file: enough for all certificate authorities of an operating system. */
@@ -20,7 +22,7 @@ const DER_SEQUENCE = 0x30;
 
 /** Loads a node's TLS files, which it can reload later. Throws {@link CommandError}. */
 export async function loadNodeTls(
-  context: Context,
+  context: HostContext,
   config: TlsConfig,
   log: Log,
 ): Promise<ReloadableTls> {

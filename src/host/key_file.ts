@@ -1,10 +1,17 @@
 /** The file with a node's private key. Files that are open to other users are refused. */
 
-import { decodeTextFile, type Disk, DiskError, type Log, shellPath, utf8 } from "../../base/mod.ts";
-import { parsePrivateKey, PRIVATE_KEY_BYTES_MAX, privateKeyPem } from "../../keys/mod.ts";
-import { writeDurably } from "../../storage/mod.ts";
-import type { Context, FileReadingContext } from "../context.ts";
-import { CommandError } from "../error.ts";
+import {
+  CommandError,
+  decodeTextFile,
+  type Disk,
+  DiskError,
+  type Log,
+  shellPath,
+  utf8,
+} from "../base/mod.ts";
+import { parsePrivateKey, PRIVATE_KEY_BYTES_MAX, privateKeyPem } from "../keys/mod.ts";
+import { writeDurably } from "../storage/mod.ts";
+import type { FileReadingContext, HostContext } from "./context.ts";
 
 export const KEY_FILE = "node.key";
 
@@ -24,7 +31,7 @@ export type KeyPair = {
 
 /** Creates a key in `directory`. Resolves when it is synced to disk. */
 export async function createKeyFile(
-  context: Context,
+  context: HostContext,
   directory: string,
   path: string,
 ): Promise<KeyPair> {
@@ -60,7 +67,7 @@ async function writeOnce(disk: Disk, path: string, bytes: Uint8Array): Promise<v
 }
 
 /** Whether the file exists. Throws {@link CommandError} without access to the directory. */
-export function hasKeyFile({ ports: { disk } }: Context, path: string): boolean {
+export function hasKeyFile({ ports: { disk } }: HostContext, path: string): boolean {
   try {
     return disk.exists(path);
   } catch (error) {

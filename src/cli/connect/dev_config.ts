@@ -1,14 +1,16 @@
 /** The configuration of `keva dev`. The first run writes it into the data directory. */
 
-import type { NodeLocation } from "../../base/mod.ts";
-import { type ClusterConfig, type NodeConfig, originText } from "../../config/mod.ts";
-import { CONFIG_FILE, readConfig } from "./config_file.ts";
+import { CommandError, type NodeLocation } from "../../base/mod.ts";
+import {
+  type ClusterConfig,
+  DEFAULT_DATA_ROOT,
+  type NodeConfig,
+  originText,
+} from "../../config/mod.ts";
+import { CONFIG_FILE, readConfig, writeTextFile } from "../../host/mod.ts";
 import type { Context } from "../context.ts";
-import { CommandError } from "../error.ts";
-import { writeTextFile } from "../io/text_file.ts";
 
-export const DEV_DIRECTORY = "./keva-data";
-export const DEV_CONFIG_FILE = `${DEV_DIRECTORY}/${CONFIG_FILE}`;
+export const DEV_DIRECTORY = DEFAULT_DATA_ROOT;
 
 const NODES_DEFAULT = 3;
 const PORT_DEFAULT = 3801;

@@ -37,6 +37,20 @@ import {
   type MemberRegistry,
 } from "../../members/mod.ts";
 import {
+  answerProbes,
+  capacityOf,
+  clusterId,
+  type MemorySettings,
+  nameTakenText,
+  ownQuota,
+  type Ports,
+  resolveSeed,
+  type Seed,
+  SEED_WARNING,
+  seedText,
+  type StartError,
+} from "../../node/mod.ts";
+import {
   call,
   KeyedTransport,
   type PeerConnection,
@@ -49,12 +63,6 @@ import {
   type JoiningDirectory,
   openJoiningDirectory,
 } from "../../storage/mod.ts";
-import { clusterId, type MemorySettings, type Ports, type Seed } from "../core/options.ts";
-import type { StartError } from "./start.ts";
-import { nameTakenText } from "../members/admission.ts";
-import { capacityOf, ownQuota } from "../members/own_quota.ts";
-import { answerProbes } from "../members/probe.ts";
-import { resolveSeed, SEED_WARNING, seedText } from "../members/seeds.ts";
 
 export type JoinOptions = {
   readonly ports: Ports;

@@ -1,8 +1,7 @@
 /** Paths from a flag or a variable. */
 
-import { pathProblem, pathWarning } from "../../base/mod.ts";
-import type { Context } from "../context.ts";
-import { ignoreDiskError, usageError } from "../error.ts";
+import { ignoreDiskError, pathProblem, pathWarning, usageError } from "../base/mod.ts";
+import type { HostContext } from "./context.ts";
 
 export type PathFlagOrEnvVariable = {
   /** The name of the flag, such as `--cacert`. */
@@ -13,7 +12,7 @@ export type PathFlagOrEnvVariable = {
 
 /** The path from the flag, else from the variable. Throws a CommandError that names its source. */
 export function pathFromFlagOrEnv(
-  context: Pick<Context, "env">,
+  context: Pick<HostContext, "env">,
   source: PathFlagOrEnvVariable,
 ): string | undefined {
   const { given, variable } = source;
@@ -27,7 +26,7 @@ export function pathFromFlagOrEnv(
  * Like {@link pathFromFlagOrEnv}, but refuses a path that looks like a mistake, unless it exists.
  */
 export function checkedPathFromFlagOrEnv(
-  context: Context,
+  context: HostContext,
   source: PathFlagOrEnvVariable,
 ): string | undefined {
   const path = pathFromFlagOrEnv(context, source);

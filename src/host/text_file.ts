@@ -1,11 +1,14 @@
 /** Small text files that commands write. */
 
-import { DiskError, replaceFile, utf8 } from "../../base/mod.ts";
-import type { Context } from "../context.ts";
-import { CommandError, ignoreDiskError } from "../error.ts";
+import { CommandError, DiskError, ignoreDiskError, replaceFile, utf8 } from "../base/mod.ts";
+import type { HostContext } from "./context.ts";
 
 /** Replaces the file as a whole, and creates its directory. Throws {@link CommandError}. */
-export async function writeTextFile(context: Context, path: string, text: string): Promise<void> {
+export async function writeTextFile(
+  context: HostContext,
+  path: string,
+  text: string,
+): Promise<void> {
   const { disk } = context.ports;
   const directory = directoryOf(path);
   try {
@@ -21,7 +24,7 @@ export async function writeTextFile(context: Context, path: string, text: string
 const BYTES_MAX = 1024 * 1024;
 
 /** Undefined if the file cannot be read. */
-export function readTextFile({ ports: { disk } }: Context, path: string): string | undefined {
+export function readTextFile({ ports: { disk } }: HostContext, path: string): string | undefined {
   return ignoreDiskError(() => new TextDecoder().decode(disk.read(path, BYTES_MAX)));
 }
 

@@ -1,17 +1,20 @@
 /** Reads the configuration for a command. */
 
 import {
+  CommandError,
   decodeTextFile,
   DiskError,
+  ignoreDiskError,
   type Log,
   type NodeLocation,
   pathWarning,
-} from "../../base/mod.ts";
+} from "../base/mod.ts";
 import {
   checkReachability,
   type Config,
   configFromLegacyEnv,
   type ConfigSources,
+  DEFAULT_DATA_ROOT,
   defaultDataDirectory,
   errorMessageIfYaml,
   type LegacyEnvConfig,
@@ -22,12 +25,13 @@ import {
   nodeConfig,
   problemText,
   requestedLogFormat,
-} from "../../config/mod.ts";
-import type { Context, FileReadingContext } from "../context.ts";
-import { CommandError, ignoreDiskError } from "../error.ts";
-import { pathFromFlagOrEnv } from "../io/given_path.ts";
+} from "../config/mod.ts";
+import type { FileReadingContext, HostContext } from "./context.ts";
+import { pathFromFlagOrEnv } from "./given_path.ts";
 
 export const CONFIG_FILE = "keva.toml";
+/** The configuration that `keva dev` writes for all its nodes. */
+export const DEV_CONFIG_FILE = `${DEFAULT_DATA_ROOT}/${CONFIG_FILE}`;
 /** The paths of `deploy/keva.service`. */
 export const SYSTEM_CONFIG_FILE = "/etc/keva/keva.toml";
 export const SYSTEM_DIRECTORY = "/var/lib/keva";
@@ -56,7 +60,7 @@ export class NodeFilesDenied extends CommandError {
  * Whether there is a configuration file. After `sudo -u keva`, the current directory is often one
  * that the user may not enter, which counts as empty. Throws {@link NodeFilesDenied}.
  */
-export function hasConfigFile({ ports: { disk } }: Context, path: string): boolean {
+export function hasConfigFile({ ports: { disk } }: HostContext, path: string): boolean {
   try {
     return disk.exists(path);
   } catch (error) {
@@ -78,7 +82,7 @@ export function readConfig(context: FileReadingContext, flags: ConfigFlags): Loa
 }
 
 /** Whether `path` leads to the same place as the absolute path `target`. */
-export function leadsTo({ ports: { disk } }: Context, path: string, target: string): boolean {
+export function leadsTo({ ports: { disk } }: HostContext, path: string, target: string): boolean {
   const real = (one: string) => ignoreDiskError(() => disk.resolve?.(one).path) ?? one;
   return real(path.replace(/(?<=.)\/+$/, "")) === real(target);
 }
@@ -109,7 +113,7 @@ function checked(sources: ConfigSources): LoadedConfig {
 }
 
 /** Opens a log for use before the configuration is validated, in the configured log format. */
-export function openStartupLog(context: Context, flags: ConfigFlags): Log {
+export function openStartupLog(context: HostContext, flags: ConfigFlags): Log {
   const path = flags.configFile ?? context.env["KEVA_CONFIG_FILE"] ?? CONFIG_FILE;
   let text = "";
   try {
@@ -147,7 +151,7 @@ export type NodeSelectionFlags = ConfigFlags & {
  * directory never does, because anybody may have put it there.
  */
 export function flagsForDataDirectoryConfig(
-  context: Context,
+  context: HostContext,
   flags: NodeSelectionFlags,
 ): NodeSelectionFlags | undefined {
   const { disk } = context.ports;
@@ -179,7 +183,7 @@ export function flagsForDataDirectoryConfig(
 }
 
 function settingsFileFor(
-  context: Context,
+  context: HostContext,
   directory: string,
   flags: ConfigFlags,
 ): string | undefined {
@@ -191,7 +195,7 @@ function settingsFileFor(
 
 /** The configuration of the node that this process runs. */
 export function selectNodeConfig(
-  context: Context,
+  context: HostContext,
   loaded: LoadedConfig,
   flags: NodeSelectionFlags,
 ): Config {
@@ -212,7 +216,7 @@ export function nodeHostAndPorts({ address: host, peerPort, userPort }: NodeConf
  * reach. The warnings are about the node's address and its directory.
  */
 export async function withReachableListenAddress(
-  context: Context,
+  context: HostContext,
   config: Config,
 ): Promise<{ readonly config: Config; readonly warnings: readonly string[] }> {
   const { listen, warning } = await checkReachability(config, (host) => resolveHost(context, host));
@@ -225,7 +229,7 @@ export async function withReachableListenAddress(
 
 /** Looks up the addresses of `host`. Rejects if it has none, or if DNS does not answer in time. */
 export function resolveHost(
-  { ports: { network, clock } }: Context,
+  { ports: { network, clock } }: HostContext,
   host: string,
 ): Promise<string[]> {
   return new Promise((resolve, reject) => {
@@ -237,14 +241,14 @@ export function resolveHost(
 
 /** The node's name from a flag or variable. If undefined, callers use the host name. */
 export function identityFromFlagOrEnv(
-  context: Context,
+  context: HostContext,
   flags: NodeSelectionFlags,
 ): string | undefined {
   return flags.nodeIdentity ?? context.env["KEVA_NODE_IDENTITY"] ?? dkv(context, flags)?.identity;
 }
 
 export function dataDirectoryFromFlagOrEnv(
-  context: Context,
+  context: HostContext,
   flags: NodeSelectionFlags,
 ): string | undefined {
   const isOld = context.env["KEVA_WORKING_DIRECTORY"] === undefined &&
@@ -261,7 +265,7 @@ export function dataDirectoryFromFlagOrEnv(
  * variable's value, so its data may be there, and the node would start without that data.
  */
 function checkNoQuotedDirectory(
-  { ports: { disk } }: Context,
+  { ports: { disk } }: HostContext,
   path: string,
   variable: string,
 ): void {

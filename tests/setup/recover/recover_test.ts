@@ -2,9 +2,9 @@
 
 import assert from "node:assert/strict";
 import { CHECKPOINT_FORMAT_LEVEL, type Disk, latin1Text, utf8 } from "../../../src/base/mod.ts";
-import { openRecovery, type Recovery } from "../../../src/node/mod.ts";
 import { nativeHash, systemClock } from "../../../src/platform/mod.ts";
 import { TERM_STARTS_MAX } from "../../../src/raft/mod.ts";
+import { openRecovery, type Recovery } from "../../../src/setup/mod.ts";
 import { valueFileName } from "../../../src/values/mod.ts";
 import { cutTo, overwrite } from "../../storage/support.ts";
 import { disksOf } from "../../support/disks_of.ts";

@@ -1,20 +1,26 @@
 /** Makes a running node reload its files on SIGHUP, and when the content of one of them changes. */
 
-import { bytesEqual, FileCopies, limits, type Log, type Timer } from "../../base/mod.ts";
-import type { Context } from "../context.ts";
-import { ignoreDiskError } from "../error.ts";
+import {
+  bytesEqual,
+  FileCopies,
+  ignoreDiskError,
+  limits,
+  type Log,
+  type Timer,
+} from "../base/mod.ts";
+import type { HostContext } from "./context.ts";
 
 const WATCH_INTERVAL_MS = 500;
 
 export class FileChangeReloader {
-  readonly #context: Context;
+  readonly #context: HostContext;
   readonly #groups: readonly WatchedFiles[];
   readonly #stopSignal: () => void;
   #timer: Timer | undefined;
   #reload: (() => void) | undefined;
 
   /** Watches each group of paths separately, so that a hanging read does not block the rest. */
-  constructor(context: Context, log: Log, groups: readonly (readonly string[])[]) {
+  constructor(context: HostContext, log: Log, groups: readonly (readonly string[])[]) {
     this.#context = context;
     this.#groups = groups.filter((paths) => paths.length > 0)
       .map((paths) => new WatchedFiles(context, log, paths));
@@ -52,7 +58,7 @@ class WatchedFiles {
   #seen: readonly (Uint8Array | undefined)[] = [];
   #isLooking = false;
 
-  constructor({ ports }: Context, log: Log, paths: readonly string[]) {
+  constructor({ ports }: HostContext, log: Log, paths: readonly string[]) {
     this.#log = log;
     this.#paths = paths;
     this.#copies = new FileCopies(ports, () => paths.map((path) => ({ path })));

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
-import { keva } from "../fake_context.ts";
+import { keva } from "../cli/fake_context.ts";
 
 const MOKV = `# A node of mökv
 data-dir: /srv/kv
@@ -25,7 +25,7 @@ Deno.test("a configuration of mökv gets one message, in any encoding", async ()
   const [, heading, page] =
     /^keva: c\.yaml: this is a configuration of mökv.* "(.*)" in (\S+)\n$/.exec(message) ?? [];
   assert.ok(
-    Deno.readTextFileSync(new URL(`../../../${page}`, import.meta.url)).includes(`# ${heading}\n`),
+    Deno.readTextFileSync(new URL(`../../${page}`, import.meta.url)).includes(`# ${heading}\n`),
   );
   const utf32 = Buffer.from(Uint32Array.from(`\ufeff${MOKV}`, (char) => char.charCodeAt(0)).buffer);
   const files = [

@@ -1,18 +1,21 @@
-/** Adds a cluster's first policy and prints the invitations of `keva init`, idempotently. */
+/** Adds a cluster's first policy and makes the invitations of `keva init`, idempotently. */
 
 import { hostAndPort, isWildcard, locationText, sleep } from "../../base/mod.ts";
-import { type KevaClient, KevaError, type TokenView } from "../../client/mod.ts";
+import {
+  type KevaClient,
+  KevaError,
+  type TokenView,
+  type UserInvitation,
+} from "../../client/mod.ts";
 import type { Config } from "../../config/mod.ts";
+import { type HostContext, nodeHostAndPorts } from "../../host/mod.ts";
 import { ANY_NODE_NAME } from "../../members/mod.ts";
-import type { Context } from "../context.ts";
-import { loginInvitationText } from "../connect/login_invitation.ts";
 import {
   type InitState,
   type PrintedInvitation,
   readInitState,
   writeInitState,
 } from "./init_state.ts";
-import { nodeHostAndPorts } from "../config/config_file.ts";
 
 /** The name of the role, and of the first token that has it. */
 export const ADMIN_NAME = "admin";
@@ -69,12 +72,27 @@ export type RunningFirstNode = NodeClient & {
   readonly nodes: number;
   /** Whether to retry while the cluster is unavailable. True if the node keeps running. */
   readonly waits: boolean;
+  /** Encodes an invitation as `keva login` reads it. */
+  readonly loginText: (
+    invitation: UserInvitation & { clusterName: string; endpoints: string[]; authority: string },
+  ) => string;
 };
 
-export async function printInvitations(context: Context, node: RunningFirstNode): Promise<void> {
+/** An invitation is undefined if it is not needed, or no longer. */
+export type FirstInvitations = {
+  readonly join: PrintedInvitation & { readonly count: number } | undefined;
+  readonly login: PrintedInvitation | undefined;
+  /** Whether the cluster has tokens already, as from a backup. */
+  readonly hasTokens: boolean;
+};
+
+export async function firstInvitations(
+  context: HostContext,
+  node: RunningFirstNode,
+): Promise<FirstInvitations> {
   while (true) {
     try {
-      return await inviteAndPrint(context, node);
+      return await inviteAndRemember(context, node);
     } catch (error) {
       const isTransient = error instanceof KevaError && (error.status ?? 503) >= 503;
       if (!isTransient || !node.waits) throw error;
@@ -84,9 +102,11 @@ export async function printInvitations(context: Context, node: RunningFirstNode)
   }
 }
 
-async function inviteAndPrint(context: Context, node: RunningFirstNode): Promise<void> {
+async function inviteAndRemember(
+  context: HostContext,
+  node: RunningFirstNode,
+): Promise<FirstInvitations> {
   const { config: { workingDirectory } } = node;
-  const { ports: { clock }, stdout } = context;
   const saved = readInitState(context, workingDirectory) ?? {};
   const tokens = await tokensOf(node);
   const join = await joinInvitation(context, node, saved);
@@ -98,33 +118,15 @@ async function inviteAndPrint(context: Context, node: RunningFirstNode): Promise
     isJoiningOver: saved.isJoiningOver || (saved.join !== undefined && join === undefined),
     isHandedOver: login === undefined,
   });
-  const within = ({ expiresMs }: PrintedInvitation) =>
-    `within ${Math.max(1, Math.round((expiresMs - clock.wallTime()) / 60_000))} minutes`;
-  stdout.write(
-    join === undefined
-      ? '\n"keva member invite" invites further nodes.\n'
-      : `\nRun this on ${machines(join.count)}, ${within(join)}:\n\n  keva join ${join.text}\n`,
-  );
-  stdout.write(
-    login === undefined
-      ? '\n"keva token invite" invites further users.\n\n'
-      : `\nRun this once where you work, ${within(login)}. It makes you the administrator` +
-        `${tokens.length > 0 ? LOCKED_OUT : ""}:\n\n  keva login ${login.text}\n\n`,
-  );
-}
-
-const LOCKED_OUT = ", who must give the tokens of the backup their rules, because it had no policy";
-
-function machines(count: number): string {
-  return count === 1 ? "one more machine" : `${count} more machines`;
+  return { join, login, hasTokens: tokens.length > 0 };
 }
 
 /** Returns the invitation for `keva join`: the open one, or a new one if no node has joined. */
 async function joinInvitation(
-  context: Context,
+  context: HostContext,
   node: RunningFirstNode,
   { join, isJoiningOver }: InitState,
-): Promise<PrintedInvitation & { readonly count: number } | undefined> {
+): Promise<FirstInvitations["join"]> {
   const { client, config, nodes } = node;
   const { members, invitations } = await client.members(callOptions(node));
   const open = invitations.find(({ name }) => name === ANY_NODE_NAME);
@@ -142,7 +144,10 @@ async function joinInvitation(
 }
 
 /** Waits until the member registry has this node's current address, which invitations contain. */
-async function untilListed({ ports: { clock } }: Context, node: RunningFirstNode): Promise<void> {
+async function untilListed(
+  { ports: { clock } }: HostContext,
+  node: RunningFirstNode,
+): Promise<void> {
   const { address, peerPort } = node.config.self;
   while (!isWildcard(address)) {
     const { members: [own] } = await node.client.members(callOptions(node));
@@ -153,7 +158,7 @@ async function untilListed({ ports: { clock } }: Context, node: RunningFirstNode
 
 /** Returns the invitation for `keva login`: the open one, or a new one if there is no admin. */
 async function loginInvitation(
-  { ports: { hash, clock } }: Context,
+  { ports: { clock } }: HostContext,
   node: RunningFirstNode,
   { saved: { login, isHandedOver }, tokens }: { saved: InitState; tokens: readonly TokenView[] },
 ): Promise<PrintedInvitation | undefined> {
@@ -177,7 +182,7 @@ async function loginInvitation(
   const invited = await client.inviteUser(name, { roles: [ADMIN_NAME], ...callOptions(node) });
   const endpoints = [`https://${hostAndPort(config.self.address, config.self.userPort)}`];
   const clusterName = config.cluster.name;
-  const text = loginInvitationText(hash, { ...invited, clusterName, endpoints, authority });
+  const text = node.loginText({ ...invited, clusterName, endpoints, authority });
   return { text, expiresMs: invited.expiresMs, location };
 }
 

@@ -3,16 +3,18 @@
 import { stringify } from "smol-toml";
 import { readPolicyFiles } from "../../access/mod.ts";
 import {
+  CommandError,
   DiskError,
   type DiskLock,
-  hostAndPort,
   isNodeName,
   isSameLocation,
   isWildcard,
   NODE_NAME_RULE,
   type NodeLocation,
   normalizeHost,
+  orThrow,
   shellWord,
+  usageError,
 } from "../../base/mod.ts";
 import {
   type Config,
@@ -21,18 +23,14 @@ import {
   type LoadedConfig,
   settings,
 } from "../../config/mod.ts";
-import type { Context } from "../context.ts";
-import { CommandError, orThrow, usageError } from "../error.ts";
 import {
-  CONFIG_FILE,
-  configPath,
-  hasConfigFile,
+  type HostContext,
   nodeHostAndPorts,
   parseConfig,
   readConfig,
-} from "../config/config_file.ts";
-import { readTlsCredentials } from "../config/tls_files.ts";
-import { portUnavailableReason } from "./new_address.ts";
+  readTlsCredentials,
+} from "../../host/mod.ts";
+import { portUnavailableReason } from "./address.ts";
 
 /** The flags that `keva init` and `keva join` share. */
 export type NewNodeFlags = {
@@ -55,7 +53,7 @@ export const SECURE_SETTINGS = {
 
 /** The name of the node from the flag or the variable. */
 export function newNodeNameFromFlagOrEnv(
-  context: Context,
+  context: HostContext,
   flags: NewNodeFlags,
 ): string | undefined {
   const name = flags.nodeIdentity ?? context.env["KEVA_NODE_IDENTITY"];
@@ -64,7 +62,7 @@ export function newNodeNameFromFlagOrEnv(
 }
 
 /** The host name, with a suffix such as `-2` if `number` is above 1. */
-export function defaultNodeName(context: Context, number = 1): string {
+export function defaultNodeName(context: HostContext, number = 1): string {
   const suffix = number === 1 ? "" : `-${number}`;
   const name = context.hostname().slice(0, 64 - suffix.length) + suffix;
   if (isNodeName(name)) return name;
@@ -75,7 +73,10 @@ export function defaultNodeName(context: Context, number = 1): string {
  * Locks the directory against other runs of `keva init` and `keva join`. A node's own `LOCK` file
  * is not enough, because it is released between their steps. Null if either lock is held.
  */
-export function tryLockForSetup({ ports: { disk } }: Context, directory: string): DiskLock | null {
+export function tryLockForSetup(
+  { ports: { disk } }: HostContext,
+  directory: string,
+): DiskLock | null {
   return withDataDirectoryErrors(() => {
     disk.makeDirectory(directory);
     const own = disk.lock(`${directory}/setup.lock`);
@@ -87,7 +88,7 @@ export function tryLockForSetup({ ports: { disk } }: Context, directory: string)
 }
 
 /** Like {@link tryLockForSetup}, but throws {@link CommandError} if the directory is in use. */
-export function lockForSetup(context: Context, directory: string): DiskLock {
+export function lockForSetup(context: HostContext, directory: string): DiskLock {
   const lock = tryLockForSetup(context, directory);
   if (lock === null) throw directoryInUseError(directory);
   return lock;
@@ -119,7 +120,7 @@ export function withDataDirectoryErrors<T>(act: () => T): T {
 }
 
 /** The first node of a configuration file. Undefined if there is no such file. */
-export function firstNodeInConfig(context: Context, configFile: string): NewNode | undefined {
+export function firstNodeInConfig(context: HostContext, configFile: string): NewNode | undefined {
   if (!withDataDirectoryErrors(() => context.ports.disk.exists(configFile))) return undefined;
   const [node] = readConfig(context, { configFile }).config.nodes;
   return node && { name: node.identity, location: nodeHostAndPorts(node) };
@@ -136,7 +137,7 @@ export type NewNodeConfigOptions = NewNode & {
 
 /** A `keva.toml` that lists only this node, and has the settings from `set` and variables. */
 export function generateNodeConfig(
-  context: Context,
+  context: HostContext,
   config: NewNodeConfigOptions,
 ): { readonly loaded: LoadedConfig; readonly text: string } {
   const { path, set, values } = config;
@@ -187,7 +188,7 @@ export function checkAddressFlags({ self }: Config, flags: NewNodeFlags, configF
 }
 
 /** Checks address, TLS files, policy files and client port before the node becomes a member. */
-export async function checkNodeCanStart(context: Context, config: Config): Promise<void> {
+export async function checkNodeCanStart(context: HostContext, config: Config): Promise<void> {
   const { self } = config;
   if (isWildcard(self.address)) {
     throw new CommandError(
@@ -201,23 +202,9 @@ export async function checkNodeCanStart(context: Context, config: Config): Promi
   if (reason !== null) throw new CommandError(`cannot listen for clients: ${reason}; see --listen`);
 }
 
-export function addressesText({ self: { address, peerPort, userPort } }: Config): string {
-  return `Other nodes reach it at ${hostAndPort(address, peerPort)}, and clients at ` +
-    `${hostAndPort(address, userPort)}.`;
-}
-
 export type NodeStartFlags = {
   readonly configFile: string;
   readonly nodeIdentity: string;
   readonly workingDirectory: string;
   readonly set: readonly string[];
 };
-
-/** The shortest command that starts the node from here. */
-export function serveCommandText(context: Context, start: NodeStartFlags): string {
-  const { configFile, nodeIdentity, workingDirectory } = start;
-  const isFound = configFile === `${workingDirectory}/${CONFIG_FILE}` &&
-    !withDataDirectoryErrors(() => hasConfigFile(context, configPath(context, {})));
-  const file = isFound ? "" : ` -c ${shellWord(configFile)} -i ${shellWord(nodeIdentity)}`;
-  return `keva serve${file} -w ${shellWord(workingDirectory)}`;
-}

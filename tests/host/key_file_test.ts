@@ -1,9 +1,9 @@
 /** Which modes and owners a private key may have. */
 
 import assert from "node:assert/strict";
-import type { FilePermissions } from "../../../src/base/mod.ts";
-import { privateKeyPem } from "../../../src/keys/mod.ts";
-import { keva, world } from "../fake_context.ts";
+import type { FilePermissions } from "../../src/base/mod.ts";
+import { privateKeyPem } from "../../src/keys/mod.ts";
+import { keva, world } from "../cli/fake_context.ts";
 
 async function verdict(permissions: FilePermissions): Promise<string> {
   const { ports } = world({ files: { "node.key": privateKeyPem(new Uint8Array(32)) } }).context;

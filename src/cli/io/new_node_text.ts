@@ -1,0 +1,21 @@
+/** What `keva init` and `keva join` both say about their new node. */
+
+import { hostAndPort, shellWord } from "../../base/mod.ts";
+import type { Config } from "../../config/mod.ts";
+import { CONFIG_FILE, configPath, hasConfigFile } from "../../host/mod.ts";
+import { type NodeStartFlags, withDataDirectoryErrors } from "../../setup/mod.ts";
+import type { Context } from "../context.ts";
+
+export function addressesText({ self: { address, peerPort, userPort } }: Config): string {
+  return `Other nodes reach it at ${hostAndPort(address, peerPort)}, and clients at ` +
+    `${hostAndPort(address, userPort)}.`;
+}
+
+/** The shortest command that starts the node from here. */
+export function serveCommandText(context: Context, start: NodeStartFlags): string {
+  const { configFile, nodeIdentity, workingDirectory } = start;
+  const isFound = configFile === `${workingDirectory}/${CONFIG_FILE}` &&
+    !withDataDirectoryErrors(() => hasConfigFile(context, configPath(context, {})));
+  const file = isFound ? "" : ` -c ${shellWord(configFile)} -i ${shellWord(nodeIdentity)}`;
+  return `keva serve${file} -w ${shellWord(workingDirectory)}`;
+}
