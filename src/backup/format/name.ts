@@ -38,7 +38,6 @@ const ID_LENGTH = 8;
 const NAME = /^(.+)-([0-9a-f]{8})-(\d{16})-(\d{8}T\d{6}Z)\.snap(?:\.age)?$/;
 const CHANGES_NAME =
   /^(.+)-([0-9a-f]{8})-(\d{16})-(\d{16})-(\d{8}T\d{6}Z)-([0-9a-f]{6})-(\d+)(?:-([0-9a-f]{8}))?(?:-setback(\d+))?(-start)?\.changes(?:\.age)?$/;
-const DAY_MS = 86_400_000;
 
 export function backupName({ cluster, id, revision, atMs }: BackupName): string {
   return `${nameUpTo({ cluster, id }, revision)}-${compactUtcTime(atMs)}${BACKUP_SUFFIX}`;
@@ -67,13 +66,15 @@ export function parseChangeFileName(name: string): ChangeFileName | null {
   const [, cluster, id, first, last, time, termMark = "", writer, keysId, setBack, start] =
     CHANGES_NAME.exec(name) ?? [];
   if (cluster === undefined || id === undefined || time === undefined) return null;
+  const atMs = timeOf(time);
+  if (atMs === null) return null;
   const numbers = { first: Number(first), last: Number(last), writer: Number(writer) };
   const isStart = start !== undefined;
   return {
     cluster,
     id,
     ...numbers,
-    atMs: timeOf(time),
+    atMs,
     termMark,
     ...keysId && { keysId },
     ...setBack && { setBackAt: Number(setBack) },
@@ -99,8 +100,7 @@ export function parseBackupName(name: string): BackupName | null {
   const [, cluster, id, revision, time] = NAME.exec(name) ?? [];
   if (cluster === undefined || id === undefined || time === undefined) return null;
   const atMs = timeOf(time);
-  // Formatting the time again reveals impossible dates, such as the 31st of June.
-  return compactUtcTime(atMs) === time ? { cluster, id, revision: Number(revision), atMs } : null;
+  return atMs === null ? null : { cluster, id, revision: Number(revision), atMs };
 }
 
 /** Replaces the characters of a cluster name that a file name cannot have. */
@@ -108,29 +108,20 @@ export function sanitiseClusterName(cluster: string): string {
   return cluster.replace(/[^\w.-]/g, "_");
 }
 
-/** The formatter is created once, because creating it takes much longer than using it. */
-let timeFormat: Intl.DateTimeFormat | undefined;
-
 /** Formats a time in UTC, as in `20260131T201753Z`. */
 export function compactUtcTime(atMs: number): string {
-  // The Swedish locale gives the ISO order, as in `2026-01-31 20:17:53`.
-  const style = { dateStyle: "short", timeStyle: "medium", timeZone: "UTC" } as const;
-  timeFormat ??= new Intl.DateTimeFormat("sv", style);
-  const text = timeFormat.format(atMs);
-  return `${text.replace(/[-:]/g, "").replace(" ", "T")}Z`;
+  const time = Temporal.Instant.fromEpochMilliseconds(Math.floor(atMs));
+  return time.toString({ smallestUnit: "second" }).replace(/[-:]/g, "");
 }
 
-function timeOf(text: string): number {
-  const at = (start: number, end: number) => Number(text.slice(start, end));
-  const days = daysUntil(at(0, 4), at(4, 6), at(6, 8));
-  return days * DAY_MS + ((at(9, 11) * 60 + at(11, 13)) * 60 + at(13, 15)) * 1000;
-}
-
-/** Counts the days from 1970 to a date. Years begin in March here, so a leap day comes last. */
-function daysUntil(year: number, month: number, day: number): number {
-  const isEarly = month <= 2;
-  const years = isEarly ? year - 1 : year;
-  const months = isEarly ? month + 9 : month - 3;
-  const leapDays = Math.floor(years / 4) - Math.floor(years / 100) + Math.floor(years / 400);
-  return 365 * years + leapDays + Math.floor((153 * months + 2) / 5) + day - 719_469;
+/** Null for a time that the calendar does not have, such as the 31st of June. */
+function timeOf(text: string): number | null {
+  // Temporal would accept a leap second, which Keva never writes.
+  if (text.endsWith("60Z")) return null;
+  try {
+    return Temporal.Instant.from(text).epochMilliseconds;
+  } catch (error) {
+    if (error instanceof RangeError) return null;
+    throw error;
+  }
 }

@@ -30,6 +30,7 @@ Deno.test("parseBackupName() refuses names that Keva does not write", () => {
     "shop-7F3A9C21-0000000000004711-20260131T000000Z.snap",
     "shop-7f3a9c21-0000000000004711-20260231T000000Z.snap",
     "shop-7f3a9c21-0000000000004711-20260131T250000Z.snap",
+    "shop-7f3a9c21-0000000000004711-20260131T235960Z.snap",
     "-7f3a9c21-0000000000004711-20260131T000000Z.snap",
   ];
   for (const name of names) assert.equal(parseBackupName(name), null, name);
