@@ -4,6 +4,11 @@
  *
  * Duty: write, encrypt, read back, list and delete these files in a directory or in a bucket of an
  * S3-compatible store, and rebuild the state of a moment from them.
+ * - `format/`: the names, contents, encryption and chains of the files.
+ * - `stores/`: directories and S3, behind the interface in `store.ts`.
+ * - `keep/`: saving new files and deleting old ones.
+ * - `restore/`: verifying, copying and replaying them.
+ *
  * Invariants: a backup counts only after it was read back and checked; no file is replaced, and
  * none is deleted that Keva did not write.
  * May import: base, values, kv, storage.

@@ -70,11 +70,11 @@ export async function acquireLock(
   const interruption = new Interruption(options);
   try {
     for (let hasJoined = false;; await pause(RETRY_MS, deadline.signal)) {
-      let place: Place | undefined;
+      let place: Contender | undefined;
       try {
         const sinceSent = new Stopwatch();
         const lease = await client.grantLease(options.ttlMs, callOptions(options));
-        place = new Place(
+        place = new Contender(
           client,
           prefix,
           new LeaseKeeper(client, { ...options, lease, sinceSent }),
@@ -98,7 +98,7 @@ export async function acquireLock(
 }
 
 /** A contender's place in the queue of a lock. It is returned as the `Lock` once it is first. */
-class Place implements Lock {
+class Contender implements Lock {
   readonly key: Uint8Array;
   fencingToken = 0;
   readonly #client: Client;

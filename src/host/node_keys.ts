@@ -122,12 +122,12 @@ export function checkNodeKeys(
     : [`its key in ${path} is not authorised for ${identity}, so the other nodes refuse it`];
 }
 
-type KeyPlace = Pick<Config, "keys" | "workingDirectory">;
+type KeySettings = Pick<Config, "keys" | "workingDirectory">;
 
 /** Reads the node's key, or creates it. Throws {@link CommandError}. */
 export async function readOrCreateKey(
   context: HostContext,
-  place: KeyPlace,
+  place: KeySettings,
   warn?: WarningHandler,
 ): Promise<KeyPair> {
   const path = keyPath(place);
@@ -135,7 +135,7 @@ export async function readOrCreateKey(
   return await createKeyFile(context, directoryOf(path), path);
 }
 
-export function keyPath({ keys, workingDirectory }: KeyPlace): string {
+export function keyPath({ keys, workingDirectory }: KeySettings): string {
   return keys.privateKey ?? `${workingDirectory}/${KEY_FILE}`;
 }
 

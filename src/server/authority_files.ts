@@ -5,10 +5,8 @@
 
 import {
   containsClusterCaName,
-  type Disk,
   DiskError,
   err,
-  type Hash,
   latin1Text,
   type Log,
   ok,
@@ -24,9 +22,12 @@ import {
   trustedCertificates,
   type WithRevision,
 } from "../service/mod.ts";
-import { describeStorageError, SideFile, writeDurably } from "../storage/mod.ts";
-
-type Place = { readonly disk: Disk; readonly hash: Hash; readonly path: string };
+import {
+  describeStorageError,
+  type DirectoryRefWithHash,
+  SideFile,
+  writeDurably,
+} from "../storage/mod.ts";
 
 const PEM_BYTES_MAX = 1024 * 1024;
 
@@ -34,13 +35,13 @@ export class AuthorityFiles {
   /** False until the first attempt to write the files has ended. */
   wereTried = false;
   readonly file: SideFile;
-  readonly #place: Place;
+  readonly #place: DirectoryRefWithHash;
   readonly #log: Log;
   #written: WithRevision<ClusterTrustStore> | undefined;
   #writing: Promise<void> | undefined;
   #problem: string | null = null;
 
-  constructor(place: Place, log: Log) {
+  constructor(place: DirectoryRefWithHash, log: Log) {
     this.file = new SideFile(place, "authority");
     this.#place = place;
     this.#log = log;

@@ -71,10 +71,10 @@ export function embeddedOptions(options: OpenOptions): KevaNodeOptions {
   return { config, ports, log, http };
 }
 
-type Place = typeof ALONE;
+type ListedNode = typeof ALONE;
 
 /** The text of a `keva.toml` for `nodes`, without keys. */
-export function configText(nodes: readonly Place[], settings = ""): string {
+export function configText(nodes: readonly ListedNode[], settings = ""): string {
   const tables = nodes.map(({ identity, address, peerPort, userPort }) =>
     `[[node]]\nidentity = "${identity}"\naddress = "${address}"\nkeva_port = ${peerPort}\n` +
     `user_port = ${userPort}\nwait_time = 0.2\n`

@@ -79,7 +79,7 @@ export { MEMBER_EVENTS, MEMBER_ROLES } from "../members/mod.ts";
 export { type ActionStepRequest, actionStepsMax } from "./kv/actions.ts";
 export { type Contender, PLACE_LOST } from "./locks/contender.ts";
 export { type LockRequest, NOT_HOLDER } from "./locks/lock_service.ts";
-export type { Place } from "./locks/queue.ts";
+export type { QueuedKey } from "./locks/queue.ts";
 export type { ItemStream } from "./kv/item_stream.ts";
 export type { ReadResult } from "./kv/range.ts";
 export type { RangeWatchRequest, StreamEvent, WatchStream } from "./watch/range_watches.ts";

@@ -2,9 +2,13 @@
  * Layer 2: the data directory of one node.
  *
  * Duty: the segmented write-ahead log and its recovery, snapshot files, identity and lock of a data
- * directory. `FORMAT.md` specifies every byte. A start reads every segment (`recovery.ts`), a
- * running node rereads its files to find damage (`scrub.ts`), and `salvage.ts` reads what is left
- * of a stopped node's damaged directory.
+ * directory. `FORMAT.md` specifies every byte.
+ * - `format/`: frames, records, errors, and the table that decides what damage means.
+ * - `files/`: the files beside the log, such as the identity and the markers.
+ * - `wal/`, `snapshots/`: writing and reading the log and the snapshot files.
+ * - `repair/`: the check of every segment at a start (`recovery.ts`), the search for damage while a
+ *   node runs (`scrub.ts`), and reading what is left of a damaged directory (`salvage.ts`).
+ * - `directory/`: creating, opening and locking a whole data directory.
  *
  * Invariants:
  * - W1 a write is reported as stored only after a sync that began after its last byte was written.
@@ -24,6 +28,7 @@
  * May import: base, values; from raft the types and their encodings (`raft/codec.ts`).
  */
 
+export type { DirectoryRefWithHash } from "./files/directory_ref.ts";
 export {
   backupPadding,
   BackupReader,

@@ -193,8 +193,9 @@ async function* linesOf<Out extends Schema>(
 }
 
 /**
- * Yields the lines of the next messages, and returns whether more may follow. In a loop, a variable
- * would keep their values in memory for as long as the stream is quiet.
+ * Yields the lines of the next messages, and returns whether more may follow. This is a function
+ * of its own so that the messages are freed when it returns. A variable in the caller's loop would
+ * keep them in memory until the next ones arrive.
  */
 async function* nextLines<Out extends Schema>(
   schema: Out,

@@ -5,8 +5,8 @@ import {
   type Contender,
   type LockRequest,
   NOT_HOLDER,
-  type Place,
   PLACE_LOST,
+  type QueuedKey,
 } from "../../service/mod.ts";
 import type {
   CallError,
@@ -139,7 +139,7 @@ function whenFirst<T>(
   return { reply, end: () => contender.end() };
 }
 
-function placeOf({ key, rev }: Decoded<typeof m.LEADER_KEY>): Place {
+function placeOf({ key, rev }: Decoded<typeof m.LEADER_KEY>): QueuedKey {
   return { key, created: toNonNegative(rev) };
 }
 

@@ -4,7 +4,7 @@ import { formatLeaseId } from "../../base/mod.ts";
 import type { Item } from "../../service/mod.ts";
 import { flag } from "./parameters.ts";
 
-export const versions = flag(
+export const versionsParameter = flag(
   "Also the revision at which an item was created, and its version: the number of its writes.",
 );
 

@@ -19,7 +19,7 @@ import { conditionHeaders, entityTag, matchesRevision, writeConditions } from ".
 import { parseParameters } from "../http/define_route.ts";
 import { type HttpError, refusal } from "../http/errors.ts";
 import { idempotencyHeader, idempotencyKeyOf } from "../http/idempotency.ts";
-import { versionFields, versions } from "./item_fields.ts";
+import { versionFields, versionsParameter } from "./item_fields.ts";
 import {
   EXPIRES_HEADER,
   expiresHeader,
@@ -65,7 +65,14 @@ const writeErrors = [
 ];
 const lease = leaseParameter("The lease at whose end the item is deleted");
 const missing = choice("The status where there is no item.", ["204", "404"]);
-const readParameters = { consistency, missing, revision, versions, timeout, key64 };
+const readParameters = {
+  consistency,
+  missing,
+  revision,
+  versions: versionsParameter,
+  timeout,
+  key64,
+};
 
 const put = {
   path: KEY_ROUTE_PATH,

@@ -17,7 +17,7 @@ import { defineRoute } from "../http/define_route.ts";
 import { JsonWriter } from "../http/json_bytes.ts";
 import { NO_PROXY_BUFFERING, type Response } from "../http/response.ts";
 import { json, READ_ERRORS, type Route, success } from "../http/route.ts";
-import { itemFields, versionFields, versions } from "./item_fields.ts";
+import { itemFields, versionFields, versionsParameter } from "./item_fields.ts";
 import {
   base64url,
   bytes,
@@ -83,7 +83,7 @@ export const listRoute: Route = defineRoute({
     reverse: flag("From the last key to the first."),
     values: flag("Values too; excludes keys_only."),
     keys_only: flag("Keys and nothing else; excludes values and versions."),
-    versions,
+    versions: versionsParameter,
     revision,
     consistency,
     timeout,

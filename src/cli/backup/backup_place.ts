@@ -51,7 +51,7 @@ export type BackupRequest = PlaceFlags & Pick<BackupReadOptions, "argument" | "c
   readonly signal: AbortSignal;
 };
 
-export type Place = {
+export type StoreListing = {
   readonly store: BackupStore;
   readonly all: readonly ClusterFiles[];
   /** Those that `--cluster-id` leaves. */
@@ -74,7 +74,7 @@ export function clusterIdOption() {
 export async function findPlace(
   context: Context,
   { argument, config, signal, at, clusterId }: BackupRequest,
-): Promise<Place | undefined> {
+): Promise<StoreListing | undefined> {
   const shown = printableText(argument);
   const name = argument.slice(argument.lastIndexOf("/") + 1);
   if (parseChangeFileName(name) !== null) {
@@ -145,7 +145,7 @@ function extentOf(files: ClusterFiles) {
 }
 
 /** None is guessed, because an empty new cluster or a neighbour may have the newest backups. */
-function onlyCluster({ store, clusters }: Place): ClusterFiles {
+function onlyCluster({ store, clusters }: StoreListing): ClusterFiles {
   if (clusters.length === 1) return clusters[0] as ClusterFiles;
   const place = printableText(store.location);
   throw new CommandError(

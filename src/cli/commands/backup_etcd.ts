@@ -59,9 +59,13 @@ export function backupEtcdCommand(context: Context) {
     });
 }
 
-type Place = Omit<BackupToSave, "chunks">;
+type Destination = Omit<BackupToSave, "chunks">;
 
-async function saveRepeatedly(context: Context, etcd: EtcdClient, place: Place): Promise<void> {
+async function saveRepeatedly(
+  context: Context,
+  etcd: EtcdClient,
+  place: Destination,
+): Promise<void> {
   for (let attempt = 1;; attempt++) {
     try {
       return await save(context, etcd, place);
@@ -72,7 +76,7 @@ async function saveRepeatedly(context: Context, etcd: EtcdClient, place: Place):
   }
 }
 
-async function save(context: Context, etcd: EtcdClient, place: Place): Promise<void> {
+async function save(context: Context, etcd: EtcdClient, place: Destination): Promise<void> {
   const { clock, hash } = context.ports;
   const counter = new ProgressCounter(context, { verb: "received" });
   const reader = new EtcdReader({ etcd, clock, counter, signal: place.signal });

@@ -13,7 +13,7 @@ import { ageIdentityOption, readIdentities } from "../backup/age_keys.ts";
 import {
   clusterIdOption,
   findPlace,
-  type Place,
+  type StoreListing,
   verifyFiles,
   warnOfLaterBackup,
 } from "../backup/backup_place.ts";
@@ -91,7 +91,7 @@ async function compareWithChecksum(context: Context, stored: BackupReadOptions):
 
 async function verifyPlace(
   context: Context,
-  { store, clusters }: Place,
+  { store, clusters }: StoreListing,
   stored: BackupReadOptions,
 ): Promise<void> {
   const faults: string[] = [];

@@ -142,8 +142,8 @@ async function importConfiguration(
     );
   }
   const prefix = asFolder(parsePrefix(prefixText, {}));
-  const { readConfiguration } = await import("../formats/configuration.ts");
-  const source = await readConfiguration(context, { file, format, prefix, withHidden: hidden });
+  const { readImportSource } = await import("../formats/configuration.ts");
+  const source = await readImportSource(context, { file, format, prefix, withHidden: hidden });
   if (source.items.length === 0) {
     // An empty file is what a failed command leaves behind, so it must not prune everything.
     const empty = `${file ?? "the input"} has no keys`;

@@ -1,4 +1,4 @@
-/** Finds what may stand at the cursor, from the definitions of the commands. */
+/** For shell completion: finds whether a command, a flag or a value is being typed at the cursor. */
 
 import type { Argument, Command, Option } from "@commander-js/extra-typings";
 import { ALIASES } from "../io/aliases.ts";

@@ -29,7 +29,7 @@ export type ReadOptions = {
 };
 
 /** Reads and checks the whole source. Throws {@link CommandError} with the file and the line. */
-export async function readConfiguration(
+export async function readImportSource(
   context: Context,
   options: ReadOptions,
 ): Promise<ImportSource> {

@@ -14,9 +14,9 @@ import { type ExportedItem, formatItem } from "./item_line.ts";
 import { writeDirectory } from "./directory.ts";
 import type { Entry } from "./entry.ts";
 import type { Format } from "./format_option.ts";
-import { openOutput, type Output } from "./output.ts";
+import { type ExportWriter, openExportWriter } from "./output.ts";
 
-export type ItemSink = Omit<Output, "write"> & {
+export type ItemSink = Omit<ExportWriter, "write"> & {
   add(item: ExportedItem): Promise<void> | void;
 };
 
@@ -35,7 +35,7 @@ export function openSink(
     if (isStandardOutput(file)) throw usageError("name the new directory with --file");
     return collecting(prefix, (entries) => writeDirectory(context, file, { entries, signal }));
   }
-  const output = openOutput(context, file);
+  const output = openExportWriter(context, file);
   if (format === "jsonl") return streaming(output);
   const sink = collecting(prefix, async (entries) => {
     const { configurationText } = await import("./configuration.ts");
@@ -45,7 +45,7 @@ export function openSink(
   return { ...sink, abandon: () => output.abandon() };
 }
 
-function streaming(output: Output): ItemSink {
+function streaming(output: ExportWriter): ItemSink {
   let count = 0;
   return {
     add: (item) => output.write(formatItem(item, count++ === 0)),

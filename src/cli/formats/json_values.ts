@@ -78,7 +78,7 @@ function endOfString(line: string, start: number): number {
   return -1;
 }
 
-type Place = { readonly line: number; readonly column: number; readonly offset: number };
+type TextPosition = { readonly line: number; readonly column: number; readonly offset: number };
 type Fault = { readonly line: number; readonly reason: string };
 
 /** Finds the line and the reason of an error, which `JSON.parse` does not always report. */
@@ -88,7 +88,7 @@ async function faultIn(text: string): Promise<Fault> {
   try {
     parse(text, { mode: "json" });
   } catch (error) {
-    const { message, line, column, offset } = error as Error & Place;
+    const { message, line, column, offset } = error as Error & TextPosition;
     const isAtEnd = message.startsWith("Unexpected end") || /^[{[]\s*$/.test(text.slice(offset));
     const reason = isAtEnd ? "it is incomplete" : reasonAt(text, { line, column, offset });
     if (broken === 0 || line < broken) return { line, reason: `it is not valid JSON: ${reason}` };
@@ -97,7 +97,7 @@ async function faultIn(text: string): Promise<Fault> {
   return { line: broken, reason: `it is not valid JSON: ${reason}` };
 }
 
-function reasonAt(text: string, { column, offset }: Place): string {
+function reasonAt(text: string, { column, offset }: TextPosition): string {
   const char = String.fromCodePoint(text.codePointAt(offset) ?? 0);
   const isAfterComma = /,\s*$/.test(text.slice(0, offset)) && /[\]}]/.test(char);
   if (isAfterComma) return `there is a comma before the closing ${char}`;

@@ -13,7 +13,7 @@ import { isStandardOutput } from "../../host/mod.ts";
 import type { Context } from "../context.ts";
 import { BufferedOutput } from "../io/buffered_output.ts";
 
-export interface Output {
+export interface ExportWriter {
   write(text: string): Promise<void> | void;
   /** Discards what was written. Returns false if that is impossible. */
   restart(): boolean;
@@ -21,7 +21,7 @@ export interface Output {
   abandon(): void;
 }
 
-class StandardOutput implements Output {
+class StandardOutput implements ExportWriter {
   readonly #output: BufferedOutput;
   #isUsed = false;
 
@@ -51,7 +51,7 @@ export function unfinishedPath({ ports: { random } }: Context, path: string): st
 }
 
 /** Writes to a temporary file, which gets its final name when it is complete. */
-class FileOutput implements Output {
+class FileOutput implements ExportWriter {
   readonly #context: Context;
   readonly #path: string;
   readonly #unfinished: string;
@@ -99,7 +99,7 @@ class FileOutput implements Output {
 /** Matches devices and pipes, which `--file` refuses: renaming a file would replace them. */
 const DEVICE = /^\/(dev|proc)\//;
 
-export function openOutput(context: Context, path: string | undefined): Output {
+export function openExportWriter(context: Context, path: string | undefined): ExportWriter {
   if (isStandardOutput(path)) return new StandardOutput(context);
   if (DEVICE.test(path)) {
     const name = printableText(path);

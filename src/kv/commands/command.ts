@@ -130,7 +130,10 @@ const EXPIRE = 18;
 const PUT_IN_LEASE = 19;
 const KEY_MUTATIONS: readonly number[] = [PUT, DELETE, PUT_FOR, PUT_UNTIL, PUT_IN_LEASE];
 const MUTATIONS = [...KEY_MUTATIONS, EXPIRE, 32, 33];
-/** The author comes on top of the limit, so that a command still fits if it did without one. */
+/**
+ * A command with an author may exceed `limits.commandBytesMax` by this much, so that adding the
+ * author's name never makes a valid command too long.
+ */
 const AUTHOR_BYTES_MAX = 1024;
 /** Where the time is in an encoded command. */
 const TIME_OFFSET = 1;

@@ -32,7 +32,7 @@ class Run {
 /** Compares a searched key with the key in `slot`: negative when it is lower, 0 when equal. */
 export type SlotKeyComparator = (slot: Slot) => number;
 export type SortedSlotRuns = readonly Run[];
-type Place = { readonly run: number; readonly position: number };
+type RunPosition = { readonly run: number; readonly position: number };
 
 export class KeyOrder {
   readonly #runs: Run[] = [];
@@ -167,7 +167,7 @@ export function countBetween(
 }
 
 /** The place of the first key that is not below the searched one. */
-function placeOf(runs: SortedSlotRuns, compare: SlotKeyComparator): Place {
+function placeOf(runs: SortedSlotRuns, compare: SlotKeyComparator): RunPosition {
   // Binary search for the last run whose first key is not above the searched one, or else run 0.
   let run = 0;
   for (let end = runs.length; end - run > 1;) {

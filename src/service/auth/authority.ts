@@ -70,7 +70,7 @@ export type AuthorityServiceOptions = AdminDependencies & {
   readonly authority?: AuthorityDependencies | undefined;
 };
 
-export type IssueRequest = {
+export type ClientCertificateRequest = {
   readonly name: string;
   /** The client's public key in PEM format. */
   readonly publicKey: string;
@@ -145,7 +145,11 @@ export class AuthorityService {
   }
 
   /** Issues a client certificate. A retry with the same `asOf` gets the same certificate. */
-  issue(caller: Caller, request: IssueRequest, options: AdminOptions): Answer<IssuedCertificate> {
+  issue(
+    caller: Caller,
+    request: ClientCertificateRequest,
+    options: AdminOptions,
+  ): Answer<IssuedCertificate> {
     return this.#change(caller, { action: "ca issue", ...options }, async (change) => {
       const issued = await this.#issue(request, change);
       if (!issued.ok) return issued;
@@ -221,7 +225,10 @@ export class AuthorityService {
     });
   }
 
-  async #issue(request: IssueRequest, change: Change): Answer<WithRevision<ClientCertificate>> {
+  async #issue(
+    request: ClientCertificateRequest,
+    change: Change,
+  ): Answer<WithRevision<ClientCertificate>> {
     const { replica } = this.#options;
     const { name, publicKey } = request;
     const invalid = (why: string) => err(refusal("certificateInvalid", `It is refused: ${why}.`));

@@ -60,7 +60,7 @@ import {
   firstError,
 } from "../validation.ts";
 
-export type ActionServiceOptions = {
+type Options = {
   readonly replica: Replica;
   readonly access: Access;
   readonly commands: Commands;
@@ -95,10 +95,11 @@ export function actionStepsMax(listMax: number): number {
   return Math.max(all, limits.operationsPerLargeCommandMax);
 }
 
+/** Runs the requests of etcd's KV API, which the state machine calls actions. */
 export class ActionService {
-  readonly #options: ActionServiceOptions;
+  readonly #options: Options;
 
-  constructor(options: ActionServiceOptions) {
+  constructor(options: Options) {
     this.#options = options;
   }
 

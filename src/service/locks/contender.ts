@@ -19,9 +19,9 @@ import {
   isAt,
   isBranch,
   itemsOf,
-  type Place,
   putStep,
   type Queue,
+  type QueuedKey,
   rangeStep,
 } from "./queue.ts";
 
@@ -30,20 +30,20 @@ export const PLACE_LOST = refusal("leaseMissing", "The waiter's key or lease has
 const INTERRUPTED = refusal("stopping", "The wait was ended; call again with the same lease.");
 
 export class Contender {
-  readonly place: Place;
+  readonly place: QueuedKey;
   /** The revision of the write that has joined the queue, or has found the key in it. */
   readonly joinedAt: Revision;
   /** The revision at which the queue was last read. */
   revision: Revision = 0;
   readonly #queue: Queue;
   /** The key directly before this one; null if this one is first. */
-  #before: Place | null = null;
+  #before: QueuedKey | null = null;
   /** The revision at which this call has last written the key. */
   #writtenAt: Revision;
   #watch: KeyWatch | undefined;
   #isEnded = false;
 
-  constructor(queue: Queue, place: Place, joinedAt: Revision) {
+  constructor(queue: Queue, place: QueuedKey, joinedAt: Revision) {
     this.joinedAt = this.#writtenAt = joinedAt;
     this.#queue = queue;
     this.place = place;
@@ -99,7 +99,7 @@ export class Contender {
   }
 
   /** Also returns if the watch ends, because the next read then tells why. */
-  async #untilOneIsGone(places: readonly Place[]): Answer<void> {
+  async #untilOneIsGone(places: readonly QueuedKey[]): Answer<void> {
     const begun = await this.#queue.watch(places.map(({ key }) => key));
     if (!begun.ok) return begun;
     const watch = this.#watch = begun.value;
@@ -122,7 +122,7 @@ export class Contender {
   }
 }
 
-async function allStay(watch: KeyWatch, places: readonly Place[]): Promise<boolean> {
+async function allStay(watch: KeyWatch, places: readonly QueuedKey[]): Promise<boolean> {
   const states = await watch.next();
   return states?.every(({ item }, at) => item && createdOf(item) === places[at]?.created) ?? false;
 }

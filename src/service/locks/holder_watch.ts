@@ -4,7 +4,7 @@ import { bytesEqual, ok, type Result } from "../../base/mod.ts";
 import type { Change, KeyOrRange, KeyValue, Revision } from "../../kv/mod.ts";
 import type { Answer, ServiceError } from "../errors.ts";
 import type { RangeWatchRequest, WatchStream } from "../watch/range_watches.ts";
-import { createdOf, type Place, type Queue } from "./queue.ts";
+import { createdOf, type Queue, type QueuedKey } from "./queue.ts";
 
 /** A holder with one of its values, and the revision at which that was seen. */
 export type Observed = KeyValue & { readonly revision: Revision };
@@ -15,7 +15,7 @@ export class HolderWatch {
   readonly #stream: WatchStream<RangeWatchRequest>;
   /** The watch of the holder's key, or of the queue while it is empty. Null: read the queue. */
   #watch: RangeWatchRequest | null = null;
-  #reported: Place & { readonly revision: Revision } | undefined;
+  #reported: QueuedKey & { readonly revision: Revision } | undefined;
   #isEnded = false;
 
   constructor(queue: Queue, stream: WatchStream<RangeWatchRequest>) {

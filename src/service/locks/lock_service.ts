@@ -17,9 +17,9 @@ import {
   isBranch,
   itemsOf,
   linearizable,
-  type Place,
   putStep,
   Queue,
+  type QueuedKey,
   type QueueOptions,
   rangeStep,
 } from "./queue.ts";
@@ -78,7 +78,7 @@ export class LockService {
   /** Sets the value of a key in a queue. The item keeps its lease. */
   async setValue(
     caller: Caller,
-    { value, ...place }: Place & { readonly value: Uint8Array },
+    { value, ...place }: QueuedKey & { readonly value: Uint8Array },
     options: RequestOptions,
   ): Answer<Revision> {
     const exists = { ...isAt({ key: place.key, created: 0 }), relation: "greater" } as const;
@@ -90,7 +90,7 @@ export class LockService {
   }
 
   /** Deletes a key of a queue. Nothing happens if it has gone, or is a later one. */
-  async leave(caller: Caller, place: Place, options: RequestOptions): Answer<Revision> {
+  async leave(caller: Caller, place: QueuedKey, options: RequestOptions): Answer<Revision> {
     const step = ifStep([isAt(place)], [deleteStep(place.key)]);
     const done = await this.#options.actions.run(caller, step, linearizable(options));
     return done.ok ? ok(done.value.revision) : done;

@@ -32,7 +32,7 @@ export type QueueOptions = {
 };
 
 /** A key in a queue. `created` tells it from a later key with the same name. */
-export type Place = { readonly key: Uint8Array; readonly created: Revision };
+export type QueuedKey = { readonly key: Uint8Array; readonly created: Revision };
 
 /** The first key of a queue, or null if it is empty. */
 export type Holder = { readonly revision: Revision; readonly first: KeyValue | null };
@@ -100,7 +100,7 @@ export function linearizable(options: RequestOptions) {
   return { ...options, consistency: "linearizable" } as const;
 }
 
-export function isAt({ key, created }: Place): ActionCheck {
+export function isAt({ key, created }: QueuedKey): ActionCheck {
   return { keys: key, target: "created", relation: "equal", operand: BigInt(created) };
 }
 

@@ -155,7 +155,10 @@ export class Watch {
     );
   }
 
-  /** The events to send instead of the next ones. Ask before a read, and again if that has waited. */
+  /**
+   * Null if the watch may go on, or else the events that end or reset it. The node may stop and the
+   * rules may change while a read waits, so this is checked before and after such a read.
+   */
   #interruption(): WatchEvent[] | null {
     // A node that has stopped may have closed its history. The client resumes on another one.
     this.#ended ||= this.#options.replica.state.isClosed;

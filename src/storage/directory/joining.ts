@@ -5,6 +5,7 @@
  */
 
 import { bytesEqual, err, hex, ok, type Result } from "../../base/mod.ts";
+import type { DirectoryRef } from "../files/directory_ref.ts";
 import { type StorageError, storageError, tryDisk, tryDiskAsync } from "../format/errors.ts";
 import { deriveClusterId, identityPath, readIdentity } from "../files/identity.ts";
 import {
@@ -65,24 +66,24 @@ export async function openJoiningDirectory(
   });
 }
 
-export function hasJoinedWith({ disk, path }: Place, invitationHash: Uint8Array): boolean {
+export function hasJoinedWith({ disk, path }: DirectoryRef, invitationHash: Uint8Array): boolean {
   const used = tryDisk(() => disk.read(`${path}/${JOINED}`, invitationHash.length));
   return used.ok && bytesEqual(used.value, invitationHash);
 }
 
 /** Returns the file with the hash of the node's invitation, so that the scrubber can check it. */
-export function invitationHashFile({ disk, path }: Place): RepairableFile {
+export function invitationHashFile({ disk, path }: DirectoryRef): RepairableFile {
   const found = tryDisk(() => disk.read(`${path}/${JOINED}`, JOINED_BYTES));
   return new RepairableFile(disk, `${path}/${JOINED}`, found.ok ? found.value : undefined);
 }
 
 /** Whether a node has asked to join with this directory, and may have been admitted. */
-export function mayHaveJoined({ disk, path }: Place): boolean {
+export function mayHaveJoined({ disk, path }: DirectoryRef): boolean {
   return [joiningMarkerPath(path), `${path}/${JOINED}`].some((file) => disk.exists(file));
 }
 
 /** Whether the directory has an identity file. Also true if the disk cannot tell. */
-export function mayHaveIdentity({ disk, path }: Place): boolean {
+export function mayHaveIdentity({ disk, path }: DirectoryRef): boolean {
   const exists = tryDisk(() => disk.exists(identityPath(path)));
   return !exists.ok || exists.value;
 }
@@ -92,7 +93,7 @@ export function mayHaveIdentity({ disk, path }: Place): boolean {
  * interrupted, the rest looks like damaged data, so the caller must first record that it intends to
  * delete it.
  */
-export async function discardData(place: Place): Promise<Result<void, StorageError>> {
+export async function discardData(place: DirectoryRef): Promise<Result<void, StorageError>> {
   const { disk, path } = place;
   const lock = lockDirectory(place);
   if (!lock.ok) return lock;
@@ -109,7 +110,6 @@ export async function discardData(place: Place): Promise<Result<void, StorageErr
   }).finally(() => lock.value.release());
 }
 
-type Place = Pick<InitialiseOptions, "disk" | "path">;
 type Found = { readonly id: Uint8Array; readonly state: "new" | "interrupted" | "complete" };
 
 async function findId(

@@ -6,6 +6,7 @@
 
 import { bytesEqual, err, ok, type Result } from "../../base/mod.ts";
 import { encodeMembership, type Membership, type SnapshotRef } from "../../raft/mod.ts";
+import type { DirectoryRef } from "../files/directory_ref.ts";
 import { type StorageError, storageError, tryDisk, tryDiskAsync } from "../format/errors.ts";
 import { deriveClusterId, identityPath, readIdentity } from "../files/identity.ts";
 import {
@@ -20,8 +21,6 @@ import { segmentSequences } from "../repair/recovery.ts";
 import { segmentName, TEMP_SUFFIX } from "../format/segment.ts";
 import { snapshotName } from "../format/snapshot_file.ts";
 import { SnapshotFiles } from "../snapshots/snapshots.ts";
-
-type Place = Pick<InitialiseOptions, "disk" | "path">;
 
 export type RestoredState<E> = {
   readonly ref: SnapshotRef;
@@ -81,7 +80,7 @@ export async function restoreDataDirectory<E>(
  * Creates the marker file that keeps a node from starting here until a restore has finished. Throws
  * DiskError.
  */
-export async function markRestoring({ disk, path }: Place): Promise<void> {
+export async function markRestoring({ disk, path }: DirectoryRef): Promise<void> {
   disk.makeDirectory(path);
   if (!disk.exists(restoringMarkerPath(path))) {
     disk.open(restoringMarkerPath(path), "create").close();
@@ -94,7 +93,7 @@ export async function markRestoring({ disk, path }: Place): Promise<void> {
  * `restore` throws, the directory is as before. It must itself report a directory that is unusable.
  */
 export async function whileRestoring<T>(
-  place: Place & Pick<InitialiseOptions, "hash">,
+  place: DirectoryRef & Pick<InitialiseOptions, "hash">,
   restore: () => Promise<T>,
 ): Promise<T> {
   const { disk, path } = place;
@@ -115,7 +114,9 @@ export async function whileRestoring<T>(
 }
 
 /** Whether a restore was interrupted here, and no node has run since. */
-function isUnfinished({ disk, hash, path }: Place & Pick<InitialiseOptions, "hash">): boolean {
+function isUnfinished(
+  { disk, hash, path }: DirectoryRef & Pick<InitialiseOptions, "hash">,
+): boolean {
   const isMarked = tryDisk(() => disk.exists(restoringMarkerPath(path)));
   if (!isMarked.ok || !isMarked.value) return false;
   const identity = readIdentity(disk, hash, identityPath(path));
@@ -123,12 +124,12 @@ function isUnfinished({ disk, hash, path }: Place & Pick<InitialiseOptions, "has
 }
 
 export function checkRestorable(
-  place: Place & Pick<InitialiseOptions, "hash">,
+  place: DirectoryRef & Pick<InitialiseOptions, "hash">,
 ): Result<void, StorageError> {
   return isUnfinished(place) ? ok() : checkDirectoryHasNoData(place);
 }
 
-export function checkDirectoryHasNoData(place: Place): Result<void, StorageError> {
+export function checkDirectoryHasNoData(place: DirectoryRef): Result<void, StorageError> {
   const used = tryDisk(() => hasData(place));
   if (!used.ok) return used;
   return used.value ? err(storageError("used", place.path, "there is data already")) : ok();
@@ -138,7 +139,7 @@ export function checkDirectoryHasNoData(place: Place): Result<void, StorageError
  * Removes the files of a restore that was killed. The caller must know that no node has run here,
  * because a missing identity file alone does not prove that.
  */
-export function removeUnfinishedRestore({ disk, path }: Place): Result<void, StorageError> {
+export function removeUnfinishedRestore({ disk, path }: DirectoryRef): Result<void, StorageError> {
   return tryDisk(() => {
     if (disk.exists(identityPath(path))) return;
     removeData({ disk, path });
@@ -146,14 +147,14 @@ export function removeUnfinishedRestore({ disk, path }: Place): Result<void, Sto
   });
 }
 
-function removeData({ disk, path }: Place): void {
+function removeData({ disk, path }: DirectoryRef): void {
   disk.remove(identityPath(path));
   for (const folder of [`${path}/wal`, `${path}/snapshots`, `${path}/values`]) {
     for (const name of disk.list(folder)) disk.remove(`${folder}/${name}`);
   }
 }
 
-function hasData({ disk, path }: Place): boolean {
+function hasData({ disk, path }: DirectoryRef): boolean {
   return disk.exists(identityPath(path)) || segmentSequences(disk, `${path}/wal`).length > 0 ||
     disk.list(`${path}/snapshots`).some((name) => !name.endsWith(TEMP_SUFFIX));
 }

@@ -5,10 +5,9 @@
  * operator.
  */
 
-import { type Disk, err, ok, printableText, type Result, utf8 } from "../../base/mod.ts";
+import { err, ok, printableText, type Result, utf8 } from "../../base/mod.ts";
 import { type StorageError, storageError, tryDisk, tryDiskAsync } from "../format/errors.ts";
-
-type Place = { readonly disk: Disk; readonly path: string };
+import type { DirectoryRef } from "./directory_ref.ts";
 
 /** `halted`: the node must not run again. `diverged`: its state differs from that of a majority. */
 export const MARKER_FILES = ["halted", "diverged"] as const;
@@ -18,7 +17,10 @@ export type MarkerFile = typeof MARKER_FILES[number] | `incomplete-${number}`;
 const TEXT_BYTES_MAX = 4096;
 
 /** Returns the text of a marker file, which may be empty, or undefined if there is no such file. */
-export function readMarkerFile({ disk, path }: Place, marker: MarkerFile): string | undefined {
+export function readMarkerFile(
+  { disk, path }: DirectoryRef,
+  marker: MarkerFile,
+): string | undefined {
   const read = tryDisk(() => disk.read(`${path}/${marker}`, TEXT_BYTES_MAX));
   if (read.ok) return printableText(new TextDecoder().decode(read.value).trim());
   const exists = tryDisk(() => disk.exists(`${path}/${marker}`));
@@ -26,13 +28,13 @@ export function readMarkerFile({ disk, path }: Place, marker: MarkerFile): strin
 }
 
 /** The indexes in the names of the marker files `incomplete-N`. Throws DiskError. */
-export function incompleteIndexes({ disk, path }: Place): number[] {
+export function incompleteIndexes({ disk, path }: DirectoryRef): number[] {
   return disk.list(path).flatMap((name) => /^incomplete-(\d+)$/.exec(name)?.[1] ?? []).map(Number);
 }
 
 /** Creates a marker file synchronously, so that it exists even if the process ends at once. */
 export function writeMarkerFile(
-  { disk, path }: Place,
+  { disk, path }: DirectoryRef,
   marker: MarkerFile,
   text: string,
 ): Promise<Result<void, StorageError>> {
@@ -54,7 +56,10 @@ export function writeMarkerFile(
 }
 
 /** Removes a marker file. A failure is ignored: it only makes the next start more careful. */
-export async function removeMarkerFile({ disk, path }: Place, marker: MarkerFile): Promise<void> {
+export async function removeMarkerFile(
+  { disk, path }: DirectoryRef,
+  marker: MarkerFile,
+): Promise<void> {
   await tryDiskAsync(() => {
     disk.remove(`${path}/${marker}`);
     return disk.syncDirectory(path);
@@ -62,7 +67,7 @@ export async function removeMarkerFile({ disk, path }: Place, marker: MarkerFile
 }
 
 /** Fails if the directory has the marker file `halted`, which forbids another start. */
-export function checkNotHalted(place: Place): Result<void, StorageError> {
+export function checkNotHalted(place: DirectoryRef): Result<void, StorageError> {
   const exists = tryDisk(() => place.disk.exists(`${place.path}/halted`));
   if (!exists.ok) return exists;
   if (!exists.value) return ok();

@@ -6,14 +6,14 @@
  * - `peers`: the data directory and boot counter with which each other node last connected.
  * - `authority`: the newest certificate authority of the cluster that this node knows.
  * - `autopilot`: what a replica has promised, and whether it has seen its cluster.
- * - `synced`: how far the log was durable; see `synced_end.ts`.
+ * - `synced`: how far the log was durable; see `wal/synced_end.ts`.
  */
 
-import { ByteWriter, type Disk, err, type Hash, ok, type Result, u32At } from "../../base/mod.ts";
+import { ByteWriter, err, type Hash, ok, type Result, u32At } from "../../base/mod.ts";
 import { type StorageError, storageError, tryDisk } from "../format/errors.ts";
+import type { DirectoryRefWithHash } from "./directory_ref.ts";
 import { RepairableFile } from "./repairable_file.ts";
 
-type Place = { readonly disk: Disk; readonly hash: Hash; readonly path: string };
 type SideFileName = "members" | "peers" | "authority" | "autopilot" | "synced";
 
 const CHECK_BYTES = 4;
@@ -21,7 +21,7 @@ const FILE_BYTES_MAX = 1024 * 1024;
 
 /** Returns the content of the file without its checksum, or undefined if there is no file. */
 export function readSideFile(
-  { disk, hash, path }: Place,
+  { disk, hash, path }: DirectoryRefWithHash,
   name: SideFileName,
 ): Result<Uint8Array | undefined, StorageError> {
   const file = `${path}/${name}`;
@@ -38,7 +38,7 @@ export class SideFile extends RepairableFile {
   readonly found: ReturnType<typeof readSideFile>;
   readonly #hash: Hash;
 
-  constructor(place: Place, name: SideFileName) {
+  constructor(place: DirectoryRefWithHash, name: SideFileName) {
     const found = readSideFile(place, name);
     const bytes = found.ok && found.value ? prependChecksum(place.hash, found.value) : undefined;
     super(place.disk, `${place.path}/${name}`, bytes);

@@ -54,7 +54,7 @@ export function inspectSegment(options: InspectOptions): void {
   inspectOne(options, { named, owner: undefined, after: undefined, newerSegments: false });
 }
 
-type Place = {
+type SegmentContext = {
   readonly named: number | undefined;
   readonly owner: DataFileOwner | undefined;
   readonly after: LastValidFrame | undefined;
@@ -62,16 +62,16 @@ type Place = {
   readonly synced?: DurableLogEnd | undefined;
 };
 
-function inspectOne(options: InspectOptions, place: Place): LastValidFrame | undefined {
+function inspectOne(options: InspectOptions, context: SegmentContext): LastValidFrame | undefined {
   const { disk, hash, path, print } = options;
   const bytes = readSegment(disk, path);
   if (!bytes.ok) return void print(describeStorageError(bytes.error));
   print(`segment ${path}, ${bytes.value.length} bytes`);
-  if (place.named === undefined) print("  its name is not the name of a segment");
+  if (context.named === undefined) print("  its name is not the name of a segment");
   // If the file was renamed, its sequence number is taken from its header.
-  const named = place.named ?? sequenceInHead(bytes.value);
+  const named = context.named ?? sequenceInHead(bytes.value);
   let seed: number | undefined;
-  let walk = walkSegment({ ...place, bytes: bytes.value, hash, named }, {
+  let walk = walkSegment({ ...context, bytes: bytes.value, hash, named }, {
     head(head, frame) {
       seed = recordsChecksumSeed(hash, head.directory);
       printHead(print, head, frame);
@@ -79,8 +79,8 @@ function inspectOne(options: InspectOptions, place: Place): LastValidFrame | und
     },
     records: (frame, offset) => printRecords(options, frame, offset),
   });
-  if (walk.row.action !== "refuse" && walk.end !== undefined && !place.newerSegments) {
-    const judged = checkForLostLogTail(walk.end, place.synced);
+  if (walk.row.action !== "refuse" && walk.end !== undefined && !context.newerSegments) {
+    const judged = checkForLostLogTail(walk.end, context.synced);
     if (judged.row.action === "refuse") walk = { ...walk, ...judged };
   }
   if (walk.row.action === "accept") {

@@ -122,7 +122,7 @@ export function createSnapshotStore(
 /** The size limit of a segment file: the largest that can be configured, plus one frame. */
 const SEGMENT_READ_BYTES_MAX = 1024 ** 3 + FRAME_BYTES_MAX;
 
-/** A repair that recovery decided on, for logging. `row` is the id of its rule in `decision.ts`. */
+/** A repair that recovery decided on, for logging. `row` names its rule in `format/decision.ts`. */
 export type RecoveryRepair = {
   readonly row: string;
   readonly path: string;

@@ -9,12 +9,11 @@
 
 import { bytesEqual, ByteWriter, decode, ok, type Result } from "../../base/mod.ts";
 import type { Index } from "../../raft/mod.ts";
+import type { DirectoryRefWithHash } from "../files/directory_ref.ts";
 import { type StorageError, tryDiskAsync } from "../format/errors.ts";
 import { type DataFileOwner, ID_BYTES, rewriteSmallFile } from "../format/segment.ts";
 import { prependChecksum, readSideFile } from "../files/side_files.ts";
 import type { OpenOptions } from "../types.ts";
-
-type Place = Pick<OpenOptions, "disk" | "hash" | "path">;
 
 /** How far the log is durable: the sequence number of a frame, and the last log index after it. */
 export type DurableLogEnd = { readonly sequence: number; readonly lastIndex: Index };
@@ -23,7 +22,10 @@ const UNKNOWN: DurableLogEnd = { sequence: 0, lastIndex: 0 };
 const RECORD_EVERY_MS = 60_000;
 
 /** Reads how far the log was durable. Returns zeros if that file is missing, damaged or foreign. */
-export function readDurableLogEnd(place: Place, owner: DataFileOwner): DurableLogEnd {
+export function readDurableLogEnd(
+  place: DirectoryRefWithHash,
+  owner: DataFileOwner,
+): DurableLogEnd {
   const file = readSideFile(place, "synced");
   if (!file.ok || file.value === undefined) return UNKNOWN;
   const read = decode(file.value, (reader) => {
@@ -39,14 +41,14 @@ export function readDurableLogEnd(place: Place, owner: DataFileOwner): DurableLo
  * because an outdated or missing file is harmless.
  */
 export class DurableLogEndWriter {
-  readonly #options: Place & Pick<OpenOptions, "clock">;
+  readonly #options: DirectoryRefWithHash & Pick<OpenOptions, "clock">;
   readonly #owner: DataFileOwner;
   #seen: { readonly end: DurableLogEnd; readonly at: number } | undefined;
   #written = 0;
   #writing: Promise<unknown> | undefined;
   #isClosed = false;
 
-  constructor(options: Place & Pick<OpenOptions, "clock">, owner: DataFileOwner) {
+  constructor(options: DirectoryRefWithHash & Pick<OpenOptions, "clock">, owner: DataFileOwner) {
     this.#options = options;
     this.#owner = owner;
   }

@@ -1,7 +1,7 @@
 /**
  * Reads one segment from its head up to the first frame that is not valid, and looks up in
- * `decision.ts` what to do about it. Recovery and `keva inspect` share this code, so they report
- * the same.
+ * `format/decision.ts` what to do about it. Recovery and `keva inspect` share this code, so they
+ * report the same.
  */
 
 import type { Hash, Result } from "../../base/mod.ts";

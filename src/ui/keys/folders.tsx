@@ -8,7 +8,7 @@ import { linkTo, navigate, type Route } from "../common/route.ts";
 const DELIMITER = "/";
 const DELIMITER_BYTE = DELIMITER.charCodeAt(0);
 
-type Place = {
+type FolderView = {
   readonly prefix: Uint8Array;
   /** Undefined if the list is flat. */
   readonly delimiter: string | undefined;
@@ -18,7 +18,7 @@ type Place = {
   readonly within: Uint8Array;
 };
 
-export function placeOf(route: Route): Place {
+export function placeOf(route: Route): FolderView {
   const prefix = parseKeyInput(route.prefix ?? "");
   // The keys of Deno KV are binary tuples, in which the byte of a slash means nothing.
   const database = denoDatabaseOf(prefix);

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { parse as parseToml, stringify as tomlText } from "smol-toml";
 import { parse as parseYaml, stringify as yamlText } from "yaml";
 import { utf8 } from "../../../src/base/mod.ts";
-import { configurationText, readConfiguration } from "../../../src/cli/formats/configuration.ts";
+import { configurationText, readImportSource } from "../../../src/cli/formats/configuration.ts";
 import { type Entry, TEXT_TYPE } from "../../../src/cli/formats/entry.ts";
 import { formatOfFile } from "../../../src/cli/formats/format_option.ts";
 import { need, testWith } from "../../support/needs.ts";
@@ -18,7 +18,7 @@ const decoded = (bytes: Uint8Array) => new TextDecoder("utf-8", { ignoreBOM: tru
 async function read(format: TextFormat, content: string | Uint8Array) {
   const { context, stderr } = world({ files: { f: content } });
   const options = { file: "f", format, prefix: utf8("p/"), withHidden: false };
-  const { items } = await readConfiguration(context, options);
+  const { items } = await readImportSource(context, options);
   const entries = items.map(({ key, value, contentType }) => ({
     name: decoded(key).slice(2),
     value,
