@@ -13,7 +13,7 @@ import { nativeHash } from "../../../src/platform/mod.ts";
 import { Service } from "../../../src/service/mod.ts";
 import { RandomActions } from "../../kv/random_actions.ts";
 import { TIMEOUT_MS } from "../asking.ts";
-import type { Expiries } from "../expiries.ts";
+import type { Expiries } from "../clients/expiries.ts";
 import { type ClientsOptions, EtcdClients } from "./clients.ts";
 import { NO_CHECKS, type Tally } from "./parts.ts";
 import { PREFIX, Referee } from "./referee.ts";

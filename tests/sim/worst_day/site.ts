@@ -14,7 +14,7 @@ import type { Node } from "../../../src/node/mod.ts";
 import type { SeededRandom } from "../../support/seeded_random.ts";
 import { SimCluster } from "../../support/sim_cluster.ts";
 import { SimDisk } from "../../support/sim_disk.ts";
-import { ordinarySyncs } from "../nemesis.ts";
+import { ordinarySyncs } from "../faults/nemesis.ts";
 import type { Swarm } from "../swarm.ts";
 import type { Trace } from "../trace.ts";
 

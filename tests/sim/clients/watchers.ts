@@ -8,14 +8,14 @@
  */
 
 import assert from "node:assert/strict";
-import { utf8 } from "../../src/base/mod.ts";
-import type { Cursor } from "../../src/kv/mod.ts";
-import { nobody, Service, type Watch, type WatchEvent } from "../../src/service/mod.ts";
-import type { Operation } from "../lin/history.ts";
-import type { SeededRandom } from "../support/seeded_random.ts";
-import type { SimCluster } from "../support/sim_cluster.ts";
-import type { Swarm } from "./swarm.ts";
-import type { Trace } from "./trace.ts";
+import { utf8 } from "../../../src/base/mod.ts";
+import type { Cursor } from "../../../src/kv/mod.ts";
+import { nobody, Service, type Watch, type WatchEvent } from "../../../src/service/mod.ts";
+import type { Operation } from "../../lin/history.ts";
+import type { SeededRandom } from "../../support/seeded_random.ts";
+import type { SimCluster } from "../../support/sim_cluster.ts";
+import type { Swarm } from "../swarm.ts";
+import type { Trace } from "../trace.ts";
 import { nameOf } from "./values.ts";
 
 export type WatchersOptions = {

@@ -4,21 +4,21 @@
  */
 
 import assert from "node:assert/strict";
-import { limits } from "../../src/base/mod.ts";
-import { nativeHash } from "../../src/platform/mod.ts";
+import { limits } from "../../../src/base/mod.ts";
+import { nativeHash } from "../../../src/platform/mod.ts";
 import {
   describeWithoutRemedy,
   openStoppedDirectory,
   readSideFile,
-} from "../../src/storage/mod.ts";
-import { checkSnapshot } from "../../src/storage/repair/recovery.ts";
-import { snapshotPosition } from "../../src/storage/format/snapshot_file.ts";
-import { SeededRandom } from "../support/seeded_random.ts";
-import type { SimCluster } from "../support/sim_cluster.ts";
-import type { SimDisk } from "../support/sim_disk.ts";
+} from "../../../src/storage/mod.ts";
+import { checkSnapshot } from "../../../src/storage/repair/recovery.ts";
+import { snapshotPosition } from "../../../src/storage/format/snapshot_file.ts";
+import { SeededRandom } from "../../support/seeded_random.ts";
+import type { SimCluster } from "../../support/sim_cluster.ts";
+import type { SimDisk } from "../../support/sim_disk.ts";
 import type { Nemesis } from "./nemesis.ts";
-import type { Swarm } from "./swarm.ts";
-import type { Trace } from "./trace.ts";
+import type { Swarm } from "../swarm.ts";
+import type { Trace } from "../trace.ts";
 
 export type DamagedFilesOptions = {
   readonly cluster: SimCluster;

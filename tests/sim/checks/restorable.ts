@@ -7,11 +7,11 @@
  */
 
 import assert from "node:assert/strict";
-import type { ContinuousBackupStatus } from "../../src/wire/mod.ts";
-import { restoredState } from "../support/backup_place.ts";
-import type { SeededRandom } from "../support/seeded_random.ts";
-import type { SimCluster } from "../support/sim_cluster.ts";
-import type { SimDisk } from "../support/sim_disk.ts";
+import type { ContinuousBackupStatus } from "../../../src/wire/mod.ts";
+import { restoredState } from "../../support/backup_place.ts";
+import type { SeededRandom } from "../../support/seeded_random.ts";
+import type { SimCluster } from "../../support/sim_cluster.ts";
+import type { SimDisk } from "../../support/sim_disk.ts";
 
 export type RestorableOptions = {
   readonly cluster: SimCluster;

@@ -14,14 +14,14 @@
  */
 
 import assert from "node:assert/strict";
-import { fromUtf8, latin1Text, utf8 } from "../../src/base/mod.ts";
-import type { StoredChange } from "../../src/kv/history/change_block.ts";
-import type { Cursor, KvState, StoredItem } from "../../src/kv/mod.ts";
-import type { Node } from "../../src/node/mod.ts";
-import type { SeededRandom } from "../support/seeded_random.ts";
-import type { SimCluster } from "../support/sim_cluster.ts";
-import { itemsIn, valueIn } from "../support/state.ts";
-import type { Swarm } from "./swarm.ts";
+import { fromUtf8, latin1Text, utf8 } from "../../../src/base/mod.ts";
+import type { StoredChange } from "../../../src/kv/history/change_block.ts";
+import type { Cursor, KvState, StoredItem } from "../../../src/kv/mod.ts";
+import type { Node } from "../../../src/node/mod.ts";
+import type { SeededRandom } from "../../support/seeded_random.ts";
+import type { SimCluster } from "../../support/sim_cluster.ts";
+import { itemsIn, valueIn } from "../../support/state.ts";
+import type { Swarm } from "../swarm.ts";
 import { nameOf, paddedValue } from "./values.ts";
 
 export type ExpiriesOptions = {

@@ -8,15 +8,15 @@
  */
 
 import assert from "node:assert/strict";
-import { utf8 } from "../../src/base/mod.ts";
-import type { KvState } from "../../src/kv/mod.ts";
-import { type ListRequest, nobody, type StepRequest } from "../../src/service/mod.ts";
-import type { SeededRandom } from "../support/seeded_random.ts";
-import type { SimCluster } from "../support/sim_cluster.ts";
-import { itemIn } from "../support/state.ts";
-import { Asking } from "./asking.ts";
-import type { Swarm } from "./swarm.ts";
-import type { Trace } from "./trace.ts";
+import { utf8 } from "../../../src/base/mod.ts";
+import type { KvState } from "../../../src/kv/mod.ts";
+import { type ListRequest, nobody, type StepRequest } from "../../../src/service/mod.ts";
+import type { SeededRandom } from "../../support/seeded_random.ts";
+import type { SimCluster } from "../../support/sim_cluster.ts";
+import { itemIn } from "../../support/state.ts";
+import { Asking } from "../asking.ts";
+import type { Swarm } from "../swarm.ts";
+import type { Trace } from "../trace.ts";
 
 export type TellersOptions = {
   readonly cluster: SimCluster;

@@ -7,10 +7,10 @@
  */
 
 import assert from "node:assert/strict";
-import { decodeRegistry, hasMember } from "../../src/members/mod.ts";
-import { latestMembership } from "../../src/node/startup/start.ts";
-import { nativeHash } from "../../src/platform/mod.ts";
-import { decodeMessage } from "../../src/peers/codec.ts";
+import { decodeRegistry, hasMember } from "../../../src/members/mod.ts";
+import { latestMembership } from "../../../src/node/startup/start.ts";
+import { nativeHash } from "../../../src/platform/mod.ts";
+import { decodeMessage } from "../../../src/peers/codec.ts";
 import {
   type Accepted,
   majority,
@@ -18,12 +18,12 @@ import {
   type Message,
   type RecoveredLog,
   type VoteReply,
-} from "../../src/raft/mod.ts";
-import { identityPath, readIdentity } from "../../src/storage/files/identity.ts";
-import { readSideFile } from "../../src/storage/mod.ts";
-import { recoverLog, recoverState } from "../../src/storage/repair/recovery.ts";
-import { SnapshotFiles } from "../../src/storage/snapshots/snapshots.ts";
-import type { SimCluster } from "../support/sim_cluster.ts";
+} from "../../../src/raft/mod.ts";
+import { identityPath, readIdentity } from "../../../src/storage/files/identity.ts";
+import { readSideFile } from "../../../src/storage/mod.ts";
+import { recoverLog, recoverState } from "../../../src/storage/repair/recovery.ts";
+import { SnapshotFiles } from "../../../src/storage/snapshots/snapshots.ts";
+import type { SimCluster } from "../../support/sim_cluster.ts";
 
 /** Time between two checks of the acknowledgements of one node, or of the answers of all. */
 const EVERY_MS = 1_000;

@@ -9,18 +9,18 @@
  */
 
 import assert from "node:assert/strict";
-import { EMPTY, limits, printable } from "../../src/base/mod.ts";
-import { ChangeBlock } from "../../src/kv/history/change_block.ts";
-import type { KvState } from "../../src/kv/mod.ts";
-import { loadSnapshot } from "../../src/node/core/applier.ts";
-import { nativeHash } from "../../src/platform/mod.ts";
-import { createSnapshotStore } from "../../src/storage/repair/recovery.ts";
-import { describeUnreadable, valueFileNumber, type Wanted } from "../../src/values/mod.ts";
-import { SeededRandom } from "../support/seeded_random.ts";
-import { type SimCluster, VALUES } from "../support/sim_cluster.ts";
-import { valueOf } from "../support/value_of.ts";
-import type { Nemesis } from "./nemesis.ts";
-import type { Swarm } from "./swarm.ts";
+import { EMPTY, limits, printable } from "../../../src/base/mod.ts";
+import { ChangeBlock } from "../../../src/kv/history/change_block.ts";
+import type { KvState } from "../../../src/kv/mod.ts";
+import { loadSnapshot } from "../../../src/node/core/applier.ts";
+import { nativeHash } from "../../../src/platform/mod.ts";
+import { createSnapshotStore } from "../../../src/storage/repair/recovery.ts";
+import { describeUnreadable, valueFileNumber, type Wanted } from "../../../src/values/mod.ts";
+import { SeededRandom } from "../../support/seeded_random.ts";
+import { type SimCluster, VALUES } from "../../support/sim_cluster.ts";
+import { valueOf } from "../../support/value_of.ts";
+import type { Nemesis } from "../faults/nemesis.ts";
+import type { Swarm } from "../swarm.ts";
 
 export type ValueFilesOptions = {
   readonly cluster: SimCluster;

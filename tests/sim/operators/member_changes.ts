@@ -16,25 +16,25 @@ import {
   MULTI_INVITE_FORMAT_LEVEL,
   type Result,
   sleep,
-} from "../../src/base/mod.ts";
+} from "../../../src/base/mod.ts";
 import {
   entryOf,
   matchesRegistry,
   type StoredRegistry,
   storedRegistry,
-} from "../../src/members/mod.ts";
-import type { Node } from "../../src/node/mod.ts";
-import { clusterId } from "../../src/node/core/options.ts";
-import { nativeHash } from "../../src/platform/mod.ts";
-import { isVoter, majority, type Membership } from "../../src/raft/mod.ts";
-import { nobody, type Service, type ServiceError } from "../../src/service/mod.ts";
-import type { SeededRandom } from "../support/seeded_random.ts";
-import type { SimCluster } from "../support/sim_cluster.ts";
-import { Asking } from "./asking.ts";
-import type { Audit } from "./audit.ts";
-import type { Nemesis } from "./nemesis.ts";
-import type { Swarm } from "./swarm.ts";
-import type { Trace } from "./trace.ts";
+} from "../../../src/members/mod.ts";
+import type { Node } from "../../../src/node/mod.ts";
+import { clusterId } from "../../../src/node/core/options.ts";
+import { nativeHash } from "../../../src/platform/mod.ts";
+import { isVoter, majority, type Membership } from "../../../src/raft/mod.ts";
+import { nobody, type Service, type ServiceError } from "../../../src/service/mod.ts";
+import type { SeededRandom } from "../../support/seeded_random.ts";
+import type { SimCluster } from "../../support/sim_cluster.ts";
+import { Asking } from "../asking.ts";
+import type { Audit } from "../checks/audit.ts";
+import type { Nemesis } from "../faults/nemesis.ts";
+import type { Swarm } from "../swarm.ts";
+import type { Trace } from "../trace.ts";
 
 export type MemberChangesOptions = {
   readonly cluster: SimCluster;

@@ -2,7 +2,7 @@
  * Values start with a unique number. The rest only determines their size.
  */
 
-import { utf8 } from "../../src/base/mod.ts";
+import { utf8 } from "../../../src/base/mod.ts";
 
 export function paddedValue(name: string, sizeBytes: number): Uint8Array {
   return utf8(`${name};`.padEnd(sizeBytes, "."));

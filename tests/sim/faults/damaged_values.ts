@@ -6,16 +6,16 @@
  */
 
 import assert from "node:assert/strict";
-import { EMPTY, printable } from "../../src/base/mod.ts";
-import type { KvState } from "../../src/kv/mod.ts";
-import { type ValueFile, valueFileNumber } from "../../src/values/mod.ts";
-import { SeededRandom } from "../support/seeded_random.ts";
-import { type SimCluster, VALUES } from "../support/sim_cluster.ts";
-import { bytesOnDisk } from "../support/state.ts";
+import { EMPTY, printable } from "../../../src/base/mod.ts";
+import type { KvState } from "../../../src/kv/mod.ts";
+import { type ValueFile, valueFileNumber } from "../../../src/values/mod.ts";
+import { SeededRandom } from "../../support/seeded_random.ts";
+import { type SimCluster, VALUES } from "../../support/sim_cluster.ts";
+import { bytesOnDisk } from "../../support/state.ts";
 import { damage, HARMS } from "./damaged_files.ts";
 import type { Nemesis } from "./nemesis.ts";
-import type { Swarm } from "./swarm.ts";
-import type { Trace } from "./trace.ts";
+import type { Swarm } from "../swarm.ts";
+import type { Trace } from "../trace.ts";
 
 export type DamagedValuesOptions = {
   readonly cluster: SimCluster;

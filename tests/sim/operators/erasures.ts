@@ -4,13 +4,13 @@
  */
 
 import assert from "node:assert/strict";
-import { latin1Text } from "../../src/base/mod.ts";
-import { ERASURE } from "../../src/kv/mod.ts";
-import { SUBFOLDERS } from "../../src/storage/directory/initialise.ts";
-import type { SeededRandom } from "../support/seeded_random.ts";
-import type { SimCluster } from "../support/sim_cluster.ts";
-import type { SimDisk } from "../support/sim_disk.ts";
-import type { Nemesis } from "./nemesis.ts";
+import { latin1Text } from "../../../src/base/mod.ts";
+import { ERASURE } from "../../../src/kv/mod.ts";
+import { SUBFOLDERS } from "../../../src/storage/directory/initialise.ts";
+import type { SeededRandom } from "../../support/seeded_random.ts";
+import type { SimCluster } from "../../support/sim_cluster.ts";
+import type { SimDisk } from "../../support/sim_disk.ts";
+import type { Nemesis } from "../faults/nemesis.ts";
 
 export type ErasuresOptions = {
   readonly cluster: SimCluster;

@@ -5,11 +5,11 @@
  */
 
 import assert from "node:assert/strict";
-import { nobody, Service } from "../../src/service/mod.ts";
-import type { SeededRandom } from "../support/seeded_random.ts";
-import type { SimCluster } from "../support/sim_cluster.ts";
-import type { Swarm } from "./swarm.ts";
-import type { Trace } from "./trace.ts";
+import { nobody, Service } from "../../../src/service/mod.ts";
+import type { SeededRandom } from "../../support/seeded_random.ts";
+import type { SimCluster } from "../../support/sim_cluster.ts";
+import type { Swarm } from "../swarm.ts";
+import type { Trace } from "../trace.ts";
 
 export type DrainsOptions = {
   readonly cluster: SimCluster;

@@ -1,11 +1,11 @@
 /** Two trials for a healed cluster: links with little bandwidth, and wrong clocks. */
 
 import assert from "node:assert/strict";
-import { utf8 } from "../../src/base/mod.ts";
-import type { Lifetime } from "../../src/kv/mod.ts";
-import type { SeededRandom } from "../support/seeded_random.ts";
-import type { SimCluster } from "../support/sim_cluster.ts";
-import type { Nemesis } from "./nemesis.ts";
+import { utf8 } from "../../../src/base/mod.ts";
+import type { Lifetime } from "../../../src/kv/mod.ts";
+import type { SeededRandom } from "../../support/seeded_random.ts";
+import type { SimCluster } from "../../support/sim_cluster.ts";
+import type { Nemesis } from "../faults/nemesis.ts";
 
 export type TrialOptions = {
   readonly cluster: SimCluster;

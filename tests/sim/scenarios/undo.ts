@@ -7,14 +7,14 @@
  */
 
 import assert from "node:assert/strict";
-import { backupIdOf } from "../../src/node/backups/backup_id.ts";
-import { fakeAge, restoredState, verified } from "../support/backup_place.ts";
-import type { SeededRandom } from "../support/seeded_random.ts";
-import { BACKUPS, SimCluster } from "../support/sim_cluster.ts";
-import { SimDisk } from "../support/sim_disk.ts";
-import { Restorable } from "./restorable.ts";
-import { Reverts } from "./reverts.ts";
-import type { Trace } from "./trace.ts";
+import { backupIdOf } from "../../../src/node/backups/backup_id.ts";
+import { fakeAge, restoredState, verified } from "../../support/backup_place.ts";
+import type { SeededRandom } from "../../support/seeded_random.ts";
+import { BACKUPS, SimCluster } from "../../support/sim_cluster.ts";
+import { SimDisk } from "../../support/sim_disk.ts";
+import { Restorable } from "../checks/restorable.ts";
+import { Reverts } from "../clients/reverts.ts";
+import type { Trace } from "../trace.ts";
 
 /** After all faults have ended, failed backups are retried within this time. */
 const HEAL_MS = 400_000;

@@ -3,12 +3,12 @@
  * safety phase, `calm` ends all that are left, so that the cluster must recover.
  */
 
-import type { Clock } from "../../src/base/mod.ts";
-import type { SeededRandom } from "../support/seeded_random.ts";
-import type { SimCluster } from "../support/sim_cluster.ts";
-import type { CrashMode, SimDisk } from "../support/sim_disk.ts";
-import { type FaultKind, LINK_FAULTS, type Swarm } from "./swarm.ts";
-import type { Trace } from "./trace.ts";
+import type { Clock } from "../../../src/base/mod.ts";
+import type { SeededRandom } from "../../support/seeded_random.ts";
+import type { SimCluster } from "../../support/sim_cluster.ts";
+import type { CrashMode, SimDisk } from "../../support/sim_disk.ts";
+import { type FaultKind, LINK_FAULTS, type Swarm } from "../swarm.ts";
+import type { Trace } from "../trace.ts";
 
 const PROCESS_FAULTS: ReadonlySet<FaultKind> = new Set([
   "crash",

@@ -7,12 +7,17 @@
  */
 
 import assert from "node:assert/strict";
-import { ok, type Result, utf8 } from "../../src/base/mod.ts";
-import { itemsOf, rangeStep } from "../../src/service/locks/queue.ts";
-import { type KeyValue, nobody, type Service, type ServiceError } from "../../src/service/mod.ts";
-import { SeededRandom } from "../support/seeded_random.ts";
-import { SimCluster } from "../support/sim_cluster.ts";
-import { Asking } from "./asking.ts";
+import { ok, type Result, utf8 } from "../../../src/base/mod.ts";
+import { itemsOf, rangeStep } from "../../../src/service/locks/queue.ts";
+import {
+  type KeyValue,
+  nobody,
+  type Service,
+  type ServiceError,
+} from "../../../src/service/mod.ts";
+import { SeededRandom } from "../../support/seeded_random.ts";
+import { SimCluster } from "../../support/sim_cluster.ts";
+import { Asking } from "../asking.ts";
 
 const KEY = "raced";
 const PAGE = { prefix: utf8(KEY), limit: 1, reverse: false, values: true };

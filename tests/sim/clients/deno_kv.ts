@@ -17,14 +17,14 @@ import {
   U64_CONTENT_TYPE,
   utf8,
   V8_CONTENT_TYPE,
-} from "../../src/base/mod.ts";
-import type { Node } from "../../src/node/mod.ts";
-import { type KeyValue, nobody, type Service, type StepRequest } from "../../src/service/mod.ts";
-import type { KeyWatch } from "../../src/service/watch/key_watch.ts";
-import type { SeededRandom } from "../support/seeded_random.ts";
-import type { SimCluster } from "../support/sim_cluster.ts";
-import { Asking } from "./asking.ts";
-import type { Swarm } from "./swarm.ts";
+} from "../../../src/base/mod.ts";
+import type { Node } from "../../../src/node/mod.ts";
+import { type KeyValue, nobody, type Service, type StepRequest } from "../../../src/service/mod.ts";
+import type { KeyWatch } from "../../../src/service/watch/key_watch.ts";
+import type { SeededRandom } from "../../support/seeded_random.ts";
+import type { SimCluster } from "../../support/sim_cluster.ts";
+import { Asking } from "../asking.ts";
+import type { Swarm } from "../swarm.ts";
 
 export type DenoKvClientOptions = {
   readonly cluster: SimCluster;

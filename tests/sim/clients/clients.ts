@@ -3,15 +3,15 @@
  * at once, through the service that all protocols call. It records the answers.
  */
 
-import { type Result, utf8 } from "../../src/base/mod.ts";
-import { nobody, type Service, type ServiceError } from "../../src/service/mod.ts";
-import { type Call, callText, type Outcome, outcomeText } from "../lin/history.ts";
-import { Recorder } from "../lin/recorder.ts";
-import type { SeededRandom } from "../support/seeded_random.ts";
-import type { SimCluster } from "../support/sim_cluster.ts";
-import { Asking, TIMEOUT_MS } from "./asking.ts";
-import type { Swarm } from "./swarm.ts";
-import type { Trace } from "./trace.ts";
+import { type Result, utf8 } from "../../../src/base/mod.ts";
+import { nobody, type Service, type ServiceError } from "../../../src/service/mod.ts";
+import { type Call, callText, type Outcome, outcomeText } from "../../lin/history.ts";
+import { Recorder } from "../../lin/recorder.ts";
+import type { SeededRandom } from "../../support/seeded_random.ts";
+import type { SimCluster } from "../../support/sim_cluster.ts";
+import { Asking, TIMEOUT_MS } from "../asking.ts";
+import type { Swarm } from "../swarm.ts";
+import type { Trace } from "../trace.ts";
 import { nameOf, paddedValue } from "./values.ts";
 
 export type ClientsOptions = {

@@ -4,12 +4,12 @@
  */
 
 import assert from "node:assert/strict";
-import { latin1Text, sleep, utf8 } from "../../src/base/mod.ts";
-import { prefixRange } from "../../src/service/key_ranges.ts";
-import { nobody } from "../../src/service/mod.ts";
-import type { SeededRandom } from "../support/seeded_random.ts";
-import type { SimCluster } from "../support/sim_cluster.ts";
-import { Asking } from "./asking.ts";
+import { latin1Text, sleep, utf8 } from "../../../src/base/mod.ts";
+import { prefixRange } from "../../../src/service/key_ranges.ts";
+import { nobody } from "../../../src/service/mod.ts";
+import type { SeededRandom } from "../../support/seeded_random.ts";
+import type { SimCluster } from "../../support/sim_cluster.ts";
+import { Asking } from "../asking.ts";
 
 export type RevertsOptions = {
   readonly cluster: SimCluster;

@@ -9,11 +9,11 @@
  */
 
 import assert from "node:assert/strict";
-import { utf8 } from "../../src/base/mod.ts";
-import type { SeededRandom } from "../support/seeded_random.ts";
-import { SimCluster } from "../support/sim_cluster.ts";
-import type { SimDisk } from "../support/sim_disk.ts";
-import type { Trace } from "./trace.ts";
+import { utf8 } from "../../../src/base/mod.ts";
+import type { SeededRandom } from "../../support/seeded_random.ts";
+import { SimCluster } from "../../support/sim_cluster.ts";
+import type { SimDisk } from "../../support/sim_disk.ts";
+import type { Trace } from "../trace.ts";
 
 /** Nodes without a link call each other within this time, and the one that gives way has stopped. */
 const SETTLE_MS = 10_000;

@@ -3,10 +3,10 @@
  * nodes must find out which one it is, and replace its data.
  */
 
-import type { SeededRandom } from "../support/seeded_random.ts";
-import { loseRecord } from "../support/lost_command.ts";
-import type { SimCluster } from "../support/sim_cluster.ts";
-import { utf8 } from "../../src/base/mod.ts";
+import type { SeededRandom } from "../../support/seeded_random.ts";
+import { loseRecord } from "../../support/lost_command.ts";
+import type { SimCluster } from "../../support/sim_cluster.ts";
+import { utf8 } from "../../../src/base/mod.ts";
 
 export type WrongDataOptions = {
   readonly cluster: SimCluster;

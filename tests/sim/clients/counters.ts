@@ -5,13 +5,13 @@
  */
 
 import assert from "node:assert/strict";
-import { utf8 } from "../../src/base/mod.ts";
-import { nobody, Service, type TransactRequest } from "../../src/service/mod.ts";
-import type { SeededRandom } from "../support/seeded_random.ts";
-import type { SimCluster } from "../support/sim_cluster.ts";
-import { itemIn } from "../support/state.ts";
-import type { Swarm } from "./swarm.ts";
-import type { Trace } from "./trace.ts";
+import { utf8 } from "../../../src/base/mod.ts";
+import { nobody, Service, type TransactRequest } from "../../../src/service/mod.ts";
+import type { SeededRandom } from "../../support/seeded_random.ts";
+import type { SimCluster } from "../../support/sim_cluster.ts";
+import { itemIn } from "../../support/state.ts";
+import type { Swarm } from "../swarm.ts";
+import type { Trace } from "../trace.ts";
 
 export type CountersOptions = {
   readonly cluster: SimCluster;

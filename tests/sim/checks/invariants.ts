@@ -11,9 +11,9 @@
  */
 
 import assert from "node:assert/strict";
-import type { Node } from "../../src/node/mod.ts";
-import type { RaftStatus } from "../../src/raft/mod.ts";
-import type { SimCluster } from "../support/sim_cluster.ts";
+import type { Node } from "../../../src/node/mod.ts";
+import type { RaftStatus } from "../../../src/raft/mod.ts";
+import type { SimCluster } from "../../support/sim_cluster.ts";
 
 type Seen = {
   node: Node;

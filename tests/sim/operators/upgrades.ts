@@ -6,14 +6,14 @@
  */
 
 import assert from "node:assert/strict";
-import { LEVELS } from "../../src/base/mod.ts";
-import { nobody } from "../../src/service/mod.ts";
-import type { SeededRandom } from "../support/seeded_random.ts";
-import type { SimCluster } from "../support/sim_cluster.ts";
-import { Asking, TIMEOUT_MS } from "./asking.ts";
-import type { Nemesis } from "./nemesis.ts";
-import type { Swarm } from "./swarm.ts";
-import type { Trace } from "./trace.ts";
+import { LEVELS } from "../../../src/base/mod.ts";
+import { nobody } from "../../../src/service/mod.ts";
+import type { SeededRandom } from "../../support/seeded_random.ts";
+import type { SimCluster } from "../../support/sim_cluster.ts";
+import { Asking, TIMEOUT_MS } from "../asking.ts";
+import type { Nemesis } from "../faults/nemesis.ts";
+import type { Swarm } from "../swarm.ts";
+import type { Trace } from "../trace.ts";
 
 export type UpgradesOptions = {
   readonly cluster: SimCluster;

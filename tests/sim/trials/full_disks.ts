@@ -5,9 +5,9 @@
  */
 
 import assert from "node:assert/strict";
-import type { SeededRandom } from "../support/seeded_random.ts";
-import type { SimCluster } from "../support/sim_cluster.ts";
-import type { Nemesis } from "./nemesis.ts";
+import type { SeededRandom } from "../../support/seeded_random.ts";
+import type { SimCluster } from "../../support/sim_cluster.ts";
+import type { Nemesis } from "../faults/nemesis.ts";
 
 export type FullDisksOptions = {
   readonly cluster: SimCluster;

@@ -4,10 +4,10 @@
  */
 
 import assert from "node:assert/strict";
-import type { Disk } from "../../src/base/mod.ts";
-import { loadBackup } from "../support/load_backup.ts";
-import { nativeHash } from "../../src/platform/mod.ts";
-import { BACKUPS, type SimCluster } from "../support/sim_cluster.ts";
+import type { Disk } from "../../../src/base/mod.ts";
+import { loadBackup } from "../../support/load_backup.ts";
+import { nativeHash } from "../../../src/platform/mod.ts";
+import { BACKUPS, type SimCluster } from "../../support/sim_cluster.ts";
 
 export type BackupsOptions = {
   readonly disks: readonly Disk[];
