@@ -3,7 +3,9 @@
 import type { Clock, Result } from "../../src/base/mod.ts";
 import type { Node } from "../../src/node/mod.ts";
 import { Service, type ServiceError } from "../../src/service/mod.ts";
+import type { SeededRandom } from "../support/seeded_random.ts";
 import type { SimCluster } from "../support/sim_cluster.ts";
+import { anyOf } from "./actor.ts";
 
 /** Longer than any deadline of a node. After this time, a request counts as unanswered. */
 const PATIENCE_MS = 8_000;
@@ -12,10 +14,11 @@ export const TIMEOUT_MS = 5_000;
 export class Asking {
   readonly #cluster: SimCluster;
   readonly #serviceOf: typeof openService;
+  readonly #services = new WeakMap<Node, Service>();
   /** The open requests to each node. Calling an entry ends the request without an answer. */
   readonly #open = new Map<string, Set<() => void>>();
 
-  /** Without `serviceOf`, each request gets a new service that has no access control. */
+  /** Without `serviceOf`, each process gets a service that has no access control. */
   constructor(cluster: SimCluster, serviceOf = openService) {
     this.#cluster = cluster;
     this.#serviceOf = serviceOf;
@@ -24,6 +27,15 @@ export class Asking {
   /** The process of `id` has ended, so its open requests get no answer. */
   nodeEnded(id: string): void {
     for (const giveUp of this.#open.get(id) ?? []) giveUp();
+  }
+
+  /** Asks a random running node. Null without an answer, or if none runs. */
+  askAny<T>(
+    random: SeededRandom,
+    operation: (service: Service) => Promise<Result<T, ServiceError>>,
+  ): Promise<Result<T, ServiceError> | null> {
+    const id = anyOf(random, this.#cluster.running);
+    return id === undefined ? Promise.resolve(null) : this.ask(id, operation);
   }
 
   /** Null without an answer. A paused node gets the request when it continues. */
@@ -45,7 +57,11 @@ export class Asking {
       const giveUp = () => finish(null);
       const patience = cluster.clock.after(PATIENCE_MS, giveUp);
       open.add(giveUp);
-      host.clock.soon(() => void operation(this.#serviceOf(node, host.clock)).then(finish));
+      host.clock.soon(() => {
+        const service = this.#services.get(node) ?? this.#serviceOf(node, host.clock);
+        this.#services.set(node, service);
+        void operation(service).then(finish);
+      });
     });
   }
 }

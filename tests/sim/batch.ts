@@ -3,13 +3,13 @@
  */
 
 import { NO_CHECKS, sumOf, type Tally } from "./etcd/parts.ts";
+import { NO_WORK } from "./run.ts";
 import { drawSwarm } from "./swarm.ts";
 import type { Done, Job } from "./worker.ts";
 
 export type BatchOptions = {
   readonly seeds: Iterable<number>;
   readonly jobs: number;
-  readonly only?: Job["only"];
   /** No seed is started after this time. */
   readonly endsAtMs: number;
   readonly onDone: (done: Done) => void;
@@ -31,6 +31,8 @@ export type Summary = {
   events: number;
   checks: number;
   etcd: Tally;
+  /** For each named state and rare branch: how often it was reached, and in how many seeds. */
+  readonly reached: Map<string, { times: number; seeds: number }>;
 };
 
 export async function runBatch(options: BatchOptions): Promise<Summary> {
@@ -45,6 +47,7 @@ export async function runBatch(options: BatchOptions): Promise<Summary> {
     events: 0,
     checks: 0,
     etcd: NO_CHECKS,
+    reached: new Map(),
   };
   const seeds = options.seeds[Symbol.iterator]();
   const done = (one: Done) => {
@@ -58,12 +61,16 @@ export async function runBatch(options: BatchOptions): Promise<Summary> {
     summary.events += one.events;
     summary.checks += one.checks;
     summary.etcd = sumOf(summary.etcd, one.etcd);
+    for (const [name, count] of one.reached) {
+      const { times = 0, seeds = 0 } = summary.reached.get(name) ?? {};
+      summary.reached.set(name, { times: times + count, seeds: seeds + Math.sign(count) });
+    }
     options.onDone(one);
     if (summary.seeds % SEEDS_PER_REPORT === 0) console.log(`  so far: ${summaryText(summary)}`);
   };
   const nextSeed = () => Date.now() < options.endsAtMs ? seeds.next() : { done: true as const };
   await Promise.all(
-    Array.from({ length: options.jobs }, () => runWorker(nextSeed, done, options.only)),
+    Array.from({ length: options.jobs }, () => runWorker(nextSeed, done)),
   );
   return summary;
 }
@@ -71,14 +78,13 @@ export async function runBatch(options: BatchOptions): Promise<Summary> {
 async function runWorker(
   nextSeed: () => { done?: boolean; value?: number },
   done: (one: Done) => void,
-  only: Job["only"],
 ): Promise<void> {
   let worker = newWorker();
   for (let next = nextSeed(); !next.done; next = nextSeed()) {
     const seed = next.value as number;
     const slow = setTimeout(() => console.log(`  seed ${seed} takes long`), SLOW_SEED_MS);
     try {
-      done(await ask(worker, { seed, only, traceLinesMax: 300 }));
+      done(await ask(worker, { seed, traceLinesMax: 300 }));
     } catch (error) {
       done({ ...NOTHING, swarm: drawSwarm(seed), failure: String(error) });
       worker.terminate();
@@ -95,18 +101,7 @@ function newWorker(): Worker {
 }
 
 /** The result for a seed whose worker has ended unexpectedly. */
-const NOTHING = {
-  virtualMs: 0,
-  events: 0,
-  checks: 0,
-  faults: 0,
-  voterChanges: 0,
-  expired: 0,
-  operations: 0,
-  etcd: NO_CHECKS,
-  hash: "",
-  trace: null,
-} as const;
+const NOTHING = { ...NO_WORK, reached: new Map<string, number>(), hash: "", trace: null };
 
 function ask(worker: Worker, job: Job): Promise<Done> {
   return new Promise((resolve, reject) => {
@@ -119,12 +114,21 @@ function ask(worker: Worker, job: Job): Promise<Done> {
   });
 }
 
+/** A table of the named states and rare branches. */
+export function reachedText({ reached }: Summary): string {
+  const rows = [...reached].sort(([a], [b]) => a < b ? -1 : 1)
+    .map(([name, { times, seeds }]) => [times || "NEVER", seeds, name]);
+  return [["times", "seeds", "state or branch"], ...rows]
+    .map(([times, seeds, name]) => `${`${times}`.padStart(9)} ${`${seeds}`.padStart(6)}  ${name}`)
+    .join("\n");
+}
+
 export function summaryText(summary: Summary): string {
   const { seeds, failures, virtualHours, operations, faults, expired, events, checks } = summary;
   const number = (value: number) => Math.round(value).toLocaleString("en");
   const etcd = Object.entries(summary.etcd).map(([name, count]) => `${number(count)} ${name}`);
   const result = `${number(seeds)} seeds, ${number(failures)} failed`;
-  // Only the main scenario counts what it does, and `--undo` leaves that one out.
+  // Only the mixed scenario counts what it does.
   if (operations === 0) return result;
   return `${result}: ${virtualHours.toFixed(1)} ` +
     `cluster-hours, ${number(operations)} operations, ${number(faults)} faults, ` +

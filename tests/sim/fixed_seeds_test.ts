@@ -1,15 +1,16 @@
-/** Seeds that have failed before, the first short ones, and a check that a seed determines everything. */
+/** The first seeds, one of each scenario, and a check that a seed determines everything. */
 
 import assert from "node:assert/strict";
 import { NO_CHECKS, sumOf } from "./etcd/parts.ts";
 import { runSeed } from "./run.ts";
-import { quickSeeds, seedTest, verdictOf } from "./seed_tests.ts";
+import { seedsWith, seedTest, verdictOf } from "./seed_tests.ts";
+import { SCENARIOS } from "./swarm.ts";
 
-const regressions = Deno.readTextFileSync(new URL("./regressions.txt", import.meta.url))
-  .split("\n").filter((line) => /^\d/.test(line)).map((line) => Number.parseInt(line));
-
-const seeds = quickSeeds(8, 1);
-for (const seed of new Set([...regressions, ...seeds])) seedTest(seed);
+const seeds = seedsWith(({ scenario }) => scenario === "mixed", { count: 16 });
+const others = Object.keys(SCENARIOS).flatMap((name) =>
+  seedsWith(({ scenario }) => scenario === name)
+);
+for (const seed of new Set([...seeds, ...others])) seedTest(seed);
 
 Deno.test("simulator: two runs of one seed are identical", async () => {
   for (const seed of seeds.slice(0, 2)) {
@@ -19,8 +20,13 @@ Deno.test("simulator: two runs of one seed are identical", async () => {
   }
 });
 
-Deno.test("simulator: the first short seeds run every check of etcd's API", async () => {
+Deno.test("simulator: the first seeds run every check of etcd's API", async () => {
   let tally = NO_CHECKS;
-  for (const seed of seeds) tally = sumOf(tally, (await verdictOf(seed)).etcd);
+  const withEtcd = seedsWith((swarm) => swarm.scenario === "mixed" && swarm.etcdClients > 0, {
+    count: 30,
+  });
+  for (const seed of withEtcd) {
+    if (Object.values(tally).includes(0)) tally = sumOf(tally, (await verdictOf(seed)).etcd);
+  }
   assert.deepEqual(Object.entries(tally).filter(([, count]) => count === 0), []);
 });

@@ -1,7 +1,7 @@
 /** The command line of the simulator. */
 
 import { taskFlags } from "../../tools/command_line.ts";
-import { runBatch, summaryText } from "./batch.ts";
+import { reachedText, runBatch, summaryText } from "./batch.ts";
 import { runReplicas } from "./replicas/run.ts";
 import { runSeed } from "./run.ts";
 import { describeSwarm, drawSwarm } from "./swarm.ts";
@@ -9,9 +9,8 @@ import { describeSwarm, drawSwarm } from "./swarm.ts";
 const USAGE = `deno task sim --seed N                  runs one seed, and prints its trace
 deno task sim [--seeds N] [--minutes M] runs many seeds (default: for 5 minutes)
               [--from SEED]             the first seed (default: the hash of the commit)
-              [--members]               only seeds in which the members change
-              [--quick]                 only short seeds without nodes of an older version
-              [--undo]                  only the cluster with continuous backups and reverts
+              [--with OPTION[=VALUE],…] only seeds that have drawn these, as in scenario=undo or
+                                        erases,faults=crash; a trace begins with all options
               [--jobs N]                how many run in parallel (default: one on each core)
 deno task sim --replicas …              the same for clusters that form themselves (default: 300 seeds)`;
 
@@ -21,20 +20,19 @@ const flags = taskFlags(USAGE, {
   minutes: "amount",
   from: "seed",
   jobs: "count",
-  members: "switch",
-  quick: "switch",
-  undo: "switch",
+  with: "text",
   replicas: "switch",
 });
 
-const only = flags.undo ? "undo" : undefined;
+/** If so many seeds in a row do not match `--with`, it asks for something that is never drawn. */
+const MISSES_MAX = 100_000;
 
 if (flags.replicas) await replicas();
 else if (flags.seed === undefined) await many();
 else await one(flags.seed);
 
 async function one(seed: number): Promise<void> {
-  const verdict = await runSeed(seed, { traceLinesMax: 1_000_000, only });
+  const verdict = await runSeed(seed, { traceLinesMax: 1_000_000 });
   console.log(describeSwarm(verdict.swarm));
   console.log(verdict.trace);
   console.log(verdict.failure ?? `seed ${seed} passes; trace ${verdict.hash}`);
@@ -46,18 +44,16 @@ async function many(): Promise<void> {
   const minutes = flags.minutes ?? (flags.seeds === undefined ? 5 : 600);
   const count = flags.seeds ?? Infinity;
   const summary = await runBatch({
-    seeds: numbers(from).filter(isWanted).take(
-      count,
-    ),
-    only,
+    seeds: wantedSeeds(from).take(count),
     jobs: flags.jobs ?? navigator.hardwareConcurrency,
     endsAtMs: Date.now() + minutes * 60_000,
     onDone: ({ swarm, failure }) => {
       if (failure === null) return;
       console.log(`\nseed ${swarm.seed} fails: ${failure.split("\n")[0]}`);
-      console.log(`  deno task sim --seed ${swarm.seed}${only ? " --undo" : ""}`);
+      console.log(`  deno task sim --seed ${swarm.seed}`);
     },
   });
+  console.log(reachedText(summary));
   console.log(`seeds from ${from}: ${summaryText(summary)}`);
   Deno.exit(summary.failures === 0 && summary.seeds > 0 ? 0 : 1);
 }
@@ -79,10 +75,20 @@ async function replicas(): Promise<void> {
   Deno.exit(failed === 0 ? 0 : 1);
 }
 
+function* wantedSeeds(from: number): Generator<number> {
+  for (let seed = from, last = from; seed < last + MISSES_MAX; seed++) {
+    if (isWanted(seed)) yield last = seed;
+  }
+  console.error(`no seed has ${flags.with}`);
+}
+
 function isWanted(seed: number): boolean {
-  const { memberChanges, oldNodes, safetyMs, thinkMsMax } = drawSwarm(seed);
-  const isQuick = oldNodes === 0 && safetyMs <= 60_000 && thinkMsMax >= 50;
-  return (memberChanges || !flags.members) && (isQuick || !flags.quick);
+  const swarm = drawSwarm(seed);
+  const options: Record<string, unknown> = { ...swarm, ...swarm.limits };
+  return (flags.with?.split(",") ?? []).every((wanted) => {
+    const [name = "", value] = wanted.split("=");
+    return [options[name]].flat().some((one) => value === undefined ? one : `${one}` === value);
+  });
 }
 
 function* numbers(from: number): Generator<number> {

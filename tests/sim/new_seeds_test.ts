@@ -4,7 +4,7 @@
  */
 
 import { fingerprint } from "../../tools/paths.ts";
-import { quickSeeds, seedTest } from "./seed_tests.ts";
+import { seedTest } from "./seed_tests.ts";
 
 const first = Number.parseInt(fingerprint(["src"]).slice(0, 7), 16);
-for (const seed of quickSeeds(3, first)) seedTest(seed);
+for (let seed = first; seed < first + 6; seed++) seedTest(seed);

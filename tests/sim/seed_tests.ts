@@ -2,15 +2,15 @@
 
 import assert from "node:assert/strict";
 import { runSeed, type Verdict } from "./run.ts";
-import { drawSwarm } from "./swarm.ts";
+import { drawSwarm, type Swarm } from "./swarm.ts";
 
-/** Seeds with short runs. */
-export function quickSeeds(count: number, from: number): number[] {
+/** The first `count` seeds from `from` on that suit. */
+export function seedsWith(
+  suits: (swarm: Swarm) => boolean,
+  { count = 1, from = 1 } = {},
+): number[] {
   const seeds: number[] = [];
-  for (let seed = from; seeds.length < count; seed++) {
-    const { safetyMs, thinkMsMax } = drawSwarm(seed);
-    if (safetyMs <= 60_000 && thinkMsMax >= 50) seeds.push(seed);
-  }
+  for (let seed = from; seeds.length < count; seed++) if (suits(drawSwarm(seed))) seeds.push(seed);
   return seeds;
 }
 

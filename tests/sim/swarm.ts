@@ -1,10 +1,41 @@
 /**
- * The options of a run, derived from its seed: cluster size, load and kinds of faults. Most seeds
- * leave some faults out, because a permanent fault can hide errors that need its absence.
+ * The options of a run, derived from its seed: scenario, cluster, features and faults. Each seed
+ * leaves many of them out, because a permanent fault can hide errors that need its absence.
  */
 
-import { limits } from "../../src/base/mod.ts";
+import { LEVELS, type limits } from "../../src/base/mod.ts";
 import { SeededRandom } from "../support/seeded_random.ts";
+import { LARGE_MACHINE } from "../support/sim_host.ts";
+
+/**
+ * The percentage of seeds for each scenario. `mixed` has all features and faults together. The others
+ * break assumptions that its checks rely on, or aim at moments that it rarely has.
+ */
+export const SCENARIOS = {
+  mixed: 80,
+  undo: 4,
+  worstDay: 5,
+  restores: 5,
+  sharing: 3,
+  racingReads: 3,
+} as const;
+
+export type Scenario = keyof typeof SCENARIOS;
+
+/** Promises that hold only while nothing else is wrong, so they are checked in the healed cluster. */
+const TRIALS = {
+  none: 3,
+  freedSpace: 3,
+  restart: 3,
+  fullDisks: 3,
+  damagedFiles: 2,
+  slowLinks: 1,
+  clockCorrections: 1,
+} as const;
+
+export const STORE_FAULTS = ["slow", "hanging", "failing", "full", "emptied", "unmounted"] as const;
+
+export type StoreFault = typeof STORE_FAULTS[number];
 
 /** Faults that need two nodes. */
 export const LINK_FAULTS = [
@@ -29,6 +60,8 @@ export const FAULTS = [
   "fullDisk",
   "failedSync",
   "clockJump",
+  "wrongClock",
+  "wrongClocks",
   "bitFlip",
 ] as const;
 
@@ -83,14 +116,21 @@ type ValueLimit =
 
 export type Swarm = {
   readonly seed: number;
+  readonly scenario: Scenario;
+  readonly trial: keyof typeof TRIALS;
+  /** The format level with which the cluster begins. */
+  readonly level: number;
+  /** Whether the faults begin before the cluster is founded. */
+  readonly disturbsFounding: boolean;
+  readonly diskBytes: number;
+  /** Whether the disks are so small that a client fills them. */
+  readonly hasSmallDisks: boolean;
   readonly nodes: number;
   readonly electionTimeoutMs: number;
   readonly delayMsMax: number;
   readonly fragment: boolean;
   /** The bandwidth of each link while there are faults. */
   readonly bytesPerMs: number;
-  /** Whether the healed cluster is started with wrong clocks. */
-  readonly wrongClocks: boolean;
   readonly syncMsMax: number;
   readonly snapshotEntries: number;
   readonly segmentBytes: number;
@@ -121,7 +161,7 @@ export type Swarm = {
   readonly drains: boolean;
   /** Whether backups are made, and one is restored at the end. */
   readonly backups: boolean;
-  /** The number of nodes that begin with a version that supports only the lowest level. */
+  /** The number of nodes that begin with a version that supports only `level`. */
   readonly oldNodes: number;
   /** The interval of scheduled backups; 0: there are none. */
   readonly backupEveryMs: number;
@@ -131,12 +171,11 @@ export type Swarm = {
   readonly replaceAfterMs: number;
   /** The number of clients of etcd's API. If there are any, there is also a watcher. */
   readonly etcdClients: number;
-  /** Whether files of running nodes are damaged after the cluster has healed. */
+  /** Whether files of running nodes are damaged while there are other faults. */
   readonly damagesFiles: boolean;
-  /** How many modest callers of the shared cluster use idempotency keys; 0: there is no such cluster. */
+  /** How many modest callers of the shared cluster use idempotency keys. */
   readonly keyedCallers: number;
-  /** The format level with which the shared cluster begins, and its limits. */
-  readonly sharedLevel: number;
+  /** The limits of the shared cluster. */
   readonly sharedLeasesMax: number;
   readonly sharedRequestsMax: number;
   readonly cacheBytes: number;
@@ -145,88 +184,135 @@ export type Swarm = {
   readonly historyMs: number;
   /** Whether value files are damaged while there are other faults. */
   readonly damagesValues: boolean;
-  /** Whether the healed cluster erases its history. */
+  /** Whether secrets are written, and erased with the history. */
   readonly erases: boolean;
-  /** Whether scheduled backups go to a shared disk, with the changes between them. */
+  /** Whether the changes between scheduled backups are saved too. */
   readonly isContinuous: boolean;
+  /** Whether all nodes have the same backup store, and what happens to it. */
+  readonly sharesStore: boolean;
+  readonly storeFaults: readonly StoreFault[];
+  /** Whether the links have keys. Unless the members change, these keys are replaced. */
+  readonly isKeyed: boolean;
+  /** Whether tokens and users are added and removed. */
+  readonly changesAccess: boolean;
+  /** Whether one node applies a command wrongly. */
+  readonly hasWrongData: boolean;
   /** Whether a client reverts its keys. */
   readonly reverts: boolean;
   readonly limits: { readonly [name in keyof SwarmLimits]: number };
 };
 
 /** The percentage of seeds with a long and quiet run, for effects that need time. */
-const QUIET_PERCENT = 4;
+const QUIET_PERCENT = 2;
+const MIB = 1024 * 1024;
+/** These take a node away for good, or rule other features out. */
+const RARE_FAULTS: readonly FaultKind[] = ["bitFlip", "wrongClocks"];
+
+/** Megabytes of data in tiny pieces would take minutes. */
+const LIMITS_FOR_SMALL_DISKS = {
+  snapshotBlockBytes: 131_072,
+  snapshotChunkBytes: 262_144,
+  valueFileBytesMax: 67_108_864,
+  walRoomBytes: 262_144,
+};
 
 export function drawSwarm(seed: number): Swarm {
   const random = new SeededRandom(seed);
   const pick = <T>(choices: readonly T[]): T => choices[random.below(choices.length)] as T;
+  const weighted = <Name extends string>(weights: Readonly<Record<Name, number>>) =>
+    pick(
+      Object.entries<number>(weights).flatMap(([name, weight]) =>
+        Array<Name>(weight).fill(name as Name)
+      ),
+    );
+  const scenario = weighted(SCENARIOS);
+  const oldLevel = random.chance(3, 4)
+    ? LEVELS.max - 1
+    : random.between(LEVELS.min, LEVELS.max - 2);
+  const isNewest = random.chance(4, 5);
   const quiet = random.chance(QUIET_PERCENT, 100);
-  const electionTimeoutMs = quiet ? 2_000 : pick([300, 500, 1_000, 2_000]);
-  const thinkMsMax = quiet ? 10_000 : pick([5, 50, 200, 1_000]);
-  const valueBytesMax = thinkMsMax < 200 ? pick([8, 100]) : pick([8, 100, 2_000, 20_000]);
+  const hasSmallDisks = isNewest && !quiet && scenario === "mixed" && random.chance(1, 10);
+  const nodes = quiet || hasSmallDisks
+    ? pick([1, 3, 3, 3])
+    : pick([1, 1, 2, 3, 3, 3, 3, 3, 3, 3, 3, 3, 4, 5, 5, pick([5, 7])]);
+  const backupEveryMs = quiet || random.chance(1, 3) ? pick([10_000, 30_000, 3_600_000]) : 0;
+  // An idle node costs time for each heartbeat. So the waits of backups are cheap with a long timeout.
+  const electionTimeoutMs = backupEveryMs > 0 ? 2_000 : pick([300, 500, 1_000, 2_000]);
+  const safetyMs = electionTimeoutMs * (quiet ? 150 : backupEveryMs > 0 ? 22 : pick([12, 24]));
+  const clients = pick([2, 4, 8]);
+  const valueBytesMax = pick([8, 8, 100, 100, 2_000, hasSmallDisks ? 100 : 20_000]);
   const large = valueBytesMax > 100; // Then long logs and short segments would only take more time.
-  const swarm = {
+  const rounds = large || hasSmallDisks ? 150 : pick([200, 600]);
+  const faults = FAULTS.filter((fault) => random.chance(1, RARE_FAULTS.includes(fault) ? 7 : 3));
+  const memberChanges = random.chance(1, 3);
+  // Damage is bearable only if no other node is lost for good meanwhile.
+  const keepsNodes = !memberChanges && !faults.includes("bitFlip");
+  const isContinuous = backupEveryMs > 0 && random.chance(4, 5);
+  const sharesStore = backupEveryMs > 0 &&
+    (hasSmallDisks || random.chance(isContinuous ? 7 : 2, 8));
+  return {
     seed,
-    nodes: quiet ? 3 : pick([1, 2, 3, 3, 3, 3, 3, 4, 5, 5, 5, 7]),
+    scenario,
+    trial: weighted(TRIALS),
+    level: isNewest ? LEVELS.max : oldLevel,
+    oldNodes: isNewest ? 0 : pick([1, 2, 7]),
+    disturbsFounding: random.chance(1, 8),
+    hasSmallDisks,
+    diskBytes: hasSmallDisks ? pick([10, 14]) * MIB : LARGE_MACHINE.diskBytes,
+    nodes,
     electionTimeoutMs,
     delayMsMax: pick([0, 1, 5, 20]),
-    fragment: random.chance(1, 3),
+    fragment: random.chance(1, 4) && !hasSmallDisks,
+    bytesPerMs: hasSmallDisks ? Infinity : pick([Infinity, Infinity, Infinity, 100, 400]),
     syncMsMax: pick([0, 1, 5, 20]),
-    snapshotEntries: pick(large ? [4, 20, 100] : [4, 20, 100, 500, 5_000]),
-    segmentBytes: pick(large ? [16_384, 262_144] : [2_048, 16_384, 262_144]),
-    clients: pick([1, 2, 4, 8, 16]),
-    burst: pick([1, 1, 15]),
-    keys: pick([1, 3, 10, 40]),
-    hotPercent: pick([0, 20, 80]),
-    readPercent: pick([20, 50, 90]),
-    valueBytesMax,
-    thinkMsMax,
-    safetyMs: quiet ? 1_800_000 : thinkMsMax < 50 ? 20_000 : pick([20_000, 60_000, 180_000]),
-    faultEveryMs: quiet ? 60_000 : electionTimeoutMs * pick([1, 2, 5]),
-    faults: FAULTS.filter((fault) => random.chance(fault === "bitFlip" ? 1 : 2, 5)),
-    limits: drawLimits(pick),
-    watchers: pick([0, 1, 3]),
-    counters: pick([0, 1, 3]),
-    watcherRestMsMax: pick([0, 0, 500]),
-    expiring: pick([0, 1, 3]),
-    tellers: pick([0, 1, 4]),
-    drains: random.chance(1, 3),
-    backups: random.chance(1, 2),
-    oldNodes: pick([0, 0, 1, 2, 7]),
-    backupEveryMs: pick([0, 0, 10_000, 30_000]),
-  };
-  const turnBytesMax = pick([512, 262_144]);
-  const memberChanges = random.chance(1, 2);
-  const replaceAfterMs = memberChanges ? pick([0, 0, 2 * electionTimeoutMs]) : 0;
-  const etcdClients = pick([0, 0, 0, 1, 2, 2]);
-  const all = { ...swarm.limits, turnBytesMax, ...drawEtcdLimits(pick) };
-  const damagesFiles = random.chance(1, 2);
-  const bytesPerMs = pick([Infinity, Infinity, Infinity, 100, 400]);
-  const wrongClocks = random.chance(1, 3);
-  const drawn = {
-    ...swarm,
-    bytesPerMs,
-    wrongClocks,
-    memberChanges,
-    replaceAfterMs,
-    etcdClients,
-    damagesFiles,
-    keyedCallers: pick([0, 0, 0, 0, 1, 3]),
-    sharedLevel: pick([3, 4]),
-    sharedLeasesMax: pick([32, 64]),
-    sharedRequestsMax: pick([4, 12]),
-    cacheBytes: pick([0, 0, 2_048, 1_048_576]),
+    snapshotEntries: pick(large ? [4, 20, 100, 100] : [4, 20, 20, 100, 100, 500, 5_000]),
+    segmentBytes: hasSmallDisks ? MIB : pick(large ? [16_384, 262_144] : [2_048, 16_384, 262_144]),
+    cacheBytes: pick([0, 0, 2_048, MIB]),
     neverBlocks: random.chance(1, 2),
     historyMs: pick([5_000, 86_400_000, 86_400_000]),
-    damagesValues: random.chance(1, 2),
-    limits: { ...all, ...drawValueLimits(pick) },
-    erases: random.chance(1, 2),
-  };
-  return {
-    ...drawn,
-    limits: { ...drawn.limits, storedSnapshotCopies: pick([2, Infinity]) },
-    isContinuous: random.chance(2, 3) && swarm.backupEveryMs > 0,
-    reverts: random.chance(1, 3) && !quiet,
+    safetyMs,
+    faultEveryMs: electionTimeoutMs * (quiet ? 15 : pick([1, 2, 4])),
+    faults,
+    clients,
+    burst: pick([1, 15, 30, 30, 50]),
+    keys: pick([1, 3, 10, 40]),
+    hotPercent: pick([0, 20, 80]),
+    readPercent: pick([20, 50, 70, 90]),
+    valueBytesMax,
+    thinkMsMax: Math.ceil(2 * safetyMs * clients / rounds),
+    watchers: pick([0, 1, 3]),
+    watcherRestMsMax: pick([0, 0, 500]),
+    counters: pick([0, 0, 1, 3]),
+    expiring: pick([0, 0, 1, 2]),
+    tellers: pick([0, 0, 1, 3]),
+    // The model of etcd's API does not know corrections of the cluster's time.
+    etcdClients: faults.includes("wrongClocks") ? 0 : pick([0, 0, 0, 0, 1, 2]),
+    reverts: random.chance(1, 4) && !quiet,
+    drains: random.chance(1, 3),
+    backups: random.chance(1, 3),
+    erases: random.chance(1, 3),
+    memberChanges,
+    replaceAfterMs: memberChanges ? pick([0, 0, 2 * electionTimeoutMs]) : 0,
+    isKeyed: random.chance(1, 3),
+    changesAccess: random.chance(1, 4),
+    backupEveryMs,
+    isContinuous,
+    sharesStore,
+    storeFaults: STORE_FAULTS.filter(() => sharesStore && random.chance(1, quiet ? 2 : 7)),
+    damagesFiles: keepsNodes && isNewest && random.chance(1, 4),
+    damagesValues: keepsNodes && random.chance(1, 3),
+    // A node makes wrong backups until it knows that its data is wrong.
+    hasWrongData: keepsNodes && isNewest && nodes >= 3 && backupEveryMs === 0 &&
+      random.chance(1, 2),
+    keyedCallers: pick([1, 3]),
+    sharedLeasesMax: pick([32, 64]),
+    sharedRequestsMax: pick([4, 12]),
+    limits: {
+      ...drawLimits(pick),
+      ...drawEtcdLimits(pick),
+      ...drawValueLimits(pick),
+      ...hasSmallDisks && LIMITS_FOR_SMALL_DISKS,
+    },
   };
 }
 
@@ -257,21 +343,23 @@ function drawEtcdLimits(pick: (choices: readonly number[]) => number): Record<Et
 
 function drawLimits(
   pick: (choices: readonly number[]) => number,
-): Omit<Swarm["limits"], "turnBytesMax" | "storedSnapshotCopies" | EtcdLimit | ValueLimit> {
+): Omit<Swarm["limits"], EtcdLimit | ValueLimit> {
   return {
+    turnBytesMax: pick([512, 262_144]),
+    storedSnapshotCopies: pick([2, Infinity]),
     appendEntriesMax: pick([1, 3, 4_096]),
     digestIntervalEntries: 32,
     applyEntriesPerTurnMax: pick([1, 10, 256]),
     snapshotBlockBytes: pick([100, 2_000, 131_072]),
     inflightAppendsMax: pick([1, 4, 64]),
     logTailEntries: pick([1, 10, 100, 4_096]),
-    proposalsMax: pick([4, 16_384]),
-    readsWaitingMax: pick([4, 65_536]),
+    proposalsMax: pick([4, 16_384, 16_384, 16_384]),
+    readsWaitingMax: pick([4, 65_536, 65_536, 65_536]),
     snapshotChunkBytes: pick([300, 10_000, 262_144]),
     walFrameBytesMax: pick([500, 16 * 1024 * 1024]),
     walRoomBytes: pick([512, 4_096, 262_144]),
     walRoomFrameBytesMax: pick([0, 1_000, 16 * 1024]),
-    historyBytes: pick([1_000, 50_000, 33_554_432]),
+    historyBytes: pick([1_000, 50_000, 33_554_432, 33_554_432]),
     watchChangesPerTurnMax: pick([1, 1_024]),
     expiriesPerCommandMax: pick([1, 3, 1_000]),
     applyWorkPerTurnMax: pick([1, 20, 4_096]),
@@ -280,11 +368,6 @@ function drawLimits(
 
 function rangesOf(items: number): Record<"rangeItemsPerTurnMax" | "keptItemsMax", number> {
   return { rangeItemsPerTurnMax: items, keptItemsMax: 2 * items };
-}
-
-/** Sets the limits of the product for all later runs in this process. */
-export function applyLimits(swarm: Swarm): void {
-  Object.assign(limits, swarm.limits);
 }
 
 export function describeSwarm(swarm: Swarm): string {

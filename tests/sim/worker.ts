@@ -2,12 +2,11 @@
  * Runs the seeds that it receives, one at a time.
  */
 
-import { runSeed, type Scenario, type Verdict } from "./run.ts";
+import { runSeed, type Verdict } from "./run.ts";
 
 export type Job = {
   readonly seed: number;
   readonly traceLinesMax: number;
-  readonly only?: Scenario | undefined;
 };
 export type Done = Omit<Verdict, "trace"> & { readonly trace: string | null };
 

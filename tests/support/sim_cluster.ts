@@ -30,9 +30,9 @@ import { nativeHash } from "../../src/platform/mod.ts";
 import { joinCluster } from "../../src/setup/mod.ts";
 import { SeededRandom } from "./seeded_random.ts";
 import { type CrashMode, SimDisk } from "./sim_disk.ts";
-import { SimHost } from "./sim_host.ts";
+import { type Machine, SimHost } from "./sim_host.ts";
 import { SimNetwork } from "./sim_network.ts";
-import { simEndpoint } from "./sim_secure_network.ts";
+import { type SimEndpoint, simEndpoint } from "./sim_secure_network.ts";
 import type { Conditions } from "./sim_socket.ts";
 import { VirtualClock } from "./virtual_clock.ts";
 import { itemIn, readDirectly } from "./state.ts";
@@ -40,6 +40,7 @@ import { itemIn, readDirectly } from "./state.ts";
 export type SimClusterOptions = {
   readonly nodes: number;
   readonly seed?: number;
+  readonly machine?: Machine;
   readonly mayHaveBalancer?: boolean;
   readonly electionTimeoutMs?: number;
   readonly snapshotEntries?: number;
@@ -69,7 +70,7 @@ export type SimClusterOptions = {
   readonly onStart?: () => void;
   /** Receives every log line of a node. */
   readonly onLog?: (id: string, line: string) => void;
-  /** Receives all bytes that a node sends. */
+  /** Receives all frames that a node sends. */
   readonly onSend?: (id: string, to: string, bytes: Uint8Array) => void;
 };
 
@@ -113,6 +114,10 @@ export class SimCluster {
   readonly recipients = new Map<string, readonly string[]>();
   /** The nodes that will start with an empty directory of their own in place of `backupDisk`. */
   readonly unmounted = new Set<string>();
+  /** By how much the wall clock of a machine will be ahead when its node starts. */
+  readonly wallOffsetsMs = new Map<string, number>();
+  /** Of the current or last process of each node. */
+  readonly endpoints = new Map<string, SimEndpoint>();
   readonly #options: SimClusterOptions;
   readonly #founders: readonly string[];
   /** The names of founders whose machines were replaced, and of all later nodes. */
@@ -203,6 +208,8 @@ export class SimCluster {
     const recipients = this.recipients.get(id);
     const encryption = backup?.encryption && recipients &&
       { encryption: { ...backup.encryption, recipients } };
+    const endpoint = simEndpoint(network, this.keyOf(id), clock);
+    this.endpoints.set(id, endpoint);
     const node = await startNode({
       ports: { clock, disk, network, process, random, hash, log },
       self,
@@ -217,13 +224,13 @@ export class SimCluster {
       replaceAfterMs: this.#options.replaceAfterMs,
       ...this.#options.isKeyed && {
         keys: {
-          endpoint: simEndpoint(network, this.keyOf(id)),
+          endpoint,
           own: this.keyOf(id),
           privateKey: () => this.keyOf(id).toHex(),
           authorised: this.keysInFiles.get(id) ??
             new Map(founders.map((one) => [one, [firstKey(one)]])),
           publicKeyOf: (secret) => hash.sha256(secret),
-          endpointOf: (secret) => simEndpoint(network, hash.sha256(secret)),
+          endpointOf: (secret) => simEndpoint(network, hash.sha256(secret), clock),
         },
       },
       directory: "data",
@@ -286,7 +293,7 @@ export class SimCluster {
     this.#newcomers.add(id);
     if (!this.keys.has(id)) this.keys.set(id, random.bytes(32));
     const { clock, disk, network, process } = this.#newHost(id);
-    const invited = simEndpoint(network, hash.sha256(invitation.value.secret));
+    const invited = simEndpoint(network, hash.sha256(invitation.value.secret), clock);
     const joined = await joinCluster({
       ports: { clock, disk, network, process, random, hash, log: this.#log(id) },
       invitation: { ...invitation.value, name: invitation.value.name || name },
@@ -324,7 +331,9 @@ export class SimCluster {
 
   #newHost(id: string): SimHost {
     const network = this.#tapped(id, this.network.on(id));
-    const host = new SimHost({ clock: this.clock, disk: this.disk(id), network });
+    const { machine } = this.#options;
+    const host = new SimHost({ clock: this.clock, disk: this.disk(id), network, machine });
+    host.wallOffsetMs = this.wallOffsetsMs.get(id) ?? 0;
     this.#hosts.set(id, host);
     return host;
   }
@@ -480,8 +489,10 @@ export class SimCluster {
       dial: async (address, timeoutMs) => {
         const connection = await network.dial(address, timeoutMs);
         const write = connection.write.bind(connection);
+        let isKey = this.#options.isKeyed;
         connection.write = (bytes) => {
-          onSend(id, address.host, bytes);
+          if (!isKey) onSend(id, address.host, bytes);
+          isKey = false;
           return write(bytes);
         };
         return connection;

@@ -264,7 +264,8 @@ export class SimDisk implements Disk {
     if (!this.exists(path)) throw new DiskError("missing", path, "sync directory", "no such one");
     const seen = [...this.#changes];
     await this.#sync(path, () => {
-      const covered = coveredBy(seen, folder);
+      // A sync that began later may have ended earlier, and its changes must not be undone.
+      const covered = coveredBy(seen.filter((change) => this.#changes.includes(change)), folder);
       for (const change of covered) applyChange(this.#durable, change);
       this.#changes = this.#changes.filter((change) => !covered.includes(change));
     });
@@ -343,7 +344,9 @@ export class SimDisk implements Disk {
     this.#operation("write", path, { offset, lengthBytes: bytes.length });
     const failAfter = this.faults.failWrite?.(path, bytes.length);
     const growth = Math.max(0, offset + bytes.length - inode.sizeBytes);
-    const free = Math.max(0, this.faults.capacityBytes - this.usedBytes);
+    const free = growth === 0 || this.faults.capacityBytes === Infinity
+      ? growth
+      : this.freeBytes(path);
     const missing = Math.max(0, growth - free);
     const fits = Math.max(0, bytes.length - missing);
     inode.write(offset, bytes.subarray(0, Math.min(fits, failAfter ?? bytes.length)));

@@ -3,18 +3,35 @@
  * at once, or end it, after which none of its timers and callbacks runs.
  */
 
-import type {
-  BackgroundDisk,
-  BackgroundFile,
-  Clock,
-  Connection,
-  Disk,
-  DiskFile,
-  Network,
-  Process,
-  Timer,
+import {
+  asBackground,
+  type BackgroundDisk,
+  type BackgroundFile,
+  type Clock,
+  type Connection,
+  type Disk,
+  type DiskFile,
+  type Network,
+  type Process,
+  type Timer,
 } from "../../src/base/mod.ts";
 
+/** The sizes that a machine reports. Without them a node has no disk reserve and no default quota. */
+export type Machine = { readonly diskBytes: number; readonly memoryBytes: number };
+
+export const LARGE_MACHINE: Machine = { diskBytes: 2 ** 40, memoryBytes: 2 ** 33 };
+
+type World = {
+  readonly clock: Clock;
+  readonly disk: Disk;
+  readonly network: Network;
+  readonly machine?: Machine | undefined;
+};
+
+/** Only the command line calls `admitReaders` and `resolve`. The size comes from the `Machine`. */
+type NodeDisk = Required<Omit<Disk, "admitReaders" | "resolve" | "sizeBytes">>;
+
+/** The optional methods of the ports are required here, so that no part of a node is left out. */
 export class SimHost {
   readonly clock: Clock;
   readonly disk: Disk;
@@ -28,15 +45,23 @@ export class SimHost {
       openFiles: undefined,
     }),
     spareFiles: (enough) => enough,
-  };
+    memoryLimitBytes: () => this.#machine?.memoryBytes,
+    returnMemory: () => {},
+    collectGarbage: () => {},
+  } satisfies Required<Process>;
+  readonly #machine: Machine | undefined;
   /** How many milliseconds the wall clock of this machine is ahead. */
   wallOffsetMs = 0;
   #state: "running" | "paused" | "dead" = "running";
   #waiting: (() => void)[] = [];
 
-  constructor(world: { readonly clock: Clock; readonly disk: Disk; readonly network: Network }) {
+  constructor(world: World) {
+    const machine = this.#machine = world.machine;
     this.clock = this.#clockOver(world.clock);
-    this.disk = this.#diskOver(world.disk);
+    this.disk = {
+      ...this.#diskOver(world.disk),
+      ...machine && { sizeBytes: () => machine.diskBytes },
+    };
     this.network = this.#networkOver(world.network);
   }
 
@@ -86,10 +111,11 @@ export class SimHost {
     }
   }
 
-  #clockOver(clock: Clock): Clock {
+  #clockOver(clock: Clock): Required<Clock> {
     return {
       now: () => clock.now(),
-      wallTime: () => clock.wallTime() + this.wallOffsetMs,
+      wallTime: () => Math.floor(clock.wallTime() + this.wallOffsetMs),
+      sleptMs: () => 0,
       after: (delayMs, run) => clock.after(delayMs, () => this.#gate(run)),
       every: (intervalMs, run) => this.#every(clock, intervalMs, run),
       soon: (run) => clock.soon(() => this.#gate(run)),
@@ -118,7 +144,7 @@ export class SimHost {
     };
   }
 
-  #diskOver(disk: Disk): Disk {
+  #diskOver(disk: Disk): NodeDisk {
     return {
       open: (path, mode) => this.#fileOver(disk.open(path, mode)),
       read: (path, sizeBytesMax) => disk.read(path, sizeBytesMax),
@@ -132,7 +158,9 @@ export class SimHost {
       lock: (path) => disk.lock(path),
       freeBytes: (path) => disk.freeBytes(path),
       ...disk.sizeBytes && { sizeBytes: disk.sizeBytes.bind(disk) },
-      ...disk.background && { background: this.#backgroundOver(disk.background) },
+      freed: () => this.#passed(undefined),
+      deviceOf: () => 0,
+      background: this.#backgroundOver(disk.background ?? asBackground(disk)),
     };
   }
 
@@ -157,12 +185,12 @@ export class SimHost {
     };
   }
 
-  #fileOver(file: DiskFile): DiskFile {
-    const read = file.readInBackground?.bind(file);
-    const write = file.writeInBackground?.bind(file);
+  #fileOver(file: DiskFile): Required<DiskFile> {
+    const read = file.readInBackground?.bind(file) ?? file.readAt.bind(file);
+    const write = file.writeInBackground?.bind(file) ?? file.writeAt.bind(file);
     return {
-      ...read && { readInBackground: (offset, buffer) => this.#gated(read(offset, buffer)) },
-      ...write && { writeInBackground: (offset, bytes) => this.#gated(write(offset, bytes)) },
+      readInBackground: (offset, buffer) => this.#gated(Promise.try(() => read(offset, buffer))),
+      writeInBackground: (offset, bytes) => this.#gated(Promise.try(() => write(offset, bytes))),
       path: file.path,
       readAt: (offset, buffer) => file.readAt(offset, buffer),
       writeAt: (offset, bytes) => file.writeAt(offset, bytes),

@@ -6,6 +6,7 @@
 import {
   type Address,
   bytesEqual,
+  type Clock,
   type Connection,
   type Network,
   NetworkError,
@@ -22,8 +23,8 @@ export type SimEndpoint = SecureEndpoint & {
   readonly hold: (own: PublicKeyBytes) => void;
 };
 
-/** The endpoint of the node with the key `own`. */
-export function simEndpoint(network: Network, own: PublicKeyBytes): SimEndpoint {
+/** The endpoint of the node with the key `own`. With a clock, a silent handshake times out. */
+export function simEndpoint(network: Network, own: PublicKeyBytes, clock?: Clock): SimEndpoint {
   return {
     hold: (key) => void (own = key),
     use: () => Promise.reject(new Error("simulated keys have no private key; call hold() instead")),
@@ -49,8 +50,10 @@ export function simEndpoint(network: Network, own: PublicKeyBytes): SimEndpoint 
     },
     async dial(address: Address, timeoutMs: number, wanted): Promise<Connection> {
       const connection = await network.dial(address, timeoutMs);
+      const timeout = clock?.after(timeoutMs, () => connection.close());
       await connection.write(own);
       const key = await keyOf(connection);
+      timeout?.cancel();
       if (key !== null && bytesEqual(wanted, key)) return connection;
       connection.close();
       if (key === null) throw new NetworkError("reset", "the other side hung up");

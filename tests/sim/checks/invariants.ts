@@ -14,6 +14,7 @@ import assert from "node:assert/strict";
 import type { Node } from "../../../src/node/mod.ts";
 import type { RaftStatus } from "../../../src/raft/mod.ts";
 import type { SimCluster } from "../../support/sim_cluster.ts";
+import { isWrong } from "../faults/wrong_data.ts";
 
 type Seen = {
   node: Node;
@@ -38,8 +39,6 @@ export class Invariants {
   readonly #seen = new Map<string, Seen>();
   readonly #digests = new Map<number, { readonly digest: string; readonly by: string }>();
   checks = 0;
-  /** A node whose state is made wrong on purpose. */
-  wrongNode: string | null = null;
 
   constructor(cluster: SimCluster) {
     this.#cluster = cluster;
@@ -116,7 +115,7 @@ export class Invariants {
     if (applied === seen.applied) return;
     assert.ok(applied > seen.applied, `${id}: applied ${seen.applied}, then ${applied}`);
     seen.applied = applied;
-    if (id === this.wrongNode) return;
+    if (isWrong(seen.node.state)) return;
     const digest = seen.node.digest;
     const known = this.#digests.get(applied);
     assert.ok(

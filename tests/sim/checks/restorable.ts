@@ -44,6 +44,11 @@ export class Restorable {
     return leader?.backups?.status.continuous;
   }
 
+  /** Whether the report is true. After a loss of files it is not, until the leader has noticed. */
+  holds(): Promise<boolean> {
+    return this.check({ checksLoss: false }).then(() => true, () => false);
+  }
+
   /** With `checksLoss`, the clocks of the nodes must be right. */
   async check({ checksLoss }: { readonly checksLoss: boolean }): Promise<void> {
     const { cluster, disk, random, digestAt } = this.#options;

@@ -9,6 +9,7 @@ import { type Call, callText, type Outcome, outcomeText } from "../../lin/histor
 import { Recorder } from "../../lin/recorder.ts";
 import type { SeededRandom } from "../../support/seeded_random.ts";
 import type { SimCluster } from "../../support/sim_cluster.ts";
+import { anyOf } from "../actor.ts";
 import { Asking, TIMEOUT_MS } from "../asking.ts";
 import type { Swarm } from "../swarm.ts";
 import type { Trace } from "../trace.ts";
@@ -25,6 +26,8 @@ export type ClientsOptions = {
 
 /** From this number of a hundred on, a record is written too. */
 const RECORD_DICE = 99;
+/** The rest of a burst is spread over the keys, or the search for an order would take minutes. */
+const CONTENDING_MAX = 3;
 
 export class Clients {
   readonly recorder: Recorder;
@@ -60,27 +63,32 @@ export class Clients {
     this.#asking.nodeEnded(id);
   }
 
+  /** A client that waits for one node goes on at the others, or it would sleep through each fault. */
   async #run(number: number): Promise<void> {
     const { cluster, random, swarm } = this.#options;
+    const waiting = new Map<string, Promise<unknown>>();
     this.#running++;
     while (this.#active) {
-      const id = cluster.ids[random.below(cluster.ids.length)] as string;
-      const count = random.chance(1, 10) ? swarm.burst : 1;
-      const operations = Array.from({ length: count }, (_, which) => {
-        return this.#operate(count === 1 ? `c${number}` : `c${number}.${which}`, id);
-      });
-      await Promise.all(operations);
+      const id = anyOf(random, cluster.running.filter((id) => !waiting.has(id)));
+      if (id !== undefined) {
+        const operations = Array.from(
+          { length: random.chance(1, 5) ? swarm.burst : 1 },
+          (_, which) => this.#operate(`c${number}.${which}`, id, this.#key(which)),
+        );
+        waiting.set(id, Promise.all(operations).then(() => waiting.delete(id)));
+      }
       await this.#sleep(1 + random.below(swarm.thinkMsMax));
     }
+    await Promise.all(waiting.values());
     this.#running--;
   }
 
-  async #operate(client: string, id: string): Promise<void> {
+  async #operate(client: string, id: string, key: string): Promise<void> {
     const { random, swarm, cluster } = this.#options;
     if (!cluster.isRunning(id)) return;
-    const key = this.#key();
     const dice = random.below(100);
-    if (dice === RECORD_DICE) this.#setRecord(id, key);
+    // These records are no valid rules, so a policy could not be loaded from them.
+    if (dice === RECORD_DICE && !swarm.changesAccess) this.#setRecord(id, key);
     if (dice < swarm.readPercent) return await this.#get(client, id, key);
     if (dice % 10 === 0) return await this.#delete(client, id, key);
     const value = `${++this.#values}`;
@@ -154,8 +162,10 @@ export class Clients {
     );
   }
 
-  #key(): string {
+  /** The key for the operation number `which` of a burst. */
+  #key(which: number): string {
     const { random, swarm } = this.#options;
+    if (which >= CONTENDING_MAX) return `k${which >> 1}`;
     return random.below(100) < swarm.hotPercent ? "k0" : `k${random.below(swarm.keys)}`;
   }
 

@@ -29,7 +29,7 @@ const INCREMENT: TransactRequest = {
 };
 const TIMEOUT_MS = 2_000;
 /** Time between attempts. Every later snapshot contains an entry for each of them. */
-const REST_MS_MAX = 4_000;
+const REST_MS_MAX = 1_500;
 /** Without an answer within this time, the increment is sent to another node. */
 const PATIENCE_MS_MAX = 3_000;
 
@@ -112,7 +112,8 @@ export class Counters {
     const answer = await service.transact(nobody, INCREMENT, { idempotencyKey: name });
     if (!answer.ok) {
       assert.notEqual(answer.error.code, "idempotencyKeyReused", name);
-      return false;
+      // This error says that the increment was applied.
+      return answer.error.code === "resultErased";
     }
     const { revision, results: [result] } = answer.value;
     const text = `${revision}: ${result?.kind === "number" ? result.value : result?.kind}`;

@@ -62,6 +62,8 @@ export class Expiries {
   #aheadMsMax = -Infinity;
   readonly #regained: { readonly at: number; readonly ms: number }[] = [];
   #active = true;
+  /** A correction of the cluster's time moves the expiry times, which `links_and_clocks.ts` checks. */
+  #isCorrected = false;
   /** Expired items, counted on each node. */
   expired = 0;
 
@@ -96,7 +98,8 @@ export class Expiries {
     if (swarm.expiring + swarm.etcdClients === 0) return;
     for (const id of cluster.running) {
       this.#followLeader(cluster.node(id));
-      if (swarm.expiring > 0) this.#look(id, cluster.node(id));
+      this.#isCorrected ||= cluster.node(id).state.timeSetting.correctionMs !== 0;
+      if (swarm.expiring > 0 && !this.#isCorrected) this.#look(id, cluster.node(id));
     }
   }
 

@@ -32,7 +32,7 @@ type Stretch = { readonly from: Cursor; to: Cursor; readonly told: string[] };
 type Session = { readonly node: string; over: boolean; watch: Watch | null; leave: () => void };
 
 /** How long a watcher uses one node, and how long it pauses if no node accepts it. */
-const STAY_MS_MAX = 20_000;
+const STAY_MS_MAX = 8_000;
 const REST_MS = 200;
 const TIMEOUT_MS = 2_000;
 
@@ -86,7 +86,7 @@ export class Watchers {
   }
 
   /** From now on, they read without pauses. */
-  hurry(): void {
+  finish(): void {
     for (const watcher of this.#watchers) watcher.hurry();
   }
 

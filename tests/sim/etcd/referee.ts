@@ -9,6 +9,7 @@ import {
   type Command,
   decodeCommand,
   encodeCommand,
+  ERASURE,
   formatLevelSetByCommand,
   type KvState,
   leaseIdOfLifetime,
@@ -84,6 +85,7 @@ export class Referee {
     const command = valueOf(decodeCommand(payload));
     const raises = outcome.kind === "writeApplied" &&
       formatLevelSetByCommand(payload) > model.level;
+    if (ERASURE.revision(state) === state.applied) model.compacted = state.applied;
     if (!raises && !concernsModel(command)) return void model.apply(null, command.timeMs);
     assert.ok(
       model.level >= ETCD_API_FORMAT_LEVEL || !isOfLevel3(command),

@@ -1,5 +1,5 @@
 /**
- * Damages the files of running nodes in a healthy cluster, which is idle or takes writes. Any number of
+ * Damages the files of running nodes, during the other faults or in a healthy cluster. Any number of
  * nodes may be hit, because each must repair its files alone and in bounded time, and then start again.
  */
 
@@ -13,22 +13,20 @@ import {
 } from "../../../src/storage/mod.ts";
 import { checkSnapshot } from "../../../src/storage/repair/recovery.ts";
 import { snapshotPosition } from "../../../src/storage/format/snapshot_file.ts";
-import { SeededRandom } from "../../support/seeded_random.ts";
-import type { SimCluster } from "../../support/sim_cluster.ts";
+import type { SeededRandom } from "../../support/seeded_random.ts";
 import type { SimDisk } from "../../support/sim_disk.ts";
 import type { Nemesis } from "./nemesis.ts";
-import type { Swarm } from "../swarm.ts";
-import type { Trace } from "../trace.ts";
+import { LOG_KEPT_MS } from "../checks/backup_gaps.ts";
+import { type ActorOptions, anyOf, Repeater } from "../actor.ts";
 
-export type DamagedFilesOptions = {
-  readonly cluster: SimCluster;
-  readonly swarm: Swarm;
-  readonly trace: Trace;
+export type DamagedFilesOptions = ActorOptions & {
   readonly nemesis: Nemesis;
+  readonly hasDamagedValues: (id: string) => boolean;
+  readonly onDamagedLog: (id: string) => void;
 };
 
 const REPAIR_MS = 60_000;
-const LOOK_MS = 2_000;
+const LOOK_MS = 1_000;
 export const HARMS = ["flip", "flip", "zero", "truncate", "extend", "remove"] as const;
 const SIDE_FILES = ["members", "peers"] as const;
 const hash = nativeHash();
@@ -38,16 +36,17 @@ export class DamagedFiles {
   readonly #random: SeededRandom;
   /** The files that were damaged, by node. */
   readonly #hit = new Map<string, string[]>();
-  #isOver = false;
+  readonly #repeater: Repeater;
 
   constructor(options: DamagedFilesOptions) {
     this.#options = options;
-    this.#random = new SeededRandom(options.swarm.seed).fork().fork();
+    this.#random = options.random;
+    this.#repeater = new Repeater(options);
   }
 
   /** Whether the disk of `id` may be unreadable now. */
   isDamaged(id: string): boolean {
-    return !this.#isOver && this.#hit.has(id);
+    return this.#options.nemesis.spared.has(id);
   }
 
   /** No other fault may be mistaken for damage. */
@@ -59,14 +58,37 @@ export class DamagedFiles {
     );
   }
 
-  /** Afterwards the nodes that were hit are starting. */
-  async run(advance: (ms: number) => Promise<void>): Promise<void> {
-    const { cluster, nemesis } = this.#options;
+  start(): void {
+    if (this.#options.swarm.damagesFiles) this.#repeater.start(4, () => this.#damageOne());
+  }
+
+  finish(): void {
+    this.#repeater.finish();
+  }
+
+  /** A node that ends before the repair may have lost entries, so one that is about to is left out. */
+  #damageOne(): void {
+    const { cluster, nemesis, hasDamagedValues } = this.#options;
+    for (const id of nemesis.spared) if (this.#faultOf(id) === null) nemesis.spared.delete(id);
+    const id = anyOf(this.#random, cluster.running);
+    if (id === undefined || nemesis.isStopping || hasDamagedValues(id)) return;
+    if (cluster.disk(id).faults.failSync === undefined && !cluster.host(id).paused) {
+      this.#damage(id);
+    }
+  }
+
+  damageSeveral(): void {
     const random = this.#random;
-    const ids = cluster.running.filter((_, at) => at === 0 || random.chance(1, 2));
+    const ids = this.#options.cluster.running.filter((_, at) => at === 0 || random.chance(1, 2));
     for (const id of ids) for (let left = random.between(1, 3); left > 0; left--) this.#damage(id);
+  }
+
+  /** Afterwards the nodes that were hit are starting. */
+  async awaitRepairs(advance: (ms: number) => Promise<void>): Promise<void> {
+    const { cluster, nemesis, swarm } = this.#options;
+    const [random, ids] = [this.#random, [...nemesis.spared]];
     const isIdle = random.chance(1, 2);
-    const endMs = cluster.clock.now() + REPAIR_MS +
+    const endMs = cluster.clock.now() + REPAIR_MS + (swarm.isContinuous ? LOG_KEPT_MS : 0) +
       Math.max(...ids.map((id) => this.#backlogMs(id)));
     for (const id of ids) {
       for (let fault; (fault = this.#faultOf(id)) !== null;) {
@@ -75,7 +97,7 @@ export class DamagedFiles {
         await advance(LOOK_MS);
       }
     }
-    this.#isOver = true;
+    nemesis.spared.clear();
     for (const id of ids) nemesis.replaceProcess(id);
   }
 
@@ -116,6 +138,8 @@ export class DamagedFiles {
     const offset = damage(disk, path, { harm, random });
     if (offset === undefined) return;
     nemesis.injected++;
+    nemesis.spared.add(id);
+    if (segments.includes(path)) this.#options.onDamagedLog(id);
     this.#hit.set(id, [...this.#hit.get(id) ?? [], path]);
     trace.add("fault", `${harm} ${path} of ${id} at ${offset}`);
   }

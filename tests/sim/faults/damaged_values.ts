@@ -54,8 +54,7 @@ export class DamagedValues {
 
   start(): void {
     const { cluster: { ids }, swarm } = this.#options;
-    // With these faults, the last sound copy of a value could be on a node that is lost.
-    if (!swarm.damagesValues || swarm.memberChanges || swarm.faults.includes("bitFlip")) return;
+    if (!swarm.damagesValues) return;
     const first = this.#random.below(ids.length);
     const victims = [...ids, ...ids].slice(first, first + Math.floor((ids.length - 1) / 2));
     if (victims.length > 0) this.#later(victims);
@@ -80,7 +79,7 @@ export class DamagedValues {
 
   #later(victims: readonly string[]): void {
     const { cluster, swarm } = this.#options;
-    cluster.clock.after(1 + this.#random.below(2 * swarm.safetyMs / DAMAGES), () => {
+    cluster.clock.after(1 + this.#random.below(Math.ceil(2 * swarm.safetyMs / DAMAGES)), () => {
       if (!this.#isActive) return;
       this.#damage(this.#pick(victims));
       this.#later(victims);

@@ -16,6 +16,16 @@ const PROCESS_FAULTS: ReadonlySet<FaultKind> = new Set([
   "stop",
   "pause",
   "clockJump",
+  "wrongClock",
+]);
+
+const ENDING_FAULTS: ReadonlySet<FaultKind> = new Set([
+  "crash",
+  "kill",
+  "stop",
+  "wrongClock",
+  "failedSync",
+  "fullDisk",
 ]);
 
 export type NemesisOptions = {
@@ -37,6 +47,7 @@ export type NemesisOptions = {
 
 const REMOVED = /^\S+ was removed from /;
 const WALL_JUMP_MS = 3_600_000;
+const DAY_MS = 86_400_000;
 
 export class Nemesis {
   readonly #options: NemesisOptions;
@@ -46,6 +57,8 @@ export class Nemesis {
   readonly damaged = new Map<string, number>();
   /** Damaged nodes that refuse to start, and why. They stay down. */
   readonly lost = new Map<string, string>();
+  /** Nodes that must keep running, because only their memory has what their damaged files lack. */
+  readonly spared = new Set<string>();
   #active = true;
   /** The number of faults with an effect. Killing a stopped process has none, for example. */
   injected = 0;
@@ -64,6 +77,7 @@ export class Nemesis {
     this.#active = false;
     const { cluster } = this.#options;
     cluster.network.heal();
+    this.#setClocksRight();
     for (const id of cluster.ids) {
       this.#calmNode(id);
       this.restart(id);
@@ -175,9 +189,10 @@ export class Nemesis {
   #inject(fault: FaultKind): void {
     const { cluster, random, swarm, trace } = this.#options;
     const id = this.#anyNode();
+    if (this.spared.has(id) && ENDING_FAULTS.has(fault)) return;
     if (this.#isFelt(fault, id)) this.injected++;
-    const long = fault === "fullDisk" && random.chance(1, 2) ? 20 : 1;
-    const spanMs = 1 + random.below(5 * long * swarm.electionTimeoutMs);
+    const long = fault === "fullDisk" && random.chance(1, 2) ? 4 : 1;
+    const spanMs = 1 + random.below(4 * long * swarm.electionTimeoutMs);
     const undoLater = (undo: () => void) => cluster.clock.after(spanMs, undo);
     trace.add("fault", `${fault} ${id} for ${spanMs} ms`);
     switch (fault) {
@@ -204,6 +219,15 @@ export class Nemesis {
           cluster.host(id).wallOffsetMs += random.between(-WALL_JUMP_MS, WALL_JUMP_MS);
         }
         return;
+      case "wrongClock":
+      case "wrongClocks":
+        // The other clocks must be a majority, or the cluster's time would follow the wrong one.
+        if (
+          fault === "wrongClock" &&
+          (cluster.ids.length < 3 || swarm.memberChanges && swarm.etcdClients > 0)
+        ) return;
+        this.#startWithWrongClocks(fault === "wrongClock" ? [id] : cluster.ids);
+        return void undoLater(() => this.#setClocksRight());
       case "bitFlip":
         // While members change, only their operator knows when the cluster can lose a node.
         return swarm.memberChanges ? undefined : this.flip(id);
@@ -223,6 +247,24 @@ export class Nemesis {
     }
   }
 
+  #startWithWrongClocks(ids: readonly string[]): void {
+    const { cluster, random, trace } = this.#options;
+    const days = random.between(2, 400) * (random.chance(3, 4) ? 1 : -1);
+    this.#setClocksRight();
+    trace.add("fault", `[${ids}] start with clocks that are off by ${days} days`);
+    for (const id of ids) {
+      cluster.wallOffsetsMs.set(id, days * DAY_MS);
+      this.#end(id, "kill");
+      this.restart(id);
+    }
+  }
+
+  #setClocksRight(): void {
+    const { cluster } = this.#options;
+    for (const id of cluster.wallOffsetsMs.keys()) cluster.host(id).wallOffsetMs = 0;
+    cluster.wallOffsetsMs.clear();
+  }
+
   #isFelt(fault: FaultKind, id: string): boolean {
     const { cluster } = this.#options;
     if (PROCESS_FAULTS.has(fault)) return cluster.isRunning(id) || this.#starting.has(id);
@@ -233,7 +275,7 @@ export class Nemesis {
   /** Ends the process only (`kill`), or with a loss of unsynced data (`crash`). */
   #end(id: string, how: "crash" | "kill", mode?: CrashMode): void {
     const { cluster, random, onEnded } = this.#options;
-    if (!cluster.isRunning(id) && !this.#starting.has(id)) return;
+    if (this.spared.has(id) || (!cluster.isRunning(id) && !this.#starting.has(id))) return;
     this.#starting.delete(id);
     this.#stopping.delete(id);
     if (how === "kill") cluster.kill(id);
@@ -244,7 +286,7 @@ export class Nemesis {
   /** Stops a node in an orderly way, and starts it again. */
   stop(id: string): void {
     const { cluster, trace, onEnded } = this.#options;
-    if (!cluster.isRunning(id) || this.#stopping.has(id)) return;
+    if (!cluster.isRunning(id) || this.#stopping.has(id) || this.spared.has(id)) return;
     this.#stopping.add(id);
     const node = cluster.node(id);
     void node.stop(3_000).then(() => {
@@ -339,7 +381,7 @@ export class Nemesis {
   #calmDisk(id: string): void {
     const { cluster, swarm, random } = this.#options;
     const disk = cluster.disk(id);
-    disk.faults.capacityBytes = Infinity;
+    disk.faults.capacityBytes = capacityOf(swarm);
     disk.faults.failSync = undefined;
     ordinarySyncs(cluster.clock, disk, random, swarm);
     disk.releaseSyncs();
@@ -356,6 +398,11 @@ export class Nemesis {
     const { cluster, random } = this.#options;
     return cluster.ids[random.below(cluster.ids.length)] as string;
   }
+}
+
+/** What a disk holds while no other program fills it. */
+export function capacityOf({ hasSmallDisks, diskBytes }: Swarm): number {
+  return hasSmallDisks ? diskBytes : Infinity;
 }
 
 /** The duration of syncs, up to the limit of the swarm. */

@@ -1,42 +1,114 @@
 /**
- * One node of a healthy cluster loses a change of a record in memory, which no client notices. The
- * nodes must find out which one it is, and replace its data.
+ * One follower applies a command wrongly, as after a fault of its memory, which no client notices.
+ * The nodes must find out which one it is, and replace its data.
  */
 
-import type { SeededRandom } from "../../support/seeded_random.ts";
-import { loseRecord } from "../../support/lost_command.ts";
-import type { SimCluster } from "../../support/sim_cluster.ts";
-import { utf8 } from "../../../src/base/mod.ts";
+import assert from "node:assert/strict";
+import { latin1Bytes, latin1Text, utf8 } from "../../../src/base/mod.ts";
+import type { KvState } from "../../../src/kv/mod.ts";
+import { type ActorOptions, anyOf, Repeater } from "../actor.ts";
+import { TIMEOUT_MS } from "../asking.ts";
 
-export type WrongDataOptions = {
-  readonly cluster: SimCluster;
-  readonly random: SeededRandom;
-  /** Repeats `attempt` until it returns true. Fails after a time limit. */
-  readonly served: (what: string, attempt: () => Promise<boolean>) => Promise<void>;
-};
+const RECORD = "simulated";
+const [RIGHT, WRONG] = ["the right body", "the wrong body"];
+const ACCUSATION = /^(the data of this node is wrong|nodes have different data)/;
 
-const TIMEOUT_MS = 5_000;
+/** Whether `state` has the mistake, which snapshots and backups pass on. */
+export function isWrong(state: KvState): boolean {
+  const record = state.record("setting", RECORD);
+  return record !== undefined && latin1Text(record.body) === WRONG;
+}
 
-export async function loseAndReplaceData(
-  wrong: string,
-  { cluster, random, served }: WrongDataOptions,
-): Promise<void> {
-  const others = cluster.running.filter((id) => id !== wrong);
-  const anyOther = () => others[random.below(others.length)] as string;
-  const node = cluster.node(wrong);
-  loseRecord(node);
-  await served("a record is changed", async () => {
-    const set = { kind: "setRecord", of: "policy", name: "lost", body: utf8("x") } as const;
-    const change = { checks: [], mutations: [set] };
-    const deadlineAt = cluster.clock.now() + TIMEOUT_MS;
-    return (await cluster.wait(cluster.node(anyOther()).execute(change, deadlineAt))).ok;
-  });
-  await served(`the wrong data of ${wrong} is found`, async () => {
-    await cluster.put(anyOther(), "more", "x", TIMEOUT_MS);
-    return node.metrics().timesDiverged > 0;
-  });
-  await served(`${wrong} has the right data`, async () => {
-    await cluster.put(anyOther(), "more", "x", TIMEOUT_MS);
-    return node.outage === null;
-  });
+export class WrongData {
+  readonly #options: ActorOptions;
+  readonly #repeater: Repeater;
+  #victim: string | undefined;
+  #isFound = false;
+  /** The victim can become leader before it is found, and send its state to others. */
+  #hasSpread = false;
+
+  constructor(options: ActorOptions) {
+    this.#options = options;
+    this.#repeater = new Repeater(options);
+  }
+
+  start(): void {
+    if (this.#options.swarm.hasWrongData) this.#repeater.start(4, () => this.#inject());
+  }
+
+  finish(): void {
+    this.#repeater.finish();
+  }
+
+  check(): void {
+    if (this.#victim === undefined) return;
+    this.#hasSpread ||= this.#wrongNodes.some((id) => id !== this.#victim);
+  }
+
+  logged(id: string, line: string): void {
+    if (!ACCUSATION.test(line) || this.#hasSpread) return;
+    // While other nodes are away, a node can see a difference without knowing who is wrong.
+    if (this.#victim !== undefined && line.startsWith("nodes have")) return;
+    assert.equal(id, this.#victim, `${id}, whose data is right, says: ${line}`);
+    this.#isFound = true;
+  }
+
+  /** Nodes compare their data after a number of entries, so this goes on writing. */
+  async awaitReplacement(
+    served: (what: string, attempt: () => Promise<boolean>) => Promise<void>,
+  ): Promise<void> {
+    const { cluster, random } = this.#options;
+    const victim = this.#victim;
+    if (victim === undefined) return;
+    const writeUntil = (what: string, holds: () => boolean) =>
+      served(what, async () => {
+        if (holds()) return true;
+        const id = anyOf(random, cluster.running) as string;
+        // Without a right majority, it takes an operator to say what is right.
+        await (this.#hasSpread ? cluster.wait(this.#set(id, "new")) : cluster.put(id, "more", "x"));
+        return false;
+      });
+    const isRight = () => this.#wrongNodes.length === 0;
+    await writeUntil(`the wrong data of ${victim} is found`, () => this.#isFound || isRight());
+    await writeUntil(
+      `${victim} has the right data`,
+      () => isRight() && cluster.running.every((id) => cluster.node(id).outage === null),
+    );
+  }
+
+  get #wrongNodes(): string[] {
+    const { cluster } = this.#options;
+    return cluster.running.filter((id) => isWrong(cluster.node(id).state));
+  }
+
+  #inject(): void {
+    const { cluster, random, swarm, trace } = this.#options;
+    const leader = cluster.running.find((id) => cluster.node(id).consensus.role === "leader");
+    const victim = anyOf(random, cluster.running.filter((id) => id !== leader));
+    if (leader === undefined || victim === undefined) return;
+    const { state } = cluster.node(victim);
+    if (state.level < swarm.level) return;
+    this.finish();
+    this.#victim = victim;
+    trace.add("fault", `${victim} will apply a command wrongly`);
+    const apply = state.apply.bind(state);
+    state.apply = (index, payload, values) => {
+      const text = latin1Text(payload);
+      return apply(
+        index,
+        text.includes(RIGHT) ? latin1Bytes(text.replace(RIGHT, WRONG)) : payload,
+        values,
+      );
+    };
+    cluster.host(leader).clock.soon(() => void this.#set(leader, RIGHT));
+  }
+
+  #set(id: string, body: string): Promise<unknown> {
+    const { cluster } = this.#options;
+    const set = { kind: "setRecord", of: "setting", name: RECORD, body: utf8(body) } as const;
+    return cluster.node(id).execute(
+      { checks: [], mutations: [set] },
+      cluster.clock.now() + TIMEOUT_MS,
+    );
+  }
 }

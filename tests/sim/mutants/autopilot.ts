@@ -52,7 +52,6 @@ export const AUTOPILOT_MUTANTS: readonly Mutant[] = [
     ...of("autopilot/volume.ts"),
     find: 'this.#state.stage !== "joining" || ',
     replace: "true || ",
-    firstSeed: 179,
     expects: /has not joined its cluster yet/,
   },
 ];

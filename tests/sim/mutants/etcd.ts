@@ -70,7 +70,6 @@ export const ETCD_MUTANTS: readonly Mutant[] = [
     find: "changes = withoutOmitted(batch.changes, request);",
     replace:
       "changes = batch.changes.filter((one) => one.item !== null || one.revision !== state.compacted);",
-    firstSeed: 552,
     expects: /events up to .* of the model/,
   },
   {

@@ -50,7 +50,7 @@ export async function hunt(sandbox: string, mutant: Mutant): Promise<Hunt> {
   const path = `${sandbox}/${mutant.file}`;
   const sound = Deno.readTextFileSync(path);
   Deno.writeTextFileSync(path, sound.replace(mutant.find, () => mutant.replace));
-  const seeds = { first: mutant.firstSeed ?? 1, count: SEEDS_MAX[mutant.net as Harness] ?? 1 };
+  const seeds = { first: 1, count: SEEDS_MAX[mutant.net as Harness] ?? 1 };
   const { seed, failure, ended } = await runNet(sandbox, mutant, seeds)
     .finally(() => Deno.writeTextFileSync(path, sound));
   const verdict = (killed: boolean, how: string) => {

@@ -16,13 +16,13 @@ const TEST_FILE_MS_MAX = 900_000;
 
 const [name, firstSeed, seedsMax] = Deno.args as [string, string, string];
 const mutant = MUTANTS.find((mutant) => mutant.name === name) as Mutant;
-/** A long seed takes ten times as long as a short one, and seldom finds more. */
-const isShort = ({ safetyMs }: Swarm) => safetyMs <= 60_000;
-const { net, suits = net === "sim" && !mutant.firstSeed ? isShort : () => true } = mutant;
+const { net, scenario = "mixed" } = mutant;
+const suits = (swarm: Swarm) =>
+  net !== "sim" || (swarm.scenario === scenario && (mutant.suits?.(swarm) ?? true));
 
 /** Why the seed fails, or null. */
 const harnesses: Record<Harness, (seed: number) => Promise<string | null>> = {
-  sim: async (seed) => (await runSeed(seed, { traceLinesMax: 1, only: mutant.scenario })).failure,
+  sim: async (seed) => (await runSeed(seed, { traceLinesMax: 1 })).failure,
   replicas: (seed) => runReplicas(seed),
   crash: (seed) => exploreCrashes(seed).then(() => null, reasonOf),
   // The lines after the first are the trace, in which any word can occur.

@@ -2,8 +2,7 @@
  * A mutant: the product with one mistake, which is made by one replacement in one file.
  */
 
-import type { Scenario } from "../run.ts";
-import type { Swarm } from "../swarm.ts";
+import type { Scenario, Swarm } from "../swarm.ts";
 
 export type Harness = "sim" | "replicas" | "crash" | "core";
 
@@ -21,15 +20,13 @@ export type Mutant = {
    * or a test file. For a file in `tests/e2e`, the program is built with the mistake.
    */
   readonly net: Harness | `tests/${string}_test.ts`;
-  /** For the simulator: only this part of each seed runs. Default: all. */
+  /** For the simulator: only seeds with this scenario run. Default: `mixed`. */
   readonly scenario?: Scenario;
   /** For a test file: only the tests whose names contain this text run. Default: all. */
   readonly only?: string;
   /** The failure that the mistake must cause. Any other failure does not count. */
   readonly expects: RegExp;
-  /** The seed with which the search begins, if the first ones do not find it. Default: 1. */
-  readonly firstSeed?: number;
-  /** For a mistake that only few seeds of the simulator can show: which ones to try. Default: short ones. */
+  /** For a mistake that needs certain features or faults: the seeds to try. Default: all. */
   readonly suits?: (swarm: Swarm) => boolean;
 };
 

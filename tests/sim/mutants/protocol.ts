@@ -60,7 +60,7 @@ export const PROTOCOL_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "accepted-without-space",
-    suits: ({ faults, safetyMs }) => faults.includes("fullDisk") && safetyMs <= 60_000,
+    suits: ({ faults }) => faults.includes("fullDisk"),
     story: "A follower on a full disk acknowledges entries that it has only applied.",
     ...of("raft.ts"),
     find: 'one.kind !== "accepted" || one.matched <= to)',

@@ -34,10 +34,9 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     ...of("node/core/failures.ts"),
     find: 'timedOut: fixed("timeout", "unknown",',
     replace: 'timedOut: fixed("timeout", "none",',
-    scenario: "faults",
     // A write must take longer than its timeout, and then succeed.
     suits: (swarm) =>
-      swarm.nodes <= 3 && swarm.electionTimeoutMs === 2_000 && swarm.safetyMs <= 60_000 &&
+      swarm.nodes <= 3 && swarm.electionTimeoutMs === 2_000 &&
       swarm.clients >= 4 && swarm.faults.includes("stalledDisk") && swarm.faults.length <= 4,
     expects: /not linearizable/,
   },
@@ -51,7 +50,6 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "answer-of-another-entry",
-    firstSeed: 5656,
     story: "A write gets the outcome of another leader's entry at its index.",
     ...of("node/writes/proposals.ts"),
     find: `    if (entry.term > this.#appliedTerm) {
@@ -69,11 +67,10 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     if (proposal === undefined) return;
     const own = outcome !== null;`,
     expects: /two transfers were number|not linearizable/,
-    scenario: "faults",
     // A deposed leader must catch up by the log while its clients still wait.
-    suits: ({ faults, nodes, snapshotEntries, electionTimeoutMs, thinkMsMax, safetyMs }) =>
+    suits: ({ faults, nodes, snapshotEntries, electionTimeoutMs }) =>
       faults.includes("isolate") && nodes === 3 && snapshotEntries >= 500 &&
-      electionTimeoutMs <= 500 && thinkMsMax <= 50 && safetyMs <= 20_000,
+      electionTimeoutMs <= 500,
   },
   {
     name: "skipped-outcome-reported-as-failure",
@@ -86,14 +83,12 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "drained-without-the-others",
-    firstSeed: 123,
     story: "A node is called safe to stop although other nodes lack acknowledged writes.",
     ...of("node/core/cluster_view.ts"),
     find: "  return missing > 0 ?",
     replace: "  return missing > 1_000_000 ?",
     expects: /is drained, but/,
-    scenario: "faults",
-    suits: ({ drains, nodes, safetyMs }) => drains && nodes >= 3 && safetyMs <= 60_000,
+    suits: ({ drains, nodes }) => drains && nodes >= 3,
   },
   {
     name: "majority-drained",
@@ -191,11 +186,9 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     ...of("node/snapshots/snapshots.ts"),
     find: "    const durable = await this.#write(ref, isRoutine);\n    if (durable) input",
     replace: "    const durable = true;\n    void this.#write(ref, isRoutine);\n    input",
-    scenario: "faults",
     suits: (swarm) =>
-      swarm.snapshotEntries === 4 && swarm.syncMsMax === 20 && swarm.safetyMs <= 60_000 &&
+      swarm.snapshotEntries === 4 && swarm.syncMsMax === 20 &&
       swarm.faults.includes("blackout"),
-    firstSeed: 1_506,
     expects: /the snapshot is missing/,
   },
   {
@@ -289,13 +282,12 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     find: "this.#history.blockAfter(cursor)",
     replace: "this.#history.blockAfter(this.#history.hasAllAfter(cursor) ? cursor : " +
       "{ revision: this.#history.floor, position: Infinity })",
-    scenario: "faults",
     // Expiring items and etcd's clients are checked through the history, and would fail first.
     suits: (swarm) =>
       swarm.watchers > 0 && swarm.watcherRestMsMax > 0 && swarm.limits.historyBytes <= 1_000 &&
-      swarm.thinkMsMax >= 50 && swarm.nodes <= 3 && swarm.clients <= 4 &&
+      swarm.nodes <= 3 && swarm.clients <= 4 &&
       swarm.backupEveryMs === 0 &&
-      swarm.expiring + swarm.etcdClients === 0 && swarm.safetyMs <= 20_000,
+      swarm.expiring + swarm.etcdClients === 0,
     expects: /never: watchers catch up|w\d from \S+ to /,
   },
   {
@@ -312,12 +304,10 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     ...of("kv/store.ts"),
     find: "{ floor: data.applied,",
     replace: "{ floor: 0,",
-    scenario: "faults",
     // Nodes of an older version start from images. Other clients would notice the gap first.
     suits: (swarm) =>
       swarm.watchers > 0 && swarm.oldNodes >= swarm.nodes && swarm.snapshotEntries <= 20 &&
-      swarm.expiring + swarm.etcdClients === 0 && swarm.safetyMs <= 20_000 &&
-      swarm.thinkMsMax >= 50 &&
+      swarm.expiring + swarm.etcdClients === 0 &&
       swarm.watcherRestMsMax > 0 && swarm.nodes <= 3,
     expects: /w\d+ from \S+ to /,
   },

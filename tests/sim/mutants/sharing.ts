@@ -4,8 +4,7 @@ import type { Swarm } from "../swarm.ts";
 import type { Mutant } from "./mutant.ts";
 
 function of(file: string, sharedLevel = 4): Pick<Mutant, "file" | "net" | "scenario" | "suits"> {
-  const suits = (swarm: Swarm) =>
-    swarm.keyedCallers > 0 && swarm.sharedLevel === sharedLevel && swarm.limits.proposalsMax > 4;
+  const suits = (swarm: Swarm) => swarm.level === sharedLevel && swarm.limits.proposalsMax > 4;
   return { file: `src/${file}`, net: "sim", scenario: "sharing", suits };
 }
 

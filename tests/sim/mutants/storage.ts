@@ -10,10 +10,8 @@ function of(file: string, net: Mutant["net"]): Pick<Mutant, "file" | "net"> {
 
 /** The disk must work again soon, and before the failed sync of a value file halts the node. */
 const WITH_FAILED_SYNCS: Pick<Mutant, "scenario" | "suits"> = {
-  scenario: "faults",
-  suits: ({ faults, faultEveryMs, snapshotEntries, safetyMs }) =>
-    faults.includes("failedSync") && faultEveryMs <= 1_000 && snapshotEntries >= 500 &&
-    safetyMs <= 60_000,
+  suits: ({ faults, faultEveryMs, snapshotEntries }) =>
+    faults.includes("failedSync") && faultEveryMs <= 1_000 && snapshotEntries >= 500,
 };
 
 export const STORAGE_MUTANTS: readonly Mutant[] = [
@@ -132,8 +130,7 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "damaged-frame-cut",
-    scenario: "faults",
-    suits: ({ faults, safetyMs }) => faults.includes("bitFlip") && safetyMs <= 60_000,
+    suits: ({ faults }) => faults.includes("bitFlip"),
     story: "A damaged frame and the sound ones after it are cut off like a torn tail.",
     ...of("format/decision.ts", "sim"),
     find: '    action: "refuse",\n    code: "corrupt",\n' +
@@ -169,7 +166,6 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "open-segment-not-reread",
-    firstSeed: 17,
     story:
       "A node rereads only the closed segments, so damage in the open one stays until the start.",
     ...of("repair/scrub.ts", "sim"),

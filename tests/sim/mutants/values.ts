@@ -8,11 +8,11 @@ function of(
   suits: (swarm: Swarm) => boolean,
 ): Pick<Mutant, "file" | "net" | "scenario" | "suits"> {
   // Short runs of few nodes that have checkpoints from the beginning.
-  const isQuick = ({ oldNodes, safetyMs, thinkMsMax, snapshotEntries, nodes }: Swarm) =>
-    oldNodes === 0 && safetyMs <= 20_000 && thinkMsMax >= 50 && snapshotEntries <= 100 &&
+  const isQuick = ({ oldNodes, snapshotEntries, nodes }: Swarm) =>
+    oldNodes === 0 && snapshotEntries <= 100 &&
     nodes <= 3;
   const both = (swarm: Swarm) => isQuick(swarm) && suits(swarm);
-  return { file: `src/${file}`, net: "sim", scenario: "faults", suits: both };
+  return { file: `src/${file}`, net: "sim", suits: both };
 }
 
 function freesFiles({ limits }: Swarm): boolean {
@@ -78,7 +78,6 @@ export const VALUE_MUTANTS: readonly Mutant[] = [
         !swarm.faults.includes("bitFlip") && !swarm.neverBlocks && swarm.cacheBytes === 0 &&
         swarm.expiring + swarm.etcdClients === 0,
     ),
-    firstSeed: 11_773,
     find: "bytes === undefined || hash.crc32(bytes) !== place.check",
     replace: "bytes === undefined",
     expects:

@@ -37,7 +37,6 @@ export const WORST_DAY_MUTANTS: readonly Mutant[] = [
     ...of("storage/directory/directory.ts"),
     find: "if (!mayRun.ok) return mayRun;",
     replace: "",
-    firstSeed: 24,
     expects: /never: one cluster of/,
   },
   {

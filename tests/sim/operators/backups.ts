@@ -20,10 +20,12 @@ import { openRecovery } from "../../../src/setup/mod.ts";
 import { disksOf } from "../../support/disks_of.ts";
 import type { SeededRandom } from "../../support/seeded_random.ts";
 import { SimCluster } from "../../support/sim_cluster.ts";
+import { LARGE_MACHINE } from "../../support/sim_host.ts";
 import { StoredBackup } from "../../support/stored_backup.ts";
 import { itemsIn } from "../../support/state.ts";
 import { UnreadableError } from "../../../src/values/mod.ts";
 import { Asking } from "../asking.ts";
+import { isWrong } from "../faults/wrong_data.ts";
 import type { Swarm } from "../swarm.ts";
 import type { Trace } from "../trace.ts";
 import { itemText } from "../clients/watchers.ts";
@@ -43,7 +45,7 @@ export type BackupsOptions = {
   readonly onWrong: (error: unknown) => void;
 };
 
-const BACKUP_EVERY_MS_MAX = 10_000;
+const BACKUP_EVERY_MS_MAX = 5_000;
 /** More recoveries would take most of the time of a run. */
 const RECOVER_EVERY_MS_MIN = 3_000;
 /** The longest pause between two parts of a backup, as on a slow connection. */
@@ -108,7 +110,8 @@ export class Backups {
     const frames = await this.#read(id, answer.value);
     if (frames === null) return;
     const stored = new StoredBackup(frames);
-    this.#check("a backup", (await stored.load()).state);
+    const { state } = await stored.load();
+    this.#check("a backup", state);
     this.#last = stored;
     trace.add(id, `backup at ${revision}`);
   }
@@ -182,6 +185,7 @@ export class Backups {
   }
 
   #check(what: string, state: KvState): void {
+    if (isWrong(state)) return;
     const known = this.#options.digestAt(state.applied) ?? state.digest();
     assert.equal(state.digest(), known, `${what} at ${state.applied} has another state`);
   }
@@ -191,7 +195,11 @@ export class Backups {
     const { random, swarm } = this.#options;
     if (this.#last === null) return;
     const { state } = await this.#last.load();
-    const cluster = new SimCluster({ nodes: swarm.nodes, seed: random.below(2 ** 32) });
+    const cluster = new SimCluster({
+      machine: LARGE_MACHINE,
+      nodes: swarm.nodes,
+      seed: random.below(2 ** 32),
+    });
     for (const id of cluster.ids) {
       // A single n1 that had joined would wait for founders that this cluster does not have.
       const restored = await this.#last.tryRestore(cluster, id, {

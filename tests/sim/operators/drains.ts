@@ -23,7 +23,7 @@ export type DrainsOptions = {
 
 /** Two of them, so that they sometimes drain two nodes at the same time. */
 const OPERATORS = 2;
-const REST_MS_MAX = 8_000;
+const REST_MS_MAX = 4_000;
 const TIMEOUT_MS_MAX = 6_000;
 
 export class Drains {

@@ -1,69 +1,85 @@
 /**
- * A secret is written and replaced, and the history is erased while nodes lose power. When a node
- * says that it is done, no power failure brings the secret back.
+ * Secrets are written and replaced, and the history is erased. When a node says that it is done, no
+ * power failure brings a secret back. After the faults, all nodes finish.
  */
 
 import assert from "node:assert/strict";
-import { latin1Text } from "../../../src/base/mod.ts";
-import { ERASURE } from "../../../src/kv/mod.ts";
+import { Buffer } from "node:buffer";
+import { utf8 } from "../../../src/base/mod.ts";
+import { nobody } from "../../../src/service/mod.ts";
 import { SUBFOLDERS } from "../../../src/storage/directory/initialise.ts";
-import type { SeededRandom } from "../../support/seeded_random.ts";
-import type { SimCluster } from "../../support/sim_cluster.ts";
 import type { SimDisk } from "../../support/sim_disk.ts";
-import type { Nemesis } from "../faults/nemesis.ts";
+import { type ActorOptions, Repeater } from "../actor.ts";
+import { Asking } from "../asking.ts";
 
-export type ErasuresOptions = {
-  readonly cluster: SimCluster;
-  readonly random: SeededRandom;
-  readonly nemesis: Nemesis;
-  /** Repeats `attempt` until it returns true. Fails after a time limit. */
-  readonly served: (what: string, attempt: () => Promise<boolean>) => Promise<void>;
-};
+export class Erasures {
+  readonly #options: ActorOptions;
+  readonly #asking: Asking;
+  readonly #repeater: Repeater;
+  readonly #erased: { readonly secret: string; readonly revision: number }[] = [];
+  #count = 0;
 
-const SECRET = "a secret that has leaked";
-const TIMEOUT_MS = 5_000;
-const REBOOTS_MAX = 3;
-const PAUSE_MS_MAX = 2_000;
-
-export async function eraseSecret(
-  { cluster, random, nemesis, served }: ErasuresOptions,
-): Promise<void> {
-  const ids = cluster.running;
-  const anyNode = () => ids[random.below(ids.length)] as string;
-  for (const value of [SECRET, "replaced"]) {
-    await served(
-      "a secret is written",
-      async () => (await cluster.put(anyNode(), "secret", value)).ok,
-    );
+  constructor(options: ActorOptions) {
+    this.#options = options;
+    this.#asking = new Asking(options.cluster);
+    this.#repeater = new Repeater(options);
   }
-  let revision = 0;
-  await served("the history is erased", async () => {
-    const node = cluster.node(anyNode());
-    const command = ERASURE.update(node.state, null);
-    const done = await cluster.wait(node.execute(command, cluster.clock.now() + TIMEOUT_MS));
-    if (done.ok && done.value.kind === "writeApplied") revision = done.value.revision;
-    return revision > 0;
-  });
-  for (let left = random.below(REBOOTS_MAX + 1); left > 0; left--) {
-    await cluster.clock.advance(random.below(PAUSE_MS_MAX));
-    nemesis.reboot(anyNode());
+
+  start(): void {
+    if (this.#options.swarm.erases) this.#repeater.start(3, () => this.#act());
   }
-  for (const id of ids) {
-    await served(`${id} erases its history`, () =>
-      Promise.resolve(
-        cluster.isRunning(id) && (cluster.node(id).status().erasure?.doneRevision ?? 0) >= revision,
-      ));
-    for (const mode of ["drop", "keep"] as const) {
-      const paths = filesWithSecret(cluster.disk(id).afterCrash(mode), "data");
-      assert.deepEqual(paths, [], `${id} has erased its history, but [${paths}] have the secret`);
+
+  finish(): void {
+    this.#repeater.finish();
+  }
+
+  nodeEnded(id: string): void {
+    this.#asking.nodeEnded(id);
+  }
+
+  get isBusy(): boolean {
+    return this.#repeater.isBusy;
+  }
+
+  /** Whether each node has finished all erasures that it knows. */
+  get isDone(): boolean {
+    const { cluster } = this.#options;
+    return cluster.running.every((id) => {
+      const { revision = 0, doneRevision = 0 } = cluster.node(id).status().erasure ?? {};
+      return doneRevision >= Math.max(revision, this.#erased.at(-1)?.revision ?? 0);
+    });
+  }
+
+  /** Searches the disk of `id` for the secrets that it claims to have erased. */
+  checkDisk(id: string): void {
+    const { cluster } = this.#options;
+    const { doneRevision = 0 } = cluster.node(id).status().erasure ?? {};
+    for (const { secret } of this.#erased.filter(({ revision }) => revision <= doneRevision)) {
+      for (const mode of ["drop", "keep"] as const) {
+        const paths = filesWith(secret, cluster.disk(id).afterCrash(mode), "data");
+        assert.deepEqual(paths, [], `${id} has erased its history, but [${paths}] have ${secret}`);
+      }
     }
+  }
+
+  async #act(): Promise<void> {
+    const { random, trace } = this.#options;
+    const secret = `the secret number ${++this.#count}.`;
+    for (const text of [secret, "replaced"]) {
+      const item = { key: utf8("secret"), value: utf8(text), contentType: "" };
+      if (!(await this.#asking.askAny(random, (service) => service.put(nobody, item)))?.ok) return;
+    }
+    const answer = await this.#asking.askAny(random, ({ admin }) => admin.eraseHistory(nobody));
+    if (!answer?.ok) return;
+    trace.add("operator", `erases the history up to ${answer.value.revision}`);
+    this.#erased.push({ secret, revision: answer.value.revision });
   }
 }
 
-function filesWithSecret(disk: SimDisk, folder: string): string[] {
+function filesWith(secret: string, disk: SimDisk, folder: string): string[] {
   return disk.list(folder).flatMap((name) => {
     const path = `${folder}/${name}`;
-    if (SUBFOLDERS.includes(name)) return filesWithSecret(disk, path);
-    return latin1Text(disk.read(path, Infinity)).includes(SECRET) ? [path] : [];
+    if (SUBFOLDERS.includes(name)) return filesWith(secret, disk, path);
+    return Buffer.from(disk.read(path, Infinity).buffer).includes(secret) ? [path] : [];
   });
 }

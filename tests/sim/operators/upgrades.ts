@@ -35,7 +35,7 @@ export class Upgrades {
     this.#options = options;
     this.#asking = new Asking(options.cluster);
     const { cluster, swarm } = options;
-    for (const id of cluster.ids.slice(0, swarm.oldNodes)) cluster.levelMax.set(id, LEVELS.min);
+    for (const id of cluster.ids.slice(0, swarm.oldNodes)) cluster.levelMax.set(id, swarm.level);
   }
 
   start(): void {
@@ -76,11 +76,11 @@ export class Upgrades {
   }
 
   #act(): void {
-    const { cluster, random } = this.#options;
+    const { cluster, random, swarm } = this.#options;
     const id = cluster.ids[random.below(cluster.ids.length)] as string;
     const dice = random.below(4);
     if (dice < 2) return this.#install(id, LEVELS.max);
-    if (dice === 2) return this.#install(id, LEVELS.min);
+    if (dice === 2) return this.#install(id, swarm.level);
     if (!cluster.isRunning(id)) return;
     if (random.chance(1, 2)) return void this.complete();
     if (!cluster.levelMax.has(id)) this.#raise(id);

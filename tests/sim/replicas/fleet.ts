@@ -10,7 +10,7 @@ import { type Node, type Ports, startNode } from "../../../src/node/mod.ts";
 import { nativeHash } from "../../../src/platform/mod.ts";
 import { SeededRandom } from "../../support/seeded_random.ts";
 import { SimDisk } from "../../support/sim_disk.ts";
-import { SimHost } from "../../support/sim_host.ts";
+import { LARGE_MACHINE, SimHost } from "../../support/sim_host.ts";
 import { SimNetwork } from "../../support/sim_network.ts";
 import { type SimEndpoint, simEndpoint } from "../../support/sim_secure_network.ts";
 import { VirtualClock } from "../../support/virtual_clock.ts";
@@ -82,7 +82,12 @@ export class Fleet {
   /** Does nothing if its process runs. */
   start(pod: Pod): void {
     if (pod.process !== undefined) return;
-    const host = new SimHost({ ...this, disk: pod.disk, network: this.network.on(pod.address) });
+    const host = new SimHost({
+      ...this,
+      machine: LARGE_MACHINE,
+      disk: pod.disk,
+      network: this.network.on(pod.address),
+    });
     const network = { ...host.network, resolve: (name: string) => this.#resolve(pod, host, name) };
     const { random } = this;
     const ports = { ...host, network, random, hash: this.#hash, log: this.#log(pod) };

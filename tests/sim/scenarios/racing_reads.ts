@@ -1,5 +1,5 @@
 /**
- * A further cluster in each seed, in which every kind of linearizable read races with writes: on a
+ * A cluster in which every kind of linearizable read races with writes: on a
  * follower behind a slow link, and on a leader that was replaced while it was paused. The main
  * cluster rarely has a read at these moments, because its clients wait long at failed nodes.
  *
@@ -17,6 +17,7 @@ import {
 } from "../../../src/service/mod.ts";
 import { SeededRandom } from "../../support/seeded_random.ts";
 import { SimCluster } from "../../support/sim_cluster.ts";
+import { LARGE_MACHINE } from "../../support/sim_host.ts";
 import { Asking } from "../asking.ts";
 
 const KEY = "raced";
@@ -55,6 +56,7 @@ async function shown<T>(
 export async function runRacingReads(seed: number): Promise<void> {
   const random = new SeededRandom(seed);
   const cluster = await SimCluster.started({
+    machine: LARGE_MACHINE,
     nodes: random.chance(1, 2) ? 3 : 5,
     seed,
     conditions: { delayMsMin: 1, delayMsMax: 10 },

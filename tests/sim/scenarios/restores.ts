@@ -1,5 +1,5 @@
 /**
- * A further cluster in each seed, whose disks are copied at random moments. Any subset of its nodes
+ * A cluster whose disks are copied at random moments. Any subset of its nodes
  * then returns on copies of different ages, so that Raft's assumptions and the usual invariants do not
  * hold. The cluster may start with a majority, grow, and lose disks. These invariants are checked:
  *
@@ -12,6 +12,7 @@ import assert from "node:assert/strict";
 import { utf8 } from "../../../src/base/mod.ts";
 import type { SeededRandom } from "../../support/seeded_random.ts";
 import { SimCluster } from "../../support/sim_cluster.ts";
+import { LARGE_MACHINE } from "../../support/sim_host.ts";
 import type { SimDisk } from "../../support/sim_disk.ts";
 import type { Trace } from "../trace.ts";
 
@@ -40,6 +41,7 @@ class Restores {
     this.#random = random;
     this.#trace = trace;
     this.#cluster = new SimCluster({
+      machine: LARGE_MACHINE,
       nodes: this.#pick([1, 1, 2, 3, 3, 3, 5]),
       seed: random.below(2 ** 32),
       isKeyed: random.chance(1, 2),

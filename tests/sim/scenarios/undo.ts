@@ -1,5 +1,5 @@
 /**
- * A further cluster in each seed, with continuous backups to a shared disk and a client that reverts.
+ * A cluster with continuous backups to a shared disk and a client that reverts.
  * Nodes crash and are cut off, while that disk hangs, fails and fills up, and logs are short.
  *
  * In a second part, an administrator also changes keys, deletes files in the place, and puts the
@@ -11,6 +11,7 @@ import { backupIdOf } from "../../../src/node/backups/backup_id.ts";
 import { fakeAge, restoredState, verified } from "../../support/backup_place.ts";
 import type { SeededRandom } from "../../support/seeded_random.ts";
 import { BACKUPS, SimCluster } from "../../support/sim_cluster.ts";
+import { LARGE_MACHINE } from "../../support/sim_host.ts";
 import { SimDisk } from "../../support/sim_disk.ts";
 import { Restorable } from "../checks/restorable.ts";
 import { Reverts } from "../clients/reverts.ts";
@@ -43,6 +44,7 @@ class Undo {
     this.#trace = trace;
     const recipients = this.#pick([[], ["key"]]);
     const cluster = this.#cluster = new SimCluster({
+      machine: LARGE_MACHINE,
       nodes: this.#pick([1, 3, 3, 3]),
       seed: random.below(2 ** 32),
       electionTimeoutMs: 2_000,

@@ -177,7 +177,7 @@ export class Callers {
     const id = cluster.ids[random.below(cluster.ids.length)] as string;
     if (!cluster.isRunning(id)) return null;
     const answer = await asking.ask(id, (service) => {
-      const isOld = Math.max(service.level, swarm.sharedLevel) < SHARING_FORMAT_LEVEL;
+      const isOld = Math.max(service.level, swarm.level) < SHARING_FORMAT_LEVEL;
       if (isOld) referee.namedAtLevel3.add(lease);
       return send(service);
     });

@@ -10,6 +10,7 @@ import { type Access, Service } from "../../../src/service/mod.ts";
 import { ADMIN, tenantAccess } from "../../service/kv/tenants.ts";
 import { SeededRandom } from "../../support/seeded_random.ts";
 import { SimCluster } from "../../support/sim_cluster.ts";
+import { LARGE_MACHINE } from "../../support/sim_host.ts";
 import { withLimits } from "../../support/with_limits.ts";
 import { Asking, TIMEOUT_MS } from "../asking.ts";
 import { Invariants } from "../checks/invariants.ts";
@@ -38,14 +39,15 @@ export async function runSharing(swarm: Swarm, trace: Trace): Promise<Referee["t
   return tally as Referee["tally"];
 }
 
-/** A flipped bit would only take a node away for the rest of the run. */
+/** A flipped bit would only take a node away, and wrong clocks on all nodes would end the leases. */
 function shortened(swarm: Swarm): Swarm {
   return {
     ...swarm,
+    level: Math.max(swarm.level, LEVELS.max - 1),
     nodes: Math.min(swarm.nodes, 3),
     electionTimeoutMs: ELECTION_TIMEOUT_MS,
     faultEveryMs: 4 * ELECTION_TIMEOUT_MS,
-    faults: swarm.faults.filter((fault) => fault !== "bitFlip"),
+    faults: swarm.faults.filter((fault) => fault !== "bitFlip" && fault !== "wrongClocks"),
     snapshotEntries: Math.min(Math.max(swarm.snapshotEntries, 20), 100),
   };
 }
@@ -65,6 +67,7 @@ class SharedCluster {
     const onWrong = (error: unknown) => void (this.#broken ??= error);
     this.#swarm = swarm;
     const cluster = this.#cluster = new SimCluster({
+      machine: LARGE_MACHINE,
       nodes: swarm.nodes,
       seed: random.below(2 ** 32),
       electionTimeoutMs: swarm.electionTimeoutMs,
@@ -77,13 +80,11 @@ class SharedCluster {
       onLog: (id, line) => trace.add(id, line),
       onHalt: (id, reason) => this.#nemesis.halted(id, reason),
     });
-    const services = new WeakMap<Node, Service>();
-    const asking = this.#asking = new Asking(cluster, (replica: Node, clock: Clock) => {
-      const service = services.get(replica) ??
-        new Service({ replica, clock, access, requestTimeoutMs: TIMEOUT_MS });
-      services.set(replica, service);
-      return service;
-    });
+    const asking = this.#asking = new Asking(
+      cluster,
+      (replica: Node, clock: Clock) =>
+        new Service({ replica, clock, access, requestTimeoutMs: TIMEOUT_MS }),
+    );
     const parts = { cluster, swarm, trace, onWrong };
     this.#nemesis = new Nemesis({
       ...parts,
@@ -107,7 +108,7 @@ class SharedCluster {
 
   async run(): Promise<Referee["tally"]> {
     const [cluster, nemesis] = [this.#cluster, this.#nemesis];
-    const { sharedLevel } = this.#swarm;
+    const sharedLevel = this.#swarm.level;
     for (const id of cluster.ids) {
       cluster.levelMax.set(id, sharedLevel);
       nemesis.restart(id);

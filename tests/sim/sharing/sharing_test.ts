@@ -7,13 +7,13 @@ import { Trace } from "../trace.ts";
 import { NO_CHECKS } from "./referee.ts";
 import { runSharing } from "./run.ts";
 
-const SEEDS_MAX = 100;
+const SEEDS_MAX = 1_000;
 
 Deno.test("simulator: the first seeds with several callers run every check", async () => {
   const missing = new Set(Object.keys(NO_CHECKS));
   for (let seed = 1; missing.size > 0 && seed <= SEEDS_MAX; seed++) {
     const swarm = drawSwarm(seed);
-    if (swarm.keyedCallers === 0) continue;
+    if (swarm.scenario !== "sharing") continue;
     await withLimits(swarm.limits, async () => {
       const tally = await runSharing(swarm, new Trace(() => 0, 1));
       for (const [name, count] of Object.entries(tally)) if (count > 0) missing.delete(name);

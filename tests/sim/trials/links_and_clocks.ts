@@ -101,7 +101,8 @@ export async function bearWrongClocks(options: TrialOptions): Promise<void> {
   await assertOnTime(aheadMs);
 
   // An outage is simulated by clocks that stay ahead. It is longer than time was ever set back.
-  const rightMs = aheadMs + random.between(4_000, 5_000) * HOUR_MS;
+  const { setBackMs } = cluster.node(anyNode()).state.timeSetting;
+  const rightMs = aheadMs + setBackMs + random.between(4_000, 5_000) * HOUR_MS;
   await restart(running, rightMs);
   // The item is also missing on a node that has not applied its log yet.
   await cluster.ready();

@@ -13,6 +13,7 @@ import { storedRegistryOfAnyCluster } from "../../../src/members/mod.ts";
 import type { Node } from "../../../src/node/mod.ts";
 import type { SeededRandom } from "../../support/seeded_random.ts";
 import { SimCluster } from "../../support/sim_cluster.ts";
+import { LARGE_MACHINE } from "../../support/sim_host.ts";
 import { SimDisk } from "../../support/sim_disk.ts";
 import { ordinarySyncs } from "../faults/nemesis.ts";
 import type { Swarm } from "../swarm.ts";
@@ -63,6 +64,7 @@ export class Site {
       backupDisk: this.share,
     };
     this.cluster = new SimCluster({
+      machine: LARGE_MACHINE,
       ...options,
       nodes: random.chance(1, 2) ? 1 : 3,
       seed: random.below(2 ** 32),
@@ -72,6 +74,7 @@ export class Site {
       onLog: (id, line) => this.#logged(this.cluster, id, line),
     });
     this.neighbour = new SimCluster({
+      machine: LARGE_MACHINE,
       ...options,
       nodes: 1,
       seed: random.below(2 ** 32),
