@@ -406,8 +406,8 @@ export class KvState {
   // --- Files, which are not replicated ----------------------------------------------------------
 
   /** Drops old history, and releases files and memory that are no longer needed. */
-  tidy(clusterTimeMs: number): void {
-    this.history.tidy(clusterTimeMs);
+  tidy(clusterTimeMs: number, ageMsOf?: (timeMs: number) => number): void {
+    this.history.tidy(clusterTimeMs, ageMsOf);
     this.#revisionViews.tidy(clusterTimeMs);
   }
 

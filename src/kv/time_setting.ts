@@ -94,7 +94,10 @@ export function correctTimeCommand(state: RecordSource, nowMs: number, byMs: num
 }
 
 /** How far the replicated clock has recently jumped forward; the leader may still undo that. */
-export function recentClockJumpsTotalMs({ jumps }: TimeCorrectionState, nowMs: number): number {
+export function recentClockJumpsTotalMs(
+  { jumps }: Pick<TimeCorrectionState, "jumps">,
+  nowMs: number,
+): number {
   let sumMs = 0;
   let doubtedMs = 0;
   for (let at = jumps.length - 1; at >= 0; at--) {

@@ -153,7 +153,7 @@ export class ScheduledBackupManager {
   /** Deletes the backups and change files that are not kept any longer, and returns how many. */
   async prune(
     nowMs: number,
-    doubtfulSince?: (atMs: number) => number,
+    ageMsOf?: (atMs: number) => number,
     isStoreFull = false,
   ): Promise<Result<number, string>> {
     const { store, keep, isContinuous } = this.#options.plan;
@@ -164,7 +164,7 @@ export class ScheduledBackupManager {
     const changes = await this.#changes.all();
     if (!changes.ok) return changes;
     const isValid = (name: string) => this.#isValid(name, names.value);
-    const rules = { keep, nowMs, doubtfulSince, isValid, isContinuous, isStoreFull };
+    const rules = { keep, nowMs, ageMsOf, isValid, isContinuous, isStoreFull };
     const expired = await expiredFiles({ full: own.value, changes: changes.value }, rules);
     if (!expired.ok) return expired;
     const abandoned = names.value.filter((name) => this.#isAbandoned(name, names.value, nowMs));

@@ -21,8 +21,8 @@ export type RetentionPeriods = {
 export type RetentionOptions = {
   readonly keep: RetentionPeriods;
   readonly nowMs: number;
-  /** How much of the time since `atMs` may be a clock error, and is not counted as age. */
-  readonly doubtfulSince?: ((atMs: number) => number) | undefined;
+  /** The certain age of a backup from `atMs`, if `nowMs` may come from wrong clocks. */
+  readonly ageMsOf?: ((atMs: number) => number) | undefined;
   /** Whether the backup can be restored. An error means that it cannot be read now. */
   readonly isValid: (name: string) => Promise<Result<boolean, string>>;
   readonly isContinuous?: boolean | undefined;
@@ -101,9 +101,9 @@ const OVER = "over";
 /** The day or month for which one backup is kept. `RECENT` means keep all, `OVER` keep none. */
 function periodOf(
   { atMs }: { readonly atMs: number },
-  { keep, nowMs, doubtfulSince }: RetentionOptions,
+  { keep, nowMs, ageMsOf }: RetentionOptions,
 ): string {
-  const ageMs = nowMs - atMs - (doubtfulSince?.(atMs) ?? 0);
+  const ageMs = ageMsOf?.(atMs) ?? nowMs - atMs;
   if (ageMs <= keep.allMs) return RECENT;
   const time = compactUtcTime(atMs);
   if (ageMs <= keep.daysMs) return time.slice(0, "YYYYMMDD".length);

@@ -129,7 +129,7 @@ export class History {
   }
 
   /** Drops what exceeds the limits, and releases the files that only it needed. */
-  tidy(nowMs: number): void {
+  tidy(nowMs: number, ageMsOf = (timeMs: number): number => nowMs - timeMs): void {
     const files = this.#files;
     if (Math.max(this.#latestMs, this.#openedMs) > nowMs + READ_MS) this.#turnBack(nowMs);
     const isOpenOld = nowMs - this.#openedMs >= BLOCK_SHARE * this.ageMsMax;
@@ -139,7 +139,7 @@ export class History {
     const isTooLarge = () => this.#sizeBytes > this.bytesMax || holdsTooMuch();
     if (isOpenOld || (isRead({ timeMs: this.#openedMs }) && isTooLarge())) this.#seal();
     this.#dropWhile((oldest) =>
-      nowMs - oldest.timeMs > this.ageMsMax ||
+      ageMsOf(oldest.timeMs) > this.ageMsMax ||
       (this.#sizeBytes > this.bytesMax && (oldest.revision < this.#last.revision || isRead(oldest)))
     );
     files.tidy(this.#floor);

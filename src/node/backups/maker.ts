@@ -2,14 +2,13 @@
 
 import { type ScheduledBackupManager, StoreError } from "../../backup/mod.ts";
 import { err, limits } from "../../base/mod.ts";
-import { recentClockJumpsTotalMs } from "../../kv/mod.ts";
 import type { SnapshotReader } from "../../storage/mod.ts";
 import type { BackupStatus } from "../../wire/mod.ts";
-import type { ClusterTime } from "../time/cluster_time.ts";
 import type { NodeContext } from "../core/context.ts";
-import { imageChunks } from "../snapshots/images.ts";
 import { Pacer } from "../core/pace.ts";
+import { imageChunks } from "../snapshots/images.ts";
 import type { Snapshots } from "../snapshots/snapshots.ts";
+import type { ClusterTime } from "../time/cluster_time.ts";
 import { leaveOtherHistory } from "./backup_id.ts";
 import type { KnownBackup } from "./known_backup.ts";
 
@@ -85,7 +84,7 @@ export class BackupMaker {
     } else log.error("backup failed", { reason: made.error.reason });
     // Old backups are deleted after a failure too, because a full disk may be the reason.
     if (!this.#isClosed && time.isKnown) {
-      const pruned = await keeper.prune(nowMs(), (atMs) => this.#doubtfulSince(atMs), isStoreFull);
+      const pruned = await keeper.prune(nowMs(), time.certainAgeMs, isStoreFull);
       if (!pruned.ok) log.warn("old backups not deleted", { reason: pruned.error });
       else if (pruned.value > 0) log.info("old backups deleted", { count: pruned.value });
     }
@@ -132,15 +131,5 @@ export class BackupMaker {
       yield chunk.value.slice(); // the stream reuses its buffer
       await this.pause();
     }
-  }
-
-  /**
-   * How far cluster time has jumped forward since `atMs`, if wrong wall clocks may be the cause.
-   * This is subtracted from a backup's age, so that it is not deleted too early.
-   */
-  #doubtfulSince(atMs: number): number {
-    const { timeSetting } = this.#context.state();
-    const jumps = timeSetting.jumps.filter(({ toMs }) => toMs > atMs);
-    return recentClockJumpsTotalMs({ ...timeSetting, jumps }, this.#options.nowMs());
   }
 }

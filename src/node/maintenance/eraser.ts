@@ -13,11 +13,12 @@ import { describeWithoutRemedy, DirectoryErasure } from "../../storage/mod.ts";
 import type { ErasureStatus } from "../../wire/mod.ts";
 import type { NodeContext } from "../core/context.ts";
 import type { DiskSpace } from "../space/space.ts";
+import type { ClusterTime } from "../time/cluster_time.ts";
 
 type Context = NodeContext & {
   readonly space: DiskSpace;
   readonly fullDisk: { readonly isFull: boolean };
-  readonly time: { readonly estimateMs: number };
+  readonly time: ClusterTime;
   readonly snapshots: { renew(index: Index): Promise<boolean> };
 };
 
@@ -144,7 +145,8 @@ export class Eraser {
     if (revision > state.history.floor && !await this.#sleep(state, WATCH_MS)) return false;
     if (!this.#goesOn(state)) return false;
     state.history.dropUntil(revision);
-    state.tidy(this.#context.time.estimateMs);
+    const { time } = this.#context;
+    state.tidy(time.estimateMs, time.certainAgeMs);
     return true;
   }
 

@@ -3,6 +3,7 @@
 import { limits } from "../../base/mod.ts";
 import type { NodeContext } from "../core/context.ts";
 import { diskBytesOf, type DiskSpace } from "../space/space.ts";
+import type { ClusterTime } from "../time/cluster_time.ts";
 
 const MIB = 1024 * 1024;
 const DEFAULT_SHARE_OF_DISK = 1 / 10;
@@ -11,7 +12,7 @@ const ROOM = { shareOfDisk: 1 / 10, bytesMax: 2048 * MIB };
 const INTERVAL_MS = 500;
 
 type Context = NodeContext & {
-  readonly time: { readonly estimateMs: number };
+  readonly time: ClusterTime;
   readonly space: DiskSpace;
 };
 
@@ -32,7 +33,7 @@ export class HistoryLimits {
     const isUrgent = space.roomBytes < wantedBytes / 2;
     if (clock.now() < this.#dueAt && !isUrgent) return;
     this.apply();
-    state().tidy(time.estimateMs);
+    state().tidy(time.estimateMs, time.certainAgeMs);
     if (space.roomBytes >= wantedBytes) return;
     space.measure();
     const lackingBytes = wantedBytes - space.roomBytes - this.#releasedBytes;

@@ -18,6 +18,7 @@ import { majority, type NodeId } from "../../raft/mod.ts";
 import type { NodeStatus } from "../../wire/mod.ts";
 import type { ClusterView } from "../core/cluster_view.ts";
 import type { NodeContext } from "../core/context.ts";
+import { certainAgeMs } from "./age.ts";
 
 type Context = NodeContext & { readonly cluster: ClusterView };
 
@@ -54,6 +55,8 @@ export class ClusterTime {
   #lookAt = 0;
   #set: { readonly byMs: number; readonly at: number } | null = null;
   #timesSet = 0;
+  /** The time of the last applied command, and the monotonic time at which a tick first saw it. */
+  #applied = { timeMs: NaN, at: 0 };
 
   constructor(context: Context) {
     this.#context = context;
@@ -124,7 +127,22 @@ export class ClusterTime {
     return Math.max(timeMs, Math.floor(this.#monotonicMs() + medianOf(this.#clocksAheadMs)));
   }
 
+  /** How much time has certainly passed since the cluster time `sinceMs`; see `age.ts`. */
+  readonly certainAgeMs = (sinceMs: number): number => {
+    const { timeMs, level, timeSetting: { jumps } } = this.#context.state();
+    // Below this level, jumps are neither recorded nor undone.
+    if (level < TIME_CORRECTION_FORMAT_LEVEL && this.isKnown) {
+      return certainAgeMs({ nowMs: this.nowMs(), jumps }, sinceMs);
+    }
+    // A node may hear the time after a jump before it applies the record of that jump. So it counts
+    // from the last applied command, whose jumps it knows.
+    const waitedMs = timeMs === this.#applied.timeMs ? this.#monotonicMs() - this.#applied.at : 0;
+    return certainAgeMs({ nowMs: timeMs + waitedMs, jumps }, sinceMs);
+  };
+
   tick(): void {
+    const { timeMs } = this.#context.state();
+    if (timeMs !== this.#applied.timeMs) this.#applied = { timeMs, at: this.#monotonicMs() };
     const { clock, raft: { leader, membership }, self } = this.#context;
     const now = clock.now();
     if (now >= this.#lookAt) {

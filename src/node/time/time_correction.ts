@@ -13,15 +13,16 @@
 
 import { err, limits, ok, pollUntil, type Result, sleep } from "../../base/mod.ts";
 import { correctTimeCommand, recentClockJumpsTotalMs } from "../../kv/mod.ts";
+import type { ClusterView } from "../core/cluster_view.ts";
+import type { NodeContext } from "../core/context.ts";
+import type { Failure } from "../core/types.ts";
+import { CLOCK_SYNC_MS, isExpiryDoubtful } from "./age.ts";
 import {
   CLOCK_SKEW_MS,
   type ClusterTime,
   majorityTimeMs,
   PEER_CLOCKS_TIMEOUT_MS,
 } from "./cluster_time.ts";
-import type { ClusterView } from "../core/cluster_view.ts";
-import type { NodeContext } from "../core/context.ts";
-import type { Failure } from "../core/types.ts";
 
 type Context = NodeContext & { readonly time: ClusterTime; readonly cluster: ClusterView };
 
@@ -31,17 +32,13 @@ type Context = NodeContext & { readonly time: ClusterTime; readonly cluster: Clu
  */
 const REVIEW_MS = 5_000;
 const SUSPECT_REVIEW_MS = 500;
-/**
- * If the cluster seems to have been stopped this long, the wall clocks may be wrong. Items that
- * seem expired are then kept for `HOLD_MS`, in which a machine usually synchronises its clock.
- */
-const LONG_STOP_MS = 600_000;
-const HOLD_MS = 20_000;
 const POLL_MS = 50;
 
-const DISAGREED =
-  "No majority of the voters has answered with clocks that agree; synchronise them.";
-const BUSY = "Another change of cluster time is under way; try again.";
+/** Why a correction was not made, with the message for the operator. */
+const OBSTACLES = {
+  disagreed: "No majority of the voters has answered with clocks that agree; synchronise them.",
+  busy: "Another change of cluster time is under way; try again.",
+};
 
 export class TimeCorrection {
   readonly #context: Context;
@@ -59,9 +56,7 @@ export class TimeCorrection {
     const { raft, time, state } = this.#context;
     if (this.#correcting > 0 || (this.#isSuspect && this.#reviewed.term !== raft.term)) return true;
     const jumps = [...state().timeSetting.jumps, ...time.jump ? [time.jump] : []];
-    return jumps.some(({ fromMs, toMs }) =>
-      time.nowMs() < toMs + HOLD_MS && expiresMs <= toMs && toMs - fromMs >= LONG_STOP_MS
-    );
+    return jumps.length > 0 && isExpiryDoubtful({ nowMs: time.nowMs(), jumps }, expiresMs);
   }
 
   tick(): void {
@@ -84,20 +79,28 @@ export class TimeCorrection {
 
   /**
    * Sets cluster time to the voters' wall clocks, unless they are close to it, and returns by how
-   * much. This node must be up to date. With `isUnasked`, it makes only the corrections that need
-   * no operator.
+   * much. This node must be up to date.
    */
-  async correct(deadlineAt: number, isUnasked = false): Promise<Result<number, string | Failure>> {
+  async correct(deadlineAt: number): Promise<Result<number, string | Failure>> {
+    const done = await this.#correct(deadlineAt, false);
+    return done.ok || typeof done.error !== "string" ? done : err(OBSTACLES[done.error]);
+  }
+
+  /** With `isUnasked`, this makes only the corrections that need no operator. */
+  async #correct(
+    deadlineAt: number,
+    isUnasked: boolean,
+  ): Promise<Result<number, keyof typeof OBSTACLES | Failure>> {
     const { clock, log, time, state, execute } = this.#context;
     const wantedMs = await this.#correctionByClocks();
-    if (wantedMs === null) return err(DISAGREED);
+    if (wantedMs === null) return err("disagreed");
     let doneMs = 0;
     this.#correcting++;
     try {
       for (;;) {
         const byMs = this.#nextStepMs(wantedMs - state().timeSetting.correctionMs, isUnasked);
         if (byMs === 0) return ok(doneMs);
-        if (clock.now() >= deadlineAt) return err(BUSY);
+        if (clock.now() >= deadlineAt) return err("busy");
         if (state().timeSetting.move !== null) {
           await sleep(clock, POLL_MS);
           continue;
@@ -105,7 +108,7 @@ export class TimeCorrection {
         const command = correctTimeCommand(state(), time.estimateMs, byMs);
         const outcome = await execute(command, deadlineAt);
         if (!outcome.ok) return outcome;
-        if (outcome.value.kind !== "writeApplied") return err(BUSY);
+        if (outcome.value.kind !== "writeApplied") return err("busy");
         log.warn("cluster time set to the clocks", { byMs });
         doneMs += byMs;
         // A follower gets the outcome before it applies the command, so this waits for that.
@@ -130,7 +133,7 @@ export class TimeCorrection {
     const last = timeSetting.jumps.at(-1);
     if (last === undefined) return isUnasked ? 0 : offMs;
     const nowMs = time.estimateMs;
-    const isJustAfter = nowMs < last.toMs + HOLD_MS;
+    const isJustAfter = nowMs < last.toMs + CLOCK_SYNC_MS;
     const isExplained = nowMs + offMs < last.toMs &&
       (isJustAfter || -offMs <= recentClockJumpsTotalMs(timeSetting, nowMs) + CLOCK_SKEW_MS);
     if (isUnasked && !isExplained) return 0;
@@ -165,8 +168,8 @@ export class TimeCorrection {
 
   async #review(deadlineAt: number): Promise<void> {
     const { clock, raft: { term } } = this.#context;
-    const corrected = await this.correct(deadlineAt, true);
-    if (!corrected.ok && corrected.error === BUSY) return;
+    const corrected = await this.#correct(deadlineAt, true);
+    if (!corrected.ok && corrected.error === "busy") return;
     this.#reviewed = { term, at: clock.now() };
   }
 
