@@ -233,6 +233,8 @@ export const limits = {
 
   /** The size of a value file, unless `storage.segment_bytes` is lower or there is little data. */
   valueFileBytesMax: 64 * MIB,
+  /** Default for `storage.scrub_bytes_per_second`. It checks 42 GiB in a day. */
+  scrubBytesPerSecond: 512 * 1024,
   /** Default for `storage.cache_bytes`, unless that is more than a sixteenth of the memory. */
   valueCacheBytes: 64 * MIB,
   /** Applied values that wait to be written to their files. More: the next entries wait. */

@@ -129,7 +129,9 @@ export function nodeConfig(
 function sharedSettings({ value, origin }: LoadedConfig): Record<string, string> {
   const shared = settings().filter(({ path }) =>
     origin(path).kind !== "default" && path[0] !== "network" && path[0] !== "keys" &&
-    path[1] !== "client_threads" && path[1] !== "memory_bytes" && path[1] !== "cache_bytes"
+    !["client_threads", "memory_bytes", "cache_bytes", "scrub_bytes_per_second"].includes(
+      path[1] as string,
+    )
   );
   return Object.fromEntries(shared.map(({ name, path }) => [name, String(value(path))]));
 }
@@ -329,6 +331,7 @@ function clusterConfig(raw: RawConfig): ClusterConfig {
       historyMs: parseDurationMs(raw.storage.history) as number,
       ...raw.storage.history_bytes !== undefined && { historyBytes: raw.storage.history_bytes },
       ...raw.storage.cache_bytes !== undefined && { cacheBytes: raw.storage.cache_bytes },
+      scrubBytesPerSecond: raw.storage.scrub_bytes_per_second,
       ...raw.storage.memory_bytes !== undefined && { memoryBytes: raw.storage.memory_bytes },
       ...raw.storage.quota_bytes !== undefined && { quotaBytes: raw.storage.quota_bytes },
     },

@@ -124,6 +124,11 @@ const tables = {
       min: 0,
       max: 64 * GIB,
     }),
+    scrub_bytes_per_second: integerSetting("bytes", {
+      defaultValue: limits.scrubBytesPerSecond,
+      min: 64 * KIB,
+      max: GIB,
+    }),
     memory_bytes: optionalByteSizeSetting("the limit of the control group, or of the machine", {
       min: 64 * MIB,
       max: 65_536 * GIB,

@@ -66,6 +66,8 @@ export type ClusterConfig = {
     readonly historyBytes?: number;
     /** Memory for values that were read. Absent: it follows from the memory. */
     readonly cacheBytes?: number;
+    /** How fast the files are reread to find damage. Absent: a default. */
+    readonly scrubBytesPerSecond?: number;
     /** The memory that the process may use. Absent: the limit of the cgroup or machine. */
     readonly memoryBytes?: number;
     /** How much data this node accepts. Absent: it follows from the disk. */

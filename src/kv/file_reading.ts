@@ -9,8 +9,8 @@ import { ChangeBlock } from "./history/change_block.ts";
 import type { KvState } from "./store.ts";
 import type { StoredItem } from "./types.ts";
 
-/** Awaited before each piece. Returning false ends the work. */
-type Pause = () => Promise<boolean>;
+/** Awaited before each piece, with the size of the last one. Returning false ends the work. */
+type Pause = (readBytes: number) => Promise<boolean>;
 
 /** What stayed unreadable: the first such value, null if none, undefined if the work was ended. */
 type Finding = Unreadable | null | undefined;
@@ -38,13 +38,14 @@ export async function checkHistory(state: KvState, pause: Pause, file?: number):
   const sound = new FileRanges();
   const isWanted = (item: StoredItem | null): item is StoredItem =>
     item !== null && (file === undefined || item.file === file);
+  let bytes = 0;
   const checkValues = async (block: ChangeBlock) => {
-    for (let at = 0; at < block.length && await pause();) {
+    for (let at = 0; at < block.length && await pause(bytes);) {
       at = Math.max(at, block.firstAfter({ revision: history.floor, position: Infinity }));
       if (at === block.length) return;
       const piece: { readonly item: StoredItem; readonly changedAt: number }[] = [];
       const first = block.revision(at);
-      for (let bytes = 0; at < block.length && !isFull(piece.length, bytes); at++) {
+      for (bytes = 0; at < block.length && !isFull(piece.length, bytes); at++) {
         const { revision: changedAt, item, previous } = block.change(at);
         if (isWanted(item) && piece.push({ item, changedAt })) bytes += item.length;
         // Most replaced values were checked with the change that wrote them.
@@ -67,7 +68,7 @@ export async function checkHistory(state: KvState, pause: Pause, file?: number):
     if (stored.revision <= history.floor) continue;
     if (last <= history.floor || last < reached) return;
     reached = stored.revision;
-    if (!await pause()) return;
+    if (!await pause(stored.length)) return;
     const read = await values.readAll([stored], "check");
     if (read.ok) await checkValues(new ChangeBlock(read.value[0]));
     else history.lose(read.error, stored.revision);
@@ -106,10 +107,10 @@ async function readLiveValues(
 ): Promise<Finding> {
   const items = state.itemsIn(file);
   let unreadable: Unreadable | null = null;
-  for (let isDone = false; !isDone;) {
-    if (!await pause()) return undefined;
+  for (let isDone = false, bytes = 0; !isDone;) {
+    if (!await pause(bytes)) return undefined;
     const piece: StoredItem[] = [];
-    for (let bytes = 0; !isFull(piece.length, bytes);) {
+    for (bytes = 0; !isFull(piece.length, bytes);) {
       const { done = false, value: stored } = items.next();
       isDone = done;
       if (done || stored === null) break;

@@ -115,7 +115,7 @@ export interface Scrub {
 }
 
 /** Called before each piece of a file is read. Returning false skips the rest of the file. */
-export type ScrubPause = () => Promise<boolean>;
+export type ScrubPause = (readBytes?: number) => Promise<boolean>;
 
 export type FileDamage = {
   readonly fault: StorageError;

@@ -89,6 +89,7 @@ Deno.test("loadConfig() fills in every default", () => {
       segmentBytes: 67108864,
       snapshotBytes: 67108864,
       snapshotEntries: 100000,
+      scrubBytesPerSecond: 524_288,
       historyMs: 86_400_000,
     },
     backup: {

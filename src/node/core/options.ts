@@ -1,5 +1,6 @@
 /** The options of a node. */
 
+import type { ScheduledBackupSettings } from "../../backup/mod.ts";
 import {
   type Address,
   assert,
@@ -15,7 +16,6 @@ import {
   type SecureEndpoint,
   utf8,
 } from "../../base/mod.ts";
-import type { ScheduledBackupSettings } from "../../backup/mod.ts";
 import type { KeysByNode } from "../../peers/mod.ts";
 import type { NodeId } from "../../raft/mod.ts";
 import type { StartupLoadProgress } from "../../storage/mod.ts";
@@ -90,6 +90,8 @@ export type NodeOptions = {
     readonly segmentBytes: number;
     readonly snapshotBytes: number;
     readonly snapshotEntries: number;
+    /** How fast the files are reread to find damage. Absent: a default. */
+    readonly scrubBytesPerSecond?: number;
     /** How much of the log is kept in memory. Only tests set this. */
     readonly logMemoryBytes?: number | undefined;
     /** Whether every read of a value file is made on another thread. Only tests set this. */

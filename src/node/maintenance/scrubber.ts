@@ -3,6 +3,7 @@
  * would be found only when a file is needed, and the other copies may be gone by then.
  */
 
+import { limits } from "../../base/mod.ts";
 import { checkFile, checkHistory } from "../../kv/mod.ts";
 import type { Index } from "../../raft/mod.ts";
 import { describeWithoutRemedy, type FileDamage, type ScrubPause } from "../../storage/mod.ts";
@@ -13,12 +14,17 @@ type Context = NodeContext & { readonly snapshots: { renew(index: Index): void }
 
 /** The length of a pause: `share` times as long as the work before it, within the bounds. */
 type Rest = { readonly share: number; readonly msMin: number; readonly msMax: number };
-type Job = "pass" | "history" | "snapshots" | "repairs";
+/** These are checked side by side, so that hours of values do not delay the next check of the log. */
+const PASSES = ["files", "values", "history"] as const;
+type Pass = typeof PASSES[number];
+type Job = Pass | "suspectedLog" | "suspectedSnapshot" | "repairs";
 
-const BETWEEN_PASSES: Rest = { share: 4, msMin: 10_000, msMax: Infinity };
+const BETWEEN_PASSES_MS = 10_000;
+/** Unused rate is saved for this long, so that a small directory is checked in one go. */
+const SAVED_MS_MAX = 16_000;
 /** Pauses within a pass are bounded, so that it also ends on a busy machine. */
 const BETWEEN_PIECES: Rest = { share: 10, msMin: 8, msMax: 100 };
-/** The history may take hours, so it is checked apart from the rest, and evenly instead of in bursts. */
+/** The history gets the least processor time, because its loss does the least harm. */
 const BETWEEN_PIECES_OF_HISTORY: Rest = { share: 50, msMin: 8, msMax: 250 };
 /** The pause between pieces of a file when a repair or a follower is waiting for that file. */
 const BETWEEN_URGENT_PIECES: Rest = { share: 1, msMin: 0, msMax: 100 };
@@ -32,8 +38,9 @@ export class Scrubber {
   #found = 0;
   #last: { readonly text: string; readonly at: number } | undefined;
   #reviewAt = 0;
-  #passAt: number;
-  #historyAt: number;
+  readonly #passAt: Record<Pass, number>;
+  /** When the rate limit allows the next read. All passes share it. */
+  #readAt = -Infinity;
   readonly #jobs = new Map<Job, Promise<void>>();
   /** Functions that end the present pauses early. */
   readonly #sleepers = new Set<() => void>();
@@ -41,7 +48,8 @@ export class Scrubber {
 
   constructor(context: Context) {
     this.#context = context;
-    this.#passAt = this.#historyAt = context.clock.now() + BETWEEN_PASSES.msMin;
+    const at = context.clock.now() + BETWEEN_PASSES_MS;
+    this.#passAt = { files: at, values: at, history: at };
   }
 
   get status(): DamageStatus | undefined {
@@ -82,22 +90,24 @@ export class Scrubber {
     if (this.#unrepaired.size > 0) this.#run("repairs", () => this.#repair());
     // A state that waits to be replaced may lack values, and these are no damage.
     if (this.#context.isDiverged()) return;
-    if (clock.now() >= this.#passAt) this.#run("pass", () => this.#pass());
-    if (clock.now() >= this.#historyAt) this.#run("history", () => this.#checkHistory());
+    for (const pass of PASSES) {
+      if (clock.now() >= this.#passAt[pass]) this.#run(pass, () => this.#pass(pass));
+    }
   }
 
   /** Checks the snapshots at once, because one could not be sent or was refused as damaged. */
   suspectSnapshot(): void {
     const { scrub } = this.#context.directory;
     this.#run(
-      "snapshots",
+      "suspectedSnapshot",
       () => this.#record(scrub.neededSnapshots(this.#pauses(BETWEEN_URGENT_PIECES))),
     );
   }
 
-  /** Starts a pass over all files as soon as possible, because a log entry could not be read. */
+  /** Checks the log and the snapshots at once, because a log entry could not be read. */
   suspectLog(): void {
-    this.#passAt = 0;
+    const { scrub } = this.#context.directory;
+    this.#run("suspectedLog", () => this.#record(scrub.all(this.#pauses(BETWEEN_PIECES))));
   }
 
   /** Ends all checks and repairs, so that the lock of the directory can be released. */
@@ -112,15 +122,18 @@ export class Scrubber {
     this.#jobs.set(name, job().finally(() => this.#jobs.delete(name)));
   }
 
-  async #pass(): Promise<void> {
+  /** Damaged values are reported by `repair.ts`, as they are for every other read. */
+  async #pass(pass: Pass): Promise<void> {
     const { clock, directory } = this.#context;
-    const startedAt = clock.now();
-    this.#passAt = Infinity;
-    await this.#record(directory.scrub.all(this.#pauses(BETWEEN_PIECES)));
-    await this.#checkValues();
-    // This keeps an earlier time if `suspectLog` asked for another pass while this one ran.
-    const nextAt = clock.now() + restMs(BETWEEN_PASSES, clock.now() - startedAt);
-    this.#passAt = Math.min(this.#passAt, nextAt);
+    const state = this.#context.state();
+    const rest = this.#pauses(pass === "history" ? BETWEEN_PIECES_OF_HISTORY : BETWEEN_PIECES, {
+      isLimited: true,
+    });
+    const pause = async (readBytes: number) => await rest(readBytes) && !state.isClosed;
+    if (pass === "files") await this.#record(directory.scrub.all(rest));
+    else if (pass === "history") await checkHistory(state, pause);
+    else for (const file of state.files.live()) await checkFile(state, file, pause);
+    this.#passAt[pass] = clock.now() + BETWEEN_PASSES_MS;
   }
 
   async #record(findings: AsyncIterable<FileDamage>): Promise<void> {
@@ -128,21 +141,6 @@ export class Scrubber {
       if (this.#isClosed) return;
       this.report(damage);
     }
-  }
-
-  /** Reads all values. Damage is reported by `values/repair.ts`, as it is for every other read. */
-  async #checkValues(): Promise<void> {
-    const state = this.#context.state();
-    const rest = this.#pauses(BETWEEN_PIECES);
-    const pause = async () => await rest() && !state.isClosed;
-    for (const file of state.files.live()) await checkFile(state, file, pause);
-  }
-
-  async #checkHistory(): Promise<void> {
-    const state = this.#context.state();
-    const rest = this.#pauses(BETWEEN_PIECES_OF_HISTORY);
-    await checkHistory(state, async () => await rest() && !state.isClosed);
-    this.#historyAt = this.#context.clock.now() + BETWEEN_PASSES.msMin;
   }
 
   async #repair(): Promise<void> {
@@ -157,13 +155,23 @@ export class Scrubber {
     }
   }
 
-  #pauses(rest: Rest): ScrubPause {
+  /** Counts `readBytes` against the rate limit, and returns how long the reader has to wait. */
+  #chargeMs(readBytes: number): number {
+    if (readBytes === 0) return 0;
+    const { clock, node: { storage } } = this.#context;
+    const costMs = 1000 * readBytes / (storage.scrubBytesPerSecond ?? limits.scrubBytesPerSecond);
+    this.#readAt = Math.max(this.#readAt, clock.now() - SAVED_MS_MAX) + costMs;
+    return Math.ceil(this.#readAt - clock.now());
+  }
+
+  #pauses(rest: Rest, { isLimited = false } = {}): ScrubPause {
     const { clock } = this.#context;
     let resumedAt = clock.now();
-    return async () => {
+    return async (readBytes = 0) => {
       if (this.#isClosed) return false;
       const { promise, resolve: wake } = Promise.withResolvers<void>();
-      const timer = clock.after(restMs(rest, clock.now() - resumedAt), wake);
+      const limitMs = isLimited ? this.#chargeMs(readBytes) : 0;
+      const timer = clock.after(Math.max(limitMs, restMs(rest, clock.now() - resumedAt)), wake);
       this.#sleepers.add(wake);
       await promise;
       this.#sleepers.delete(wake);

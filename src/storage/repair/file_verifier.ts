@@ -88,7 +88,8 @@ export class FileVerifier {
   /** Reads the piece at `offset` into the buffer, and returns its length. */
   async #load(offset: number): Promise<number> {
     const [file, buffer] = [this.#file, this.#buffer];
-    this.isCancelled ||= !await this.#pause();
+    // A deleted file keeps its disk space for as long as it is open.
+    this.isCancelled ||= !await this.#pause(this.#piece.length) || file.isAtPath?.() === false;
     const count = this.isCancelled
       ? 0
       : await (file.readInBackground?.(offset, buffer) ?? file.readAt(offset, buffer));
