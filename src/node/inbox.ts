@@ -4,10 +4,10 @@ import type { PeerMessage, ReceivedCall } from "../peers/mod.ts";
 import type { LogWrite, Message, NodeId } from "../raft/mod.ts";
 import { describeStorageError, type StorageError } from "../storage/mod.ts";
 import { encodeStatus } from "./core/cluster_view.ts";
-import { UNREQUESTED_STATUS_ID } from "./space/full_disk.ts";
+import { RELAY_MESSAGE_ID } from "./core/relay.ts";
 import type { Loop } from "./loop.ts";
 import { KEY_REPORT_MESSAGE_ID } from "./members/founder_keys.ts";
-import { RELAY_MESSAGE_ID } from "./core/relay.ts";
+import { UNREQUESTED_STATUS_ID } from "./space/full_disk.ts";
 
 export class Inbox {
   readonly #loop: Loop;
@@ -17,7 +17,7 @@ export class Inbox {
   }
 
   onMessage(from: NodeId, message: PeerMessage): void {
-    const { writes, snapshots, links, collector, members, room, cluster, digests, forks } =
+    const { writes, intake, transfers, links, collector, members, room, cluster, digests, forks } =
       this.#loop.parts;
     if (this.#loop.isStopped() || (forks.isCutOff(from) && !isForRivals(message))) return;
     switch (message.kind) {
@@ -32,9 +32,9 @@ export class Inbox {
       case "forwardReply":
         return writes.onForwardReply(from, message);
       case "snapshotChunk":
-        return snapshots.intake.onChunk(from, message);
+        return intake.onChunk(from, message);
       case "snapshotAck":
-        return snapshots.sender.acknowledged(from, message);
+        return transfers.sender.acknowledged(from, message);
       case "statusRequest": {
         const status = encodeStatus(collector.probedStatus());
         return void links.send(from, { kind: "statusReply", id: message.id, status });
@@ -53,7 +53,7 @@ export class Inbox {
       case "digest":
         return this.#loop.input(() => digests.received(from, message));
       case "stateRequest":
-        return snapshots.provide(from, message.index);
+        return transfers.provide(from, message.index);
       case "valueRequest":
         return void this.#loop.parts.repair.onRequest(from, message);
       case "valueReply":
@@ -109,8 +109,8 @@ export class Inbox {
   }
 
   onPeerDown(peer: NodeId): void {
-    const { snapshots, writes, members, raft, relay } = this.#loop.parts;
-    snapshots.sender.cancel(peer);
+    const { transfers, writes, members, raft, relay } = this.#loop.parts;
+    transfers.sender.cancel(peer);
     writes.disconnected(peer);
     relay.disconnected(peer);
     members.disconnected();
@@ -118,7 +118,7 @@ export class Inbox {
   }
 
   onStored(stored: readonly LogWrite[]): void {
-    const { raft, snapshots, digests, writes } = this.#loop.parts;
+    const { raft, retention, digests, writes } = this.#loop.parts;
     if (this.#loop.isStopped()) return;
     const last = stored.at(-1);
     if (last === undefined) return;
@@ -126,7 +126,7 @@ export class Inbox {
     for (const write of stored) {
       for (const message of write.thenSend) this.#loop.send(message);
       if (!write.snapshot) continue;
-      void snapshots.referenceStored(write.snapshot.position.index);
+      void retention.referenceStored(write.snapshot.position.index);
       digests.snapshotStored();
     }
     writes.dispatch();

@@ -30,12 +30,12 @@ import {
 import type { LogDamage, Message } from "../raft/mod.ts";
 import { writeMarkerFile } from "../storage/mod.ts";
 import type { LoopControl } from "./core/context.ts";
-import { logForkAdviceText, recoverCommandLineText } from "./integrity/forks.ts";
+import { failures } from "./core/failures.ts";
 import type { NodeHaltOptions, NodeOptions } from "./core/options.ts";
+import type { Failure } from "./core/types.ts";
+import { logForkAdviceText, recoverCommandLineText } from "./integrity/forks.ts";
 import { type OpenedNodeResources, Parts } from "./parts.ts";
 import { finishRequests, needsBalancerNotice } from "./serving/shutdown.ts";
-import type { Failure } from "./core/types.ts";
-import { failures } from "./core/failures.ts";
 
 const BACKLOG_SLICE_MS = 20;
 
@@ -186,8 +186,6 @@ export class Loop implements LoopControl {
       this.#replayEnd = Infinity;
       this.#replay.resolve();
     }
-    // No snapshot is taken while the log is replayed at the start: it would slow the replay down,
-    // and be outdated at its end.
     if (this.#replayEnd === Infinity) parts.snapshots.takeWhenDue();
     parts.collector.reviewRole();
   }
@@ -246,7 +244,10 @@ export class Loop implements LoopControl {
     );
     parts.space.tick();
     parts.replacedValues.tick();
-    parts.snapshots.tick({ to, from });
+    parts.retention.tick();
+    parts.snapshots.tick();
+    parts.transfers.sender.tick(to);
+    parts.intake.tick(from);
     parts.scrubber.tick();
     parts.time.tick();
     parts.timeCorrection.tick();
@@ -266,15 +267,10 @@ export class Loop implements LoopControl {
   }
 
   send(message: Message): void {
-    const { members, digests, raft, room, snapshots, collector, links, forks } = this.parts;
+    const { members, raft, transfers, collector, links, forks } = this.parts;
     if (members.confusesMembers(message)) return;
     if (!forks.allows(message)) return raft.lost(message.to);
-    if (message.kind === "install") {
-      // A node with wrong data sends no snapshot, because its snapshots may be wrong too.
-      if (digests.divergedAt !== null) return raft.lost(message.to);
-      if (room.needsSnapshot(message.to)) return snapshots.send(message);
-      return raft.lost(message.to);
-    }
+    if (message.kind === "install") return transfers.install(message);
     if (message.kind === "append") collector.appended(message.entries.length);
     const sent = links.send(message.to, { kind: "raft", message });
     if (!sent && message.kind === "append") raft.lost(message.to);
@@ -321,7 +317,9 @@ export class Loop implements LoopControl {
     cluster.close();
     this.parts.relay.close();
     this.parts.repair.close();
-    const snapshotsClosed = snapshots.close();
+    const { transfers, intake, retention } = this.parts;
+    transfers.sender.cancelAll();
+    const snapshotsClosed = Promise.all([intake.close(), snapshots.close(), retention.close()]);
     const backupsClosed = backups?.close();
     links.close();
     const { scrubber, eraser, space } = this.parts;

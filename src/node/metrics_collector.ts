@@ -14,26 +14,27 @@ import {
 import type { NodeId, Role } from "../raft/mod.ts";
 import { describeUnreadable } from "../values/mod.ts";
 import type { NodeStatus } from "../wire/mod.ts";
-import type { Applier } from "./core/applier.ts";
 import type { Backups } from "./backups/backups.ts";
-import type { ClusterTime } from "./time/cluster_time.ts";
+import type { Applier } from "./core/applier.ts";
 import type { NodeContext } from "./core/context.ts";
-import type { StateDigestComparer } from "./integrity/digests.ts";
-import type { DiskSpace } from "./space/space.ts";
-import type { Drain } from "./serving/drain.ts";
-import type { LogForkDetector } from "./integrity/forks.ts";
-import type { FullDiskHandler } from "./space/full_disk.ts";
-import type { LocalRegistry } from "./members/local_registry.ts";
-import type { Members } from "./members/members.ts";
+import { failures } from "./core/failures.ts";
 import { type NodeOptions, ownLocation } from "./core/options.ts";
 import type { Reads } from "./core/reads.ts";
-import type { Scrubber } from "./maintenance/scrubber.ts";
-import type { Snapshots } from "./snapshots/snapshots.ts";
 import type { ClientsStatus, Failure, NodeMetrics } from "./core/types.ts";
+import type { StateDigestComparer } from "./integrity/digests.ts";
+import type { LogForkDetector } from "./integrity/forks.ts";
 import type { Cleaner } from "./maintenance/cleaner.ts";
-import type { ValueRepair } from "./maintenance/repair.ts";
 import type { Eraser } from "./maintenance/eraser.ts";
-import { failures } from "./core/failures.ts";
+import type { ValueRepair } from "./maintenance/repair.ts";
+import type { Scrubber } from "./maintenance/scrubber.ts";
+import type { LocalRegistry } from "./members/local_registry.ts";
+import type { Members } from "./members/members.ts";
+import type { Drain } from "./serving/drain.ts";
+import type { SnapshotIntake } from "./snapshots/intake/intake.ts";
+import type { Snapshots } from "./snapshots/snapshots.ts";
+import type { FullDiskHandler } from "./space/full_disk.ts";
+import type { DiskSpace } from "./space/space.ts";
+import type { ClusterTime } from "./time/cluster_time.ts";
 import type { Writes } from "./writes/writes.ts";
 
 type Context = NodeContext & {
@@ -42,6 +43,7 @@ type Context = NodeContext & {
   readonly writes: Writes;
   readonly reads: Reads;
   readonly snapshots: Snapshots;
+  readonly intake: SnapshotIntake;
   readonly scrubber: Scrubber;
   readonly eraser: Eraser;
   readonly members: Members;
@@ -284,7 +286,7 @@ export class NodeMetricsCollector {
       },
       reads: { pending: reads.count, batchReads: reads.batchReads.snapshot() },
       links: { ...links.counters, up: new Map(peers.map((peer) => [peer, links.isUp(peer)])) },
-      snapshots: snapshots.metrics,
+      snapshots: { ...snapshots.metrics, received: this.#context.intake.received },
       values: {
         historyFileBytes: kv.files.historyBytes,
         cachedReads: kv.values.readCounts.cached,

@@ -9,11 +9,9 @@ import type { MemberRegistry } from "../members/mod.ts";
 import type { KeysByNode, LinkKeyStatus } from "../peers/mod.ts";
 import { type Index, isVoter, type Membership, type NodeId, type RaftStatus } from "../raft/mod.ts";
 import type { MemberList, NodeStatus } from "../wire/mod.ts";
-import { Inbox } from "./inbox.ts";
-import { Loop } from "./loop.ts";
-import { backupIdOf } from "./backups/backup_id.ts";
+import { streamBackup } from "./backups/stream.ts";
+import { failures } from "./core/failures.ts";
 import type { NodeOptions } from "./core/options.ts";
-import type { OpenedNodeResources, Parts } from "./parts.ts";
 import type {
   Backup,
   ClientsStatus,
@@ -24,7 +22,9 @@ import type {
   RelayFailure,
   Replica,
 } from "./core/types.ts";
-import { failures } from "./core/failures.ts";
+import { Inbox } from "./inbox.ts";
+import { Loop } from "./loop.ts";
+import type { OpenedNodeResources, Parts } from "./parts.ts";
 
 /** How long a node that has started expects to find a leader. After that it counts as cut off. */
 const FINDING_LEADER_MS = 30_000;
@@ -149,20 +149,11 @@ export class Node implements Replica {
   }
 
   backup(): Result<Backup, Failure> {
-    const { raft, snapshots, members, memory, repair: { lost } } = this.parts;
+    const { raft, applier, memory, repair: { lost } } = this.parts;
     if (this.#loop.isStopped()) return err(failures.stopping(raft.leader));
     if (lost !== undefined) return err(failures.valueLost(lost, raft.leader));
-    const backup = snapshots.backup();
-    if (backup !== null) {
-      const origin = members.origin ?? backup.clusterId;
-      const backupId = backupIdOf(this.state, origin);
-      const close = () => {
-        backup.close();
-        // Sending a backup takes tens of MiB, which the process would otherwise keep.
-        memory.returnSoon();
-      };
-      return ok({ ...backup, close, origin, ...backupId !== origin && { backupId } });
-    }
+    // Sending a backup takes tens of MiB, which the process would otherwise keep.
+    if (applier.isInLogOf(raft)) return ok(streamBackup(this.parts, () => memory.returnSoon()));
     const reason = "this node could not store its latest entries: ask another node";
     return err(failures.diskFull(reason, raft.leader));
   }

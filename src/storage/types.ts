@@ -107,11 +107,6 @@ export interface Scrub {
   all(pause: ScrubPause): AsyncIterable<FileDamage>;
   /** Verifies only the snapshots that the node would start from or send to a follower. */
   neededSnapshots(pause: ScrubPause): AsyncIterable<FileDamage>;
-  /**
-   * Returns the steps that delete all present segments, and the snapshots that the log no longer
-   * starts at, as if they were damaged.
-   */
-  dropPresentLog(): FileDamage["repair"];
 }
 
 /** Called before each piece of a file is read. Returning false skips the rest of the file. */
@@ -127,6 +122,18 @@ export type RepairContext = {
   readonly pause: ScrubPause;
   /** Asks for a new snapshot of at least `index`. */
   needSnapshot(index: Index): void;
+  /** Asks for the deletion of `part`, and returns whether it is gone. */
+  dropLog(part: LogPart): boolean;
+};
+
+/** A segment of the log, together with all older ones. */
+export type LogPart = {
+  isDeleted(): boolean;
+  /**
+   * Makes the log go on in another segment. Returns the index that a snapshot must cover before this
+   * part can be deleted, or undefined while it is still written.
+   */
+  leave(): Index | undefined;
 };
 
 /** The callbacks of the write-ahead log. They are never called from within `append` or `retry`. */
@@ -164,6 +171,8 @@ export interface Wal {
   retry(bytesNeeded?: number): void;
   /** Begins a new segment soon, so that a snapshot can replace all that the log has now. */
   roll(): void;
+  /** All segments that the log has now. */
+  part(): LogPart;
   /** Writes and syncs a byte if the log is idle, so that `status` shows a disk that hangs. */
   probe(): void;
   status(): WalStatus;

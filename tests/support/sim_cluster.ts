@@ -383,10 +383,14 @@ export class SimCluster {
 
   /** Replaces the whole log of `id` by a snapshot, so that it has no second copy of any value. */
   async dropLog(id: string): Promise<void> {
-    const { directory, snapshots } = this.node(id).parts;
-    const drop = directory.scrub.dropPresentLog();
-    const needSnapshot = (index: number) => void snapshots.renew(index);
-    while (!await this.wait(drop({ pause: () => Promise.resolve(true), needSnapshot }))) {
+    const { directory, snapshots, retention } = this.node(id).parts;
+    const part = directory.wal.part();
+    while (!part.isDeleted()) {
+      // The log goes at once, as on a disk that is short of space.
+      const needed = part.leave() ?? Infinity;
+      await this.wait<unknown>(
+        retention.newestIndex < needed ? snapshots.renew(needed) : directory.retire(Infinity),
+      );
       await this.clock.advance(100);
     }
   }

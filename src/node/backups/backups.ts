@@ -14,10 +14,11 @@ import { CHANGES_FORMAT_LEVEL, hex, untilDeadline } from "../../base/mod.ts";
 import { storedRegistry } from "../../members/mod.ts";
 import type { NodeId } from "../../raft/mod.ts";
 import type { BackupStatus, NodeStatus } from "../../wire/mod.ts";
-import type { NodeContext } from "../core/context.ts";
-import type { ClusterTime } from "../time/cluster_time.ts";
 import type { ClusterView } from "../core/cluster_view.ts";
+import type { NodeContext } from "../core/context.ts";
+import type { LogRetention } from "../snapshots/retention.ts";
 import type { Snapshots } from "../snapshots/snapshots.ts";
+import type { ClusterTime } from "../time/cluster_time.ts";
 import { backupIdOf } from "./backup_id.ts";
 import { ContinuousBackup } from "./continuous.ts";
 import { KnownBackup } from "./known_backup.ts";
@@ -27,6 +28,7 @@ import { BackupSchedule } from "./schedule.ts";
 
 type Context = NodeContext & {
   readonly snapshots: Snapshots;
+  readonly retention: LogRetention;
   readonly time: ClusterTime;
   readonly cluster: ClusterView;
   readonly collector: { status(): NodeStatus };

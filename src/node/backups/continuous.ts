@@ -5,14 +5,14 @@
 
 import { ChangeKeeper, StoreError } from "../../backup/mod.ts";
 import { CHANGES_FORMAT_LEVEL, untilDeadline } from "../../base/mod.ts";
-import type { Index } from "../../raft/mod.ts";
 import type { ContinuousBackupStatus, LastBackup } from "../../wire/mod.ts";
-import type { ClusterTime } from "../time/cluster_time.ts";
 import type { NodeContext } from "../core/context.ts";
+import type { LogRetention } from "../snapshots/retention.ts";
+import type { ClusterTime } from "../time/cluster_time.ts";
 import { ChangeWriter, type ChangeWriterOptions } from "./change_writer.ts";
 import type { Unseen } from "./missing_backup.ts";
 
-type Context = NodeContext & { readonly time: ClusterTime };
+type Context = NodeContext & { readonly time: ClusterTime; readonly retention: LogRetention };
 
 type Options = Pick<ChangeWriterOptions, "plan" | "keeper" | "nowMs" | "missing" | "onShared"> & {
   readonly last: () => LastBackup | undefined;
@@ -48,6 +48,7 @@ export class ContinuousBackup {
     this.#options = options;
     const pause = this.#pause;
     this.#changes = new ChangeKeeper({ store, encryption, hash, cluster, backupId, pause });
+    this.#holdLog();
   }
 
   get status(): ContinuousBackupStatus | undefined {
@@ -70,12 +71,6 @@ export class ContinuousBackup {
     this.#writer?.makeRoom();
   }
 
-  /** Whether the log up to `index` has entries that the backup still lacks. */
-  needsLog(index: Index): boolean {
-    const { isUsed, revision } = this.#reported;
-    return isUsed && revision < index && this.#context.state().level >= CHANGES_FORMAT_LEVEL;
-  }
-
   /** Takes note of the leader's status. */
   learn({ lossMs, restorable }: ContinuousBackupStatus): void {
     this.#reported = {
@@ -86,6 +81,7 @@ export class ContinuousBackup {
   }
 
   tick(): void {
+    this.#holdLog();
     if (this.#isClosing) return;
     const { clock, raft } = this.#context;
     // A leader that has lost its majority still saves what it has, until another one takes over.
@@ -117,6 +113,12 @@ export class ContinuousBackup {
     this.#isClosing = this.#isClosed = true;
     this.#changes.interrupt();
     return this.#working;
+  }
+
+  #holdLog(): void {
+    const { retention, state } = this.#context;
+    const { isUsed, revision } = this.#reported;
+    retention.holdForBackup(isUsed && state().level >= CHANGES_FORMAT_LEVEL ? revision : Infinity);
   }
 
   get #writer(): ChangeWriter | undefined {

@@ -139,6 +139,11 @@ export class Applier {
     return { ...this.#ref, position: { index: this.applied, term: this.#ref.position.term } };
   }
 
+  /** Whether the state is sound, and Raft knows its position, as a snapshot of it requires. */
+  isInLogOf(raft: Raft): boolean {
+    return !this.isRestoring && !this.isDiverged && raft.status.applied === this.applied;
+  }
+
   get isDiverged(): boolean {
     return this.#options.isDiverged();
   }

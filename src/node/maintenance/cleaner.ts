@@ -20,16 +20,9 @@ export class Cleaner {
   isRunning = false;
   readonly #context: Context;
   readonly #postponed = new Map<number, { retryAt: number; key: Uint8Array | undefined }>();
-  /** The bytes of the disk's reserve that the copies of each cleaned file take. */
-  readonly #borrowed = new Map<number, number>();
 
   constructor(context: Context) {
     this.#context = context;
-  }
-
-  /** Whether cleaned files must be deleted before the reserve of the disk is whole again. */
-  get hasBorrowed(): boolean {
-    return this.#borrowed.size > 0;
   }
 
   tick(): void {
@@ -43,38 +36,32 @@ export class Cleaner {
   }
 
   async #clean(state: KvState, first: number): Promise<void> {
-    const { clock, isStopped } = this.#context;
+    const { clock, isStopped, space } = this.#context;
     const pause = async () => {
       await clock.yield();
       await state.values.room();
       return !isStopped() && !state.isClosed;
     };
     for (let file: number | undefined = first; file !== undefined;) {
-      // A lost value would keep the file, and the copies would never give the reserve back.
-      const damage = this.#borrowed.has(file) ? await checkFile(state, file, pause) : null;
+      // A file with a lost value cannot be deleted, so its copies must not use up the reserve.
+      const damage = space.hasLentFor(file) ? await checkFile(state, file, pause) : null;
       const unreadable = damage ?? await cleanFile(state, file, pause);
       if (unreadable === undefined) return;
       if (unreadable === null) this.cleanedFiles++;
       else {
         const key = unreadable.wanted.key?.slice();
         this.#postponed.set(file, { retryAt: clock.now() + RETRY_MS, key });
-        this.#borrowed.delete(file);
+        space.cancelLoan(file);
       }
       if (isStopped()) return;
-      this.#context.space.measure();
+      space.measure();
       file = this.#next(state);
     }
   }
 
-  #next({ files, values }: KvState): number | undefined {
+  #next({ files }: KvState): number | undefined {
     const { eraser, replacedValues: { isMakingRoom }, space } = this.#context;
-    const { cleanableBytes, unpromisedBytes } = space;
-    // The reserve has room for copies of one file. They are paid back when their files are deleted.
-    const present = new Set(this.#borrowed.size > 0 ? values.numbers : []);
-    for (const file of this.#borrowed.keys()) if (!present.has(file)) this.#borrowed.delete(file);
-    const owedBytes = this.#borrowed.values().reduce((sum, bytes) => sum + bytes, 0);
-    const lendableBytes = owedBytes === 0 ? Infinity : files.fileBytes - owedBytes;
-    const bytesMax = Math.max(unpromisedBytes, Math.min(cleanableBytes, lendableBytes));
+    const bytesMax = space.copyableBytes();
     const isDiskTight = space.isTight || eraser.lacksSpace;
     if (isDiskTight) files.sealIfWasteful();
     const next = files.nextToClean(
@@ -85,8 +72,7 @@ export class Cleaner {
     );
     if (next === undefined) return undefined;
     const { file, liveBytes } = next;
-    if (liveBytes > unpromisedBytes) this.#borrowed.set(file, liveBytes);
-    space.claim(values.sizeBytes([file]));
+    space.claimForCopies(file, liveBytes);
     return file;
   }
 

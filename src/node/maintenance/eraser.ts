@@ -12,6 +12,8 @@ import type { Index } from "../../raft/mod.ts";
 import { describeWithoutRemedy, DirectoryErasure } from "../../storage/mod.ts";
 import type { ErasureStatus } from "../../wire/mod.ts";
 import type { NodeContext } from "../core/context.ts";
+import type { LogRetention } from "../snapshots/retention.ts";
+import type { Snapshots } from "../snapshots/snapshots.ts";
 import type { DiskSpace } from "../space/space.ts";
 import type { ClusterTime } from "../time/cluster_time.ts";
 
@@ -19,7 +21,8 @@ type Context = NodeContext & {
   readonly space: DiskSpace;
   readonly fullDisk: { readonly isFull: boolean };
   readonly time: ClusterTime;
-  readonly snapshots: { renew(index: Index): Promise<boolean> };
+  readonly snapshots: Snapshots;
+  readonly retention: LogRetention;
 };
 
 /** Watches that keep up have this long to read their changes before these are dropped. */
@@ -59,6 +62,8 @@ export class Eraser {
       ? "it is about to begin"
       : this.#context.fullDisk.isFull
       ? NEEDS_SPACE
+      : this.#context.retention.waitsForBackup
+      ? "it waits up to two minutes for the continuous backup to save its log"
       : this.#obstacle ?? this.#step;
     return { revision, doneRevision, ...revision > doneRevision && { step } };
   }
@@ -153,7 +158,7 @@ export class Eraser {
   /** Replaces the log and all snapshots by a checkpoint, if they hold anything old. */
   async #dropLog(state: KvState, revision: Index, isOld: IsOld): Promise<boolean> {
     const { directory, snapshots } = this.#context;
-    const { wal, scrub } = directory;
+    const { wal } = directory;
     const holdsUnused = () =>
       directory.snapshots.valueFiles().values().some((one) => isOld(one) && !state.files.uses(one));
     if (this.#logDropped >= revision && !holdsUnused()) return true;
@@ -162,13 +167,8 @@ export class Eraser {
     // Only when the log refers to that snapshot has it stored all entries up to `revision`.
     const index = directory.snapshots.latest()?.position.index ?? revision;
     if (!await this.#until(state, () => wal.status().snapshotRef.index >= index)) return false;
-    const drop = scrub.dropPresentLog();
-    const pause = async () => {
-      await this.#context.clock.yield();
-      return this.#goesOn(state);
-    };
-    const needSnapshot = (index: Index) => void snapshots.renew(index);
-    if (!await this.#until(state, () => drop({ pause, needSnapshot }))) return false;
+    const part = wal.part();
+    if (!await this.#until(state, () => snapshots.dropLog(part))) return false;
     this.#logDropped = revision;
     return true;
   }

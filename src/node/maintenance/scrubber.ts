@@ -9,8 +9,9 @@ import type { Index } from "../../raft/mod.ts";
 import { describeWithoutRemedy, type FileDamage, type ScrubPause } from "../../storage/mod.ts";
 import type { DamageStatus } from "../../wire/mod.ts";
 import type { NodeContext } from "../core/context.ts";
+import type { Snapshots } from "../snapshots/snapshots.ts";
 
-type Context = NodeContext & { readonly snapshots: { renew(index: Index): void } };
+type Context = NodeContext & { readonly snapshots: Snapshots };
 
 /** The length of a pause: `share` times as long as the work before it, within the bounds. */
 type Rest = { readonly share: number; readonly msMin: number; readonly msMax: number };
@@ -149,7 +150,13 @@ export class Scrubber {
     for (const [path, damage] of this.#unrepaired) {
       if (this.#isClosed || !directory.checkPlace()) return;
       const pause = this.#pauses(BETWEEN_URGENT_PIECES);
-      if (!await damage.repair({ pause, needSnapshot })) continue;
+      if (
+        !await damage.repair({
+          pause,
+          needSnapshot,
+          dropLog: (part) => snapshots.dropLog(part),
+        })
+      ) continue;
       this.#unrepaired.delete(path);
       log.info("damaged file replaced", { path });
     }

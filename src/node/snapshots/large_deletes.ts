@@ -9,6 +9,7 @@
 import { limits } from "../../base/mod.ts";
 import type { Entry, Index } from "../../raft/mod.ts";
 import type { NodeContext } from "../core/context.ts";
+import type { Snapshots } from "./snapshots.ts";
 
 /** Within this time, a message has left the process. */
 const SEND_MS = 5;
@@ -17,7 +18,7 @@ const LOGGED_MS_MIN = 500;
 const KEPT_SHARE_MAX = 1 / 4;
 
 type Context = Pick<NodeContext, "self" | "clock" | "log" | "raft" | "state" | "input"> & {
-  readonly snapshots: { readonly canRestart: boolean; restart(): void };
+  readonly snapshots: Snapshots;
 };
 
 export class LargeDeletes {

@@ -6,8 +6,8 @@
 import { decodeCommand, isEncodedTransaction, type ValueUse, valueUseOf } from "../../kv/mod.ts";
 import type { Index } from "../../raft/mod.ts";
 import type { NodeContext } from "../core/context.ts";
-import type { Failure } from "../core/types.ts";
 import { failures } from "../core/failures.ts";
+import type { Failure } from "../core/types.ts";
 import { type ClusterRoom, disksOf } from "./cluster_room.ts";
 import { hasValues, REPORTED_ROOM_BYTES_MAX } from "./full_disk.ts";
 import { PendingLengths } from "./pending_lengths.ts";
@@ -17,7 +17,8 @@ import { COPIES, type DiskSpace, REMEMBERED_COPIES } from "./space.ts";
 type Context = NodeContext & {
   readonly room: ClusterRoom;
   readonly space: DiskSpace;
-  readonly snapshots: { readonly isFreeing: boolean; readonly isFailing: boolean };
+  readonly snapshots: { readonly failure: unknown };
+  readonly retention: { readonly isFreeing: boolean };
 };
 
 const NO_USE: ValueUse = { rewritten: 0, returned: 0, added: new Map() };

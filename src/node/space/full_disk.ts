@@ -25,7 +25,7 @@ type Context = NodeContext & {
   readonly applier: Applier;
   readonly space: DiskSpace;
   readonly cleaner: { readonly isRunning: boolean; readonly cleanedFiles: number };
-  readonly snapshots: { readonly canFreeLog: boolean; readonly isFreeing: boolean };
+  readonly retention: { readonly canFreeLog: boolean; readonly isFreeing: boolean };
 };
 
 export type DiskReport = Partial<NodeStatus> & { readonly roomBytes?: number };
@@ -127,13 +127,13 @@ export class FullDiskHandler {
    * makes no progress, since a checkpoint may need entries to be committed.
    */
   defers(entries: readonly Entry[]): boolean {
-    const { cleaner, clock, snapshots, space } = this.#context;
+    const { cleaner, clock, retention, space } = this.#context;
     const bytes = entries.reduce((sum, one) => sum + one.payload.length, 0);
-    if (space.admit(COPIES * bytes) || !(cleaner.isRunning || snapshots.isFreeing)) {
+    if (space.admit(COPIES * bytes) || !(cleaner.isRunning || retention.isFreeing)) {
       this.#deferring = null;
       return false;
     }
-    if (!snapshots.canFreeLog && !entries.some(hasValues)) return false;
+    if (!retention.canFreeLog && !entries.some(hasValues)) return false;
     const { cleanedFiles } = cleaner;
     if (this.#deferring?.cleanedFiles !== cleanedFiles) {
       this.#deferring = { since: clock.now(), cleanedFiles };

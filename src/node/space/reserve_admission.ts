@@ -5,13 +5,14 @@
 
 import { actionKindOf, decodeCommand, deletesAtLeast, recordsChangedBy } from "../../kv/mod.ts";
 import type { NodeContext } from "../core/context.ts";
-import type { Failure } from "../core/types.ts";
 import { failures } from "../core/failures.ts";
+import type { Failure } from "../core/types.ts";
 import { type DiskSpace, REMEMBERED_COPIES } from "./space.ts";
 
 type Context = NodeContext & {
   readonly space: DiskSpace;
-  readonly snapshots: { readonly isFreeing: boolean; readonly isFailing: boolean };
+  readonly snapshots: { readonly failure: unknown };
+  readonly retention: { readonly isFreeing: boolean };
 };
 
 /** Short commands, such as renewals of leases, have a part of the reserve that long ones cannot take. */
@@ -33,9 +34,9 @@ export class ReserveAdmission {
   }
 
   tick(): void {
-    const { raft, snapshots, space } = this.#context;
+    const { raft, retention, space } = this.#context;
     if (raft.role !== "leader" && !space.isLow) this.sawRoom();
-    if (this.#used.bytes > 0 && !snapshots.isFreeing) this.#used = { bytes: 0, shortBytes: 0 };
+    if (this.#used.bytes > 0 && !retention.isFreeing) this.#used = { bytes: 0, shortBytes: 0 };
   }
 
   sawRoom(): void {
@@ -56,7 +57,7 @@ export class ReserveAdmission {
       (isShort && used.shortBytes < SHORT.ownBytes) ||
       (used.bytes === 0 && command.length <= space.cleanableBytes);
     // If checkpoints fail anyway, only deletes can still make them small enough.
-    if (!fits && !snapshots.isFailing) {
+    if (!fits && snapshots.failure === undefined) {
       return failures.overloaded("deletes on a full disk", raft.leader);
     }
     used.bytes += command.length;

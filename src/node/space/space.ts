@@ -58,6 +58,8 @@ export class DiskSpace {
   #measureAt = 0;
   #releasedAt = -Infinity;
   #growAt = 0;
+  /** The bytes of the reserve that the copies of each cleaned file take, until that file is deleted. */
+  readonly #loans = new Map<number, number>();
 
   constructor(context: Context) {
     const { directory, ports: { disk } } = context.node;
@@ -97,9 +99,36 @@ export class DiskSpace {
     return this.#freeBytes + (this.#spare?.sizeBytes ?? 0) - checkpointBytes - SLACK_BYTES;
   }
 
-  /** How much the cleaner may copy without the reserve. */
-  get unpromisedBytes(): number {
-    return this.#hasReserve ? this.#roomBytes - PROMISED_BYTES_MAX : Infinity;
+  /** How much the cleaner may copy now. The reserve has room for the copies of one file. */
+  copyableBytes(): number {
+    const { files, values } = this.#context.state();
+    const present = new Set(this.#loans.size > 0 ? values.numbers : []);
+    for (const file of this.#loans.keys()) if (!present.has(file)) this.#loans.delete(file);
+    const lentBytes = this.#loans.values().reduce((sum, bytes) => sum + bytes, 0);
+    const lendableBytes = lentBytes === 0 ? Infinity : files.fileBytes - lentBytes;
+    return Math.max(this.#unpromisedBytes, Math.min(this.cleanableBytes, lendableBytes));
+  }
+
+  /** Provides the space to copy `liveBytes` out of a value file, from the reserve if necessary. */
+  claimForCopies(file: number, liveBytes: number): void {
+    if (liveBytes > this.#unpromisedBytes) this.#loans.set(file, liveBytes);
+    this.claim(this.#context.directory.values.sizeBytes([file]));
+  }
+
+  get hasLoans(): boolean {
+    return this.#loans.size > 0;
+  }
+
+  hasLentFor(file: number): boolean {
+    return this.#loans.has(file);
+  }
+
+  cancelLoan(file: number): void {
+    this.#loans.delete(file);
+  }
+
+  get #unpromisedBytes(): number {
+    return this.hasReserve ? this.roomBytes - PROMISED_BYTES_MAX : Infinity;
   }
 
   /** Whether `bytes` fit. They are subtracted at once, as a burst is faster than the ticks. */

@@ -66,14 +66,6 @@ export class DirectoryScrub implements Scrub {
     if (latest.index !== snapshotRef.index) yield* this.#snapshot(latest, pause);
   }
 
-  dropPresentLog(): FileDamage["repair"] {
-    const { wal, snapshots } = this.#options;
-    const last = wal.segments.at(-1) as Segment;
-    return async (help) =>
-      await this.#dropSegment(last, help) && wal.checkPlace() &&
-      (await snapshots.retire(wal.status().snapshotRef.index)).ok;
-  }
-
   /** Finds segment files that somebody has copied into the log, which would fail the next start. */
   *#strays(): Generator<FileDamage> {
     const { disk, path, wal } = this.#options;
@@ -116,26 +108,7 @@ export class DirectoryScrub implements Scrub {
     if (!fault || !wal.segments.includes(segment)) return;
     // A fault after the last frame is ignored if the file was truncated during the check.
     if (segment.cuts !== cuts && (fault.offset ?? 0) >= endOffset) return;
-    yield { fault, repair: (help) => this.#dropSegment(segment, help) };
-  }
-
-  async #dropSegment(segment: Segment, help: RepairContext): Promise<boolean> {
-    const { wal, snapshots } = this.#options;
-    if (!wal.segments.includes(segment)) return true;
-    const needed = wal.leave(segment);
-    if (needed === undefined) return false;
-    const { snapshotRef } = wal.status();
-    if (snapshotRef.index < needed || snapshots.isDamaged(snapshotRef)) {
-      help.needSnapshot(needed);
-      return false;
-    }
-    // Once the segment is deleted, a start depends on the snapshot, so that is verified first.
-    if (snapshotRef.index > 0 && await this.#readSnapshot(snapshotRef, help.pause) !== null) {
-      return false;
-    }
-    await wal.retire(snapshotRef.index);
-    if (wal.checkPlace()) await snapshots.retire(snapshotRef.index);
-    return !wal.segments.includes(segment);
+    yield { fault, repair: (help) => Promise.resolve(help.dropLog(wal.part(segment))) };
   }
 
   async *#snapshot(position: Position, pause: ScrubPause): AsyncGenerator<FileDamage> {

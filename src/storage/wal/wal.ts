@@ -27,7 +27,7 @@ import {
   recordsChecksumSeed,
   segmentName,
 } from "../format/segment.ts";
-import type { StorageSettings, Wal, WalEvents, WalStatus } from "../types.ts";
+import type { LogPart, StorageSettings, Wal, WalEvents, WalStatus } from "../types.ts";
 import { type WalFrameBatch, WriteQueue } from "./batch.ts";
 import { addSeekPoint, EntryReader, type Segment } from "./entry_reader.ts";
 import { createSegmentFromReserve, createSpaceReserve, spaceReservePath } from "./reserve.ts";
@@ -231,11 +231,11 @@ export class SegmentedWal implements Wal {
     this.#start();
   }
 
-  /**
-   * Prepares the deletion of `segment`. Returns the index that a snapshot must cover for it, or
-   * undefined while the log has not yet moved on to the next segment.
-   */
-  leave(segment: Segment): Index | undefined {
+  part(last = this.#current): LogPart {
+    return { isDeleted: () => !this.#segments.includes(last), leave: () => this.#leave(last) };
+  }
+
+  #leave(segment: Segment): Index | undefined {
     if (segment !== this.#current) {
       const older = this.#segments.slice(0, this.#segments.indexOf(segment) + 1);
       return older.reduce((index, one) => Math.max(index, this.#lastLiveIndex(one)), 0);

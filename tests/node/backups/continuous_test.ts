@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { StoreError } from "../../../src/backup/mod.ts";
 import { parseBackupName } from "../../../src/backup/format/name.ts";
 import { DiskError, hex } from "../../../src/base/mod.ts";
+import { ERASURE } from "../../../src/kv/mod.ts";
 import type { ContinuousBackupStatus } from "../../../src/wire/mod.ts";
 import { fakeAge, restoredState, verified } from "../../support/backup_place.ts";
 import { BACKUPS, SimCluster, type SimClusterOptions } from "../../support/sim_cluster.ts";
@@ -491,3 +492,22 @@ Deno.test("continuous backup: it waits for the end of an upgrade", async () => {
   await write(cluster, 3, 10_000);
   assert.deepEqual([statusOf(cluster), backupDisk.list(BACKUPS).length], [undefined, 1]);
 });
+
+for (const cause of ["an erasure", "a damaged segment"]) {
+  Deno.test(`continuous backup: ${cause} deletes no log that is not saved yet`, async () => {
+    const [cluster, disk] = await started({ nodes: 1 });
+    const [node, own] = [cluster.node("n1"), cluster.disk("n1")];
+    const segment = `data/wal/${own.list("data/wal")[0]}`;
+    const end = disk.hang(BACKUPS);
+    await write(cluster, 5, 1_000);
+    if (cause === "a damaged segment") own.corrupt(segment, 20, 1);
+    else valueOf(await cluster.wait(node.execute(ERASURE.update(node.state, null), Infinity)));
+    await write(cluster, 20, 1_000);
+    const step = node.status().erasure?.step;
+    end();
+    await cluster.clock.until(() => !own.exists(segment), 30_000);
+    await caughtUp(cluster);
+    assert.deepEqual([fullBackups(disk), (await verified(disk)).chains.length], [1, 1]);
+    if (cause === "an erasure") assert.match(step ?? "", /waits .* for the continuous backup/);
+  });
+}

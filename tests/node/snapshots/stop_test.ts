@@ -77,7 +77,7 @@ Deno.test("A node that has stopped deletes no old snapshots", async () => {
   await cluster.wait(node.stop(0));
   const before = files();
   assert.equal(before.length, 2);
-  await cluster.wait(snapshots.referenceStored(node.consensus.snapshot.index));
+  await cluster.wait(node.parts.retention.referenceStored(node.consensus.snapshot.index));
   assert.deepEqual(files(), before);
 });
 

@@ -451,9 +451,9 @@ Deno.test("a follower that has deleted its values stores no write until it has a
   await cluster.stop(marked);
   valueOf(await writeMarkerFile({ disk: cluster.disk(marked), path: "data" }, "incomplete-0", ""));
   valueOf(await cluster.put(leader, "later", "value"));
-  const { snapshots } = cluster.node(leader).parts;
-  const { provide } = snapshots;
-  snapshots.provide = () => {};
+  const { transfers } = cluster.node(leader).parts;
+  const { provide } = transfers;
+  transfers.provide = () => {};
   const { lastIndex } = valueOf(await cluster.start(marked)).status();
   await cluster.clock.advance(5_000);
   const status = cluster.node(marked).status();

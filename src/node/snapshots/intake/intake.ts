@@ -10,34 +10,27 @@
 
 import { CHECKPOINT_FORMAT_LEVEL, limits } from "../../../base/mod.ts";
 import type { SnapshotChunk } from "../../../peers/mod.ts";
-import type { Index, NodeId, SnapshotRef } from "../../../raft/mod.ts";
-import { snapshotLevelOf, type StorageError } from "../../../storage/mod.ts";
+import type { Index, NodeId } from "../../../raft/mod.ts";
+import { snapshotLevelOf } from "../../../storage/mod.ts";
 import { LoadingIntake } from "./loading.ts";
 import { type IntakeContext, Replies } from "./replies.ts";
+import { IntakeStage } from "./stage.ts";
 import { StoringIntake } from "./storing.ts";
-
-type StateWriter = {
-  /** Writes the present state as a snapshot, and tells whether it is durable. Null if none can begin. */
-  write(ref: SnapshotRef): Promise<boolean> | null;
-  failure(): StorageError | undefined;
-};
 
 export class SnapshotIntake {
   readonly #context: IntakeContext;
   readonly #replies: Replies;
   readonly #storing: StoringIntake;
   readonly #loading: LoadingIntake;
-  /** The loads that were begun. */
+  /** Resolves when all loads have ended, also the aborted ones. */
   #work = Promise.resolve();
-  readonly #writer: StateWriter;
-  #isWritingState = false;
+
   /** The index of the last state of which a checkpoint has failed. */
   #failedAt: Index = 0;
 
-  constructor(context: IntakeContext, writer: StateWriter) {
-    this.#context = context;
-    this.#writer = writer;
-    const replies = this.#replies = new Replies(context, () => this.#storing.suspend());
+  constructor(parts: Omit<IntakeContext, "stage">) {
+    const context = this.#context = { ...parts, stage: new IntakeStage() };
+    const replies = this.#replies = new Replies(context);
     this.#storing = new StoringIntake(context, replies);
     this.#loading = new LoadingIntake(context, replies, (from, chunk) => {
       // The leader offers it again until it is stored.
@@ -51,7 +44,7 @@ export class SnapshotIntake {
   }
 
   onChunk(from: NodeId, chunk: SnapshotChunk): void {
-    const { fullDisk, applier, raft: { term, commit } } = this.#context;
+    const { fullDisk, applier, stage, raft: { term, commit } } = this.#context;
     if (chunk.term < term || this.#replies.isRefused(chunk)) return;
     const { index } = chunk.snapshot.position;
     const isOfUse = !applier.isRestoring && applier.needs(index);
@@ -62,12 +55,14 @@ export class SnapshotIntake {
       return this.#replies.deliver(from, chunk);
     }
     if (fullDisk.isFull) fullDisk.offered({ index, bytes: chunk.sizeBytes });
-    if (fullDisk.isFull && chunk.offset === 0 && !this.#isWritingState) this.#discardUnused();
+    // A sender whose chunk is dropped here will try again.
+    if (stage.is("verifying") || stage.is("checkpointing")) return;
+    if (fullDisk.isFull && chunk.offset === 0) this.#storing.discard();
     if (this.#loading.isRunning(chunk)) return this.#loading.add(chunk);
     this.#loading.abort();
-    if (this.#isWritingState || this.#storeOwnState(from, chunk)) return;
+    if (this.#storeOwnState(from, chunk)) return;
     if (isOfUse && this.#mustLoad(from, chunk)) {
-      this.#discardUnused();
+      this.#storing.discard();
       return this.#awaitAtClose(this.#loading.begin(from, chunk));
     }
     if (fullDisk.isFull) return this.#replies.refuse(from, chunk, "its disk is full");
@@ -87,17 +82,17 @@ export class SnapshotIntake {
    * released.
    */
   async close(): Promise<void> {
-    this.#storing.suspend();
+    const { stage } = this.#context;
+    stage.suspend();
     this.#loading.abort();
-    await Promise.all([this.#storing.finishing, this.#work]);
+    await Promise.all([stage.now.name === "verifying" && stage.now.done, this.#work]);
   }
 
   /** Whether a transfer that begins with `chunk` is possible only without storing the image. */
   #mustLoad(from: NodeId, chunk: SnapshotChunk): boolean {
     const { applier, directory, fullDisk, node, raft, space } = this.#context;
-    if (this.#storing.finishing) return false;
     if (fullDisk.isFull) return chunk.sizeBytes <= directory.values.fullDiskBytesMax;
-    const isNew = chunk.offset === 0 && !this.#storing.isRunning(from, chunk);
+    const isNew = chunk.offset === 0 && this.#storing.transferOf(from, chunk) === null;
     // A node can store a loaded state only if that is ahead of its log. Otherwise a wrong state
     // must be replaced by the image itself.
     const isInLog = chunk.snapshot.position.index <= raft.status.last.index;
@@ -105,11 +100,6 @@ export class SnapshotIntake {
     space.measure();
     return space.roomBytes < limits.storedSnapshotCopies * chunk.sizeBytes &&
       snapshotLevelOf(chunk.bytes, node.ports.hash) >= CHECKPOINT_FORMAT_LEVEL;
-  }
-
-  /** Deletes what earlier transfers have left. */
-  #discardUnused(): void {
-    if (!this.#storing.finishing) this.#storing.discard();
   }
 
   #awaitAtClose(work: Promise<unknown>): void {
@@ -122,25 +112,26 @@ export class SnapshotIntake {
    * files of the last one, and the leader's log may reach back to it.
    */
   #storeOwnState(from: NodeId, chunk: SnapshotChunk): boolean {
-    const { applier, fullDisk, level, onLevelRaised, isStopped, raft } = this.#context;
-    if (applier.applied <= raft.commit || fullDisk.isFull || this.#storing.finishing) return false;
+    const { applier, fullDisk, level, onLevelRaised, isStopped, raft, snapshots, stage } =
+      this.#context;
+    if (applier.applied <= raft.commit || fullDisk.isFull) return false;
     const snapshot = applier.checkpointRef;
     if (snapshot === null || snapshot.position.term > chunk.term) return false;
     const { index } = snapshot.position;
     const isEnough = index >= chunk.snapshot.position.index;
     if (!isEnough && index === this.#failedAt) return false;
     if (level.raise(applier.kv.level)) onLevelRaised();
-    const writing = this.#writer.write(snapshot);
-    if (writing === null) return false;
+    if (!snapshots.isIdle) return false;
+    const writing = snapshots.write(snapshot);
     this.#storing.discard();
-    this.#isWritingState = true;
+    stage.enter({ name: "checkpointing" });
     void writing.then((isDurable) => {
-      this.#isWritingState = false;
+      stage.enter({ name: "idle" });
       if (isStopped()) return;
       if (!isDurable || applier.isDiverged) {
         this.#failedAt = index;
         // With a full disk the node follows the leader in memory, and gives up its old values.
-        const failure = this.#writer.failure();
+        const { failure } = snapshots;
         if (failure?.code === "full") return this.#replies.failed(from, chunk, failure);
         return this.#replies.refuse(from, chunk, "it could not store its own state");
       }

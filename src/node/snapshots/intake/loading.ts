@@ -1,16 +1,10 @@
 /** Makes an arriving snapshot the node's state without storing its file. */
 
+import { assert } from "../../../base/mod.ts";
 import type { SnapshotChunk } from "../../../peers/mod.ts";
 import type { NodeId } from "../../../raft/mod.ts";
 import { type IntakeContext, isOf, type Replies } from "./replies.ts";
 import { StateReceiver } from "./state_receiver.ts";
-
-type Load = {
-  readonly from: NodeId;
-  readonly first: SnapshotChunk;
-  readonly receiver: StateReceiver;
-  heardAt: number;
-};
 
 /**
  * A load is given up after this long without data, because a part of a state takes much room. It
@@ -22,7 +16,6 @@ export class LoadingIntake {
   readonly #context: IntakeContext;
   readonly #replies: Replies;
   readonly #onAdopted: (from: NodeId, chunk: SnapshotChunk) => void;
-  #load: Load | null = null;
 
   constructor(
     context: IntakeContext,
@@ -35,12 +28,13 @@ export class LoadingIntake {
   }
 
   isRunning(chunk: SnapshotChunk): boolean {
-    return isOf(chunk, this.#load?.first);
+    const { now } = this.#context.stage;
+    return now.name === "loading" && isOf(chunk, now.first);
   }
 
   /** Resolves when the load has ended, in whichever way. */
   begin(from: NodeId, chunk: SnapshotChunk): Promise<void> {
-    const { clock, directory: { identity, values }, node } = this.#context;
+    const { clock, directory: { identity, values }, node, stage } = this.#context;
     const receiver = new StateReceiver({
       clock,
       hash: node.ports.hash,
@@ -50,32 +44,36 @@ export class LoadingIntake {
       sizeBytes: chunk.sizeBytes,
       onUsed: (offset) => this.#replies.wants(from, chunk, offset),
     });
-    const load = this.#load = { from, first: chunk, receiver, heardAt: clock.now() };
+    const load = { name: "loading" as const, from, first: chunk, receiver, heardAt: clock.now() };
+    stage.enter(load);
     // A sender that has continued an earlier transfer must go back to the beginning.
     if (chunk.offset > 0) this.#replies.wants(from, chunk, 0);
     else this.add(chunk);
     return receiver.loaded.then((loaded) => {
-      if (this.#load === load) this.#adopt(from, chunk, loaded);
+      if (stage.now === load) this.#adopt(from, chunk, loaded);
       else if (loaded.ok) loaded.value.close();
     });
   }
 
   /** Takes a chunk of the running load. */
   add({ offset, bytes }: SnapshotChunk): void {
-    const load = this.#load as Load;
+    const load = this.#context.stage.now;
+    assert(load.name === "loading", "a load is running");
     load.heardAt = this.#context.clock.now();
     if (offset === load.receiver.offset) load.receiver.add(bytes);
   }
 
   abort(): void {
-    this.#load?.receiver.abort();
-    this.#load = null;
+    const { stage } = this.#context;
+    if (stage.now.name !== "loading") return;
+    stage.now.receiver.abort();
+    stage.enter({ name: "idle" });
   }
 
   /** The peers in `sending` get more time, because a long message from them is still arriving. */
   tick(sending: readonly NodeId[]): void {
-    const [load, now] = [this.#load, this.#context.clock.now()];
-    if (load === null) return;
+    const [load, now] = [this.#context.stage.now, this.#context.clock.now()];
+    if (load.name !== "loading") return;
     if (sending.includes(load.from)) load.heardAt = now;
     if (now - load.heardAt <= SILENCE_MS_MAX) return;
     this.abort();
@@ -84,7 +82,7 @@ export class LoadingIntake {
 
   #adopt(from: NodeId, chunk: SnapshotChunk, loaded: Awaited<StateReceiver["loaded"]>): void {
     const { applier, isStopped } = this.#context;
-    this.#load = null;
+    this.#context.stage.enter({ name: "idle" });
     if (!loaded.ok) return void (isStopped() || this.#replies.failed(from, chunk, loaded.error));
     if (isStopped() || applier.isRestoring || !applier.needs(chunk.snapshot.position.index)) {
       loaded.value.close();

@@ -7,11 +7,15 @@ import type { Applier } from "../../core/applier.ts";
 import type { NodeContext } from "../../core/context.ts";
 import type { FullDiskHandler } from "../../space/full_disk.ts";
 import type { DiskSpace } from "../../space/space.ts";
+import type { Snapshots } from "../snapshots.ts";
+import type { IntakeStage } from "./stage.ts";
 
 export type IntakeContext = NodeContext & {
   readonly applier: Applier;
   readonly fullDisk: FullDiskHandler;
   readonly space: DiskSpace;
+  readonly snapshots: Snapshots;
+  readonly stage: IntakeStage;
   readonly onLevelRaised: () => void;
 };
 
@@ -20,13 +24,11 @@ type Attempt = Pick<SnapshotChunk, "term" | "attempt">;
 
 export class Replies {
   readonly #context: IntakeContext;
-  readonly #onEnded: () => void;
   #refused: Attempt | undefined;
   #received = 0;
 
-  constructor(context: IntakeContext, onEnded: () => void) {
+  constructor(context: IntakeContext) {
     this.#context = context;
-    this.#onEnded = onEnded;
   }
 
   /** Snapshots received since the start. */
@@ -85,7 +87,7 @@ export class Replies {
 
   /** Makes the sender give the transfer up, and find out again what this node needs. */
   end(from: NodeId, chunk: SnapshotChunk, reason: string): void {
-    this.#onEnded();
+    this.#context.stage.suspend();
     this.#refused = { term: chunk.term, attempt: chunk.attempt };
     this.#ack(from, chunk, { done: false, offset: 0, refused: reason });
   }

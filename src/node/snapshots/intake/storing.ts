@@ -5,20 +5,12 @@
 
 import type { SnapshotChunk } from "../../../peers/mod.ts";
 import type { Index, NodeId } from "../../../raft/mod.ts";
-import type { SnapshotReceiver } from "../../../storage/mod.ts";
 import type { IntakeContext, Replies } from "./replies.ts";
-
-type Transfer = {
-  readonly from: NodeId;
-  readonly attempt: number;
-  readonly receiver: SnapshotReceiver;
-  finishing?: Promise<void>;
-};
+import type { Storing } from "./stage.ts";
 
 export class StoringIntake {
   readonly #context: IntakeContext;
   readonly #replies: Replies;
-  #transfer: Transfer | null = null;
   /** The received part of an image is deleted when the commit index reaches this one. */
   #partialUntil: Index;
 
@@ -28,19 +20,14 @@ export class StoringIntake {
     this.#partialUntil = context.raft.status.last.index + 1;
   }
 
-  /** Set while a complete file is verified and moved into place. */
-  get finishing(): Promise<void> | undefined {
-    return this.#transfer?.finishing;
-  }
-
-  isRunning(from: NodeId, { attempt }: SnapshotChunk): boolean {
-    return this.#transfer?.from === from && this.#transfer.attempt === attempt;
+  /** The running transfer, if `chunk` belongs to it. */
+  transferOf(from: NodeId, { attempt }: SnapshotChunk): Storing | null {
+    const { now } = this.#context.stage;
+    return now.name === "storing" && now.from === from && now.attempt === attempt ? now : null;
   }
 
   add(from: NodeId, chunk: SnapshotChunk): void {
-    // A sender whose chunk is dropped here will try again.
-    if (this.finishing) return;
-    const transfer = this.isRunning(from, chunk) ? this.#transfer : this.#begin(from, chunk);
+    const transfer = this.transferOf(from, chunk) ?? this.#begin(from, chunk);
     if (transfer === null) return;
     const { receiver } = transfer;
     // After a crash the partial file may end inside this chunk, so only the rest of it is written.
@@ -50,33 +37,26 @@ export class StoringIntake {
       if (!written.ok) return this.#replies.failed(from, chunk, written.error);
     }
     const { offset } = receiver;
-    if (offset === chunk.sizeBytes) transfer.finishing = this.#finish(from, chunk, transfer);
-    else this.#replies.wants(from, chunk, offset);
+    if (offset !== chunk.sizeBytes) return this.#replies.wants(from, chunk, offset);
+    this.#context.stage.enter({ name: "verifying", done: this.#finish(from, chunk, transfer) });
   }
 
-  /** Stops the transfer but keeps the received part, from which the next transfer continues. */
-  suspend(): void {
-    if (this.finishing) return;
-    this.#transfer?.receiver.suspend();
-    this.#transfer = null;
-  }
-
-  /** Stops the transfer and deletes the received part. It must not be finishing. */
+  /** Stops the transfer and deletes the received part. */
   discard(): void {
-    this.suspend();
+    this.#context.stage.suspend();
     this.#context.directory.snapshots.discardIncoming();
   }
 
   /** Deletes the received part of a snapshot that the log has overtaken. */
   tick(): void {
-    const { applier, raft } = this.#context;
-    if (raft.commit < this.#partialUntil || applier.isDiverged || this.finishing) return;
+    const { applier, raft, stage } = this.#context;
+    if (raft.commit < this.#partialUntil || applier.isDiverged || stage.is("verifying")) return;
     this.#partialUntil = Infinity;
     this.discard();
   }
 
-  #begin(from: NodeId, chunk: SnapshotChunk): Transfer | null {
-    this.suspend();
+  #begin(from: NodeId, chunk: SnapshotChunk): Storing | null {
+    this.#context.stage.suspend();
     const { snapshot, sizeBytes, attempt } = chunk;
     const receiver = this.#context.directory.snapshots.receive(snapshot, sizeBytes);
     if (!receiver.ok) {
@@ -84,12 +64,14 @@ export class StoringIntake {
       return null;
     }
     this.#partialUntil = snapshot.position.index;
-    return this.#transfer = { from, attempt, receiver: receiver.value };
+    const transfer = { name: "storing", from, attempt, receiver: receiver.value } as const;
+    this.#context.stage.enter(transfer);
+    return transfer;
   }
 
-  async #finish(from: NodeId, chunk: SnapshotChunk, transfer: Transfer): Promise<void> {
+  async #finish(from: NodeId, chunk: SnapshotChunk, transfer: Storing): Promise<void> {
     const finished = await transfer.receiver.finish();
-    this.#transfer = null;
+    this.#context.stage.enter({ name: "idle" });
     const { applier, isStopped, raft } = this.#context;
     if (isStopped()) return;
     if (!finished.ok) return this.#replies.failed(from, chunk, finished.error);

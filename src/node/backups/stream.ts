@@ -1,0 +1,33 @@
+/** The present state as a backup for a client. */
+
+import { hex } from "../../base/mod.ts";
+import { imageBlocks } from "../../kv/mod.ts";
+import { snapshotFrames } from "../../storage/mod.ts";
+import type { NodeContext } from "../core/context.ts";
+import { pauseWhenBusy } from "../core/pace.ts";
+import type { Backup } from "../core/types.ts";
+import { backupIdOf } from "./backup_id.ts";
+
+/** The state must be sound, and have a position in the log. */
+export function streamBackup(context: NodeContext, onClose: () => void): Backup {
+  const { clock, directory, node, raft, state } = context;
+  const ref = raft.snapshotAt(state().applied);
+  const snapshotData = state().freeze();
+  const head = { cluster: directory.identity.cluster, ref, level: snapshotData.level };
+  const blocks = imageBlocks(snapshotData.blocks(), directory.values);
+  const origin = context.origin() ?? hex(head.cluster);
+  const backupId = backupIdOf(state(), origin);
+  return {
+    cluster: node.clusterName,
+    clusterId: hex(head.cluster),
+    origin,
+    ...backupId !== origin && { backupId },
+    revision: snapshotData.applied,
+    frames: snapshotFrames(node.ports.hash, head, { blocks, digest: snapshotData.digest }),
+    pause: pauseWhenBusy(clock, () => state().applied),
+    close() {
+      snapshotData.close();
+      onClose();
+    },
+  };
+}

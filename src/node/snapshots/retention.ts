@@ -1,0 +1,212 @@
+/** Deletes old log segments and snapshots, as soon as `retention_rules.ts` allows it. */
+
+import {
+  assert,
+  CHECKPOINT_FORMAT_LEVEL,
+  limits,
+  ok,
+  rareBranch,
+  type Result,
+  sleep,
+} from "../../base/mod.ts";
+import type { Index } from "../../raft/mod.ts";
+import { describeStorageError, type StorageError } from "../../storage/mod.ts";
+import type { NodeContext } from "../core/context.ts";
+import type { ClusterRoom } from "../space/cluster_room.ts";
+import type { DiskSpace } from "../space/space.ts";
+import {
+  holderOfLog,
+  isSpaceShort,
+  keepsFallback,
+  type LogHolder,
+  type StoredSizes,
+  takesNeededRoom,
+} from "./retention_rules.ts";
+
+type Context = NodeContext & {
+  readonly space: DiskSpace;
+  readonly room: ClusterRoom;
+  /** Called when the newest snapshot cannot be read. */
+  readonly onSuspect: () => void;
+};
+
+const POLL_MS = { follower: 20, backup: 200 };
+const LONG_LOG_BYTES = 1024 * 1024;
+const HELD = {
+  follower: rareBranch("log: held for a follower"),
+  backup: rareBranch("log: held for the backup"),
+};
+
+export class LogRetention {
+  readonly #context: Context;
+  /** The newest snapshot that the durable log refers to. */
+  #newest: { readonly index: Index; readonly bytes: number; readonly isImage: boolean };
+  /** The size of the log between that snapshot and the one that is being taken. */
+  #coveredBytes = 0;
+  #mayHaveFallback = true;
+  #backedUp: Index = Infinity;
+  /** The number of deletions that wait or run. */
+  #deletions = 0;
+  /** The last entry that `dropCovered` is about to delete, or null. */
+  #dropping: Index | null = null;
+  /** Resolves when the files that are being removed are gone. */
+  #removing = Promise.resolve();
+
+  constructor(context: Context) {
+    this.#context = context;
+    this.#newest = this.#measure(context.directory.recovered.snapshot.position.index);
+  }
+
+  get newestIndex(): Index {
+    return this.#newest.index;
+  }
+
+  get sizes(): StoredSizes {
+    const { directory: { snapshots, values, wal }, node, space, state } = this.#context;
+    const { files, level, dataBytes, checkpointBytes } = state();
+    const { bytes: newestBytes, isImage } = this.#newest;
+    const unused = snapshots.valueFiles().values().filter((file) => !files.uses(file));
+    const hasCheckpoints = level >= CHECKPOINT_FORMAT_LEVEL;
+    return {
+      space,
+      snapshotBytes: node.storage.snapshotBytes,
+      hasCheckpoints,
+      dataBytes,
+      logBytes: wal.status().sizeBytes - limits.walRoomBytes,
+      newestBytes,
+      nextBytes: hasCheckpoints ? checkpointBytes : dataBytes,
+      // An image is a second copy of all values.
+      unusedValueBytes: values.sizeBytes(unused) + (isImage ? newestBytes : 0),
+    };
+  }
+
+  get isDeleting(): boolean {
+    return this.#deletions > 0;
+  }
+
+  /** Whether a snapshot that frees space is due, or the files before it are being deleted. */
+  get isFreeing(): boolean {
+    return this.isDeleting || takesNeededRoom(this.sizes);
+  }
+
+  /** Whether a snapshot is due that frees much of the log. */
+  get canFreeLog(): boolean {
+    return this.#context.directory.wal.status().sizeBytes > LONG_LOG_BYTES &&
+      takesNeededRoom(this.sizes);
+  }
+
+  /** Whether `dropCovered` is at work, and the continuous backup still lacks those entries. */
+  get waitsForBackup(): boolean {
+    return this.#backedUp < (this.#dropping ?? 0);
+  }
+
+  get isDropping(): boolean {
+    return this.#dropping !== null;
+  }
+
+  /** Holds the entries after `index` for the continuous backup. Infinity holds none. */
+  holdForBackup(index: Index): void {
+    this.#backedUp = index;
+  }
+
+  /** A snapshot has begun that covers `logBytes` more of the log than the attempt before it. */
+  snapshotBegun(logBytes: number): void {
+    this.#coveredBytes += logBytes;
+  }
+
+  /** Deletes older files, because the log's reference to the snapshot at `index` is durable. */
+  async referenceStored(index: Index): Promise<void> {
+    const previous = this.#newest;
+    assert(index >= previous.index, "snapshots are marked in order");
+    const fallbackBytes = previous.bytes + this.#coveredBytes;
+    [this.#newest, this.#coveredBytes] = [this.#measure(index), 0];
+    const hasFallback = this.#mayHaveFallback = previous.index < index;
+    this.#deletions++;
+    const isKept = hasFallback && keepsFallback(this.sizes, fallbackBytes);
+    const mayGo = !isKept && await this.#isSound(index);
+    const deleted = mayGo || hasFallback
+      ? await this.#delete(mayGo ? index : previous.index)
+      : ok();
+    this.#deletions--;
+    if (!deleted.ok) this.#context.halt(describeStorageError(deleted.error));
+  }
+
+  /** Deletes all that the newest snapshot covers. The caller repeats this if files are left. */
+  async dropCovered(): Promise<void> {
+    if (this.isDropping) return;
+    const index = this.#dropping = this.#newest.index;
+    if (await this.#isSound(index)) await this.#delete(index);
+    this.#dropping = null;
+  }
+
+  /** Gives up the fallback on a nearly full disk, whose reserve fits only one more snapshot. */
+  tick(): void {
+    const isDue = this.#mayHaveFallback && this.newestIndex > 0 && this.#context.space.isTight;
+    if (isDue && !this.isDeleting) void this.referenceStored(this.newestIndex);
+  }
+
+  /** Resolves when the lock of the directory may be released. */
+  close(): Promise<void> {
+    return this.#removing;
+  }
+
+  async #delete(index: Index): Promise<Result<void, StorageError>> {
+    const { clock, directory, isStopped } = this.#context;
+    const { snapshots, wal } = directory;
+    const startedAt = clock.now();
+    while (!isStopped()) {
+      const holder = this.#holderOf(index, clock.now() - startedAt);
+      if (holder === null) break;
+      HELD[holder]();
+      await sleep(clock, POLL_MS[holder]);
+    }
+    // After a stop, another process may have the directory.
+    if (isStopped() || !directory.checkPlace()) return ok();
+    if (index === this.newestIndex) {
+      // The scrubber may have found damage during the wait.
+      if (snapshots.isDamaged(wal.status().snapshotRef)) return ok();
+      this.#mayHaveFallback = false;
+    }
+    const removing = directory.retire(index);
+    this.#removing = Promise.all([this.#removing, removing]).then(() => {});
+    return await removing;
+  }
+
+  #holderOf(index: Index, waitedMs: number): LogHolder | null {
+    const { raft, links, self, room } = this.#context;
+    const matched = [...raft.matched]
+      .filter(([id]) => id !== self && links.isUp(id) && !room.fullPeers.has(id))
+      .map(([, matched]) => matched);
+    const has = { follower: Math.min(...matched), backup: this.#backedUp };
+    return holderOfLog({ index, waitedMs, has, isSpaceShort: isSpaceShort(this.sizes) });
+  }
+
+  #measure(index: Index): { index: Index; bytes: number; isImage: boolean } {
+    const { snapshots } = this.#context.directory;
+    const newest = snapshots.latest();
+    const opened = newest && snapshots.open(newest.position);
+    if (!opened?.ok) return { index, bytes: 0, isImage: false };
+    const { sizeBytes: bytes, head } = opened.value;
+    opened.value.close();
+    return { index, bytes, isImage: head.valueFiles === undefined };
+  }
+
+  /** Whether the next start would load the snapshot at `index`, and can read it completely. */
+  async #isSound(index: Index): Promise<boolean> {
+    const { directory: { snapshots, wal }, clock, isStopped, onSuspect } = this.#context;
+    const { snapshotRef } = wal.status();
+    if (snapshotRef.index !== index) return false;
+    if (index === 0) return true;
+    const opened = snapshots.open(snapshotRef);
+    if (opened.ok) {
+      let block = opened.value.next();
+      for (; block.ok && block.value !== undefined && !isStopped(); block = opened.value.next()) {
+        await clock.yield();
+      }
+      opened.value.close();
+      if (block.ok) return !isStopped();
+    }
+    onSuspect();
+    return false;
+  }
+}

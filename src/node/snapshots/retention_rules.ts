@@ -1,0 +1,94 @@
+/**
+ * What keeps the log from being deleted. A part of the log stays as long as one of these needs it:
+ *
+ * 1. **The next start** needs all entries after the snapshot to which the durable log refers.
+ *    Storage never deletes those (invariant W5). `plan.ts` decides when the next snapshot is taken.
+ * 2. **The fallback** is the snapshot before the newest, with the log between the two. A node starts
+ *    from it if the newest one is damaged. It goes early if `keepsFallback` says so, for an erasure,
+ *    or with a damaged segment, but only after the newest snapshot was read and found sound.
+ * 3. **Followers** and **the continuous backup** hold entries that they lack, each for a limited time
+ *    (`holderOfLog`). They do so whatever the reason for the deletion is.
+ *
+ * `retention.ts` applies these rules, and nothing else deletes the log.
+ */
+
+import type { Index } from "../../raft/mod.ts";
+import type { DiskSpace } from "../space/space.ts";
+
+/** Log and snapshot are mostly waste beyond this multiple of what is needed. */
+const KEPT_TO_NEEDED_MAX = 4;
+/** Less waste than this share of `storage.snapshot_bytes` is ignored. */
+const WASTE_SHARE_MIN = 1 / 4;
+/** Value files that only snapshots need may take this share of the data. */
+const UNUSED_SHARE_MAX = 1 / 4;
+/** Old files are in the way on a filling disk if they exceed all of these. */
+const IN_THE_WAY = { shareOfRoom: 1 / 2, shareOfSnapshot: 1 / 8, bytes: 128 * 1024 };
+
+const HOLD_MS_MAX = { follower: 5_000, backup: 120_000 };
+export type LogHolder = keyof typeof HOLD_MS_MAX;
+
+export type StoredSizes = {
+  readonly space: Pick<DiskSpace, "hasReserve" | "isLow" | "isTight" | "roomBytes" | "hasLoans">;
+  /** The setting `storage.snapshot_bytes`. */
+  readonly snapshotBytes: number;
+  readonly hasCheckpoints: boolean;
+  readonly dataBytes: number;
+  readonly logBytes: number;
+  /** The sizes of the newest snapshot, and about that of the next one. */
+  readonly newestBytes: number;
+  readonly nextBytes: number;
+  /** The values that snapshots keep although the state no longer needs them. */
+  readonly unusedValueBytes: number;
+};
+
+export type Deletion = {
+  /** The last entry to delete. */
+  readonly index: Index;
+  readonly waitedMs: number;
+  readonly isSpaceShort: boolean;
+  /** The last entry that all reachable followers with space have, and that the backup has. */
+  readonly has: Readonly<Record<LogHolder, Index>>;
+};
+
+/**
+ * Who makes a deletion wait, or null. When space is short, a gap in the backup does less harm than
+ * refused writes. Followers count only then, because they may have no room for a snapshot either.
+ */
+export function holderOfLog({ index, waitedMs, isSpaceShort, has }: Deletion): LogHolder | null {
+  const holder = isSpaceShort ? "follower" : "backup";
+  return has[holder] < index && waitedMs < HOLD_MS_MAX[holder] ? holder : null;
+}
+
+/** Whether the fallback is worth the `fallbackBytes` that its snapshot and its log take. */
+export function keepsFallback(sizes: StoredSizes, fallbackBytes: number): boolean {
+  return !isSpaceShort(sizes) && !keepsUnusedValues(sizes) &&
+    !isMostlyWaste(sizes, { keptBytes: fallbackBytes, neededBytes: sizes.newestBytes });
+}
+
+export function isSpaceShort(sizes: StoredSizes): boolean {
+  return sizes.space.isTight || takesNeededRoom(sizes);
+}
+
+/** Whether the log and old snapshots take space that the disk is about to lack. */
+export function takesNeededRoom(
+  { space, logBytes, nextBytes, unusedValueBytes }: StoredSizes,
+): boolean {
+  if (!space.hasReserve) return false;
+  // The cleaner cannot go on before its old files are deleted, and the log no longer grows.
+  if (space.isLow && space.hasLoans && unusedValueBytes > 0) return true;
+  const { bytes, shareOfSnapshot, shareOfRoom } = IN_THE_WAY;
+  return logBytes + unusedValueBytes >
+    Math.max(bytes, shareOfSnapshot * nextBytes, shareOfRoom * space.roomBytes);
+}
+
+export function keepsUnusedValues(sizes: StoredSizes): boolean {
+  const bytesMax = UNUSED_SHARE_MAX * sizes.dataBytes + WASTE_SHARE_MIN * sizes.snapshotBytes;
+  return sizes.hasCheckpoints && sizes.unusedValueBytes > bytesMax;
+}
+
+export function isMostlyWaste(
+  { snapshotBytes }: StoredSizes,
+  { keptBytes, neededBytes }: { readonly keptBytes: number; readonly neededBytes: number },
+): boolean {
+  return keptBytes > KEPT_TO_NEEDED_MAX * neededBytes + WASTE_SHARE_MIN * snapshotBytes;
+}

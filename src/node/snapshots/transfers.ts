@@ -1,0 +1,67 @@
+/** Decides which of this node's snapshots a follower gets. `sender.ts` sends it. */
+
+import { type Index, type InstallSnapshotMessage, isVoter, type NodeId } from "../../raft/mod.ts";
+import type { NodeContext } from "../core/context.ts";
+import type { ClusterRoom } from "../space/cluster_room.ts";
+import { SnapshotSender } from "./sender.ts";
+import type { Snapshots } from "./snapshots.ts";
+
+type Context = NodeContext & {
+  readonly snapshots: Snapshots;
+  readonly room: ClusterRoom;
+  /** Called when a snapshot file may be damaged. */
+  readonly onSuspect: () => void;
+};
+
+/** A sender gives a transfer up after this many election timeouts without progress. */
+const TRANSFER_TIMEOUTS = 5;
+
+export class SnapshotTransfers {
+  readonly sender: SnapshotSender;
+  readonly #context: Context;
+
+  constructor(context: Context) {
+    const { node, clock, log, directory: { snapshots: store }, links, raft, input, onSuspect } =
+      context;
+    this.#context = context;
+    this.sender = new SnapshotSender({
+      clock,
+      hash: node.ports.hash,
+      log,
+      store,
+      send: (to, chunk) => links.send(to, chunk),
+      onFailure: (to) => input(() => raft.lost(to)),
+      onSuspect,
+      isVoter: (id) => isVoter(raft.membership, id),
+      timeoutMs: TRANSFER_TIMEOUTS * node.timing.electionTimeoutMs,
+    });
+  }
+
+  /** Sends the snapshot that Raft asks for. A node with wrong data may have wrong snapshots too. */
+  install(message: InstallSnapshotMessage): void {
+    const { raft, room, isDiverged } = this.#context;
+    if (!isDiverged() && room.needsSnapshot(message.to)) this.#send(message);
+    else raft.lost(message.to);
+  }
+
+  /** Sends a snapshot only if there is a link, because a transfer is slow to time out. */
+  #send(install: InstallSnapshotMessage): void {
+    const { links, raft, input } = this.#context;
+    if (links.isUp(install.to)) this.sender.start(install);
+    else input(() => raft.lost(install.to));
+  }
+
+  /**
+   * Sends a snapshot of at least `index` to a node whose state is wrong. If there is none, this
+   * only takes one, and sends it when the node asks again.
+   */
+  provide(to: NodeId, index: Index): void {
+    const { directory, node, raft, snapshots, isDiverged } = this.#context;
+    // The node repeats its request, and a long transfer would never end if each began it anew.
+    if (raft.role !== "leader" || isDiverged() || this.sender.isSending(to)) return;
+    const newest = directory.snapshots.latest();
+    if (newest !== undefined && newest.position.index >= index) {
+      this.#send({ kind: "install", from: node.self, to, term: raft.term, snapshot: newest });
+    } else void snapshots.renew(index);
+  }
+}
