@@ -143,6 +143,16 @@ export const SUBFOLDERS: Readonly<Record<string, string[][]>> = {
     ],
   ],
   kv: [["items"], ["commands", "history"], ["snapshot"]],
+  node: [
+    ["core"],
+    ["serving", "space"],
+    ["integrity", "time", "snapshots"],
+    ["maintenance", "members", "backups"],
+    ["admission"],
+    ["writes"],
+    ["departure"],
+    ["startup"],
+  ],
   platform: [["workarounds"], ["process", "net"], ["disk", "tls"]],
   service: [["sharing"], ["kv", "auth"], ["watch", "admin", "history"], ["locks"]],
   setup: [["new_node"], ["found", "join", "restore", "recover"]],
@@ -152,3 +162,6 @@ export const SUBFOLDERS: Readonly<Record<string, string[][]>> = {
 
 /** The entry points: of the program, the library and the web page. */
 export const ROOTS = ["main.ts", "src/mod.ts", "src/ui/main.tsx"];
+
+/** The function that connects the parts of a node. Each may use only those that it follows. */
+export const WIRING = { file: "src/node/parts.ts", name: "createParts" };

@@ -78,7 +78,7 @@ export class Autopilot {
 
   /** Starts the background checks for `node`, which has just started. */
   tend(node: Node): void {
-    node.parts.directory.scrub.keep(this.#parts.volume.file);
+    node.keepFile(this.#parts.volume.file);
     this.#maintenance = new Maintenance(this.#parts.options, this.#parts.channel, node);
   }
 
@@ -174,7 +174,7 @@ export class Autopilot {
       holds: hasData ? "data" : volume.state.hasSeenCluster ? "memory" : "nothing",
       hasLeader: node !== undefined && node.leader !== null && isFit(node),
       registry: node?.registry ?? null,
-      history: wantsHistory ? node?.parts.forks.own : undefined,
+      history: wantsHistory ? node?.logHistory : undefined,
     };
   }
 }
@@ -183,6 +183,6 @@ export class Autopilot {
  * Whether the node could serve clients if the autopilot had not blocked it because of a second
  * cluster. Counting that block would make two clusters of one name take turns in serving.
  */
-function isFit({ parts: { outage: { failure } } }: Node): boolean {
-  return failure === null || failure.isObjection === true;
+function isFit({ outageCause }: Node): boolean {
+  return outageCause === undefined || outageCause === "otherReplicas";
 }

@@ -38,6 +38,8 @@ export class Maintenance {
   readonly #timer: Timer;
   /** When each member that DNS does not list was first missed, keyed by its data directory's id. */
   #goneSince = new Map<string, number>();
+  /** Whether the last survey has found another cluster that could serve. */
+  #hasRival = false;
   #warnAt = 0;
   #surveyAt = 0;
   #isBusy = false;
@@ -56,7 +58,7 @@ export class Maintenance {
     // A sole voter may run on a volume from before the cluster grew, so it serves no clients until
     // it has asked the other replicas.
     const servesAlone = node.membership.voters.length === 1 && options.initialMembers.length === 1;
-    if (servesAlone) node.parts.outage.objection = LOOKING;
+    if (servesAlone) node.reportOtherReplicas(LOOKING);
     check();
   }
 
@@ -92,20 +94,19 @@ export class Maintenance {
   async #check(): Promise<void> {
     const { node } = this;
     const unlinked = this.#unlinked();
-    const { outage, forks } = node.parts;
     const now = this.#options.ports.clock.now();
     const isQuiet = node.leader !== null && node.membership.voters.length > 1 &&
-      unlinked.length === 0 && outage.objection === null;
+      unlinked.length === 0 && !this.#hasRival;
     if (isQuiet && now < this.#surveyAt) return this.#goneSince.clear();
     this.#surveyAt = now + QUIET_INTERVAL_MS;
     const surveyed = await surveyReplicas(this.#options, this.#channel);
     if (this.#isStopped) return;
-    if (outage.objection === LOOKING) outage.objection = null;
+    if (!this.#hasRival) node.reportOtherReplicas(null);
     if (!surveyed.ok) return this.#goneSince.clear();
     // After a long absence the node may know no member's key, so it adopts newer member registries
     // from the other replicas.
     for (const { registry, history } of surveyed.value.found) {
-      const contradicts = history !== undefined && forks.received(history);
+      const contradicts = history !== undefined && node.learnLogHistory(history);
       if (registry !== null && !contradicts) node.learnRegistry(registry);
     }
     this.#checkOtherClusters(surveyed.value);
@@ -124,7 +125,8 @@ export class Maintenance {
     const couldServe = others.some(({ hasLeader, registry }) =>
       hasLeader && (initialMembers.length === 1 || (registry as MemberRegistry).entries.length > 1)
     );
-    this.node.parts.outage.objection = own !== null && couldServe ? reason : null;
+    this.#hasRival = own !== null && couldServe;
+    this.node.reportOtherReplicas(this.#hasRival ? reason : null);
     if (own === null || others.length === 0 || clock.now() < this.#warnAt) return;
     this.#warnAt = clock.now() + REPEAT_MS;
     log.warn("this replica waits", { reason });

@@ -4,10 +4,11 @@ import type { PeerMessage, ReceivedCall } from "../peers/mod.ts";
 import type { LogWrite, Message, NodeId } from "../raft/mod.ts";
 import { describeStorageError, type StorageError } from "../storage/mod.ts";
 import { encodeStatus } from "./core/cluster_view.ts";
-import { RELAY_MESSAGE_ID } from "./core/relay.ts";
+import { decodeNotice } from "./core/peer_notices.ts";
 import type { Loop } from "./loop.ts";
-import { KEY_REPORT_MESSAGE_ID } from "./members/founder_keys.ts";
-import { UNREQUESTED_STATUS_ID } from "./space/full_disk.ts";
+
+/** The messages that are accepted even from a peer whose log has forked from this node's. */
+const FROM_RIVALS = new Set(["history", "statusRequest", "statusReply"]);
 
 export class Inbox {
   readonly #loop: Loop;
@@ -16,10 +17,11 @@ export class Inbox {
     this.#loop = loop;
   }
 
-  onMessage(from: NodeId, message: PeerMessage): void {
+  onMessage(from: NodeId, received: PeerMessage): void {
+    const message = decodeNotice(received);
     const { writes, intake, transfers, links, collector, members, room, cluster, digests, forks } =
       this.#loop.parts;
-    if (this.#loop.isStopped() || (forks.isCutOff(from) && !isForRivals(message))) return;
+    if (this.#loop.isStopped() || (forks.isCutOff(from) && !FROM_RIVALS.has(message.kind))) return;
     switch (message.kind) {
       case "history": {
         const sender = { id: from, directory: links.directoryOf(from) ?? "" };
@@ -40,16 +42,13 @@ export class Inbox {
         return void links.send(from, { kind: "statusReply", id: message.id, status });
       }
       case "statusReply":
-        if (message.id === KEY_REPORT_MESSAGE_ID) {
-          return members.founderKeys.received(from, message.status);
-        }
-        if (message.id === UNREQUESTED_STATUS_ID) {
-          return this.#loop.input(() => room.onStatus(from, message.status));
-        }
-        if (message.id === RELAY_MESSAGE_ID) {
-          return this.#loop.parts.relay.received(from, message.status);
-        }
         return cluster.answered(from, message.id, message.status);
+      case "keyReport":
+        return members.founderKeys.received(from, message.body);
+      case "diskReport":
+        return this.#loop.input(() => room.onReport(from, message.body));
+      case "relayed":
+        return this.#loop.parts.relay.received(from, message.body);
       case "digest":
         return this.#loop.input(() => digests.received(from, message));
       case "stateRequest":
@@ -61,31 +60,17 @@ export class Inbox {
     }
   }
 
-  /**
-   * Passes a message to Raft. With a full disk, while space is freed, or while the stored state
-   * lacks values, appended entries are cut off before the first new command. An append that would
-   * leave a gap in the log is then dropped.
-   */
   #onRaft(message: Message): void {
-    const { members, fullDisk, raft, applier, replacedValues } = this.#loop.parts;
+    const { members, raft, replica, followerAdmission } = this.#loop.parts;
     if (members.confusesMembers(message)) return;
-    if (message.kind === "append" && message.term >= raft.term && applier.contradicts(message)) {
+    if (message.kind === "append" && message.term >= raft.term && replica.contradicts(message)) {
       return this.#loop.halt(
         `the leader ${message.from} lacks entries that this node has applied while its disk was ` +
           "full; start it again, which discards them",
       );
     }
-    if (message.kind !== "append") return raft.step(message);
-    if (fullDisk.isFull) applier.takeUnstored(message);
-    else if (!replacedValues.isIncomplete && !fullDisk.defers(message.entries)) {
-      return raft.step(message);
-    }
-    const { previous, entries } = message;
-    if (previous.index > raft.status.last.index) return;
-    const end = entries.findIndex(({ kind, index, term }) =>
-      kind === "command" && raft.termAt(index) !== term
-    );
-    raft.step(end === -1 ? message : { ...message, entries: entries.slice(0, end) });
+    const admitted = message.kind === "append" ? followerAdmission.admit(message) : message;
+    if (admitted !== null) raft.step(admitted);
   }
 
   onCall(request: ReceivedCall): Promise<Uint8Array> {
@@ -148,12 +133,4 @@ export class Inbox {
     fullDisk.gotSpace();
     this.#loop.input(() => raft.resumed());
   }
-}
-
-/** Whether a message is accepted even from a peer whose log has forked from this node's. */
-function isForRivals(message: PeerMessage): boolean {
-  if (message.kind === "statusReply") {
-    return ![KEY_REPORT_MESSAGE_ID, UNREQUESTED_STATUS_ID, RELAY_MESSAGE_ID].includes(message.id);
-  }
-  return message.kind === "history" || message.kind === "statusRequest";
 }

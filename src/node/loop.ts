@@ -13,7 +13,6 @@ import {
   err,
   limits,
   type Result,
-  shellWord,
   sleep,
   type Timer,
   untilDeadline,
@@ -27,15 +26,18 @@ import {
   outcomeBytesMax,
   type Unreadable,
 } from "../kv/mod.ts";
+import type { Links } from "../peers/mod.ts";
 import type { LogDamage, Message } from "../raft/mod.ts";
-import { writeMarkerFile } from "../storage/mod.ts";
 import type { LoopControl } from "./core/context.ts";
 import { failures } from "./core/failures.ts";
 import type { NodeHaltOptions, NodeOptions } from "./core/options.ts";
 import type { Failure } from "./core/types.ts";
-import { logForkAdviceText, recoverCommandLineText } from "./integrity/forks.ts";
-import { type OpenedNodeResources, Parts } from "./parts.ts";
-import { finishRequests, needsBalancerNotice } from "./serving/shutdown.ts";
+import { finishRequests, needsBalancerNotice } from "./departure/shutdown.ts";
+import { damageAdviceText } from "./integrity/advice.ts";
+import { createParts, type OpenedNodeResources, type Parts } from "./parts.ts";
+
+/** The peers to and from which a long message is on its way. */
+type LinkProgress = ReturnType<Links["takeProgress"]>;
 
 const BACKLOG_SLICE_MS = 20;
 
@@ -57,12 +59,10 @@ export class Loop implements LoopControl {
   #stopped = false;
   /** Resolves when the node is closed and has released its data directory. */
   readonly #closed = Promise.withResolvers<void>();
-  /** The write of the marker file `halted`, for which closing waits. */
-  #haltMarking: Promise<void> | undefined;
 
   constructor(options: NodeOptions, started: OpenedNodeResources) {
     this.#options = options;
-    this.parts = new Parts(options, started, this);
+    this.parts = createParts(options, started, this);
     this.#replayEnd = this.parts.raft.commit;
     started.directory.forgetRecovered();
     this.#ticker = options.ports.clock.every(this.parts.tickMs, () => this.#tick());
@@ -80,10 +80,10 @@ export class Loop implements LoopControl {
   // --- Requests ---------------------------------------------------------------------------------
 
   execute(command: Command, deadlineAt: number): Promise<Result<Outcome, Failure>> {
-    const { raft, outage, writes } = this.parts;
+    const { raft, serving, writes } = this.parts;
     const submit = (encoded: Uint8Array): Promise<Result<Outcome, Failure>> => {
       if (this.#stopping) return Promise.resolve(err(failures.stopping(raft.leader)));
-      if (outage.inability !== null) return Promise.resolve(err(outage.inability));
+      if (serving.inability !== null) return Promise.resolve(err(serving.inability));
       this.schedule();
       const bytesMax = outcomeBytesMax(command);
       return writes.submit({ command: encoded, outcomeBytesMax: bytesMax, deadlineAt });
@@ -94,7 +94,7 @@ export class Loop implements LoopControl {
         : encodeLongCommand(command, this.#options.ports.clock).then(submit);
     // An entry that waits for a value holds up all later ones, and for good if nobody has the value.
     const { applier: { kv }, scrubber } = this.parts;
-    if (outage.inability !== null) return Promise.resolve(err(outage.inability));
+    if (serving.inability !== null) return Promise.resolve(err(serving.inability));
     const reading = kv.prefetch(command, { isThorough: scrubber.hasUnrepaired });
     if (!(reading instanceof Promise)) return encode();
     return untilDeadline(this.#options.ports.clock, reading, deadlineAt).then((read) => {
@@ -127,9 +127,9 @@ export class Loop implements LoopControl {
   }
 
   linearize(deadlineAt: number): Promise<Result<void, Failure>> {
-    const { raft, outage } = this.parts;
+    const { raft, serving } = this.parts;
     if (this.#stopped) return Promise.resolve(err(failures.stopping(raft.leader)));
-    const failure = outage.inability;
+    const failure = serving.inability;
     return failure === null ? this.catchUp(deadlineAt) : Promise.resolve(err(failure));
   }
 
@@ -173,7 +173,7 @@ export class Loop implements LoopControl {
     if (ready.write) parts.directory.wal.append(ready.write);
     if (ready.restore) applier.restore(ready.restore);
     for (const batch of ready.confirmedReads) reads.confirmed(batch);
-    if (applier.advance(raft)) this.#applyMoreSoon();
+    if (applier.advance(raft, parts.largeDeletes)) this.#applyMoreSoon();
     else {
       this.#yieldAt = undefined;
       parts.directory.wal.clearReadCache();
@@ -182,7 +182,7 @@ export class Loop implements LoopControl {
     parts.members.review();
     reads.applied(applier.applied);
     this.advances.notify(applier.applied);
-    if (applier.applied >= this.#replayEnd || applier.isDiverged || parts.repair.isBlocked) {
+    if (applier.applied >= this.#replayEnd || parts.replica.needsRepair || parts.repair.isBlocked) {
       this.#replayEnd = Infinity;
       this.#replay.resolve();
     }
@@ -206,7 +206,6 @@ export class Loop implements LoopControl {
 
   #tick(): void {
     const { parts } = this;
-    const { raft, members } = parts;
     const now = this.#options.ports.clock.now();
     parts.collector.ticked(now);
     parts.hangs.tick();
@@ -217,53 +216,64 @@ export class Loop implements LoopControl {
         copyRefusal.reason,
       );
     }
-    const { to, from } = parts.links.takeProgress();
+    const progress = parts.links.takeProgress();
+    this.#tickConsensus(progress);
+    // The detectors run before the verdict, so that a node which has to halt does nothing more.
+    for (const part of [parts.members, parts.forks, parts.digests, parts.serving]) {
+      if (!this.#stopped) part.tick();
+    }
+    if (this.#stopped) return;
+    this.#handOverIfUnfit();
+    parts.reads.expire(now, this.#readFailure);
+    this.#tickStorage(progress);
+    // Expiry and backups use the time, so they follow the parts that may find it wrong.
+    for (const part of [parts.time, parts.timeCorrection, parts.expirer, parts.backups]) {
+      part?.tick();
+    }
+    parts.memory.tick(parts.applier.kv, parts.raft.status.snapshot.index);
+    this.schedule();
+  }
+
+  /** Raft first learns which peers are only busy, so that it does not take them for dead. */
+  #tickConsensus({ to, from }: LinkProgress): void {
+    const { raft, largeDeletes, writes } = this.parts;
     for (const peer of to) raft.transferring(peer, "to");
     for (const peer of from) raft.transferring(peer, "from");
-    parts.largeDeletes.tick();
-    this.input(() => raft.tick());
-    parts.writes.tick();
-    this.input(() => members.tick());
-    this.input(() => parts.forks.tick());
-    if (this.#stopped) return; // halted: the node was removed, or its log has forked
-    parts.digests.tick();
-    parts.outage.tick();
-    // A leader that serves no clients keeps trying to hand leadership over, unless the cause is a
-    // fork or a second cluster: the followers share those problems, and would hand it back.
-    const isShared = parts.forks.verdict !== null || parts.outage.objection !== null;
-    const isUnfit = parts.outage.failure !== null && !members.isJoining &&
-      !isShared && raft.role === "leader";
-    if (isUnfit) this.input(() => parts.drain.handOver());
-    parts.reads.expire(
-      now,
-      parts.repair.isBlocked
-        ? failures.blocked(raft.leader)
-        : raft.leader === null
-        ? failures.noLeader(null, members.problem)
-        : failures.readTimedOut(raft.leader),
-    );
-    parts.space.tick();
-    parts.replacedValues.tick();
-    parts.retention.tick();
-    parts.snapshots.tick();
-    parts.transfers.sender.tick(to);
-    parts.intake.tick(from);
-    parts.scrubber.tick();
-    parts.time.tick();
-    parts.timeCorrection.tick();
-    this.input(() => parts.fullDisk.tick());
-    this.input(() => parts.room.tick());
-    parts.admission.tick();
-    parts.expirer.tick();
-    parts.backups?.tick();
-    parts.memory.tick(parts.applier.kv, raft.status.snapshot.index);
-    parts.historyLimits.tick();
-    parts.cleaner.tick();
-    parts.eraser.tick();
+    largeDeletes.tick();
+    raft.tick();
+    writes.tick();
+  }
+
+  /**
+   * The disk is measured first, because all the others decide by its room. Snapshots get their space
+   * before the cleaner and the eraser do, since only a snapshot releases the files that those empty.
+   */
+  #tickStorage({ to, from }: LinkProgress): void {
+    const { space, replacedValues, retention, snapshots, transfers, intake } = this.parts;
+    const { fullDisk, room, admission, scrubber, historyLimits, cleaner, eraser } = this.parts;
+    for (const part of [space, replacedValues, retention, snapshots]) part.tick();
+    transfers.sender.tick(to);
+    intake.tick(from);
+    for (const part of [fullDisk, room, admission]) part.tick();
+    for (const part of [scrubber, historyLimits, cleaner, eraser]) part.tick();
+  }
+
+  #handOverIfUnfit(): void {
+    const { directory, drain, largeDeletes, raft, serving } = this.parts;
+    if (raft.role !== "leader") return;
+    if (serving.verdict.handsOver) drain.handOver();
     // A leader whose disk has stalled makes writes wait for one more follower, so it hands over.
     // After a large delete, the sync has only waited for this thread.
-    const stalled = parts.largeDeletes.isRecent ? 0 : parts.directory.wal.status().pendingSyncMs;
-    if (stalled > this.#options.timing.electionTimeoutMs) this.input(() => raft.transfer());
+    const stalledMs = largeDeletes.isRecent ? 0 : directory.wal.status().pendingSyncMs;
+    if (stalledMs > this.#options.timing.electionTimeoutMs) raft.transfer();
+  }
+
+  get #readFailure(): Failure {
+    const { members, raft: { leader }, repair } = this.parts;
+    if (repair.isBlocked) return failures.blocked(leader);
+    return leader === null
+      ? failures.noLeader(null, members.problem)
+      : failures.readTimedOut(leader);
   }
 
   send(message: Message): void {
@@ -284,14 +294,14 @@ export class Loop implements LoopControl {
    * these waits gets at most half of the remaining time.
    */
   async stop(timeoutMs: number, dismissClients?: () => Promise<void>): Promise<void> {
-    const { backups, clock, raft, snapshots, outage } = this.parts;
+    const { backups, clock, raft, snapshots, serving } = this.parts;
     if (this.#isStopBegun) return await this.#closed.promise;
     this.#isStopBegun = true;
     backups?.beginStop();
     const deadlineAt = clock.now() + timeoutMs;
     const finish = (ms: number) => finishRequests(this.parts, () => void raft.transfer(), ms);
     if (dismissClients !== undefined) {
-      outage.beginStop();
+      serving.report({ stopping: failures.stopping(null) });
       const noticeMs = needsBalancerNotice(this.parts) ? timeoutMs / 2 : 0;
       const servingMs = noticeMs + (timeoutMs - noticeMs) / 2;
       const closing = noticeMs > 0 ? sleep(clock, noticeMs).then(dismissClients) : dismissClients();
@@ -322,10 +332,12 @@ export class Loop implements LoopControl {
     const snapshotsClosed = Promise.all([intake.close(), snapshots.close(), retention.close()]);
     const backupsClosed = backups?.close();
     links.close();
-    const { scrubber, eraser, space } = this.parts;
-    const filesClosed = [scrubber, eraser, space, registry, starts].map((one) => one.close());
+    const { scrubber, eraser, space, serving } = this.parts;
+    const filesClosed = [serving, scrubber, eraser, space, registry, starts].map((one) =>
+      one.close()
+    );
     try {
-      await Promise.all([this.#haltMarking, snapshotsClosed, backupsClosed, ...filesClosed]);
+      await Promise.all([snapshotsClosed, backupsClosed, ...filesClosed]);
       // An older version may be started next, which would never delete the value files.
       const { kv } = this.parts.applier;
       if (kv.level < CHECKPOINT_FORMAT_LEVEL) kv.close();
@@ -343,34 +355,7 @@ export class Loop implements LoopControl {
   }
 
   #haltDamaged(damage: LogDamage | "clone", finding: string): void {
-    const { self } = this.#options;
-    const remedies = {
-      forked: logForkAdviceText(this.#options),
-      // A copy is not told to run `member replace`, which would remove the original node.
-      clone: "leave the original as it is, and do not start this copy again",
-      // The directory should be kept: if all nodes were restored, it may have the newest data.
-      lost: `with this data directory ${self} could make the cluster lose writes, so keep it ` +
-        `aside (${
-          recoverCommandLineText(this.#options)
-        } saves its writes); if the other nodes have a ` +
-        `leader, run "keva member replace ${shellWord(self)}", and ` +
-        'otherwise see "A node has stopped for good" in docs/runbooks.md',
-    };
-    this.haltForGood(`${finding}; ${remedies[damage]}`);
-  }
-
-  /**
-   * Halts, and stores the reason in a marker file that makes later starts fail. A service manager
-   * would otherwise bring the node back within seconds.
-   */
-  haltForGood(reason: string): void {
-    if (this.#stopped) return;
-    const { ports: { disk, log }, directory: path } = this.#options;
-    this.#haltMarking = writeMarkerFile({ disk, path }, "halted", reason).then((written) => {
-      if (written.ok) return;
-      const message = "the data directory was not marked as halted; do not start this node again";
-      log.error(message, { reason: written.error.reason });
-    });
-    this.halt(reason, { isPermanent: true });
+    const reason = `${finding}; ${damageAdviceText(this.#options, damage)}`;
+    this.parts.serving.report({ unsafeDirectory: { reason } });
   }
 }

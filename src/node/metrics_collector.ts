@@ -17,10 +17,10 @@ import type { NodeStatus } from "../wire/mod.ts";
 import type { Backups } from "./backups/backups.ts";
 import type { Applier } from "./core/applier.ts";
 import type { NodeContext } from "./core/context.ts";
-import { failures } from "./core/failures.ts";
 import { type NodeOptions, ownLocation } from "./core/options.ts";
 import type { Reads } from "./core/reads.ts";
-import type { ClientsStatus, Failure, NodeMetrics } from "./core/types.ts";
+import type { ClientsStatus, NodeMetrics } from "./core/types.ts";
+import type { Drain } from "./departure/drain.ts";
 import type { StateDigestComparer } from "./integrity/digests.ts";
 import type { LogForkDetector } from "./integrity/forks.ts";
 import type { Cleaner } from "./maintenance/cleaner.ts";
@@ -29,10 +29,9 @@ import type { ValueRepair } from "./maintenance/repair.ts";
 import type { Scrubber } from "./maintenance/scrubber.ts";
 import type { LocalRegistry } from "./members/local_registry.ts";
 import type { Members } from "./members/members.ts";
-import type { Drain } from "./serving/drain.ts";
+import type { Serving } from "./serving/serving.ts";
 import type { SnapshotIntake } from "./snapshots/intake/intake.ts";
 import type { Snapshots } from "./snapshots/snapshots.ts";
-import type { FullDiskHandler } from "./space/full_disk.ts";
 import type { DiskSpace } from "./space/space.ts";
 import type { ClusterTime } from "./time/cluster_time.ts";
 import type { Writes } from "./writes/writes.ts";
@@ -53,7 +52,7 @@ type Context = NodeContext & {
   readonly digests: StateDigestComparer;
   readonly forks: LogForkDetector;
   readonly space: DiskSpace;
-  readonly fullDisk: FullDiskHandler;
+  readonly serving: Serving;
   readonly cleaner: Cleaner;
   readonly repair: ValueRepair;
   readonly backups: Backups | undefined;
@@ -63,8 +62,6 @@ type Context = NodeContext & {
 const PERIOD_MS = 60_000;
 /** The status reports the median fsync time only after this many syncs. */
 const SYNCS_MIN = 5;
-/** The reasons for refusing clients that an operator has caused. All other reasons are faults. */
-const PLANNED = [failures.drained(null), failures.leaving(null), failures.joining(null, null)];
 const BLOCKED = { reason: "its next write needs a value that it cannot read; see its log" };
 
 export class NodeMetricsCollector {
@@ -152,7 +149,7 @@ export class NodeMetricsCollector {
 
   /** The fields of the status that only operators need. */
   #details(): Partial<NodeStatus> {
-    const { node, links, members, applier, outage } = this.#context;
+    const { node, links, members, applier, serving } = this.#context;
     const location = ownLocation(node);
     const fsyncP50Ms = this.#recentSyncMs.quantile(0.5, SYNCS_MIN);
     const { bytes: ownQuotaBytes, keyBytes: ownKeyQuotaBytes } = members.ownQuota.quota ?? {};
@@ -163,7 +160,7 @@ export class NodeMetricsCollector {
     });
     return {
       ...fsyncP50Ms !== undefined && { fsyncP50Ms },
-      ...outage.lackOfVoters !== null && { lacksVoters: true },
+      ...serving.lackOfVoters !== null && { lacksVoters: true },
       ...!isWildcard(location.host) && { location: locationText(location) },
       linksTo: members.ids.filter((id) => links.isUp(id)),
       linksFrom: members.ids.filter((id) => links.canReceiveFrom(id)),
@@ -190,7 +187,7 @@ export class NodeMetricsCollector {
   }
 
   status(): NodeStatus {
-    const { node, raft, applier: { kv }, level, members, time, drain, digests, fullDisk } =
+    const { node, raft, applier: { kv }, level, members, time, drain, digests, serving } =
       this.#context;
     const { registry, links, writes, reads, space } = this.#context;
     const backup = this.#context.backups?.status;
@@ -200,12 +197,13 @@ export class NodeMetricsCollector {
       ...lost && { reason: describeUnreadable(lost), isValueLost: true as const },
       ...isBlocked && { isBlocking: true as const },
     };
-    const outage = this.#context.outage.failure ?? (isBlocked ? BLOCKED : null);
+    const outage = serving.outage ?? (isBlocked ? BLOCKED : null);
     const erasure = this.#context.eraser.status;
     const { pendingSyncMs } = this.#context.directory.wal.status();
     const { unheard } = raft;
     const { clock } = node.ports;
-    const { problem, seedProblems, origin } = members;
+    const { problem, seedProblems } = members;
+    const origin = this.#context.origin();
     const { wrongData, disputedAt } = digests;
     const { status: forks } = this.#context.forks;
     const { role, term, leader, last, commit, first, snapshot, isVoter } = raft.status;
@@ -229,18 +227,19 @@ export class NodeMetricsCollector {
       digest: kv.digest(),
       uptimeMs: Math.round(clock.now() - this.#startedAt),
       diskFreeBytes: this.#resources.diskFreeBytes,
-      diskFull: fullDisk.isFull || space.isLow,
-      ...(space.isLow && !fullDisk.isFull && { acceptsDeletes: true }),
+      diskFull: space.isFull || space.isLow,
+      ...(space.isLow && !space.isFull && { acceptsDeletes: true }),
       ...(pendingSyncMs > limits.diskStallMs && { diskStalledMs: Math.round(pendingSyncMs) }),
       ...time.status,
       ...(drain.isLeaving && { drained: true }),
       forwardsDrains: true,
       ...(registry.storedRevision > 0 && { bookRevision: registry.storedRevision }),
-      ...(members.isLeaving && this.#context.outage.inability !== null &&
+      ...(serving.has("leaving") && serving.inability !== null &&
         writes.count + reads.count === 0 && { hasLeft: true }),
       linked: members.ids.filter((id) => links.isConnected(id)),
       ...(unheard.length > 0 && { unheard }),
-      ...(outage !== null && { outage: { reason: outage.reason, isPlanned: isPlanned(outage) } }),
+      ...(outage !== null &&
+        { outage: { reason: outage.reason, isPlanned: serving.isOutagePlanned } }),
       ...(wrongData !== null && { wrongData }),
       ...(disputedAt !== null && { disputedAt }),
       ...(damage !== undefined && { damage }),
@@ -307,10 +306,6 @@ export class NodeMetricsCollector {
       process: node.ports.process.usage(),
     };
   }
-}
-
-function isPlanned(outage: Pick<Failure, "reason">): boolean {
-  return PLANNED.some(({ reason }) => reason === outage.reason);
 }
 
 type Measured = Pick<

@@ -9,7 +9,7 @@
  * May import: base, raft, kv, storage, peers, backup, members; wire types.
  */
 
-export { loadSnapshot, type SnapshotLoadOptions } from "./core/applier.ts";
+export { loadSnapshot, type SnapshotLoadOptions } from "./core/load_snapshot.ts";
 export {
   clusterId,
   type MemorySettings,

@@ -3,11 +3,26 @@
  * loop.ts runs and to which inbox.ts passes events.
  */
 
-import { type ChangeNotifier, err, ok, type PublicKeyBytes, type Result } from "../base/mod.ts";
+import {
+  type ChangeNotifier,
+  type Clock,
+  err,
+  ok,
+  type PublicKeyBytes,
+  type Result,
+} from "../base/mod.ts";
 import { type Command, type KvState, type Outcome, raiseLevelCommand } from "../kv/mod.ts";
 import type { MemberRegistry } from "../members/mod.ts";
 import type { KeysByNode, LinkKeyStatus } from "../peers/mod.ts";
-import { type Index, isVoter, type Membership, type NodeId, type RaftStatus } from "../raft/mod.ts";
+import {
+  type Index,
+  isVoter,
+  type LogHistorySummary,
+  type Membership,
+  type NodeId,
+  type RaftStatus,
+} from "../raft/mod.ts";
+import type { Scrub } from "../storage/mod.ts";
 import type { MemberList, NodeStatus } from "../wire/mod.ts";
 import { streamBackup } from "./backups/stream.ts";
 import { failures } from "./core/failures.ts";
@@ -25,46 +40,51 @@ import type {
 import { Inbox } from "./inbox.ts";
 import { Loop } from "./loop.ts";
 import type { OpenedNodeResources, Parts } from "./parts.ts";
+import type { Cause } from "./serving/verdict.ts";
 
 /** How long a node that has started expects to find a leader. After that it counts as cut off. */
 const FINDING_LEADER_MS = 30_000;
 
 export class Node implements Replica {
   readonly id: NodeId;
-  readonly parts: Parts;
   readonly inbox: Inbox;
   readonly advances: ChangeNotifier;
   readonly outages: ChangeNotifier;
   readonly memberChanges: ChangeNotifier;
   readonly memberOperations: MemberOperations;
+  readonly #parts: Parts;
   readonly #loop: Loop;
   readonly #startedAt: number;
 
   constructor(options: NodeOptions, started: OpenedNodeResources) {
     this.id = options.self;
     this.#loop = new Loop(options, started);
-    this.parts = this.#loop.parts;
-    this.#startedAt = this.parts.clock.now();
+    this.#parts = this.#loop.parts;
+    this.#startedAt = this.#parts.clock.now();
     this.inbox = new Inbox(this.#loop);
     this.advances = this.#loop.advances;
-    this.outages = this.parts.outage.changes;
-    this.memberChanges = this.parts.members.changes;
-    this.memberOperations = this.parts.members.operations;
-    this.parts.outage.review(); // so that listeners notice when an initial outage ends
+    this.outages = this.#parts.serving.changes;
+    this.memberChanges = this.#parts.members.changes;
+    this.memberOperations = this.#parts.members.operations;
+  }
+
+  /** The inside of a node, for tests. Other folders get only the type of this class, which lacks it. */
+  static partsOf(node: Node): Parts {
+    return node.#parts;
   }
 
   execute(command: Command, deadlineAt: number): Promise<Result<Outcome, Failure>> {
-    const lack = this.parts.outage.lackOfVoters;
+    const lack = this.#parts.serving.lackOfVoters;
     return lack === null ? this.#loop.execute(command, deadlineAt) : Promise.resolve(err(lack));
   }
 
   linearize(deadlineAt: number): Promise<Result<void, Failure>> {
-    const lack = this.parts.outage.lackOfVoters;
+    const lack = this.#parts.serving.lackOfVoters;
     return lack === null ? this.#loop.linearize(deadlineAt) : Promise.resolve(err(lack));
   }
 
   levels(): ReadonlyMap<NodeId, number | null> {
-    return this.parts.members.levels;
+    return this.#parts.members.levels;
   }
 
   raiseLevel(level: number, deadlineAt: number): Promise<Result<Outcome, Failure>> {
@@ -72,47 +92,51 @@ export class Node implements Replica {
   }
 
   correctTime(deadlineAt: number): Promise<Result<number, string | Failure>> {
-    return this.parts.timeCorrection.correct(deadlineAt);
+    return this.#parts.timeCorrection.correct(deadlineAt);
   }
 
   get state(): KvState {
-    return this.parts.applier.kv;
+    return this.#parts.applier.kv;
   }
 
   get leader(): NodeId | null {
-    return this.parts.raft.leader;
+    return this.#parts.raft.leader;
   }
 
   get reachesLeader(): boolean {
     const { leader } = this;
-    return leader === this.id || (leader !== null && this.parts.links.isConnected(leader));
+    return leader === this.id || (leader !== null && this.#parts.links.isConnected(leader));
   }
 
   get isCatchingUp(): boolean {
-    const { reads, clock } = this.parts;
+    const { reads, clock } = this.#parts;
     return this.reachesLeader
       ? reads.isCatchingUp
       : clock.now() < this.#startedAt + FINDING_LEADER_MS;
   }
 
   get term(): number {
-    return this.parts.raft.term;
+    return this.#parts.raft.term;
   }
 
   get clusterTimeMs(): number {
-    return this.parts.time.estimateMs;
+    return this.#parts.time.estimateMs;
   }
 
   get outage(): Failure | null {
-    return this.parts.outage.forClients;
+    return this.#parts.serving.forClients;
   }
 
   get inability(): Failure | null {
-    return this.parts.outage.inability ?? this.parts.outage.lackOfVoters;
+    return this.#parts.serving.inability ?? this.#parts.serving.lackOfVoters;
+  }
+
+  get outageCause(): Cause | undefined {
+    return this.#parts.serving.verdict.outage;
   }
 
   get departure(): Replica["departure"] {
-    return this.parts.outage.departure;
+    return this.#parts.serving.verdict.departure;
   }
 
   /** Resolves when the node has replayed its committed log after the start, or cannot go on. */
@@ -125,131 +149,154 @@ export class Node implements Replica {
    * finds no leader.
    */
   keepRecords(): void {
-    this.#loop.input(() => this.parts.raft.storeCommit(this.state.recordsVersion));
+    this.#loop.input(() => this.#parts.raft.storeCommit(this.state.recordsVersion));
   }
 
   drain(deadlineAt: number): Promise<Result<readonly NodeId[], string>> {
-    return this.parts.drain.begin(deadlineAt);
+    return this.#parts.drain.begin(deadlineAt);
   }
 
   transferLeadership(to: NodeId, deadlineAt: number): Promise<boolean> {
-    return this.parts.drain.handOverTo(to, deadlineAt);
+    return this.#parts.drain.handOverTo(to, deadlineAt);
   }
 
   endDrain(): Promise<void> {
-    return this.parts.drain.end();
+    return this.#parts.drain.end();
   }
 
   relay(to: NodeId, request: object, deadlineAt: number): Promise<Result<unknown, RelayFailure>> {
-    return this.parts.relay.ask(to, request, deadlineAt);
+    return this.#parts.relay.ask(to, request, deadlineAt);
   }
 
   answerRelayed(answer: (request: unknown) => Promise<object | null>): void {
-    this.parts.relay.onRequest = answer;
+    this.#parts.relay.onRequest = answer;
   }
 
   backup(): Result<Backup, Failure> {
-    const { raft, applier, memory, repair: { lost } } = this.parts;
+    const { raft, applier, memory, repair: { lost } } = this.#parts;
     if (this.#loop.isStopped()) return err(failures.stopping(raft.leader));
     if (lost !== undefined) return err(failures.valueLost(lost, raft.leader));
     // Sending a backup takes tens of MiB, which the process would otherwise keep.
-    if (applier.isInLogOf(raft)) return ok(streamBackup(this.parts, () => memory.returnSoon()));
+    if (applier.isInLogOf(raft)) return ok(streamBackup(this.#parts, () => memory.returnSoon()));
     const reason = "this node could not store its latest entries: ask another node";
     return err(failures.diskFull(reason, raft.leader));
   }
 
   /** The state of this node in the Raft protocol. It is cheap to read. */
   get consensus(): RaftStatus {
-    return this.parts.raft.status;
+    return this.#parts.raft.status;
   }
 
   get membership(): Membership {
-    return this.parts.raft.membership;
+    return this.#parts.raft.membership;
   }
 
   /** The index of the last applied entry. */
   get applied(): Index {
-    return this.parts.applier.applied;
+    return this.#parts.applier.applied;
   }
 
   /** A hash of the replicated state at the index `applied`. */
   get digest(): string {
-    return this.parts.applier.kv.digest();
+    return this.#parts.applier.kv.digest();
   }
 
   authorise(authorised: KeysByNode): void {
-    this.parts.registry.setKeysInFiles(authorised);
+    this.#parts.registry.setKeysInFiles(authorised);
   }
 
   keepsTrusting(member: NodeId, key: PublicKeyBytes): boolean {
-    return this.parts.registry.keepsTrusting(member, key);
+    return this.#parts.registry.keepsTrusting(member, key);
   }
 
   announceKey(key: PublicKeyBytes): Promise<void> {
-    return this.parts.members.announceKey(key);
+    return this.#parts.members.announceKey(key);
   }
 
   /** The newest member registry that this node knows. */
   get registry(): MemberRegistry | null {
-    return this.parts.registry.newest;
+    return this.#parts.registry.newest;
   }
 
   /** Adopts `registry` if it is newer than this node's. It must come from a trusted source. */
   learnRegistry(registry: MemberRegistry): void {
-    if (this.registry !== null) this.parts.registry.learn(registry);
+    if (this.registry !== null) this.#parts.registry.learn(registry);
+  }
+
+  get logHistory(): LogHistorySummary {
+    return this.#parts.forks.own;
+  }
+
+  /** Records another node's log history, and returns whether it contradicts this node's. */
+  learnLogHistory(history: LogHistorySummary): boolean {
+    return this.#parts.forks.received(history);
+  }
+
+  /** Reports why other replicas keep this node from serving, or with null that they do not. */
+  reportOtherReplicas(reason: string | null): void {
+    this.#parts.serving.report({ otherReplicas: reason !== null && { reason } });
+  }
+
+  /** Has a small file in the data directory checked and repaired like the node's own. */
+  keepFile(file: Parameters<Scrub["keep"]>[0]): void {
+    this.#parts.directory.scrub.keep(file);
+  }
+
+  get clock(): Clock {
+    return this.#parts.clock;
   }
 
   get isRemoved(): boolean {
-    return this.parts.registry.removal !== null;
+    return this.#parts.registry.removal !== null;
   }
 
   get hasJoined(): boolean {
-    return this.parts.registry.hasJoined;
+    return this.#parts.registry.hasJoined;
   }
 
   get origin(): string | null {
-    return this.parts.members.origin;
+    return this.#parts.origin();
   }
 
   get bufferShare(): number {
-    return this.parts.memory.bufferShare;
+    return this.#parts.memory.bufferShare;
   }
 
   get hasHung(): boolean {
-    return this.parts.hangs.isRecent;
+    return this.#parts.hangs.isRecent;
   }
 
   memberList(): MemberList {
-    return this.parts.members.list;
+    return this.#parts.members.list;
   }
 
   renewLinks(): void {
-    this.parts.links.renew();
+    this.#parts.links.renew();
   }
 
   linkKeys(): LinkKeyStatus {
-    return this.parts.links.keys();
+    return this.#parts.links.keys();
   }
 
   status(): NodeStatus {
-    return this.parts.collector.status();
+    return this.#parts.collector.status();
   }
 
   /** Adds what `report` returns about clients to the status of this node. */
   reportClients(report: () => ClientsStatus): void {
-    this.parts.collector.clients = report;
+    this.#parts.collector.clients = report;
   }
 
   async checkedStatus(): Promise<NodeStatus> {
-    return await this.parts.cluster.check(this.id) ?? this.status();
+    return await this.#parts.cluster.check(this.id) ?? this.status();
   }
 
   metrics(): NodeMetrics {
-    return this.parts.collector.metrics();
+    return this.#parts.collector.metrics();
   }
 
   async clusterStatus(): Promise<ClusterStatus> {
-    const { node, members, cluster } = this.parts;
+    const { node, members, cluster } = this.#parts;
     const reports = await Promise.all(
       members.list.members.map(async ({ version: _, ...member }) => {
         const votes = { isVoter: isVoter(this.membership, member.id) };

@@ -165,7 +165,7 @@ export class KevaNode {
       await node.stop(0);
       return api;
     }
-    if (api.value.clusterTls) node.parts.directory.scrub.keep(api.value.clusterTls.file);
+    if (api.value.clusterTls) node.keepFile(api.value.clusterTls.file);
     options.autopilot?.tend(node);
     const done = halted.promise.then(async (reason) => {
       api.value.inProcess.close();
@@ -238,7 +238,7 @@ export class KevaNode {
   async stop(): Promise<void> {
     const { node, api } = this.#parts;
     api.inProcess.close();
-    const { clock } = node.parts;
+    const { clock } = node;
     const closeAt = clock.now() + DRAIN_TIMEOUT_MS;
     const dismissClients = async () => await api.http?.drain(Math.max(closeAt - clock.now(), 0));
     await Promise.all([

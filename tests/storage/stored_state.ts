@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { type Disk, err, ok, type Result } from "../../src/base/mod.ts";
 import { formatLevelSetByCommand, type KvState, type Outcome } from "../../src/kv/mod.ts";
-import { loadSnapshot } from "../../src/node/core/applier.ts";
+import { loadSnapshot } from "../../src/node/core/load_snapshot.ts";
 import type { NodeOptions } from "../../src/node/core/options.ts";
 import { Snapshotter } from "../../src/node/snapshots/snapshotter.ts";
 import { StateLoader } from "../../src/node/startup/state_loader.ts";

@@ -21,10 +21,11 @@ import type { Seed } from "../../src/node/core/options.ts";
 import {
   type Failure,
   type MemberChangeOptions,
-  type Node,
   type NodeMember,
   startNode,
 } from "../../src/node/mod.ts";
+import { Node } from "../../src/node/node.ts";
+import type { Parts } from "../../src/node/parts.ts";
 import type { KeysByNode } from "../../src/peers/mod.ts";
 import { nativeHash } from "../../src/platform/mod.ts";
 import { joinCluster } from "../../src/setup/mod.ts";
@@ -36,6 +37,9 @@ import { type SimEndpoint, simEndpoint } from "./sim_secure_network.ts";
 import type { Conditions } from "./sim_socket.ts";
 import { VirtualClock } from "./virtual_clock.ts";
 import { itemIn, readDirectly } from "./state.ts";
+
+/** A node whose parts a test may look into. */
+export type SimNode = Node & { readonly parts: Parts };
 
 export type SimClusterOptions = {
   readonly nodes: number;
@@ -126,7 +130,7 @@ export class SimCluster {
   readonly #hash: Hash = nativeHash();
   readonly #disks = new Map<string, SimDisk>();
   readonly #hosts = new Map<string, SimHost>();
-  readonly #nodes = new Map<string, Node>();
+  readonly #nodes = new Map<string, SimNode>();
 
   constructor(options: SimClusterOptions) {
     this.#options = options;
@@ -150,7 +154,7 @@ export class SimCluster {
     return cluster;
   }
 
-  node(id: string): Node {
+  node(id: string): SimNode {
     const node = this.#nodes.get(id);
     assert(node !== undefined, `${id} runs`);
     return node;
@@ -257,7 +261,7 @@ export class SimCluster {
       },
     });
     if (node.ok) {
-      this.#nodes.set(id, node.value);
+      this.#nodes.set(id, Object.assign(node.value, { parts: Node.partsOf(node.value) }));
       const disks = () => [this.disk(id), ...this.soundCopies.get(id) ?? []];
       readDirectly(node.value.state.values, disks, VALUES);
       this.#options.onStart?.();

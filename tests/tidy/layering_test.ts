@@ -1,7 +1,7 @@
 /** Imports between the folders of src follow the table in tools/layers.ts, and every file is used. */
 
 import assert from "node:assert/strict";
-import { LAYERS } from "../../tools/layers.ts";
+import { LAYERS, WIRING } from "../../tools/layers.ts";
 import {
   fileCycles,
   folderCycles,
@@ -14,7 +14,8 @@ import {
   tableFaults,
   unreachable,
 } from "../../tools/module_graph.ts";
-import { filesUnder } from "../../tools/paths.ts";
+import { filesUnder, ROOT } from "../../tools/paths.ts";
+import { wiringFaults } from "../../tools/wiring.ts";
 
 const sources = filesUnder("main.ts", "src").filter((path) => /\.tsx?$/.test(path));
 const graph = await readGraph(sources);
@@ -46,6 +47,14 @@ Deno.test("transport imports no protocol, and no protocol imports another", () =
 
 Deno.test("there is no import cycle between files of src", () => {
   assert.deepEqual(fileCycles(graph.imports), []);
+});
+
+Deno.test("a part of a node reaches a later one only by an event", () => {
+  assert.deepEqual(wiringFaults(Deno.readTextFileSync(`${ROOT}/${WIRING.file}`), WIRING.name), []);
+  const faults = (uses: string) =>
+    wiringFaults(`function f() { const a = new A({ ${uses} }); const b = new B({ a }); }`, "f");
+  assert.deepEqual(faults("onDone: () => b.go(), b: other.b"), []);
+  assert.deepEqual(faults("isBusy: () => b.isBusy"), ["a uses b, which comes later"]);
 });
 
 Deno.test("every file of src can be reached from an entry point", () => {

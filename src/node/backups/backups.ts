@@ -31,7 +31,8 @@ type Context = NodeContext & {
   readonly retention: LogRetention;
   readonly time: ClusterTime;
   readonly cluster: ClusterView;
-  readonly collector: { status(): NodeStatus };
+  /** Called when this node asks itself for its status, as it asks the other members. */
+  readonly onOwnRequest: () => NodeStatus;
 };
 
 /** How often the leader checks whether a backup is due, and a follower whether it was chosen. */
@@ -82,12 +83,10 @@ export class Backups {
     this.#maker = new BackupMaker(context, { keeper, known, keysId, nowMs });
     const onRecovered = () => this.#schedule.retryNow();
     const ask = (member: NodeId) => this.#ask(member);
-    const missing: MissingBackup = this.#missing = new MissingBackup(context, {
+    const missing = this.#missing = new MissingBackup(context, {
       isObjectStorage,
       known,
-      unseen: () => this.continuous?.unseen,
       onRecovered,
-      isSaving: () => this.continuous?.isSaving ?? false,
       ask,
     });
     const continuous = this.continuous = !plan.isContinuous
@@ -166,8 +165,8 @@ export class Backups {
   }
 
   async #ask(member: NodeId): Promise<NodeStatus | undefined> {
-    const { self, cluster, collector } = this.#context;
-    const answer = member === self ? collector.status() : await cluster.check(member);
+    const { self, cluster, onOwnRequest } = this.#context;
+    const answer = member === self ? onOwnRequest() : await cluster.check(member);
     this.#known.learn(answer?.backup?.last);
     return answer;
   }

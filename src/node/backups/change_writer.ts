@@ -14,12 +14,13 @@ import {
   type ScheduledBackupSettings,
   unbrokenSince,
 } from "../../backup/mod.ts";
-import { err, ok, type Result } from "../../base/mod.ts";
+import { err, ok, rareBranch, type Result, Transitions } from "../../base/mod.ts";
 import type { Index } from "../../raft/mod.ts";
 import type { ContinuousBackupStatus, LastBackup } from "../../wire/mod.ts";
 import type { NodeContext } from "../core/context.ts";
 import { leaveOtherHistory, termMarkAt } from "./backup_id.ts";
-import { committedEntries, hasLogAfter, LOG_GONE } from "./committed_log.ts";
+import { committedEntries, hasLogAfter } from "./committed_log.ts";
+import { type BackupCondition, backupConditionOf, backupProblemText } from "./condition.ts";
 import type { MissingBackup, Unseen } from "./missing_backup.ts";
 
 export type ChangeWriterOptions = {
@@ -27,7 +28,7 @@ export type ChangeWriterOptions = {
   readonly keeper: Pick<ScheduledBackupManager, "list" | "newest">;
   readonly changes: ChangeKeeper;
   readonly last: () => LastBackup;
-  readonly missing: Omit<MissingBackup, "check" | "follow">;
+  readonly missing: MissingBackup;
   /** Called when this node finds a backup that another one has made. */
   readonly onShared: () => void;
   readonly nowMs: () => number;
@@ -40,6 +41,30 @@ export type ChangeWriterOptions = {
 /** The change files have the entries after `since` up to `through`, which was the last at `at`. */
 type Run = { readonly since: Index; readonly through: Index; readonly at: number };
 
+/** A full backup that this node has seen in its place, and the change files that continue it. */
+type Chain = { readonly base: LastBackup; run: Run };
+
+type Stage =
+  /** The leader has yet to find out where the change files end. */
+  | { readonly name: "findingBase" }
+  | { readonly name: "saving"; readonly chain: Chain }
+  /** It does not see the last backup, and continues the one before it for a while. */
+  | { readonly name: "onOlderBase"; readonly chain: Chain; readonly unseenSince: number }
+  /** It sees no backup that it could continue, and saves nothing. */
+  | { readonly name: "withoutBase" };
+
+const STAGES = new Transitions<Stage["name"]>("continuous backup", {
+  findingBase: ["saving", "withoutBase"],
+  saving: ["onOlderBase", "withoutBase", "findingBase"],
+  onOlderBase: ["saving", "withoutBase", "findingBase"],
+  withoutBase: ["findingBase"],
+});
+const TROUBLES = new Map<BackupCondition, () => void>(
+  (["unshared", "failing", "lost", "gap"] as const).map((
+    one,
+  ) => [one, rareBranch(`continuous backup: ${one}`)]),
+);
+
 /** A network share may show a new file late, so the last one that was seen counts for this long. */
 const UNSEEN_MS_MAX = 120_000;
 /** Requests to object storage fail only after minutes, so the status tells of them earlier. */
@@ -50,18 +75,15 @@ const LOOK = { msMin: 30_000, perBackup: 120, unseenMs: 20_000 };
 export class ChangeWriter {
   readonly #context: NodeContext;
   readonly #options: ChangeWriterOptions;
-  /** The newest full backup that this node has seen in its place. */
-  #base: LastBackup | undefined;
+  #stage: Stage = { name: "findingBase" };
   /** The paths of the backups that were last looked for, and last found. */
   #lookedFor = "";
   #found = "";
-  #unseenSince: number | undefined;
   #isPlaceGone = false;
   #lookAt = 0;
   /** The last revision in a change file that is encrypted for other keys than this node's. */
   #otherKeysThrough: Index = 0;
   #mustMakeRoom = false;
-  #run: Run | undefined;
   #restorable: Index = 0;
   #savedAt: number;
   /** What `#savedAt` was when the last backup did not yet wait for a follower to find it. */
@@ -72,61 +94,59 @@ export class ChangeWriter {
   constructor(context: NodeContext, options: ChangeWriterOptions) {
     this.#context = context;
     this.#options = options;
+    STAGES.begin(this.#stage.name);
     this.#savedAt = Math.max(options.reported.savedAt, this.#momentOf(options.last().atMs));
     this.#confirmedAt = this.#savedAt;
   }
 
   get status(): ContinuousBackupStatus {
-    const { last, missing } = this.#options;
-    const base = this.#base;
-    if (base === undefined && this.#unseenSince !== undefined && missing.isElsewhere) {
-      return { problem: this.#unseenText };
-    }
-    const msSince = (at: number) => Math.floor(this.#context.clock.now() - at) + 1;
-    if (missing.isUnconfirmed) {
-      return { lossMs: msSince(this.#confirmedAt), problem: this.#onlyAtMakerText };
+    const { clock, self } = this.#context;
+    const [last, base, condition] = [this.#options.last(), this.#chain?.base, this.#condition];
+    const text = backupProblemText(condition, { self, last, failure: this.#problem });
+    const problem = text === undefined ? {} : { problem: text };
+    if (condition === "separate") return problem;
+    const msSince = (at: number) => Math.floor(clock.now() - at) + 1;
+    if (this.#options.missing.isUnconfirmed) {
+      return { lossMs: msSince(this.#confirmedAt), ...problem };
     }
     // Once there is a newer backup, the one that this node has seen may be deleted.
-    const first = (this.unseen && base ? base : last()).revision;
-    const problem = this.#problem ?? this.#delayText;
+    const first = (this.unseen && base ? base : last).revision;
     return {
       lossMs: this.#isComplete ? 0 : msSince(this.#savedAt),
       ...base && !this.#isPlaceGone &&
         { restorable: { first, last: Math.max(first, this.#restorable) } },
-      ...problem !== undefined && { problem },
+      ...problem,
     };
   }
 
-  /** Why the newest writes are not restorable, although nothing has failed. */
-  get #delayText(): string | undefined {
-    const { last, missing } = this.#options;
-    if (missing.isLost && missing.isAtMaker) return this.#onlyAtMakerText;
-    if (missing.isLost) return `${last().path} is gone, so a full backup is due`;
-    if (this.#hasGap) return "there is a gap in the saved changes, so a full backup is due";
-    if (this.unseen && this.#base === undefined) return this.#unseenText;
-    return this.#isSlow ? "the place is slow, or does not answer" : undefined;
+  get #condition(): BackupCondition {
+    const { missing } = this.#options;
+    return backupConditionOf({
+      hasBase: this.#chain !== undefined,
+      // With separate directories, a backup that was not looked for yet will not be there either.
+      isUnseen: missing.isElsewhere ? this.#hasMissedLast : this.unseen !== undefined,
+      missing,
+      hasFailed: this.isFailing,
+      hasGap: this.#hasGap,
+      isSlow: this.#isSlow,
+    });
+  }
+
+  get #chain(): Chain | undefined {
+    return "chain" in this.#stage ? this.#stage.chain : undefined;
+  }
+
+  get #hasMissedLast(): boolean {
+    return this.#stage.name === "onOlderBase" || this.#stage.name === "withoutBase";
   }
 
   get #isSlow(): boolean {
     return this.#context.clock.now() > this.#workingSince + SLOW_MS;
   }
 
-  get #onlyAtMakerText(): string {
-    const { by, path } = this.#options.last();
-    return `only ${by} sees ${path}; mount the same directory on all nodes, or switch ` +
-      "backup.continuous off";
-  }
-
-  get #unseenText(): string {
-    const [{ self }, { path, by }] = [this.#context, this.#options.last()];
-    return `${self} does not see ${path}${
-      by === "" || by === self ? "" : `, which ${by} has made`
-    }`;
-  }
-
   /** How many committed entries the place lacks, or undefined if this node saves none there. */
   get unsavedCount(): number | undefined {
-    return this.#base && Math.max(0, this.#context.raft.commit - this.#restorable);
+    return this.#chain && Math.max(0, this.#context.raft.commit - this.#restorable);
   }
 
   get isFailing(): boolean {
@@ -136,7 +156,7 @@ export class ChangeWriter {
   /** The last backup, if this node does not find it in its place. */
   get unseen(): Unseen | undefined {
     const last = this.#options.last();
-    const isUnseen = this.#unseenSince !== undefined && last.path === this.#lookedFor;
+    const isUnseen = this.#hasMissedLast && last.path === this.#lookedFor;
     return isUnseen ? { last, wasSeen: last.path === this.#found } : undefined;
   }
 
@@ -146,7 +166,7 @@ export class ChangeWriter {
   }
 
   get #hasGap(): boolean {
-    return this.#options.last().revision < (this.#run?.since ?? 0);
+    return this.#options.last().revision < (this.#chain?.run.since ?? 0);
   }
 
   /** A place in trouble never counts as complete, so that an idle cluster raises the alert too. */
@@ -169,7 +189,7 @@ export class ChangeWriter {
   async work({ isLast }: { readonly isLast: boolean }): Promise<void> {
     const { clock, log, isStopped } = this.#context;
     this.#workingSince = clock.now();
-    let done = isLast && this.#run !== undefined ? ok() : await this.#look();
+    let done = isLast && this.#chain !== undefined ? ok() : await this.#look();
     if (done.ok && this.#mustMakeRoom && !isLast) done = await this.#deleteChanges();
     this.#mustMakeRoom = false;
     if (done.ok) done = await this.#save();
@@ -178,6 +198,7 @@ export class ChangeWriter {
     if (!done.ok && !this.isFailing) log.error("changes not backed up", { reason: done.error });
     if (done.ok && this.isFailing) log.info("changes backed up again");
     this.#problem = done.ok ? undefined : done.error;
+    TROUBLES.get(this.#condition)?.();
   }
 
   /** Finds the last backup in the place, and checks from time to time that its chain is still there. */
@@ -194,32 +215,37 @@ export class ChangeWriter {
     this.#isPlaceGone = false;
     const hasNewId = await leaveOtherHistory(this.#context, listed.value);
     if (!hasNewId.ok) return hasNewId;
-    if (hasNewId.value) return ok(this.#base = this.#run = undefined);
+    if (hasNewId.value) return ok(this.#enter({ name: "findingBase" }));
     const { full, changes: files } = listed.value;
     const isListed = (one?: LastBackup) =>
       full.some(({ file }) => one && file === fileNameOf(one.path));
     const isThere = isListed(last);
     const pauseMs = !isThere ? LOOK.unseenMs : Math.max(LOOK.msMin, plan.everyMs / LOOK.perBackup);
     [this.#lookedFor, this.#lookAt] = [last.path, clock.now() + pauseMs];
-    this.#unseenSince = isThere ? undefined : this.#unseenSince ?? clock.now();
-    if (this.#unseenSince !== undefined) {
-      const isUsable = this.#base && isListed(this.#base) && !missing.wasLost(this.#base);
-      if (isUsable && clock.now() < this.#unseenSince + UNSEEN_MS_MAX) return ok();
-      this.#forgetChanges();
-      return ok(this.#base = this.#run = undefined);
+    const [stage, chain] = [this.#stage, this.#chain];
+    if (!isThere) {
+      const unseenSince = stage.name === "onOlderBase" ? stage.unseenSince : clock.now();
+      const isUsable = chain && isListed(chain.base) && !missing.wasLost(chain.base) &&
+        clock.now() < unseenSince + UNSEEN_MS_MAX;
+      if (!isUsable) this.#forgetChanges();
+      this.#enter(isUsable ? { name: "onOlderBase", chain, unseenSince } : { name: "withoutBase" });
+      return ok();
     }
+    if (chain === undefined) this.#enter({ name: "findingBase" });
     if (last.by !== self && last.by !== "") onShared();
     this.#otherKeysThrough = files.filter(({ keysId }) => keysId !== changes.keysId)
       .reduce((max, { last }) => Math.max(max, last), 0);
-    const run = this.#run ?? await this.#findRun(last, files);
+    const run = chain?.run ?? await this.#findRun(last, files);
     const since = Math.max(run.since, unbrokenSince(files, run.through));
     // Files may have vanished that this leader has saved, or that an earlier one has reported.
-    const hasVanished = this.#run === undefined
+    const hasVanished = chain === undefined
       ? since > last.revision || Math.max(run.through, last.revision) < reported.revision
       : since > Math.max(run.since, last.revision);
-    [this.#base, this.#found] = [last, last.path];
+    const found = { base: last, run: since > last.revision ? { ...run, since } : run };
+    this.#enter({ name: "saving", chain: found });
+    this.#found = last.path;
     if (hasVanished) this.#forgetChanges();
-    this.#advance(since > last.revision ? { ...run, since } : run);
+    this.#noteSaved(found);
     return ok();
   }
 
@@ -242,40 +268,44 @@ export class ChangeWriter {
 
   async #deleteChanges(): Promise<Result<void, string>> {
     const { changes, keeper } = this.#options;
+    const chain = this.#chain;
     const sound = await keeper.newest();
     if (!sound.ok) return sound;
     // If the last backup is damaged, the changes are the only way even to that state.
-    if (this.#base === undefined || (sound.value?.revision ?? 0) < this.#base.revision) return ok();
+    if (chain === undefined || (sound.value?.revision ?? 0) < chain.base.revision) return ok();
     const all = await changes.all();
     if (!all.ok) return all;
     this.#context.log.warn("saved changes deleted, to make room for a full backup");
     this.#forgetChanges();
-    this.#run &&= this.#runFromNow();
+    chain.run = this.#runFromNow();
     return await changes.remove(all.value.map(({ name }) => name));
   }
 
   /** Only the last full backup is left. */
   #forgetChanges(): void {
-    const { revision, atMs } = this.#base ?? this.#options.last();
+    const { revision, atMs } = this.#chain?.base ?? this.#options.last();
     [this.#restorable, this.#savedAt] = [revision, this.#momentOf(atMs)];
   }
 
   async #save(): Promise<Result<void, string>> {
-    const { clock, directory, raft, log, state, isDiverged } = this.#context;
+    const { clock, directory, raft, log, state, replica } = this.#context;
     const { changes, nowMs, pause } = this.#options;
-    if (this.#base === undefined || this.#run === undefined) return ok();
-    if (!await hasLogAfter(this.#context, this.#run.through)) {
-      const { through } = this.#run;
-      const continues = this.#base.revision > through &&
-        await hasLogAfter(this.#context, this.#base.revision);
-      this.#run = continues ? this.#runFrom(this.#base) : this.#runFromNow();
-      log.warn("changes missing in the backup", { first: through + 1, last: this.#run.since });
+    const chain = this.#chain;
+    if (chain === undefined) return ok();
+    if (!await hasLogAfter(this.#context, chain.run.through)) {
+      const { through } = chain.run;
+      const continues = chain.base.revision > through &&
+        await hasLogAfter(this.#context, chain.base.revision);
+      chain.run = continues ? this.#runFrom(chain.base) : this.#runFromNow();
+      log.warn("changes missing in the backup", { first: through + 1, last: chain.run.since });
     }
-    const { since, through } = this.#run;
+    const { since, through } = chain.run;
     const [kv, at] = [state(), clock.now()];
     const [index, term] = [kv.applied, raft.termAt(kv.applied)];
     if (index <= through || term === undefined) return ok();
-    if (isDiverged()) return err("the data of this node is wrong");
+    if (replica.needsRepair) return err("the data of this node is wrong");
+    // An entry in the middle may be damaged, which the check of the first one does not show.
+    const onGone = () => void (chain.run = this.#runFromNow());
     const saved = await changes.save({
       cluster: directory.identity.cluster,
       level: kv.level,
@@ -283,22 +313,28 @@ export class ChangeWriter {
       last: { index, term },
       digest: kv.digest(),
       reversals: kv.timeSetting.reversals ?? [],
-      entries: committedEntries(this.#context, { first: through + 1, last: index }, pause),
+      entries: committedEntries(this.#context, { first: through + 1, last: index }, {
+        pause,
+        onGone,
+      }),
     }, {
       atMs: nowMs(),
       termMark: termMarkAt(this.#context, index),
       writer: this.#options.term,
       isStart: since === through,
     });
-    if (saved.ok) this.#advance({ since, through: index, at });
-    // An entry in the middle may be damaged, which the check of the first one does not show.
-    else if (saved.error.startsWith(LOG_GONE)) this.#run = this.#runFromNow();
+    if (!saved.ok) return saved;
+    chain.run = { since, through: index, at };
+    this.#noteSaved(chain);
     return saved;
   }
 
-  #advance(run: Run): void {
-    this.#run = run;
-    const base = this.#base as LastBackup;
+  #enter(stage: Stage): void {
+    STAGES.step(this.#stage.name, stage.name);
+    this.#stage = stage;
+  }
+
+  #noteSaved({ base, run }: Chain): void {
     const { through, at } = base.revision >= run.since ? run : { through: 0, at: -Infinity };
     this.#restorable = Math.max(this.#restorable, base.revision, through);
     this.#savedAt = Math.max(this.#savedAt, this.#momentOf(base.atMs), at);

@@ -5,20 +5,20 @@ import { sleep } from "../../base/mod.ts";
 import type { Entry, Index } from "../../raft/mod.ts";
 import type { NodeContext } from "../core/context.ts";
 
-/** The beginning of the error about an entry that the log lacks. */
-export const LOG_GONE = "the log no longer has";
-
 const POLL_MS = 20;
 
-/** Yields applied entries in batches. Throws {@link StoreError} if the log lacks one. */
+/** Yields applied entries in batches. If the log lacks one, it calls `onGone` and throws. */
 export async function* committedEntries(
   context: NodeContext,
   { first, last }: { readonly first: Index; readonly last: Index },
-  pause: () => Promise<void>,
+  { pause, onGone }: { readonly pause: () => Promise<void>; readonly onGone: () => void },
 ): AsyncGenerator<Entry[], void, void> {
   for (let next = first; next <= last;) {
     const entries = await readFrom(context, next, last);
-    if (entries.length === 0) throw new StoreError(`${LOG_GONE} revision ${next}`);
+    if (entries.length === 0) {
+      onGone();
+      throw new StoreError(`the log no longer has revision ${next}`);
+    }
     yield entries;
     next += entries.length;
     await pause();

@@ -10,7 +10,6 @@ import type { NodeContext } from "../core/context.ts";
 import type { LogRetention } from "../snapshots/retention.ts";
 import type { ClusterTime } from "../time/cluster_time.ts";
 import { ChangeWriter, type ChangeWriterOptions } from "./change_writer.ts";
-import type { Unseen } from "./missing_backup.ts";
 
 type Context = NodeContext & { readonly time: ClusterTime; readonly retention: LogRetention };
 
@@ -55,16 +54,8 @@ export class ContinuousBackup {
     return this.#writer?.status;
   }
 
-  get isSaving(): boolean {
-    return this.#writer !== undefined;
-  }
-
   get needsFullBackup(): boolean {
     return this.#writer?.needsFullBackup ?? false;
-  }
-
-  get unseen(): Unseen | undefined {
-    return this.#writer?.unseen;
   }
 
   makeRoom(): void {
@@ -82,6 +73,7 @@ export class ContinuousBackup {
 
   tick(): void {
     this.#holdLog();
+    this.#options.missing.observe(this.#writer ? { unseen: this.#writer.unseen } : null);
     if (this.#isClosing) return;
     const { clock, raft } = this.#context;
     // A leader that has lost its majority still saves what it has, until another one takes over.

@@ -18,9 +18,6 @@ export type Unseen = { readonly last: LastBackup; readonly wasSeen: boolean };
 type Options = {
   readonly isObjectStorage: boolean;
   readonly known: Pick<KnownBackup, "last" | "wasShared">;
-  readonly unseen: () => Unseen | undefined;
-  /** Whether this node leads the continuous backup. */
-  readonly isSaving: () => boolean;
   readonly onRecovered: () => void;
   readonly ask: (member: NodeId) => Promise<NodeStatus | undefined>;
 };
@@ -37,6 +34,8 @@ export class MissingBackup {
   #lost: string | undefined;
   #confirmed: string | undefined;
   #isAtMaker = false;
+  /** What this node has found in its place, while it leads the continuous backup. */
+  #leading: { readonly unseen: Unseen | undefined } | null = null;
   /** Since when the maker of a backup is asked for it, and has not answered. */
   #asking: { readonly path: string; readonly since: number; unansweredAt: number } | undefined;
   /** Since when no follower has found this leader's backups. A newer one does not reset that. */
@@ -49,9 +48,9 @@ export class MissingBackup {
 
   /** The last backup, if this node leads and needs other nodes to look for it. */
   get sought(): LastBackup | undefined {
-    const { known: { last, wasShared }, unseen, isSaving } = this.#options;
-    const isOwn = last?.by === this.#context.self && wasShared && isSaving();
-    return unseen()?.last ?? (isOwn && last.path !== this.#confirmed ? last : undefined);
+    const { last, wasShared } = this.#options.known;
+    const isOwn = last?.by === this.#context.self && wasShared && this.#leading !== null;
+    return this.#unseen?.last ?? (isOwn && last.path !== this.#confirmed ? last : undefined);
   }
 
   get isLost(): boolean {
@@ -79,6 +78,17 @@ export class MissingBackup {
     return path === this.#lost;
   }
 
+  /** Called at each tick. `leading` is null unless this node leads the continuous backup. */
+  observe(leading: { readonly unseen: Unseen | undefined } | null): void {
+    this.#leading = leading;
+  }
+
+  /** A newer backup may have become known since the last tick. */
+  get #unseen(): Unseen | undefined {
+    const unseen = this.#leading?.unseen;
+    return unseen && unseen.last.path === this.#options.known.last?.path ? unseen : undefined;
+  }
+
   /** Called regularly on a follower, with the report of the leader. */
   follow(report: ContinuousBackupStatus | undefined): void {
     this.#lost = this.#confirmed = this.#asking = undefined;
@@ -88,7 +98,7 @@ export class MissingBackup {
 
   /** Called regularly on the leader. */
   async check(): Promise<void> {
-    const [last, unseen] = [this.sought, this.#options.unseen()];
+    const [last, unseen] = [this.sought, this.#unseen];
     if (last === undefined) this.#unconfirmedAt = Infinity;
     else if (unseen === undefined) await this.#askFollowers(last);
     else if (this.isUnconfirmed) {

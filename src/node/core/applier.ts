@@ -13,40 +13,30 @@
 import {
   CHECKPOINT_FORMAT_LEVEL,
   type Clock,
-  err,
   type Hash,
   invariant,
   limits,
-  ok,
-  type Result,
 } from "../../base/mod.ts";
 import {
   decodeCommand,
   keysReadBy,
-  KvState,
-  loadSnapshotData,
+  type KvState,
   type NeededValues,
   type Outcome,
   type Unreadable,
 } from "../../kv/mod.ts";
 import {
-  type Append,
   type Entry,
   type Index,
   isBootstrapping,
-  LOG_START,
-  type Position,
   type Raft,
   type SnapshotRef,
   snapshotRefAt,
 } from "../../raft/mod.ts";
-import {
-  describeStorageError,
-  fromDiskError,
-  type SnapshotStore,
-  type StartupLoadProgress,
-} from "../../storage/mod.ts";
+import type { SnapshotStore } from "../../storage/mod.ts";
 import type { Wanted } from "../../values/mod.ts";
+import { loadSnapshot } from "./load_snapshot.ts";
+import type { ReplicaState } from "./replica_state.ts";
 
 export type ApplierHooks = {
   /** An entry was applied. `outcome` is null for entries that are not commands. */
@@ -67,10 +57,7 @@ export type ApplierOptions = {
   readonly clock: Clock;
   readonly hash: Hash;
   readonly snapshots: SnapshotStore;
-  /** Whether the state is wrong, and waits to be replaced by a snapshot. */
-  readonly isDiverged: () => boolean;
-  /** Whether an entry has to wait. Whoever says so schedules a turn when the wait is over. */
-  readonly holdsBack?: (entry: Entry) => boolean;
+  readonly replica: ReplicaState;
   /** The highest format level that this node supports. */
   readonly levelMax: number;
   /** The payload size of the committed entries that are replayed from the log after a restart. */
@@ -85,15 +72,12 @@ export class Applier {
   lastCommand: Index = 0;
   readonly #options: ApplierOptions;
   #kv: KvState;
-  /** Committed entries that did not fit on this node's full disk, so its Raft log lacks them. */
-  #unstored: readonly Entry[] = [];
-  #lastUnstored: Position = LOG_START;
   /** The state's position, as of the last entry that was not a command or began a term. */
   #ref: SnapshotRef;
   /** Whether the state is the empty or restored one of a new cluster, before its first command. */
   #isUnused: boolean;
   #restoring: SnapshotRef | null = null;
-  #loading = false;
+  readonly #replica: ReplicaState;
   #isWaiting = false;
   /** The values that were read for the next entry. */
   #needed: NeededValues | undefined;
@@ -106,6 +90,7 @@ export class Applier {
   /** `kv` is the state in the snapshot `ref`. */
   constructor(options: ApplierOptions, kv: KvState, ref: SnapshotRef) {
     this.#options = options;
+    this.#replica = options.replica;
     this.#kv = kv;
     this.#ref = ref;
     this.#isUnused = isStartOfCluster(ref);
@@ -127,7 +112,8 @@ export class Applier {
 
   /** Whether a snapshot at `index` would be of use: it is newer, or replaces a wrong state. */
   needs(index: Index): boolean {
-    return index > this.reaches || (this.isDiverged && !this.#loading && index === this.applied);
+    return index > this.reaches ||
+      (this.#replica.needsRepair && !this.#replica.isLoading && index === this.applied);
   }
 
   /**
@@ -135,21 +121,13 @@ export class Applier {
    * this while the state is ahead of the log.
    */
   get checkpointRef(): SnapshotRef | null {
-    if (this.#loading || this.isDiverged || this.#kv.level < CHECKPOINT_FORMAT_LEVEL) return null;
+    if (!this.#replica.isCurrent || this.#kv.level < CHECKPOINT_FORMAT_LEVEL) return null;
     return { ...this.#ref, position: { index: this.applied, term: this.#ref.position.term } };
   }
 
   /** Whether the state is sound, and Raft knows its position, as a snapshot of it requires. */
   isInLogOf(raft: Raft): boolean {
-    return !this.isRestoring && !this.isDiverged && raft.status.applied === this.applied;
-  }
-
-  get isDiverged(): boolean {
-    return this.#options.isDiverged();
-  }
-
-  get isRestoring(): boolean {
-    return this.#loading;
+    return this.#replica.isCurrent && raft.status.applied === this.applied;
   }
 
   /** What was applied since the last snapshot. An entry counts as at least one change. */
@@ -164,10 +142,10 @@ export class Applier {
 
   /**
    * Applies the next entries that `raft` has committed, or those that this node could not store.
-   * Returns true if more can be applied.
+   * Returns true if more can be applied. A `gate` that holds an entry back schedules the next turn.
    */
-  advance(raft: Raft): boolean {
-    if (this.#loading || this.#isWaiting || this.isDiverged) return false;
+  advance(raft: Raft, gate?: { holdsBack(entry: Entry): boolean }): boolean {
+    if (this.#isWaiting || !this.#replica.isCurrent) return false;
     if (this.#kv.values.isBehind) {
       // After a failure there is no need for a turn, because the node halts.
       this.#wait(this.#kv.values.room().then(({ ok }) => ok));
@@ -179,50 +157,18 @@ export class Applier {
         countMax: limits.applyEntriesPerTurnMax,
         bytesMax: limits.applyBytesPerTurnMax,
       })
-      : this.#nextUnstored();
+      : this.#replica.nextUnstored(this.applied);
     const workMax = this.#kv.work + limits.applyWorkPerTurnMax;
     let isHeldBack = false;
     for (const entry of entries) {
-      isHeldBack = (this.#options.holdsBack?.(entry) ?? false) || !this.#apply(entry);
+      isHeldBack = (gate?.holdsBack(entry) ?? false) || !this.#apply(entry);
       if (this.#isWaiting) this.#prefetch(entries);
       if (isHeldBack) break;
-      if (this.#kv.work >= workMax || this.isDiverged) break;
+      if (this.#kv.work >= workMax || this.#replica.needsRepair) break;
     }
     raft.applied(Math.min(this.applied, commit));
-    return !isHeldBack && this.applied < Math.max(commit, this.#unstoredEnd);
-  }
-
-  /**
-   * Keeps the committed entries of a message that does not fit on the full disk, to apply them from
-   * memory. Only one message is kept at a time, because the leader sends the rest again.
-   */
-  takeUnstored({ entries, commit }: Append): void {
-    if (this.#unstoredEnd > this.applied) return;
-    this.#unstored = entries.filter(({ index }) => index > this.applied && index <= commit);
-    const { index, term } = this.#unstored.at(-1) ?? this.#lastUnstored;
-    this.#lastUnstored = { index, term };
-  }
-
-  /**
-   * Whether a leader's entries conflict with entries that this node has applied from memory while
-   * its disk was full. Raft cannot check this, because they are not in its log.
-   */
-  contradicts({ previous, entries }: Append): boolean {
-    const last = this.#lastUnstored;
-    const differs = ({ index, term }: Position) =>
-      index === last.index ? term !== last.term : index < last.index && term > last.term;
-    return last.index > 0 && (differs(previous) || entries.some(differs));
-  }
-
-  get #unstoredEnd(): Index {
-    return this.#unstored.at(-1)?.index ?? 0;
-  }
-
-  #nextUnstored(): readonly Entry[] {
-    if (this.#unstored.length === 0) return this.#unstored;
-    const next = this.#unstored.findIndex(({ index }) => index === this.applied + 1);
-    this.#unstored = next === -1 ? [] : this.#unstored.slice(next);
-    return this.#unstored.slice(0, limits.applyEntriesPerTurnMax);
+    this.#replica.applied(this.applied);
+    return !isHeldBack && this.applied < Math.max(commit, this.#replica.unstoredEnd);
   }
 
   /**
@@ -232,12 +178,13 @@ export class Applier {
   restore(ref: SnapshotRef): void {
     if (!this.needs(ref.position.index)) return;
     this.#restoring = ref;
-    if (!this.#loading) void this.#load();
+    if (!this.#replica.isLoading) void this.#load();
   }
 
   /** Replaces the state by one that was loaded from the snapshot `ref`, which it `needs`. */
   adopt(kv: KvState, ref: SnapshotRef): void {
     this.#replace(kv, ref);
+    this.#replica.replaced(this.applied);
     this.#options.hooks.onRestored(this.applied);
   }
 
@@ -324,7 +271,7 @@ export class Applier {
 
   async #load(): Promise<void> {
     const { clock, hash, snapshots, hooks } = this.#options;
-    this.#loading = true;
+    this.#replica.beginLoad();
     while (this.#restoring !== null) {
       const ref: SnapshotRef = this.#restoring;
       const pause = () => clock.yield();
@@ -337,7 +284,7 @@ export class Applier {
       if (!loaded.ok) return hooks.onFailure(loaded.error);
       this.#replace(loaded.value, ref);
     }
-    this.#loading = false;
+    this.#replica.replaced(this.applied);
     hooks.onRestored(this.applied);
   }
 
@@ -358,58 +305,4 @@ export class Applier {
 
 function isStartOfCluster({ position, membership }: SnapshotRef): boolean {
   return position.index === 0 || isBootstrapping(membership);
-}
-
-/** Options for loading a snapshot. The loader awaits `pause` often, so that other work can run. */
-export type SnapshotLoadOptions = { readonly hash: Hash; readonly pause: () => Promise<void> };
-
-/** Loads the state machine from the snapshot `ref`. Index 0 stands for the empty state. */
-export async function loadSnapshot(
-  snapshots: SnapshotStore,
-  ref: SnapshotRef,
-  options: {
-    readonly hash: Hash;
-    readonly pause: (step: StartupLoadProgress) => Promise<void>;
-    /** Whether to wait when the values of an image fit neither on the disk nor into memory. */
-    readonly waitsForSpace?: boolean;
-  },
-): Promise<Result<KvState, string>> {
-  const [{ values }, { hash, waitsForSpace = false }] = [snapshots, options];
-  if (ref.position.index === 0) return ok(KvState.empty(hash, values));
-  const opened = snapshots.open(ref.position);
-  if (!opened.ok) return err(describeStorageError(opened.error));
-  const reader = opened.value;
-  const { index } = ref.position;
-  try {
-    let readBytes = 0;
-    const pause = (bytes: number) => {
-      readBytes += bytes;
-      return options.pause({ bytes, share: readBytes / reader.sizeBytes });
-    };
-    const source = {
-      next: () =>
-        !values.isBehind
-          ? reader.next()
-          : values.room({ waitsForSpace }).then((room) =>
-            room.ok ? reader.next() : err(fromDiskError(room.error))
-          ),
-      get digest() {
-        return reader.digest;
-      },
-    };
-    const isCheckpoint = reader.head.valueFiles !== undefined;
-    const state = await loadSnapshotData(source, { hash, pause, values, isCheckpoint });
-    if (!state.ok) {
-      const { error } = state;
-      if (typeof error !== "string") return err(describeStorageError(error));
-      return err(`snapshot at ${index}: ${error}`);
-    }
-    if (state.value.applied !== index) {
-      state.value.close();
-      return err(`snapshot at ${index} holds the state at ${state.value.applied}`);
-    }
-    return state;
-  } finally {
-    reader.close();
-  }
 }

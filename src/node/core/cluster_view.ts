@@ -1,7 +1,6 @@
 /** Asks members for their status over the links between nodes, with a time limit. */
 
 import {
-  fromUtf8,
   healthProblemOf,
   limits,
   type MemberWithHealthReport,
@@ -11,8 +10,12 @@ import {
 import type { Index, NodeId } from "../../raft/mod.ts";
 import type { NodeStatus } from "../../wire/mod.ts";
 import type { NodeContext } from "./context.ts";
+import { decodeObject } from "./peer_notices.ts";
 
-type Context = NodeContext & { readonly collector: { probedStatus(): NodeStatus } };
+type Context = NodeContext & {
+  /** Called when this node asks itself, which it answers like a request from another member. */
+  readonly onOwnRequest: () => NodeStatus;
+};
 
 type Question = { readonly to: NodeId; answer(status?: NodeStatus): void };
 
@@ -40,11 +43,11 @@ export class ClusterView {
    * reports a recent disk sync or a stalled disk, or until `deadlineAt`.
    */
   async check(member: NodeId, deadlineAt = Infinity): Promise<NodeStatus | undefined> {
-    const { clock, self, collector } = this.#context;
+    const { clock, self, onOwnRequest } = this.#context;
     const askedAt = clock.now();
     const giveUpAt = Math.min(deadlineAt, askedAt + CHECK_MS_MAX);
     for (let pauseMs = PAUSE_MS_MIN;; pauseMs = Math.min(2 * pauseMs, PAUSE_MS_MAX)) {
-      const status = member === self ? collector.probedStatus() : await this.ask(member);
+      const status = member === self ? onOwnRequest() : await this.ask(member);
       if (status?.syncedAgoMs === undefined || status.diskStalledMs !== undefined) return status;
       if (clock.now() - status.syncedAgoMs > askedAt - limits.diskProofMs) return status;
       if (clock.now() >= giveUpAt) return { ...status, isDiskUnproven: true };
@@ -77,21 +80,14 @@ export class ClusterView {
   }
 }
 
-export function encodeStatus(status: Partial<NodeStatus>): Uint8Array {
+export function encodeStatus(status: NodeStatus): Uint8Array {
   return utf8(JSON.stringify(status));
 }
 
 /** Parses a JSON status, or returns undefined. Other versions may send more or fewer fields. */
-export function decodeStatus(bytes: Uint8Array): NodeStatus | undefined {
-  const text = fromUtf8(bytes);
-  if (!text.ok) return undefined;
-  try {
-    const status: unknown = JSON.parse(text.value);
-    const plausible = typeof status === "object" && status !== null && "id" in status;
-    return plausible ? status as NodeStatus : undefined;
-  } catch {
-    return undefined;
-  }
+function decodeStatus(bytes: Uint8Array): NodeStatus | undefined {
+  const status = decodeObject(bytes);
+  return "id" in status ? status as NodeStatus : undefined;
 }
 
 /**

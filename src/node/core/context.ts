@@ -1,9 +1,6 @@
 /**
- * What every part of a node may use. A part that needs other parts adds them to this type, and
- * `Parts` in parts.ts satisfies all of these types.
- *
- * The parts are created one after the other. So a constructor must not call these functions, and
- * must not keep or copy a part that is created after its own.
+ * What every part of a node may use. A part that needs others adds them to this type, and
+ * `parts.ts` gives it only those.
  */
 
 import type { Clock, Log, Result } from "../../base/mod.ts";
@@ -13,6 +10,7 @@ import type { NodeId, Raft } from "../../raft/mod.ts";
 import type { DataDirectory } from "../../storage/mod.ts";
 import type { ClusterFormatLevel } from "./cluster_level.ts";
 import type { NodeOptions } from "./options.ts";
+import type { ReplicaState } from "./replica_state.ts";
 import type { Failure } from "./types.ts";
 
 /** The functions of the loop (loop.ts) that the parts of a node may call. */
@@ -26,8 +24,6 @@ export type LoopControl = {
   /** Like `linearize`, but also works while this node serves no clients. */
   readonly catchUp: (deadlineAt: number) => Promise<Result<void, Failure>>;
   readonly halt: NodeOptions["onHalt"];
-  /** Halts the node, and marks its data directory so that every later start is refused. */
-  readonly haltForGood: (reason: string) => void;
   readonly isStopped: () => boolean;
 };
 
@@ -42,15 +38,7 @@ export type NodeContext = LoopControl & {
   readonly level: ClusterFormatLevel;
   /** Returns the applied state. Do not keep it: installing a snapshot replaces the object. */
   readonly state: () => KvState;
-  /** Whether this node's state differs from the majority's, and waits to be replaced. */
-  readonly isDiverged: () => boolean;
+  readonly replica: ReplicaState;
   /** The unique id of the cluster. Null while it is being founded. */
   readonly origin: () => string | null;
-  /** Whether this node serves clients; see outage.ts. */
-  readonly outage: {
-    readonly failure: Failure | null;
-    readonly inability: Failure | null;
-    readonly lackOfVoters: Failure | null;
-    review(): void;
-  };
 };

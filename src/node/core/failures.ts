@@ -1,6 +1,6 @@
 /** The failures of reads and writes. */
 
-import type { Index, NodeId } from "../../raft/mod.ts";
+import type { NodeId } from "../../raft/mod.ts";
 import { describeUnreadable, LOST_VALUE_ADVICE, type Unreadable } from "../../values/mod.ts";
 import type { Failure, FailureCode } from "./types.ts";
 
@@ -53,20 +53,6 @@ export const failures = {
   ),
   diskFull: (reason: string, leader: NodeId | null) => rejected("diskFull", reason, leader),
   stopping: fixed("stopping", "none", "this node is shutting down"),
-  dataWrong: (index: Index, leader: NodeId | null, other = "the majority") =>
-    rejected(
-      "dataWrong",
-      `at entry ${index} the data of this node differed from that of ${other}`,
-      leader,
-    ),
-  joining: (leader: NodeId | null, problem: string | null) =>
-    rejected(
-      "joining",
-      problem ?? "this node has joined the cluster, but does not have its data yet",
-      leader,
-    ),
-  leaving: fixed("stopping", "none", "this node is being removed from the cluster"),
-  drained: fixed("stopping", "none", "this node was drained, to be stopped"),
 } as const;
 
 /** A failure of a request that had no effect. */

@@ -3,14 +3,12 @@
  * balancer cannot do that, because it avoids a drained node. The service defines the contents.
  */
 
-import { err, hex, ok, type Result, untilDeadline, utf8 } from "../../base/mod.ts";
+import { err, hex, ok, type Result, untilDeadline } from "../../base/mod.ts";
 import type { NodeId } from "../../raft/mod.ts";
-import { type ClusterView, decodeStatus } from "./cluster_view.ts";
+import type { ClusterView } from "./cluster_view.ts";
 import type { NodeContext } from "./context.ts";
+import { encodeNotice } from "./peer_notices.ts";
 import type { RelayFailure } from "./types.ts";
-
-/** A status reply with this id carries a relayed request or answer. Keva 0.3.0 ignores it. */
-export const RELAY_MESSAGE_ID = Number.MAX_SAFE_INTEGER - 1;
 
 type Context = NodeContext & { readonly cluster: ClusterView };
 type Envelope = { readonly id?: unknown; readonly request?: unknown; readonly answer?: unknown };
@@ -49,8 +47,7 @@ export class Relay {
     return answer === null ? err("unsupported") : ok(answer);
   }
 
-  received(from: NodeId, bytes: Uint8Array): void {
-    const { id, request, answer }: Envelope = decodeStatus(bytes) ?? {};
+  received(from: NodeId, { id, request, answer }: Envelope): void {
     if (typeof id !== "string" || id.length !== 2 * ID_BYTES) return;
     if (request !== undefined) {
       return void this.onRequest(request).then((answer) => this.#send(from, { id, answer }));
@@ -69,7 +66,6 @@ export class Relay {
   }
 
   #send(to: NodeId, envelope: Envelope): boolean {
-    const status = utf8(JSON.stringify(envelope));
-    return this.#context.links.send(to, { kind: "statusReply", id: RELAY_MESSAGE_ID, status });
+    return this.#context.links.send(to, encodeNotice("relayed", envelope));
   }
 }

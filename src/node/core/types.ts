@@ -62,8 +62,6 @@ export type Failure = {
   readonly leader: NodeId | null;
   /** Set if the request needs a value that the other nodes have not supplied either. */
   readonly isValueLost?: true;
-  /** With `joining`: only the objection of `keva replica` keeps the node from serving. */
-  readonly isObjection?: true;
 };
 
 /** Why a node that still works sends its clients to other nodes. */

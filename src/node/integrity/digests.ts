@@ -12,7 +12,7 @@
  * A marker file in the data directory keeps a restart from clearing a wrong state, because the
  * node's own snapshot may be wrong too.
  *
- * A state whose values were deleted to make room is replaced in the same way (`awaitSnapshot`).
+ * A state whose values were deleted to make room is replaced in the same way.
  *
  * This finds entries that were applied differently. It does not find values that changed in memory.
  */
@@ -24,6 +24,7 @@ import { type Index, majority, memberIds, type NodeId } from "../../raft/mod.ts"
 import { readMarkerFile, removeMarkerFile, writeMarkerFile } from "../../storage/mod.ts";
 import type { Divergence } from "../../wire/mod.ts";
 import type { NodeContext } from "../core/context.ts";
+import type { Serving } from "../serving/serving.ts";
 
 /** How many recent state hashes are sent to a peer that connects, as it may have missed them. */
 const REPEATED = 8;
@@ -31,6 +32,8 @@ const REPEATED = 8;
 const GRACE_MS = 10_000;
 /** How often a node with a wrong state asks the leader for a snapshot to replace it. */
 const REQUEST_INTERVAL_MS = 5_000;
+
+type Context = NodeContext & { readonly serving: Serving };
 
 type Dispute = {
   readonly index: Index;
@@ -44,14 +47,12 @@ type Dispute = {
 };
 
 export class StateDigestComparer {
-  readonly #context: NodeContext;
+  readonly #context: Context;
   readonly #place: { readonly disk: Disk; readonly path: string };
   /** The state hash that each node has reported, for the latest log indexes. */
   readonly #known = new Map<Index, Map<NodeId, string>>();
   /** The latest case, since the start, in which the state of this node was found to be wrong. */
   #wrong: { readonly index: Index; readonly at: number; isReplaced: boolean } | null = null;
-  /** The index of a state that is not wrong, but lacks values which this node has deleted. */
-  #incompleteAt: Index | null = null;
   #times = 0;
   /** The last index at which a majority had the same digest. */
   #decidedAt: Index = 0;
@@ -63,21 +64,18 @@ export class StateDigestComparer {
    */
   #markerNeededUntil: Index | null = null;
 
-  constructor(context: NodeContext) {
+  constructor(context: Context) {
     this.#context = context;
     this.#place = { disk: context.node.ports.disk, path: context.node.directory };
     const marker = readMarkerFile(this.#place, "diverged");
     if (marker === undefined) return;
     const index = Number.parseInt(marker) || 0;
     this.#wrong = { index, at: context.clock.now(), isReplaced: false };
+    context.replica.invalidate("diverged");
+    this.#report();
     context.log.warn("the data of this node was wrong before its start, and is replaced", {
       index,
     });
-  }
-
-  /** The index at which the state was found to need replacing, or null if it does not. */
-  get divergedAt(): Index | null {
-    return this.#wrong?.isReplaced === false ? this.#wrong.index : this.#incompleteAt;
   }
 
   /** The latest case in which the state was wrong, or null if there was none since the start. */
@@ -90,11 +88,6 @@ export class StateDigestComparer {
   /** An index at which nodes have different states, and no majority has the same. */
   get disputedAt(): Index | null {
     return this.#dispute?.isReported === true ? this.#dispute.index : null;
-  }
-
-  /** The index of an open dispute in which this node has another state than the leader. */
-  get differsFromLeaderAt(): Index | null {
-    return this.#dispute?.differsFromLeader === true ? this.#dispute.index : null;
   }
 
   /** How often the state of this node was wrong since the start. */
@@ -130,37 +123,29 @@ export class StateDigestComparer {
 
   /** Treats the state as wrong, because it lacks a value that no node can supply any more. */
   replaceState(reason: string): void {
-    if (this.divergedAt !== null) return;
+    if (this.#context.replica.needsRepair) return;
     this.#context.log.error("the data of this node is replaced by that of the leader", { reason });
     this.#markWrong(this.#context.state().applied, reason);
   }
 
-  /** Has the state replaced like a wrong one, but reports no fault (`disk/replaced_values.ts`). */
-  awaitSnapshot(): void {
-    this.#context.log.warn(
-      "outdated values were deleted before this start; waiting for a snapshot",
-    );
-    this.#incompleteAt = this.#context.state().applied;
-  }
-
   /** Ends a divergence or dispute, because a snapshot from the leader has replaced the state. */
   restored(index: Index): void {
-    const { self, log, outage } = this.#context;
+    const { self, log } = this.#context;
     for (const digests of this.#known.values()) digests.delete(self);
     this.#decidedAt = Math.max(this.#decidedAt, index);
-    this.#dispute = this.#incompleteAt = null;
-    if (this.#wrong === null || this.#wrong.isReplaced) return outage.review();
+    this.#dispute = null;
+    if (this.#wrong === null || this.#wrong.isReplaced) return this.#report();
     this.#wrong.isReplaced = true;
     this.#markerNeededUntil = index;
     this.snapshotStored();
     log.info("data replaced by that of the leader", { index });
-    outage.review();
+    this.#report();
   }
 
   tick(): void {
-    this.#reportDispute();
+    this.#logDispute();
     this.#compareWithLeader();
-    if (this.divergedAt !== null) this.#requestState();
+    if (this.#context.replica.needsRepair) this.#requestState();
   }
 
   /** Removes the marker file `diverged` once the log starts at the repairing snapshot. */
@@ -181,9 +166,9 @@ export class StateDigestComparer {
   }
 
   #compare(index: Index, digests: ReadonlyMap<NodeId, string>): void {
-    const { self, raft, clock, log, outage } = this.#context;
+    const { self, raft, clock, log } = this.#context;
     const own = digests.get(self);
-    if (own === undefined || index < this.#decidedAt || this.divergedAt !== null) return;
+    if (own === undefined || index < this.#decidedAt || this.#context.replica.needsRepair) return;
     const voters = raft.membership.voters.flatMap(({ id }) => digests.get(id) ?? []);
     const needed = majority(raft.membership.voters.length);
     const right = voters.find((one) => voters.filter((other) => other === one).length >= needed);
@@ -195,21 +180,33 @@ export class StateDigestComparer {
     }
     this.#decidedAt = index;
     this.#dispute = null;
-    if (right === own) return outage.review();
+    if (right === own) return this.#report();
     log.error("the data of this node is wrong: a majority has other data", { index, own, right });
     this.#markWrong(index, "a majority had other data here");
   }
 
   #markWrong(index: Index, reason: string): void {
-    const { clock, outage } = this.#context;
+    const { clock, replica } = this.#context;
     this.#wrong = { index, at: clock.now(), isReplaced: false };
+    replica.invalidate("diverged");
     this.#times++;
     this.#markerNeededUntil = null;
     void writeMarkerFile(this.#place, "diverged", `${index}: ${reason}`);
-    outage.review();
+    this.#report();
   }
 
-  #reportDispute(): void {
+  #report(): void {
+    const [wrong, dispute] = [this.#wrong, this.#dispute];
+    const evidence = (index: Index, other: string) => ({
+      reason: `at entry ${index} the data of this node differed from that of ${other}`,
+    });
+    this.#context.serving.report({
+      wrongData: wrong?.isReplaced === false && evidence(wrong.index, "the majority"),
+      disputed: dispute?.differsFromLeader === true && evidence(dispute.index, "the leader"),
+    });
+  }
+
+  #logDispute(): void {
     const { clock, log } = this.#context;
     const dispute = this.#dispute;
     if (dispute === null || dispute.isReported) return;
@@ -221,14 +218,14 @@ export class StateDigestComparer {
   }
 
   #compareWithLeader(): void {
-    const { self, raft: { leader }, outage } = this.#context;
+    const { self, raft: { leader } } = this.#context;
     const dispute = this.#dispute;
     if (dispute === null || dispute.differsFromLeader || leader === null) return;
     const digests = this.#known.get(dispute.index);
     const [own, theirs] = [digests?.get(self), digests?.get(leader)];
     if (own === undefined || theirs === undefined || own === theirs) return;
     dispute.differsFromLeader = true;
-    outage.review();
+    this.#report();
   }
 
   #requestState(): void {

@@ -8,7 +8,7 @@
  * history before Raft mistakes them for its own.
  */
 
-import { EMPTY, limits, listText, shellWord, TERM_ID_FORMAT_LEVEL } from "../../base/mod.ts";
+import { EMPTY, limits, listText, TERM_ID_FORMAT_LEVEL } from "../../base/mod.ts";
 import { membersChangedAt, type StoredRegistry } from "../../members/mod.ts";
 import {
   canBothReachQuorum,
@@ -30,9 +30,11 @@ import {
 } from "../../raft/mod.ts";
 import type { ForkStatus } from "../../wire/mod.ts";
 import type { NodeContext } from "../core/context.ts";
-import type { NodeOptions } from "../core/options.ts";
+import type { Serving } from "../serving/serving.ts";
+import { FORK_RUNBOOK, logForkAdviceText } from "./advice.ts";
 
 type Context = NodeContext & {
+  readonly serving: Serving;
   readonly registry: { readonly self: Member; readonly applied: StoredRegistry | null };
 };
 
@@ -40,10 +42,6 @@ type Context = NodeContext & {
 const PRESENT_MS = 15_000;
 /** A conflicting log history that a non-member has reported is forgotten after this time. */
 const STRANGER_MS = 3_600_000;
-/** A node whose log has forked halts only after this time, so that all peers learn of the fork. */
-const GRACE_MS = 3_000;
-const RUNBOOK = '"Nodes have different histories" in docs/runbooks.md';
-
 /** Why this node serves no clients. With `isFinal`, it halts and refuses to start again. */
 type Verdict = { readonly reason: string; readonly isFinal: boolean };
 
@@ -69,8 +67,6 @@ export class LogForkDetector {
   #commitAtTick = 0;
   #rivals: readonly Report[] = [];
   #verdict: Verdict | null = null;
-  #wasSuperseded = false;
-  #haltAt = Infinity;
 
   constructor(context: Context) {
     this.#context = context;
@@ -109,11 +105,6 @@ export class LogForkDetector {
       .every((id) => id === self || (links.levelOf(id) ?? absent) >= TERM_ID_FORMAT_LEVEL);
   }
 
-  /** Why a fork of the log keeps this node from serving clients, or null. */
-  get verdict(): string | null {
-    return this.#verdict?.reason ?? null;
-  }
-
   /** An error message if this node has no leader and hears peers whose logs contradict its own. */
   get problem(): string | null {
     const present = this.#rivals.filter((one) => this.#isPresent(one));
@@ -125,7 +116,7 @@ export class LogForkDetector {
    * Whether this node has no leader, and hears at least half of the voters of another cluster that
    * has the same name.
    */
-  get isSuperseded(): boolean {
+  get #isSuperseded(): boolean {
     if (this.#rivals.length === 0 || this.#context.raft.leader !== null) return false;
     const origin = this.#context.origin();
     const others = this.#rivals.filter((one) => this.#isPresent(one)).map(({ history }) => history)
@@ -231,7 +222,7 @@ export class LogForkDetector {
   }
 
   tick(): void {
-    const { registry, haltForGood, node, raft } = this.#context;
+    const { registry, raft } = this.#context;
     const now = this.#context.clock.now();
     if (raft.role === "leader" && raft.termStarts.length === 0 && this.#mayIdentify) {
       raft.identifyTerm(this.termId());
@@ -252,8 +243,6 @@ export class LogForkDetector {
       if (isForgotten || isRemoved) this.#reports.delete(key);
     }
     this.#compare();
-    if (this.#verdict === null || now < this.#haltAt) return;
-    haltForGood(`${this.#verdict.reason}; ${logForkAdviceText(node)}`);
   }
 
   #compare(): void {
@@ -274,17 +263,19 @@ export class LogForkDetector {
     }
     this.#rivals = rivals;
     this.#judge();
-    if (this.isSuperseded === this.#wasSuperseded) return;
-    this.#wasSuperseded = !this.#wasSuperseded;
-    this.#context.outage.review();
   }
 
   #judge(): void {
-    const verdict = this.#rivals.length === 0 ? null : this.#decide();
-    if (verdict?.isFinal === this.#verdict?.isFinal) return;
-    this.#verdict = verdict;
-    this.#haltAt = verdict?.isFinal ? this.#context.clock.now() + GRACE_MS : Infinity;
-    this.#context.outage.review();
+    const { node, serving } = this.#context;
+    const found = this.#rivals.length === 0 ? null : this.#decide();
+    // The first reason is kept, because it names rivals that may have halted since.
+    if (found?.isFinal !== this.#verdict?.isFinal) this.#verdict = found;
+    const { reason = "", isFinal } = this.#verdict ?? {};
+    serving.report({
+      forkLost: isFinal === true && { reason, haltReason: `${reason}; ${logForkAdviceText(node)}` },
+      forkUndecided: isFinal === false && { reason },
+      superseded: this.#isSuperseded && { reason: this.problem as string },
+    });
   }
 
   #decide(): Verdict | null {
@@ -315,7 +306,7 @@ export class LogForkDetector {
     const equals = serving.filter(({ fork, history }) => !findRestoredCopy(fork, own, history));
     if (equals.length === 0) return null;
     const reason = `${this.#finding(equals)}, and both sides have changed their members since; ` +
-      `stop the nodes of the side that you give up, and see ${RUNBOOK}`;
+      `stop the nodes of the side that you give up, and see ${FORK_RUNBOOK}`;
     return { reason, isFinal: false };
   }
 
@@ -338,16 +329,4 @@ export class LogForkDetector {
     const { links } = this.#context;
     return links.isConnected(id) && links.directoryOf(id) === directory;
   }
-}
-
-/** The part of an error message that says how to save writes that only this node may have. */
-export function logForkAdviceText(node: NodeOptions): string {
-  return `${node.self} keeps its data, which ${
-    recoverCommandLineText(node)
-  } saves while it is stopped; ` +
-    `see ${RUNBOOK}`;
-}
-
-export function recoverCommandLineText({ directory }: NodeOptions): string {
-  return `"keva recover ${shellWord(directory)} --to FILE.snap"`;
 }

@@ -4,11 +4,13 @@ import { checkFile, cleanFile, type KvState } from "../../kv/mod.ts";
 import type { ValueFile } from "../../values/mod.ts";
 import type { NodeContext } from "../core/context.ts";
 import type { DiskSpace } from "../space/space.ts";
+import type { Eraser } from "./eraser.ts";
+import type { ReplacedValues } from "./replaced_values.ts";
 
 type Context = NodeContext & {
   readonly space: DiskSpace;
-  readonly eraser: { readonly lacksSpace: boolean };
-  readonly replacedValues: { readonly isMakingRoom: boolean };
+  readonly eraser: Eraser;
+  readonly replacedValues: ReplacedValues;
 };
 
 /** A file with a value that cannot be read is left alone for this long, or until its key changes. */
@@ -27,7 +29,7 @@ export class Cleaner {
 
   tick(): void {
     // The state of a diverged node is about to be replaced, and may lack its values.
-    if (this.isRunning || this.#context.isDiverged()) return;
+    if (this.isRunning || this.#context.replica.needsRepair) return;
     const state = this.#context.state();
     const file = this.#next(state);
     if (file === undefined) return;

@@ -19,7 +19,6 @@ import type { ClusterTime } from "../time/cluster_time.ts";
 
 type Context = NodeContext & {
   readonly space: DiskSpace;
-  readonly fullDisk: { readonly isFull: boolean };
   readonly time: ClusterTime;
   readonly snapshots: Snapshots;
   readonly retention: LogRetention;
@@ -60,7 +59,7 @@ export class Eraser {
     const doneRevision = this.#done;
     const step = this.#running === undefined
       ? "it is about to begin"
-      : this.#context.fullDisk.isFull
+      : this.#context.space.isFull
       ? NEEDS_SPACE
       : this.#context.retention.waitsForBackup
       ? "it waits up to two minutes for the continuous backup to save its log"
@@ -72,7 +71,9 @@ export class Eraser {
     this.#wake();
     const revision = this.#wanted();
     const state = this.#context.state();
-    if (this.#running !== undefined || revision <= this.#done || this.#context.isDiverged()) return;
+    if (
+      this.#running !== undefined || revision <= this.#done || this.#context.replica.needsRepair
+    ) return;
     this.#running = this.#erase(state, revision).finally(() => {
       [this.#running, this.lacksSpace] = [undefined, false];
     });

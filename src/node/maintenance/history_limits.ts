@@ -2,13 +2,11 @@
 
 import { limits } from "../../base/mod.ts";
 import type { NodeContext } from "../core/context.ts";
+import { historyRoomBytes } from "../space/budget.ts";
 import { diskBytesOf, type DiskSpace } from "../space/space.ts";
 import type { ClusterTime } from "../time/cluster_time.ts";
 
-const MIB = 1024 * 1024;
 const DEFAULT_SHARE_OF_DISK = 1 / 10;
-/** The history leaves this much room on the disk, so that a burst of writes finds some. */
-const ROOM = { shareOfDisk: 1 / 10, bytesMax: 2048 * MIB };
 const INTERVAL_MS = 500;
 
 type Context = NodeContext & {
@@ -23,13 +21,12 @@ export class HistoryLimits {
 
   constructor(context: Context) {
     this.#context = context;
+    this.apply();
   }
 
   tick(): void {
     const { clock, state, time, space } = this.#context;
-    const burstBytes = Math.min(ROOM.bytesMax, ROOM.shareOfDisk * (this.#diskBytes ?? 0));
-    // Space is freed in whole files, so the room varies by the size of one.
-    const wantedBytes = burstBytes && burstBytes + state().files.fileBytes;
+    const wantedBytes = historyRoomBytes(this.#diskBytes, state().files.fileBytes);
     const isUrgent = space.roomBytes < wantedBytes / 2;
     if (clock.now() < this.#dueAt && !isUrgent) return;
     this.apply();

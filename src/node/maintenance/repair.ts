@@ -28,14 +28,17 @@ import {
 } from "../../kv/mod.ts";
 import type { ValueReply, ValueRequest } from "../../peers/mod.ts";
 import { committedTerm, type Entry, type Index, memberIds, type NodeId } from "../../raft/mod.ts";
-import { damagedValueError, type FileDamage, type ScrubPause } from "../../storage/mod.ts";
+import { damagedValueError, type ScrubPause } from "../../storage/mod.ts";
 import { type Place, placeName, type ReadPurpose } from "../../values/mod.ts";
 import type { NodeContext } from "../core/context.ts";
+import type { StateDigestComparer } from "../integrity/digests.ts";
+import type { Scrubber } from "./scrubber.ts";
 
 type Context = NodeContext & {
-  readonly scrubber: { report(damage: FileDamage): void; readonly hasUnrepaired: boolean };
-  readonly drain: { handOver(): void };
-  readonly digests: { replaceState(reason: string): void };
+  readonly scrubber: Scrubber;
+  readonly digests: StateDigestComparer;
+  /** Called while no entry can be applied, so that a leader hands over. */
+  readonly onStuck: () => void;
 };
 
 type NamedValue = Place & Pick<StoredItem, "key" | "revision">;
@@ -91,7 +94,7 @@ export class ValueRepair {
    * try again.
    */
   async blocked(unreadable: Unreadable): Promise<void> {
-    const { clock, log, drain, state, digests, input } = this.#context;
+    const { clock, log, onStuck, state, digests, input } = this.#context;
     const { applied } = state();
     const reason = describeUnreadable(unreadable);
     const count = this.#attempts.applied === applied ? this.#attempts.count + 1 : 1;
@@ -105,7 +108,7 @@ export class ValueRepair {
       input(() => this.#blockedAt = applied);
     }
     // A leader answers no write meanwhile, although another node might.
-    if (count % ATTEMPTS.betweenHandovers === ATTEMPTS.untilLasting) input(() => drain.handOver());
+    if (count % ATTEMPTS.betweenHandovers === ATTEMPTS.untilLasting) input(onStuck);
     // A node that is further has dropped the value, but has a state in which it is not needed.
     if (unreadable.kind === "damaged" && this.#lackingAt > applied) digests.replaceState(reason);
     this.#lackingAt = 0;
@@ -113,8 +116,8 @@ export class ValueRepair {
   }
 
   async onRequest(from: NodeId, request: ValueRequest): Promise<void> {
-    const { clock, links, state, directory: { values }, isStopped, isDiverged } = this.#context;
-    const stored = isDiverged()
+    const { clock, links, state, directory: { values }, isStopped, replica } = this.#context;
+    const stored = replica.needsRepair
       ? undefined
       : await findVersion(state(), request, { clock, searchMs: SEARCH_MS });
     const read = stored && await values.readAll([stored], "peer");
@@ -137,9 +140,9 @@ export class ValueRepair {
     cached: Uint8Array | undefined,
     purpose: ReadPurpose,
   ): Promise<Uint8Array | null> {
-    const { log, raft, state, halt, isStopped, isDiverged } = this.#context;
+    const { log, raft, state, halt, isStopped, replica } = this.#context;
     const { key, revision } = damage.wanted;
-    if (isStopped() || isDiverged()) return null;
+    if (isStopped() || replica.needsRepair) return null;
     this.#report(damage);
     if (cached !== undefined || key === undefined || revision === undefined) return cached ?? null;
     const wanted = { ...damage.wanted, key, revision };

@@ -14,15 +14,15 @@ import { readMarkerFile, removeMarkerFile, writeMarkerFile } from "../../storage
 import type { Applier } from "../core/applier.ts";
 import type { ClusterView } from "../core/cluster_view.ts";
 import type { NodeContext } from "../core/context.ts";
-import type { StateDigestComparer } from "../integrity/digests.ts";
+import type { Serving } from "../serving/serving.ts";
+import type { Snapshots } from "../snapshots/snapshots.ts";
 import type { DiskSpace } from "../space/space.ts";
 
 type Context = NodeContext & {
   readonly applier: Applier;
   readonly cluster: ClusterView;
-  readonly digests: StateDigestComparer;
-  readonly fullDisk: { readonly isFull: boolean };
-  readonly snapshots: { readonly isIdle: boolean };
+  readonly serving: Serving;
+  readonly snapshots: Snapshots;
   readonly space: DiskSpace;
 };
 
@@ -42,11 +42,21 @@ export class ReplacedValues {
   #confirmAt = 0;
 
   constructor(context: Context) {
-    const { digests, directory, node } = context;
+    const { directory, log, node, replica, serving } = context;
     this.#context = context;
     this.#place = { disk: node.ports.disk, path: node.directory };
     this.#marked = [...directory.incomplete];
-    if (this.isIncomplete) digests.awaitSnapshot();
+    if (!this.isIncomplete) return;
+    log.warn("outdated values were deleted before this start; waiting for a snapshot");
+    replica.invalidate("incomplete");
+    const reason =
+      "this node has deleted outdated values on its full disk, and waits for a snapshot";
+    serving.report({ incomplete: { reason } });
+  }
+
+  /** A snapshot has replaced the state in memory, which has all its values again. */
+  restored(): void {
+    this.#context.serving.report({ incomplete: null });
   }
 
   /** Whether the stored state may lack values, so that this node must not store commands. */
@@ -57,8 +67,8 @@ export class ReplacedValues {
 
   /** Whether a full disk has no checkpoint to keep, so that a cleaned file is deleted at once. */
   get isMakingRoom(): boolean {
-    const { directory: { snapshots }, fullDisk } = this.#context;
-    return fullDisk.isFull && this.isIncomplete && snapshots.valueFiles().size === 0;
+    const { directory: { snapshots }, space } = this.#context;
+    return space.isFull && this.isIncomplete && snapshots.valueFiles().size === 0;
   }
 
   tick(): void {
@@ -107,8 +117,8 @@ export class ReplacedValues {
   }
 
   get #wouldMakeRoom(): boolean {
-    const { applier, directory, fullDisk, raft, snapshots, space } = this.#context;
-    if (!fullDisk.isFull || applier.lastCommand <= raft.status.last.index) return false;
+    const { applier, directory, raft, snapshots, space } = this.#context;
+    if (!space.isFull || applier.lastCommand <= raft.status.last.index) return false;
     const [stored, { files }] = [directory.snapshots.valueFiles(), applier.kv];
     if (!snapshots.isIdle || stored.size === 0) return false;
     const unused = stored.values().filter((file) => !files.uses(file));
@@ -119,8 +129,8 @@ export class ReplacedValues {
 
   /** A leader whose log reaches back far enough would not offer a snapshot by itself. */
   #requestSnapshot(): void {
-    const { clock, fullDisk, links, raft: { leader, status }, self } = this.#context;
-    if (fullDisk.isFull || leader === null || leader === self) return;
+    const { clock, space, links, raft: { leader, status }, self } = this.#context;
+    if (space.isFull || leader === null || leader === self) return;
     if (clock.now() < this.#requestAt) return;
     this.#requestAt = clock.now() + REQUEST_INTERVAL_MS;
     const index = Math.max(status.last.index, ...this.#marked) + 1;

@@ -90,7 +90,7 @@ export class Scrubber {
     if (!directory.checkPlace()) return;
     if (this.#unrepaired.size > 0) this.#run("repairs", () => this.#repair());
     // A state that waits to be replaced may lack values, and these are no damage.
-    if (this.#context.isDiverged()) return;
+    if (this.#context.replica.needsRepair) return;
     for (const pass of PASSES) {
       if (clock.now() >= this.#passAt[pass]) this.#run(pass, () => this.#pass(pass));
     }

@@ -12,7 +12,7 @@ import {
   votersOf,
 } from "../../members/mod.ts";
 import { majority } from "../../raft/mod.ts";
-import { logForkAdviceText } from "../integrity/forks.ts";
+import { logForkAdviceText } from "../integrity/advice.ts";
 import type { MemberParts } from "./parts.ts";
 
 export class ForkedRegistryDetector {
@@ -35,17 +35,17 @@ export class ForkedRegistryDetector {
   }
 
   async #check(theirs: MemberRegistry): Promise<void> {
-    const { node, registry, linearize, haltForGood } = this.#parts;
+    const { node, registry, linearize, serving } = this.#parts;
     const confirmed = await linearize(node.ports.clock.now() + limits.requestTimeoutMs);
     const own = registry.applied;
     if (!confirmed.ok || own === null || !this.#isAhead(theirs)) return;
     const voters = votersOf(theirs);
     const unknown = voters.filter((one) => !hasMember(own, one)).map(({ id }) => id);
     if (unknown.length >= majority(voters.length)) {
-      return haltForGood(
+      const reason =
         `the cluster has gone on with ${listText(unknown)}, which the data of ${node.self} does ` +
-          `not know, as after a restore from an older copy; ${logForkAdviceText(node)}`,
-      );
+        `not know, as after a restore from an older copy; ${logForkAdviceText(node)}`;
+      return serving.report({ unsafeDirectory: { reason } });
     }
     if (theirs !== registry.newest) return;
     const fields = { revision: theirs.revision };

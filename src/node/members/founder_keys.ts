@@ -7,17 +7,15 @@
  * heard.
  */
 
-import { fromUtf8, hex, limits, type PublicKeyBytes, utf8 } from "../../base/mod.ts";
+import { hex, limits, type PublicKeyBytes } from "../../base/mod.ts";
 import { changeRegistryCommand, entryOf, type RegistryEntry } from "../../members/mod.ts";
 import type { NodeId } from "../../raft/mod.ts";
+import { encodeNotice, type NoticeBody } from "../core/peer_notices.ts";
 import { type GrantedAndRevokedKeys, withoutKeys } from "./local_registry.ts";
 import type { MemberParts } from "./parts.ts";
 
 /** The public keys of each founding member, in hexadecimal, as one node's key files list them. */
 type KeyReport = Readonly<Record<NodeId, readonly string[]>>;
-
-/** The message id that marks a status reply as a list of keys. Keva 0.1.0 ignores such replies. */
-export const KEY_REPORT_MESSAGE_ID = Number.MAX_SAFE_INTEGER;
 
 const CHECK_INTERVAL_MS = 500;
 const KEY = /^[0-9a-f]{64}$/;
@@ -32,13 +30,8 @@ export class FounderKeySync {
     this.#parts = parts;
   }
 
-  received(from: NodeId, bytes: Uint8Array): void {
-    const text = fromUtf8(bytes);
-    try {
-      if (text.ok) this.#reports.set(from, { ...JSON.parse(text.value) });
-    } catch {
-      this.#reports.delete(from);
-    }
+  received(from: NodeId, report: NoticeBody): void {
+    this.#reports.set(from, report as KeyReport);
   }
 
   tick(): void {
@@ -63,10 +56,8 @@ export class FounderKeySync {
     const keysOf = (id: NodeId) => (registry.keysInFiles.get(id) ?? []).map(hex);
     const report = Object.fromEntries(this.#founders.map(({ id }) => [id, keysOf(id)]));
     this.#reports.set(self, report);
-    const status = utf8(JSON.stringify(report));
-    for (const { id } of registry.entries) {
-      links.send(id, { kind: "statusReply", id: KEY_REPORT_MESSAGE_ID, status });
-    }
+    const notice = encodeNotice("keyReport", report);
+    for (const { id } of registry.entries) links.send(id, notice);
   }
 
   get #isNeeded(): boolean {

@@ -27,9 +27,7 @@ import {
   type Message,
   type NodeId,
 } from "../../raft/mod.ts";
-import { writeMarkerFile } from "../../storage/mod.ts";
 import type { ListedMember, MemberEvent, MemberList } from "../../wire/mod.ts";
-import { twoClustersAdviceText } from "./second_cluster.ts";
 import { MemberChanges } from "./changes.ts";
 import { Discovery } from "./discovery.ts";
 import { BootstrapQuorumPolicy } from "./first_start.ts";
@@ -41,12 +39,19 @@ import { NodeQuotaUpdater } from "./own_quota.ts";
 import type { MemberParts } from "./parts.ts";
 import { PastMembershipProofs } from "./receipts.ts";
 import { Reconciler } from "./reconciler.ts";
+import { twoClustersAdviceText } from "./second_cluster.ts";
 
 /** The time that other nodes have to start before their absence is logged. */
 const GRACE_MS = 3_000;
 const REPEAT_MS = 60_000;
-/** A removed node runs this much longer, so that its clients can ask it for the other members. */
-const LINGER_MS = 2_000;
+/** How long a leaving node still works, for the requests that were on their way. */
+const LEAVING_MS = 1_000;
+/** A load balancer sends new requests until its next check, so a node behind one works longer. */
+const LEAVING_BALANCED_MS = 3_000;
+
+const LEAVING = { reason: "this node is being removed from the cluster" };
+const JOINING = { reason: "this node has joined the cluster, but does not have its data yet" };
+const ONE_VOTER = { reason: "the cluster has one voter, and waits for a second one" };
 
 /** The Raft messages that go to a leader or candidate. All other kinds come from one. */
 const ANSWERS: ReadonlySet<Message["kind"]> = new Set(
@@ -74,15 +79,14 @@ export class Members {
   #version = 0;
   /** The peers that have taken the name of a removed member which Raft's membership still lists. */
   #reusedNames: ReadonlySet<NodeId> = new Set();
-  /** Whether this node has founded a second cluster while the original one still runs. */
-  #isInSecondCluster = false;
+  /** Whether this node still lacks the data of its cluster, including tokens and policy. */
   #isJoining = false;
-  #isLeaving = false;
+  /** Since when this node is being removed, or null. */
+  #leavingSince: number | null = null;
   #logAt: number;
   #compareAt: number;
   #contradictions = "";
   #hasWarnedOfBootstrap = false;
-  #haltAt = Infinity;
 
   constructor(parts: MemberParts) {
     const { node, raft, registry } = parts;
@@ -92,7 +96,10 @@ export class Members {
     this.#discovery = new Discovery(parts, {
       receipts: this.receipts,
       foreignRegistry: this.#foreignRegistry,
-      otherCluster: new DuplicateClusterDetector(parts, () => this.#giveWay()),
+      otherCluster: new DuplicateClusterDetector(
+        parts,
+        () => parts.serving.report({ secondCluster: { reason: secondClusterText(node.self) } }),
+      ),
     });
     this.#firstStart = new BootstrapQuorumPolicy(parts);
     this.#reconciler = new Reconciler(parts);
@@ -123,32 +130,19 @@ export class Members {
     };
   }
 
-  /** The unique id of the cluster. Null while it is being founded. */
-  get origin(): string | null {
-    const { node, registry, raft } = this.#parts;
-    if (isAwaitingReadmission(registry.newest)) return null;
-    return registry.newest?.origin ??
-      deriveUniqueClusterId(node.ports.hash, raft.committedMembership);
-  }
-
   get ids(): NodeId[] {
     return this.#listed.map(({ id }) => id);
   }
 
-  /** Whether this node still lacks the data of its cluster, including tokens and policy. */
-  get isJoining(): boolean {
-    return this.#isJoining || this.#isInSecondCluster;
-  }
-
-  /** This node was removed, or is about to be, and must send its clients to other nodes. */
-  get isLeaving(): boolean {
-    return this.#isLeaving;
-  }
-
   /** Why this node cannot take part in the cluster, and what to do. Null if no problem is known. */
   get problem(): string | null {
+    return this.#obstacle ?? this.#firstStart.problem;
+  }
+
+  /** Like `problem`, without the wait for the other nodes of a new cluster. */
+  get #obstacle(): string | null {
     const { raft, links, registry, forks, self } = this.#parts;
-    if (this.#isInSecondCluster) return secondClusterText(self);
+    if (this.#parts.serving.has("secondCluster")) return secondClusterText(self);
     if (forks.problem !== null) return forks.problem;
     if (isAwaitingReadmission(registry.newest)) {
       return `${self} was restored, and waits for the restored initial members to admit it again` +
@@ -160,7 +154,7 @@ export class Members {
     if (raft.leader === null && refusals.length > 0) {
       return `other nodes refuse ${self} (${refusals.join("; ")})`;
     }
-    return this.#firstStart.problem;
+    return null;
   }
 
   get seedProblems(): string[] {
@@ -181,7 +175,7 @@ export class Members {
   confusesMembers({ kind, from, to }: Message): boolean {
     // A node that has founded a second cluster by mistake drops all messages. With its vote, the
     // other nodes of that cluster would go on serving.
-    if (this.#isInSecondCluster) return true;
+    if (this.#parts.serving.has("secondCluster")) return true;
     this.#followMembership();
     return this.#reusedNames.size > 0 && this.#reusedNames.has(ANSWERS.has(kind) ? from : to);
   }
@@ -205,13 +199,10 @@ export class Members {
   }
 
   tick(): void {
-    const { clock, registry, halt } = this.#parts;
+    const { registry } = this.#parts;
     registry.store();
-    if (registry.removal !== null) {
-      this.#haltAt = Math.min(this.#haltAt, clock.now() + LINGER_MS);
-      if (clock.now() >= this.#haltAt) halt(registry.removal, { isPermanent: true });
-      return;
-    }
+    this.#report();
+    if (registry.removal !== null) return;
     this.#firstStart.tick();
     this.#reconciler.tick();
     this.#foreignRegistry.tick();
@@ -259,14 +250,14 @@ export class Members {
   }
 
   #registryChanged(): void {
-    const { node, registry, links, halt } = this.#parts;
+    const { node, registry, links, serving } = this.#parts;
     this.#refresh();
     this.#authorise();
     links.setPeers(registry.peers);
     registry.store();
-    // If a restored cluster has replaced this one, the node halts at once, because its vote could
-    // give the old nodes a majority.
-    if (registry.isSucceeded) return halt(registry.removal as string, { isPermanent: true });
+    if (registry.isSucceeded) {
+      return serving.report({ replaced: { ...LEAVING, haltReason: registry.removal as string } });
+    }
     this.#discovery.hurry();
     this.#compareAt = node.ports.clock.now() + GRACE_MS;
   }
@@ -276,16 +267,18 @@ export class Members {
     links.authorise(registry.authorised, [...registry.guests, ...this.receipts.guests]);
   }
 
-  /**
-   * Stops serving because this node is in a second cluster and the original one still runs. A
-   * marker file makes later starts fail too.
-   */
-  #giveWay(): void {
-    if (this.#isInSecondCluster) return;
-    const { ports: { disk }, directory: path, self } = this.#parts.node;
-    void writeMarkerFile({ disk, path }, "halted", secondClusterText(self));
-    this.#isInSecondCluster = true;
-    this.changes.notify(++this.#version);
+  #report(): void {
+    const { clock, node, raft, registry: { removal }, serving } = this.#parts;
+    const [since, problem] = [this.#leavingSince, this.#isJoining ? this.problem : null];
+    const leavingMs = node.mayHaveBalancer ? LEAVING_BALANCED_MS : LEAVING_MS;
+    serving.report({
+      removed: removal !== null && { ...LEAVING, haltReason: removal },
+      left: since !== null && (this.#isJoining || clock.now() >= since + leavingMs) && LEAVING,
+      leaving: since !== null && LEAVING,
+      cannotJoin: problem !== null && { reason: problem },
+      joining: this.#isJoining && JOINING,
+      oneVoter: node.needsTwoVoters === true && raft.membership.voters.length === 1 && ONE_VOTER,
+    });
   }
 
   #refresh(): void {
@@ -298,9 +291,10 @@ export class Members {
     const wasJoining = this.#isJoining;
     this.#isJoining = registry.hasJoined &&
       (registry.applied === null || !hasMember(registry.applied, registry.self));
-    this.#isLeaving = registry.removal !== null ||
+    const isLeaving = registry.removal !== null ||
       (entryOf(registry.newest, node.self)?.desiredRole === "leaving" &&
         !isVoter(membership, node.self));
+    this.#leavingSince = isLeaving ? this.#leavingSince ?? node.ports.clock.now() : null;
     const before = this.#listed;
     this.#listed = registry.entries.map((entry) => listedMember(entry, membership));
     // A new node that is catching up reports no member events, as they predate its joining.
@@ -309,6 +303,7 @@ export class Members {
       this.eventCounts.set(kind, (this.eventCounts.get(kind) ?? 0) + 1);
       node.ports.log.info(`member ${kind}`, { member: id });
     }
+    this.#report();
     this.changes.notify(++this.#version);
   }
 
@@ -316,16 +311,19 @@ export class Members {
   #logProblem(): void {
     const { clock, log } = this.#parts;
     // The others refuse a leaving node a moment before it learns that its removal is complete.
-    if (clock.now() < this.#logAt || this.#isLeaving) return;
+    if (clock.now() < this.#logAt || this.#leavingSince !== null) return;
     const reason = this.problem;
     if (reason === null) return;
     this.#logAt = clock.now() + REPEAT_MS;
     // Waiting for other nodes is normal in a first start or a restore, so it is only a warning.
-    const isWaiting = reason === this.#firstStart.problem ||
+    const isWaiting = this.#obstacle === null ||
       (isAwaitingReadmission(this.#parts.registry.newest) && this.#discovery.refusal === null);
-    log[isWaiting && !this.#isInSecondCluster ? "warn" : "error"]("this node takes no part", {
-      reason,
-    });
+    log[isWaiting && !this.#parts.serving.has("secondCluster") ? "warn" : "error"](
+      "this node takes no part",
+      {
+        reason,
+      },
+    );
   }
 
   /**
@@ -350,6 +348,15 @@ export class Members {
     }
     this.#contradictions = actually;
   }
+}
+
+/** The unique id of the cluster. Null while it is being founded. */
+export function originOf(
+  { node, registry, raft }: Pick<MemberParts, "node" | "registry" | "raft">,
+): string | null {
+  if (isAwaitingReadmission(registry.newest)) return null;
+  return registry.newest?.origin ??
+    deriveUniqueClusterId(node.ports.hash, raft.committedMembership);
 }
 
 function secondClusterText(self: NodeId): string {

@@ -4,11 +4,13 @@ import type { NodeId } from "../../raft/mod.ts";
 import type { NodeStatus } from "../../wire/mod.ts";
 import type { NodeContext } from "../core/context.ts";
 import type { LogForkDetector } from "../integrity/forks.ts";
+import type { Serving } from "../serving/serving.ts";
 import type { LocalRegistry } from "./local_registry.ts";
 
 export type MemberParts = NodeContext & {
   readonly epoch: Uint8Array;
   readonly registry: LocalRegistry;
+  readonly serving: Serving;
   readonly forks: LogForkDetector;
   readonly steadyTimeMs: () => number;
   /** The status of any member, also of this one. Undefined without an answer in time. */

@@ -151,12 +151,12 @@ export class Snapshots {
    * closes it.
    */
   async upToDate(): Promise<Result<SnapshotReader, string>> {
-    const { applier, directory: { snapshots }, clock, isStopped } = this.#context;
+    const { applier, directory: { snapshots }, clock, isStopped, replica } = this.#context;
     const { applied } = applier;
     const giveUpAt = clock.now() + UP_TO_DATE_MS_MAX;
     while (clock.now() < giveUpAt) {
       if (isStopped()) return err("the node has stopped");
-      if (applier.isDiverged) return err("the data of this node is wrong");
+      if (replica.needsRepair) return err("the data of this node is wrong");
       const latest = snapshots.latest();
       if (latest && latest.position.index >= applied && !snapshots.isDamaged(latest.position)) {
         const opened = snapshots.open(latest.position);

@@ -39,8 +39,8 @@ export class SnapshotTransfers {
 
   /** Sends the snapshot that Raft asks for. A node with wrong data may have wrong snapshots too. */
   install(message: InstallSnapshotMessage): void {
-    const { raft, room, isDiverged } = this.#context;
-    if (!isDiverged() && room.needsSnapshot(message.to)) this.#send(message);
+    const { raft, room, replica } = this.#context;
+    if (!replica.needsRepair && room.needsSnapshot(message.to)) this.#send(message);
     else raft.lost(message.to);
   }
 
@@ -56,9 +56,9 @@ export class SnapshotTransfers {
    * only takes one, and sends it when the node asks again.
    */
   provide(to: NodeId, index: Index): void {
-    const { directory, node, raft, snapshots, isDiverged } = this.#context;
+    const { directory, node, raft, snapshots, replica } = this.#context;
     // The node repeats its request, and a long transfer would never end if each began it anew.
-    if (raft.role !== "leader" || isDiverged() || this.sender.isSending(to)) return;
+    if (raft.role !== "leader" || replica.needsRepair || this.sender.isSending(to)) return;
     const newest = directory.snapshots.latest();
     if (newest !== undefined && newest.position.index >= index) {
       this.#send({ kind: "install", from: node.self, to, term: raft.term, snapshot: newest });

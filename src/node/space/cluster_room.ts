@@ -2,22 +2,18 @@
  * What a leader does when its own disk or those of other nodes are full or low.
  *
  * It sends committed entries to nodes that cannot store them, and hands over to a node with room.
- * So that it refuses writes in time (`admission.ts`), nodes with little room report how much, and
+ * So that it refuses writes in time (`admission/`), nodes with little room report how much, and
  * the leader subtracts each write.
  */
 
 import { type Index, majority, type NodeId, type Term } from "../../raft/mod.ts";
-import { decodeStatus } from "../core/cluster_view.ts";
 import type { NodeContext } from "../core/context.ts";
-import type { DiskReport } from "./full_disk.ts";
-import { COPIES, type DiskSpace, fits } from "./space.ts";
+import type { NoticeBody } from "../core/peer_notices.ts";
+import { fits } from "./budget.ts";
+import type { BytesInFlight } from "./in_flight.ts";
+import type { DiskSpace } from "./space.ts";
 
-type Context = NodeContext & {
-  readonly space: DiskSpace;
-  readonly fullDisk: { readonly isFull: boolean };
-  readonly admission: { hiddenBytesAfter(index: Index): number };
-  readonly writes: { readonly proposedBytes: number };
-};
+type Context = NodeContext & { readonly space: DiskSpace; readonly inFlight: BytesInFlight };
 
 const LOW_SHARE_OF_TIMEOUT = 1 / 4;
 
@@ -43,10 +39,9 @@ export class ClusterRoom {
   }
 
   /** Records a peer's report about its disk, and sends a full one the committed entries it lacks. */
-  onStatus(from: NodeId, bytes: Uint8Array): void {
-    const { admission, clock, writes } = this.#context;
-    const { diskFull, roomBytes, applied, lastIndex }: DiskReport = decodeStatus(bytes) ?? {};
-    const comingBytes = COPIES * writes.proposedBytes + admission.hiddenBytesAfter(applied ?? 0);
+  onReport(from: NodeId, { diskFull, roomBytes, applied, lastIndex }: NoticeBody): void {
+    const { clock, inFlight } = this.#context;
+    const comingBytes = inFlight.after(typeof applied === "number" ? applied : 0);
     if (typeof roomBytes !== "number") this.#rooms.delete(from);
     else this.#rooms.set(from, { at: clock.now(), bytes: roomBytes - comingBytes });
     if (diskFull !== true || !Number.isSafeInteger(applied)) return void this.#full.delete(from);
@@ -74,7 +69,7 @@ export class ClusterRoom {
 
   /** Why this leader cannot commit anything because of full disks, or null. */
   get refusal(): string | null {
-    if (this.#context.fullDisk.isFull) return "the leader's disk is full";
+    if (this.#context.space.isFull) return "the leader's disk is full";
     if (this.#full.size === 0) return null;
     const full = this.#preventingMajority(this.fullPeers);
     if (full === null) return null;
@@ -136,7 +131,7 @@ export class ClusterRoom {
     const { clock, raft, node } = this.#context;
     const { commit, last, term } = raft.status;
     if (commit === last.index) {
-      if (this.#context.fullDisk.isFull) raft.transfer(this.fullPeers);
+      if (this.#context.space.isFull) raft.transfer(this.fullPeers);
     } else if (raft.termAt(commit) !== term) {
       if (this.#stuck?.term !== term) this.#stuck = { term, since: clock.now() };
       else if (clock.now() - this.#stuck.since > node.timing.electionTimeoutMs) {

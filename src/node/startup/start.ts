@@ -28,16 +28,16 @@ import {
   describeStorageError,
   openDataDirectory,
   type StorageError,
-  writeMarkerFile,
 } from "../../storage/mod.ts";
 import { checkFormatLevelSupported, ClusterFormatLevel } from "../core/cluster_level.ts";
-import { LocalRegistry } from "../members/local_registry.ts";
-import { Node } from "../node.ts";
-import type { OpenedNodeResources } from "../parts.ts";
 import { clusterId, type NodeHaltOptions, type NodeOptions, ownLocation } from "../core/options.ts";
+import { LocalRegistry } from "../members/local_registry.ts";
 import { memoryOf } from "../members/own_quota.ts";
 import { PeerBootRecordFile } from "../members/peer_starts.ts";
 import { checkBootstrap, checkOldClusterStopped } from "../members/second_cluster.ts";
+import { Node } from "../node.ts";
+import type { OpenedNodeResources } from "../parts.ts";
+import { forbidStart } from "../serving/serving.ts";
 import { StateLoader } from "./state_loader.ts";
 
 /** The share for values that a full disk cannot take. It holds all that 0.2.0 admitted by default. */
@@ -174,7 +174,7 @@ async function initialState(
   if (reason === null) return ok({ kv: kv.value, level, registry });
   // A marker file makes later starts fail too. They could otherwise succeed while the old cluster
   // is briefly down.
-  await writeMarkerFile({ disk: options.ports.disk, path: options.directory }, "halted", reason);
+  await forbidStart(options, reason);
   return err({ reason, isPermanent: true });
 }
 

@@ -4,8 +4,8 @@ import { ok, type Result } from "../../base/mod.ts";
 import type { KvState } from "../../kv/mod.ts";
 import type { Entry, SnapshotRef } from "../../raft/mod.ts";
 import type { RecoveryLoader, SnapshotStore, StartupLoadProgress } from "../../storage/mod.ts";
-import { loadSnapshot } from "../core/applier.ts";
 import { formatLevelOfEntry } from "../core/cluster_level.ts";
+import { loadSnapshot } from "../core/load_snapshot.ts";
 import type { NodeOptions } from "../core/options.ts";
 
 /** Loading yields to the event loop this often, so that health probes and signals are handled. */

@@ -20,13 +20,15 @@
 
 import { limits, TIME_CORRECTION_FORMAT_LEVEL } from "../../base/mod.ts";
 import { type Lease, SettingRecord, type Write } from "../../kv/mod.ts";
-import type { ClusterTime } from "./cluster_time.ts";
 import type { NodeContext } from "../core/context.ts";
+import type { Serving } from "../serving/serving.ts";
 import type { ClusterRoom } from "../space/cluster_room.ts";
+import type { ClusterTime } from "./cluster_time.ts";
 
 export type LeaseGraceContext = NodeContext & {
   readonly time: ClusterTime;
   readonly room: ClusterRoom;
+  readonly serving: Serving;
   readonly tickMs: number;
 };
 
@@ -140,10 +142,10 @@ export class LeaseGrace {
 
   /** Counts the time since the last review as an interruption, as used grace period, or as both. */
   #countTime(nowMs: number, isNew: boolean): void {
-    const { raft, node, room, outage, tickMs } = this.#context;
+    const { raft, node, room, serving, tickMs } = this.#context;
     const silenceMs = node.timing.electionTimeoutMs / 2;
     const delayMsMax = Math.min(silenceMs, Math.max(DELAY_MS_MAX, 2 * tickMs));
-    const isRefusing = (room.refusal ?? outage.failure ?? outage.lackOfVoters) !== null;
+    const isRefusing = (room.refusal ?? serving.outage ?? serving.lackOfVoters) !== null;
     const delay = (reason: string, sinceMs: number) =>
       nowMs - sinceMs > delayMsMax && { reason, sinceMs };
     const standstill = (isNew && { reason: "the leader is new", sinceMs: -Infinity }) ||

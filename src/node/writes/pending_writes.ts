@@ -13,9 +13,9 @@ import { BoundedQueue, err, Histogram, limits } from "../../base/mod.ts";
 import type { ForwardedCommands } from "../../peers/mod.ts";
 import type { NodeId } from "../../raft/mod.ts";
 import { failures } from "../core/failures.ts";
+import { decodeReply } from "../core/reply.ts";
+import type { SubmittedCommand } from "../core/submission.ts";
 import type { Failure } from "../core/types.ts";
-import { decodeReply } from "./reply.ts";
-import type { SubmittedCommand } from "./submission.ts";
 
 /** Sends one frame to the leader. Returns false if it was certainly not sent. */
 export type ForwardToLeaderCallback = (

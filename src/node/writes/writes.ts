@@ -12,25 +12,30 @@ import {
   setCommandTimestamp,
 } from "../../kv/mod.ts";
 import type { ForwardedCommands, ForwardReply } from "../../peers/mod.ts";
-import type { Entry, Index, NodeId } from "../../raft/mod.ts";
+import type { NodeId } from "../../raft/mod.ts";
+import type { LeaderAdmission } from "../admission/leader.ts";
 import type { NodeContext } from "../core/context.ts";
 import { failures } from "../core/failures.ts";
+import type { Proposals } from "../core/proposals.ts";
+import { encodeReplies, type ForwardedWriteReply } from "../core/reply.ts";
+import type { SubmittedCommand } from "../core/submission.ts";
 import type { Failure } from "../core/types.ts";
+import type { Serving } from "../serving/serving.ts";
+import type { ClusterRoom } from "../space/cluster_room.ts";
 import type { ClusterTime } from "../time/cluster_time.ts";
 import { PendingWrites } from "./pending_writes.ts";
-import { Proposals } from "./proposals.ts";
-import { encodeReplies, type ForwardedWriteReply } from "./reply.ts";
-import type { SubmittedCommand } from "./submission.ts";
 
 type Context = NodeContext & {
   readonly time: ClusterTime;
-  readonly room: { readonly refusal: string | null };
-  readonly admission: { admit(command: Uint8Array, index: Index): Failure | null };
+  readonly room: ClusterRoom;
+  readonly admission: LeaderAdmission;
+  readonly proposals: Proposals;
+  readonly serving: Serving;
 };
 
 export class Writes {
   readonly #context: Context;
-  readonly #proposals = new Proposals();
+  readonly #proposals: Proposals;
   readonly #pending: PendingWrites;
   /** A leader that has refused writes because it does not lead. It is asked again after a tick. */
   #refusedBy: NodeId | null = null;
@@ -39,17 +44,13 @@ export class Writes {
 
   constructor(context: Context) {
     this.#context = context;
+    this.#proposals = context.proposals;
     this.#pending = new PendingWrites(context.directory.identity.boot);
   }
 
   /** The number of writes whose outcome is open. */
   get count(): number {
     return this.#proposals.count + this.#pending.count;
-  }
-
-  /** The size of the commands that this leader has appended, and not yet applied. */
-  get proposedBytes(): number {
-    return this.#proposals.bytes;
   }
 
   /** Commands appended to this node's log, and those in each frame forwarded to a leader. */
@@ -108,7 +109,7 @@ export class Writes {
 
   /** Appends the commands that another node has forwarded, and replies when all are settled. */
   onForward(from: NodeId, { id, commands, deadlineMs }: ForwardedCommands): void {
-    const { clock, links, level, outage } = this.#context;
+    const { clock, links, level, serving } = this.#context;
     const directory = links.directoryOf(from);
     const deadlineAt = clock.now() + deadlineMs;
     const replies: ForwardedWriteReply[] = new Array(commands.length);
@@ -129,26 +130,12 @@ export class Writes {
     });
     // A leader that waits for its second voter refuses forwarded writes too. Their sender may
     // wrongly believe that it is that voter, if the leader lost its promotion in a crash.
-    if (outage.lackOfVoters !== null) submissions.forEach(({ settle }) => settle("notLeader"));
+    if (serving.lackOfVoters !== null) submissions.forEach(({ settle }) => settle("notLeader"));
     else if (submissions.length > 0) this.#propose(submissions);
   }
 
   onForwardReply(from: NodeId, { id, replies }: ForwardReply): void {
     if (!this.#pending.replied(from, id, replies)) this.#refusedBy = from;
-  }
-
-  applied(entry: Entry, outcome: Outcome | null): void {
-    this.#proposals.applied(entry, outcome, this.#leader);
-  }
-
-  /** A snapshot has replaced the state, which now includes all entries up to `index`. */
-  skippedTo(index: Index): void {
-    this.#proposals.skippedTo(index, this.#leader);
-  }
-
-  /** Fails all proposals with an unknown outcome, because this node's state has diverged. */
-  disown(): void {
-    this.#proposals.failAll(failures.outcomeLost(this.#leader));
   }
 
   disconnected(peer: NodeId): void {
@@ -194,9 +181,9 @@ export class Writes {
 
   /** Appends commands to this node's log. Otherwise says why none of them was appended. */
   #append(submissions: readonly SubmittedCommand[]): ForwardedWriteReply | null {
-    const { time, raft, room, isDiverged } = this.#context;
+    const { time, raft, room, replica } = this.#context;
     // A leader with a wrong state refuses too, because the outcomes of the commands would be wrong.
-    if (raft.role !== "leader" || isDiverged()) return "notLeader";
+    if (raft.role !== "leader" || replica.needsRepair) return "notLeader";
     const full = room.refusal;
     if (full !== null) return err(failures.diskFull(full, this.#leader));
     if (!this.#proposals.hasRoom()) return err(failures.overloaded("proposals", this.#leader));

@@ -15,7 +15,7 @@ import {
   decodeReply,
   encodeReplies,
   type ForwardedWriteReply,
-} from "../../../src/node/writes/reply.ts";
+} from "../../../src/node/core/reply.ts";
 import { nativeHash } from "../../../src/platform/mod.ts";
 import { decodeMembership, encodeMembership } from "../../../src/raft/codec.ts";
 import { level3Run, LEVEL_3_COMMANDS } from "../../kv/level_3_samples.ts";

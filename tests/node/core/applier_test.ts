@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { limits, utf8 } from "../../../src/base/mod.ts";
 import { encodeCommand, KvState, type Step } from "../../../src/kv/mod.ts";
 import { Applier } from "../../../src/node/core/applier.ts";
+import { ReplicaState } from "../../../src/node/core/replica_state.ts";
 import { PendingWrites } from "../../../src/node/writes/pending_writes.ts";
 import { nativeHash } from "../../../src/platform/mod.ts";
 import { type Entry, LOG_START, type Raft } from "../../../src/raft/mod.ts";
@@ -32,8 +33,8 @@ function worldOf(payloads: readonly Uint8Array[], state = new KvState(nativeHash
   };
   const hash = nativeHash();
   const snapshots = {} as SnapshotStore;
-  const isDiverged = () => false;
-  const options = { clock: new VirtualClock(), hash, snapshots, levelMax: 2, isDiverged, hooks };
+  const replica = new ReplicaState(raft);
+  const options = { clock: new VirtualClock(), hash, snapshots, levelMax: 2, replica, hooks };
   const start = { position: LOG_START, membership: { voters: [], learners: [] } };
   return { raft, applier: new Applier(options, state, start) };
 }

@@ -200,10 +200,10 @@ digestTest(
     await writeMuch(cluster, other);
     await cluster.clock.until(() => node.outage?.code === "dataWrong");
 
-    const { raft, snapshots } = node.parts;
+    const { raft, intake } = node.parts;
     const [before, snapshot] = [raft.status.snapshot, raft.snapshotAt(node.applied - 1)];
     const part = { sizeBytes: 1, offset: 0, bytes: utf8("x"), attempt: 0 };
-    snapshots.intake.onChunk(leader, { kind: "snapshotChunk", term: raft.term, snapshot, ...part });
+    intake.onChunk(leader, { kind: "snapshotChunk", term: raft.term, snapshot, ...part });
     assert.deepEqual(raft.status.snapshot, before);
 
     const startedAt = cluster.clock.now();

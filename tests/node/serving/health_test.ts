@@ -194,7 +194,7 @@ Deno.test("health: a drained node names the other servers, and is named again af
 Deno.test("health: any other outage of a node is its problem, with its text", async () => {
   const { cluster, leader, second, third } = await three();
   const outage = { ...failures.stopping(null), reason: "it has seen a ghost" };
-  Object.defineProperty(cluster.node(third).parts.outage, "failure", { value: outage });
+  Object.defineProperty(cluster.node(third).parts.serving, "outage", { value: outage });
   assert.equal(await problems(cluster, leader), `${third} serves no clients: it has seen a ghost`);
   assert.deepEqual(await servers(cluster, leader), [`${leader}*`, second].sort());
   assert.match(await drain(cluster, second), /serves no clients \(it has seen a ghost\)/);

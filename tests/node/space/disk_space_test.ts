@@ -428,7 +428,7 @@ for (const isKilled of [false, true]) {
     if (isKilled) {
       cluster.crash("n3");
       assert.ok((await cluster.start("n3")).ok);
-      assert.ok(cluster.node("n3").parts.isDiverged(), "it knows that it lacks values");
+      assert.ok(cluster.node("n3").parts.replica.needsRepair, "it knows that it lacks values");
     }
     const { lastIndex } = cluster.node(await cluster.leader()).status();
     await cluster.clock.until(() => cluster.node("n3").status().lastIndex >= lastIndex);
@@ -460,7 +460,7 @@ Deno.test("a follower that has deleted its values stores no write until it has a
   assert.deepEqual([status.lastIndex, status.wrongData], [lastIndex, undefined]);
   assert.match(status.outage?.reason ?? "", /has deleted outdated values/);
 
-  snapshots.provide = provide;
+  transfers.provide = provide;
   await cluster.clock.until(() => !cluster.disk(marked).exists("data/incomplete-0"));
   await cluster.stop(other);
   valueOf(await cluster.put(leader, "last", "value"));

@@ -79,7 +79,11 @@ Deno.test("a drain that is delayed between the nodes does not outlast its undoin
 Deno.test("a node ignores forwarded messages that it does not understand", async () => {
   const { cluster, n1, resultOf } = await setUp();
   for (const text of ["", "null", "1", '{"id":1}']) {
-    cluster.node("n2").parts.relay.received("n1", utf8(text));
+    cluster.node("n2").inbox.onMessage("n1", {
+      kind: "statusReply",
+      id: Number.MAX_SAFE_INTEGER - 1,
+      status: utf8(text),
+    });
   }
   const asked = cluster.node("n1").relay("n2", { action: "new" }, cluster.clock.now() + 5_000);
   assert.deepEqual(await cluster.wait(asked), { ok: false, error: "unsupported" });

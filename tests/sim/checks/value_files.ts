@@ -12,7 +12,7 @@ import assert from "node:assert/strict";
 import { EMPTY, limits, printable } from "../../../src/base/mod.ts";
 import { ChangeBlock } from "../../../src/kv/history/change_block.ts";
 import type { KvState } from "../../../src/kv/mod.ts";
-import { loadSnapshot } from "../../../src/node/core/applier.ts";
+import { loadSnapshot } from "../../../src/node/core/load_snapshot.ts";
 import { nativeHash } from "../../../src/platform/mod.ts";
 import { createSnapshotStore } from "../../../src/storage/repair/recovery.ts";
 import { describeUnreadable, valueFileNumber, type Wanted } from "../../../src/values/mod.ts";

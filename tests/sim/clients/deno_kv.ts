@@ -18,11 +18,10 @@ import {
   utf8,
   V8_CONTENT_TYPE,
 } from "../../../src/base/mod.ts";
-import type { Node } from "../../../src/node/mod.ts";
 import { type KeyValue, nobody, type Service, type StepRequest } from "../../../src/service/mod.ts";
 import type { KeyWatch } from "../../../src/service/watch/key_watch.ts";
 import type { SeededRandom } from "../../support/seeded_random.ts";
-import type { SimCluster } from "../../support/sim_cluster.ts";
+import type { SimCluster, SimNode } from "../../support/sim_cluster.ts";
 import { Asking } from "../asking.ts";
 import type { Swarm } from "../swarm.ts";
 
@@ -100,7 +99,7 @@ export class DenoKvClient {
     }
   }
 
-  async #increment(service: Service, node: Node): Promise<void> {
+  async #increment(service: Service, node: SimNode): Promise<void> {
     const known = this.#revision;
     const read = await service.readRanges(nobody, RANGES);
     if (!read.ok) return;
@@ -132,7 +131,7 @@ export class DenoKvClient {
     void this.#awaitChange(watch.value, node, done.value.revision).catch(this.#options.onWrong);
   }
 
-  async #awaitChange(watch: KeyWatch, node: Node, written: number): Promise<void> {
+  async #awaitChange(watch: KeyWatch, node: SimNode, written: number): Promise<void> {
     const states = await watch.next();
     if (hasEndedWith(node, states)) return;
     // A node that has forwarded the write may be cut off before it has applied it.
@@ -145,7 +144,7 @@ export class DenoKvClient {
 }
 
 /** A watch ends if its node stops while a value is being read. */
-function hasEndedWith(node: Node, states: unknown): boolean {
+function hasEndedWith(node: SimNode, states: unknown): boolean {
   return states === null && node.parts.isStopped();
 }
 

@@ -17,9 +17,8 @@ import assert from "node:assert/strict";
 import { fromUtf8, latin1Text, utf8 } from "../../../src/base/mod.ts";
 import type { StoredChange } from "../../../src/kv/history/change_block.ts";
 import type { Cursor, KvState, StoredItem } from "../../../src/kv/mod.ts";
-import type { Node } from "../../../src/node/mod.ts";
 import type { SeededRandom } from "../../support/seeded_random.ts";
-import type { SimCluster } from "../../support/sim_cluster.ts";
+import type { SimCluster, SimNode } from "../../support/sim_cluster.ts";
 import { itemsIn, valueIn } from "../../support/state.ts";
 import type { Swarm } from "../swarm.ts";
 import { nameOf, paddedValue } from "./values.ts";
@@ -35,7 +34,7 @@ type Items = Map<string, { readonly expiresMs: number; readonly value: Uint8Arra
 
 /** The last checked position of a node, and its items then. */
 type Seen = {
-  readonly node: Node;
+  readonly node: SimNode;
   readonly cursor: Cursor;
   readonly timeMs: number;
   readonly items: Items;
@@ -110,7 +109,7 @@ export class Expiries {
     return ageMs + regainedMs + ROUNDING_MS >= lifetimeMs || since <= this.#timeLostAt;
   }
 
-  #followLeader(node: Node): void {
+  #followLeader(node: SimNode): void {
     const { role, term } = node.consensus;
     if (role !== "leader" || term <= this.#leader.term) return;
     const { clusterTimeMs } = node.status();
@@ -147,7 +146,7 @@ export class Expiries {
     }
   }
 
-  #look(id: string, node: Node): void {
+  #look(id: string, node: SimNode): void {
     const { state, parts } = node;
     if (parts.isStopped()) return; // Its value files are closed.
     const seen = this.#seen.get(id);
@@ -166,7 +165,7 @@ export class Expiries {
     this.#seen.set(id, { node, cursor: state.now, timeMs: state.timeMs, items });
   }
 
-  #itemsOf({ state }: Node): Items {
+  #itemsOf({ state }: SimNode): Items {
     const range = { start: utf8(PREFIX), end: utf8("u") };
     const items: Items = new Map();
     for (const [key, { revision, expiresMs = 0, value }] of itemsIn(state, range)) {

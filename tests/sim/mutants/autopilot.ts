@@ -33,9 +33,9 @@ export const AUTOPILOT_MUTANTS: readonly Mutant[] = [
   {
     name: "autopilot-one-voter-serves",
     story: "The founder acknowledges writes before another replica stores them.",
-    ...of("node/serving/outage.ts"),
-    find: "!node.needsTwoVoters",
-    replace: "true",
+    ...of("node/members/members.ts"),
+    find: "node.needsTwoVoters === true",
+    replace: "false",
     expects: /one voter took a write/,
   },
   {

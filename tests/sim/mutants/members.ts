@@ -59,9 +59,9 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
   {
     name: "member-removed-node-continues",
     story: "A removed node does not end its process.",
-    ...of("node/members/members.ts"),
-    find: "if (clock.now() >= this.#haltAt) halt(registry.removal, { isPermanent: true });",
-    replace: "",
+    ...of("node/serving/verdict.ts"),
+    find: "{ ...GONE, haltsAfterMs: 2_000 }",
+    replace: "GONE",
     expects: /never: the exit of the removed/,
   },
   {

@@ -43,7 +43,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
   {
     name: "own-proposals-given-up",
     story: "A new leader's own proposals are reported as replaced by another leader's.",
-    ...of("node/writes/proposals.ts"),
+    ...of("node/core/proposals.ts"),
     find: "(at, { term }) => at > entry.index && term < entry.term,",
     replace: "(at) => at > entry.index,",
     expects: /transfers, and \d+ can have happened|not linearizable/,
@@ -51,7 +51,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
   {
     name: "answer-of-another-entry",
     story: "A write gets the outcome of another leader's entry at its index.",
-    ...of("node/writes/proposals.ts"),
+    ...of("node/core/proposals.ts"),
     find: `    if (entry.term > this.#appliedTerm) {
       this.#appliedTerm = entry.term;
       // Later proposals of older terms can never commit, so they need not wait for their deadlines.
@@ -93,7 +93,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
   {
     name: "majority-drained",
     story: "Nodes that are drained at the same time do not notice each other.",
-    ...of("node/serving/drain.ts"),
+    ...of("node/departure/drain.ts"),
     find: "others.filter(({ lack }) => lack === null);",
     replace: "others.filter(({ lack, status }) => lack === null || status?.drained === true);",
     // Two operators drain a majority only of a small cluster, and it is checked only for fixed members.
@@ -104,8 +104,8 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     name: "wrong-data-unnoticed",
     story: "A node goes on although a majority has other data.",
     ...of("node/integrity/digests.ts"),
-    find: "    if (right === own) return outage.review();",
-    replace: '    if (right !== "") return outage.review();',
+    find: "if (right === own) return",
+    replace: 'if (right !== "") return',
     expects: /never: the wrong data of .* is found/,
   },
   {
@@ -184,8 +184,8 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     name: "reference-before-snapshot",
     story: "The log is marked with a snapshot that is still being written.",
     ...of("node/snapshots/snapshots.ts"),
-    find: "    const durable = await this.#write(ref, isRoutine);\n    if (durable) input",
-    replace: "    const durable = true;\n    void this.#write(ref, isRoutine);\n    input",
+    find: "return this.write(ref, options).then(",
+    replace: "void this.write(ref, options);\n    return Promise.resolve(true).then(",
     suits: (swarm) =>
       swarm.snapshotEntries === 4 && swarm.syncMsMax === 20 &&
       swarm.faults.includes("blackout"),
@@ -195,8 +195,8 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     name: "applied-while-restoring",
     story: "Entries are applied to the old state while a snapshot is loaded.",
     ...of("node/core/applier.ts"),
-    find: "    if (this.#loading || this.#isWaiting || this.isDiverged) return false;\n",
-    replace: "    if (this.#isWaiting || this.isDiverged) return false;\n",
+    find: "this.#isWaiting || !this.#replica.isCurrent",
+    replace: "this.#isWaiting || this.#replica.needsRepair",
     expects: /invariant R1 broken/,
   },
   {
@@ -383,20 +383,12 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
   {
     name: "backup-of-uncommitted-state",
     story: "A backup contains all entries of the node's log, also those that are not committed.",
-    file: "src/node/snapshots/snapshots.ts",
+    file: "src/node/node.ts",
     net: "sim",
     scenario: "racingReads",
-    find: `    const ref = raft.snapshotAt(applier.applied);
-    const snapshotData = applier.kv.freeze();
-    const head`,
-    replace: `    const { leader, term, last: { index: commit } } = raft.status;
-    if (leader !== null && leader !== node.self) {
-      raft.step({ kind: "heartbeat", from: leader, to: node.self, term, commit, round: 0 });
-      for (let turns = 0; turns < 1_000 && applier.advance(raft); turns++);
-    }
-    const ref = raft.snapshotAt(applier.applied);
-    const snapshotData = applier.kv.freeze();
-    const head`,
+    find: "    if (applier.isInLogOf(raft))",
+    replace:
+      'const { leader, term, last: { index: commit } } = raft.status;\nif (leader !== null && leader !== this.id && applier.isInLogOf(raft)) {\n  raft.step({ kind: "heartbeat", from: leader, to: this.id, term, commit, round: 0 });\n  for (let turns = 0; turns < 1_000 && applier.advance(raft); turns++);\n}\nif (applier.isInLogOf(raft))',
     expects: /which is not committed/,
   },
   {

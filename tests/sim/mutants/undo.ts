@@ -21,8 +21,8 @@ export const UNDO_MUTANTS: readonly Mutant[] = [
     name: "failed-change-file-counted",
     story: "The entries of a change file that could not be stored are not written again.",
     ...WRITER,
-    find: "    if (saved.ok) this.#advance(",
-    replace: "    if (index > 0) this.#advance(",
+    find: "    if (!saved.ok) return saved;\n",
+    replace: "",
     expects: /is called restorable/,
   },
   {

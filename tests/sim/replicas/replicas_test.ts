@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { entryOf } from "../../../src/members/mod.ts";
-import type { Node } from "../../../src/node/mod.ts";
+import { Node } from "../../../src/node/node.ts";
 import { DNS, Fleet, type Pod } from "./fleet.ts";
 import { runReplicas } from "./run.ts";
 
@@ -284,7 +284,7 @@ Deno.test("replicas: the founder tells its server when it has a second voter", a
 Deno.test("replicas: the status of a lone founder says that it refuses clients", async () => {
   const { fleet, pod } = started(3);
   await fleet.clock.until(() => pod(0).node !== undefined);
-  const status = () => (pod(0).node as Node).parts.collector.probedStatus();
+  const status = () => Node.partsOf(pod(0).node as Node).collector.probedStatus();
   // An outage would keep it from promoting the second voter.
   assert.deepEqual([status().lacksVoters, status().outage], [true, undefined]);
   await untilVoters(fleet, THREE);

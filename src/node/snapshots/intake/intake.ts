@@ -44,20 +44,20 @@ export class SnapshotIntake {
   }
 
   onChunk(from: NodeId, chunk: SnapshotChunk): void {
-    const { fullDisk, applier, stage, raft: { term, commit } } = this.#context;
+    const { fullDisk, applier, replica, space, stage, raft: { term, commit } } = this.#context;
     if (chunk.term < term || this.#replies.isRefused(chunk)) return;
     const { index } = chunk.snapshot.position;
-    const isOfUse = !applier.isRestoring && applier.needs(index);
-    if (index <= commit && !(applier.isDiverged && isOfUse)) {
+    const isOfUse = !replica.isLoading && applier.needs(index);
+    if (index <= commit && !(replica.needsRepair && isOfUse)) {
       // This node has the snapshot's entries already, so the transfer is skipped. Raft's answer
       // tells the leader where the log ends.
       this.#replies.done(from, chunk);
       return this.#replies.deliver(from, chunk);
     }
-    if (fullDisk.isFull) fullDisk.offered({ index, bytes: chunk.sizeBytes });
+    if (space.isFull) fullDisk.offered({ index, bytes: chunk.sizeBytes });
     // A sender whose chunk is dropped here will try again.
     if (stage.is("verifying") || stage.is("checkpointing")) return;
-    if (fullDisk.isFull && chunk.offset === 0) this.#storing.discard();
+    if (space.isFull && chunk.offset === 0) this.#storing.discard();
     if (this.#loading.isRunning(chunk)) return this.#loading.add(chunk);
     this.#loading.abort();
     if (this.#storeOwnState(from, chunk)) return;
@@ -65,7 +65,7 @@ export class SnapshotIntake {
       this.#storing.discard();
       return this.#awaitAtClose(this.#loading.begin(from, chunk));
     }
-    if (fullDisk.isFull) return this.#replies.refuse(from, chunk, "its disk is full");
+    if (space.isFull) return this.#replies.refuse(from, chunk, "its disk is full");
     // A checkpoint will soon be possible. Until then, the sender's timeout paces its offers.
     if (applier.applied >= index && applier.checkpointRef !== null) return;
     this.#storing.add(from, chunk);
@@ -90,13 +90,13 @@ export class SnapshotIntake {
 
   /** Whether a transfer that begins with `chunk` is possible only without storing the image. */
   #mustLoad(from: NodeId, chunk: SnapshotChunk): boolean {
-    const { applier, directory, fullDisk, node, raft, space } = this.#context;
-    if (fullDisk.isFull) return chunk.sizeBytes <= directory.values.fullDiskBytesMax;
+    const { directory, node, raft, replica, space } = this.#context;
+    if (space.isFull) return chunk.sizeBytes <= directory.values.fullDiskBytesMax;
     const isNew = chunk.offset === 0 && this.#storing.transferOf(from, chunk) === null;
     // A node can store a loaded state only if that is ahead of its log. Otherwise a wrong state
     // must be replaced by the image itself.
     const isInLog = chunk.snapshot.position.index <= raft.status.last.index;
-    if (!isNew || (applier.isDiverged && isInLog)) return false;
+    if (!isNew || (replica.needsRepair && isInLog)) return false;
     space.measure();
     return space.roomBytes < limits.storedSnapshotCopies * chunk.sizeBytes &&
       snapshotLevelOf(chunk.bytes, node.ports.hash) >= CHECKPOINT_FORMAT_LEVEL;
@@ -112,9 +112,9 @@ export class SnapshotIntake {
    * files of the last one, and the leader's log may reach back to it.
    */
   #storeOwnState(from: NodeId, chunk: SnapshotChunk): boolean {
-    const { applier, fullDisk, level, onLevelRaised, isStopped, raft, snapshots, stage } =
+    const { applier, replica, space, level, onLevelRaised, isStopped, raft, snapshots, stage } =
       this.#context;
-    if (applier.applied <= raft.commit || fullDisk.isFull) return false;
+    if (applier.applied <= raft.commit || space.isFull) return false;
     const snapshot = applier.checkpointRef;
     if (snapshot === null || snapshot.position.term > chunk.term) return false;
     const { index } = snapshot.position;
@@ -128,7 +128,7 @@ export class SnapshotIntake {
     void writing.then((isDurable) => {
       stage.enter({ name: "idle" });
       if (isStopped()) return;
-      if (!isDurable || applier.isDiverged) {
+      if (!isDurable || replica.needsRepair) {
         this.#failedAt = index;
         // With a full disk the node follows the leader in memory, and gives up its old values.
         const { failure } = snapshots;

@@ -81,10 +81,10 @@ export class LoadingIntake {
   }
 
   #adopt(from: NodeId, chunk: SnapshotChunk, loaded: Awaited<StateReceiver["loaded"]>): void {
-    const { applier, isStopped } = this.#context;
+    const { applier, replica, isStopped } = this.#context;
     this.#context.stage.enter({ name: "idle" });
     if (!loaded.ok) return void (isStopped() || this.#replies.failed(from, chunk, loaded.error));
-    if (isStopped() || applier.isRestoring || !applier.needs(chunk.snapshot.position.index)) {
+    if (isStopped() || replica.isLoading || !applier.needs(chunk.snapshot.position.index)) {
       loaded.value.close();
       return void (isStopped() || this.#replies.refuse(from, chunk, "it has a newer state by now"));
     }

@@ -49,8 +49,8 @@ export class StoringIntake {
 
   /** Deletes the received part of a snapshot that the log has overtaken. */
   tick(): void {
-    const { applier, raft, stage } = this.#context;
-    if (raft.commit < this.#partialUntil || applier.isDiverged || stage.is("verifying")) return;
+    const { replica, raft, stage } = this.#context;
+    if (raft.commit < this.#partialUntil || replica.needsRepair || stage.is("verifying")) return;
     this.#partialUntil = Infinity;
     this.discard();
   }
@@ -72,12 +72,12 @@ export class StoringIntake {
   async #finish(from: NodeId, chunk: SnapshotChunk, transfer: Storing): Promise<void> {
     const finished = await transfer.receiver.finish();
     this.#context.stage.enter({ name: "idle" });
-    const { applier, isStopped, raft } = this.#context;
+    const { replica, isStopped, raft } = this.#context;
     if (isStopped()) return;
     if (!finished.ok) return this.#replies.failed(from, chunk, finished.error);
     this.#replies.received(from, chunk, finished.value.level);
     this.#replies.done(from, chunk);
-    const replacesState = applier.isDiverged && chunk.snapshot.position.index <= raft.commit;
+    const replacesState = replica.needsRepair && chunk.snapshot.position.index <= raft.commit;
     this.#replies.deliver(from, chunk, { replacesState });
   }
 }

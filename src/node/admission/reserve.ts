@@ -7,12 +7,15 @@ import { actionKindOf, decodeCommand, deletesAtLeast, recordsChangedBy } from ".
 import type { NodeContext } from "../core/context.ts";
 import { failures } from "../core/failures.ts";
 import type { Failure } from "../core/types.ts";
-import { type DiskSpace, REMEMBERED_COPIES } from "./space.ts";
+import type { LogRetention } from "../snapshots/retention.ts";
+import type { Snapshots } from "../snapshots/snapshots.ts";
+import { REMEMBERED_COPIES } from "../space/budget.ts";
+import type { DiskSpace } from "../space/space.ts";
 
 type Context = NodeContext & {
   readonly space: DiskSpace;
-  readonly snapshots: { readonly failure: unknown };
-  readonly retention: { readonly isFreeing: boolean };
+  readonly snapshots: Snapshots;
+  readonly retention: LogRetention;
 };
 
 /** Short commands, such as renewals of leases, have a part of the reserve that long ones cannot take. */

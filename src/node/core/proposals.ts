@@ -9,9 +9,9 @@
 import { err, limits, ok } from "../../base/mod.ts";
 import type { Outcome } from "../../kv/mod.ts";
 import type { Entry, Index, NodeId, Position, Term } from "../../raft/mod.ts";
-import { failures } from "../core/failures.ts";
-import type { Failure } from "../core/types.ts";
+import { failures } from "./failures.ts";
 import type { SubmittedCommand } from "./submission.ts";
+import type { Failure } from "./types.ts";
 
 type Proposal = { readonly term: Term; readonly submission: SubmittedCommand };
 

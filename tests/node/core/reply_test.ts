@@ -6,7 +6,7 @@ import {
   decodeReply,
   encodeReplies,
   type ForwardedWriteReply,
-} from "../../../src/node/writes/reply.ts";
+} from "../../../src/node/core/reply.ts";
 
 const CODES = ["noLeader", "overloaded", "timeout", "leaderChanged", "diskFull", "stopping"];
 

@@ -21,9 +21,10 @@ import {
 import { type Index, majority, type NodeId } from "../../raft/mod.ts";
 import type { NodeStatus } from "../../wire/mod.ts";
 import { checkReadiness, type ClusterView } from "../core/cluster_view.ts";
+import type { Serving } from "../serving/serving.ts";
 import { finishRequests, type ShutdownContext } from "./shutdown.ts";
 
-type Context = ShutdownContext & { readonly cluster: ClusterView };
+type Context = ShutdownContext & { readonly cluster: ClusterView; readonly serving: Serving };
 
 type Other = {
   readonly id: NodeId;
@@ -37,7 +38,6 @@ const FINISHING_SHARE = 0.3;
 
 export class Drain {
   readonly #context: Context;
-  #isDrained = false;
   #isDeciding = false;
   #running: Promise<Result<readonly NodeId[], string>> | null = null;
   /** The other voters and their statuses at the last check. */
@@ -47,17 +47,12 @@ export class Drain {
     this.#context = context;
   }
 
-  /** Whether this node sends its clients away. */
-  get isDrained(): boolean {
-    return this.#isDrained;
-  }
-
   /**
    * Whether this node is drained or is deciding to be. The second case counts so that, of two nodes
    * that are drained at the same time, at least one notices the other.
    */
   get isLeaving(): boolean {
-    return this.#isDrained || this.#isDeciding;
+    return this.#context.serving.has("drained") || this.#isDeciding;
   }
 
   /**
@@ -109,7 +104,7 @@ export class Drain {
 
   async #drain(deadlineAt: number): Promise<Result<readonly NodeId[], string>> {
     const { clock, raft } = this.#context;
-    const before = this.#isDrained;
+    const before = this.#context.serving.has("drained");
     const leftMs = deadlineAt - clock.now();
     let complete = await this.#othersWithAllData(deadlineAt - FINISHING_SHARE * leftMs);
     if (complete.ok) {
@@ -128,9 +123,9 @@ export class Drain {
   }
 
   async #othersWithAllData(deadlineAt: number): Promise<Result<readonly NodeId[], string>> {
-    const { clock, node, raft, state, catchUp, isDiverged, isStopped } = this.#context;
+    const { clock, node, raft, state, catchUp, replica, isStopped } = this.#context;
     // A node with wrong data applies nothing, so it cannot catch up.
-    const current = isDiverged() ? ok() : await catchUp(deadlineAt);
+    const current = replica.needsRepair ? ok() : await catchUp(deadlineAt);
     if (!current.ok) return err(current.error.reason);
     // With a full disk, the applied index may be ahead of the log, so the higher one counts.
     const commit = Math.max(raft.commit, state().applied);
@@ -187,9 +182,10 @@ export class Drain {
   }
 
   #set(isDrained: boolean): void {
-    if (isDrained === this.#isDrained) return;
-    this.#isDrained = isDrained;
+    if (isDrained === this.#context.serving.has("drained")) return;
     this.#context.log.info(isDrained ? "drained" : "in service again");
-    this.#context.outage.review();
+    this.#context.serving.report({
+      drained: isDrained && { reason: "this node was drained, to be stopped" },
+    });
   }
 }

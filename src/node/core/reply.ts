@@ -19,7 +19,7 @@ import {
   type Result,
 } from "../../base/mod.ts";
 import { decodeOutcome, type Outcome, writeOutcome } from "../../kv/mod.ts";
-import type { Failure, FailureCode } from "../core/types.ts";
+import type { Failure, FailureCode } from "./types.ts";
 
 export type ForwardedWriteReply = Result<Outcome, Failure> | "notLeader";
 

@@ -8,29 +8,28 @@ import type { Index } from "../../raft/mod.ts";
 import type { NodeContext } from "../core/context.ts";
 import { failures } from "../core/failures.ts";
 import type { Failure } from "../core/types.ts";
-import { type ClusterRoom, disksOf } from "./cluster_room.ts";
-import { hasValues, REPORTED_ROOM_BYTES_MAX } from "./full_disk.ts";
+import type { LogRetention } from "../snapshots/retention.ts";
+import type { Snapshots } from "../snapshots/snapshots.ts";
+import { COPIES, REMEMBERED_COPIES, REPORTED_ROOM_BYTES_MAX } from "../space/budget.ts";
+import { type ClusterRoom, disksOf } from "../space/cluster_room.ts";
+import type { BytesInFlight } from "../space/in_flight.ts";
+import type { DiskSpace } from "../space/space.ts";
+import { hasValues } from "./follower.ts";
 import { PendingLengths } from "./pending_lengths.ts";
-import { ReserveAdmission } from "./reserve_admission.ts";
-import { COPIES, type DiskSpace, REMEMBERED_COPIES } from "./space.ts";
+import { ReserveAdmission } from "./reserve.ts";
 
 type Context = NodeContext & {
   readonly room: ClusterRoom;
   readonly space: DiskSpace;
-  readonly snapshots: { readonly failure: unknown };
-  readonly retention: { readonly isFreeing: boolean };
+  readonly inFlight: BytesInFlight;
+  readonly snapshots: Snapshots;
+  readonly retention: LogRetention;
 };
 
 const NO_USE: ValueUse = { rewritten: 0, returned: 0, added: new Map() };
-/** After this time, every node that keeps up has applied a command, or it was never appended. */
-const HIDDEN_KEPT_MS = 10_000;
-/** Commands within this time share a record, so that the list stays short. */
-const HIDDEN_MERGED_MS = 10;
 
-export class DiskAdmission {
+export class LeaderAdmission {
   readonly #context: Context;
-  /** The latest admitted commands that write more than their size tells, oldest first. */
-  #hidden: { index: Index; bytes: number; readonly at: number }[] = [];
   readonly #pending = new PendingLengths();
   readonly #reserve: ReserveAdmission;
 
@@ -40,15 +39,9 @@ export class DiskAdmission {
   }
 
   tick(): void {
-    const { clock, raft, state } = this.#context;
+    const { raft, state } = this.#context;
     this.#pending.dropUntil(raft.role === "leader" ? state().applied : Infinity);
     this.#reserve.tick();
-    this.#hidden = this.#hidden.filter(({ at }) => clock.now() < at + HIDDEN_KEPT_MS);
-  }
-
-  /** What the admitted commands after `index` will write beyond their own size. */
-  hiddenBytesAfter(index: Index): number {
-    return this.#hidden.reduce((sum, one) => one.index > index ? sum + one.bytes : sum, 0);
   }
 
   /** Takes room for `command`, which gets the log index `index`, or says why it must be refused. */
@@ -56,8 +49,8 @@ export class DiskAdmission {
     const { raft, room, space } = this.#context;
     if (raft.role !== "leader" || room.refusal !== null) return null;
     const { rewritten, returned: remembered, added } = this.#valueUseOf(command);
-    const hiddenBytes = rewritten + REMEMBERED_COPIES * remembered;
-    const bytes = COPIES * command.length + hiddenBytes;
+    const extraBytes = rewritten + REMEMBERED_COPIES * remembered;
+    const bytes = COPIES * command.length + extraBytes;
     // Deletes do not free remembered results, so these must leave as much room as they take.
     const neededBytes = bytes + (remembered > 0 ? this.#rememberedBytes : 0);
     const fits = (!room.hasReports || room.lacking(neededBytes) === null) &&
@@ -66,7 +59,7 @@ export class DiskAdmission {
       room.take(bytes);
       this.#reserve.sawRoom();
       this.#pending.add(index, added);
-      if (hiddenBytes > 0) this.#addHidden(index, hiddenBytes);
+      if (extraBytes > 0) this.#context.inFlight.addExtra(index, extraBytes);
       return null;
     }
     return remembered > 0 || hasValues({ kind: "command", payload: command })
@@ -77,7 +70,7 @@ export class DiskAdmission {
   /** The disk space of the remembered results, with what is still to be applied. */
   get #rememberedBytes(): number {
     const { applied, uncountedBytes } = this.#context.state();
-    return REMEMBERED_COPIES * uncountedBytes + this.hiddenBytesAfter(applied);
+    return REMEMBERED_COPIES * uncountedBytes + this.#context.inFlight.extraAfter(applied);
   }
 
   #refusal(bytes: number, neededBytes: number): Failure {
@@ -94,18 +87,9 @@ export class DiskAdmission {
     return failures.diskFull(reason, raft.leader);
   }
 
-  #addHidden(index: Index, bytes: number): void {
-    const [last, now] = [this.#hidden.at(-1), this.#context.clock.now()];
-    if (last === undefined || now >= last.at + HIDDEN_MERGED_MS) {
-      return void this.#hidden.push({ index, bytes, at: now });
-    }
-    last.index = Math.max(last.index, index);
-    last.bytes += bytes;
-  }
-
   /**
-   * Returned values count only if they are remembered. Other commands than transactions are decoded
-   * only while some node has little room.
+   * The stored values that a command rewrites, or keeps as the result for its idempotency key. Most
+   * commands cannot take much in this way, so they are not decoded while all disks have ample room.
    */
   #valueUseOf(encoded: Uint8Array): ValueUse {
     const { room, space, state } = this.#context;

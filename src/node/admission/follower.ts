@@ -1,0 +1,63 @@
+/** Decides how much of a leader's entries a follower stores, by the space on its disk. */
+
+import { decodeCommand, writesValues } from "../../kv/mod.ts";
+import type { Append, Entry } from "../../raft/mod.ts";
+import type { NodeContext } from "../core/context.ts";
+import type { Cleaner } from "../maintenance/cleaner.ts";
+import type { ReplacedValues } from "../maintenance/replaced_values.ts";
+import type { LogRetention } from "../snapshots/retention.ts";
+import { COPIES } from "../space/budget.ts";
+import type { DiskSpace } from "../space/space.ts";
+
+type Context = NodeContext & {
+  readonly space: DiskSpace;
+  readonly cleaner: Cleaner;
+  readonly retention: LogRetention;
+  readonly replacedValues: ReplacedValues;
+};
+
+const DEFER_MS_MAX = 4_000;
+
+export class FollowerAdmission {
+  readonly #context: Context;
+  /** Since when entries are deferred, and how many files had been cleaned by then. */
+  #deferring: { readonly since: number; readonly cleanedFiles: number } | null = null;
+
+  constructor(context: Context) {
+    this.#context = context;
+  }
+
+  /** The part of `message` that Raft gets, if any. The leader sends the rest again. */
+  admit(message: Append): Append | null {
+    const { replacedValues, replica, space, state } = this.#context;
+    if (space.isFull) replica.takeUnstored(message, state().applied);
+    else if (!replacedValues.isIncomplete && !this.#defers(message.entries)) return message;
+    return replica.storablePart(message);
+  }
+
+  /**
+   * Whether this follower leaves `entries` for later. A low one first frees what it can, because
+   * nodes that have already done so would otherwise fill its reserve. The wait ends when cleaning
+   * makes no progress, since a checkpoint may need entries to be committed.
+   */
+  #defers(entries: readonly Entry[]): boolean {
+    const { cleaner, clock, retention, space } = this.#context;
+    const bytes = entries.reduce((sum, one) => sum + one.payload.length, 0);
+    if (space.admit(COPIES * bytes) || !(cleaner.isRunning || retention.isFreeing)) {
+      this.#deferring = null;
+      return false;
+    }
+    if (!retention.canFreeLog && !entries.some(hasValues)) return false;
+    const { cleanedFiles } = cleaner;
+    if (this.#deferring?.cleanedFiles !== cleanedFiles) {
+      this.#deferring = { since: clock.now(), cleanedFiles };
+    }
+    return clock.now() - this.#deferring.since < DEFER_MS_MAX;
+  }
+}
+
+export function hasValues({ kind, payload }: Pick<Entry, "kind" | "payload">): boolean {
+  if (kind !== "command") return false;
+  const decoded = decodeCommand(payload);
+  return !decoded.ok || writesValues(decoded.value);
+}

@@ -1,0 +1,78 @@
+/** The condition of a leader's continuous backup, and what the status says about it. */
+
+import type { NodeId } from "../../raft/mod.ts";
+import type { LastBackup } from "../../wire/mod.ts";
+import type { MissingBackup } from "./missing_backup.ts";
+
+export type BackupFacts = {
+  /** Whether this leader has a full backup that its change files continue. */
+  readonly hasBase: boolean;
+  /** Whether it has looked for the last full backup in vain. */
+  readonly isUnseen: boolean;
+  /** What other nodes have said about that backup. */
+  readonly missing: Pick<MissingBackup, "isElsewhere" | "isUnconfirmed" | "isLost" | "isAtMaker">;
+  readonly hasFailed: boolean;
+  readonly hasGap: boolean;
+  readonly isSlow: boolean;
+};
+
+export type BackupCondition =
+  /** Each node has always had a directory of its own, so only the maker of a backup can add to it. */
+  | "separate"
+  /** The nodes used to share the directory, and one of them has lost its mount. */
+  | "unshared"
+  /** The last attempt to list the files or to save changes has failed. */
+  | "failing"
+  /** The last full backup was deleted. */
+  | "lost"
+  /** Some entries were never saved, so the later ones are of use only after the next full backup. */
+  | "gap"
+  /** This leader does not see the last full backup, and waits for its maker to look. */
+  | "unseen"
+  | "slow"
+  | "sound";
+
+export function backupConditionOf(facts: BackupFacts): BackupCondition {
+  const { missing } = facts;
+  const lacksBase = facts.isUnseen && !facts.hasBase;
+  if (lacksBase && missing.isElsewhere) return "separate";
+  if (missing.isUnconfirmed) return "unshared";
+  if (facts.hasFailed) return "failing";
+  if (missing.isLost) return missing.isAtMaker ? "unshared" : "lost";
+  if (facts.hasGap) return "gap";
+  if (lacksBase) return "unseen";
+  return facts.isSlow ? "slow" : "sound";
+}
+
+type Details = {
+  readonly self: NodeId;
+  readonly last: LastBackup;
+  readonly failure: string | undefined;
+};
+
+/** Why the newest writes may not be restorable, or undefined. */
+export function backupProblemText(
+  condition: BackupCondition,
+  { self, last: { by, path }, failure }: Details,
+): string | undefined {
+  switch (condition) {
+    case "separate":
+    case "unseen": {
+      const maker = by === "" || by === self ? "" : `, which ${by} has made`;
+      return `${self} does not see ${path}${maker}`;
+    }
+    case "unshared":
+      return `only ${by} sees ${path}; mount the same directory on all nodes, or switch ` +
+        "backup.continuous off";
+    case "failing":
+      return failure;
+    case "lost":
+      return `${path} is gone, so a full backup is due`;
+    case "gap":
+      return "there is a gap in the saved changes, so a full backup is due";
+    case "slow":
+      return "the place is slow, or does not answer";
+    case "sound":
+      return undefined;
+  }
+}

@@ -1,0 +1,105 @@
+/**
+ * Why a node refuses to serve. Other parts only report what they find, and this table says what
+ * follows from it. Of several causes, clients are told the first. `serving.ts` acts on the result.
+ *
+ * A node that serves can still fail single requests, for lack of a leader, time or disk space
+ * (`core/failures.ts`).
+ */
+
+import type { Departure, FailureCode } from "../core/types.ts";
+
+type Rule = {
+  /**
+   * - `all`: every read and write fails.
+   * - `clients`: those of clients fail, but the node goes on with its own work, such as backups.
+   * - `softly`: clients are sent to other nodes, and are served if they cannot go.
+   */
+  readonly refuses: "all" | "clients" | "softly";
+  readonly code: FailureCode;
+  /** A leader tries to hand over, unless the other nodes would have the same problem. */
+  readonly keepsLeadership?: true;
+  /** The node halts when the cause has lasted this long. */
+  readonly haltsAfterMs?: number;
+  /** The file `halted` is written when the node halts, or at once if it goes on running. */
+  readonly forbidsStart?: true;
+  /** An operator has asked for it, so it raises no alert. */
+  readonly isPlanned?: true;
+};
+
+const WRONG = { refuses: "all", code: "dataWrong" } as const;
+const UNREADY = { refuses: "all", code: "joining" } as const;
+const GONE = { refuses: "all", code: "stopping", isPlanned: true } as const;
+const DEPARTING = { refuses: "softly", code: "stopping", isPlanned: true } as const;
+
+const TABLE = {
+  /**
+   * The data directory has lost acknowledged entries, is an old copy, or runs twice. Raft, the links
+   * and `members/foreign_registry.ts` find that.
+   */
+  unsafeDirectory: { ...WRONG, haltsAfterMs: 0, forbidsStart: true },
+  /** The log has forked, and the other side goes on. The delay lets all peers learn of the fork. */
+  forkLost: { ...WRONG, keepsLeadership: true, haltsAfterMs: 3_000, forbidsStart: true },
+  /** The log has forked, and an operator must choose a side (`integrity/forks.ts`). */
+  forkUndecided: { ...WRONG, keepsLeadership: true },
+  /** The state differs from that of a majority, until a snapshot replaces it. */
+  wrongData: WRONG,
+  /** Values were deleted on a full disk before this start, and a snapshot has to bring them. */
+  incomplete: UNREADY,
+  /** No state has a majority, and this one is not the leader's (`integrity/digests.ts`). */
+  disputed: WRONG,
+  /** The node has no leader, and hears half of the voters of another cluster with the same name. */
+  superseded: UNREADY,
+  /** A restored cluster has replaced this one. This node's vote could keep the old one alive. */
+  replaced: { ...GONE, haltsAfterMs: 0 },
+  /** The node is no member any more. The delay lets its clients ask it for the other members. */
+  removed: { ...GONE, haltsAfterMs: 2_000 },
+  /** The node is being removed, and the requests that were on their way have had their time. */
+  left: GONE,
+  /** The node has founded a cluster while its original one runs (`members/other_cluster.ts`). */
+  secondCluster: { ...UNREADY, keepsLeadership: true, forbidsStart: true },
+  /** A new member cannot get its data, for example because the other nodes refuse it. */
+  cannotJoin: { ...UNREADY, keepsLeadership: true },
+  /** A new member does not have the data yet, which includes the tokens and the policy. */
+  joining: { ...UNREADY, keepsLeadership: true, isPlanned: true },
+  /** `keva replica` has found another cluster under its DNS name, or has not looked yet. */
+  otherReplicas: { ...UNREADY, keepsLeadership: true },
+  /** `keva member remove` has taken the node's vote. */
+  leaving: DEPARTING,
+  /** `keva drain` has prepared the node for a stop. */
+  drained: DEPARTING,
+  /** A cluster of replicas has only one voter, and so only one disk. It must admit the second. */
+  oneVoter: { refuses: "clients", code: "joining" },
+  /** The process was told to end. */
+  stopping: DEPARTING,
+} satisfies Record<string, Rule>;
+
+export type Cause = keyof typeof TABLE;
+export const RULES: Readonly<Record<Cause, Rule>> = TABLE;
+export const CAUSES = Object.keys(TABLE) as Cause[];
+
+export type ServingVerdict = {
+  /** Why all reads and writes fail, also the node's own. */
+  readonly inability: Cause | undefined;
+  /** Why the node is out of service, and leaves the cluster's tasks to others. */
+  readonly outage: Cause | undefined;
+  /** Why clients should use another node. */
+  readonly forClients: Cause | undefined;
+  /** Set if the node sends its clients away, but still works. */
+  readonly departure: Departure | null;
+  readonly handsOver: boolean;
+};
+
+export function judgeServing(found: Pick<ReadonlySet<Cause>, "has">): ServingVerdict {
+  const causes = CAUSES.filter((cause) => found.has(cause));
+  const works = causes.every((cause) => RULES[cause].refuses === "softly");
+  // A stopping node finishes its tasks, and hands over as a step of its shutdown.
+  const outage = causes.find((cause) => RULES[cause].refuses !== "clients" && cause !== "stopping");
+  const departure = (["stopping", "leaving", "drained"] as const).find((cause) => found.has(cause));
+  return {
+    inability: causes.find((cause) => RULES[cause].refuses === "all"),
+    outage,
+    forClients: causes[0],
+    departure: works ? departure ?? null : null,
+    handsOver: outage !== undefined && !causes.some((cause) => RULES[cause].keepsLeadership),
+  };
+}

@@ -1,0 +1,98 @@
+/**
+ * What happens as a disk fills.
+ *
+ * Freeing space takes space: deletes go into the log, cleaning copies values, and files are released
+ * only by a new checkpoint. So values never get the last part of the disk. That part is the
+ * **reserve**, and the spare file (`storage/files/spare.ts`) keeps other programs from taking it.
+ * What is free beyond the reserve is the **room**. As it shrinks:
+ *
+ * 1. Below `historyRoomBytes`, the oldest history is dropped (`maintenance/history_limits.ts`).
+ * 2. Below `REPORTED_ROOM_BYTES_MAX`, a follower reports its room at each tick, and the leader
+ *    refuses a write for which no majority has room (`admission/leader.ts`).
+ * 3. Below twice the size of the log, a checkpoint replaces the log (`snapshots/plan.ts`).
+ * 4. Below the size of the reserve, the disk is **tight**. The previous snapshot is deleted, the log
+ *    waits for no backup, and files with few dead values are cleaned too.
+ * 5. Without room, it is **low**. A leader hands over if others have room, and otherwise accepts
+ *    only commands without values, such as deletes (`admission/reserve.ts`). A follower first frees
+ *    what it can, and then stores entries in its reserve (`admission/follower.ts`).
+ * 6. When the system refuses a write, it is **full**. The spare file is released in steps. Meanwhile
+ *    the node stores no commands, but applies them from memory and answers reads (`full_disk.ts`).
+ * 7. If a follower's stored state then keeps it from storing the newer one, it deletes the old
+ *    values (`maintenance/replaced_values.ts`).
+ *
+ * Each step ends by itself when there is room again. Below the format level of checkpoints there is
+ * no reserve, because a snapshot needs room for all values, so only steps 1 and 6 apply.
+ */
+
+const MIB = 1024 * 1024;
+/** With less than this in log and value files, a reserve would take more than it can free. */
+const STORED_BYTES_MIN = 4 * MIB;
+/** The reserve has room for a checkpoint, and for the log of deletes until the next one. */
+export const RESERVE_TO_CHECKPOINT = 1.25;
+/** This much stays free besides the reserve, so that the last write does not need the spare file. */
+const MARGIN_BYTES = 2 * MIB;
+/** A low node needs this much room to accept values again, so that it does not change at each write. */
+const RESUME_BYTES = MIB;
+const BURST = { shareOfDisk: 1 / 10, bytesMax: 2048 * MIB };
+/** More room than this is not reported, because no burst of writes can use it up between reports. */
+export const REPORTED_ROOM_BYTES_MAX = 256 * MIB;
+/** A value is written to the log and to a value file. */
+export const COPIES = 2;
+/** The result for an idempotency key is in the checkpoint, and in the reserve for the next one. */
+export const REMEMBERED_COPIES = 1 + RESERVE_TO_CHECKPOINT;
+
+export type DiskSizes = {
+  readonly hasReserve: boolean;
+  /** What the system reports as free, less all that waits to be written. */
+  readonly freeBytes: number;
+  readonly spareBytes: number;
+  /** The log and the value files, with what waits to be written. */
+  readonly storedBytes: number;
+  readonly checkpointBytes: number;
+  /** The most that the cleaner copies before a file can be deleted. */
+  readonly copiedBytesMax: number;
+};
+
+export type DiskBudget = {
+  readonly hasReserve: boolean;
+  /** The free space together with the spare file. */
+  readonly usableBytes: number;
+  /** The size that the spare file should have. */
+  readonly reserveBytes: number;
+  /** It is negative if a part of the reserve is in use. */
+  readonly roomBytes: number;
+  readonly isLow: boolean;
+};
+
+export const UNMEASURED: DiskBudget = {
+  hasReserve: false,
+  usableBytes: Infinity,
+  reserveBytes: 0,
+  roomBytes: Infinity,
+  isLow: false,
+};
+
+export function computeBudget(sizes: DiskSizes, before: Pick<DiskBudget, "isLow">): DiskBudget {
+  const { hasReserve, freeBytes, checkpointBytes, copiedBytesMax } = sizes;
+  const usableBytes = freeBytes + sizes.spareBytes;
+  if (!hasReserve) return { ...UNMEASURED, usableBytes, roomBytes: freeBytes };
+  const neededBytes = RESERVE_TO_CHECKPOINT * checkpointBytes + copiedBytesMax + MIB;
+  const roomBytes = usableBytes - neededBytes - MARGIN_BYTES;
+  const exemptBytes = STORED_BYTES_MIN - sizes.storedBytes;
+  if (exemptBytes > 0) {
+    return { ...UNMEASURED, hasReserve, usableBytes, roomBytes: Math.max(roomBytes, exemptBytes) };
+  }
+  const reserveBytes = Math.ceil(neededBytes / MIB) * MIB;
+  const isLow = roomBytes <= (before.isLow ? RESUME_BYTES : 0);
+  return { hasReserve, usableBytes, reserveBytes, roomBytes, isLow };
+}
+
+/** Whether a node with `roomBytes` can store `bytes` without using its reserve. */
+export function fits(bytes: number, roomBytes: number): boolean {
+  return roomBytes > 0 && bytes <= roomBytes + MARGIN_BYTES;
+}
+
+/** The room that the history leaves for a burst of writes. Space is freed in whole files. */
+export function historyRoomBytes(diskBytes: number | undefined, fileBytes: number): number {
+  return diskBytes ? Math.min(BURST.bytesMax, BURST.shareOfDisk * diskBytes) + fileBytes : 0;
+}

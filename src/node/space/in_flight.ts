@@ -1,0 +1,46 @@
+/** The disk space that commands will take which this leader has admitted, but not applied yet. */
+
+import type { Clock } from "../../base/mod.ts";
+import type { Index } from "../../raft/mod.ts";
+import type { Proposals } from "../core/proposals.ts";
+import { COPIES } from "./budget.ts";
+
+/** After this time, every node that keeps up has applied a command, or it was never appended. */
+const KEPT_MS = 10_000;
+/** Commands within this time share a record, so that the list stays short. */
+const MERGED_MS = 10;
+
+export class BytesInFlight {
+  readonly #clock: Clock;
+  readonly #proposals: Proposals;
+  /** The commands that write more than their own size, such as appends to long values. */
+  #extra: { index: Index; bytes: number; readonly at: number }[] = [];
+
+  constructor(clock: Clock, proposals: Proposals) {
+    this.#clock = clock;
+    this.#proposals = proposals;
+  }
+
+  /** What a node will still write that has applied the entries up to `index`. */
+  after(index: Index): number {
+    return COPIES * this.#proposals.bytes + this.extraAfter(index);
+  }
+
+  /** What the commands after `index` will write beyond their own size. */
+  extraAfter(index: Index): number {
+    return this.#extra.reduce((sum, one) => one.index > index ? sum + one.bytes : sum, 0);
+  }
+
+  addExtra(index: Index, bytes: number): void {
+    const [last, now] = [this.#extra.at(-1), this.#clock.now()];
+    if (last === undefined || now >= last.at + MERGED_MS) {
+      return void this.#extra.push({ index, bytes, at: now });
+    }
+    last.index = Math.max(last.index, index);
+    last.bytes += bytes;
+  }
+
+  tick(): void {
+    this.#extra = this.#extra.filter(({ at }) => this.#clock.now() < at + KEPT_MS);
+  }
+}
