@@ -36,9 +36,9 @@ export class FollowerAdmission {
   }
 
   /**
-   * Whether this follower leaves `entries` for later. A low one first frees what it can, because
-   * nodes that have already done so would otherwise fill its reserve. The wait ends when cleaning
-   * makes no progress, since a checkpoint may need entries to be committed.
+   * Whether to drop `entries` for now, so that the leader sends them again. A follower without room
+   * first frees space, or a majority that has room would go on writing and fill its reserve. The
+   * wait ends when cleaning stalls, because a checkpoint may need more entries to be committed.
    */
   #defers(entries: readonly Entry[]): boolean {
     const { cleaner, clock, retention, space } = this.#context;

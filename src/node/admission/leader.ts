@@ -51,7 +51,8 @@ export class LeaderAdmission {
     const { rewritten, returned: remembered, added } = this.#valueUseOf(command);
     const extraBytes = rewritten + REMEMBERED_COPIES * remembered;
     const bytes = COPIES * command.length + extraBytes;
-    // Deletes do not free remembered results, so these must leave as much room as they take.
+    // Deletes cannot free the results that are kept for idempotency keys. So another result is
+    // admitted only if the room left is as large as all those that are kept already.
     const neededBytes = bytes + (remembered > 0 ? this.#rememberedBytes : 0);
     const fits = (!room.hasReports || room.lacking(neededBytes) === null) &&
       (remembered === 0 || !space.lacks(neededBytes));
@@ -67,7 +68,9 @@ export class LeaderAdmission {
       : this.#reserve.admit(command);
   }
 
-  /** The disk space of the remembered results, with what is still to be applied. */
+  /**
+   * The disk space for idempotency results and leases, plus the extra bytes of pending commands.
+   */
   get #rememberedBytes(): number {
     const { applied, uncountedBytes } = this.#context.state();
     return REMEMBERED_COPIES * uncountedBytes + this.#context.inFlight.extraAfter(applied);
@@ -88,8 +91,8 @@ export class LeaderAdmission {
   }
 
   /**
-   * The stored values that a command rewrites, or keeps as the result for its idempotency key. Most
-   * commands cannot take much in this way, so they are not decoded while all disks have ample room.
+   * How many bytes of stored values a command rewrites, or keeps as the result for its idempotency
+   * key. While all disks have ample room only transactions are decoded, as the rest use little.
    */
   #valueUseOf(encoded: Uint8Array): ValueUse {
     const { room, space, state } = this.#context;

@@ -1,4 +1,4 @@
-/** How much longer the commands that are admitted, but not applied yet, may make each value. */
+/** Tracks by how many bytes each value may grow through admitted, but unapplied commands. */
 
 import { BoundedQueue } from "../../base/mod.ts";
 import type { ValueUse } from "../../kv/mod.ts";

@@ -20,16 +20,16 @@ type Context = NodeContext & {
 
 /** Short commands, such as renewals of leases, have a part of the reserve that long ones cannot take. */
 const SHORT = { bytesMax: 4 * 1024, ownBytes: 512 * 1024 };
-/** How much the remembered requests and leases may grow while there is no room. */
+/** How much the stored idempotency keys and leases may grow while there is no room. */
 const GROWTH_BYTES_MAX = 256 * 1024;
-/** What a remembered delete takes in a checkpoint, besides its name. */
+/** The bytes that a delete with an idempotency key adds to a checkpoint, besides that key. */
 const REQUEST_BYTES = 32;
 
 export class ReserveAdmission {
   readonly #context: Context;
-  /** The size of the commands that were admitted since the log was last short. */
+  /** The bytes admitted into the reserve. They are reset when no log is waiting to be freed. */
   #used = { bytes: 0, shortBytes: 0 };
-  /** The size of the remembered requests and leases when the room ran out. */
+  /** The size of the stored idempotency keys and leases when the room ran out. */
   #growthBaseBytes = Infinity;
 
   constructor(context: Context) {
@@ -59,7 +59,7 @@ export class ReserveAdmission {
     const fits = used.bytes + command.length <= space.deleteBytesMax ||
       (isShort && used.shortBytes < SHORT.ownBytes) ||
       (used.bytes === 0 && command.length <= space.cleanableBytes);
-    // If checkpoints fail anyway, only deletes can still make them small enough.
+    // The limit is lifted while checkpoints fail, because only deletes can make the next one fit.
     if (!fits && snapshots.failure === undefined) {
       return failures.overloaded("deletes on a full disk", raft.leader);
     }
@@ -68,7 +68,7 @@ export class ReserveAdmission {
     return null;
   }
 
-  /** Whether the command adds to a checkpoint, and may free less. Administration is exempt. */
+  /** Whether the command may take more space than it frees. Changes of records are exempt. */
   #onlyGrows(encoded: Uint8Array): boolean {
     const decoded = decodeCommand(encoded);
     if (!decoded.ok) return false;

@@ -17,15 +17,17 @@ const BACKUP_ID = new SettingRecord<{ readonly origin: string; readonly id: stri
   ignoresMalformed: true,
 });
 
-/** A restored cluster has the setting of its predecessor, but another origin. */
+/**
+ * The current backup id. A setting inherited through a restore has another origin, and is ignored.
+ */
 export function backupIdOf(state: KvState, origin: string): string {
   const stored = BACKUP_ID.get(state);
   return stored?.origin === origin ? stored.id : origin;
 }
 
 /**
- * Takes a new id if some of `files` are of another history, and returns whether it has. Call it
- * before writing to their place.
+ * Takes a new backup id if some of `files` come from a history that this cluster's log does not
+ * have, and returns whether it did. Call it before writing to the backup store.
  */
 export async function leaveOtherHistory(
   context: NodeContext,
@@ -37,7 +39,7 @@ export async function leaveOtherHistory(
   // The command fails if another node has taken a new id meanwhile.
   const id = hex(node.ports.random.bytes(16));
   const command = BACKUP_ID.update(state(), { origin: origin() as string, id });
-  // This node may only be behind the one that has written these files.
+  // The files may look foreign only because this node lags, so it catches up and checks again.
   const current = await linearize(deadlineAt);
   if (!current.ok) return err(current.error.reason);
   if (!hasOtherHistory(context, files)) return ok(false);

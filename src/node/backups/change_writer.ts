@@ -2,8 +2,9 @@
  * The continuous backup of one leader in one term. Every few seconds it copies the new entries of its
  * log to a change file. It keeps nothing in memory, so a store that hangs costs only log on disk.
  *
- * If the log no longer has the next entry, the change files begin anew at the present, and the next
- * full backup makes them usable. In the other order, a long full backup would leave another gap.
+ * If the log no longer has the next entry, the change files restart at the applied index, and the
+ * next full backup makes them usable. Waiting for that backup first could leave another gap,
+ * because the log may be compacted while the backup runs.
  */
 
 import {
@@ -38,19 +39,19 @@ export type ChangeWriterOptions = {
   readonly reported: { readonly revision: Index; readonly savedAt: number };
 };
 
-/** The change files have the entries after `since` up to `through`, which was the last at `at`. */
+/** Consecutive change files with the entries in (`since`, `through`], up to date at time `at`. */
 type Run = { readonly since: Index; readonly through: Index; readonly at: number };
 
-/** A full backup that this node has seen in its place, and the change files that continue it. */
+/** A full backup that this node has seen in the store, and the change files that continue it. */
 type Chain = { readonly base: LastBackup; run: Run };
 
 type Stage =
   /** The leader has yet to find out where the change files end. */
   | { readonly name: "findingBase" }
   | { readonly name: "saving"; readonly chain: Chain }
-  /** It does not see the last backup, and continues the one before it for a while. */
+  /** The leader does not see the last backup, and continues the previous chain for a while. */
   | { readonly name: "onOlderBase"; readonly chain: Chain; readonly unseenSince: number }
-  /** It sees no backup that it could continue, and saves nothing. */
+  /** The leader sees no backup that it could continue, and saves nothing. */
   | { readonly name: "withoutBase" };
 
 const STAGES = new Transitions<Stage["name"]>("continuous backup", {
@@ -65,11 +66,14 @@ const TROUBLES = new Map<BackupCondition, () => void>(
   ) => [one, rareBranch(`continuous backup: ${one}`)]),
 );
 
-/** A network share may show a new file late, so the last one that was seen counts for this long. */
+/** How long the previous chain is continued, because a network share may show a new backup late. */
 const UNSEEN_MS_MAX = 120_000;
-/** Requests to object storage fail only after minutes, so the status tells of them earlier. */
+/** The status calls the store slow after this long, as its requests may take minutes to fail. */
 const SLOW_MS = 15_000;
-/** How often the place is listed. A rarer full backup has more change files after it. */
+/**
+ * The store is listed `perBackup` times per backup interval, since a longer interval means more
+ * files to list, but at most every `msMin`. While the backup is missing, the pause is `unseenMs`.
+ */
 const LOOK = { msMin: 30_000, perBackup: 120, unseenMs: 20_000 };
 
 export class ChangeWriter {
@@ -86,7 +90,7 @@ export class ChangeWriter {
   #mustMakeRoom = false;
   #restorable: Index = 0;
   #savedAt: number;
-  /** What `#savedAt` was when the last backup did not yet wait for a follower to find it. */
+  /** Follows `#savedAt`, but stands still until a follower has seen this leader's last backup. */
   #confirmedAt: number;
   #workingSince = Infinity;
   #problem: string | undefined;
@@ -144,7 +148,9 @@ export class ChangeWriter {
     return this.#context.clock.now() > this.#workingSince + SLOW_MS;
   }
 
-  /** How many committed entries the place lacks, or undefined if this node saves none there. */
+  /**
+   * How many committed entries are not backed up, or undefined if there is no chain to continue.
+   */
   get unsavedCount(): number | undefined {
     return this.#chain && Math.max(0, this.#context.raft.commit - this.#restorable);
   }
@@ -153,7 +159,7 @@ export class ChangeWriter {
     return this.#problem !== undefined;
   }
 
-  /** The last backup, if this node does not find it in its place. */
+  /** The last backup, if this node does not find it in the store. */
   get unseen(): Unseen | undefined {
     const last = this.#options.last();
     const isUnseen = this.#hasMissedLast && last.path === this.#lookedFor;
@@ -169,7 +175,7 @@ export class ChangeWriter {
     return this.#options.last().revision < (this.#chain?.run.since ?? 0);
   }
 
-  /** A place in trouble never counts as complete, so that an idle cluster raises the alert too. */
+  /** Whether all is saved. False if the store is failing or slow, so an idle cluster alerts too. */
   get #isComplete(): boolean {
     return this.unsavedCount === 0 && !this.isFailing && !this.#isSlow;
   }
@@ -180,12 +186,15 @@ export class ChangeWriter {
     if (this.#options.missing.sought?.by !== self) this.#confirmedAt = this.#savedAt;
   }
 
-  /** Has the changes deleted if they have stalled, because the place is too full for a backup. */
+  /**
+   * Schedules the deletion of the change files if saving fails or has a gap. Called when the store
+   * has no room for a full backup.
+   */
   makeRoom(): void {
     this.#mustMakeRoom = this.isFailing || this.#hasGap;
   }
 
-  /** Saves what is new. `isLast` leaves out all that can wait. Calls must not overlap. */
+  /** Saves the new entries. With `isLast`, it skips optional work. Calls must not overlap. */
   async work({ isLast }: { readonly isLast: boolean }): Promise<void> {
     const { clock, log, isStopped } = this.#context;
     this.#workingSince = clock.now();
@@ -201,7 +210,7 @@ export class ChangeWriter {
     TROUBLES.get(this.#condition)?.();
   }
 
-  /** Finds the last backup in the place, and checks from time to time that its chain is still there. */
+  /** Finds the last backup in the store, and checks regularly that its chain is still there. */
   async #look(): Promise<Result<void, string>> {
     const { clock, self } = this.#context;
     const { plan, keeper, changes, reported, missing, onShared } = this.#options;
@@ -271,7 +280,7 @@ export class ChangeWriter {
     const chain = this.#chain;
     const sound = await keeper.newest();
     if (!sound.ok) return sound;
-    // If the last backup is damaged, the changes are the only way even to that state.
+    // If the last backup is damaged, a restore needs an older one and these change files.
     if (chain === undefined || (sound.value?.revision ?? 0) < chain.base.revision) return ok();
     const all = await changes.all();
     if (!all.ok) return all;
@@ -281,7 +290,7 @@ export class ChangeWriter {
     return await changes.remove(all.value.map(({ name }) => name));
   }
 
-  /** Only the last full backup is left. */
+  /** Resets the restorable revision to the full backup, as the change files no longer count. */
   #forgetChanges(): void {
     const { revision, atMs } = this.#chain?.base ?? this.#options.last();
     [this.#restorable, this.#savedAt] = [revision, this.#momentOf(atMs)];

@@ -7,7 +7,7 @@ import type { MissingBackup } from "./missing_backup.ts";
 export type BackupFacts = {
   /** Whether this leader has a full backup that its change files continue. */
   readonly hasBase: boolean;
-  /** Whether it has looked for the last full backup in vain. */
+  /** Whether this leader has looked for the last full backup, and not found it. */
   readonly isUnseen: boolean;
   /** What other nodes have said about that backup. */
   readonly missing: Pick<MissingBackup, "isElsewhere" | "isUnconfirmed" | "isLost" | "isAtMaker">;

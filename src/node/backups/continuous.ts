@@ -20,7 +20,7 @@ type Options = Pick<ChangeWriterOptions, "plan" | "keeper" | "nowMs" | "missing"
   readonly onRecovered: () => void;
 };
 
-/** Each change file costs requests to the store, and this much time is what a disaster can lose. */
+/** The time between change files. It trades requests to the store against loss in a disaster. */
 const INTERVAL_MS = 4_000;
 /** How long a stopping node tries to save its last changes. */
 const LAST_SAVE_MS = 2_000;
@@ -120,7 +120,7 @@ export class ContinuousBackup {
     return isLeading ? this.#leading?.writer : undefined;
   }
 
-  /** Begins once this leader has applied all that earlier ones may have saved. */
+  /** Creates the term's writer, once this leader has applied all entries of earlier terms. */
   #beginTerm(): ChangeWriter | undefined {
     const { raft, state, time, origin } = this.#context;
     const { last: known, backupId } = this.#options;

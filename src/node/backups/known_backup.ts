@@ -55,7 +55,7 @@ export class KnownBackup {
     const newest = await this.#keeper.newest();
     this.#isSearched = true;
     if (!newest.ok) return this.#context.log.warn("backups not found", { reason: newest.error });
-    // It may have been saved by hand, for any key.
+    // The backup may have been saved manually, so its encryption keys are unknown.
     const keys = newest.value?.path.endsWith(ENCRYPTED_SUFFIX) && { keysId: "unknown" };
     this.learn({ ...newest.value, by: "", ...keys });
   }
@@ -94,7 +94,7 @@ export class KnownBackup {
     return text?.ok ? JSON.parse(text.value) : {};
   }
 
-  /** Keva 0.1.0 also reports the backups of other clusters with the same name. */
+  /** Drops a backup of another cluster with the same name, which nodes of Keva 0.1.0 may report. */
   #ifOwn(last: LastBackup | undefined): LastBackup | undefined {
     const origin = this.#context.origin();
     if (last === undefined) return undefined;

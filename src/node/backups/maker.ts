@@ -60,12 +60,12 @@ export class BackupMaker {
   /** Aborts a running backup, and resolves when its file is removed. */
   close(): Promise<void> | undefined {
     this.#isClosed = true;
-    // Otherwise the store is left working, because the last changes may need to list it.
+    // The store is interrupted only for a running backup, as the final save may need to list it.
     if (this.#job?.isRunning) this.#options.keeper.interrupt();
     return this.#making;
   }
 
-  /** Leaves time to clients, and ends the work of a node that stops. */
+  /** Pauses so that clients are served, and throws if the node is stopping. */
   async pause(): Promise<void> {
     await this.#pace.pause();
     if (this.#isClosed) throw new StoreError("the node has stopped");
@@ -116,7 +116,7 @@ export class BackupMaker {
     const reader = snapshot.value;
     try {
       const revision = reader.ref.position.index;
-      // The name must not suggest that the backup is older than a write that it has.
+      // The time in the file name must not be earlier than the last write in the backup.
       const atMs = Math.max(begunAtMs, snapshots.timeOf(revision));
       return await keeper.save({ revision, atMs, chunks: this.#bytesOf(reader) });
     } finally {

@@ -1,6 +1,6 @@
 /**
- * Decides whether the last backup is lost. If the leader does not see it and each node has a
- * directory of its own, it may be on another machine, so the node that has made it is asked to look.
+ * Decides whether the last full backup is lost. If the leader does not find it, it may be in a
+ * local directory of the node that has made it (its maker), so that node is asked to look.
  *
  * In a directory that the nodes have shared before, a backup that only its maker sees counts as lost
  * too, because one of the nodes has lost its mount. That may be the leader, so the followers are
@@ -12,7 +12,7 @@ import type { ContinuousBackupStatus, LastBackup, NodeStatus } from "../../wire/
 import type { NodeContext } from "../core/context.ts";
 import type { KnownBackup } from "./known_backup.ts";
 
-/** `wasSeen` means that this leader has seen the backup before. */
+/** A backup that this leader does not find. `wasSeen` means that it has found it earlier. */
 export type Unseen = { readonly last: LastBackup; readonly wasSeen: boolean };
 
 type Options = {
@@ -30,11 +30,11 @@ const SHOWN_MS_MAX = 80_000;
 export class MissingBackup {
   readonly #context: NodeContext;
   readonly #options: Options;
-  /** The paths of the last backup that was lost, and of the last own one that a follower has found. */
+  /** The paths of the last lost backup, and of this leader's last backup that a follower found. */
   #lost: string | undefined;
   #confirmed: string | undefined;
   #isAtMaker = false;
-  /** What this node has found in its place, while it leads the continuous backup. */
+  /** Which backup this node misses in the store, if any. Null unless it writes the change files. */
   #leading: { readonly unseen: Unseen | undefined } | null = null;
   /** Since when the maker of a backup is asked for it, and has not answered. */
   #asking: { readonly path: string; readonly since: number; unansweredAt: number } | undefined;
@@ -63,17 +63,17 @@ export class MissingBackup {
       this.sought?.by === this.#context.self;
   }
 
-  /** Whether the last backup that was sought was only in the place of its maker. */
+  /** Whether the last backup that was looked for was visible only to its maker. */
   get isAtMaker(): boolean {
     return this.#isAtMaker;
   }
 
-  /** Whether the nodes have places of their own, and always had. */
+  /** Whether each node has its own backup directory, and they were never seen to share one. */
   get isElsewhere(): boolean {
     return this.#isAtMaker && !this.#options.known.wasShared;
   }
 
-  /** Also true for a backup that has been replaced since. */
+  /** Whether this backup was the last to be declared lost, even if a newer one exists by now. */
   wasLost({ path }: LastBackup): boolean {
     return path === this.#lost;
   }
@@ -83,7 +83,7 @@ export class MissingBackup {
     this.#leading = leading;
   }
 
-  /** A newer backup may have become known since the last tick. */
+  /** The backup that was missing at the last tick, unless a newer one has become known since. */
   get #unseen(): Unseen | undefined {
     const unseen = this.#leading?.unseen;
     return unseen && unseen.last.path === this.#options.known.last?.path ? unseen : undefined;
@@ -123,7 +123,9 @@ export class MissingBackup {
     this.#noteLost(last);
   }
 
-  /** A follower that cannot read its place counts like one that does not find the backup there. */
+  /**
+   * Asks whether a follower sees `last`. One that cannot read the store counts as not seeing it.
+   */
   async #askFollowers(last: LastBackup): Promise<void> {
     const { clock, raft, self } = this.#context;
     const followers = memberIds(raft.membership).filter((id) => id !== self);
@@ -147,7 +149,7 @@ export class MissingBackup {
   }
 }
 
-/** Undefined if the node has not told. */
+/** Whether the node with `status` sees the backup, or undefined if it has not reported on it. */
 function isFound({ path }: LastBackup, status: NodeStatus | undefined): boolean | undefined {
   const sought = status?.backup?.sought;
   return sought?.path === path ? sought.isThere : undefined;

@@ -38,7 +38,7 @@ type Outcome = Pick<NonNullable<BackupStatus["job"]>, "problem" | "isStoreFull">
 const BEGIN_MS_MAX = 30_000;
 /** The first pause after a failure or a lost backup. It doubles up to the schedule's interval. */
 const RETRY_MS_MIN = 30_000;
-/** After a backup, one outside the schedule waits so many times as long as that has taken. */
+/** An unscheduled backup waits for this multiple of the duration of the previous backup. */
 const EXTRA_PAUSE_FACTOR = 3;
 /** A follower that lacks more entries than this is still catching up. */
 const LAG_MAX = 1_000;
@@ -55,7 +55,10 @@ export class BackupSchedule {
   #problem: string | undefined;
   /** How many backups in a row were lost. */
   #losses = 0;
-  /** When the next backup may begin: at all, by the schedule, outside it, and for a lost one. */
+  /**
+   * The earliest times for the next backup. `any` applies to all, `extra` to unscheduled ones, and
+   * `replacement` to those that replace a lost backup.
+   */
   readonly #notBefore = { any: 0, scheduled: 0, extra: 0, replacement: 0 };
 
   constructor(context: Context, options: Options) {
@@ -106,7 +109,7 @@ export class BackupSchedule {
     const ageMs = nowMs() - (last?.atMs ?? 0);
     // A negative age means that clocks were set back while the cluster was down, and counts as due.
     const isOld = ageMs >= everyMs || ageMs < 0;
-    // After a change of keys, the new ones alone must restore the newest state.
+    // A change of encryption keys needs a full backup, so that a restore needs only the new keys.
     const isNeeded = last === undefined || last.keysId !== keysId || continuous?.needsFullBackup;
     const [now, { any, scheduled, extra, replacement }] = [clock.now(), this.#notBefore];
     return now >= any && (
@@ -155,15 +158,16 @@ export class BackupSchedule {
     this.#failures = 0;
     // The next backup waits half an interval of monotonic time, even if cluster time leaps ahead.
     this.#notBefore.scheduled = now + everyMs / 2;
-    // A store that is too slow for the changes has gaps all the time, and must not get backups only.
+    // A slow store causes one gap after another, which must not lead to nonstop full backups.
     this.#notBefore.extra = now + EXTRA_PAUSE_FACTOR * (now - begunAt);
-    // Another program may move each new backup away.
+    // Replacements back off, because another program may be moving each new backup away.
     this.#notBefore.replacement = this.#losses === 0 ? 0 : now + this.#pauseMs(this.#losses);
     void known.record();
   }
 
   #noteFailure({ by }: Task, { problem, isStoreFull }: Outcome): void {
-    // After the first failure, the node has deleted the changes before the last backup.
+    // The first failure prunes the change files before the last backup. Only if the store is still
+    // full are the newer ones deleted too.
     if (isStoreFull && this.#failures > 0) this.#options.continuous?.makeRoom();
     this.#task = undefined;
     this.#failed.add(by);

@@ -8,7 +8,7 @@ import { pauseWhenBusy } from "../core/pace.ts";
 import type { Backup } from "../core/types.ts";
 import { backupIdOf } from "./backup_id.ts";
 
-/** The state must be sound, and have a position in the log. */
+/** Streams a frozen view of the state, which must be sound and have a position in the log. */
 export function streamBackup(context: NodeContext, onClose: () => void): Backup {
   const { clock, directory, node, raft, state } = context;
   const ref = raft.snapshotAt(state().applied);

@@ -214,7 +214,7 @@ export class Applier {
     this.#replayBytes -= entry.payload.length;
     if (this.#kv.recordsVersion === entry.index) this.#checkLevel();
     const since = this.#sinceSnapshot;
-    // A short append writes its whole value anew, and a start would have to do so again.
+    // Appending to a value rewrites all of it, so the cost of a replay can exceed the payload.
     since.bytes += Math.max(entry.payload.length, this.#kv.writtenBytes - writtenBytes);
     since.entries++;
     since.changes += Math.max(1, this.#kv.changesOfEntry);
@@ -229,8 +229,8 @@ export class Applier {
   }
 
   /**
-   * Has the values of the entries after the next one read meanwhile, or each would wait in turn.
-   * Ranges are left out, because finding their items takes as long as applying the entry.
+   * Prefetches the values that later entries read, so that they do not wait for the disk one by
+   * one. Ranges are left out, because finding their items takes as long as applying the entry.
    */
   #prefetch(entries: readonly Entry[]): void {
     const wanted: Wanted[] = [];

@@ -21,11 +21,11 @@ const DELAY_MS = 2_000;
  */
 const TIGHT = { leftBytes: 192 * 1024 * 1024, garbageBytes: 12 * 1024 * 1024, garbageShare: 1 / 4 };
 /**
- * Freed buffers stay with the process, where objects cannot use their memory. So it is returned when
- * the process has more than `share` of its limit, and has grown by `grownBytes` since the last time.
+ * The allocator keeps freed buffers, and the JavaScript heap cannot reuse them. So memory is
+ * returned when the process uses more than `share` of its limit, and has grown by `grownBytes`.
  */
 const FULL = { share: 1 / 2, grownBytes: 32 * 1024 * 1024, intervalMs: 2_000 };
-/** Between these shares of the limit, unsent answers shrink to `shareMin`. */
+/** Between these shares of the memory limit, `bufferShare` falls from 1 to `shareMin`. */
 const SHRINKING = { from: 0.7, to: 0.85, shareMin: 1 / 4 };
 const LOOK_MS = { tight: 100, usual: 1_000 };
 /** How long the memory limit is cached. It rarely changes, and is slow to read. */
@@ -43,7 +43,9 @@ export class MemoryReleaseScheduler {
   #limit = { bytes: Infinity, until: 0 };
   #lookAt = 0;
   #bufferShare = 1;
-  /** The least resident memory since it was last returned for growth, and when that may recur. */
+  /**
+   * The lowest resident size since `#returnIfGrown` last returned memory, and when it may again.
+   */
   #residentBytesMin = Infinity;
   #returnAt = 0;
   /** The smallest heap since the last forced collection. */

@@ -39,11 +39,11 @@ export type MemorySettings = {
   /** How large and how old the history of changes may become. Absent: a default. */
   readonly historyBytes?: number | undefined;
   readonly historyMs?: number | undefined;
-  /** The memory for values that were read. Absent: it follows from the memory. */
+  /** The size of the value cache. Absent: derived from the memory limit. */
   readonly cacheBytes?: number | undefined;
   /** The memory that the process may use. Absent: the limit that the system reports. */
   readonly memoryBytes?: number | undefined;
-  /** How much data this node accepts. Absent: it follows from the disk. */
+  /** How much data this node accepts. Absent: derived from the size of the disk. */
   readonly quotaBytes?: number | undefined;
 };
 

@@ -36,7 +36,7 @@ export class Relay {
     const status = await cluster.ask(to, Math.max(0, deadlineAt - clock.now()));
     if (status === undefined) return err("unreachable");
     if (status.forwardsDrains !== true) return err("unsupported");
-    // With a counter, an answer from before a restart of this node could match a new request.
+    // The id is random, so that an answer from before a restart cannot match a new request.
     const id = hex(node.ports.random.bytes(ID_BYTES));
     if (!this.#send(to, { id, request })) return err("unreachable");
     const { promise, resolve } = Promise.withResolvers<unknown>();
@@ -56,7 +56,7 @@ export class Relay {
     if (pending?.to === from) pending.resolve(answer);
   }
 
-  /** The request or its answer may be lost, so the caller need not wait for its deadline. */
+  /** Fails the requests to `peer` at once, because they or their answers may have been lost. */
   disconnected(peer: NodeId): void {
     for (const { to, resolve } of this.#pending.values()) if (to === peer) resolve(undefined);
   }

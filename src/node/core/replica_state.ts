@@ -9,7 +9,7 @@
  * 2. Raft sees only the stored part of a message (`storablePart`). So the node acknowledges, and
  *    votes by, only what is on its disk, and a commit never counts on its memory.
  * 3. Its log lacks a committed entry, so it cannot be elected.
- * 4. A restart loses the lead. The node is then an ordinary follower that is behind, and each
+ * 4. A restart loses the unstored entries. The node is then an ordinary lagging follower, and each
  *    linearizable read waits for the leader's commit index as always.
  * 5. It compacts no log at a position that the log lacks. It may store its state as a checkpoint,
  *    which Raft installs like a snapshot from the leader. By 1, the two are equal.
@@ -37,7 +37,7 @@ const NEXT = {
   loading: ["inLog", "aheadOfLog", "repairing"],
   /** The state is wrong (`integrity/digests.ts`). Nothing is applied or read until it is replaced. */
   diverged: ["repairing", "inLog", "aheadOfLog"],
-  /** The same for a state whose values were deleted (`maintenance/replaced_values.ts`). */
+  /** Like `diverged`, but because values were deleted (`maintenance/replaced_values.ts`). */
   incomplete: ["repairing", "inLog", "aheadOfLog"],
   /** A snapshot is being loaded in place of a diverged or incomplete state. */
   repairing: ["inLog", "aheadOfLog"],
@@ -48,7 +48,7 @@ const STATES = new Transitions<Name>("replica", NEXT);
 export class ReplicaState {
   readonly #raft: Raft;
   #name = STATES.begin("inLog");
-  /** Committed entries that did not fit on the disk, and the last one that was ever taken. */
+  /** Committed entries that did not fit on the disk, and the position of the latest such entry. */
   #unstored: readonly Entry[] = [];
   #lastUnstored: Position = LOG_START;
 

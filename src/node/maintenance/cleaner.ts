@@ -13,7 +13,7 @@ type Context = NodeContext & {
   readonly replacedValues: ReplacedValues;
 };
 
-/** A file with a value that cannot be read is left alone for this long, or until its key changes. */
+/** A file with an unreadable value is skipped for this long, or until that item changes. */
 const RETRY_MS = 60_000;
 
 export class Cleaner {
@@ -45,7 +45,8 @@ export class Cleaner {
       return !isStopped() && !state.isClosed;
     };
     for (let file: number | undefined = first; file !== undefined;) {
-      // A file with a lost value cannot be deleted, so its copies must not use up the reserve.
+      // The file is checked before copying into the reserve, because a file with a lost value
+      // cannot be deleted, and the borrowed space would never come back.
       const damage = space.hasLentFor(file) ? await checkFile(state, file, pause) : null;
       const unreadable = damage ?? await cleanFile(state, file, pause);
       if (unreadable === undefined) return;

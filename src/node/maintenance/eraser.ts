@@ -3,8 +3,8 @@
  * (`kv/erasure.ts`). Afterwards no file has a value or key that was gone by that revision.
  *
  * Such data can be in the history, in the dead bytes of value files, in the log, and in older
- * snapshots. Only the end of the work is stored. After a restart it begins again, with all files
- * that have dead bytes by then.
+ * snapshots. Only the completion of an erasure is persisted, so an interrupted one starts over
+ * after a restart, with all files that have dead bytes by then.
  */
 
 import { cleanFile, describeUnreadable, ERASURE, type KvState } from "../../kv/mod.ts";
@@ -42,7 +42,7 @@ export class Eraser {
   /** The last erasure whose entries have left the log. */
   #logDropped: Index = 0;
   #step = "";
-  /** What was in the way of the last round. It says more than the step of the next one. */
+  /** Why the last round could not finish. The status shows this in preference to `#step`. */
   #obstacle: string | null = null;
   #running: Promise<void> | undefined;
   #tick: PromiseWithResolvers<void> | undefined;
@@ -79,7 +79,7 @@ export class Eraser {
     });
   }
 
-  /** Waits for the work to end, which it does because the node has stopped. */
+  /** Waits for a running erasure to abort. Call it after the node has stopped. */
   async close(): Promise<void> {
     this.#wake();
     await this.#running;
@@ -145,7 +145,10 @@ export class Eraser {
     return 2 * (values.sizeBytes([file]) + checkpointBytes) - space.roomBytes;
   }
 
-  /** The history is never rewritten, so it also loses later changes that refer to an old file. */
+  /**
+   * Drops the history up to the last change that refers to an old file. That may include changes
+   * after the erased revision, because the history cannot be rewritten.
+   */
   async #dropHistory(state: KvState, isOld: IsOld): Promise<boolean> {
     const revision = state.files.neededUntil(isOld);
     if (revision > state.history.floor && !await this.#sleep(state, WATCH_MS)) return false;
@@ -165,7 +168,7 @@ export class Eraser {
     if (this.#logDropped >= revision && !holdsUnused()) return true;
     this.#step = "it replaces its log by a snapshot";
     if (!await this.#until(state, () => snapshots.renew(revision))) return false;
-    // Only when the log refers to that snapshot has it stored all entries up to `revision`.
+    // The entries up to `revision` are surely on disk only once the log refers to the snapshot.
     const index = directory.snapshots.latest()?.position.index ?? revision;
     if (!await this.#until(state, () => wal.status().snapshotRef.index >= index)) return false;
     const part = wal.part();

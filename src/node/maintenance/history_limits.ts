@@ -1,4 +1,4 @@
-/** How much history this node keeps. The history gives way before the disk becomes full. */
+/** Limits the age and size of the history, and drops its oldest part before the disk fills. */
 
 import { limits } from "../../base/mod.ts";
 import type { NodeContext } from "../core/context.ts";
@@ -37,7 +37,7 @@ export class HistoryLimits {
     if (lackingBytes > 0) state().history.giveWay(lackingBytes, time.estimateMs);
   }
 
-  /** Sets the limits of the state. Call it when the state is replaced. */
+  /** Sets the limits of the history. Call it again when the state is replaced. */
   apply(): void {
     const { clock, node, state } = this.#context;
     const { history } = state();

@@ -1,10 +1,10 @@
 /**
- * Gets damaged values from other nodes, and gives them theirs. A value is named by its key and its
- * revision, because each node has its own files. The store accepts an answer only if it matches the
- * checksum in its index, and writes it back to the damaged place. A recent value is also in the log.
+ * Repairs damaged values with copies from peers or from the log, and answers such requests of
+ * peers. A value is identified by key and revision, because each node has its own files. The store
+ * accepts a copy only if it matches the checksum in its index, and writes it back in place.
  *
- * The checksum must not choose between values: all records of one length that end in their own
- * CRC-32 have the same one.
+ * The checksum alone cannot identify a value: all values of equal length that end in their own
+ * CRC-32 have the same checksum.
  */
 
 import {
@@ -57,7 +57,7 @@ export class ValueRepair {
   readonly #context: Context;
   readonly #asked = new Map<number, { to: NodeId; settle(reply: ValueReply | null): void }>();
   #lastId: number;
-  /** The highest index of a node that lacked a value, since the last entry that had to wait. */
+  /** The highest applied index of a peer that could not supply a value. `blocked` resets it. */
   #lackingAt: Index = 0;
   #blockedAt: Index | null = null;
   /** How often the entry after `applied` has lacked a value. */
@@ -68,7 +68,7 @@ export class ValueRepair {
 
   constructor(context: Context) {
     this.#context = context;
-    // A late reply to an earlier process then matches no request of this one.
+    // Ids depend on the boot, so that a late reply from before a restart matches no new request.
     this.#lastId = context.directory.identity.boot * 2 ** 32 % 2 ** 52;
     context.directory.values.repair = (damage, cached, purpose) =>
       this.#repair(damage, cached, purpose);
@@ -79,7 +79,7 @@ export class ValueRepair {
     return this.#blockedAt === this.#context.state().applied;
   }
 
-  /** The value of a present item that nobody has supplied. Further ones are named after it. */
+  /** A damaged value of a live item that no node could supply. Only one is reported at a time. */
   get lost(): Unreadable | undefined {
     const { state, scrubber } = this.#context;
     if (this.#lost === undefined) return undefined;
@@ -107,9 +107,9 @@ export class ValueRepair {
       log.error("no entry is applied until a damaged value is repaired", { reason, next });
       input(() => this.#blockedAt = applied);
     }
-    // A leader answers no write meanwhile, although another node might.
+    // A blocked leader answers no writes, so it hands over to a node that may not be blocked.
     if (count % ATTEMPTS.betweenHandovers === ATTEMPTS.untilLasting) input(onStuck);
-    // A node that is further has dropped the value, but has a state in which it is not needed.
+    // A peer that is past this entry no longer has the value, so only a snapshot can help.
     if (unreadable.kind === "damaged" && this.#lackingAt > applied) digests.replaceState(reason);
     this.#lackingAt = 0;
     await sleep(clock, RETRY_MS);
@@ -158,7 +158,7 @@ export class ValueRepair {
       return null;
     }
     const reason = describeUnreadable(damage);
-    // Until the upgrade is finished, snapshot and log have every value.
+    // Below this level, snapshot and log contain every value, so a restart rebuilds the file.
     if (state().level < CHECKPOINT_FORMAT_LEVEL) {
       halt(`${reason}; start the node again, which writes this file anew`);
     } else if (
@@ -175,7 +175,8 @@ export class ValueRepair {
   async #fromPeers(wanted: NamedValue, purpose: ReadPurpose): Promise<Uint8Array | undefined> {
     const { self, clock, node, raft, links, state } = this.#context;
     const { key, revision } = wanted;
-    // Images and cleaning read the items of a state, which has only the last value of each entry.
+    // Peers supply only the last value that an entry gave a key. Bulk reads (images and cleaning)
+    // never need another one, so they skip the check.
     if (purpose !== "bulk" && !await isLastOfItsEntry(state(), wanted, clock)) return undefined;
     const asOf = state().find(key)?.revision === revision ? state().applied : revision;
     const peers = memberIds(raft.membership).filter((peer) =>
@@ -279,7 +280,7 @@ function matches(bytes: Uint8Array, { length, check }: NamedValue, hash: Hash): 
   return bytes.length === length && hash.crc32(bytes) === check;
 }
 
-/** The item that `key` got at `revision`, also from the history. It was still there at `asOf`. */
+/** Finds the item that `key` got at `revision`, in the state or in the history as of `asOf`. */
 export async function findVersion(
   state: KvState,
   { key, revision, asOf }: Omit<ValueRequest, "kind" | "id">,

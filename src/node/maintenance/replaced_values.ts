@@ -27,7 +27,7 @@ type Context = NodeContext & {
 };
 
 const REQUEST_INTERVAL_MS = 2_000;
-/** A node stores how far the log is committed only a little later, so it is asked twice. */
+/** Peers persist their commit index with a delay, so they must confirm it twice. */
 const CONFIRMATIONS = { count: 2, intervalMs: 1_000 };
 
 export class ReplacedValues {
@@ -65,7 +65,9 @@ export class ReplacedValues {
       this.#context.directory.wal.status().snapshotRef.index <= Math.max(...this.#marked);
   }
 
-  /** Whether a full disk has no checkpoint to keep, so that a cleaned file is deleted at once. */
+  /**
+   * Whether the disk is full and no checkpoint holds value files, so cleaning frees them at once.
+   */
   get isMakingRoom(): boolean {
     const { directory: { snapshots }, space } = this.#context;
     return space.isFull && this.isIncomplete && snapshots.valueFiles().size === 0;
@@ -100,8 +102,8 @@ export class ReplacedValues {
   }
 
   /**
-   * Asks whether a majority of other nodes knows of commits beyond this log. A next leader that did
-   * not could neither give this node a snapshot, nor commit anything without it.
+   * Asks whether a majority of voters has a commit index beyond this node's log. Otherwise the next
+   * leader might be unable both to send this node a snapshot and to commit without this node.
    */
   async #confirm(): Promise<void> {
     const { clock, cluster, raft, self } = this.#context;
@@ -127,7 +129,7 @@ export class ReplacedValues {
       lackingBytes <= directory.values.sizeBytes(unused) + files.wasteBytes;
   }
 
-  /** A leader whose log reaches back far enough would not offer a snapshot by itself. */
+  /** Asks for a snapshot, because a leader that still has the missing entries would offer none. */
   #requestSnapshot(): void {
     const { clock, space, links, raft: { leader, status }, self } = this.#context;
     if (space.isFull || leader === null || leader === self) return;

@@ -15,13 +15,13 @@ type Context = NodeContext & { readonly snapshots: Snapshots };
 
 /** The length of a pause: `share` times as long as the work before it, within the bounds. */
 type Rest = { readonly share: number; readonly msMin: number; readonly msMax: number };
-/** These are checked side by side, so that hours of values do not delay the next check of the log. */
+/** The passes run concurrently, so that hours of checking values do not delay checks of the log. */
 const PASSES = ["files", "values", "history"] as const;
 type Pass = typeof PASSES[number];
 type Job = Pass | "suspectedLog" | "suspectedSnapshot" | "repairs";
 
 const BETWEEN_PASSES_MS = 10_000;
-/** Unused rate is saved for this long, so that a small directory is checked in one go. */
+/** The rate limit allows a burst worth this much time, so a small directory is checked at once. */
 const SAVED_MS_MAX = 16_000;
 /** Pauses within a pass are bounded, so that it also ends on a busy machine. */
 const BETWEEN_PIECES: Rest = { share: 10, msMin: 8, msMax: 100 };
@@ -89,7 +89,7 @@ export class Scrubber {
     this.#reviewAt = clock.now() + REVIEW_MS;
     if (!directory.checkPlace()) return;
     if (this.#unrepaired.size > 0) this.#run("repairs", () => this.#repair());
-    // A state that waits to be replaced may lack values, and these are no damage.
+    // A state that waits to be replaced may lack values, which must not be reported as damage.
     if (this.#context.replica.needsRepair) return;
     for (const pass of PASSES) {
       if (clock.now() >= this.#passAt[pass]) this.#run(pass, () => this.#pass(pass));

@@ -27,7 +27,7 @@ type Ports = { readonly hash: Hash; readonly clock: Clock; readonly values: Valu
 /** The bytes of an image file. */
 export type Image = {
   readonly sizeBytes: number;
-  /** Returns about `limits.snapshotChunkBytes` from `offset` on. Call it once at a time. */
+  /** Returns about `limits.snapshotChunkBytes` from `offset` on. Calls must not overlap. */
   read(offset: number): MaybePromise<Result<Uint8Array, string>>;
 };
 
@@ -88,7 +88,7 @@ class CheckpointImage implements Image {
   readonly #reader: SnapshotReader;
   readonly #ports: Ports;
   #chunks: ReturnType<typeof imageChunks> | undefined;
-  /** The last result of `read`, which ends at `#end`. A full link asks for it again. */
+  /** The last chunk, which ends at `#end`. The sender reads it again if the link was full. */
   #last: Uint8Array = new Uint8Array();
   #end = 0;
 
@@ -98,7 +98,7 @@ class CheckpointImage implements Image {
     this.sizeBytes = sizeBytes;
   }
 
-  /** Goes through the checkpoint once, because a transfer begins with its size. */
+  /** Scans the checkpoint to compute the image's size, which the first chunk must announce. */
   static async open(reader: SnapshotReader, ports: Ports): Promise<Result<Image, string>> {
     const sizes: number[] = [];
     try {
@@ -113,7 +113,7 @@ class CheckpointImage implements Image {
     return ok(new CheckpointImage(reader, ports, snapshotFileBytes(reader.head, sizes)));
   }
 
-  /** Each frame has the checksum of the one before it, so all bytes before `offset` are made too. */
+  /** Seeking generates all bytes before `offset` too, because frame checksums are chained. */
   async read(offset: number): Promise<Result<Uint8Array, string>> {
     if (this.#chunks === undefined || offset < this.#end - this.#last.length) {
       this.#chunks = imageChunks(this.#reader, { ...this.#ports, isForMember: true });

@@ -1,7 +1,7 @@
 /**
- * Keeps the leader while a large range is deleted, which pauses each node for up to seconds. Nodes
- * that paused one after another would each be replaced as leader. So the leader lets all begin
- * together, and those that finish first wait longer than usual for the others.
+ * Avoids elections while a large range is deleted, which can block each node for seconds. If nodes
+ * blocked one after another, each new leader would time out in turn. So the leader announces the
+ * commit before it applies the entry, and nodes that finish first wait longer for the others.
  *
  * A snapshot that is being written would keep all the deleted items in memory, so it begins anew.
  */
@@ -11,10 +11,10 @@ import type { Entry, Index } from "../../raft/mod.ts";
 import type { NodeContext } from "../core/context.ts";
 import type { Snapshots } from "./snapshots.ts";
 
-/** Within this time, a message has left the process. */
+/** How long the leader delays the delete, so that its commit announcement is sent first. */
 const SEND_MS = 5;
 const LOGGED_MS_MIN = 500;
-/** A snapshot goes on if it has to keep at most this share of the items. */
+/** A running snapshot is restarted only if a delete may remove more than this share of items. */
 const KEPT_SHARE_MAX = 1 / 4;
 
 type Context = Pick<NodeContext, "self" | "clock" | "log" | "raft" | "state" | "input"> & {
@@ -46,7 +46,7 @@ export class LargeDeletes {
     return false;
   }
 
-  /** Whether the leader must not apply `entry` yet, because it first tells the followers to. */
+  /** Announces the commit of a large delete, and returns true until the leader may apply it. */
   #announces({ index, kind, payload }: Entry): boolean {
     const { clock, raft, state, input } = this.#context;
     if (this.#isSending) return true;
@@ -58,7 +58,7 @@ export class LargeDeletes {
     return true;
   }
 
-  /** After a large delete, silent voters count as heard for as long as it took on this node. */
+  /** After a large delete, tells Raft that the voters are alive for as long as the delete took. */
   tick(): void {
     const { self, clock, log, raft, state } = this.#context;
     const [last, at, items] = [this.#lastTick, clock.now(), state().size];

@@ -17,7 +17,7 @@ import {
 export const SNAPSHOT_REASONS = [
   /** A backup, a repair, an erasure, a follower or a stop needs it. */
   "requested",
-  /** The disk is about to lack the space of the log. */
+  /** The disk is filling up, and needs the space that the log and unused value files take. */
   "space",
   /** The log has reached `storage.snapshot_bytes` or `storage.snapshot_entries`. */
   "longLog",
@@ -30,7 +30,7 @@ export type SnapshotReason = typeof SNAPSHOT_REASONS[number];
 
 /** The least time between snapshots that only free space, by what they free. */
 const FREEING_MS = { neededRoom: 200, unusedValues: 5_000, wastedLog: 60_000 };
-/** The least time between snapshots that make a start independent of old values. */
+/** The least time between snapshots that are taken so that a replay need not read old values. */
 const FOR_VALUES_MS = 60_000;
 /** A node that has applied nothing for this long has time for a checkpoint. */
 const QUIET_MS = 200;
@@ -58,7 +58,10 @@ export type SnapshotFacts = LogFacts & {
   readonly startNeedsValues: boolean;
   readonly sizes: StoredSizes;
   readonly logAgeMs: number;
-  /** The time since the last snapshot, one that freed space, an entry, and since `helpsStart`. */
+  /**
+   * The time since the last snapshot (`taken`), the last one to free space (`freed`), the last
+   * applied entry (`applied`), and since `helpsStart` became true (`helpful`).
+   */
   readonly sinceMs: Readonly<Record<"taken" | "freed" | "applied" | "helpful", number>>;
 };
 
@@ -75,8 +78,8 @@ export function planSnapshot(facts: SnapshotFacts): SnapshotReason | null {
 }
 
 /**
- * The log may grow as large as the transfer that a follower would need without it. Otherwise one
- * that has just received an image would need the next one at once, and never catch up.
+ * Whether the log is long enough to compact. While a follower lags, the log may grow as large as an
+ * image. Otherwise a follower that has just received one would need the next, and never catch up.
  */
 export function isLogLong(facts: LogFacts): boolean {
   const { growth, behind, dataBytes } = facts;
@@ -95,11 +98,12 @@ export function helpsStart(facts: SnapshotFacts): boolean {
     (startNeedsValues && (hasFailed || sinceMs.taken >= FOR_VALUES_MS));
 }
 
-/** While entries are applied, the node waits longer, so that it does not slow a burst of writes. */
+/** Whether to take a checkpoint for a quicker restart now. A busy node waits longer. */
 function isGoodMoment(facts: SnapshotFacts): boolean {
   const { growth, sizes, sinceMs, behind, isCaughtUp, startNeedsValues } = facts;
   const waitedMs = sinceMs.applied >= QUIET_MS ? sinceMs.taken : sinceMs.helpful;
-  // A learner that is down can repair no value, so it must not delay a checkpoint against that risk.
+  // A sole voter whose replay needs old values does not keep the log for a learner that is down,
+  // because that learner could not repair those values.
   const isLogNeeded = startNeedsValues ? isLogAwaited(facts) : behind.length > 0;
   return isCaughtUp && !isLogNeeded &&
     waitedMs >= affordableAfterMs(withCost(growth, sizes.nextBytes));

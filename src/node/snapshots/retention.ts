@@ -41,7 +41,7 @@ export class LogRetention {
   readonly #context: Context;
   /** The newest snapshot that the durable log refers to. */
   #newest: { readonly index: Index; readonly bytes: number; readonly isImage: boolean };
-  /** The size of the log between that snapshot and the one that is being taken. */
+  /** The size of the log between `#newest` and the snapshot that is being taken. */
   #coveredBytes = 0;
   #mayHaveFallback = true;
   #backedUp: Index = Infinity;
@@ -109,7 +109,7 @@ export class LogRetention {
     this.#backedUp = index;
   }
 
-  /** A snapshot has begun that covers `logBytes` more of the log than the attempt before it. */
+  /** Records that a snapshot has begun, with `logBytes` applied since the previous attempt. */
   snapshotBegun(logBytes: number): void {
     this.#coveredBytes += logBytes;
   }
@@ -139,7 +139,7 @@ export class LogRetention {
     this.#dropping = null;
   }
 
-  /** Gives up the fallback on a nearly full disk, whose reserve fits only one more snapshot. */
+  /** Deletes the fallback snapshot on a tight disk, as the reserve fits only one more snapshot. */
   tick(): void {
     const isDue = this.#mayHaveFallback && this.newestIndex > 0 && this.#context.space.isTight;
     if (isDue && !this.isDeleting) void this.referenceStored(this.newestIndex);

@@ -15,13 +15,13 @@
 import type { Index } from "../../raft/mod.ts";
 import type { DiskSpace } from "../space/space.ts";
 
-/** Log and snapshot are mostly waste beyond this multiple of what is needed. */
+/** Log and snapshot count as mostly waste if they exceed this multiple of the needed size. */
 const KEPT_TO_NEEDED_MAX = 4;
 /** Less waste than this share of `storage.snapshot_bytes` is ignored. */
 const WASTE_SHARE_MIN = 1 / 4;
 /** Value files that only snapshots need may take this share of the data. */
 const UNUSED_SHARE_MAX = 1 / 4;
-/** Old files are in the way on a filling disk if they exceed all of these. */
+/** The log and unused value files are freed early if together they exceed all three limits. */
 const IN_THE_WAY = { shareOfRoom: 1 / 2, shareOfSnapshot: 1 / 8, bytes: 128 * 1024 };
 
 const HOLD_MS_MAX = { follower: 5_000, backup: 120_000 };
@@ -34,7 +34,7 @@ export type StoredSizes = {
   readonly hasCheckpoints: boolean;
   readonly dataBytes: number;
   readonly logBytes: number;
-  /** The sizes of the newest snapshot, and about that of the next one. */
+  /** The size of the newest snapshot, and the estimated size of the next one. */
   readonly newestBytes: number;
   readonly nextBytes: number;
   /** The values that snapshots keep although the state no longer needs them. */
@@ -51,8 +51,9 @@ export type Deletion = {
 };
 
 /**
- * Who makes a deletion wait, or null. When space is short, a gap in the backup does less harm than
- * refused writes. Followers count only then, because they may have no room for a snapshot either.
+ * Who a deletion of the log must wait for, or null. Usually only the backup can delay it. When
+ * space is short, only followers can: they may have no room for a snapshot, whereas a gap in the
+ * backup does less harm than refused writes.
  */
 export function holderOfLog({ index, waitedMs, isSpaceShort, has }: Deletion): LogHolder | null {
   const holder = isSpaceShort ? "follower" : "backup";
@@ -74,7 +75,8 @@ export function takesNeededRoom(
   { space, logBytes, nextBytes, unusedValueBytes }: StoredSizes,
 ): boolean {
   if (!space.hasReserve) return false;
-  // The cleaner cannot go on before its old files are deleted, and the log no longer grows.
+  // The cleaner waits for a checkpoint to free its old files. A low disk refuses values, so the log
+  // may never reach the limits below.
   if (space.isLow && space.hasLoans && unusedValueBytes > 0) return true;
   const { bytes, shareOfSnapshot, shareOfRoom } = IN_THE_WAY;
   return logBytes + unusedValueBytes >

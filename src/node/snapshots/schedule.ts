@@ -7,18 +7,18 @@ const STAGGER_SHARE = 1 / 4;
 /** With less free disk space than this multiple of the data, snapshots are not postponed. */
 export const FREE_TO_DATA_MIN = 3;
 
-/** With a low `snapshotEntries`, every large transaction would otherwise cause a snapshot. */
+/** A floor for the limit on changes, so that not every large transaction causes a snapshot. */
 const CHANGES_MIN = 100_000;
 
-/** A byte of a checkpoint takes about as long to write and to load as this many of values. */
+/** One byte of a checkpoint takes about as long to write and load as this many bytes of values. */
 const CHECKPOINT_COST = 6;
-/** Checkpoints that only shorten a start write this much on average, which takes 2 % of a core. */
+/** The average write rate of checkpoints that only speed up a restart. It takes 2 % of a core. */
 const AFFORDABLE_BYTES_PER_MS = 640;
-/** A burst of fewer changes causes no checkpoint. */
+/** A log with fewer changes than either limit is quick to replay, and needs no checkpoint. */
 const SHORT_LOG = { changes: 10_000, shareOfSetting: 1 / 10 };
 /**
- * A start runs code that is not optimized yet, so on a busy machine even a short log takes seconds.
- * So the limits of `SHORT_LOG` shrink to `share` when the last checkpoint is `ageMs` old.
+ * The limits of `SHORT_LOG` are multiplied by `share` once the last checkpoint is `ageMs` old.
+ * Replay runs before the JIT has warmed up, so on a busy machine even a short log takes seconds.
  */
 const OLD_LOG = { ageMs: 60_000, share: 1 / 5 };
 /** Applying a change takes about as long as loading this much of a checkpoint. */
@@ -52,7 +52,7 @@ export function checkpointCostBytes(
   return Math.max(checkpointBytes, Math.min(CHECKPOINT_COST * checkpointBytes, dataBytes));
 }
 
-/** Whether a checkpoint would make the next start much quicker. `ageMs` is that of the log. */
+/** Whether replaying the log would slow a restart enough to justify a checkpoint. */
 export function slowsStart(
   { settings, state, log }: Omit<LogGrowth, "diskFreeBytes">,
   ageMs: number,
@@ -65,7 +65,7 @@ export function slowsStart(
   );
 }
 
-/** The time after which a checkpoint costs little. It differs, so that voters take turns. */
+/** The wait that keeps checkpoints within `AFFORDABLE_BYTES_PER_MS`, staggered across voters. */
 export function affordableAfterMs({ state, phase }: Pick<LogGrowth, "state" | "phase">): number {
   return (1 + phase * STAGGER_SHARE) * state.sizeBytes / AFFORDABLE_BYTES_PER_MS;
 }

@@ -173,7 +173,7 @@ export class SnapshotSender {
     this.#options.onFailure(to);
   }
 
-  /** Ends a read for `transfer`. Returns false if that has failed, or was cancelled meanwhile. */
+  /** Handles a finished read. Returns false if it has failed, or the transfer was cancelled. */
   #goesOn<T>(
     to: NodeId,
     transfer: Transfer,
@@ -185,7 +185,8 @@ export class SnapshotSender {
     if (read.ok) return true;
     log.warn("snapshot cannot be sent", { to, reason: read.error });
     onSuspect();
-    // A lost value stays lost, so after the first failure the next attempt waits for the timeout.
+    // If the same snapshot fails twice, a value is probably lost. The transfer is then left to time
+    // out, which slows the retries down.
     const { index } = transfer.install.snapshot.position;
     if (index === this.#unreadable) transfer.image = null;
     else this.#fail(to);

@@ -300,7 +300,10 @@ export class Snapshots {
     return applier.isInLogOf(raft);
   }
 
-  /** The age does not count while a member is away, because any node may have to send it the log. */
+  /**
+   * The time since the last snapshot or the start. It is 0 while a member is unreachable, so that
+   * age alone does not compact a log that this member will need.
+   */
   get #logAgeMs(): number {
     const { clock, raft, links, self } = this.#context;
     if (memberIds(raft.membership).some((id) => id !== self && !links.isUp(id))) return 0;
@@ -308,8 +311,8 @@ export class Snapshots {
   }
 
   /**
-   * Whether a start would apply an entry again that reads a stored value. If that value were damaged
-   * by then, a node without peers could get no further, even though it was overwritten long ago.
+   * Whether a restart of a sole voter would replay an entry that reads a stored value. If that
+   * value were damaged, no peer could repair it, and the replay would be stuck.
    */
   get #startNeedsValues(): boolean {
     const { applier: { kv, lastReader }, raft, retention } = this.#context;

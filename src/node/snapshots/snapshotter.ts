@@ -30,7 +30,10 @@ import { Pacer } from "../core/pace.ts";
 
 /** The pause after a snapshot has failed. */
 const RETRY_MS = 10_000;
-/** A checkpoint that did not fit is tried again sooner, because only it frees the space of deletes. */
+/**
+ * On a full disk a checkpoint is retried sooner, because deletes free no space without one. The
+ * pause is `toDuration` times as long as the failed attempt, and at least `msMin`.
+ */
 const FULL_RETRY = { msMin: 500, toDuration: 10 };
 
 export class Snapshotter {
@@ -44,7 +47,7 @@ export class Snapshotter {
   #reading: SnapshotData | undefined;
   #isClosed = false;
   #isHurried = false;
-  /** Quicker attempts, as on a full disk, would flood the log with their failures. */
+  /** When a failure may be logged again. Quick retries on a full disk would flood the log. */
   #warnAt = -Infinity;
   #retryAt = -Infinity;
   readonly #durationMs = Histogram.ofLatency();
@@ -146,7 +149,7 @@ export class Snapshotter {
         writer,
         isCheckpoint ? blocks : imageBlocks(blocks, values),
       );
-      // The blocks of closed data end early, and must not become a snapshot.
+      // After `abandon` the blocks end early, so the file is incomplete and must not be finished.
       if (!this.isReading) return null;
       this.#reading = undefined;
       if (!bytes?.ok) return bytes;

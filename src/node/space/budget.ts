@@ -31,7 +31,7 @@ const STORED_BYTES_MIN = 4 * MIB;
 export const RESERVE_TO_CHECKPOINT = 1.25;
 /** This much stays free besides the reserve, so that the last write does not need the spare file. */
 const MARGIN_BYTES = 2 * MIB;
-/** A low node needs this much room to accept values again, so that it does not change at each write. */
+/** A low disk needs this much room to accept values again, so that its state does not flap. */
 const RESUME_BYTES = MIB;
 const BURST = { shareOfDisk: 1 / 10, bytesMax: 2048 * MIB };
 /** More room than this is not reported, because no burst of writes can use it up between reports. */
@@ -59,7 +59,7 @@ export type DiskBudget = {
   readonly usableBytes: number;
   /** The size that the spare file should have. */
   readonly reserveBytes: number;
-  /** It is negative if a part of the reserve is in use. */
+  /** The usable space beyond the reserve. Negative if a part of the reserve is in use. */
   readonly roomBytes: number;
   readonly isLow: boolean;
 };
@@ -92,7 +92,10 @@ export function fits(bytes: number, roomBytes: number): boolean {
   return roomBytes > 0 && bytes <= roomBytes + MARGIN_BYTES;
 }
 
-/** The room that the history leaves for a burst of writes. Space is freed in whole files. */
+/**
+ * The room that is kept for a burst of writes by dropping history. It includes one value file,
+ * because space is freed only in whole files.
+ */
 export function historyRoomBytes(diskBytes: number | undefined, fileBytes: number): number {
   return diskBytes ? Math.min(BURST.bytesMax, BURST.shareOfDisk * diskBytes) + fileBytes : 0;
 }

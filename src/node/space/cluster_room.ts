@@ -1,9 +1,9 @@
 /**
  * What a leader does when its own disk or those of other nodes are full or low.
  *
- * It sends committed entries to nodes that cannot store them, and hands over to a node with room.
- * So that it refuses writes in time (`admission/`), nodes with little room report how much, and
- * the leader subtracts each write.
+ * The leader sends committed entries to nodes that cannot store them, and hands over to a node with
+ * room. Nodes with little room report how much they have. The leader subtracts each write from
+ * that, so that it can refuse writes (`admission/`) before their disks fill.
  */
 
 import { type Index, majority, type NodeId, type Term } from "../../raft/mod.ts";
@@ -81,7 +81,7 @@ export class ClusterRoom {
     return this.#rooms.size > 0;
   }
 
-  /** The voters without room for `bytes`, if the others are no majority; otherwise null. */
+  /** The voters that lack room for `bytes`, or null if a majority can store the write anyway. */
   lacking(bytes: number): NodeId[] | null {
     return this.#preventingMajority(this.#withoutRoom(bytes));
   }
@@ -92,8 +92,8 @@ export class ClusterRoom {
   }
 
   /**
-   * A low leader hands over if a majority has room. It waits first, because a checkpoint often makes
-   * room, and because a new leader has not yet heard which other nodes are low.
+   * Transfers leadership away from a low disk if a majority has room. The leader waits first,
+   * because a checkpoint often makes room, and a new leader does not know yet whose disks are low.
    */
   #handOverToRoom(): void {
     const { clock, node, raft } = this.#context;
@@ -112,7 +112,7 @@ export class ClusterRoom {
     return new Set([...this.fullPeers, ...low, ...space.lacks(bytes) ? [self] : []]);
   }
 
-  /** The voters in `withoutRoom`, if the other reachable ones are no majority; otherwise null. */
+  /** The voters in `withoutRoom`, or null if there are none or a reachable majority has room. */
   #preventingMajority(withoutRoom: ReadonlySet<NodeId>): NodeId[] | null {
     const { raft, links, self } = this.#context;
     const voters = raft.membership.voters.map(({ id }) => id);

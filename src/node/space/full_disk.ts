@@ -3,10 +3,11 @@
  *
  * A node with a full disk adds no commands to its log, but still applies committed ones, which a
  * majority has stored. For this it tells the leader which entry it has applied last, and the leader
- * sends the next ones. So reads continue, and entries that cannot be stored use no memory; their
- * values do, up to a limit. When there is space again, the log continues where it ended.
+ * sends the next ones. So reads continue, and no unstored entries pile up in memory. Only their
+ * values stay there, up to a limit. When there is space again, the log continues where it ended.
  *
- * Usually a node becomes low before that (`budget.ts`). It then still stores what a leader sends.
+ * A disk is usually low before it is full (`budget.ts`). A follower with a low disk still stores
+ * the leader's entries.
  *
  * A node with little room or none tells the leader (`cluster_room.ts`).
  */
@@ -41,7 +42,7 @@ export class FullDiskHandler {
   /** Records that the disk had no space for the log, or for `snapshot`. */
   becameFull(error: StorageError, snapshot = this.#snapshot): void {
     const { clock, space } = this.#context;
-    // The spare file can make room at the next tick.
+    // The first retry is at the next tick if shrinking the spare file can make room.
     this.#retryAt = clock.now() + (space.hasSpare && !space.isFull ? 0 : RETRY_MS);
     space.becameFull(error);
     this.#snapshot = snapshot;
@@ -53,7 +54,10 @@ export class FullDiskHandler {
     this.#snapshot &&= snapshot;
   }
 
-  /** A node that follows the leader is offered no snapshot, but its own state tells the size. */
+  /**
+   * Estimates the space needed for the snapshot that did not fit. A node that applies entries from
+   * memory gets no newer offer, so the size of its own state corrects the estimate.
+   */
   get #snapshotBytes(): number {
     const { index = 0, bytes = 0 } = this.#snapshot ?? {};
     const { applied, dataBytes, checkpointBytes } = this.#context.state();

@@ -1,4 +1,4 @@
-/** The disk space that commands will take which this leader has admitted, but not applied yet. */
+/** Estimates the disk space for commands that this leader has admitted, but not yet applied. */
 
 import type { Clock } from "../../base/mod.ts";
 import type { Index } from "../../raft/mod.ts";
@@ -21,7 +21,7 @@ export class BytesInFlight {
     this.#proposals = proposals;
   }
 
-  /** What a node will still write that has applied the entries up to `index`. */
+  /** The bytes that a node has yet to write if it has applied the entries up to `index`. */
   after(index: Index): number {
     return COPIES * this.#proposals.bytes + this.extraAfter(index);
   }

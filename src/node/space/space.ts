@@ -21,15 +21,15 @@ import {
 import type { BytesInFlight } from "./in_flight.ts";
 
 const MIB = 1024 * 1024;
-/** What a checkpoint or cleaning leaves for a new log segment and the deletes meanwhile. */
+/** Checkpoints and cleaning leave this much free, for a new log segment and concurrent deletes. */
 const SLACK_BYTES = MIB / 2;
 /** The leader may have given this much of the room to writes that have not arrived yet. */
 const PROMISED_BYTES_MAX = 16 * MIB;
-/** Room must last this long before it is logged, because it comes and goes with each checkpoint. */
+/** Recovery from a low disk is logged after this delay, as room varies with each checkpoint. */
 const SETTLED_MS = 2_000;
-/** With less room than this, it is measured at every tick, and otherwise at this interval. */
+/** The disk is measured every `measureMs`, or at every tick if it has less room than `bytes`. */
 const AMPLE = { bytes: 1024 * MIB, measureMs: 500 };
-/** While room is short, the spare file leaves the space that it has released for this long. */
+/** On a tight disk, the spare file does not grow again for this long after releasing space. */
 const RELEASED_MS = 60_000;
 
 const REACHED = {
@@ -48,12 +48,15 @@ export class DiskSpace {
   /** What was admitted since the last measurement. */
   #admittedBytes = 0;
   #isFull = false;
-  /** When the node was last low, until it has logged that it has space again. */
+  /** When the disk was last low. Null once the recovery has been logged. */
   #lowAt: number | null = null;
   #measureAt = 0;
   #releasedAt = -Infinity;
   #growAt = 0;
-  /** The bytes of the reserve that the copies of each cleaned file take, until that file is deleted. */
+  /**
+   * How much of the reserve the cleaner has borrowed to copy live values, by the number of their
+   * old file. A loan ends when that file is deleted.
+   */
   readonly #loans = new Map<number, number>();
 
   constructor(context: Context) {
@@ -77,7 +80,7 @@ export class DiskSpace {
     return this.#isFull;
   }
 
-  /** Whether the node will soon be low, so that even a little space is worth much work. */
+  /** Whether the disk will soon be low, so that even costly ways of freeing space are worth it. */
   get isTight(): boolean {
     return this.hasReserve && this.roomBytes < this.#budget.reserveBytes;
   }
@@ -87,7 +90,7 @@ export class DiskSpace {
     return this.#budget.hasReserve;
   }
 
-  /** How much of the reserve is for the log of deletes, until a checkpoint frees that log. */
+  /** How many bytes of delete commands may go into the reserve before the log must be compacted. */
   get deleteBytesMax(): number {
     return (RESERVE_TO_CHECKPOINT - 1) * this.#context.state().checkpointBytes + MIB;
   }
@@ -131,7 +134,7 @@ export class DiskSpace {
     return this.hasReserve ? this.roomBytes - PROMISED_BYTES_MAX : Infinity;
   }
 
-  /** Whether `bytes` fit. They are subtracted at once, as a burst is faster than the ticks. */
+  /** Takes room for `bytes` if they fit, because a burst can fill the disk between measurements. */
   admit(bytes: number): boolean {
     if (!this.hasReserve && this.#mayHaveReserve) this.measure();
     if (this.hasReserve && this.roomBytes <= 0) this.#setBudget({ ...this.#budget, isLow: true });
@@ -151,8 +154,8 @@ export class DiskSpace {
   }
 
   /**
-   * Releases enough of the spare file for `bytes`, and with `isRefused` at least one step. It is not
-   * released as a whole, because a program that is still filling the disk would take it all.
+   * Shrinks the spare file until `bytes` fit, and by at least one step if the system has refused a
+   * write. The rest is kept, because another program that fills the disk would take it all.
    */
   claim(bytes: number, { isRefused = false } = {}): void {
     if (this.#spare === undefined) return;
@@ -248,7 +251,7 @@ export class DiskSpace {
   #resizeSpare(): void {
     const [spare, now] = [this.#spare, this.#context.clock.now()];
     if (spare === undefined) return;
-    // One step too many is kept, so that a reserve which varies a little causes no writes.
+    // The file may be one step too large, so that small changes of the reserve do not resize it.
     if (spare.sizeBytes > this.#budget.reserveBytes + SPARE_STEP_BYTES) {
       spare.shrinkTo(this.#budget.reserveBytes);
     }

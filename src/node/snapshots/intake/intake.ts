@@ -33,7 +33,7 @@ export class SnapshotIntake {
     const replies = this.#replies = new Replies(context);
     this.#storing = new StoringIntake(context, replies);
     this.#loading = new LoadingIntake(context, replies, (from, chunk) => {
-      // The leader offers it again until it is stored.
+      // The leader offers its snapshot again until this node has stored the loaded state.
       if (!this.#storeOwnState(from, chunk)) replies.end(from, chunk, "it cannot be stored yet");
     });
   }
@@ -107,9 +107,9 @@ export class SnapshotIntake {
   }
 
   /**
-   * Begins a checkpoint of a state that is ahead of the log, and returns whether it has. That takes
-   * the place of the offered snapshot. If the offered one is newer, the checkpoint still frees the
-   * files of the last one, and the leader's log may reach back to it.
+   * Begins a checkpoint if the state is ahead of the log, and returns whether one has begun. Raft
+   * installs it in place of the offered snapshot. Even if it is older than the offer, it frees the
+   * files of the previous checkpoint, and the leader may be able to continue from it with entries.
    */
   #storeOwnState(from: NodeId, chunk: SnapshotChunk): boolean {
     const { applier, replica, space, level, onLevelRaised, isStopped, raft, snapshots, stage } =
@@ -130,7 +130,7 @@ export class SnapshotIntake {
       if (isStopped()) return;
       if (!isDurable || replica.needsRepair) {
         this.#failedAt = index;
-        // With a full disk the node follows the leader in memory, and gives up its old values.
+        // Reporting the full disk lets the node apply entries from memory, and delete old values.
         const { failure } = snapshots;
         if (failure?.code === "full") return this.#replies.failed(from, chunk, failure);
         return this.#replies.refuse(from, chunk, "it could not store its own state");

@@ -7,8 +7,8 @@ import { type IntakeContext, isOf, type Replies } from "./replies.ts";
 import { StateReceiver } from "./state_receiver.ts";
 
 /**
- * A load is given up after this long without data, because a part of a state takes much room. It
- * cannot be continued, so it outlasts a sender that first has to repair a value.
+ * A load is aborted after this long without data, because a partial state takes much room. A load
+ * cannot be resumed, so the timeout leaves the sender time to repair a damaged value.
  */
 const SILENCE_MS_MAX = 20_000;
 

@@ -59,8 +59,8 @@ export class Replies {
   }
 
   /**
-   * Passes the snapshot to Raft, which ignores it if the log is as new. A stored one that replaces
-   * a wrong state is loaded anyway, and the log is made to start at it.
+   * Passes the snapshot to Raft, which ignores it if its entries are committed already. With
+   * `replacesState` it is loaded anyway to repair the state, and the log is compacted up to it.
    */
   deliver(from: NodeId, { term, snapshot }: SnapshotChunk, { replacesState = false } = {}): void {
     const { self, raft, applier, input } = this.#context;

@@ -11,7 +11,7 @@ import type { Storing } from "./stage.ts";
 export class StoringIntake {
   readonly #context: IntakeContext;
   readonly #replies: Replies;
-  /** The received part of an image is deleted when the commit index reaches this one. */
+  /** The commit index at which a partly received image is obsolete, and is deleted. */
   #partialUntil: Index;
 
   constructor(context: IntakeContext, replies: Replies) {
