@@ -51,7 +51,7 @@ export class Loop implements LoopControl {
   /** The commit index at the node's start. It becomes Infinity once that index is applied. */
   #replayEnd: number;
 
-  /** When the work on a backlog of entries is next interrupted. */
+  /** When applying a backlog of entries must next yield to the event loop. */
   #yieldAt: number | undefined;
   #turnScheduled = false;
   #isStopBegun = false;
@@ -92,7 +92,8 @@ export class Loop implements LoopControl {
       commandBytes(command) <= limits.turnBytesMax
         ? submit(encodeCommand(command))
         : encodeLongCommand(command, this.#options.ports.clock).then(submit);
-    // An entry that waits for a value holds up all later ones, and for good if nobody has the value.
+    // The values that the command reads are loaded before it is proposed. In the log, it would
+    // block all later entries while it waits for a value, and forever if that value is lost.
     const { applier: { kv }, scrubber } = this.parts;
     if (serving.inability !== null) return Promise.resolve(err(serving.inability));
     const reading = kv.prefetch(command, { isThorough: scrubber.hasUnrepaired });
@@ -106,8 +107,8 @@ export class Loop implements LoopControl {
   }
 
   /**
-   * Catches up and reads again before it refuses. The key may have been written meanwhile, or peers
-   * with a sound copy may answer now.
+   * Refuses a command that needs a lost value, unless the value is readable or replaced after
+   * catching up. The key may have been written meanwhile, or a peer with a sound copy may be back.
    */
   async #refuseIfStillLost(
     command: Command,
@@ -191,8 +192,8 @@ export class Loop implements LoopControl {
   }
 
   /**
-   * Schedules a turn that applies more entries. It yields first without a leader, and regularly during
-   * a long backlog. Otherwise sockets are not read, which delays an election or causes one.
+   * Schedules a turn that applies more entries. It yields to the event loop regularly, and always
+   * while there is no leader, because unread sockets would cause or delay an election.
    */
   #applyMoreSoon(): void {
     const { clock } = this.#options.ports;
@@ -218,7 +219,7 @@ export class Loop implements LoopControl {
     }
     const progress = parts.links.takeProgress();
     this.#tickConsensus(progress);
-    // The detectors run before the verdict, so that a node which has to halt does nothing more.
+    // `serving` acts on what the other three find. All run early, so that a halt skips the rest.
     for (const part of [parts.members, parts.forks, parts.digests, parts.serving]) {
       if (!this.#stopped) part.tick();
     }
@@ -226,7 +227,7 @@ export class Loop implements LoopControl {
     this.#handOverIfUnfit();
     parts.reads.expire(now, this.#readFailure);
     this.#tickStorage(progress);
-    // Expiry and backups use the time, so they follow the parts that may find it wrong.
+    // Cluster time is checked and corrected first, because expiry and backups depend on it.
     for (const part of [parts.time, parts.timeCorrection, parts.expirer, parts.backups]) {
       part?.tick();
     }
@@ -234,7 +235,7 @@ export class Loop implements LoopControl {
     this.schedule();
   }
 
-  /** Raft first learns which peers are only busy, so that it does not take them for dead. */
+  /** Tells Raft which peers are busy with long messages before its tick can time them out. */
   #tickConsensus({ to, from }: LinkProgress): void {
     const { raft, largeDeletes, writes } = this.parts;
     for (const peer of to) raft.transferring(peer, "to");
@@ -245,8 +246,9 @@ export class Loop implements LoopControl {
   }
 
   /**
-   * The disk is measured first, because all the others decide by its room. Snapshots get their space
-   * before the cleaner and the eraser do, since only a snapshot releases the files that those empty.
+   * The disk is measured first, because the other parts depend on its room. Snapshots claim space
+   * before the cleaner and the eraser, because only a snapshot frees the files that these two
+   * empty.
    */
   #tickStorage({ to, from }: LinkProgress): void {
     const { space, replacedValues, retention, snapshots, transfers, intake } = this.parts;
@@ -263,7 +265,7 @@ export class Loop implements LoopControl {
     if (raft.role !== "leader") return;
     if (serving.verdict.handsOver) drain.handOver();
     // A leader whose disk has stalled makes writes wait for one more follower, so it hands over.
-    // After a large delete, the sync has only waited for this thread.
+    // After a large delete a slow sync is ignored, as the event loop was blocked and not the disk.
     const stalledMs = largeDeletes.isRecent ? 0 : directory.wal.status().pendingSyncMs;
     if (stalledMs > this.#options.timing.electionTimeoutMs) raft.transfer();
   }
@@ -338,7 +340,8 @@ export class Loop implements LoopControl {
     );
     try {
       await Promise.all([snapshotsClosed, backupsClosed, ...filesClosed]);
-      // An older version may be started next, which would never delete the value files.
+      // Below the checkpoint level, closing the state deletes the value files. An older version may
+      // be started next, and would never delete them.
       const { kv } = this.parts.applier;
       if (kv.level < CHECKPOINT_FORMAT_LEVEL) kv.close();
       await directory.release();

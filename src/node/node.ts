@@ -68,7 +68,7 @@ export class Node implements Replica {
     this.memberOperations = this.#parts.members.operations;
   }
 
-  /** The inside of a node, for tests. Other folders get only the type of this class, which lacks it. */
+  /** Exposes the parts to tests. It is static, because `mod.ts` exports only the instance type. */
   static partsOf(node: Node): Parts {
     return node.#parts;
   }

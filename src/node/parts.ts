@@ -135,7 +135,7 @@ export function createParts(
     linearize: (at) => refusal() ?? loop.linearize(at),
     catchUp: (at) => loop.catchUp(at),
   };
-  /** Locks older Keva versions out of the links and the data directory, whose format has risen. */
+  /** Locks older versions out of the links and the data directory when the format level rises. */
   const onLevelRaised = () => {
     log.info("level raised", { level: level.min });
     directory.raiseLevel(level.min);

@@ -69,7 +69,7 @@ export class LeaderAdmission {
   }
 
   /**
-   * The disk space for idempotency results and leases, plus the extra bytes of pending commands.
+   * The disk space for idempotency results, leases and records, plus the extra bytes in flight.
    */
   get #rememberedBytes(): number {
     const { applied, uncountedBytes } = this.#context.state();

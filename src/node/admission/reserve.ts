@@ -1,6 +1,7 @@
 /**
  * Decides which commands without values a leader accepts when the disks have only their reserve
- * left. The next checkpoint must still fit, so this limits how much that checkpoint and the log grow.
+ * left. The next checkpoint must still fit, so this limits how much that checkpoint and the log
+ * grow.
  */
 
 import { actionKindOf, decodeCommand, deletesAtLeast, recordsChangedBy } from "../../kv/mod.ts";
@@ -18,9 +19,12 @@ type Context = NodeContext & {
   readonly retention: LogRetention;
 };
 
-/** Short commands, such as renewals of leases, have a part of the reserve that long ones cannot take. */
+/**
+ * Short commands, such as renewals of leases, have a part of the reserve that long ones cannot
+ * take.
+ */
 const SHORT = { bytesMax: 4 * 1024, ownBytes: 512 * 1024 };
-/** How much the stored idempotency keys and leases may grow while there is no room. */
+/** How much the idempotency results, leases and records may grow while there is no room. */
 const GROWTH_BYTES_MAX = 256 * 1024;
 /** The bytes that a delete with an idempotency key adds to a checkpoint, besides that key. */
 const REQUEST_BYTES = 32;
@@ -29,7 +33,7 @@ export class ReserveAdmission {
   readonly #context: Context;
   /** The bytes admitted into the reserve. They are reset when no log is waiting to be freed. */
   #used = { bytes: 0, shortBytes: 0 };
-  /** The size of the stored idempotency keys and leases when the room ran out. */
+  /** The size of the idempotency results, leases and records when the room ran out. */
   #growthBaseBytes = Infinity;
 
   constructor(context: Context) {

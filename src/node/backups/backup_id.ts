@@ -1,7 +1,8 @@
 /**
- * The id in the names of a cluster's backups. It is the cluster's origin, until its data directories
- * are put back to an earlier copy. The cluster then writes the same revisions again, so it takes a
- * new id, and the files of the two histories are never mixed. The setting `backup-id` has it.
+ * The id in the names of a cluster's backups. It is the cluster's origin, until its data
+ * directories are put back to an earlier copy. The cluster then writes the same revisions again, so
+ * it takes a new id, and the files of the two histories are never mixed. The setting `backup-id`
+ * has it.
  */
 
 import { NO_TERM_MARK, type OwnFiles } from "../../backup/mod.ts";

@@ -1,7 +1,7 @@
 /**
- * A node's part in scheduled backups. When one is due, the leader chooses a node and names it in its
- * own status. That node sees this, makes the backup, and shows the result in its own status. Older
- * versions ignore these fields, and are not chosen.
+ * A node's part in scheduled backups. When one is due, the leader chooses a node and names it in
+ * its own status. That node sees this, makes the backup, and shows the result in its own status.
+ * Older versions ignore these fields, and are not chosen.
  */
 
 import {

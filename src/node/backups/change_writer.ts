@@ -1,6 +1,7 @@
 /**
- * The continuous backup of one leader in one term. Every few seconds it copies the new entries of its
- * log to a change file. It keeps nothing in memory, so a store that hangs costs only log on disk.
+ * The continuous backup of one leader in one term. Every few seconds it copies the new entries of
+ * its log to a change file. It keeps nothing in memory, so a store that hangs costs only log on
+ * disk.
  *
  * If the log no longer has the next entry, the change files restart at the applied index, and the
  * next full backup makes them usable. Waiting for that backup first could leave another gap,

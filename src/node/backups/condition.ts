@@ -17,7 +17,9 @@ export type BackupFacts = {
 };
 
 export type BackupCondition =
-  /** Each node has always had a directory of its own, so only the maker of a backup can add to it. */
+  /**
+   * Each node has always had a directory of its own, so only the maker of a backup can add to it.
+   */
   | "separate"
   /** The nodes used to share the directory, and one of them has lost its mount. */
   | "unshared"
@@ -25,7 +27,9 @@ export type BackupCondition =
   | "failing"
   /** The last full backup was deleted. */
   | "lost"
-  /** Some entries were never saved, so the later ones are of use only after the next full backup. */
+  /**
+   * Some entries were never saved, so the later ones are of use only after the next full backup.
+   */
   | "gap"
   /** This leader does not see the last full backup, and waits for its maker to look. */
   | "unseen"

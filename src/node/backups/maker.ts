@@ -99,8 +99,8 @@ export class BackupMaker {
   }
 
   /**
-   * Copies the image of an up-to-date snapshot to the backup store. Streaming the live state instead
-   * would keep old versions of items in memory for as long as a slow store takes.
+   * Copies the image of an up-to-date snapshot to the backup store. Streaming the live state
+   * instead would keep old versions of items in memory for as long as a slow store takes.
    */
   async #save(): ReturnType<ScheduledBackupManager["save"]> {
     const { clock, linearize, snapshots } = this.#context;

@@ -2,9 +2,9 @@
  * Decides whether the last full backup is lost. If the leader does not find it, it may be in a
  * local directory of the node that has made it (its maker), so that node is asked to look.
  *
- * In a directory that the nodes have shared before, a backup that only its maker sees counts as lost
- * too, because one of the nodes has lost its mount. That may be the leader, so the followers are
- * asked to look for a backup that the leader has made.
+ * In a directory that the nodes have shared before, a backup that only its maker sees counts as
+ * lost too, because one of the nodes has lost its mount. That may be the leader, so the followers
+ * are asked to look for a backup that the leader has made.
  */
 
 import { memberIds, type NodeId } from "../../raft/mod.ts";

@@ -1,6 +1,6 @@
 /**
- * The leader decides when a full backup is due, and which node makes it. A new leader finds a running
- * backup in the status of its maker. In rare cases two nodes make one, which does no harm.
+ * The leader decides when a full backup is due, and which node makes it. A new leader finds a
+ * running backup in the status of its maker. In rare cases two nodes make one, which does no harm.
  */
 
 import { memberIds, type NodeId } from "../../raft/mod.ts";
@@ -120,8 +120,8 @@ export class BackupSchedule {
 
   /**
    * Chooses the node for the next backup. It prefers followers, and among them the one that made
-   * the last backup, so that backups to a local directory stay together. If that backup is lost, its
-   * maker may write to the wrong place, so another follower comes first.
+   * the last backup, so that backups to a local directory stay together. If that backup is lost,
+   * its maker may write to the wrong place, so another follower comes first.
    */
   #choose(nodes: readonly NodeStatus[]): NodeId {
     const { self, raft } = this.#context;

@@ -68,7 +68,9 @@ export type ApplierOptions = {
 export class Applier {
   /** The last entry that has read a stored value. */
   lastReader: Index = 0;
-  /** The last command that was applied, or the end of a snapshot that has replaced the state since. */
+  /**
+   * The last command that was applied, or the end of a snapshot that has replaced the state since.
+   */
   lastCommand: Index = 0;
   readonly #options: ApplierOptions;
   #kv: KvState;

@@ -2,7 +2,8 @@
  * How the state in memory relates to this node's log.
  *
  * In Raft a node applies only entries of its own log. A follower whose disk is full departs from
- * that: it applies entries that it cannot store, so that it can go on answering reads. This is safe:
+ * that: it applies entries that it cannot store, so that it can go on answering reads. This is
+ * safe:
  *
  * 1. It applies only what a leader has called committed, in order. By leader completeness, every
  *    later log has the same entries, so its state is one that all nodes pass through.
@@ -35,7 +36,9 @@ const NEXT = {
   aheadOfLog: ["inLog", "loading", "diverged"],
   /** A newer snapshot is being loaded. Nothing is applied, and reads see the old items. */
   loading: ["inLog", "aheadOfLog", "repairing"],
-  /** The state is wrong (`integrity/digests.ts`). Nothing is applied or read until it is replaced. */
+  /**
+   * The state is wrong (`integrity/digests.ts`). Nothing is applied or read until it is replaced.
+   */
   diverged: ["repairing", "inLog", "aheadOfLog"],
   /** Like `diverged`, but because values were deleted (`maintenance/replaced_values.ts`). */
   incomplete: ["repairing", "inLog", "aheadOfLog"],

@@ -119,7 +119,7 @@ export interface Replica {
   readonly term: number;
   /** Whether this node leads, or has links with the leader in both directions. */
   readonly reachesLeader: boolean;
-  /** Whether this node is returning, and may still lack entries from its absence. */
+  /** Whether this node has just started or reconnected, and may still lack committed entries. */
   readonly isCatchingUp?: boolean;
   /** The time by which items and leases expire, as far as this node knows it. */
   readonly clusterTimeMs: number;
@@ -146,7 +146,7 @@ export interface Replica {
    * changed.
    */
   drain(deadlineAt: number): Promise<Result<readonly NodeId[], string>>;
-  /** Hands the leadership of this node to the voter `to`. Returns whether that leads in time. */
+  /** Transfers leadership to the voter `to`. Returns whether `to` leads by the deadline. */
   transferLeadership(to: NodeId, deadlineAt: number): Promise<boolean>;
   /** Returns this node to service. */
   endDrain(): Promise<void>;

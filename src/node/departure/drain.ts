@@ -90,7 +90,9 @@ export class Drain {
     raft.transfer(new Set([...behind.map(([id]) => id), ...unfit.map(({ id }) => id)]));
   }
 
-  /** Transfers leadership to `to` if that is ready for it, and returns whether it leads in time. */
+  /**
+   * Transfers leadership to `to` if it is healthy, and returns whether it leads by the deadline.
+   */
   async handOverTo(to: NodeId, deadlineAt: number): Promise<boolean> {
     const { clock, raft, cluster, input, isStopped } = this.#context;
     if (raft.leader === to) return true;

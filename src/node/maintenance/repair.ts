@@ -62,7 +62,9 @@ export class ValueRepair {
   #blockedAt: Index | null = null;
   /** How often the entry after `applied` has lacked a value. */
   #attempts = { applied: 0, count: 0 };
-  /** The node that had the last value. It is asked first, so that a silent one delays few values. */
+  /**
+   * The node that had the last value. It is asked first, so that a silent one delays few values.
+   */
   #supplier: NodeId | undefined;
   #lost: Unreadable | undefined;
 
@@ -301,7 +303,9 @@ export async function findVersion(
   return undefined;
 }
 
-/** Whether a value is known to be the last that its entry gave the key. Peers send only that one. */
+/**
+ * Whether a value is known to be the last that its entry gave the key. Peers send only that one.
+ */
 async function isLastOfItsEntry(
   state: KvState,
   wanted: NamedValue,

@@ -1,7 +1,7 @@
 /**
  * Makes room on a follower whose disk cannot hold both its stored state and the newer one in its
- * memory, which comes from the leader's snapshot or entries. The follower gives up the stored state,
- * so that the values which only that one needs can be deleted.
+ * memory, which comes from the leader's snapshot or entries. The follower gives up the stored
+ * state, so that the values which only that one needs can be deleted.
  *
  * That is safe because the commands beyond its log are committed: a majority of other nodes has all
  * of its data, and it cannot be elected. To keep that true, it adds no commands to its log until it

@@ -31,8 +31,9 @@ export class DuplicateClusterDetector {
   readonly #parts: MemberParts;
   readonly #onGiveWay: () => void;
   /**
-   * Until this time, a call from one node of another cluster convinces this node that it has founded
-   * a second cluster by mistake. It is soon after a restore, and Infinity after a start without data.
+   * Until this time, one call from another cluster is enough to show that this node has founded a
+   * second cluster. The time is shortly after the start for a restored node, and Infinity for a
+   * node that started without data.
    */
   readonly #newUntil: number;
   /** When nodes of another cluster have last called, by their data directories. */
@@ -142,7 +143,7 @@ export class DuplicateClusterDetector {
     const voters = votersOf(theirs);
     const others = voters.filter(({ id, directory }) => {
       const ours = findMemberById(membership, id);
-      // An initial member that this cluster was founded without is theirs if it calls as one.
+      // A founder that missed our bootstrap counts for the other cluster if it has called from it.
       const wasAbsent = ours?.directory === "" && !isBootstrapping(membership);
       return ours === undefined || (wasAbsent && this.#calledAt.has(directory));
     });

@@ -30,9 +30,14 @@ const HISTORY_BYTES = 256 * MIB;
  * each change of the quota costs a log entry.
  */
 const UNCOUNTED_STEP_BYTES = 16 * MIB;
-/** The most in memory. Items need up to 4 % of their size on V8's heap, which ends at 4 GiB. */
+/**
+ * Caps the quota for memory, as items need up to 4 % of their size on V8's heap of at most 4 GiB.
+ */
 const MEMORY_QUOTA_BYTES_MAX = 64 * 1024 * MIB;
-/** A node that receives a snapshot needs room for its old files, the image and the new files. */
+/**
+ * The share of the disk for data. Receiving a snapshot takes room for the old files, the image and
+ * the new files.
+ */
 const DISK_SHARE = 1 / 4;
 const DISK_STEP_BITS = 5;
 /** A node writes its quota to the log only once the data exceeds this size or half the quota. */
@@ -46,11 +51,14 @@ type Machine = {
   readonly ports: { readonly disk: Disk; readonly process: Process };
 };
 
-/** What a node has. A size is undefined if the system does not report it. */
+/** A node's memory and disk. A size is undefined if the system does not report it. */
 export type Capacity = {
   readonly memoryBytes: number | undefined;
   readonly diskBytes: number | undefined;
-  /** State that older versions do not count as data. All must count alike, so it lowers the quota. */
+  /**
+   * The size of leases, records and idempotency results. It lowers the quota instead of counting as
+   * data, because all versions must compute the same usage.
+   */
   readonly uncountedBytes?: number;
 };
 
@@ -77,7 +85,8 @@ export function ownQuota(
   const bytes = quotaBytes ?? roomOnDisk(capacity) ?? inMemory;
   if (bytes === undefined) return undefined;
   if (inMemory === undefined) return { bytes };
-  // A configured quota that fits into the memory has admitted that many keys in earlier versions.
+  // Earlier versions let keys fill a configured quota. If that quota fits into memory, the limit
+  // for keys is no lower, so that an upgrade does not put the cluster over its quota.
   const promisedBytes = bytes === quotaBytes && bytes <= (capacity.memoryBytes ?? 0) ? bytes : 0;
   return { bytes, keyBytes: Math.max(inMemory, promisedBytes) };
 }
@@ -96,9 +105,10 @@ function roomInMemory(capacity: Capacity, otherBytes: number): number | undefine
 
 function roomOnDisk({ diskBytes, memoryBytes = Infinity }: Capacity): number | undefined {
   if (!diskBytes) return undefined;
-  // Earlier versions stored what fitted into the memory, and into the disk as two snapshots.
+  // An upgrade must not lower the quota: earlier versions can hold as much as fits into memory once
+  // and onto the disk twice.
   const bytes = Math.max(DISK_SHARE * diskBytes, Math.min(memoryBytes, diskBytes / 2));
-  // The size of some file systems changes all the time, and each new quota costs a log entry.
+  // The quota is rounded, as some file systems vary in size and each change costs a log entry.
   const stepBytes = 2 ** Math.max(0, Math.floor(Math.log2(bytes)) - DISK_STEP_BITS);
   return Math.ceil(bytes / stepBytes) * stepBytes;
 }

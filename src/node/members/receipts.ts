@@ -2,10 +2,10 @@
  * Lets members reach a voter that has returned with a copy of its data from before they joined, or
  * on an empty disk. It knows none of their keys, and could go on as a second cluster.
  *
- * Whenever the members change, each voter stores a numbered receipt, which only its private key can
- * make. A caller that shows a higher number than the voter has stored proves that the voter has
- * lost data. So a node that was removed, or whose key was revoked, can do nothing with its
- * receipts.
+ * Whenever the members change, each voter replicates a numbered receipt, which only its private key
+ * can make. A caller that shows a higher number than the voter's own state has proves that the
+ * voter has lost data. Older receipts prove nothing, so a removed node cannot misuse those that it
+ * has.
  *
  * A record `receipt/DIRECTORY` has the receipt, and the private key with which to call.
  */
@@ -78,7 +78,9 @@ export class PastMembershipProofs {
     return keys === undefined ? [] : [keys.publicKeyOf(this.#callerSecret)];
   }
 
-  /** Whether a caller's `receipt` proves that this node lost data: it made it, but lacks it now. */
+  /**
+   * Whether this node has issued `receipt` but no longer has it, which proves that it lost data.
+   */
   isForgotten(receipt: PastMembershipProof | undefined): boolean {
     const { directory } = this.#parts.registry.self;
     return receipt !== undefined && this.#isGenuine(receipt, directory) &&

@@ -95,8 +95,8 @@ export class Reconciler {
    * Ends the bootstrap, for all members at once, with one entry that records the voters' data
    * directories. If Raft refuses the change, the next tick tries again.
    *
-   * The new cluster first gets the highest format level that all its nodes support. Afterwards the
-   * next leader could not tell it from an old cluster whose upgrade the operator has not finished.
+   * A new cluster is first raised to the highest format level that all its nodes support. After the
+   * binding, a leader could not tell it from an old cluster with an unfinished upgrade.
    */
   #bind(): void {
     const { node, raft, links, level, state, execute, input } = this.#parts;

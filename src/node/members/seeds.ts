@@ -35,7 +35,9 @@ export const SEED_WARNING = "a seed does not work";
 
 const ADDRESSES_MAX = 100;
 const ADDRESSES_SHOWN = 3;
-/** How long a search waits for the address of a missing member, whose name may no longer resolve. */
+/**
+ * How long a search waits for the address of a missing member, whose name may no longer resolve.
+ */
 const LOOKUP_MS = 1_000;
 /** A failing seed (DNS name of members) is logged only after this time, as nodes start slowly. */
 const GRACE_MS = 3_000;
@@ -64,7 +66,10 @@ export class Seeds {
     return this.#states.flatMap(({ seed, problem }) => this.#isObsolete(seed) ? [] : problem ?? []);
   }
 
-  /** Whether a seed is a removed member's address. `keva join` wrote it, so it is no mistake. */
+  /**
+   * Whether a seed is a removed member's address. `keva join` writes members as seeds, so the
+   * failure of such a seed is expected, and is not reported.
+   */
   #isObsolete({ host, port }: Seed): boolean {
     return this.#parts.registry.applied?.removed.some(({ location }) =>
       isSameAddress(peerAddressOf(location), { host, port: port ?? location.peerPort })

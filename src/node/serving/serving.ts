@@ -1,4 +1,4 @@
-/** Collects the causes for which this node must not serve, and acts as `verdict.ts` says. */
+/** Collects the reasons why this node must not serve, and applies the rules of `verdict.ts`. */
 
 import { ChangeNotifier, rareBranch } from "../../base/mod.ts";
 import { writeMarkerFile } from "../../storage/mod.ts";
@@ -20,7 +20,9 @@ type Evidence = { readonly reason: string; readonly haltReason?: string };
 /** Null or false withdraws a cause. Causes that are not named stay as they are. */
 type Findings = Partial<Record<Cause, Evidence | null | false>>;
 
-/** The listeners are notified when the position in this list changes. */
+/**
+ * The kinds of outage. `changes` gets the index of the current kind, so it fires on each change.
+ */
 const KINDS = [null, "unable", "drained", "leaving", "stopping"] as const;
 const FOUND = new Map(CAUSES.map((cause) => [cause, rareBranch(`refusal: ${cause}`)]));
 
@@ -54,7 +56,7 @@ export class Serving {
     return this.#verdict.outage !== undefined && RULES[this.#verdict.outage].isPlanned === true;
   }
 
-  /** Like `outage`, with the causes that concern only clients. */
+  /** Like `outage`, but including the causes that affect only clients. */
   get forClients(): Failure | null {
     return this.#failureOf(this.#verdict.forClients);
   }

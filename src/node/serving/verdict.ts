@@ -16,13 +16,13 @@ type Rule = {
    */
   readonly refuses: "all" | "clients" | "softly";
   readonly code: FailureCode;
-  /** A leader tries to hand over, unless the other nodes would have the same problem. */
+  /** A leader does not hand over for this cause, as the other nodes may have the same problem. */
   readonly keepsLeadership?: true;
   /** The node halts when the cause has lasted this long. */
   readonly haltsAfterMs?: number;
   /** The file `halted` is written when the node halts, or at once if it goes on running. */
   readonly forbidsStart?: true;
-  /** An operator has asked for it, so it raises no alert. */
+  /** The outage is intended, so it raises no alert. */
   readonly isPlanned?: true;
 };
 
@@ -33,8 +33,8 @@ const DEPARTING = { refuses: "softly", code: "stopping", isPlanned: true } as co
 
 const TABLE = {
   /**
-   * The data directory has lost acknowledged entries, is an old copy, or runs twice. Raft, the links
-   * and `members/foreign_registry.ts` find that.
+   * The data directory has lost acknowledged entries, is an old copy, or runs twice. Raft, the
+   * links and `members/foreign_registry.ts` find that.
    */
   unsafeDirectory: { ...WRONG, haltsAfterMs: 0, forbidsStart: true },
   /** The log has forked, and the other side goes on. The delay lets all peers learn of the fork. */
@@ -53,7 +53,7 @@ const TABLE = {
   replaced: { ...GONE, haltsAfterMs: 0 },
   /** The node is no member any more. The delay lets its clients ask it for the other members. */
   removed: { ...GONE, haltsAfterMs: 2_000 },
-  /** The node is being removed, and the requests that were on their way have had their time. */
+  /** The node is being removed, and the grace period for requests in flight has ended. */
   left: GONE,
   /** The node has founded a cluster while its original one runs (`members/other_cluster.ts`). */
   secondCluster: { ...UNREADY, keepsLeadership: true, forbidsStart: true },

@@ -1,4 +1,6 @@
-/** Decides whether a node begins a snapshot now, and why. `schedule.ts` has the limits of the log. */
+/**
+ * Decides whether a node begins a snapshot now, and why. `schedule.ts` has the limits of the log.
+ */
 
 import {
   isMostlyWaste,

@@ -3,11 +3,12 @@
  *
  * 1. **The next start** needs all entries after the snapshot to which the durable log refers.
  *    Storage never deletes those (invariant W5). `plan.ts` decides when the next snapshot is taken.
- * 2. **The fallback** is the snapshot before the newest, with the log between the two. A node starts
- *    from it if the newest one is damaged. It goes early if `keepsFallback` says so, for an erasure,
- *    or with a damaged segment, but only after the newest snapshot was read and found sound.
- * 3. **Followers** and **the continuous backup** hold entries that they lack, each for a limited time
- *    (`holderOfLog`). They do so whatever the reason for the deletion is.
+ * 2. **The fallback** is the snapshot before the newest, with the log between the two. A node
+ *    starts from it if the newest one is damaged. It goes early if `keepsFallback` says so, for an
+ *    erasure, or with a damaged segment, but only after the newest snapshot was read and found
+ *    sound.
+ * 3. **Followers** and **the continuous backup** hold entries that they lack, each for a limited
+ *    time (`holderOfLog`). They do so whatever the reason for the deletion is.
  *
  * `retention.ts` applies these rules, and nothing else deletes the log.
  */

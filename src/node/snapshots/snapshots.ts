@@ -1,4 +1,6 @@
-/** Takes this node's snapshots: collects the facts for `plan.ts`, and the requests of other parts. */
+/**
+ * Takes this node's snapshots: collects the facts for `plan.ts`, and the requests of other parts.
+ */
 
 import {
   CHECKPOINT_FORMAT_LEVEL,
@@ -64,7 +66,9 @@ export class Snapshots {
   #free = { at: -Infinity, bytes: 0 };
   /** The last entry that a follower needed, and that could not be read from disk. */
   #unreadable: Index = 0;
-  /** A snapshot may be given up for a large delete if nobody waits for it, but not twice in a row. */
+  /**
+   * A snapshot may be given up for a large delete if nobody waits for it, but not twice in a row.
+   */
   #restart: "allowed" | "due" | "forbidden" = "forbidden";
 
   constructor(context: Context) {
@@ -88,7 +92,9 @@ export class Snapshots {
     return this.#snapshotter.failure;
   }
 
-  /** Called in each turn after the replay of the log. Most turns need only the first, cheap check. */
+  /**
+   * Called in each turn after the replay of the log. Most turns need only the first, cheap check.
+   */
   takeWhenDue(): void {
     this.#isReplaying = false;
     const isLong = isSnapshotDue(this.#growth) && this.isIdle && isLogLong(this.#logFacts);
@@ -107,8 +113,8 @@ export class Snapshots {
   }
 
   /**
-   * Takes a snapshot if `index` is applied and one can begin now, and returns whether it is durable.
-   * On an idle node, it has the position of the last one and replaces that file.
+   * Takes a snapshot if `index` is applied and one can begin now, and returns whether it is
+   * durable. On an idle node, it has the position of the last one and replaces that file.
    */
   async renew(index: Index): Promise<boolean> {
     return await this.#request(index) ?? false;
@@ -191,7 +197,9 @@ export class Snapshots {
     log.warn("stopping without a last checkpoint; the next start needs the log and older values");
   }
 
-  /** Writes the state as the snapshot `ref` without telling Raft, and returns whether it is durable. */
+  /**
+   * Writes the state as the snapshot `ref` without telling Raft, and returns whether it is durable.
+   */
   async write(ref: SnapshotRef, { mayRestart = false } = {}): Promise<boolean> {
     const { clock, applier, retention, space } = this.#context;
     this.#restart = mayRestart && this.#restart !== "due" ? "allowed" : "forbidden";

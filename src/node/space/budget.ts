@@ -1,22 +1,23 @@
 /**
  * What happens as a disk fills.
  *
- * Freeing space takes space: deletes go into the log, cleaning copies values, and files are released
- * only by a new checkpoint. So values never get the last part of the disk. That part is the
- * **reserve**, and the spare file (`storage/files/spare.ts`) keeps other programs from taking it.
- * What is free beyond the reserve is the **room**. As it shrinks:
+ * Freeing space takes space: deletes go into the log, cleaning copies values, and files are
+ * released only by a new checkpoint. So values never get the last part of the disk. That part is
+ * the **reserve**, and the spare file (`storage/files/spare.ts`) keeps other programs from taking
+ * it. What is free beyond the reserve is the **room**. As it shrinks:
  *
  * 1. Below `historyRoomBytes`, the oldest history is dropped (`maintenance/history_limits.ts`).
  * 2. Below `REPORTED_ROOM_BYTES_MAX`, a follower reports its room at each tick, and the leader
  *    refuses a write for which no majority has room (`admission/leader.ts`).
  * 3. Below twice the size of the log, a checkpoint replaces the log (`snapshots/plan.ts`).
- * 4. Below the size of the reserve, the disk is **tight**. The previous snapshot is deleted, the log
- *    waits for no backup, and files with few dead values are cleaned too.
+ * 4. Below the size of the reserve, the disk is **tight**. The previous snapshot is deleted, the
+ *    log waits for no backup, and files with few dead values are cleaned too.
  * 5. Without room, it is **low**. A leader hands over if others have room, and otherwise accepts
  *    only commands without values, such as deletes (`admission/reserve.ts`). A follower first frees
  *    what it can, and then stores entries in its reserve (`admission/follower.ts`).
- * 6. When the system refuses a write, it is **full**. The spare file is released in steps. Meanwhile
- *    the node stores no commands, but applies them from memory and answers reads (`full_disk.ts`).
+ * 6. When the system refuses a write, it is **full**. The spare file is released in steps.
+ *    Meanwhile the node stores no commands, but applies them from memory and answers reads
+ *    (`full_disk.ts`).
  * 7. If a follower's stored state then keeps it from storing the newer one, it deletes the old
  *    values (`maintenance/replaced_values.ts`).
  *
@@ -29,12 +30,16 @@ const MIB = 1024 * 1024;
 const STORED_BYTES_MIN = 4 * MIB;
 /** The reserve has room for a checkpoint, and for the log of deletes until the next one. */
 export const RESERVE_TO_CHECKPOINT = 1.25;
-/** This much stays free besides the reserve, so that the last write does not need the spare file. */
+/**
+ * This much stays free besides the reserve, so that the last write does not need the spare file.
+ */
 const MARGIN_BYTES = 2 * MIB;
 /** A low disk needs this much room to accept values again, so that its state does not flap. */
 const RESUME_BYTES = MIB;
 const BURST = { shareOfDisk: 1 / 10, bytesMax: 2048 * MIB };
-/** More room than this is not reported, because no burst of writes can use it up between reports. */
+/**
+ * More room than this is not reported, because no burst of writes can use it up between reports.
+ */
 export const REPORTED_ROOM_BYTES_MAX = 256 * MIB;
 /** A value is written to the log and to a value file. */
 export const COPIES = 2;

@@ -38,7 +38,9 @@ export class ClusterRoom {
     else if (raft.role === "leader" && space.isLow) this.#handOverToRoom();
   }
 
-  /** Records a peer's report about its disk, and sends a full one the committed entries it lacks. */
+  /**
+   * Records a peer's report about its disk, and sends a full one the committed entries it lacks.
+   */
   onReport(from: NodeId, { diskFull, roomBytes, applied, lastIndex }: NoticeBody): void {
     const { clock, inFlight } = this.#context;
     const comingBytes = inFlight.after(typeof applied === "number" ? applied : 0);

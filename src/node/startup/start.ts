@@ -40,7 +40,10 @@ import type { OpenedNodeResources } from "../parts.ts";
 import { forbidStart } from "../serving/serving.ts";
 import { StateLoader } from "./state_loader.ts";
 
-/** The share for values that a full disk cannot take. It holds all that 0.2.0 admitted by default. */
+/**
+ * The share of memory for values that do not fit on a full disk. It covers the default quota of
+ * Keva 0.2.0, so that the data of an upgraded cluster fits.
+ */
 const FULL_DISK_SHARE = 0.45;
 
 /** Why a node did not start, and what to do. */
@@ -229,7 +232,7 @@ function logRecovery(log: Log, { identity, recovered }: DataDirectory): void {
   });
 }
 
-/** The cache is allocated as a whole, so one that is too large would end the process. */
+/** The size of the value cache. It is capped, because the cache is allocated all at once. */
 function cacheBytesOf({ storage, ports: { log, process } }: NodeOptions): number {
   const machineBytes = process.memoryLimitBytes?.() ?? Infinity;
   const memoryBytes = Math.min(storage.memoryBytes ?? Infinity, machineBytes);

@@ -31,7 +31,7 @@ export class StateLoader implements RecoveryLoader {
    */
   readonly needs = (entry: Entry): boolean => formatLevelOfEntry(entry) > 0;
 
-  /** Loads only a checkpoint. An image has to wait for `take`, because its values are written. */
+  /** Loads a checkpoint during recovery. An image waits for `take`, as loading it writes files. */
   async load(snapshots: SnapshotStore, ref: SnapshotRef): Promise<boolean> {
     const opened = snapshots.open(ref.position);
     if (opened.ok) opened.value.close();

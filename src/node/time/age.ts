@@ -1,7 +1,7 @@
 /**
- * How old something is for certain. Whatever a node deletes by age is judged here, because cluster
- * time can be wrong: after a restart of all nodes it jumps to their wall clocks, and the leader may
- * undo that jump later (`time_correction.ts`). A deletion cannot be undone.
+ * Computes lower bounds for ages. Every deletion by age uses them, because it cannot be undone and
+ * cluster time can be wrong: after a restart of all nodes it jumps to their wall clocks, and the
+ * leader may undo that jump later (`time_correction.ts`).
  */
 
 import { recentClockJumpsTotalMs, type TimeJump } from "../../kv/mod.ts";
@@ -21,8 +21,8 @@ export function certainAgeMs({ nowMs, jumps }: CertainTime, sinceMs: number): nu
 }
 
 /**
- * Whether an item or a lease may only seem to have expired. Applications wait for expiry, so this
- * doubt lasts only until the clocks have had time to synchronise.
+ * Whether an item or lease may have expired only because of a wrong time jump. Applications depend
+ * on expiry, so it is delayed only until the clocks have had time to synchronise.
  */
 export function isExpiryDoubtful({ nowMs, jumps }: CertainTime, expiresMs: number): boolean {
   return jumps.some(({ fromMs, toMs }) =>

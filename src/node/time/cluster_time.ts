@@ -130,12 +130,12 @@ export class ClusterTime {
   /** How much time has certainly passed since the cluster time `sinceMs`; see `age.ts`. */
   readonly certainAgeMs = (sinceMs: number): number => {
     const { timeMs, level, timeSetting: { jumps } } = this.#context.state();
-    // Below this level, jumps are neither recorded nor undone.
+    // Below this format level, jumps are neither recorded nor undone, so cluster time is trusted.
     if (level < TIME_CORRECTION_FORMAT_LEVEL && this.isKnown) {
       return certainAgeMs({ nowMs: this.nowMs(), jumps }, sinceMs);
     }
-    // A node may hear the time after a jump before it applies the record of that jump. So it counts
-    // from the last applied command, whose jumps it knows.
+    // A follower may learn the new time before it applies the record of the jump. So it measures
+    // from the last applied command, up to which all jumps are recorded.
     const waitedMs = timeMs === this.#applied.timeMs ? this.#monotonicMs() - this.#applied.at : 0;
     return certainAgeMs({ nowMs: timeMs + waitedMs, jumps }, sinceMs);
   };

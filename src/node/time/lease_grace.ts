@@ -11,11 +11,11 @@
  * used is stored in the setting `grace` (format level 4), from which the next leader continues:
  *
  * ```
- * setting  steady time u64 (ms) at which the leases had expired, time u64 (ms) that they have had
+ * setting  steady time u64 (ms) by which the leases had expired, grace period used u64 (ms)
  * ```
  *
- * A node that falls silent interrupts only its own clients. Some, such as npm's etcd3, wait for a
- * whole time to live before they try another node, so leases from before then last a little longer.
+ * An unreachable node interrupts only its own clients. Some, such as npm's etcd3, wait a whole TTL
+ * before they try another node. So leases last renewed before that node fell silent get extra time.
  */
 
 import { limits, TIME_CORRECTION_FORMAT_LEVEL } from "../../base/mod.ts";
@@ -47,7 +47,7 @@ const GRACE = new SettingRecord<Omit<Served, "storedMs">>({
   write: (writer, { dueMs, servedMs }) => writer.u64(dueMs).u64(servedMs),
   ignoresMalformed: true,
 });
-/** The grace period is at most so many times as long as the interruption. */
+/** The grace period is at most this multiple of the length of the interruption. */
 const GRACE_FACTOR = 4;
 /** A longer delay counts as an interruption, because it can cost a short lease its renewal. */
 const DELAY_MS_MAX = 500;

@@ -2,13 +2,12 @@
  * Brings cluster time back in line with the wall clocks of the machines.
  *
  * A difference alone does not tell which of the two is wrong, so as a rule an operator must ask for
- * a correction. The leader makes two corrections by itself. It undoes a jump to a time that, by the
- * clocks of a majority, has not come yet. And as those clocks may be the wrong ones, it follows
- * them forward again, as far as cluster time was ever set back.
+ * a correction. The leader makes two corrections by itself. It undoes a forward jump whose target
+ * the wall clocks of a majority have not reached. And because those clocks may have been wrong, it
+ * follows them if they move forward again, by at most the amount that cluster time was set back.
  *
- * No correction shortens the time that an item has left, and a restart does not count as elapsed
- * what cluster time was set back by (`cluster_time.ts`). So following wrong clocks can only make
- * lifetimes longer.
+ * No correction shortens the time that an item has left, and a restart does not count the amount
+ * set back as downtime (`cluster_time.ts`). So wrong corrections can only make lifetimes longer.
  */
 
 import { err, limits, ok, pollUntil, type Result, sleep } from "../../base/mod.ts";

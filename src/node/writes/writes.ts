@@ -99,7 +99,7 @@ export class Writes {
     // Nothing is forwarded while the leader has no link back, because its answer would be lost.
     if (!links.canReceiveFrom(leader) || this.#isGathering()) return;
     // This forwards even if earlier frames are unanswered. Waiting for them would give larger
-    // frames, but measured a seventh fewer writes per second.
+    // frames, but about a seventh fewer writes per second.
     this.#pending.forward(
       leader,
       clock.now(),

@@ -2,10 +2,10 @@
  * Decides what becomes of a snapshot that the leader sends in chunks. There is one transfer at a
  * time, and a new one replaces it.
  *
- * Usually the snapshot is stored (`storing.ts`). On a disk without room for the file and its values,
- * it is loaded while it arrives (`loading.ts`). The state is then ahead of the log, as it is after
- * following the leader with a full disk. In both cases a checkpoint of that state takes the place of
- * the leader's snapshot.
+ * Usually the snapshot is stored (`storing.ts`). On a disk without room for the file and its
+ * values, it is loaded while it arrives (`loading.ts`). The state is then ahead of the log, as it
+ * is after following the leader with a full disk. In both cases a checkpoint of that state takes
+ * the place of the leader's snapshot.
  */
 
 import { CHECKPOINT_FORMAT_LEVEL, limits } from "../../../base/mod.ts";
