@@ -83,7 +83,8 @@ export class Discovery {
     if (now < this.#searchAt && this.#refusalCount <= wasRefusedBy) return;
     this.#pauseMs = Math.min(2 * this.#pauseMs, PAUSE_MS_MAX);
     this.#searchAt = now + this.#pauseMs;
-    if (registry.newest === null && level.min < REGISTRY_FORMAT_LEVEL) return; // older nodes know no calls
+    // Below this format level, peers may not support calls.
+    if (registry.newest === null && level.min < REGISTRY_FORMAT_LEVEL) return;
     const { peers } = registry;
     for (const [id, addresses] of peers) {
       // Without a leader even connected peers are called: they may know a new member that leads.

@@ -202,7 +202,8 @@ export class SnapshotSender {
     transfer.isReading = true;
     andThen(image.read(offset), (read) => {
       if (!this.#goesOn(to, transfer, read)) return;
-      if (transfer.sent !== offset) return this.#pump(to, transfer); // the follower wants other bytes
+      // The follower may have asked for another offset during the read.
+      if (transfer.sent !== offset) return this.#pump(to, transfer);
       const bytes = read.value;
       const chunk = {
         kind: "snapshotChunk",

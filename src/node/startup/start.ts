@@ -164,7 +164,8 @@ async function initialState(
   if (!kv.ok) return err({ reason: kv.error });
   const level = new ClusterFormatLevel(levelMax, kv.value, entries);
   const registry = new LocalRegistry(options, directory.identity, kv.value);
-  if (registry.newest !== null) level.raise(REGISTRY_FORMAT_LEVEL); // the log of a new member does not show it yet
+  // A registry implies this level, even if the log of a new member does not show it yet.
+  if (registry.newest !== null) level.raise(REGISTRY_FORMAT_LEVEL);
   if (registry.removal !== null) return err({ reason: registry.removal, isPermanent: true });
   const old = registryFromBackup(kv.value, registry.cluster);
   const mismatch = checkFormatLevelSupported(level) ??
