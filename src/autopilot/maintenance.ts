@@ -82,9 +82,9 @@ export class Maintenance {
       if (this.node.leader !== null || this.node.isRemoved) {
         const problem = await this.#remove(self, Infinity, deadlineAt);
         if (problem === null) return log.info("this replica has left the cluster");
-        reason = problem;
+        reason = problem.reason;
         // A member loses its leader during its own removal, so that is no reason to give up.
-        if (this.node.leader !== null || problem === BEGUN) ledAt = clock.now();
+        if (this.node.leader !== null || problem.hasBegun) ledAt = clock.now();
       }
       await sleep(clock, RETRY_MS);
     }
@@ -167,7 +167,11 @@ export class Maintenance {
   }
 
   /** Removes a member. Returns null on success, or the reason why it is still a member. */
-  async #remove(name: NodeId, asOf: number, deadlineAt: number): Promise<string | null> {
+  async #remove(
+    name: NodeId,
+    asOf: number,
+    deadlineAt: number,
+  ): Promise<{ reason: string; hasBegun?: true } | null> {
     const { node } = this;
     const { initialMembers, ports: { clock } } = this.#options;
     if (node.isRemoved && name === node.id) return null;
@@ -175,13 +179,13 @@ export class Maintenance {
       .filter(({ id }) => id !== name && entryOf(node.registry, id)?.desiredRole === "voter")
       .length;
     if (isVoter(node.membership, name) && left < initialMembers.length) {
-      return `only ${left} voters would be left`;
+      return { reason: `only ${left} voters would be left` };
     }
     const until = Math.min(deadlineAt, clock.now() + LEADERLESS_MS_MAX);
     const options = { deadlineAt: until, asOf, author: null };
     const removed = await node.memberOperations.remove(name, options);
-    if (node.isRemoved) return name === node.id ? null : "this node was removed";
-    if (!removed.ok) return removed.error.reason;
-    return removed.value.isComplete ? null : BEGUN;
+    if (node.isRemoved) return name === node.id ? null : { reason: "this node was removed" };
+    if (!removed.ok) return removed.error;
+    return removed.value.isComplete ? null : { reason: BEGUN, hasBegun: true };
   }
 }
