@@ -18,6 +18,8 @@ type Rest = { readonly share: number; readonly msMin: number; readonly msMax: nu
 /** The passes run concurrently, so that hours of checking values do not delay checks of the log. */
 const PASSES = ["files", "values", "history"] as const;
 type Pass = typeof PASSES[number];
+/** How the running passes divide the rate. A start needs the log and the snapshots (`files`). */
+const WEIGHTS: Record<Pass, number> = { files: 4, values: 3, history: 1 };
 type Job = Pass | "suspectedLog" | "suspectedSnapshot" | "repairs";
 
 const BETWEEN_PASSES_MS = 10_000;
@@ -40,8 +42,8 @@ export class Scrubber {
   #last: { readonly text: string; readonly at: number } | undefined;
   #reviewAt = 0;
   readonly #passAt: Record<Pass, number>;
-  /** When the rate limit allows the next read. All passes share it. */
-  #readAt = -Infinity;
+  /** When the whole rate allows the next read, and when the share of each pass does. */
+  readonly #readAt = { all: -Infinity, files: -Infinity, values: -Infinity, history: -Infinity };
   readonly #jobs = new Map<Job, Promise<void>>();
   /** Functions that end the present pauses early. */
   readonly #sleepers = new Set<() => void>();
@@ -127,13 +129,19 @@ export class Scrubber {
   async #pass(pass: Pass): Promise<void> {
     const { clock, directory } = this.#context;
     const state = this.#context.state();
-    const rest = this.#pauses(pass === "history" ? BETWEEN_PIECES_OF_HISTORY : BETWEEN_PIECES, {
-      isLimited: true,
-    });
+    const rest = this.#pauses(
+      pass === "history" ? BETWEEN_PIECES_OF_HISTORY : BETWEEN_PIECES,
+      pass,
+    );
     const pause = async (readBytes: number) => await rest(readBytes) && !state.isClosed;
     if (pass === "files") await this.#record(directory.scrub.all(rest));
     else if (pass === "history") await checkHistory(state, pause);
-    else for (const file of state.files.live()) await checkFile(state, file, pause);
+    else {
+      // A node may restart more often than a pass ends, so each pass begins at a random file.
+      const files = state.files.live();
+      files.push(...files.splice(0, this.#context.node.ports.random.below(files.length || 1)));
+      for (const file of files) await checkFile(state, file, pause);
+    }
     this.#passAt[pass] = clock.now() + BETWEEN_PASSES_MS;
   }
 
@@ -163,21 +171,24 @@ export class Scrubber {
   }
 
   /** Counts `readBytes` against the rate limit, and returns how long the reader has to wait. */
-  #chargeMs(readBytes: number): number {
+  #chargeMs(pass: Pass, readBytes: number): number {
     if (readBytes === 0) return 0;
     const { clock, node: { storage } } = this.#context;
     const costMs = 1000 * readBytes / (storage.scrubBytesPerSecond ?? limits.scrubBytesPerSecond);
-    this.#readAt = Math.max(this.#readAt, clock.now() - SAVED_MS_MAX) + costMs;
-    return Math.ceil(this.#readAt - clock.now());
+    const weights = PASSES.reduce((sum, one) => sum + (this.#jobs.has(one) ? WEIGHTS[one] : 0), 0);
+    const [at, earliest] = [this.#readAt, clock.now() - SAVED_MS_MAX];
+    at.all = Math.max(at.all, earliest) + costMs;
+    at[pass] = Math.max(at[pass], earliest) + costMs * weights / WEIGHTS[pass];
+    return Math.ceil(Math.max(at.all, at[pass]) - clock.now());
   }
 
-  #pauses(rest: Rest, { isLimited = false } = {}): ScrubPause {
+  #pauses(rest: Rest, pass?: Pass): ScrubPause {
     const { clock } = this.#context;
     let resumedAt = clock.now();
     return async (readBytes = 0) => {
       if (this.#isClosed) return false;
       const { promise, resolve: wake } = Promise.withResolvers<void>();
-      const limitMs = isLimited ? this.#chargeMs(readBytes) : 0;
+      const limitMs = pass ? this.#chargeMs(pass, readBytes) : 0;
       const timer = clock.after(Math.max(limitMs, restMs(rest, clock.now() - resumedAt)), wake);
       this.#sleepers.add(wake);
       await promise;

@@ -1,7 +1,8 @@
 /** A running node finds damage in its files and repairs it, so that its next start works. */
 
 import assert from "node:assert/strict";
-import { DiskError } from "../../../src/base/mod.ts";
+import { DiskError, utf8 } from "../../../src/base/mod.ts";
+import { valueFileNumber } from "../../../src/values/mod.ts";
 import { cutTo, overwrite } from "../../storage/support.ts";
 import { SimCluster } from "../../support/sim_cluster.ts";
 import type { SimDisk } from "../../support/sim_disk.ts";
@@ -265,4 +266,31 @@ Deno.test("an idle node rereads its files at the default rate", async () => {
   await cluster.clock.advance(100_000);
   const kibPerSecond = readBytes / 1024 / 100;
   assert.ok(kibPerSecond > 400 && kibPerSecond < 650, `${kibPerSecond} KiB/s`);
+});
+
+async function withLargeValues(): Promise<SimCluster> {
+  const cluster = await SimCluster.started({ nodes: 1 });
+  for (let at = 0; at < 24; at++) await cluster.put("n1", `k${at}`, "v".repeat(1024 * 1024));
+  return cluster;
+}
+
+Deno.test("large values leave half of the rate to the check of the log", async () => {
+  const cluster = await withLargeValues();
+  const disk = cluster.disk("n1");
+  disk.corrupt(`data/wal/${disk.list("data/wal")[20]}`, 20, 1);
+  await cluster.clock.until(() => cluster.node("n1").status().damage !== undefined, 100_000);
+});
+
+Deno.test("a node that restarts often still checks its newest values", async () => {
+  const cluster = await withLargeValues();
+  await cluster.dropLog("n1");
+  const { file, offset } = cluster.node("n1").state.find(utf8("k22")) ?? assert.fail();
+  const name = cluster.disk("n1").list("data/values").find((one) => valueFileNumber(one) === file);
+  cluster.disk("n1").corrupt(`data/values/${name}`, offset, 1);
+  for (let starts = 0; cluster.node("n1").status().damage === undefined; starts++) {
+    assert.ok(starts < 40, "the damage is never found");
+    await cluster.stop("n1");
+    await cluster.start("n1");
+    await cluster.clock.advance(20_000);
+  }
 });
