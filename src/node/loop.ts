@@ -313,6 +313,8 @@ export class Loop implements LoopControl {
     this.#stopping = true;
     await finish(deadlineAt - clock.now());
     await backups?.continuous?.saveLast();
+    // The next start would fail on a damaged segment that is only kept for the backup.
+    if (this.parts.scrubber.hasUnrepaired) await this.parts.retention.finishDrop(deadlineAt);
     await snapshots.takeBeforeStop(deadlineAt);
     await this.#close();
   }

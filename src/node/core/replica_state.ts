@@ -16,7 +16,8 @@
  *    which Raft installs like a snapshot from the leader. By 1, the two are equal.
  *
  * Point 1 fails if the other nodes are put back to older disks. Raft cannot notice that for entries
- * outside its log, so `contradicts` does, and the node halts.
+ * outside its log, so `contradicts` does, and the node halts. It knows only entries that were
+ * applied one by one, not those in a snapshot that was loaded without being stored.
  */
 
 import { limits, Transitions } from "../../base/mod.ts";
@@ -32,7 +33,7 @@ import {
 const NEXT = {
   /** The log has every applied entry. */
   inLog: ["aheadOfLog", "loading", "diverged", "incomplete"],
-  /** Some applied entries are only in memory. */
+  /** The state is beyond Raft's commit index, so the log may lack some applied entries. */
   aheadOfLog: ["inLog", "loading", "diverged"],
   /** A newer snapshot is being loaded. Nothing is applied, and reads see the old items. */
   loading: ["inLog", "aheadOfLog", "repairing"],

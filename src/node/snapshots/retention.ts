@@ -5,6 +5,7 @@ import {
   CHECKPOINT_FORMAT_LEVEL,
   limits,
   ok,
+  pollUntil,
   rareBranch,
   type Result,
   sleep,
@@ -15,6 +16,7 @@ import type { NodeContext } from "../core/context.ts";
 import type { ClusterRoom } from "../space/cluster_room.ts";
 import type { DiskSpace } from "../space/space.ts";
 import {
+  type Deletion,
   holderOfLog,
   isSpaceShort,
   keepsFallback,
@@ -44,6 +46,7 @@ export class LogRetention {
   /** The size of the log between `#newest` and the snapshot that is being taken. */
   #coveredBytes = 0;
   #mayHaveFallback = true;
+  #isHurried = false;
   #backedUp: Index = Infinity;
   /** The number of deletions that wait or run. */
   #deletions = 0;
@@ -123,7 +126,8 @@ export class LogRetention {
     const hasFallback = this.#mayHaveFallback = previous.index < index;
     this.#deletions++;
     const isKept = hasFallback && keepsFallback(this.sizes, fallbackBytes);
-    const mayGo = !isKept && await this.#isSound(index);
+    await this.#awaitHolders(isKept ? previous.index : index);
+    const mayGo = !isKept && await this.#isNewestSound();
     const deleted = mayGo || hasFallback
       ? await this.#delete(mayGo ? index : previous.index)
       : ok();
@@ -135,7 +139,8 @@ export class LogRetention {
   async dropCovered(): Promise<void> {
     if (this.isDropping) return;
     const index = this.#dropping = this.#newest.index;
-    if (await this.#isSound(index)) await this.#delete(index);
+    await this.#awaitHolders(index);
+    if (await this.#isNewestSound()) await this.#delete(index);
     this.#dropping = null;
   }
 
@@ -145,34 +150,43 @@ export class LogRetention {
     if (isDue && !this.isDeleting) void this.referenceStored(this.newestIndex);
   }
 
+  /** Finishes `dropCovered` without waiting for anybody, because the node is about to stop. */
+  async finishDrop(deadlineAt: number): Promise<void> {
+    this.#isHurried = this.isDropping;
+    await pollUntil(this.#context.clock, () => !this.isDropping, {
+      pollMs: POLL_MS.follower,
+      deadlineAt,
+    });
+  }
+
   /** Resolves when the lock of the directory may be released. */
   close(): Promise<void> {
     return this.#removing;
   }
 
-  async #delete(index: Index): Promise<Result<void, StorageError>> {
-    const { clock, directory, isStopped } = this.#context;
-    const { snapshots, wal } = directory;
-    const startedAt = clock.now();
-    while (!isStopped()) {
-      const holder = this.#holderOf(index, clock.now() - startedAt);
-      if (holder === null) break;
+  async #awaitHolders(index: Index): Promise<void> {
+    const { clock, isStopped } = this.#context;
+    const waitedMs = { follower: 0, backup: 0 };
+    while (!isStopped() && !this.#isHurried) {
+      const [holder, since] = [this.#holderOf(index, waitedMs), clock.now()];
+      if (holder === null) return;
       HELD[holder]();
       await sleep(clock, POLL_MS[holder]);
+      waitedMs[holder] += clock.now() - since;
     }
+  }
+
+  async #delete(index: Index): Promise<Result<void, StorageError>> {
+    const { directory, isStopped } = this.#context;
     // After a stop, another process may have the directory.
     if (isStopped() || !directory.checkPlace()) return ok();
-    if (index === this.newestIndex) {
-      // The scrubber may have found damage during the wait.
-      if (snapshots.isDamaged(wal.status().snapshotRef)) return ok();
-      this.#mayHaveFallback = false;
-    }
+    if (index === this.newestIndex) this.#mayHaveFallback = false;
     const removing = directory.retire(index);
     this.#removing = Promise.all([this.#removing, removing]).then(() => {});
     return await removing;
   }
 
-  #holderOf(index: Index, waitedMs: number): LogHolder | null {
+  #holderOf(index: Index, waitedMs: Deletion["waitedMs"]): LogHolder | null {
     const { raft, links, self, room } = this.#context;
     const matched = [...raft.matched]
       .filter(([id]) => id !== self && links.isUp(id) && !room.fullPeers.has(id))
@@ -191,12 +205,12 @@ export class LogRetention {
     return { index, bytes, isImage: head.valueFiles === undefined };
   }
 
-  /** Whether the next start would load the snapshot at `index`, and can read it completely. */
-  async #isSound(index: Index): Promise<boolean> {
+  /** Whether the snapshot that the next start would load can be read completely. */
+  async #isNewestSound(): Promise<boolean> {
     const { directory: { snapshots, wal }, clock, isStopped, onSuspect } = this.#context;
     const { snapshotRef } = wal.status();
-    if (snapshotRef.index !== index) return false;
-    if (index === 0) return true;
+    if (isStopped()) return false;
+    if (snapshotRef.index === 0) return true;
     const opened = snapshots.open(snapshotRef);
     if (opened.ok) {
       let block = opened.value.next();

@@ -5,10 +5,12 @@
  *    Storage never deletes those (invariant W5). `plan.ts` decides when the next snapshot is taken.
  * 2. **The fallback** is the snapshot before the newest, with the log between the two. A node
  *    starts from it if the newest one is damaged. It goes early if `keepsFallback` says so, for an
- *    erasure, or with a damaged segment, but only after the newest snapshot was read and found
- *    sound.
- * 3. **Followers** and **the continuous backup** hold entries that they lack, each for a limited
- *    time (`holderOfLog`). They do so whatever the reason for the deletion is.
+ *    erasure, or with a damaged segment, but only just after the newest snapshot file was read
+ *    and found sound. Its value files are not read for this.
+ * 3. **The continuous backup** holds the entries that it lacks for two minutes, whatever the reason
+ *    for the deletion is. Only a lack of space ends that early, or a stop with a damaged file.
+ * 4. **Followers** hold the entries that they lack for five seconds while space is short. Otherwise
+ *    `plan.ts` postpones the next snapshot for them.
  *
  * `retention.ts` applies these rules, and nothing else deletes the log.
  */
@@ -45,7 +47,7 @@ export type StoredSizes = {
 export type Deletion = {
   /** The last entry to delete. */
   readonly index: Index;
-  readonly waitedMs: number;
+  readonly waitedMs: Readonly<Record<LogHolder, number>>;
   readonly isSpaceShort: boolean;
   /** The last entry that all reachable followers with space have, and that the backup has. */
   readonly has: Readonly<Record<LogHolder, Index>>;
@@ -58,7 +60,7 @@ export type Deletion = {
  */
 export function holderOfLog({ index, waitedMs, isSpaceShort, has }: Deletion): LogHolder | null {
   const holder = isSpaceShort ? "follower" : "backup";
-  return has[holder] < index && waitedMs < HOLD_MS_MAX[holder] ? holder : null;
+  return has[holder] < index && waitedMs[holder] < HOLD_MS_MAX[holder] ? holder : null;
 }
 
 /** Whether the fallback is worth the `fallbackBytes` that its snapshot and its log take. */

@@ -9,9 +9,10 @@
  * 1. Below `historyRoomBytes`, the oldest history is dropped (`maintenance/history_limits.ts`).
  * 2. Below `REPORTED_ROOM_BYTES_MAX`, a follower reports its room at each tick, and the leader
  *    refuses a write for which no majority has room (`admission/leader.ts`).
- * 3. Below twice the size of the log, a checkpoint replaces the log (`snapshots/plan.ts`).
- * 4. Below the size of the reserve, the disk is **tight**. The previous snapshot is deleted, the
- *    log waits for no backup, and files with few dead values are cleaned too.
+ * 3. Below twice the size of the log, a checkpoint replaces the log and the previous snapshot. The
+ *    log then no longer waits for the continuous backup (`snapshots/retention_rules.ts`).
+ * 4. Below the size of the reserve, the disk is **tight**. No previous snapshot is kept, however
+ *    small, and files with few dead values are cleaned too.
  * 5. Without room, it is **low**. A leader hands over if others have room, and otherwise accepts
  *    only commands without values, such as deletes (`admission/reserve.ts`). A follower first frees
  *    what it can, and then stores entries in its reserve (`admission/follower.ts`).
@@ -22,7 +23,8 @@
  *    values (`maintenance/replaced_values.ts`).
  *
  * Each step ends by itself when there is room again. Below the format level of checkpoints there is
- * no reserve, because a snapshot needs room for all values, so only steps 1 and 6 apply.
+ * no reserve, because a snapshot needs room for all values, so only steps 1 and 6 apply. A node
+ * that stores less than `STORED_BYTES_MIN` is never tight or low.
  */
 
 const MIB = 1024 * 1024;

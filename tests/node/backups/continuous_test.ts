@@ -511,3 +511,27 @@ for (const cause of ["an erasure", "a damaged segment"]) {
     if (cause === "an erasure") assert.match(step ?? "", /waits .* for the continuous backup/);
   });
 }
+
+Deno.test("continuous backup: the log stays if its snapshot is damaged while it is held", async () => {
+  const [cluster, disk] = await started({ nodes: 1 });
+  const [node, own] = [cluster.node("n1"), cluster.disk("n1")];
+  await cluster.wait(node.parts.scrubber.close());
+  disk.hang(BACKUPS);
+  valueOf(await cluster.wait(node.execute(ERASURE.update(node.state, null), Infinity)));
+  await cluster.clock.advance(20_000);
+  own.corrupt(`data/snapshots/${own.list("data/snapshots").at(-1)}`, 200, 1);
+  await cluster.clock.advance(150_000);
+  cluster.kill("n1");
+  valueOf(await cluster.start("n1"));
+});
+
+Deno.test("continuous backup: a stop deletes a damaged segment that is held", async () => {
+  const [cluster, disk] = await started({ nodes: 1 });
+  const own = cluster.disk("n1");
+  disk.hang(BACKUPS);
+  await write(cluster, 5);
+  own.corrupt(`data/wal/${own.list("data/wal")[0]}`, 20, 1);
+  await cluster.clock.until(() => cluster.node("n1").parts.retention.waitsForBackup);
+  await cluster.stop("n1");
+  valueOf(await cluster.start("n1"));
+});

@@ -95,14 +95,19 @@ for (const [what, facts, reason] of PLANS) {
 
 Deno.test("the backup holds the log, or followers if space is short, each for a limited time", () => {
   const rows: [Partial<Deletion>, LogHolder | null][] = [
-    [{ waitedMs: 119_999 }, "backup"],
-    [{ waitedMs: 120_000 }, null],
+    [{ waitedMs: { backup: 119_999, follower: 0 } }, "backup"],
+    [{ waitedMs: { backup: 120_000, follower: 0 } }, null],
     [{ has: { backup: 10, follower: 9 } }, null],
-    [{ isSpaceShort: true, waitedMs: 4_999 }, "follower"],
-    [{ isSpaceShort: true, waitedMs: 5_000 }, null],
+    [{ isSpaceShort: true, waitedMs: { backup: 60_000, follower: 4_999 } }, "follower"],
+    [{ isSpaceShort: true, waitedMs: { backup: 60_000, follower: 5_000 } }, null],
     [{ isSpaceShort: true, has: { backup: 9, follower: 10 } }, null],
   ];
-  const usual = { index: 10, waitedMs: 0, isSpaceShort: false, has: { backup: 9, follower: 9 } };
+  const usual = {
+    index: 10,
+    waitedMs: { backup: 0, follower: 0 },
+    isSpaceShort: false,
+    has: { backup: 9, follower: 9 },
+  };
   for (const [row, holder] of rows) assert.equal(holderOfLog({ ...usual, ...row }), holder);
 });
 
