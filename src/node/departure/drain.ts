@@ -48,8 +48,8 @@ export class Drain {
   }
 
   /**
-   * Whether this node is drained or is deciding to be. The second case counts so that, of two nodes
-   * that are drained at the same time, at least one notices the other.
+   * Whether this node is drained, or is checking whether the other voters can do without it. The
+   * check counts too. Otherwise two nodes that drain at once could each rely on the other.
    */
   get isLeaving(): boolean {
     return this.#context.serving.has("drained") || this.#isDeciding;
@@ -60,7 +60,8 @@ export class Drain {
    * until `deadlineAt`, returns the reason and leaves the node as it was.
    */
   async begin(deadlineAt: number): Promise<Result<readonly NodeId[], string>> {
-    // A drain in progress may miss the latest writes, so this waits for it and then checks again.
+    // A drain that is already running may have checked the other voters before the latest writes.
+    // So this waits for it to end, and then starts a new one.
     const earlier = this.#running && await this.#running;
     if (earlier?.ok === false) return earlier;
     this.#running ??= this.#drain(deadlineAt).finally(() => {
@@ -80,8 +81,9 @@ export class Drain {
   handOver(): void {
     const { raft } = this.#context;
     const behind = [...raft.matched].filter(([, matched]) => matched < raft.commit);
-    // Drained nodes never get the leadership. Other problems exclude a node only while the drain
-    // runs, because afterwards the recorded statuses are outdated.
+    // Voters that must not become leader, judged by the statuses that the last drain collected.
+    // While that drain runs, any problem excludes a voter. Afterwards the statuses are stale, and
+    // exclude only voters that were drained themselves.
     const unfit = this.#others.filter(({ status }) =>
       this.#running === null
         ? status?.drained === true
@@ -112,8 +114,8 @@ export class Drain {
     if (complete.ok) {
       this.#set(true);
       // Open requests get half of the remaining time. The other half is for checking again that the
-      // other voters have all data, including these last writes.
-      // Proxies may keep sending requests, so this waits no longer than one of them takes.
+      // other voters have all data, including these last writes. The wait is also capped at one
+      // request timeout, because behind a proxy new requests may never stop arriving.
       const finishingMs = Math.min((deadlineAt - clock.now()) / 2, limits.requestTimeoutMs);
       await finishRequests(this.#context, () => this.handOver(), finishingMs);
       complete = raft.role === "leader"
@@ -129,7 +131,8 @@ export class Drain {
     // A node with wrong data applies nothing, so it cannot catch up.
     const current = replica.needsRepair ? ok() : await catchUp(deadlineAt);
     if (!current.ok) return err(current.error.reason);
-    // With a full disk, the applied index may be ahead of the log, so the higher one counts.
+    // A node with a full disk applies committed entries that it could not store in its log. Its
+    // applied index can then be higher than Raft's commit index.
     const commit = Math.max(raft.commit, state().applied);
     while (true) {
       this.#isDeciding = true;

@@ -24,7 +24,8 @@ export function damageAdviceText(node: NodeOptions, damage: LogDamage | "clone")
     forked: logForkAdviceText(node),
     // A copy is not told to run `member replace`, which would remove the original node.
     clone: "leave the original as it is, and do not start this copy again",
-    // The directory should be kept: if all nodes were restored, it may have the newest data.
+    // This directory lacks acknowledged entries, but is worth keeping: if all nodes were restored
+    // from copies, it may still be the newest one.
     lost: `with this data directory ${self} could make the cluster lose writes, so keep it ` +
       `aside (${recoverCommandLineText(node)} saves its writes); if the other nodes have a ` +
       `leader, run "keva member replace ${shellWord(self)}", and ` +

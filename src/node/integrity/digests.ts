@@ -40,8 +40,8 @@ type Dispute = {
   readonly since: number;
   isReported: boolean;
   /**
-   * Whether this node's digest differed from the leader's. It stays set when the leader changes, so
-   * that clients do not see two states alternate.
+   * Whether this node's digest differed from the leader's, in which case it serves no clients. The
+   * flag stays set under a new leader, or clients would see the two states alternate.
    */
   differsFromLeader: boolean;
 };
@@ -59,8 +59,9 @@ export class StateDigestComparer {
   #dispute: Dispute | null = null;
   #requestAt = 0;
   /**
-   * The index of the snapshot that repaired the state. Until the log starts there, the marker file
-   * `diverged` stays on disk.
+   * The index of the leader's snapshot that replaced this node's wrong state. Until the log starts
+   * at that snapshot, a restart would load the wrong state again. So the marker file `diverged`,
+   * which makes a restarted node ask for a repair, stays until then.
    */
   #markerNeededUntil: Index | null = null;
 
@@ -148,7 +149,10 @@ export class StateDigestComparer {
     if (this.#context.replica.needsRepair) this.#requestState();
   }
 
-  /** Removes the marker file `diverged` once the log starts at the repairing snapshot. */
+  /**
+   * Removes the marker file `diverged` once a restart would load the repaired state, that is, once
+   * the log starts at or after the snapshot that replaced the wrong state.
+   */
   snapshotStored(): void {
     const { index } = this.#context.directory.wal.status().snapshotRef;
     if (index < (this.#markerNeededUntil ?? Infinity)) return;

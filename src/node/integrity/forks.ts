@@ -98,8 +98,8 @@ export class LogForkDetector {
     const { termStarts, membership } = raft;
     if (termStarts.length > 0 || state().level >= TERM_ID_FORMAT_LEVEL) return true;
     if (!isBootstrapping(membership) || levelMax < TERM_ID_FORMAT_LEVEL) return false;
-    // An unconnected node may run an older version, so it counts as level 0, unless the cluster may
-    // be founded without it.
+    // The format level to assume for an unconnected node. It may run an old release, so 0 is
+    // assumed. If a majority may bootstrap without that node, its level does not matter.
     const absent = raft.bootstrapsWithMajority ? levelMax : 0;
     return memberIds(membership)
       .every((id) => id === self || (links.levelOf(id) ?? absent) >= TERM_ID_FORMAT_LEVEL);
@@ -153,8 +153,9 @@ export class LogForkDetector {
   }
 
   /**
-   * Whether a connected voter has committed entries beyond the end of this node's log. Only nodes
-   * that have lost those entries would elect this node, so it asks for no votes.
+   * Whether a connected voter has committed entries beyond the end of this node's log. This node
+   * then requests no votes. It could win only if other voters had lost those entries, and as leader
+   * it would fork the log.
    */
   get #isBehind(): boolean {
     const { raft } = this.#context;
@@ -227,8 +228,9 @@ export class LogForkDetector {
     if (raft.role === "leader" && raft.termStarts.length === 0 && this.#mayIdentify) {
       raft.identifyTerm(this.termId());
     }
-    // The commit index is stored once it stops changing. If this data directory is later restored
-    // from a copy, nothing else shows which of its entries were committed.
+    // The commit index is written to disk once it has not changed for a tick. Raft does not need
+    // that, but fork detection does: a node that starts from a copy of this directory has no other
+    // way to know which of its entries were committed.
     if (raft.commit === this.#commitAtTick) raft.storeCommit(raft.commit);
     this.#commitAtTick = raft.commit;
     for (const [key, report] of this.#reports) {
@@ -268,7 +270,8 @@ export class LogForkDetector {
   #judge(): void {
     const { node, serving } = this.#context;
     const found = this.#rivals.length === 0 ? null : this.#decide();
-    // The first reason is kept, because it names rivals that may have halted since.
+    // A verdict of the same kind does not replace the earlier one. The earlier message names the
+    // nodes on the other side of the fork, and a new one would omit those that have halted since.
     if (found?.isFinal !== this.#verdict?.isFinal) this.#verdict = found;
     const { reason = "", isFinal } = this.#verdict ?? {};
     serving.report({
@@ -286,8 +289,9 @@ export class LogForkDetector {
       const reason = `${this.#finding(rivals)}, and no majority is left for its own`;
       return { reason, isFinal: true };
     }
-    // After changes of members, both sides of a fork can have a majority. This finds the rivals
-    // that have one, so that the side that was restored from a copy can stop.
+    // Both sides of a fork can have a majority if their voters differ: for example, an old copy
+    // with only n1, and the original that has grown to n1, n2 and n3. This finds the nodes with a
+    // conflicting log (`rivals`) whose side has a majority. If our side is the copy, it halts.
     const serving = rivals.filter(({ history: theirs }) => {
       if (theirs.origin !== own.origin || !canBothReachQuorum(own, theirs)) return false;
       const opponents = [own, ...present.map(({ history }) => history)].filter((one) =>

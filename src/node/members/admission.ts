@@ -25,12 +25,15 @@ import type { ReceivedCall } from "../../peers/mod.ts";
 import type { Member, NodeId } from "../../raft/mod.ts";
 
 /**
- * A new node's quota may be this much too small, as equal machines report slightly different
- * memory.
+ * A joining node is admitted if it has this share of the required room. The tolerance is needed
+ * because identical machines report slightly different memory sizes.
  */
 const SIZE_TOLERANCE = 0.95;
 
-/** The registry change that adds a joining node. Its `version` is set once it has caught up. */
+/**
+ * The registry change that adds a joining node. The node fills in `version`, its Keva release, when
+ * it has caught up with the log.
+ */
 export function addMemberRegistryChange(
   { id, directory, host }: ReceivedCall,
   invitation: StoredInvitation,
@@ -99,8 +102,8 @@ export function checkQuota(
 }
 
 /**
- * Finds a member that has the new node's name or address. A leaving member's successor may reuse
- * both.
+ * Finds a member that has the new node's name or address. A leaving member with the same name is no
+ * conflict, because the new node replaces it.
  */
 export function findNameOrAddressConflict(
   registry: StoredRegistry,

@@ -181,8 +181,8 @@ export class MemberChanges implements MemberOperations {
 
   async move(name: NodeId, to: NodeLocation, deadlineAt: number): MemberOperationResult<void> {
     const { node, registry } = this.#parts;
-    // The member is called at its new address first, because the cluster may lack a majority
-    // without it.
+    // The member is called at its new address before the change is proposed. The call lets this
+    // node reconnect to it, and without that member there may be no majority to commit the change.
     const found = name === node.self
       ? { ...registry.self, location: ownLocation(node) }
       : await this.#discovery.visit([name], peerAddressOf(to));
@@ -342,8 +342,8 @@ export class MemberChanges implements MemberOperations {
   }
 
   /**
-   * The members that a new node should ask: first this node, which has the invitation, then those
-   * that are up.
+   * The members that an invitation tells the new node to contact. This node comes first, because it
+   * is sure to know the invitation. Connected members come next.
    */
   #contacts({ entries }: MemberRegistry): RegistryEntry[] {
     const { node, links } = this.#parts;
@@ -369,8 +369,8 @@ export class MemberChanges implements MemberOperations {
       return wasKnown ? ok(null) : unknown(registry, name);
     }
     if (entry.desiredRole === "leaving") return ok(null);
-    // With a full disk, Raft's membership may lag behind the registry, so no removal can be
-    // checked.
+    // A node with a full disk applies entries that it could not store in its log. Its registry can
+    // then be newer than its Raft membership, and the safety check below needs both to be current.
     if (raft.commit < registry.revision) {
       return busy("this node could not store the latest changes");
     }
@@ -382,7 +382,8 @@ export class MemberChanges implements MemberOperations {
     const membership = raft.committedMembership;
     const refusal = checkRemoval(name, { registry, membership, problems });
     if (refusal !== null) return refused(`Cannot remove ${name}: ${refusal}`);
-    // The invitation that admitted the node is withdrawn, or the node could use it to join again.
+    // If the node joined with an invitation for several nodes, that invitation is withdrawn.
+    // Otherwise the removed node could use it to join again.
     const invitations = this.#withdrawn(registry, ANY_NODE_NAME).filter(({ hash }) => {
       const used = admissionRecordName(node.ports.hash, hash, entry.directory);
       return registry.invitations.some((one) => one.hash === used);

@@ -53,12 +53,15 @@ export class Discovery {
   readonly #busy = new Set<string>();
   #pauseMs = PAUSE_MS_MIN;
   /**
-   * When to search for members next. It starts at 0, so that a node learns of a restore of its
-   * cluster before it votes.
+   * When to call unconnected members next. The first search is due at once: if a restored cluster
+   * has replaced this one, the node should learn that before it votes in the old cluster.
    */
   #searchAt = 0;
   #refusalCount = 0;
-  /** Why the last member that answered has not admitted this node again after a restore. */
+  /**
+   * A restored node that is no founder must ask the members to readmit it. This is the reason that
+   * came with the latest refusal, or null.
+   */
   refusal: string | null = null;
 
   constructor(parts: MemberParts, checks: Checks) {
@@ -139,8 +142,9 @@ export class Discovery {
       if (theirs !== null && hasMember(theirs, caller)) otherCluster.examine(caller, theirs);
       return introduce(null);
     }
-    // The caller has proved that this node lost data. If the caller's member registry is newer than
-    // our leader's, this node runs on an old copy, and may have to halt.
+    // `isForgotten` means that the caller has proved that this node lost data. This node may then
+    // run on an old copy of its directory. `examine` compares the two member registries, and halts
+    // this node if the cluster has continued with a majority of voters that it does not know.
     if (isForgotten && theirs !== null) foreignRegistry.examine(theirs);
     const removal = this.#removalOf(caller, theirs);
     if (removal !== null) return introduce(removal);

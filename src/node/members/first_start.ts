@@ -74,7 +74,10 @@ export class BootstrapQuorumPolicy {
     return this.#parts.epoch.some((byte) => byte !== 0);
   }
 
-  /** The members below format level 4, which cannot finish a bootstrap while a voter is missing. */
+  /**
+   * The peers whose release supports no format level above 3. Such a release cannot finish a
+   * bootstrap while a voter is missing.
+   */
   get #olderNodes(): NodeId[] {
     const { raft, links } = this.#parts;
     return memberIds(raft.membership).filter((id) =>

@@ -1,7 +1,10 @@
 /**
- * Notices a member registry that comes from another log history than this node's. A registry is
- * committed state (invariant M1), so a node that has caught up with its leader knows no newer one
- * than it has applied. This check also works below format level 4, where terms have no ids.
+ * Detects that a member registry received from a peer comes from a forked log.
+ *
+ * Nodes exchange only committed registries (invariant M1). After a linearizable read, this node has
+ * applied every registry that its cluster committed before. If the received one is still newer, it
+ * was committed in another log. Unlike `integrity/forks.ts`, this check needs no term ids, so it
+ * also works below format level 4.
  */
 
 import { limits, listText } from "../../base/mod.ts";

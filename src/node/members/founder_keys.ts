@@ -1,10 +1,11 @@
 /**
- * Makes nodes that joined later follow the key files of the founders (the cluster's first members).
+ * Tells nodes that joined later which public keys the founders may use. Operators manage those keys
+ * in key files on the founders.
  *
- * Each founder tells the other members what its files say. A key of a founder is granted or revoked
- * if most of the other founders with a link say so; otherwise the member registry decides. The
- * leader deletes revoked keys from the registry, so that they stay revoked while no founder is
- * heard.
+ * Each founder reports the keys in its files to all members. A key of founder n1 is granted if most
+ * of the other connected founders list it, and revoked if most do not. On a tie, the member
+ * registry decides. The leader deletes revoked keys from the registry, so that they stay revoked
+ * while no founder is connected.
  */
 
 import { hex, limits, type PublicKeyBytes } from "../../base/mod.ts";
@@ -88,8 +89,11 @@ export class FounderKeySync {
   }
 
   /**
-   * On the leader, deletes revoked keys from the member registry, except those that the leader
-   * itself still accepts, as they would be added again.
+   * On the leader, deletes the founders' revoked public keys from the member registry.
+   *
+   * A revoked key stays if the leader's own key files still list it. Its owner can then still
+   * connect to the leader, and would write the key back, because every node keeps its own registry
+   * entry up to date.
    */
   async #store({ revoked }: GrantedAndRevokedKeys): Promise<void> {
     const { self, clock, log, registry, raft, execute } = this.#parts;

@@ -43,7 +43,10 @@ import type { NodeOptions } from "../core/options.ts";
 
 const STORE_RETRY_MS = 1_000;
 
-/** The public keys that a majority of the founding members' key files list, or do not list. */
+/**
+ * For each founder, the public keys that most other connected founders list in their key files
+ * (`granted`), and those that most of them do not list (`revoked`).
+ */
 export type GrantedAndRevokedKeys = { readonly granted: KeysByNode; readonly revoked: KeysByNode };
 
 export class LocalRegistry {
@@ -52,7 +55,10 @@ export class LocalRegistry {
   readonly cluster: string;
   /** Called when peers, addresses or keys may have changed. */
   onChange = (): void => {};
-  /** The member registry from the backup, if this node was restored and started without its own. */
+  /**
+   * The old cluster's member registry, found in the backup from which this node was restored. Null
+   * if there was no restore, or the node already knew a registry of the new cluster at its start.
+   */
   readonly inherited: StoredRegistry | null;
   readonly file: SideFile;
   readonly #node: NodeOptions;
@@ -143,7 +149,9 @@ export class LocalRegistry {
     const applied = storedRegistry(state, this.cluster);
     if (applied === null) return;
     const isSame = applied.revision === this.#applied?.revision;
-    this.#applied = applied; // A revoked token ends its invitations without a new revision.
+    // This is needed even if the revision is the same: revoking a token ends the invitations that
+    // were made with it, but does not change the registry's revision.
+    this.#applied = applied;
     if (isSame) return;
     this.#predecessor = PREDECESSOR_CLUSTER_RECORD.get(state) ?? null;
     if (this.#take(applied)) return;
@@ -163,8 +171,8 @@ export class LocalRegistry {
 
   /** Adopts a peer's member registry if it is newer than this node's. Returns whether it was. */
   learn(registry: MemberRegistry): boolean {
-    // A restored node that awaits readmission sends a provisional registry made from its backup. It
-    // is ignored, because a founding member that adopted it would never found the cluster.
+    // After a restore, a node that is no founder sends a provisional registry until the founders
+    // readmit it. That registry is ignored: a founder that adopted it would never bootstrap.
     return !isAwaitingReadmission(registry) && registry.revision !== this.#rejectedRevision &&
       this.#take(registry);
   }
@@ -229,9 +237,11 @@ export class LocalRegistry {
   }
 
   /**
-   * The public keys with which each member may connect. Those of founding members come from the
-   * founders' key files, so that deleting a key there revokes it. All other keys come from the
-   * member registry, unless it has none because the cluster is only now getting keys.
+   * The public keys with which each member may connect.
+   *
+   * A founder's keys come from the founders' key files, so deleting a key there revokes it. The
+   * keys of a member that joined later come from the member registry. If the registry lists none,
+   * as when a running cluster first turns on keys, this node's key files are used.
    */
   get authorised(): KeysByNode {
     const { granted, revoked } = this.#verdicts;
@@ -240,7 +250,7 @@ export class LocalRegistry {
       if (isFounder && !this.hasJoined) return [id, inFiles];
       const known = keys.length === 0 ? inFiles : keys;
       if (!isFounder) return [id, known];
-      // Links try the last key first, so the registry's keys, which end with the newest, come last.
+      // Links try a peer's keys from last to first. `known` ends with the newest, so it goes last.
       return [id, [
         ...withoutKeys(granted.get(id) ?? [], known),
         ...withoutKeys(known, revoked.get(id)),
@@ -262,8 +272,8 @@ export class LocalRegistry {
   }
 
   /**
-   * The keys of non-members that may call this node: invited nodes, and also removed nodes and
-   * those of the cluster from which this one was restored, which must learn that they have to stop.
+   * The public keys of non-members that may call this node. Invited nodes call in order to join.
+   * Removed nodes, and nodes of the old cluster after a restore, call and are told to stop.
    */
   get guests(): PublicKeyBytes[] {
     const { invitations = [], removed = [] } = this.#applied ?? {};

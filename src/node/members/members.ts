@@ -46,14 +46,17 @@ const GRACE_MS = 3_000;
 const REPEAT_MS = 60_000;
 /** How long a leaving node still works, for the requests that were on their way. */
 const LEAVING_MS = 1_000;
-/** A load balancer sends new requests until its next check, so a node behind one works longer. */
+/**
+ * Behind a load balancer, a node that is being removed serves for this long. The balancer keeps
+ * sending requests until its next health check.
+ */
 const LEAVING_BALANCED_MS = 3_000;
 
 const LEAVING = { reason: "this node is being removed from the cluster" };
 const JOINING = { reason: "this node has joined the cluster, but does not have its data yet" };
 const ONE_VOTER = { reason: "the cluster has one voter, and waits for a second one" };
 
-/** The Raft messages that go to a leader or candidate. All other kinds come from one. */
+/** The kinds of Raft message that a leader or candidate receives. It sends all other kinds. */
 const ANSWERS: ReadonlySet<Message["kind"]> = new Set(
   ["voteReply", "accepted", "rejected", "heartbeatResponse", "readRequest"],
 );
@@ -139,7 +142,7 @@ export class Members {
     return this.#obstacle ?? this.#firstStart.problem;
   }
 
-  /** Like `problem`, without the wait for the other nodes of a new cluster. */
+  /** Why this node cannot take part in the cluster, apart from an unfinished bootstrap. */
   get #obstacle(): string | null {
     const { raft, links, registry, forks, self } = this.#parts;
     if (this.#parts.serving.has("secondCluster")) return secondClusterText(self);
@@ -169,8 +172,11 @@ export class Members {
 
   /**
    * Whether a Raft message must be dropped because it mistakes a new node for a removed member of
-   * the same name (invariant N10). While this node's log still lists the removed member, the new
-   * node may lead this one, but must neither vote for it nor follow it.
+   * the same name (invariant N10).
+   *
+   * Suppose n3 was replaced, but this node's log still lists the old n3. Raft would count the votes
+   * and acknowledgements of the new n3 for the old one. So this node must not act as a candidate or
+   * leader towards n3. It may still follow n3.
    */
   confusesMembers({ kind, from, to }: Message): boolean {
     // A node that has founded a second cluster by mistake drops all messages. With its vote, the
@@ -310,7 +316,8 @@ export class Members {
   /** Logs why this node cannot take part, at most once a minute. */
   #logProblem(): void {
     const { clock, log } = this.#parts;
-    // The others refuse a leaving node a moment before it learns that its removal is complete.
+    // A node that is being removed logs nothing. Its peers refuse its links shortly before it
+    // learns that the removal is complete, which would look like an error.
     if (clock.now() < this.#logAt || this.#leavingSince !== null) return;
     const reason = this.problem;
     if (reason === null) return;

@@ -50,16 +50,17 @@ export class DuplicateClusterDetector {
   }
 
   /**
-   * Other cluster ids with which to call `peers` if they refuse ours. A founding member that has
-   * lost its disk derives its id from the cluster's name, and a restored one also accepts the id in
-   * its backup.
+   * Other cluster ids with which to call `peers` if they refuse ours. A founder may have started a
+   * second cluster with another id. If it lost its disk, that id is derived from the cluster's
+   * name. If it was restored, it also accepts calls with the id of the cluster in its backup.
    */
   idsToTry(peers: readonly NodeId[]): Uint8Array[] {
     const { node, registry, raft } = this.#parts;
     if (!peers.some((id) => entryOf(registry.applied, id)?.isFounder)) return [];
     const ids = new Set([hex(clusterId(node.ports.hash, node.clusterName))]);
-    // The id of the cluster that this one was restored from is tried only while there is a leader.
-    // Without one, this restore may have been given up in favour of the old cluster.
+    // A call with the id of our predecessor (the cluster that this one was restored from) can make
+    // the receiver stop serving. So that id is tried only while this cluster has a leader. Without
+    // one, the operator may have abandoned this restore.
     if (registry.predecessor !== null && raft.leader !== null) {
       ids.add(registry.predecessor.cluster);
     }
@@ -68,9 +69,9 @@ export class DuplicateClusterDetector {
   }
 
   /**
-   * Stops this node if the caller's registry shows that this node has founded a second cluster.
-   * That happens when a founding member, alone in its configuration, loses its disk after the
-   * cluster has grown.
+   * Takes this node out of service if the caller's registry shows that it has founded a second
+   * cluster. For example, n1 starts alone, and n2 and n3 join. Then n1 loses its disk. Its
+   * configuration lists only itself, so it founds a new cluster while n2 and n3 continue.
    */
   examine(caller: Member, theirs: MemberRegistry): void {
     const { clock, registry, raft } = this.#parts;
@@ -79,7 +80,9 @@ export class DuplicateClusterDetector {
       hasMember(theirs, registry.self)
     ) return;
     if (entryOf(theirs, registry.self.id) === undefined) return;
-    // A single caller may be left over from an abandoned restore. If so, a majority must call.
+    // A revision above `REVISIONS_SKIPPED` shows that the caller's cluster was restored. The
+    // operator may have abandoned that restore and left one node running. So unless this node is
+    // new itself, it stops serving only when a majority of that cluster's voters has called.
     const mayBeLeftOver = clock.now() > this.#newUntil && theirs.revision > REVISIONS_SKIPPED;
     // This also records the call, which `#majorityElsewhere` needs.
     const hasMajorityCalled = this.#hasMajorityCalled(caller, theirs);
@@ -114,8 +117,9 @@ export class DuplicateClusterDetector {
   }
 
   /**
-   * Whether the backed-up cluster still runs, with voters that joined after the backup and that
-   * this node could not ask at its start. Only calls soon after the start count as evidence.
+   * Whether `theirs` shows that the cluster from whose backup this node was restored has gained
+   * voters since, and has a majority without our members. The check at startup misses such voters,
+   * because it calls only those in the backup. Always false later than `CALLS_MS` after the start.
    */
   #hasOutgrownBackup(theirs: MemberRegistry): boolean {
     const { clock, registry: { inherited } } = this.#parts;
@@ -137,13 +141,17 @@ export class DuplicateClusterDetector {
     return callers.length >= majority(votersOf(theirs).length);
   }
 
-  /** The voters in `theirs` that are not our members, if they are a majority there; else none. */
+  /**
+   * The voters of the other cluster (`theirs`) that are not members of ours. Empty if they are too
+   * few to form a majority of that cluster.
+   */
   #majorityElsewhere(theirs: MemberRegistry): RegistryEntry[] {
     const { membership } = this.#parts.raft;
     const voters = votersOf(theirs);
     const others = voters.filter(({ id, directory }) => {
       const ours = findMemberById(membership, id);
-      // A founder that missed our bootstrap counts for the other cluster if it has called from it.
+      // Both clusters may list the same founder. It counts as theirs if it took no part in our
+      // bootstrap, and has called us as a member of their cluster.
       const wasAbsent = ours?.directory === "" && !isBootstrapping(membership);
       return ours === undefined || (wasAbsent && this.#calledAt.has(directory));
     });

@@ -17,30 +17,34 @@ const MIB = 2 ** 20;
 /** The memory that the runtime, the log and the buffers need without any items. */
 const BASE_BYTES = 128 * MIB;
 /**
- * Memory per byte of data: items have gaps between them, and exist twice while a snapshot is
- * loaded.
+ * The memory needed per byte of data. The factor covers fragmentation, and the second copy of all
+ * items that exists while a snapshot is loaded.
  */
 const MEMORY_PER_BYTE = 2.3;
 /** At least this share of the memory is for items, so that a small node can store something. */
 const MEMORY_SHARE_MIN = 0.2;
-/** The memory in which the releases of format level 3 keep their history by default. */
+/** The default memory for the change history in the releases that write format level 3. */
 const HISTORY_BYTES = 256 * MIB;
 /**
- * Memory use that is not counted as data lowers the node's quota in steps of this size, because
- * each change of the quota costs a log entry.
+ * The memory of leases, records and idempotency results is subtracted from the node's quota. It is
+ * rounded down to a multiple of this size, because each change of the quota costs a log entry.
  */
 const UNCOUNTED_STEP_BYTES = 16 * MIB;
 /**
- * Caps the quota for memory, as items need up to 4 % of their size on V8's heap of at most 4 GiB.
+ * The highest quota that is derived from memory. Items need up to 4 % of their size on V8's heap,
+ * which is limited to 4 GiB. 64 GiB of items need up to 2.6 GiB there.
  */
 const MEMORY_QUOTA_BYTES_MAX = 64 * 1024 * MIB;
 /**
- * The share of the disk for data. Receiving a snapshot takes room for the old files, the image and
- * the new files.
+ * The share of the disk that data may fill. A node that receives a snapshot holds the data three
+ * times: in its old value files, in the received image, and in the new value files.
  */
 const DISK_SHARE = 1 / 4;
 const DISK_STEP_BITS = 5;
-/** A node writes its quota to the log only once the data exceeds this size or half the quota. */
+/**
+ * The first quota is written to the log only when the data exceeds this size, or half of a node's
+ * quota. From then on, every node records its quota.
+ */
 const ANNOUNCED_FROM_BYTES = 16 * MIB;
 const RETRY_MS = 100;
 const MEASURE_MS = 10_000;
@@ -56,8 +60,8 @@ export type Capacity = {
   readonly memoryBytes: number | undefined;
   readonly diskBytes: number | undefined;
   /**
-   * The size of leases, records and idempotency results. It lowers the quota instead of counting as
-   * data, because all versions must compute the same usage.
+   * The size of leases, records and idempotency results. Older releases do not count these as used
+   * bytes, and all nodes must agree on that count. So the node lowers its quota instead.
    */
   readonly uncountedBytes?: number;
 };
@@ -68,8 +72,11 @@ export function capacityOf(machine: Machine): Capacity {
 }
 
 /**
- * How much this node can hold at a format level, or undefined if that is not known. Below the level
- * of checkpoints it may go back to a version that keeps all values in memory.
+ * How much data this node can hold at the cluster's format `level`, or undefined if unknown.
+ *
+ * Below `CHECKPOINT_FORMAT_LEVEL`, an operator can still downgrade the node to a release that keeps
+ * all values in memory. So the default quota depends on the memory below that level, and on the
+ * disk from that level on.
  */
 export function ownQuota(
   settings: MemorySettings,
@@ -85,8 +92,9 @@ export function ownQuota(
   const bytes = quotaBytes ?? roomOnDisk(capacity) ?? inMemory;
   if (bytes === undefined) return undefined;
   if (inMemory === undefined) return { bytes };
-  // Earlier versions let keys fill a configured quota. If that quota fits into memory, the limit
-  // for keys is no lower, so that an upgrade does not put the cluster over its quota.
+  // `keyBytes` limits the items without their values, which stay in memory. Older releases have no
+  // such limit, so keys alone may fill a configured quota. If that quota fits into memory,
+  // `keyBytes` is at least as high, so that an upgrade does not put the cluster over the limit.
   const promisedBytes = bytes === quotaBytes && bytes <= (capacity.memoryBytes ?? 0) ? bytes : 0;
   return { bytes, keyBytes: Math.max(inMemory, promisedBytes) };
 }
@@ -96,8 +104,8 @@ function roomInMemory(capacity: Capacity, otherBytes: number): number | undefine
   if (memoryBytes === undefined) return undefined;
   const freeBytes = memoryBytes - BASE_BYTES - otherBytes;
   const roomBytes = Math.max(freeBytes / MEMORY_PER_BYTE, memoryBytes * MEMORY_SHARE_MIN);
-  // State that is not counted as data, such as remembered requests, lowers the quota by at most
-  // half, because users cannot delete it.
+  // Leases, records and idempotency results (`uncountedBytes`) also need memory. They lower the
+  // quota by at most half, because users cannot free that memory as they can by deleting items.
   const takenBytes = uncountedBytes - uncountedBytes % UNCOUNTED_STEP_BYTES;
   const bytes = Math.max(roomBytes - takenBytes, roomBytes / 2);
   return Math.min(Math.ceil(bytes / MIB) * MIB, MEMORY_QUOTA_BYTES_MAX);
@@ -105,8 +113,8 @@ function roomInMemory(capacity: Capacity, otherBytes: number): number | undefine
 
 function roomOnDisk({ diskBytes, memoryBytes = Infinity }: Capacity): number | undefined {
   if (!diskBytes) return undefined;
-  // An upgrade must not lower the quota: earlier versions can hold as much as fits into memory once
-  // and onto the disk twice.
+  // Older releases can hold data up to the size of the memory or half of the disk, whichever is
+  // less. The quota is at least that much, so that an upgrade does not lower it.
   const bytes = Math.max(DISK_SHARE * diskBytes, Math.min(memoryBytes, diskBytes / 2));
   // The quota is rounded, as some file systems vary in size and each change costs a log entry.
   const stepBytes = 2 ** Math.max(0, Math.floor(Math.log2(bytes)) - DISK_STEP_BITS);

@@ -13,6 +13,6 @@ export type MemberParts = NodeContext & {
   readonly serving: Serving;
   readonly forks: LogForkDetector;
   readonly steadyTimeMs: () => number;
-  /** The status of any member, also of this one. Undefined without an answer in time. */
+  /** Asks a member, which may be this node, for its status. Undefined after a timeout. */
   readonly ask: (member: NodeId) => Promise<NodeStatus | undefined>;
 };

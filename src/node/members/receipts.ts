@@ -1,13 +1,15 @@
 /**
- * Lets members reach a voter that has returned with a copy of its data from before they joined, or
- * on an empty disk. It knows none of their keys, and could go on as a second cluster.
+ * Lets members prove to a voter that it has lost data. A voter that restarts on an empty disk, or
+ * on an old copy of its directory, lacks the keys of members that joined later. It would refuse
+ * their calls, and could continue as a second cluster.
  *
- * Whenever the members change, each voter replicates a numbered receipt, which only its private key
- * can make. A caller that shows a higher number than the voter's own state has proves that the
- * voter has lost data. Older receipts prove nothing, so a removed node cannot misuse those that it
- * has.
+ * So whenever the members change, each voter writes a receipt to the log: a sequence number, with a
+ * proof that only the voter's private key can produce. If a caller shows receipt 5 and the voter's
+ * state has only receipt 3, the voter has lost data. Receipts up to 3 prove nothing, so a removed
+ * node cannot misuse those that it has kept.
  *
- * A record `receipt/DIRECTORY` has the receipt, and the private key with which to call.
+ * The record `receipt/DIRECTORY` holds the receipt, and a private key whose calls the voter accepts
+ * even after the loss.
  */
 
 import {
@@ -72,14 +74,18 @@ export class PastMembershipProofs {
     });
   }
 
-  /** The public key with which members can still call this node if it has forgotten them. */
+  /**
+   * An extra public key from which this node accepts calls. The members have its private key, so
+   * they can still call after this node has lost its data, and with it their own public keys.
+   */
   get guests(): PublicKeyBytes[] {
     const { keys } = this.#parts.node;
     return keys === undefined ? [] : [keys.publicKeyOf(this.#callerSecret)];
   }
 
   /**
-   * Whether this node has issued `receipt` but no longer has it, which proves that it lost data.
+   * Whether this node issued `receipt`, but its state has only an earlier one or none. A node
+   * numbers its receipts and writes them to the log, so this proves that it has lost data.
    */
   isForgotten(receipt: PastMembershipProof | undefined): boolean {
     const { directory } = this.#parts.registry.self;
@@ -101,16 +107,18 @@ export class PastMembershipProofs {
   }
 
   /**
-   * The private key with which members call this node after it has lost data. It does not depend on
-   * the data directory, so it survives the loss of the disk.
+   * The private key with which members call this node after it has lost data. It is derived from
+   * the node's own private key alone, so the node can compute it again with an empty data
+   * directory.
    */
   get #callerSecret(): Uint8Array {
     return this.#derive("caller", "");
   }
 
   /**
-   * Calls a peer that may have lost data, with the key and the proof (receipt) that it once stored
-   * in the cluster for this case. Used after an ordinary call has failed.
+   * Calls a peer that may have lost its data, after an ordinary call has failed. For this case the
+   * peer has replicated a record with a key that it still accepts, and a receipt that proves the
+   * loss.
    */
   async call(
     { peers, address, self: identity }: CallTarget,

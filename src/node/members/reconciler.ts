@@ -92,11 +92,12 @@ export class Reconciler {
   // --- Bootstrap --------------------------------------------------------------------------------
 
   /**
-   * Ends the bootstrap, for all members at once, with one entry that records the voters' data
-   * directories. If Raft refuses the change, the next tick tries again.
+   * Ends the bootstrap with the binding: one entry that records the voters' data directories. If
+   * Raft refuses the change, the next tick tries again.
    *
-   * A new cluster is first raised to the highest format level that all its nodes support. After the
-   * binding, a leader could not tell it from an old cluster with an unfinished upgrade.
+   * First, the format level is raised to the highest that all present voters support. This cannot
+   * wait until after the binding. A new cluster would then look like one in the middle of an
+   * upgrade, whose level only the operator may raise.
    */
   #bind(): void {
     const { node, raft, links, level, state, execute, input } = this.#parts;
@@ -126,8 +127,8 @@ export class Reconciler {
   }
 
   /**
-   * Returns `member` with the id of its data directory, once it has accepted entries from this
-   * leader. That shows that it has no data of another cluster.
+   * Fills in the id of `member`'s data directory, but only once the member has accepted entries
+   * from this leader. A node with the data of another cluster would not have accepted them.
    */
   #bound(member: Member): Member {
     const { registry: { self }, links, raft } = this.#parts;

@@ -35,9 +35,7 @@ export const SEED_WARNING = "a seed does not work";
 
 const ADDRESSES_MAX = 100;
 const ADDRESSES_SHOWN = 3;
-/**
- * How long a search waits for the address of a missing member, whose name may no longer resolve.
- */
+/** The timeout for the DNS lookup of an unreachable member, whose name may no longer resolve. */
 const LOOKUP_MS = 1_000;
 /** A failing seed (DNS name of members) is logged only after this time, as nodes start slowly. */
 const GRACE_MS = 3_000;
@@ -67,8 +65,8 @@ export class Seeds {
   }
 
   /**
-   * Whether a seed is a removed member's address. `keva join` writes members as seeds, so the
-   * failure of such a seed is expected, and is not reported.
+   * Whether a seed is the address of a removed member. `keva join` puts members' addresses into the
+   * new node's configuration as seeds. Such a seed is expected to fail once its member is removed.
    */
   #isObsolete({ host, port }: Seed): boolean {
     return this.#parts.registry.applied?.removed.some(({ location }) =>
@@ -103,8 +101,9 @@ export class Seeds {
       ...missing.map((id) => this.#withResolved(peers.get(id) ?? [], clock.now() + LOOKUP_MS)),
     ]);
     const others = found.value.filter((address) => !contains(ownAddresses, address));
-    // An authenticated call must list the nodes that may answer. Their keys are tried from the end
-    // of the list, and the other side logs each wrong one, so the likeliest member goes last.
+    // An authenticated call needs the receiver's public key, but it is unknown which member is at
+    // `address`. The transport tries the members of this list from last to first, and the receiver
+    // logs each wrong attempt. So the likeliest member goes last.
     const expectedAt = (address: Address) => {
       const likely = missing.filter((_, at) => contains(missingAddresses[at] ?? [], address));
       return [
@@ -124,7 +123,7 @@ export class Seeds {
     return `seed ${seedText(seed)}: no other member answers at ${shown.join(", ")}${more}`;
   }
 
-  /** The addresses as they are, and with their names resolved. */
+  /** Returns `addresses`, followed by the IP addresses to which their host names resolve. */
   async #withResolved(addresses: readonly Address[], deadlineAt = Infinity): Promise<Address[]> {
     const { node: { ports: { network } }, clock } = this.#parts;
     const found = await Promise.all(

@@ -15,13 +15,20 @@ type Context = Pick<NodeContext, "node" | "clock" | "raft" | "halt" | "isStopped
   readonly proposals: Proposals;
 };
 
-/** A sentence for clients, and another one for the operator if the node halts. */
+/**
+ * Why the node does not serve. Clients get `reason`. If the node halts, the operator gets
+ * `haltReason`, which defaults to `reason`.
+ */
 type Evidence = { readonly reason: string; readonly haltReason?: string };
-/** Null or false withdraws a cause. Causes that are not named stay as they are. */
+/**
+ * An update of the causes for which the node does not serve. Evidence sets a cause, and null or
+ * false clears it. Omitted causes stay as they are.
+ */
 type Findings = Partial<Record<Cause, Evidence | null | false>>;
 
 /**
- * The kinds of outage. `changes` gets the index of the current kind, so it fires on each change.
+ * The kinds of outage, with null for none. A `ChangeNotifier` watches a number, so `Serving` passes
+ * it the index of the current kind in this list.
  */
 const KINDS = [null, "unable", "drained", "leaving", "stopping"] as const;
 const FOUND = new Map(CAUSES.map((cause) => [cause, rareBranch(`refusal: ${cause}`)]));
@@ -56,7 +63,10 @@ export class Serving {
     return this.#verdict.outage !== undefined && RULES[this.#verdict.outage].isPlanned === true;
   }
 
-  /** Like `outage`, but including the causes that affect only clients. */
+  /**
+   * Why clients should use another node, or null. This covers every outage, and also a shutdown and
+   * the wait for a second voter, during which the node continues its own tasks.
+   */
   get forClients(): Failure | null {
     return this.#failureOf(this.#verdict.forClients);
   }
@@ -106,7 +116,7 @@ export class Serving {
     }
   }
 
-  /** Resolves when the lock of the directory may be released. */
+  /** Waits for any write of the file `halted`, so that the directory's lock can be released. */
   async close(): Promise<void> {
     await this.#marking;
   }
@@ -119,7 +129,10 @@ export class Serving {
   }
 }
 
-/** Makes later starts fail, because a service manager would bring the node back within seconds. */
+/**
+ * Writes the marker file `halted`, which makes later starts fail. Exiting is not enough, because a
+ * service manager would restart the node within seconds.
+ */
 export async function forbidStart(node: NodeOptions, reason: string): Promise<void> {
   const { ports: { disk, log }, directory: path } = node;
   const written = await writeMarkerFile({ disk, path }, "halted", reason);

@@ -20,7 +20,10 @@ type Rule = {
   readonly keepsLeadership?: true;
   /** The node halts when the cause has lasted this long. */
   readonly haltsAfterMs?: number;
-  /** The file `halted` is written when the node halts, or at once if it goes on running. */
+  /**
+   * The node writes the marker file `halted`, which makes later starts fail. It does so when it
+   * halts, or at once if the rule has no `haltsAfterMs`.
+   */
   readonly forbidsStart?: true;
   /** The outage is intended, so it raises no alert. */
   readonly isPlanned?: true;
@@ -33,25 +36,34 @@ const DEPARTING = { refuses: "softly", code: "stopping", isPlanned: true } as co
 
 const TABLE = {
   /**
-   * The data directory has lost acknowledged entries, is an old copy, or runs twice. Raft, the
-   * links and `members/foreign_registry.ts` find that.
+   * The data directory has lost acknowledged entries or is an old copy, or two processes run on
+   * copies of it. Raft, the links and `members/foreign_registry.ts` detect this.
    */
   unsafeDirectory: { ...WRONG, haltsAfterMs: 0, forbidsStart: true },
-  /** The log has forked, and the other side goes on. The delay lets all peers learn of the fork. */
+  /**
+   * The log has forked, and this node's side cannot continue. The node halts after a delay, so that
+   * all peers can learn of the fork.
+   */
   forkLost: { ...WRONG, keepsLeadership: true, haltsAfterMs: 3_000, forbidsStart: true },
   /** The log has forked, and an operator must choose a side (`integrity/forks.ts`). */
   forkUndecided: { ...WRONG, keepsLeadership: true },
   /** The state differs from that of a majority, until a snapshot replaces it. */
   wrongData: WRONG,
-  /** Values were deleted on a full disk before this start, and a snapshot has to bring them. */
+  /** Before this start, the node deleted values to free a full disk. It needs a snapshot. */
   incomplete: UNREADY,
-  /** No state has a majority, and this one is not the leader's (`integrity/digests.ts`). */
+  /**
+   * The nodes' digests differ, no digest has a majority, and this node's differs from the leader's
+   * (`integrity/digests.ts`).
+   */
   disputed: WRONG,
   /** The node has no leader, and hears half of the voters of another cluster with the same name. */
   superseded: UNREADY,
-  /** A restored cluster has replaced this one. This node's vote could keep the old one alive. */
+  /**
+   * A cluster restored from a backup has replaced this node's cluster. The node halts at once,
+   * because its vote could keep the old cluster serving.
+   */
   replaced: { ...GONE, haltsAfterMs: 0 },
-  /** The node is no member any more. The delay lets its clients ask it for the other members. */
+  /** The node was removed. It halts after a delay, so that clients can fetch the member list. */
   removed: { ...GONE, haltsAfterMs: 2_000 },
   /** The node is being removed, and the grace period for requests in flight has ended. */
   left: GONE,
@@ -61,13 +73,19 @@ const TABLE = {
   cannotJoin: { ...UNREADY, keepsLeadership: true },
   /** A new member does not have the data yet, which includes the tokens and the policy. */
   joining: { ...UNREADY, keepsLeadership: true, isPlanned: true },
-  /** `keva replica` has found another cluster under its DNS name, or has not looked yet. */
+  /**
+   * The autopilot (`keva replica`) has found a second cluster among the nodes behind its DNS name,
+   * or has not yet checked for one.
+   */
   otherReplicas: { ...UNREADY, keepsLeadership: true },
-  /** `keva member remove` has taken the node's vote. */
+  /** The node is being removed from the cluster, and is no longer a voter. */
   leaving: DEPARTING,
   /** `keva drain` has prepared the node for a stop. */
   drained: DEPARTING,
-  /** A cluster of replicas has only one voter, and so only one disk. It must admit the second. */
+  /**
+   * A cluster run by `keva replica` has only one voter, so a write would be on only one disk.
+   * Clients are refused, but the node's own writes must work, so that it can admit a second voter.
+   */
   oneVoter: { refuses: "clients", code: "joining" },
   /** The process was told to end. */
   stopping: DEPARTING,
@@ -92,7 +110,8 @@ export type ServingVerdict = {
 export function judgeServing(found: Pick<ReadonlySet<Cause>, "has">): ServingVerdict {
   const causes = CAUSES.filter((cause) => found.has(cause));
   const works = causes.every((cause) => RULES[cause].refuses === "softly");
-  // A stopping node finishes its tasks, and hands over as a step of its shutdown.
+  // An outage makes the node give up its background tasks and its leadership. "stopping" is not
+  // counted as one, because the shutdown finishes those tasks and transfers leadership itself.
   const outage = causes.find((cause) => RULES[cause].refuses !== "clients" && cause !== "stopping");
   const departure = (["stopping", "leaving", "drained"] as const).find((cause) => found.has(cause));
   return {

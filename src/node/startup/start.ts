@@ -41,8 +41,8 @@ import { forbidStart } from "../serving/serving.ts";
 import { StateLoader } from "./state_loader.ts";
 
 /**
- * The share of memory for values that do not fit on a full disk. It covers the default quota of
- * Keva 0.2.0, so that the data of an upgraded cluster fits.
+ * While the disk is full, new values stay in memory, and may fill this share of it. The share
+ * covers the default quota of Keva 0.2.0, so all data of a cluster upgraded from that release fits.
  */
 const FULL_DISK_SHARE = 0.45;
 
@@ -164,7 +164,8 @@ async function initialState(
   if (!kv.ok) return err({ reason: kv.error });
   const level = new ClusterFormatLevel(levelMax, kv.value, entries);
   const registry = new LocalRegistry(options, directory.identity, kv.value);
-  // A registry implies this level, even if the log of a new member does not show it yet.
+  // A member registry exists only from this format level on. A new member gets the registry when it
+  // joins, before its log has the entry that raised the level.
   if (registry.newest !== null) level.raise(REGISTRY_FORMAT_LEVEL);
   if (registry.removal !== null) return err({ reason: registry.removal, isPermanent: true });
   const old = registryFromBackup(kv.value, registry.cluster);
@@ -176,8 +177,8 @@ async function initialState(
     ? await checkOldClusterStopped(options, { old, identity: directory.identity, founders })
     : null;
   if (reason === null) return ok({ kv: kv.value, level, registry });
-  // A marker file makes later starts fail too. They could otherwise succeed while the old cluster
-  // is briefly down.
+  // This node was restored, but the old cluster still runs. A marker file makes later starts fail
+  // too. Otherwise one could succeed while the old cluster is briefly down.
   await forbidStart(options, reason);
   return err({ reason, isPermanent: true });
 }
@@ -197,10 +198,12 @@ function membershipMismatch(
       `"keva member replace ${shellWord(self)}"`;
   }
   const recovered = latestMembership(directory);
-  // If the members have changed, the log or other nodes have a registry, so no match is required.
+  // Members can change only in a cluster that has a member registry. This node will get that
+  // registry from its log or from a peer, so the configuration need not match.
   if (hasChangesInLog(directory)) return null;
   const known = [...recovered.voters, ...recovered.learners].map(({ id }) => id).sort();
-  // After a restore, nodes that had joined the old cluster are ignored, as they rejoin later.
+  // A restored cluster starts without the members that had joined the old one by invitation. They
+  // are readmitted later, so the configuration may list them although the log does not.
   const configured = members.map(({ id }) => id)
     .filter((id) => known.includes(id) || entryOf(old, id)?.isFounder !== false).sort();
   if (known.join() === configured.join()) return null;

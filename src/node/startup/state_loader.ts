@@ -26,12 +26,16 @@ export class StateLoader implements RecoveryLoader {
   }
 
   /**
-   * Whether an entry must be kept in memory at the start: it sets the format level or begins a
-   * term, which must be known before the log is applied (invariants N9 and R14).
+   * Whether recovery must keep an entry in memory instead of evicting it. That is so for entries
+   * that set the format level or carry a term's id. The node needs both before it applies the log
+   * (invariants N9 and R14).
    */
   readonly needs = (entry: Entry): boolean => formatLevelOfEntry(entry) > 0;
 
-  /** Loads a checkpoint during recovery. An image waits for `take`, as loading it writes files. */
+  /**
+   * Loads the snapshot during recovery if it is a checkpoint, and returns whether it did. An image
+   * is loaded after recovery, by `take`, because loading it writes value files.
+   */
   async load(snapshots: SnapshotStore, ref: SnapshotRef): Promise<boolean> {
     const opened = snapshots.open(ref.position);
     if (opened.ok) opened.value.close();
@@ -44,7 +48,8 @@ export class StateLoader implements RecoveryLoader {
   /** The state at the snapshot that recovery has chosen. */
   async take(snapshots: SnapshotStore, ref: SnapshotRef): Promise<Result<KvState, string>> {
     const loaded = this.#loaded;
-    this.#loaded = undefined; // the node may replace its state later
+    // The reference is dropped, so that this state can be freed if a snapshot replaces it later.
+    this.#loaded = undefined;
     if (loaded?.applied === ref.position.index) return ok(loaded);
     loaded?.close();
     return await this.#read(snapshots, ref);
