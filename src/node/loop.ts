@@ -92,8 +92,8 @@ export class Loop implements LoopControl {
       commandBytes(command) <= limits.turnBytesMax
         ? submit(encodeCommand(command))
         : encodeLongCommand(command, this.#options.ports.clock).then(submit);
-    // The values that the command reads are loaded before it is proposed. In the log, it would
-    // block all later entries while it waits for a value, and forever if that value is lost.
+    // The values that the command reads are loaded before it is proposed. Once in the log, a
+    // command that waits for a value blocks all later entries, forever if the value is lost.
     const { applier: { kv }, scrubber } = this.parts;
     if (serving.inability !== null) return Promise.resolve(err(serving.inability));
     const reading = kv.prefetch(command, { isThorough: scrubber.hasUnrepaired });
@@ -107,8 +107,9 @@ export class Loop implements LoopControl {
   }
 
   /**
-   * Refuses a command that needs a lost value, unless the value is readable or replaced after
-   * catching up. The key may have been written meanwhile, or a peer with a sound copy may be back.
+   * Handles a command that reads a damaged value. It catches up with the leader, and refuses the
+   * command only if the value is still needed and unreadable. Meanwhile the key may have been
+   * overwritten, or a peer with an intact copy may be back.
    */
   async #refuseIfStillLost(
     command: Command,
@@ -219,7 +220,8 @@ export class Loop implements LoopControl {
     }
     const progress = parts.links.takeProgress();
     this.#tickConsensus(progress);
-    // `serving` acts on what the other three find. All run early, so that a halt skips the rest.
+    // `serving` comes last, because it halts the node or begins an outage if one of the other three
+    // finds a problem. They run early in the tick, so that a halt skips the remaining work.
     for (const part of [parts.members, parts.forks, parts.digests, parts.serving]) {
       if (!this.#stopped) part.tick();
     }
@@ -246,9 +248,9 @@ export class Loop implements LoopControl {
   }
 
   /**
-   * The disk is measured first, because the other parts depend on its room. Snapshots claim space
-   * before the cleaner and the eraser, because only a snapshot frees the files that these two
-   * empty.
+   * The order matters. Free disk space is measured first, because the other parts depend on it.
+   * Snapshots claim space before the cleaner and the eraser, which move values out of old files:
+   * those files can be deleted only after the next snapshot.
    */
   #tickStorage({ to, from }: LinkProgress): void {
     const { space, replacedValues, retention, snapshots, transfers, intake } = this.parts;
@@ -264,8 +266,9 @@ export class Loop implements LoopControl {
     const { directory, drain, largeDeletes, raft, serving } = this.parts;
     if (raft.role !== "leader") return;
     if (serving.verdict.handsOver) drain.handOver();
-    // A leader whose disk has stalled makes writes wait for one more follower, so it hands over.
-    // After a large delete a slow sync is ignored, as the event loop was blocked and not the disk.
+    // A leader whose disk has stalled hands over, because it no longer counts towards the majority
+    // of a commit. A large delete blocks the event loop, which only makes a sync look slow, so the
+    // sync time is ignored after one.
     const stalledMs = largeDeletes.isRecent ? 0 : directory.wal.status().pendingSyncMs;
     if (stalledMs > this.#options.timing.electionTimeoutMs) raft.transfer();
   }
@@ -291,9 +294,11 @@ export class Loop implements LoopControl {
   // --- Shutdown ----------------------------------------------------------------------------------
 
   /**
-   * Hands leadership over, finishes open requests for at most `timeoutMs`, and closes the node. It
-   * takes new requests while it waits for load balancers, and then for `dismissClients`. Each of
-   * these waits gets at most half of the remaining time.
+   * Hands leadership over, finishes open requests for at most `timeoutMs`, and closes the node.
+   *
+   * With `dismissClients`, the node first keeps serving while load balancers notice the shutdown,
+   * and then while that function sends the clients away. Each of these two waits gets at most half
+   * of the remaining time.
    */
   async stop(timeoutMs: number, dismissClients?: () => Promise<void>): Promise<void> {
     const { backups, clock, raft, snapshots, serving } = this.parts;
@@ -313,7 +318,8 @@ export class Loop implements LoopControl {
     this.#stopping = true;
     await finish(deadlineAt - clock.now());
     await backups?.continuous?.saveLast();
-    // The next start would fail on a damaged segment that is only kept for the backup.
+    // An old log segment, kept only for the continuous backup, may be damaged and due for deletion.
+    // That deletion is finished now, because the next start would fail on the damage.
     if (this.parts.scrubber.hasUnrepaired) await this.parts.retention.finishDrop(deadlineAt);
     await snapshots.takeBeforeStop(deadlineAt);
     await this.#close();
@@ -342,8 +348,8 @@ export class Loop implements LoopControl {
     );
     try {
       await Promise.all([snapshotsClosed, backupsClosed, ...filesClosed]);
-      // Below the checkpoint level, closing the state deletes the value files. An older version may
-      // be started next, and would never delete them.
+      // At format levels without checkpoints, value files are temporary, and `kv.close` deletes
+      // them. After a downgrade, an older version of Keva would leave them on the disk forever.
       const { kv } = this.parts.applier;
       if (kv.level < CHECKPOINT_FORMAT_LEVEL) kv.close();
       await directory.release();

@@ -96,7 +96,7 @@ export class NodeMetricsCollector {
   ticked(nowMs: number): void {
     const { tickMs } = this.#context;
     this.#loopDelayMs.observe(Math.max(0, nowMs - this.#tickDueAt));
-    // `Clock.every` keeps its rhythm but skips missed ticks, so the next due time does the same.
+    // Predicts the next tick as `Clock.every` schedules it: at a fixed rate, skipping missed ticks.
     const nextDueAt = this.#tickDueAt + tickMs;
     this.#tickDueAt = nextDueAt > nowMs ? nextDueAt : nowMs + tickMs;
     if (nowMs - this.#periodStartedAt < PERIOD_MS) return;

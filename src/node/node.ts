@@ -42,7 +42,7 @@ import { Loop } from "./loop.ts";
 import type { OpenedNodeResources, Parts } from "./parts.ts";
 import type { Cause } from "./serving/verdict.ts";
 
-/** How long a node that has started expects to find a leader. After that it counts as cut off. */
+/** For this long after its start, a node without a leader counts as catching up, not cut off. */
 const FINDING_LEADER_MS = 30_000;
 
 export class Node implements Replica {
@@ -68,7 +68,10 @@ export class Node implements Replica {
     this.memberOperations = this.#parts.members.operations;
   }
 
-  /** Exposes the parts to tests. It is static, because `mod.ts` exports only the instance type. */
+  /**
+   * Exposes the parts to tests. Being static hides it from other layers, because `mod.ts` exports
+   * `Node` only as a type.
+   */
   static partsOf(node: Node): Parts {
     return node.#parts;
   }
@@ -176,7 +179,7 @@ export class Node implements Replica {
     const { raft, applier, memory, repair: { lost } } = this.#parts;
     if (this.#loop.isStopped()) return err(failures.stopping(raft.leader));
     if (lost !== undefined) return err(failures.valueLost(lost, raft.leader));
-    // Sending a backup takes tens of MiB, which the process would otherwise keep.
+    // Sending a backup allocates tens of MiB, which are returned to the system when it ends.
     if (applier.isInLogOf(raft)) return ok(streamBackup(this.#parts, () => memory.returnSoon()));
     const reason = "this node could not store its latest entries: ask another node";
     return err(failures.diskFull(reason, raft.leader));
@@ -232,12 +235,15 @@ export class Node implements Replica {
     return this.#parts.forks.received(history);
   }
 
-  /** Reports why other replicas keep this node from serving, or with null that they do not. */
+  /**
+   * Lets the autopilot keep this node from serving clients, for example while other replicas seem
+   * to form a rival cluster. Null lifts that block.
+   */
   reportOtherReplicas(reason: string | null): void {
     this.#parts.serving.report({ otherReplicas: reason !== null && { reason } });
   }
 
-  /** Has a small file in the data directory checked and repaired like the node's own. */
+  /** Adds a small file of the data directory to those that are checked for damage and repaired. */
   keepFile(file: Parameters<Scrub["keep"]>[0]): void {
     this.#parts.directory.scrub.keep(file);
   }

@@ -109,7 +109,8 @@ export function createParts(
     onFailure: halt,
   };
   const replayBytes = directory.recovered.evicted?.lengths.reduce((sum, bytes) => sum + bytes);
-  // No closure may use `opened`, or the first state would stay in memory after it was replaced.
+  // No closure may capture `opened`. That would keep `opened.kv` from being garbage collected after
+  // a snapshot has replaced it.
   const applier = new Applier(
     {
       clock,
@@ -124,7 +125,8 @@ export function createParts(
     directory.recovered.snapshot,
   );
 
-  // A node that is out of service leaves tasks such as backups and repairs of members to others.
+  // During an outage of this node, the reads and writes of its background tasks (backups, repairs
+  // of members) fail. That leaves those tasks to other nodes.
   const refusal = () => serving.outage && Promise.resolve(err(serving.outage));
   const context: NodeContext = {
     ...{ node, self, clock, log, directory, raft, replica, links, level, halt, isStopped },
@@ -238,7 +240,10 @@ export function createParts(
 }
 
 type RaftEvents = {
-  /** Returns the id of the new term. */
+  /**
+   * Called when this node wins an election. Returns a unique id for its term, by which nodes detect
+   * forked logs.
+   */
   onElected(): Uint8Array;
   /** An entry that a follower needs cannot be read. */
   onUnreadable(index: Index, error: StorageError): void;

@@ -1,8 +1,8 @@
 /**
- * The id in the names of a cluster's backups. It is the cluster's origin, until its data
- * directories are put back to an earlier copy. The cluster then writes the same revisions again, so
- * it takes a new id, and the files of the two histories are never mixed. The setting `backup-id`
- * has it.
+ * The id in the names of a cluster's backups. At first it is the cluster's origin. If the data
+ * directories are rolled back to an earlier copy, the cluster reuses revisions for different
+ * writes. It then takes a new id, so that backups of the two histories are never mixed. The new id
+ * is stored in the setting `backup-id`.
  */
 
 import { NO_TERM_MARK, type OwnFiles } from "../../backup/mod.ts";
@@ -19,7 +19,8 @@ const BACKUP_ID = new SettingRecord<{ readonly origin: string; readonly id: stri
 });
 
 /**
- * The current backup id. A setting inherited through a restore has another origin, and is ignored.
+ * The id in the names of this cluster's backups: the stored one, or else `origin`. A restored
+ * cluster inherits the stored id of its predecessor, and ignores it because the origin differs.
  */
 export function backupIdOf(state: KvState, origin: string): string {
   const stored = BACKUP_ID.get(state);
@@ -37,7 +38,7 @@ export async function leaveOtherHistory(
   const { clock, execute, linearize, log, node, origin, state } = context;
   const deadlineAt = clock.now() + limits.requestTimeoutMs;
   if (state().level < CHANGES_FORMAT_LEVEL || !hasOtherHistory(context, files)) return ok(false);
-  // The command fails if another node has taken a new id meanwhile.
+  // The update is conditional: it fails if another node changes the backup id first.
   const id = hex(node.ports.random.bytes(16));
   const command = BACKUP_ID.update(state(), { origin: origin() as string, id });
   // The files may look foreign only because this node lags, so it catches up and checks again.
@@ -52,7 +53,10 @@ export async function leaveOtherHistory(
   return ok(true);
 }
 
-/** A hash of the unique id of the term of a committed entry. The id itself must stay secret. */
+/**
+ * A short hash of the unique id of the term that contains `index`. Change files carry it, to tell
+ * apart histories that use the same indexes. It is hashed because the id must stay secret.
+ */
 export function termMarkAt({ node, raft }: NodeContext, index: Index): string {
   const start = raft.termStarts.findLast((start) => start.index <= index);
   return start ? hex(node.ports.hash.sha256(utf8(start.id)).subarray(0, 3)) : NO_TERM_MARK;

@@ -31,7 +31,7 @@ type Context = NodeContext & {
   readonly retention: LogRetention;
   readonly time: ClusterTime;
   readonly cluster: ClusterView;
-  /** Called when this node asks itself for its status, as it asks the other members. */
+  /** Returns this node's own status. */
   readonly onOwnRequest: () => NodeStatus;
 };
 

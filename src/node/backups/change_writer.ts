@@ -67,13 +67,17 @@ const TROUBLES = new Map<BackupCondition, () => void>(
   ) => [one, rareBranch(`continuous backup: ${one}`)]),
 );
 
-/** How long the previous chain is continued, because a network share may show a new backup late. */
+/**
+ * If the leader cannot find the newest full backup, it continues the chain of the previous one for
+ * this long. A network share may show a new file late.
+ */
 const UNSEEN_MS_MAX = 120_000;
 /** The status calls the store slow after this long, as its requests may take minutes to fail. */
 const SLOW_MS = 15_000;
 /**
- * The store is listed `perBackup` times per backup interval, since a longer interval means more
- * files to list, but at most every `msMin`. While the backup is missing, the pause is `unseenMs`.
+ * The pause between listings of the store: the interval of full backups divided by `perBackup`, but
+ * at least `msMin`. It grows with the interval, because more change files pile up to be listed.
+ * While the last full backup is missing, the pause is `unseenMs`.
  */
 const LOOK = { msMin: 30_000, perBackup: 120, unseenMs: 20_000 };
 
@@ -91,7 +95,10 @@ export class ChangeWriter {
   #mustMakeRoom = false;
   #restorable: Index = 0;
   #savedAt: number;
-  /** Follows `#savedAt`, but stands still until a follower has seen this leader's last backup. */
+  /**
+   * The time up to which writes are saved where other nodes can see them. It equals `#savedAt`, but
+   * stops advancing while a backup made by this leader has not been found by any follower.
+   */
   #confirmedAt: number;
   #workingSince = Infinity;
   #problem: string | undefined;
@@ -114,7 +121,8 @@ export class ChangeWriter {
     if (this.#options.missing.isUnconfirmed) {
       return { lossMs: msSince(this.#confirmedAt), ...problem };
     }
-    // Once there is a newer backup, the one that this node has seen may be deleted.
+    // The restorable range starts at the newest full backup, because older ones may get deleted. If
+    // this node cannot find that backup, the range starts at the one that its chain continues.
     const first = (this.unseen && base ? base : last).revision;
     return {
       lossMs: this.#isComplete ? 0 : msSince(this.#savedAt),
@@ -128,7 +136,8 @@ export class ChangeWriter {
     const { missing } = this.#options;
     return backupConditionOf({
       hasBase: this.#chain !== undefined,
-      // With separate directories, a backup that was not looked for yet will not be there either.
+      // If each node has its own backup directory, and the previous backup was not in this one, a
+      // newer backup counts as unseen even before this leader has looked for it.
       isUnseen: missing.isElsewhere ? this.#hasMissedLast : this.unseen !== undefined,
       missing,
       hasFailed: this.isFailing,
@@ -176,7 +185,10 @@ export class ChangeWriter {
     return this.#options.last().revision < (this.#chain?.run.since ?? 0);
   }
 
-  /** Whether all is saved. False if the store is failing or slow, so an idle cluster alerts too. */
+  /**
+   * Whether all committed entries are backed up and the store works. The second condition makes a
+   * broken store show in the status even while nobody writes.
+   */
   get #isComplete(): boolean {
     return this.unsavedCount === 0 && !this.isFailing && !this.#isSlow;
   }
@@ -188,8 +200,8 @@ export class ChangeWriter {
   }
 
   /**
-   * Schedules the deletion of the change files if saving fails or has a gap. Called when the store
-   * has no room for a full backup.
+   * Called when the store has no room for a full backup. Schedules the deletion of the change
+   * files, but only if they are not keeping up anyway: saving fails, or they have a gap.
    */
   makeRoom(): void {
     this.#mustMakeRoom = this.isFailing || this.#hasGap;
@@ -247,7 +259,8 @@ export class ChangeWriter {
       .reduce((max, { last }) => Math.max(max, last), 0);
     const run = chain?.run ?? await this.#findRun(last, files);
     const since = Math.max(run.since, unbrokenSince(files, run.through));
-    // Files may have vanished that this leader has saved, or that an earlier one has reported.
+    // Detects deleted change files. The listing is compared with what earlier leaders reported as
+    // saved, or, once this leader has a chain, with that chain.
     const hasVanished = chain === undefined
       ? since > last.revision || Math.max(run.through, last.revision) < reported.revision
       : since > Math.max(run.since, last.revision);
@@ -259,7 +272,7 @@ export class ChangeWriter {
     return ok();
   }
 
-  /** Finds out how far earlier leaders have got. */
+  /** Finds the change files of earlier leaders that this leader can continue. */
   async #findRun(base: LastBackup, files: readonly ChangeFile[]): Promise<Run> {
     const { changes, reported } = this.#options;
     const newest = files.at(-1);
@@ -268,7 +281,8 @@ export class ChangeWriter {
       const atMs = files.find(({ last }) => last === through)?.atMs ?? 0;
       return { since: unbrokenSince(files, through), through, at: this.#momentOf(atMs) };
     };
-    // The writer of the newest file may yet remove it, unless it has reported it as saved.
+    // The previous leader may still be verifying the newest change file, and deletes it if that
+    // fails. So its entries are saved again if possible, unless they were reported as saved.
     const checked = files.some(({ last }) => last === reported.revision)
       ? Math.max(reported.revision, newest.first - 1)
       : newest.first - 1;
@@ -281,7 +295,8 @@ export class ChangeWriter {
     const chain = this.#chain;
     const sound = await keeper.newest();
     if (!sound.ok) return sound;
-    // If the last backup is damaged, a restore needs an older one and these change files.
+    // Nothing is deleted if the last full backup is damaged, because a restore then needs an older
+    // one and the change files after it.
     if (chain === undefined || (sound.value?.revision ?? 0) < chain.base.revision) return ok();
     const all = await changes.all();
     if (!all.ok) return all;
@@ -291,7 +306,7 @@ export class ChangeWriter {
     return await changes.remove(all.value.map(({ name }) => name));
   }
 
-  /** Resets the restorable revision to the full backup, as the change files no longer count. */
+  /** Counts only the full backup as restorable, because its change files are gone or unusable. */
   #forgetChanges(): void {
     const { revision, atMs } = this.#chain?.base ?? this.#options.last();
     [this.#restorable, this.#savedAt] = [revision, this.#momentOf(atMs)];
@@ -314,7 +329,8 @@ export class ChangeWriter {
     const [index, term] = [kv.applied, raft.termAt(kv.applied)];
     if (index <= through || term === undefined) return ok();
     if (replica.needsRepair) return err("the data of this node is wrong");
-    // An entry in the middle may be damaged, which the check of the first one does not show.
+    // Only the first entry was checked above. If a later one turns out to be unreadable, this save
+    // fails, and the change files start again at the applied index, leaving a gap.
     const onGone = () => void (chain.run = this.#runFromNow());
     const saved = await changes.save({
       cluster: directory.identity.cluster,

@@ -33,8 +33,9 @@ export async function hasLogAfter(context: NodeContext, index: Index): Promise<b
 
 async function readFrom(context: NodeContext, from: Index, last: Index): Promise<Entry[]> {
   const { clock, raft, directory: { wal }, isStopped } = context;
-  // An entry may be committed before this node has stored it. And Raft forgets the terms before a
-  // snapshot a moment before the log on disk knows that they are committed.
+  // Waits while Raft is ahead of the log on disk, which happens in two ways. An entry may be
+  // committed before this node has synced it. And reading an entry needs its term, which Raft
+  // forgets at a snapshot, but `wal` supplies only once it has recorded that snapshot.
   const isAhead = () =>
     raft.status.stable < from || raft.status.snapshot.index > wal.status().snapshotRef.index;
   while (isAhead() && !isStopped()) await sleep(clock, POLL_MS);

@@ -18,7 +18,8 @@ export type BackupFacts = {
 
 export type BackupCondition =
   /**
-   * Each node has always had a directory of its own, so only the maker of a backup can add to it.
+   * Each node has its own backup directory, and the last full backup is in that of another node. So
+   * this leader cannot add change files to it.
    */
   | "separate"
   /** The nodes used to share the directory, and one of them has lost its mount. */

@@ -36,7 +36,10 @@ export class ContinuousBackup {
   #workAt = 0;
   #isClosing = false;
   #isClosed = false;
-  /** What the leader has reported last. `savedAt` is on the monotonic clock. */
+  /**
+   * The leader's last report: whether continuous backup is in use, the last restorable revision,
+   * and the monotonic time up to which writes are saved.
+   */
   #reported = { isUsed: true, revision: 0, savedAt: -Infinity };
 
   constructor(context: Context, options: Options) {
@@ -76,7 +79,7 @@ export class ContinuousBackup {
     this.#options.missing.observe(this.#writer ? { unseen: this.#writer.unseen } : null);
     if (this.#isClosing) return;
     const { clock, raft } = this.#context;
-    // A leader that has lost its majority still saves what it has, until another one takes over.
+    // A leader that has stepped down keeps saving its committed entries until a new one is known.
     if (this.#writer === undefined && raft.leader !== null) this.#leading = undefined;
     const writer = this.#leading?.writer ?? this.#beginTerm();
     this.#writer?.tick();
@@ -84,7 +87,7 @@ export class ContinuousBackup {
     if (writer !== undefined && isDue) void this.#work(writer);
   }
 
-  /** Ends the schedule. The node may hand its leadership over before `close`. */
+  /** Stops the periodic saving of changes, because the node begins to shut down. */
   beginStop(): void {
     this.#isClosing = true;
   }

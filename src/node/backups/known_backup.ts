@@ -32,7 +32,10 @@ export class KnownBackup {
     return this.#unrecorded ?? this.#recorded;
   }
 
-  /** Whether a leader has found the backup of another node in its own directory. */
+  /**
+   * Whether the nodes are known to have shared one backup directory, such as an NFS mount. The
+   * proof is that a leader has once found another node's backup in its own backup directory.
+   */
   get wasShared(): boolean {
     return this.#hasSeenShared || this.#isRecordedAsShared;
   }
@@ -43,7 +46,10 @@ export class KnownBackup {
     void this.record();
   }
 
-  /** Takes note of a report, which may come from a node of another version. */
+  /**
+   * Remembers a reported backup if it is the newest so far. `report` is validated, because it may
+   * come from a node of another version.
+   */
   learn(report: unknown): void {
     const last = this.#ifOwn(readLastBackup(report));
     if (isNewer(last, this.#ifOwn(this.#learned))) this.#learned = last;
@@ -113,7 +119,7 @@ function readLastBackup(given: unknown): LastBackup | undefined {
     : undefined;
 }
 
-/** Revisions decide first, because clocks can be set back. */
+/** Compares two backups by revision. Time only breaks ties, because clocks can be set back. */
 function isNewer(one: LastBackup | undefined, other: LastBackup | undefined): boolean {
   if (one === undefined || other === undefined) return one !== undefined;
   return one.revision === other.revision ? one.atMs > other.atMs : one.revision > other.revision;

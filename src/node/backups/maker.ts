@@ -47,7 +47,11 @@ export class BackupMaker {
     this.#making = this.#make(id);
   }
 
-  /** Looks for the backup that the leader names, if this node or the leader has made it. */
+  /**
+   * Checks whether this node sees the backup at `path`, which the leader asks about, and puts the
+   * answer into its status. It checks only the last backup, and only if this node or the leader
+   * made it.
+   */
   async lookFor(path: string | undefined): Promise<void> {
     const { keeper, known: { last } } = this.#options;
     const { self, raft } = this.#context;
@@ -60,7 +64,8 @@ export class BackupMaker {
   /** Aborts a running backup, and resolves when its file is removed. */
   close(): Promise<void> | undefined {
     this.#isClosed = true;
-    // The store is interrupted only for a running backup, as the final save may need to list it.
+    // Requests to the store are aborted only if a full backup is running. Otherwise they must keep
+    // working, because the continuous backup may list the store to save its last changes.
     if (this.#job?.isRunning) this.#options.keeper.interrupt();
     return this.#making;
   }

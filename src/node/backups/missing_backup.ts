@@ -22,7 +22,10 @@ type Options = {
   readonly ask: (member: NodeId) => Promise<NodeStatus | undefined>;
 };
 
-/** A backup counts as lost if its maker is away for this long, or cannot look. */
+/**
+ * A leader that cannot find a backup asks the node that made it. If that node is unreachable, or
+ * cannot read its backup directory, for this long, the backup counts as lost.
+ */
 const ANSWER_MS_MAX = 20_000;
 /** NFS may show a new file to other machines a minute late. */
 const SHOWN_MS_MAX = 80_000;
@@ -30,15 +33,25 @@ const SHOWN_MS_MAX = 80_000;
 export class MissingBackup {
   readonly #context: NodeContext;
   readonly #options: Options;
-  /** The paths of the last lost backup, and of this leader's last backup that a follower found. */
+  /** The path of the last backup that was declared lost. */
   #lost: string | undefined;
+  /** The path of the last backup that this leader made and a follower found. */
   #confirmed: string | undefined;
   #isAtMaker = false;
-  /** Which backup this node misses in the store, if any. Null unless it writes the change files. */
+  /**
+   * Null unless this node is the leader that writes the change files. On that leader, `unseen` is
+   * set while it cannot find the last full backup in the store.
+   */
   #leading: { readonly unseen: Unseen | undefined } | null = null;
-  /** Since when the maker of a backup is asked for it, and has not answered. */
+  /**
+   * The missing backup about which the leader is asking the node that made it. `since` is when it
+   * first asked. `unansweredAt` is when the answers stopped, or Infinity while that node answers.
+   */
   #asking: { readonly path: string; readonly since: number; unansweredAt: number } | undefined;
-  /** Since when no follower has found this leader's backups. A newer one does not reset that. */
+  /**
+   * When the followers first failed to find a backup that this leader made, or Infinity. Making
+   * another backup does not restart this timer.
+   */
   #unconfirmedAt = Infinity;
 
   constructor(context: NodeContext, options: Options) {
@@ -57,13 +70,16 @@ export class MissingBackup {
     return this.#lost !== undefined && this.#lost === this.sought?.path;
   }
 
-  /** Whether this leader may be saving only to its own disk. */
+  /**
+   * Whether the followers have long failed to find the backups that this leader made. The leader
+   * may then have lost the shared mount, and be saving to its local disk.
+   */
   get isUnconfirmed(): boolean {
     return this.#context.clock.now() >= this.#unconfirmedAt + SHOWN_MS_MAX &&
       this.sought?.by === this.#context.self;
   }
 
-  /** Whether the last backup that was looked for was visible only to its maker. */
+  /** Whether the last missing backup turned out to be visible only to the node that made it. */
   get isAtMaker(): boolean {
     return this.#isAtMaker;
   }
@@ -102,7 +118,8 @@ export class MissingBackup {
     if (last === undefined) this.#unconfirmedAt = Infinity;
     else if (unseen === undefined) await this.#askFollowers(last);
     else if (this.isUnconfirmed) {
-      // The leader's own backup has vanished, as happens when the directory is mounted again.
+      // No follower saw this leader's backup, and now the leader does not either. Most likely the
+      // backup went to its local disk, and the shared directory is mounted over it again.
       [this.#lost, this.#unconfirmedAt] = [undefined, Infinity];
       this.#options.onRecovered();
     } else if (!this.isLost) await this.#askMaker(unseen);

@@ -119,9 +119,9 @@ export class BackupSchedule {
   }
 
   /**
-   * Chooses the node for the next backup. It prefers followers, and among them the one that made
-   * the last backup, so that backups to a local directory stay together. If that backup is lost,
-   * its maker may write to the wrong place, so another follower comes first.
+   * Chooses the node for the next backup, a follower if possible. The follower that made the last
+   * backup comes first, so that backups to a local directory stay on one machine. But if that
+   * backup is lost, that follower may be writing to the wrong disk, so the others come first.
    */
   #choose(nodes: readonly NodeStatus[]): NodeId {
     const { self, raft } = this.#context;
@@ -158,16 +158,18 @@ export class BackupSchedule {
     this.#failures = 0;
     // The next backup waits half an interval of monotonic time, even if cluster time leaps ahead.
     this.#notBefore.scheduled = now + everyMs / 2;
-    // A slow store causes one gap after another, which must not lead to nonstop full backups.
+    // With a slow store, entries are compacted before they reach a change file. Each such gap calls
+    // for an extra full backup, so without this pause full backups would run nonstop.
     this.#notBefore.extra = now + EXTRA_PAUSE_FACTOR * (now - begunAt);
-    // Replacements back off, because another program may be moving each new backup away.
+    // A lost backup is replaced by a new one. Repeated losses back off exponentially, because
+    // another program may be moving each new backup away.
     this.#notBefore.replacement = this.#losses === 0 ? 0 : now + this.#pauseMs(this.#losses);
     void known.record();
   }
 
   #noteFailure({ by }: Task, { problem, isStoreFull }: Outcome): void {
-    // The first failure prunes the change files before the last backup. Only if the store is still
-    // full are the newer ones deleted too.
+    // After the first failure on a full store, only change files older than the last full backup
+    // are deleted. If the store is still full at the next failure, the newer ones may go too.
     if (isStoreFull && this.#failures > 0) this.#options.continuous?.makeRoom();
     this.#task = undefined;
     this.#failed.add(by);

@@ -74,7 +74,10 @@ export class Applier {
   lastCommand: Index = 0;
   readonly #options: ApplierOptions;
   #kv: KvState;
-  /** The state's position, as of the last entry that was not a command or began a term. */
+  /**
+   * The metadata for a snapshot of the state, such as term and membership. Commands within a term
+   * change only the index, so they do not update this, and its index may be stale.
+   */
   #ref: SnapshotRef;
   /** Whether the state is the empty or restored one of a new cluster, before its first command. */
   #isUnused: boolean;
@@ -119,15 +122,18 @@ export class Applier {
   }
 
   /**
-   * What would identify a checkpoint of the state, or null if none can be made. Raft cannot tell
-   * this while the state is ahead of the log.
+   * The position and membership for a checkpoint of the state, or null if none can be made. They
+   * are tracked here because on a full disk the state can be ahead of Raft's log.
    */
   get checkpointRef(): SnapshotRef | null {
     if (!this.#replica.isCurrent || this.#kv.level < CHECKPOINT_FORMAT_LEVEL) return null;
     return { ...this.#ref, position: { index: this.applied, term: this.#ref.position.term } };
   }
 
-  /** Whether the state is sound, and Raft knows its position, as a snapshot of it requires. */
+  /**
+   * Whether a snapshot of the state can be taken: the state is valid, and is not ahead of Raft's
+   * log, as it can be on a full disk.
+   */
   isInLogOf(raft: Raft): boolean {
     return this.#replica.isCurrent && raft.status.applied === this.applied;
   }
@@ -149,7 +155,7 @@ export class Applier {
   advance(raft: Raft, gate?: { holdsBack(entry: Entry): boolean }): boolean {
     if (this.#isWaiting || !this.#replica.isCurrent) return false;
     if (this.#kv.values.isBehind) {
-      // After a failure there is no need for a turn, because the node halts.
+      // Waits for the value files to be written. If that fails, the node halts instead of resuming.
       this.#wait(this.#kv.values.room().then(({ ok }) => ok));
       return false;
     }
@@ -183,7 +189,7 @@ export class Applier {
     if (!this.#replica.isLoading) void this.#load();
   }
 
-  /** Replaces the state by one that was loaded from the snapshot `ref`, which it `needs`. */
+  /** Replaces the state by `kv`, loaded from the snapshot `ref`. Check `needs` first. */
   adopt(kv: KvState, ref: SnapshotRef): void {
     this.#replace(kv, ref);
     this.#replica.replaced(this.applied);
@@ -216,7 +222,8 @@ export class Applier {
     this.#replayBytes -= entry.payload.length;
     if (this.#kv.recordsVersion === entry.index) this.#checkLevel();
     const since = this.#sinceSnapshot;
-    // Appending to a value rewrites all of it, so the cost of a replay can exceed the payload.
+    // `bytes` estimates the cost of replaying the log. A short command that appends to a long value
+    // rewrites the whole value, so the bytes written count if they exceed the payload.
     since.bytes += Math.max(entry.payload.length, this.#kv.writtenBytes - writtenBytes);
     since.entries++;
     since.changes += Math.max(1, this.#kv.changesOfEntry);

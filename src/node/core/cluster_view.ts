@@ -13,7 +13,7 @@ import type { NodeContext } from "./context.ts";
 import { decodeObject } from "./peer_notices.ts";
 
 type Context = NodeContext & {
-  /** Called when this node asks itself, which it answers like a request from another member. */
+  /** Returns this node's own status, as another member would get it. */
   readonly onOwnRequest: () => NodeStatus;
 };
 

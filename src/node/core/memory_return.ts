@@ -43,9 +43,7 @@ export class MemoryReleaseScheduler {
   #limit = { bytes: Infinity, until: 0 };
   #lookAt = 0;
   #bufferShare = 1;
-  /**
-   * The lowest resident size since `#returnIfGrown` last returned memory, and when it may again.
-   */
+  /** The lowest resident size of the process since `#returnIfGrown` last returned memory. */
   #residentBytesMin = Infinity;
   #returnAt = 0;
   /** The smallest heap since the last forced collection. */
@@ -57,7 +55,7 @@ export class MemoryReleaseScheduler {
     this.#memoryBytes = memoryBytes;
   }
 
-  /** The share of their usual limits that buffers may use. It is below 1 near the memory limit. */
+  /** A factor for the size limits of buffers: normally 1, and less near the memory limit. */
   get bufferShare(): number {
     return this.#bufferShare;
   }

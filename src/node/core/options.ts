@@ -64,7 +64,10 @@ export type NodeOptions = {
   readonly bootstrap?: "all" | "majority" | undefined;
   /** If true, clients are refused while the cluster has only one voter, and so only one disk. */
   readonly needsTwoVoters?: boolean | undefined;
-  /** Whether clients know this node by a name that may be that of a load balancer. */
+  /**
+   * Whether clients may reach this node through a load balancer. If so, the node keeps serving for
+   * a while before it stops, so that the balancer has time to notice.
+   */
   readonly mayHaveBalancer?: boolean | undefined;
   /** Where else to look for members that cannot be reached. */
   readonly seeds?: readonly Seed[] | undefined;

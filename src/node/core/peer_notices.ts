@@ -1,6 +1,7 @@
 /**
- * Messages that travel as status replies with reserved ids, and have JSON as their content. A node
- * ignores a reply to a request that it has not made, so these need no new format level.
+ * Notices: JSON messages between nodes, sent as status replies with reserved ids. An older version
+ * takes a notice for a reply to a request that it never made, and ignores it. So a new kind of
+ * notice needs no new format level.
  */
 
 import { fromUtf8, utf8 } from "../../base/mod.ts";

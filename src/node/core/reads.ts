@@ -53,7 +53,10 @@ export class Reads {
     return this.#catchUp !== null;
   }
 
-  /** The node counts as catching up until a read with `ticket` would be released. */
+  /**
+   * Marks the node as catching up, until the leader has confirmed a read index for `ticket` and
+   * this node has applied it.
+   */
   beginCatchUp(ticket: ReadBatchId): void {
     this.#catchUp = { ticket, index: null };
   }

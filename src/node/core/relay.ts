@@ -1,6 +1,7 @@
 /**
- * Passes an administrator's request to the member that it concerns, and returns the answer. A load
- * balancer cannot do that, because it avoids a drained node. The service defines the contents.
+ * Passes an administrator's request to the member that it concerns, and returns the answer. The
+ * administrator may have no other way to that member, because load balancers avoid a drained node.
+ * Requests and answers are JSON that only `service/` interprets.
  */
 
 import { err, hex, ok, type Result, untilDeadline } from "../../base/mod.ts";

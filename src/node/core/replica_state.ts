@@ -41,7 +41,10 @@ const NEXT = {
    * The state is wrong (`integrity/digests.ts`). Nothing is applied or read until it is replaced.
    */
   diverged: ["repairing", "inLog", "aheadOfLog"],
-  /** Like `diverged`, but because values were deleted (`maintenance/replaced_values.ts`). */
+  /**
+   * The state is unusable until it is replaced, because some of its values were deleted to free
+   * disk space (`maintenance/replaced_values.ts`).
+   */
   incomplete: ["repairing", "inLog", "aheadOfLog"],
   /** A snapshot is being loaded in place of a diverged or incomplete state. */
   repairing: ["inLog", "aheadOfLog"],
@@ -93,8 +96,8 @@ export class ReplicaState {
   }
 
   /**
-   * The part of `message` before its first new command, for a node that stores no commands. Null if
-   * it would leave a gap in the log.
+   * Cuts `message` off before the first command that the log lacks, for a follower that has no disk
+   * space for commands. Returns null if the message starts beyond the end of the log.
    */
   storablePart(message: Append): Append | null {
     const [raft, { previous, entries }] = [this.#raft, message];

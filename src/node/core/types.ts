@@ -32,7 +32,7 @@ export type Backup = {
   readonly clusterId: string;
   /** The unique id of the cluster. During the bootstrap it equals `clusterId`. */
   readonly origin: string;
-  /** The id for the name of the file, if that is not the origin. */
+  /** The id that stands for the cluster in the backup's file name. Absent: `origin` is used. */
   readonly backupId?: string;
   /** The revision of the last write that the backup contains. */
   readonly revision: number;
@@ -60,7 +60,7 @@ export type Failure = {
   /** One sentence for users. */
   readonly reason: string;
   readonly leader: NodeId | null;
-  /** Set if the request needs a value that the other nodes have not supplied either. */
+  /** Set if the request needs a value that is unreadable here, and that no peer has supplied. */
   readonly isValueLost?: true;
 };
 
@@ -98,7 +98,7 @@ export interface Replica {
   readonly origin: string | null;
   /** Whether the process was paused until just now, so that arriving requests may be old. */
   readonly hasHung: boolean;
-  /** The share of their usual limits that buffers may use. It is below 1 near the memory limit. */
+  /** A factor for the size limits of buffers: normally 1, and less near the memory limit. */
   readonly bufferShare?: number;
   /**
    * Replicates and applies a command, and returns its outcome. `deadlineAt` is a time of
@@ -124,8 +124,9 @@ export interface Replica {
   /** The time by which items and leases expire, as far as this node knows it. */
   readonly clusterTimeMs: number;
   /**
-   * Sets cluster time to the voters' wall clocks. Returns the change in milliseconds, or a sentence
-   * or failed write that says why not. The state must be up to date, and at format level 4.
+   * Sets cluster time to the voters' wall clocks, and returns the change in milliseconds. The error
+   * is a message for the operator, or the failure of the write. The caller must ensure that the
+   * state is up to date, and that the format level is at least 4.
    */
   correctTime(deadlineAt: number): Promise<Result<number, string | Failure>>;
   /** The highest format level that each member supports; null while it cannot be reached. */
@@ -142,8 +143,8 @@ export interface Replica {
   readonly outages: ChangeNotifier;
   /**
    * Prepares this node for being stopped: it hands leadership over and begins an outage. Returns
-   * the other nodes that have all data, or why the cluster needs this node; then nothing has
-   * changed.
+   * the other nodes that have all data. If the cluster cannot spare this node, it changes nothing
+   * and returns the reason.
    */
   drain(deadlineAt: number): Promise<Result<readonly NodeId[], string>>;
   /** Transfers leadership to the voter `to`. Returns whether `to` leads by the deadline. */
@@ -292,7 +293,11 @@ export type NodeMetrics = {
   readonly snapshots: SnapshotMetrics;
   readonly loopDelayMs: HistogramSnapshot;
   readonly values: ValueMetrics;
-  /** Bytes in memory. `items` are without their values, and `unused` is the space between them. */
+  /**
+   * Bytes in memory, by use. `items` excludes values, and `unused` is free space between items.
+   * `views` is old items kept for snapshots, backups and reads of earlier revisions. `unwritten`
+   * is data that has yet to reach the value files.
+   */
   readonly memory: Readonly<
     Record<"items" | "unused" | "history" | "views" | "log" | "cache" | "unwritten", number>
   >;

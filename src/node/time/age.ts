@@ -14,15 +14,19 @@ const LONG_STOP_MS = 600_000;
 /** A machine usually synchronises its clock within this time after its start. */
 export const CLOCK_SYNC_MS = 20_000;
 
-/** The time since `sinceMs`, without the jumps that may yet be undone. For history and backups. */
+/**
+ * The time since `sinceMs`, not counting forward jumps of cluster time that may yet be undone. It
+ * decides when history and backups are old enough to delete.
+ */
 export function certainAgeMs({ nowMs, jumps }: CertainTime, sinceMs: number): number {
   const later = jumps.filter(({ toMs }) => toMs > sinceMs);
   return Math.max(0, nowMs - sinceMs - recentClockJumpsTotalMs({ jumps: later }, nowMs));
 }
 
 /**
- * Whether an item or lease may have expired only because of a wrong time jump. Applications depend
- * on expiry, so it is delayed only until the clocks have had time to synchronise.
+ * Whether an item or lease may have expired only because cluster time jumped to wrong wall clocks
+ * at a restart. Applications depend on timely expiry, so the doubt lasts only until the machines
+ * have had time to synchronise their clocks.
  */
 export function isExpiryDoubtful({ nowMs, jumps }: CertainTime, expiresMs: number): boolean {
   return jumps.some(({ fromMs, toMs }) =>

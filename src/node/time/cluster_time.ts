@@ -36,13 +36,19 @@ export const PEER_CLOCKS_TIMEOUT_MS = 2_000;
 const LOOK_INTERVAL_MS = 1_000;
 /** Clocks that differ by less than this count as equal. Smaller changes are not reported. */
 export const CLOCK_SKEW_MS = 2_000;
-/** A forward leap of cluster time after a restart is recorded in the log from this size on. */
+/**
+ * When all nodes restart, cluster time jumps forward to the wall clocks. A jump of at least this
+ * size is recorded in the log, so that it can be undone if the clocks were wrong.
+ */
 const JUMP_MS_MIN = 60_000;
 
 export class ClusterTime {
   readonly #context: Context;
   #jump: TimeJump | null = null;
-  /** Uncorrected cluster time minus monotonic time. Null until this node knows the former. */
+  /**
+   * Add this to the monotonic clock to get cluster time without its corrections. Null until this
+   * node has learned the cluster time.
+   */
   #aheadMs: number | null = null;
   /** Wall time minus monotonic time of this machine, at the last check. */
   #wallAheadMs: number;
@@ -91,7 +97,10 @@ export class ClusterTime {
     return revision > this.#jump.revision ? null : this.#jump;
   }
 
-  /** The command that writes `jump` into the log, or null. The leader appends it first. */
+  /**
+   * The command that records an unrecorded forward jump of cluster time in the log, or null. The
+   * leader appends it before any other command.
+   */
   get firstCommand(): Write | null {
     const { jump } = this;
     return jump && recordTimeJumpCommand(this.#context.state(), jump);
@@ -130,12 +139,14 @@ export class ClusterTime {
   /** How much time has certainly passed since the cluster time `sinceMs`; see `age.ts`. */
   readonly certainAgeMs = (sinceMs: number): number => {
     const { timeMs, level, timeSetting: { jumps } } = this.#context.state();
-    // Below this format level, jumps are neither recorded nor undone, so cluster time is trusted.
+    // Below this format level, a forward jump of cluster time is never undone, so all of the time
+    // counts as passed.
     if (level < TIME_CORRECTION_FORMAT_LEVEL && this.isKnown) {
       return certainAgeMs({ nowMs: this.nowMs(), jumps }, sinceMs);
     }
-    // A follower may learn the new time before it applies the record of the jump. So it measures
-    // from the last applied command, up to which all jumps are recorded.
+    // Forward jumps of cluster time must not count as age. But a follower's `nowMs()` may include a
+    // jump whose log entry it has not applied, and which `jumps` therefore lacks. So the present is
+    // taken as the time of the last applied command, plus the monotonic time since then.
     const waitedMs = timeMs === this.#applied.timeMs ? this.#monotonicMs() - this.#applied.at : 0;
     return certainAgeMs({ nowMs: timeMs + waitedMs, jumps }, sinceMs);
   };
@@ -200,8 +211,9 @@ export class ClusterTime {
     const { applied: revision, timeMs: fromMs, level, timeSetting } = state();
     const clocks = this.#clocksAheadMs;
     const clocksMs = Math.floor(this.#monotonicMs() + medianOf(clocks));
-    // The gap between the last applied time and the wall clocks counts as downtime, except for what
-    // an earlier correction has set cluster time back by. That part must not expire items.
+    // The gap between the last applied time and the wall clocks counts as downtime, and ages items.
+    // But if cluster time was set back earlier, that may have been a mistake, and explain part of
+    // the gap. So a gap of 70 min after a setback of 60 min advances cluster time by only 10 min.
     const gapMs = clocksMs - fromMs;
     const withheldMs = gapMs < CLOCK_SKEW_MS ? 0 : Math.min(gapMs, timeSetting.setBackMs);
     const toMs = clocksMs - withheldMs;

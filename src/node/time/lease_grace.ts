@@ -38,7 +38,10 @@ export type LeaseGraceContext = NodeContext & {
  */
 type Served = { dueMs: number; servedMs: number; storedMs: number };
 
-/** The cluster has worked for `servedMs` since the interruption. */
+/**
+ * A period of `lengthMs` in which clients may have been unable to renew leases. The cluster has
+ * worked for `servedMs` since then.
+ */
 type Interruption = { reason: string; lengthMs: number; servedMs: number };
 
 const GRACE = new SettingRecord<Omit<Served, "storedMs">>({
@@ -49,10 +52,13 @@ const GRACE = new SettingRecord<Omit<Served, "storedMs">>({
 });
 /** The grace period is at most this multiple of the length of the interruption. */
 const GRACE_FACTOR = 4;
-/** A longer delay counts as an interruption, because it can cost a short lease its renewal. */
+/**
+ * If the leader or its writes stall for longer than this, a short lease may miss its renewal. So
+ * that counts as an interruption, for which leases get a grace period.
+ */
 const DELAY_MS_MAX = 500;
 const STORE_INTERVAL_MS = 1_000;
-/** Leases that expire within this time begin their grace period together. */
+/** Leases that expire within this time of each other share one timer for their grace period. */
 const GROUP_MS = 250;
 const LOG_INTERVAL_MS = 10_000;
 
@@ -168,8 +174,9 @@ export class LeaseGrace {
   }
 
   /**
-   * Begins a group for newly expired leases. A group is dropped when its leases have ended, or when
-   * the next group, which includes them, has used up the longest grace period.
+   * Updates the groups in which expired leases count their used grace period. A group covers all
+   * leases that had expired by its `dueMs`. It is dropped when those have ended, or when the next
+   * group has used up the longest possible grace. `first` is the lease that expired earliest.
    */
   #regroup(first: Lease): void {
     this.#served = this.#served.filter((group, at, all) =>

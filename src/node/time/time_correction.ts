@@ -26,8 +26,9 @@ import {
 type Context = NodeContext & { readonly time: ClusterTime; readonly cluster: ClusterView };
 
 /**
- * How often the leader checks cluster time against the voters' wall clocks while it may still
- * correct it by itself. The shorter interval applies if its own clock disagrees.
+ * How often the leader compares cluster time with the voters' wall clocks, after cluster time has
+ * jumped forward or was set back. The shorter interval applies while the leader's own wall clock
+ * suggests that a correction is due.
  */
 const REVIEW_MS = 5_000;
 const SUSPECT_REVIEW_MS = 500;
@@ -50,7 +51,10 @@ export class TimeCorrection {
     this.#context = context;
   }
 
-  /** Whether something that has expired at `expiresMs` must stay, because the time may be wrong. */
+  /**
+   * Whether to delay the removal of an item or lease that expired at `expiresMs`, because cluster
+   * time may be wrong.
+   */
   holds(expiresMs: number): boolean {
     const { raft, time, state } = this.#context;
     if (this.#correcting > 0 || (this.#isSuspect && this.#reviewed.term !== raft.term)) return true;
@@ -120,8 +124,11 @@ export class TimeCorrection {
   }
 
   /**
-   * The next step that moves cluster time towards wall clocks that are `offMs` ahead, or 0. Forward
-   * leaps from earlier restarts are undone one at a time, as each affects other items.
+   * Returns by how much to move cluster time next, or 0 to leave it. `offMs` is the voters' wall
+   * time minus cluster time. `isUnasked` means that no operator has requested the correction.
+   *
+   * Cluster time may have jumped forward several times, as it does when all nodes restart. A step
+   * back undoes only the last jump, because the expiry times to shift differ from jump to jump.
    */
   #nextStepMs(offMs: number, isUnasked: boolean): number {
     const { time, state } = this.#context;
@@ -138,8 +145,12 @@ export class TimeCorrection {
     if (isUnasked && !isExplained) return 0;
     const undoMs = last.fromMs - last.toMs;
     if (offMs <= undoMs - CLOCK_SKEW_MS) return undoMs;
-    // Undoing only a part of a restart's forward leap would leave items with shortened lifetimes.
-    // So this goes further back, and the next step forward postpones their expiry times.
+    // The last jump was too long, and only a part of it is undone. If a restart made it (its
+    // revision is not 0), the rest counts as downtime, and ages the items from before the restart.
+    // But time that earlier corrections have set back (`setBackMs`) must not age them. So this step
+    // goes back that much too far. The next step goes forward again, and shifts all expiry times
+    // with it. Example: the jump was 60 min, `offMs` is -20 min, and `setBackMs` is 10 min. Steps
+    // of -30 and +10 min age those items by 30 min, where one step of -20 would age them by 40.
     const furtherMs = last.revision === 0 ? 0 : Math.min(offMs - undoMs, timeSetting.setBackMs);
     return furtherMs < CLOCK_SKEW_MS ? offMs : offMs - furtherMs;
   }
@@ -173,8 +184,8 @@ export class TimeCorrection {
   }
 
   /**
-   * The correction that would make cluster time match the wall clocks of a majority of the voters,
-   * counted from uncorrected (steady) time. Null if no majority agrees.
+   * The total that all corrections must add up to for cluster time to match the voters' wall
+   * clocks. Null unless the clocks of a majority agree.
    */
   async #correctionByClocks(): Promise<number | null> {
     const { self, raft: { membership: { voters } }, time, cluster } = this.#context;

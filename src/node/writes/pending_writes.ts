@@ -26,12 +26,16 @@ export type ForwardToLeaderCallback = (
 type ForwardedFrame = { readonly to: NodeId; readonly submissions: readonly SubmittedCommand[] };
 
 /**
- * A frame with this many bytes of commands takes no more, so that the largest command still fits.
- * The same limit applies to the outcomes, which are returned in one frame too.
+ * A frame takes no more commands once it has this many bytes. The last command may overshoot, so
+ * this leaves room for the largest one. The possible size of the commands' outcomes has the same
+ * limit, because they come back in one frame too.
  */
 const FORWARD_BYTES_MAX = limits.peerFrameBytesMax - limits.commandBytesMax - 1024 * 1024;
 
-/** Each start of a node gets its own range of ids for forwarded frames. Both limits are ample. */
+/**
+ * Each boot of a node gets its own range of ids for forwarded frames. Boot and frame number
+ * together fill the 53 bits of a safe integer.
+ */
 const FRAMES_PER_BOOT = 2 ** 36;
 const BOOTS = 2 ** 17;
 

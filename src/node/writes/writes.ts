@@ -37,7 +37,10 @@ export class Writes {
   readonly #context: Context;
   readonly #proposals: Proposals;
   readonly #pending: PendingWrites;
-  /** A leader that has refused writes because it does not lead. It is asked again after a tick. */
+  /**
+   * The presumed leader, if it has just answered "notLeader". Writes wait for the next tick before
+   * they are sent to it again.
+   */
   #refusedBy: NodeId | null = null;
   /** When this follower began to hold writes back, to send them with its next acknowledgement. */
   #gatheringSince: number | null = null;
@@ -53,7 +56,7 @@ export class Writes {
     return this.#proposals.count + this.#pending.count;
   }
 
-  /** Commands appended to this node's log, and those in each frame forwarded to a leader. */
+  /** Metrics: the number of commands proposed, and a histogram of commands per forwarded frame. */
   get meters(): { readonly proposals: number; readonly forwardCommands: Histogram } {
     return { proposals: this.#proposals.total, forwardCommands: this.#pending.frameCommands };
   }
@@ -118,8 +121,8 @@ export class Writes {
     commands.forEach((command, position) => {
       const settle = (reply: ForwardedWriteReply) => {
         replies[position] = reply;
-        // No reply is sent if a new node has taken the sender's name meanwhile, because it uses the
-        // same frame ids (invariant N10).
+        // If a new node has taken the sender's name meanwhile, no reply is sent. That node reuses
+        // the frame ids, and could mistake the reply for one to its own writes (invariant N10).
         if (--open > 0 || links.directoryOf(from) !== directory) return;
         links.send(from, { kind: "forwardReply", id, replies: encodeReplies(replies) });
       };
@@ -128,8 +131,9 @@ export class Writes {
       if (problem === null) submissions.push({ command, deadlineAt, settle });
       else settle(err(failures.unreadable(problem)));
     });
-    // A leader that waits for its second voter refuses forwarded writes too. Their sender may
-    // wrongly believe that it is that voter, if the leader lost its promotion in a crash.
+    // A sole voter that must wait for a second voter refuses forwarded writes too. It cannot rely
+    // on the sender to refuse them: the sender may have received the entry that makes it a voter,
+    // while the leader lost that entry in a crash.
     if (serving.lackOfVoters !== null) submissions.forEach(({ settle }) => settle("notLeader"));
     else if (submissions.length > 0) this.#propose(submissions);
   }
@@ -155,7 +159,10 @@ export class Writes {
     this.#pending.close(this.#leader);
   }
 
-  /** Whether to delay forwarding, briefly, until this node has synced and acknowledges entries. */
+  /**
+   * Whether to hold writes back briefly while this follower syncs its log. They can then travel to
+   * the leader together with the acknowledgement of that sync.
+   */
   #isGathering(): boolean {
     const now = this.#context.clock.now();
     this.#gatheringSince ??= now;
@@ -179,7 +186,7 @@ export class Writes {
     for (const submission of submissions) submission.settle(refusal);
   }
 
-  /** Appends commands to this node's log. Otherwise says why none of them was appended. */
+  /** Appends all commands to this node's log and returns null, or appends none and returns why. */
   #append(submissions: readonly SubmittedCommand[]): ForwardedWriteReply | null {
     const { time, raft, room, replica } = this.#context;
     // A leader with a wrong state refuses too, because the outcomes of the commands would be wrong.
