@@ -36,9 +36,12 @@ export class FollowerAdmission {
   }
 
   /**
-   * Whether to drop `entries` for now, so that the leader sends them again. A follower without room
-   * first frees space, or a majority that has room would go on writing and fill its reserve. The
-   * wait ends when cleaning stalls, because a checkpoint may need more entries to be committed.
+   * Whether to drop `entries` for now; the leader will send them again. A follower without room
+   * does so while it frees space. The leader accepts writes as long as a majority has room, so
+   * storing them all would use up this follower's reserve.
+   *
+   * The wait ends if no file was cleaned for `DEFER_MS_MAX`. Freeing space takes a checkpoint,
+   * which may itself be waiting for more entries to commit.
    */
   #defers(entries: readonly Entry[]): boolean {
     const { cleaner, clock, retention, space } = this.#context;

@@ -51,8 +51,9 @@ export class LeaderAdmission {
     const { rewritten, returned: remembered, added } = this.#valueUseOf(command);
     const extraBytes = rewritten + REMEMBERED_COPIES * remembered;
     const bytes = COPIES * command.length + extraBytes;
-    // Deletes cannot free the results that are kept for idempotency keys. So another result is
-    // admitted only if the room left is as large as all those that are kept already.
+    // The result of a command with an idempotency key is stored for retries, and deletes cannot
+    // free it. So such results may take only about half of the room: if they take 10 MiB already,
+    // another one is admitted only if it leaves 10 MiB free.
     const neededBytes = bytes + (remembered > 0 ? this.#rememberedBytes : 0);
     const fits = (!room.hasReports || room.lacking(neededBytes) === null) &&
       (remembered === 0 || !space.lacks(neededBytes));

@@ -20,8 +20,8 @@ type Context = NodeContext & {
 };
 
 /**
- * Short commands, such as renewals of leases, have a part of the reserve that long ones cannot
- * take.
+ * A command of up to `bytesMax` is short, such as the renewal of a lease. Short commands may use
+ * `ownBytes` of the reserve even when long ones have exhausted the common limit.
  */
 const SHORT = { bytesMax: 4 * 1024, ownBytes: 512 * 1024 };
 /** How much the idempotency results, leases and records may grow while there is no room. */
@@ -31,7 +31,10 @@ const REQUEST_BYTES = 32;
 
 export class ReserveAdmission {
   readonly #context: Context;
-  /** The bytes admitted into the reserve. They are reset when no log is waiting to be freed. */
+  /**
+   * The size of the commands admitted into the reserve: all (`bytes`), and the short ones among
+   * them (`shortBytes`). Both return to 0 once no compaction to free space is due or running.
+   */
   #used = { bytes: 0, shortBytes: 0 };
   /** The size of the idempotency results, leases and records when the room ran out. */
   #growthBaseBytes = Infinity;

@@ -45,8 +45,8 @@ export class Cleaner {
       return !isStopped() && !state.isClosed;
     };
     for (let file: number | undefined = first; file !== undefined;) {
-      // The file is checked before copying into the reserve, because a file with a lost value
-      // cannot be deleted, and the borrowed space would never come back.
+      // Copies may borrow space from the disk's reserve, which gets it back when the old file is
+      // deleted. A file with an unreadable value cannot be deleted, so that is checked first.
       const damage = space.hasLentFor(file) ? await checkFile(state, file, pause) : null;
       const unreadable = damage ?? await cleanFile(state, file, pause);
       if (unreadable === undefined) return;
@@ -80,8 +80,9 @@ export class Cleaner {
   }
 
   /**
-   * On a full disk, moved values stay in memory. That only helps for a file which is itself in
-   * memory, because one on the disk stays there until the next checkpoint.
+   * Whether cleaning this file frees anything. On a full disk the copied values stay in memory, and
+   * a written file cannot be deleted before the next checkpoint. Cleaning then helps only if a part
+   * of the file is still waiting in memory to be written.
    */
   #freesSpace({ writtenBytes, length }: ValueFile): boolean {
     return !this.#context.directory.values.isFull || writtenBytes < length;

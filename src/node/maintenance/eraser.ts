@@ -36,7 +36,10 @@ export class Eraser {
   lacksSpace = false;
   readonly #context: Context;
   readonly #files: DirectoryErasure;
-  /** The last erasure that was looked up in the data directory, and the last complete one. */
+  /**
+   * Revisions of erasures: `#known` is the last whose completion was looked up on disk, and `#done`
+   * is the last that this node has completed.
+   */
   #known: Index = 0;
   #done: Index = 0;
   /** The last erasure whose entries have left the log. */
@@ -168,7 +171,8 @@ export class Eraser {
     if (this.#logDropped >= revision && !holdsUnused()) return true;
     this.#step = "it replaces its log by a snapshot";
     if (!await this.#until(state, () => snapshots.renew(revision))) return false;
-    // The entries up to `revision` are surely on disk only once the log refers to the snapshot.
+    // An entry can be applied before this node has written it. Once the log has stored the
+    // snapshot's position, no entry up to `revision` can still end up in a later segment.
     const index = directory.snapshots.latest()?.position.index ?? revision;
     if (!await this.#until(state, () => wal.status().snapshotRef.index >= index)) return false;
     const part = wal.part();
@@ -214,5 +218,5 @@ export class Eraser {
   }
 }
 
-/** Whether the value file with this number has to go. */
+/** Whether the value file with this number may hold erased data, and so must be deleted. */
 type IsOld = (file: number) => boolean;

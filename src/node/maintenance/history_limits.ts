@@ -48,7 +48,7 @@ export class HistoryLimits {
       (diskBytes ? DEFAULT_SHARE_OF_DISK * diskBytes : limits.historyBytes);
   }
 
-  /** The files that the state has released, and that the next checkpoint frees. */
+  /** The size of the value files that only snapshots still use. The next checkpoint frees them. */
   get #releasedBytes(): number {
     const { directory: { snapshots, values }, state } = this.#context;
     const { files } = state();

@@ -63,7 +63,8 @@ export class ValueRepair {
   /** How often the entry after `applied` has lacked a value. */
   #attempts = { applied: 0, count: 0 };
   /**
-   * The node that had the last value. It is asked first, so that a silent one delays few values.
+   * The peer that supplied the last repaired value. It is asked first, so that an unresponsive peer
+   * does not cost a timeout for each value.
    */
   #supplier: NodeId | undefined;
   #lost: Unreadable | undefined;
@@ -111,7 +112,8 @@ export class ValueRepair {
     }
     // A blocked leader answers no writes, so it hands over to a node that may not be blocked.
     if (count % ATTEMPTS.betweenHandovers === ATTEMPTS.untilLasting) input(onStuck);
-    // A peer that is past this entry no longer has the value, so only a snapshot can help.
+    // If a peer has applied this entry and could not supply the value, it has probably dropped the
+    // value for good. This node then gets past the entry by loading a snapshot.
     if (unreadable.kind === "damaged" && this.#lackingAt > applied) digests.replaceState(reason);
     this.#lackingAt = 0;
     await sleep(clock, RETRY_MS);
@@ -154,7 +156,8 @@ export class ValueRepair {
       if (this.#lost && placeName(this.#lost.wanted) === placeName(wanted)) this.#lost = undefined;
       return value.slice();
     }
-    // An entry may write a key twice, and cleaning copies values, so the revision is not enough.
+    // The value counts as lost only if the key still uses the damaged place. Equal revisions would
+    // not prove that: one entry can write a key twice, and cleaning moves values to new places.
     const present = state().find(key);
     if (isStopped() || present === undefined || placeName(present) !== placeName(wanted)) {
       return null;
@@ -166,7 +169,7 @@ export class ValueRepair {
     } else if (
       this.lost === undefined && Math.max(this.#lackingAt, raft.commit) <= state().applied
     ) {
-      // A node that is behind calls no value lost, because a later entry may write the key again.
+      // Only a node that has caught up reports a loss, as an unapplied entry may overwrite the key.
       this.#lost = { ...damage, wanted: { ...wanted, key: key.slice() } };
       const next = "if all nodes are up, write its key again or delete it";
       log.error("no node has supplied a damaged value", { reason, next });
@@ -177,8 +180,9 @@ export class ValueRepair {
   async #fromPeers(wanted: NamedValue, purpose: ReadPurpose): Promise<Uint8Array | undefined> {
     const { self, clock, node, raft, links, state } = this.#context;
     const { key, revision } = wanted;
-    // Peers supply only the last value that an entry gave a key. Bulk reads (images and cleaning)
-    // never need another one, so they skip the check.
+    // One entry can write a key twice, and both values then have the same revision. Peers look a
+    // value up by key and revision, and find only the last, so they are not asked for an earlier
+    // one. Bulk reads (images and cleaning) only read last values, so they skip this check.
     if (purpose !== "bulk" && !await isLastOfItsEntry(state(), wanted, clock)) return undefined;
     const asOf = state().find(key)?.revision === revision ? state().applied : revision;
     const peers = memberIds(raft.membership).filter((peer) =>
@@ -223,7 +227,8 @@ export class ValueRepair {
     let checkAt = 0;
     let lostKey: Uint8Array | undefined;
     let hasCheckedHistory = false;
-    // As long as one value stays lost, it would be a waste to read all the others again.
+    // Tries the value that was unreadable last time first, and rereads the whole file only when
+    // that value is no longer a problem.
     const check = async (pause: ScrubPause) => {
       const stored = lostKey && state().find(lostKey);
       const read = stored?.file === file ? await values.readAll([stored], "check") : undefined;
@@ -234,13 +239,15 @@ export class ValueRepair {
       repair: async ({ pause, needSnapshot }) => {
         if (clock.now() < checkAt) return false;
         const unreadable = await check(pause);
-        // A lost value becomes part of the history when its key is written again.
+        // If the lost value's key was overwritten, the damage is now in the history, so the history
+        // is checked again.
         const isReplaced = lostKey !== undefined && unreadable === null;
         if (!hasCheckedHistory || isReplaced) await checkHistory(state(), pause, file);
         hasCheckedHistory = true;
         lostKey = unreadable?.wanted.key?.slice();
         checkAt = unreadable === null ? 0 : clock.now() + RECHECK_MS;
-        // A start applies the entries after the checkpoint again, and they may need a lost value.
+        // A restart replays the entries after the checkpoint, and one of them may read the damaged
+        // value. A newer checkpoint avoids that replay.
         const isOutdated = raft.status.snapshot.index < applied && snapshots.valueFiles().has(file);
         if (isOutdated) needSnapshot(applied);
         return unreadable === null && !isOutdated && !values.isRepairing(file);
@@ -266,7 +273,10 @@ export class ValueRepair {
   }
 }
 
-/** The value in the command that wrote it, unless the command has several that it might be. */
+/**
+ * Extracts the wanted value from the command in `entry`, by length and checksum. Returns undefined
+ * if no value matches, or if different values do.
+ */
 export function valueWrittenBy(
   entry: Entry,
   wanted: NamedValue,
@@ -304,7 +314,8 @@ export async function findVersion(
 }
 
 /**
- * Whether a value is known to be the last that its entry gave the key. Peers send only that one.
+ * One entry can write the same key several times. Returns true if `wanted` is known to be the last
+ * of those values, which is the only one that peers can supply.
  */
 async function isLastOfItsEntry(
   state: KvState,
@@ -320,7 +331,8 @@ async function isLastOfItsEntry(
     if (state.isClosed) return false;
     const found: FoundBlock | null = await state.history.blockAfter(cursor);
     if (found === null) {
-      // The history has dropped the entry, but may still show that the value has outlived it.
+      // The history no longer has the entry's changes. But if the key still had this value after
+      // the entry, the value was the entry's last.
       const version = { key, revision, asOf: revision };
       return !state.isClosed &&
         isWanted(await findVersion(state, version, { clock, searchMs: SEARCH_MS }));

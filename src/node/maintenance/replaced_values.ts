@@ -27,13 +27,19 @@ type Context = NodeContext & {
 };
 
 const REQUEST_INTERVAL_MS = 2_000;
-/** Peers persist their commit index with a delay, so they must confirm it twice. */
+/**
+ * A peer persists its commit index with a delay, so a crash can undo an index that it has just
+ * reported. Peers are therefore asked twice, with time to persist it in between.
+ */
 const CONFIRMATIONS = { count: 2, intervalMs: 1_000 };
 
 export class ReplacedValues {
   readonly #context: Context;
   readonly #place: { readonly disk: Disk; readonly path: string };
-  /** The indexes of the marker files. The snapshots up to the highest may lack their values. */
+  /**
+   * The indexes of the marker files `incomplete-<index>`. Each says that the snapshots up to that
+   * index may refer to deleted values.
+   */
   readonly #marked: Index[];
   #isChangingMarker = false;
   #requestAt = 0;
@@ -75,7 +81,8 @@ export class ReplacedValues {
 
   tick(): void {
     if (this.#isChangingMarker) return;
-    // Values that the cleaner has moved leave the memory as soon as there is room for them.
+    // On a full disk the cleaner's copies wait in memory. Deleted files may have made room for
+    // them.
     if (this.isMakingRoom) this.#context.directory.values.retry();
     if (this.#wouldMakeRoom) this.#makeRoom();
     else if (this.isIncomplete) this.#requestSnapshot();
@@ -102,8 +109,10 @@ export class ReplacedValues {
   }
 
   /**
-   * Asks whether a majority of voters has a commit index beyond this node's log. Otherwise the next
-   * leader might be unable both to send this node a snapshot and to commit without this node.
+   * Asks whether a majority of voters has a commit index beyond this node's log. After deleting its
+   * values, this node stores no commands until it gets a snapshot beyond its log. A leader can take
+   * that snapshot only if it has committed that far. If the next leader needed this node to do so,
+   * each would wait for the other.
    */
   async #confirm(): Promise<void> {
     const { clock, cluster, raft, self } = this.#context;
@@ -129,7 +138,10 @@ export class ReplacedValues {
       lackingBytes <= directory.values.sizeBytes(unused) + files.wasteBytes;
   }
 
-  /** Asks for a snapshot, because a leader that still has the missing entries would offer none. */
+  /**
+   * Asks the leader for a snapshot to replace the incomplete stored state. Unasked, a leader sends
+   * entries as long as it has them, and this node must not store those.
+   */
   #requestSnapshot(): void {
     const { clock, space, links, raft: { leader, status }, self } = this.#context;
     if (space.isFull || leader === null || leader === self) return;

@@ -18,7 +18,10 @@ type Rest = { readonly share: number; readonly msMin: number; readonly msMax: nu
 /** The passes run concurrently, so that hours of checking values do not delay checks of the log. */
 const PASSES = ["files", "values", "history"] as const;
 type Pass = typeof PASSES[number];
-/** How the running passes divide the rate. A start needs the log and the snapshots (`files`). */
+/**
+ * The shares of the read rate limit for passes that run at the same time. `files` gets most,
+ * because it checks the log and the snapshots, without which the node cannot restart.
+ */
 const WEIGHTS: Record<Pass, number> = { files: 4, values: 3, history: 1 };
 type Job = Pass | "suspectedLog" | "suspectedSnapshot" | "repairs";
 
@@ -42,7 +45,9 @@ export class Scrubber {
   #last: { readonly text: string; readonly at: number } | undefined;
   #reviewAt = 0;
   readonly #passAt: Record<Pass, number>;
-  /** When the whole rate allows the next read, and when the share of each pass does. */
+  /**
+   * The earliest time of the next read: under the total rate limit, and under each pass's share.
+   */
   readonly #readAt = { all: -Infinity, files: -Infinity, values: -Infinity, history: -Infinity };
   readonly #jobs = new Map<Job, Promise<void>>();
   /** Functions that end the present pauses early. */
@@ -70,7 +75,9 @@ export class Scrubber {
     return this.#unrepaired.size > 0;
   }
 
-  /** Records damage, and has it repaired. A file counts once until then. */
+  /**
+   * Records damage and schedules its repair. Further reports of that file are ignored until then.
+   */
   report(damage: FileDamage): void {
     const { clock, log, directory } = this.#context;
     // If the whole directory is gone, `checkPlace` halts the node, and no file is reported.
@@ -125,7 +132,10 @@ export class Scrubber {
     this.#jobs.set(name, job().finally(() => this.#jobs.delete(name)));
   }
 
-  /** Damaged values are reported by `repair.ts`, as they are for every other read. */
+  /**
+   * Runs one pass. It only has to read values, because any read of a damaged value triggers
+   * `repair.ts`, which reports it.
+   */
   async #pass(pass: Pass): Promise<void> {
     const { clock, directory } = this.#context;
     const state = this.#context.state();
@@ -137,7 +147,7 @@ export class Scrubber {
     if (pass === "files") await this.#record(directory.scrub.all(rest));
     else if (pass === "history") await checkHistory(state, pause);
     else {
-      // A node may restart more often than a pass ends, so each pass begins at a random file.
+      // Begins at a random file, or a node that restarts often would never check the last files.
       const files = state.files.live();
       files.push(...files.splice(0, this.#context.node.ports.random.below(files.length || 1)));
       for (const file of files) await checkFile(state, file, pause);

@@ -53,8 +53,8 @@ export function openImage(
 }
 
 /**
- * The chunks of the image, each valid until the next. Only an image for a member has the ids of
- * terms. An error is the last result.
+ * Generates the image in chunks, and ends after an error. A chunk is valid only until the next is
+ * requested. The random ids of Raft terms prove membership, so only `isForMember` includes them.
  */
 export async function* imageChunks(
   reader: SnapshotReader,
@@ -120,7 +120,7 @@ class CheckpointImage implements Image {
       [this.#last, this.#end] = [new Uint8Array(), 0];
     }
     while (offset >= this.#end) {
-      // Without this, values from the page cache would be read without ever ending the turn.
+      // Cached values are read without waiting, so this loop would otherwise block the event loop.
       await this.#ports.clock.yield();
       const parts: Uint8Array[] = [];
       for (let bytes = 0; bytes < limits.snapshotChunkBytes / 2;) {

@@ -58,7 +58,10 @@ export class LargeDeletes {
     return true;
   }
 
-  /** After a large delete, tells Raft that the voters are alive for as long as the delete took. */
+  /**
+   * After a large delete, the other voters are probably blocked by it too. So Raft is told to treat
+   * them as alive, for as long again as the delete has blocked this node.
+   */
   tick(): void {
     const { self, clock, log, raft, state } = this.#context;
     const [last, at, items] = [this.#lastTick, clock.now(), state().size];

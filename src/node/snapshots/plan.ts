@@ -25,31 +25,37 @@ export const SNAPSHOT_REASONS = [
   "longLog",
   /** After many deletes, the files are much larger than the state. */
   "waste",
-  /** The next start would be slow, or would depend on old values. */
+  /** A restart would replay the log slowly, or would read values that no other voter can repair. */
   "start",
 ] as const;
 export type SnapshotReason = typeof SNAPSHOT_REASONS[number];
 
 /** The least time between snapshots that only free space, by what they free. */
 const FREEING_MS = { neededRoom: 200, unusedValues: 5_000, wastedLog: 60_000 };
-/** The least time between snapshots that are taken so that a replay need not read old values. */
+/**
+ * The least time between the checkpoints that a sole voter takes so that a restart replays no entry
+ * that reads a stored value. If that value were damaged, the replay would be stuck.
+ */
 const FOR_VALUES_MS = 60_000;
 /** A node that has applied nothing for this long has time for a checkpoint. */
 const QUIET_MS = 200;
-/** For a follower that is down, the log may grow to this share of the size of a transfer. */
+/** For a follower that is down, the log may grow to this share of the size of the data. */
 const ABSENT_FOLLOWER_SHARE = 1 / 4;
 
 export type LogFacts = {
   readonly growth: LogGrowth;
   readonly dataBytes: number;
-  /** The followers that need more of the log than Raft keeps after a snapshot. */
+  /**
+   * The followers that would need a snapshot if the log were compacted now. `hasLog` says whether
+   * this node still has all entries that the follower lacks.
+   */
   readonly behind: readonly { readonly isUp: boolean; readonly hasLog: boolean }[];
 };
 
 export type SnapshotFacts = LogFacts & {
   /** No snapshot runs or has just failed, and the state is sound and has a position in the log. */
   readonly canBegin: boolean;
-  /** The log's reference to the last snapshot is not durable yet. */
+  /** The last snapshot is written, but the log has not yet synced its position as the new start. */
   readonly isRefPending: boolean;
   readonly isRequested: boolean;
   /** The node still applies the log that it has found at its start. */
@@ -73,7 +79,7 @@ export function planSnapshot(facts: SnapshotFacts): SnapshotReason | null {
   if (facts.isRequested && !isRefPending) return "requested";
   const mayFree = !isRefPending && !facts.isDeleting && sinceMs.freed >= FREEING_MS.neededRoom;
   if (mayFree && takesNeededRoom(sizes)) return "space";
-  // During a replay, the snapshot would slow the start down, and be outdated at its end.
+  // A snapshot during the startup replay would slow the replay, and be outdated right after it.
   if (!facts.isReplaying && isLogLong(facts)) return "longLog";
   if (!isRefPending && isWasteful(facts) && !isLogAwaited(facts)) return "waste";
   return helpsStart(facts) && isGoodMoment(facts) ? "start" : null;
@@ -87,7 +93,7 @@ export function isLogLong(facts: LogFacts): boolean {
   const { growth, behind, dataBytes } = facts;
   if (!isSnapshotDue(growth)) return false;
   const shares = behind.map(({ isUp, hasLog }) => isUp ? 1 : hasLog ? ABSENT_FOLLOWER_SHARE : 0);
-  // Many changes only make a start slow, which matters less than a follower that needs the log.
+  // The limit on changes only keeps restarts quick, so it is ignored while a follower catches up.
   const log = isLogAwaited(facts) ? { ...growth.log, changes: 0 } : growth.log;
   return isSnapshotDue({ ...withCost(growth, Math.max(0, ...shares) * dataBytes), log });
 }
@@ -104,8 +110,9 @@ export function helpsStart(facts: SnapshotFacts): boolean {
 function isGoodMoment(facts: SnapshotFacts): boolean {
   const { growth, sizes, sinceMs, behind, isCaughtUp, startNeedsValues } = facts;
   const waitedMs = sinceMs.applied >= QUIET_MS ? sinceMs.taken : sinceMs.helpful;
-  // A sole voter whose replay needs old values does not keep the log for a learner that is down,
-  // because that learner could not repair those values.
+  // Usually the checkpoint waits for all lagging followers, as it would compact entries that they
+  // need. With `startNeedsValues`, a damaged value could block the restart of this sole voter. It
+  // then waits only for learners that are up, since one that is down could not repair the value.
   const isLogNeeded = startNeedsValues ? isLogAwaited(facts) : behind.length > 0;
   return isCaughtUp && !isLogNeeded &&
     waitedMs >= affordableAfterMs(withCost(growth, sizes.nextBytes));
@@ -120,7 +127,7 @@ function isWasteful({ growth: { log }, sizes, sinceMs: { freed } }: SnapshotFact
     });
 }
 
-/** Whether a follower is catching up, and the log for it still costs less than a transfer. */
+/** Whether a follower is catching up from the log, and the log is still smaller than an image. */
 function isLogAwaited({ growth: { log, diskFreeBytes }, behind, dataBytes }: LogFacts): boolean {
   return log.entries > 0 && log.bytes < dataBytes && behind.some(({ isUp }) => isUp) &&
     diskFreeBytes() >= FREE_TO_DATA_MIN * dataBytes;

@@ -78,7 +78,7 @@ export class LogRetention {
       logBytes: wal.status().sizeBytes - limits.walRoomBytes,
       newestBytes,
       nextBytes: hasCheckpoints ? checkpointBytes : dataBytes,
-      // An image is a second copy of all values.
+      // If the newest snapshot is an image, it duplicates the value files, so it counts as unused.
       unusedValueBytes: values.sizeBytes(unused) + (isImage ? newestBytes : 0),
     };
   }
@@ -117,7 +117,10 @@ export class LogRetention {
     this.#coveredBytes += logBytes;
   }
 
-  /** Deletes older files, because the log's reference to the snapshot at `index` is durable. */
+  /**
+   * Called when the log has durably recorded that it starts at the snapshot at `index`. Deletes the
+   * older snapshots and log segments, but may keep the previous snapshot as a fallback.
+   */
   async referenceStored(index: Index): Promise<void> {
     const previous = this.#newest;
     assert(index >= previous.index, "snapshots are marked in order");
@@ -135,7 +138,10 @@ export class LogRetention {
     if (!deleted.ok) this.#context.halt(describeStorageError(deleted.error));
   }
 
-  /** Deletes all that the newest snapshot covers. The caller repeats this if files are left. */
+  /**
+   * Deletes the log segments and snapshots before the newest snapshot. Failures are ignored, so the
+   * caller must check for remaining files and call again.
+   */
   async dropCovered(): Promise<void> {
     if (this.isDropping) return;
     const index = this.#dropping = this.#newest.index;
@@ -144,7 +150,10 @@ export class LogRetention {
     this.#dropping = null;
   }
 
-  /** Deletes the fallback snapshot on a tight disk, as the reserve fits only one more snapshot. */
+  /**
+   * When space is tight, deletes the previous snapshot, which is kept only as a fallback. The
+   * reserve is sized for the newest snapshot and the next one to exist together, but not a third.
+   */
   tick(): void {
     const isDue = this.#mayHaveFallback && this.newestIndex > 0 && this.#context.space.isTight;
     if (isDue && !this.isDeleting) void this.referenceStored(this.newestIndex);

@@ -49,21 +49,28 @@ export type Deletion = {
   readonly index: Index;
   readonly waitedMs: Readonly<Record<LogHolder, number>>;
   readonly isSpaceShort: boolean;
-  /** The last entry that all reachable followers with space have, and that the backup has. */
+  /**
+   * The last entry that each holder has. For `follower` it is the minimum over the reachable
+   * followers whose disks are not full.
+   */
   readonly has: Readonly<Record<LogHolder, Index>>;
 };
 
 /**
- * Who a deletion of the log must wait for, or null. Usually only the backup can delay it. When
- * space is short, only followers can: they may have no room for a snapshot, whereas a gap in the
- * backup does less harm than refused writes.
+ * Who still needs the entries that are to be deleted, and is worth waiting for, or null. Usually
+ * that can only be the continuous backup. When space is short the backup is ignored, because a gap
+ * in it does less harm than refused writes. The deletion then waits for lagging followers instead,
+ * which would otherwise need a snapshot and may have no room for one.
  */
 export function holderOfLog({ index, waitedMs, isSpaceShort, has }: Deletion): LogHolder | null {
   const holder = isSpaceShort ? "follower" : "backup";
   return has[holder] < index && waitedMs[holder] < HOLD_MS_MAX[holder] ? holder : null;
 }
 
-/** Whether the fallback is worth the `fallbackBytes` that its snapshot and its log take. */
+/**
+ * Whether to keep the previous snapshot and the log after it, which take `fallbackBytes`, in case
+ * the newest snapshot gets damaged.
+ */
 export function keepsFallback(sizes: StoredSizes, fallbackBytes: number): boolean {
   return !isSpaceShort(sizes) && !keepsUnusedValues(sizes) &&
     !isMostlyWaste(sizes, { keptBytes: fallbackBytes, neededBytes: sizes.newestBytes });
@@ -78,8 +85,8 @@ export function takesNeededRoom(
   { space, logBytes, nextBytes, unusedValueBytes }: StoredSizes,
 ): boolean {
   if (!space.hasReserve) return false;
-  // The cleaner waits for a checkpoint to free its old files. A low disk refuses values, so the log
-  // may never reach the limits below.
+  // The cleaner has copied values into the reserve, and only a checkpoint frees their old files.
+  // That cannot wait for the limits below: a low disk refuses values, so the log hardly grows.
   if (space.isLow && space.hasLoans && unusedValueBytes > 0) return true;
   const { bytes, shareOfSnapshot, shareOfRoom } = IN_THE_WAY;
   return logBytes + unusedValueBytes >

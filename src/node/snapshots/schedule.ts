@@ -7,14 +7,22 @@ const STAGGER_SHARE = 1 / 4;
 /** With less free disk space than this multiple of the data, snapshots are not postponed. */
 export const FREE_TO_DATA_MIN = 3;
 
-/** A floor for the limit on changes, so that not every large transaction causes a snapshot. */
+/**
+ * The number of changed items triggers a snapshot only from here on. Otherwise, with a small
+ * `snapshotEntries`, every large transaction would cause one.
+ */
 const CHANGES_MIN = 100_000;
 
 /** One byte of a checkpoint takes about as long to write and load as this many bytes of values. */
 const CHECKPOINT_COST = 6;
-/** The average write rate of checkpoints that only speed up a restart. It takes 2 % of a core. */
+/**
+ * Checkpoints that only speed up a restart may write this much on average: 2 % of a core's time.
+ */
 const AFFORDABLE_BYTES_PER_MS = 640;
-/** A log with fewer changes than either limit is quick to replay, and needs no checkpoint. */
+/**
+ * A log is quick to replay, and needs no checkpoint, if it has fewer changes than `changes` or than
+ * `shareOfSetting` times `snapshotEntries`.
+ */
 const SHORT_LOG = { changes: 10_000, shareOfSetting: 1 / 10 };
 /**
  * The limits of `SHORT_LOG` are multiplied by `share` once the last checkpoint is `ageMs` old.
@@ -71,9 +79,9 @@ export function affordableAfterMs({ state, phase }: Pick<LogGrowth, "state" | "p
 }
 
 /**
- * The factor by which `snapshotBytes` and `snapshotEntries` grow for a large state, so that
- * gigabytes are not written after every 100,000 entries. It is a power of two, so that an index
- * that is due stays due when the factor grows.
+ * The factor by which the limits `snapshotBytes` and `snapshotEntries` are multiplied for a large
+ * state, so that gigabytes are not written after every 100,000 entries. It is 1 for a state of up
+ * to 4 times `snapshotBytes`, 2 up to 8 times, 4 up to 16 times, and so on.
  */
 function scaleOf({ settings, state }: LogGrowth): number {
   let scale = 1;
@@ -82,8 +90,9 @@ function scaleOf({ settings, state }: LogGrowth): number {
 }
 
 /**
- * Snapshots are due at multiples of `interval`, shifted by another offset on each voter. They come
- * sooner if entries change many items, because a start takes time for each change.
+ * A snapshot is due every `interval` entries, at different indexes on each voter. With an interval
+ * of 900, phase 0 is due at 900, 1800 …, and phase 1/3 at 600, 1500 …. It is due sooner if the
+ * entries change many items, because a restart must replay each change.
  */
 function hasEnoughEntries({ state, log, phase }: LogGrowth, interval: number): boolean {
   const last = state.applied - log.entries + Math.floor(phase * interval);

@@ -58,8 +58,9 @@ export type SnapshotSenderOptions = {
 const WINDOW_BYTES = 4 * limits.snapshotChunkBytes;
 
 /**
- * The pause between chunks for a learner. It limits the transfer to 32 MiB/s, since no write waits
- * for a learner. There is no limit if the learner needs another snapshot within `SOON_MS`.
+ * The pause between chunks for a learner, which limits the transfer to 32 MiB/s. No write waits for
+ * a learner, so there is no hurry. But a learner that needs another snapshot within `SOON_MS` has
+ * failed to catch up, and gets that one at full speed.
  */
 const LEARNER_PAUSE_MS = 8;
 const SOON_MS = 60_000;
@@ -214,7 +215,7 @@ export class SnapshotSender {
         bytes,
         attempt,
       } as const;
-      // If the link is full or down, the next acknowledgement or the timeout continues.
+      // If the link is full or down, the next acknowledgement retries, or the transfer times out.
       if (!this.#options.send(to, chunk)) return;
       transfer.sent += bytes.length;
       if (!transfer.isPaced) return this.#pump(to, transfer);

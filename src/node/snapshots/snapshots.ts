@@ -67,7 +67,9 @@ export class Snapshots {
   /** The last entry that a follower needed, and that could not be read from disk. */
   #unreadable: Index = 0;
   /**
-   * A snapshot may be given up for a large delete if nobody waits for it, but not twice in a row.
+   * Whether the running snapshot may be aborted and begun again, so that it does not keep the items
+   * of a large delete in memory. That is forbidden if a caller waits for it, or if it is itself the
+   * second attempt. "due" means that it was aborted, and the second attempt has not begun.
    */
   #restart: "allowed" | "due" | "forbidden" = "forbidden";
 
@@ -107,14 +109,14 @@ export class Snapshots {
     this.#appliedAtTick = applied;
     const facts = this.#facts;
     this.#at.helpful = helpsStart(facts) ? Math.min(this.#at.helpful, clock.now()) : Infinity;
-    // The log goes on growing, and takes the space that was released for the snapshot.
+    // The growing log uses up the space that was freed for the running snapshot, so claim it again.
     if (this.#snapshotter.isWriting) space.claim(facts.sizes.nextBytes);
     void this.#begin(facts);
   }
 
   /**
    * Takes a snapshot if `index` is applied and one can begin now, and returns whether it is
-   * durable. On an idle node, it has the position of the last one and replaces that file.
+   * durable. If nothing was applied since the last snapshot, the new one replaces that file.
    */
   async renew(index: Index): Promise<boolean> {
     return await this.#request(index) ?? false;
@@ -182,7 +184,10 @@ export class Snapshots {
     return index === this.#written.index ? this.#written.timeMs : this.#context.applier.kv.timeMs;
   }
 
-  /** Takes a last checkpoint if the next start would otherwise depend on old values. */
+  /**
+   * On a sole voter, takes a last checkpoint if a restart would replay entries that read stored
+   * values. No other voter could repair such a value if it were damaged.
+   */
   async takeBeforeStop(deadlineAt: number): Promise<void> {
     const { applier, clock, isStopped, log, raft } = this.#context;
     if (!this.#startNeedsValues) return;
@@ -237,7 +242,8 @@ export class Snapshots {
     const ref = raft.snapshotAt(applied);
     return this.write(ref, options).then((isDurable) => {
       if (isDurable) input(() => raft.compact(ref));
-      // The log refers to this position already, so it will report no new reference.
+      // Old files are usually deleted when the log has stored the new snapshot's position. This
+      // snapshot has the same position as the last, so the log stores nothing: delete them here.
       if (isDurable && frees && isInPlace) void retention.referenceStored(retention.newestIndex);
       return isDurable;
     });

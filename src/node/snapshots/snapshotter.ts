@@ -1,7 +1,7 @@
 /**
  * Takes snapshots of this node's own state. A frozen view of the state machine is written block by
- * block while the node continues to work. From format level 4 on a snapshot is a checkpoint. Before
- * that it is an image, so that the node can return to an older version.
+ * block while the node continues to work. From format level 4 on a snapshot is a checkpoint. Below
+ * that it is an image, which older versions of Keva can read after a downgrade.
  */
 
 import {
@@ -113,13 +113,15 @@ export class Snapshotter {
     return true;
   }
 
-  /** Ends the pacing and the pause after a failure, because no client is served any more. */
+  /**
+   * For a node that is stopping: writes at full speed, and allows a retry at once after a failure.
+   */
   hurry(): void {
     this.#isHurried = true;
     this.#retryAt = Math.min(this.#retryAt, this.#clock.now());
   }
 
-  /** Gives up a snapshot that is still reading, and frees its old items at once. */
+  /** Aborts a snapshot that is still reading its frozen view of the state, and frees that view. */
   abandon(): void {
     this.#reading?.close();
     this.#reading = undefined;

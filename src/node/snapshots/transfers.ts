@@ -37,7 +37,10 @@ export class SnapshotTransfers {
     });
   }
 
-  /** Sends the snapshot that Raft asks for. A node with wrong data may have wrong snapshots too. */
+  /**
+   * Sends the snapshot that Raft asks for, if the follower needs it. A node whose state is wrong
+   * sends none, because its snapshots may be wrong too.
+   */
   install(message: InstallSnapshotMessage): void {
     const { raft, room, replica } = this.#context;
     if (!replica.needsRepair && room.needsSnapshot(message.to)) this.#send(message);
@@ -57,7 +60,7 @@ export class SnapshotTransfers {
    */
   provide(to: NodeId, index: Index): void {
     const { directory, node, raft, snapshots, replica } = this.#context;
-    // The node repeats its request, and a long transfer would never end if each began it anew.
+    // The peer repeats its request while it waits, which must not restart a running transfer.
     if (raft.role !== "leader" || replica.needsRepair || this.sender.isSending(to)) return;
     const newest = directory.snapshots.latest();
     if (newest !== undefined && newest.position.index >= index) {

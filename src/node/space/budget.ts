@@ -18,9 +18,12 @@
  *    what it can, and then stores entries in its reserve (`admission/follower.ts`).
  * 6. When the system refuses a write, it is **full**. The spare file is released in steps.
  *    Meanwhile the node stores no commands, but applies them from memory and answers reads
- *    (`full_disk.ts`).
+ *    (`full_disk.ts`). A full leader hands over once its log is committed (`cluster_room.ts`).
  * 7. If a follower's stored state then keeps it from storing the newer one, it deletes the old
  *    values (`maintenance/replaced_values.ts`).
+ *
+ * Steps 1 to 4 have independent thresholds, so they may begin in another order. A client whose
+ * write is refused in step 2, 5 or 6 gets the error `diskFull`.
  *
  * Each step ends by itself when there is room again. Below the format level of checkpoints there is
  * no reserve, because a snapshot needs room for all values, so only steps 1 and 6 apply. A node
@@ -30,7 +33,10 @@
 const MIB = 1024 * 1024;
 /** With less than this in log and value files, a reserve would take more than it can free. */
 const STORED_BYTES_MIN = 4 * MIB;
-/** The reserve has room for a checkpoint, and for the log of deletes until the next one. */
+/**
+ * The reserve per byte of checkpoint: 1 for the next checkpoint, and 0.25 for the delete commands
+ * that go into the log until then.
+ */
 export const RESERVE_TO_CHECKPOINT = 1.25;
 /**
  * This much stays free besides the reserve, so that the last write does not need the spare file.
@@ -45,7 +51,10 @@ const BURST = { shareOfDisk: 1 / 10, bytesMax: 2048 * MIB };
 export const REPORTED_ROOM_BYTES_MAX = 256 * MIB;
 /** A value is written to the log and to a value file. */
 export const COPIES = 2;
-/** The result for an idempotency key is in the checkpoint, and in the reserve for the next one. */
+/**
+ * The disk space per byte of a result that is kept for an idempotency key. The result is stored in
+ * the checkpoint, and also enlarges the reserve, which must fit the next checkpoint.
+ */
 export const REMEMBERED_COPIES = 1 + RESERVE_TO_CHECKPOINT;
 
 export type DiskSizes = {
@@ -100,8 +109,8 @@ export function fits(bytes: number, roomBytes: number): boolean {
 }
 
 /**
- * The room that is kept for a burst of writes by dropping history. It includes one value file,
- * because space is freed only in whole files.
+ * The free space to keep for a burst of writes. With less, the node drops its oldest history. The
+ * size of one value file is added, because space is freed only in whole files.
  */
 export function historyRoomBytes(diskBytes: number | undefined, fileBytes: number): number {
   return diskBytes ? Math.min(BURST.bytesMax, BURST.shareOfDisk * diskBytes) + fileBytes : 0;

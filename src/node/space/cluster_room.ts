@@ -48,7 +48,7 @@ export class ClusterRoom {
     else this.#rooms.set(from, { at: clock.now(), bytes: roomBytes - comingBytes });
     if (diskFull !== true || !Number.isSafeInteger(applied)) return void this.#full.delete(from);
     this.#full.set(from, { at: clock.now(), applied: applied as Index });
-    // The peer asks at every tick, so a busy link is skipped, or duplicates would pile up.
+    // The peer repeats its report at every tick. Answering on a busy link would queue duplicates.
     if (!this.#context.links.isBusy(from)) this.#context.raft.sendCommitted(from, applied as Index);
     if (Number.isSafeInteger(lastIndex)) this.#context.raft.endsAt(from, lastIndex as Index);
   }
@@ -61,8 +61,9 @@ export class ClusterRoom {
   }
 
   /**
-   * Whether to send `peer` a snapshot. With a full disk it cannot store one, and needs it only if
-   * the log no longer contains the entries after its state.
+   * Whether to send `peer` the snapshot that Raft asks for. A peer with a full disk applies entries
+   * without storing them, so its state can be ahead of its log. Such a peer needs a snapshot only
+   * if the leader no longer has the entries after the peer's applied index.
    */
   needsSnapshot(peer: NodeId): boolean {
     const report = this.fullPeers.has(peer) ? this.#full.get(peer) : undefined;
@@ -95,7 +96,8 @@ export class ClusterRoom {
 
   /**
    * Transfers leadership away from a low disk if a majority has room. The leader waits first,
-   * because a checkpoint often makes room, and a new leader does not know yet whose disks are low.
+   * because a checkpoint often makes room. Also, if it was just elected, the other nodes have not
+   * reported their room yet.
    */
   #handOverToRoom(): void {
     const { clock, node, raft } = this.#context;
@@ -124,10 +126,14 @@ export class ClusterRoom {
   }
 
   /**
-   * Hands leadership to a node with free space, but only when all entries are committed. The first
-   * entry of the next term comes after them, and until a majority has stored that, nobody can read.
-   * A leader that cannot commit its entries steps down after a while, because a node with fewer
-   * entries in its log may be able to commit them.
+   * Gives up leadership when full disks block writes. Reads work only once a leader has committed
+   * an entry of its own term, which leads to two rules.
+   *
+   * A leader with a full disk hands over only if its whole log is committed. Otherwise its
+   * successor could serve no reads until a majority had found space for the uncommitted entries.
+   *
+   * A leader that has committed nothing in its term gives way after an election timeout. A node
+   * with a shorter log has less to replicate, so it may succeed.
    */
   #handOver(): void {
     const { clock, raft, node } = this.#context;

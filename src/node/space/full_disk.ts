@@ -55,8 +55,9 @@ export class FullDiskHandler {
   }
 
   /**
-   * Estimates the space needed for the snapshot that did not fit. A node that applies entries from
-   * memory gets no newer offer, so the size of its own state corrects the estimate.
+   * Estimates the space needed for the snapshot that did not fit. The offered size may be outdated,
+   * because the leader makes no new offer while this node applies entries from memory. So once the
+   * state has caught up with that snapshot, the state's own size can lower the estimate.
    */
   get #snapshotBytes(): number {
     const { index = 0, bytes = 0 } = this.#snapshot ?? {};

@@ -5,9 +5,12 @@ import type { Index } from "../../raft/mod.ts";
 import type { Proposals } from "../core/proposals.ts";
 import { COPIES } from "./budget.ts";
 
-/** After this time, every node that keeps up has applied a command, or it was never appended. */
+/**
+ * How long the extra bytes of a command are counted. By then every healthy node has applied the
+ * command, unless it never got into the log.
+ */
 const KEPT_MS = 10_000;
-/** Commands within this time share a record, so that the list stays short. */
+/** Commands admitted within this time are summed in one element of `#extra`, to keep it short. */
 const MERGED_MS = 10;
 
 export class BytesInFlight {

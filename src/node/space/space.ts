@@ -23,7 +23,10 @@ import type { BytesInFlight } from "./in_flight.ts";
 const MIB = 1024 * 1024;
 /** Checkpoints and cleaning leave this much free, for a new log segment and concurrent deletes. */
 const SLACK_BYTES = MIB / 2;
-/** The leader may have given this much of the room to writes that have not arrived yet. */
+/**
+ * The cleaner does not count on this much of the room, because the leader may have admitted writes
+ * that have not reached this node yet.
+ */
 const PROMISED_BYTES_MAX = 16 * MIB;
 /** Recovery from a low disk is logged after this delay, as room varies with each checkpoint. */
 const SETTLED_MS = 2_000;
@@ -134,7 +137,10 @@ export class DiskSpace {
     return this.hasReserve ? this.roomBytes - PROMISED_BYTES_MAX : Infinity;
   }
 
-  /** Takes room for `bytes` if they fit, because a burst can fill the disk between measurements. */
+  /**
+   * Subtracts `bytes` from the room, or returns false if they do not fit. Each write is counted,
+   * because a burst could fill the disk between two measurements.
+   */
   admit(bytes: number): boolean {
     if (!this.hasReserve && this.#mayHaveReserve) this.measure();
     if (this.hasReserve && this.roomBytes <= 0) this.#setBudget({ ...this.#budget, isLow: true });
@@ -154,8 +160,9 @@ export class DiskSpace {
   }
 
   /**
-   * Shrinks the spare file until `bytes` fit, and by at least one step if the system has refused a
-   * write. The rest is kept, because another program that fills the disk would take it all.
+   * Frees disk space for `bytes` by shrinking the spare file, which occupies the reserve. After a
+   * refused write (`isRefused`) the file shrinks by at least one step. It is released only as
+   * needed, because another program that is filling the disk would take whatever is free.
    */
   claim(bytes: number, { isRefused = false } = {}): void {
     if (this.#spare === undefined) return;
@@ -219,7 +226,10 @@ export class DiskSpace {
     await this.#spare?.idle;
   }
 
-  /** What the entries in flight will still write. A follower counts only uncommitted ones. */
+  /**
+   * The disk space that entries in flight will still take. A follower counts unwritten entries for
+   * the log, and uncommitted ones for the value files.
+   */
   get #comingBytes(): number {
     const { inFlight, raft, state } = this.#context;
     if (raft.role !== "leader") return raft.unwrittenBytes + raft.uncommittedBytes;

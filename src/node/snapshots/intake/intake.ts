@@ -3,9 +3,9 @@
  * time, and a new one replaces it.
  *
  * Usually the snapshot is stored (`storing.ts`). On a disk without room for the file and its
- * values, it is loaded while it arrives (`loading.ts`). The state is then ahead of the log, as it
- * is after following the leader with a full disk. In both cases a checkpoint of that state takes
- * the place of the leader's snapshot.
+ * values, it is loaded while it arrives (`loading.ts`), which puts the state ahead of the log.
+ * Applying entries from memory on a full disk does that too. A node whose state is ahead of its log
+ * writes a checkpoint of that state, and installs it in place of the leader's snapshot.
  */
 
 import { CHECKPOINT_FORMAT_LEVEL, limits } from "../../../base/mod.ts";
@@ -25,7 +25,7 @@ export class SnapshotIntake {
   /** Resolves when all loads have ended, also the aborted ones. */
   #work = Promise.resolve();
 
-  /** The index of the last state of which a checkpoint has failed. */
+  /** The applied index at which `#storeOwnState` last failed to write a checkpoint. */
   #failedAt: Index = 0;
 
   constructor(parts: Omit<IntakeContext, "stage">) {
@@ -66,12 +66,17 @@ export class SnapshotIntake {
       return this.#awaitAtClose(this.#loading.begin(from, chunk));
     }
     if (space.isFull) return this.#replies.refuse(from, chunk, "its disk is full");
-    // A checkpoint will soon be possible. Until then, the sender's timeout paces its offers.
+    // The state already includes this snapshot, and only needs a checkpoint, which cannot begin
+    // yet. The chunk gets no answer, so that the leader waits for its timeout before it offers
+    // again.
     if (applier.applied >= index && applier.checkpointRef !== null) return;
     this.#storing.add(from, chunk);
   }
 
-  /** Frees the room of transfers that have ended half way. The peers in `sending` get more time. */
+  /**
+   * Frees the disk space of abandoned transfers. A message is still arriving from the peers in
+   * `sending`, so their transfers do not time out.
+   */
   tick(sending: readonly NodeId[]): void {
     this.#loading.tick(sending);
     this.#storing.tick();
@@ -93,8 +98,9 @@ export class SnapshotIntake {
     const { directory, node, raft, replica, space } = this.#context;
     if (space.isFull) return chunk.sizeBytes <= directory.values.fullDiskBytesMax;
     const isNew = chunk.offset === 0 && this.#storing.transferOf(from, chunk) === null;
-    // A node can store a loaded state only if that is ahead of its log. Otherwise a wrong state
-    // must be replaced by the image itself.
+    // A state that is loaded without a file must be saved as a checkpoint later, which works only
+    // if it is ahead of the log. So a snapshot that repairs the state is stored if the log reaches
+    // it.
     const isInLog = chunk.snapshot.position.index <= raft.status.last.index;
     if (!isNew || (replica.needsRepair && isInLog)) return false;
     space.measure();
@@ -108,8 +114,9 @@ export class SnapshotIntake {
 
   /**
    * Begins a checkpoint if the state is ahead of the log, and returns whether one has begun. Raft
-   * installs it in place of the offered snapshot. Even if it is older than the offer, it frees the
-   * files of the previous checkpoint, and the leader may be able to continue from it with entries.
+   * installs the checkpoint in place of the offered snapshot. Even a checkpoint that is older than
+   * the offer helps: it frees the files of the previous one, and the leader may still have the
+   * entries after it.
    */
   #storeOwnState(from: NodeId, chunk: SnapshotChunk): boolean {
     const { applier, replica, space, level, onLevelRaised, isStopped, raft, snapshots, stage } =

@@ -7,8 +7,9 @@ import { type IntakeContext, isOf, type Replies } from "./replies.ts";
 import { StateReceiver } from "./state_receiver.ts";
 
 /**
- * A load is aborted after this long without data, because a partial state takes much room. A load
- * cannot be resumed, so the timeout leaves the sender time to repair a damaged value.
+ * A load is aborted after this long without data, because a partial state takes much room. The
+ * timeout is generous, because an aborted load must start over, and the sender may only have paused
+ * to repair a damaged value.
  */
 const SILENCE_MS_MAX = 20_000;
 

@@ -19,7 +19,7 @@ export type IntakeContext = NodeContext & {
   readonly onLevelRaised: () => void;
 };
 
-/** Identifies a transfer, because a term has one leader. */
+/** Identifies a transfer: the term determines the leader, and each leader numbers its attempts. */
 type Attempt = Pick<SnapshotChunk, "term" | "attempt">;
 
 export class Replies {
@@ -50,7 +50,10 @@ export class Replies {
     this.#ack(from, chunk, { done: true, offset: chunk.sizeBytes });
   }
 
-  /** Records a complete snapshot, and locks older versions out if its format level is higher. */
+  /**
+   * Records a complete snapshot. If its format level is higher than this node's, the node's level
+   * is raised, which rules out a downgrade to a version that cannot read the snapshot.
+   */
   received(from: NodeId, { snapshot }: SnapshotChunk, formatLevel: number): void {
     const { level, log, onLevelRaised } = this.#context;
     if (level.raise(formatLevel)) onLevelRaised();

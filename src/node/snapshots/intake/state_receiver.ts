@@ -50,7 +50,6 @@ export class StateReceiver {
     this.loaded = this.#load();
   }
 
-  /** Takes the next bytes. */
   add(bytes: Uint8Array): void {
     this.#waiting.push(bytes.slice());
     this.offset += bytes.length;
@@ -90,7 +89,9 @@ export class StateReceiver {
     return err(typeof error === "string" ? storageError("corrupt", PATH, error) : error);
   }
 
-  /** Ends early if the transfer does, which the reader reports as a file that is cut short. */
+  /**
+   * Yields the chunks as they arrive. After `abort` it ends, so its reader sees a truncated file.
+   */
   async *#chunks(): AsyncGenerator<Uint8Array, void> {
     const { sizeBytes, onUsed } = this.#options;
     for (let usedBytes = 0; usedBytes < sizeBytes;) {

@@ -47,7 +47,7 @@ export class StoringIntake {
     this.#context.directory.snapshots.discardIncoming();
   }
 
-  /** Deletes the received part of a snapshot that the log has overtaken. */
+  /** Deletes a partly received snapshot once this node has committed the entries that it covers. */
   tick(): void {
     const { replica, raft, stage } = this.#context;
     if (raft.commit < this.#partialUntil || replica.needsRepair || stage.is("verifying")) return;
