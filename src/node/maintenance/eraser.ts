@@ -65,7 +65,7 @@ export class Eraser {
       : this.#context.space.isFull
       ? NEEDS_SPACE
       : this.#context.retention.waitsForBackup
-      ? "it waits up to two minutes for the continuous backup to save its log"
+      ? "it waits up to two minutes for the continuous backup to save its log, and then leaves a gap"
       : this.#obstacle ?? this.#step;
     return { revision, doneRevision, ...revision > doneRevision && { step } };
   }
