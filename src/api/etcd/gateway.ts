@@ -218,7 +218,7 @@ async function* nextLines<Out extends Schema>(
  */
 async function* chunksOf(pieces: AsyncGenerator<Uint8Array, void>): typeof pieces {
   const first = await firstPieces(pieces);
-  yield first.length === 1 ? first.pop() as Uint8Array : concat(first.splice(0));
+  yield joinAndFree(first.splice(0));
   yield* pieces;
 }
 
@@ -231,6 +231,16 @@ async function firstPieces(pieces: AsyncGenerator<Uint8Array, void>): Promise<Ui
     first.push(value);
   }
   return first;
+}
+
+/** Frees the pieces at once, because many long answers make garbage faster than it is collected. */
+function joinAndFree(pieces: readonly Uint8Array[]): Uint8Array {
+  if (pieces.length === 1) return pieces[0] as Uint8Array;
+  const whole = concat(pieces);
+  for (const { buffer, length } of pieces) {
+    if (length === buffer.byteLength) (buffer as ArrayBuffer).transfer(0);
+  }
+  return whole;
 }
 
 function endpointOf(
@@ -265,7 +275,7 @@ async function bodyOf<S extends Schema>(
   const pieces = encodeJsonChunks(schema, [message]);
   const first = await firstPieces(pieces);
   if (lengthOf(first) <= WHOLE_BYTES_MAX) {
-    return ok({ status: 200, headers: HEADERS, body: concat(first) });
+    return ok({ status: 200, headers: HEADERS, body: joinAndFree(first) });
   }
   const all = async function* (): AsyncGenerator<Uint8Array, void> {
     while (first.length > 0) yield first.shift() as Uint8Array;

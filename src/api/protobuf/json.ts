@@ -144,6 +144,12 @@ export async function* encodeJsonChunks<S extends Schema>(
   if (text !== "") yield utf8(text);
 }
 
+/** Each slice has a multiple of three bytes, so that only the last one gets padding. */
+async function* base64Slices(bytes: Uint8Array): AsyncGenerator<string> {
+  const step = 3 * Math.ceil(PIECE_LENGTH / 4);
+  for (let at = 0; at < bytes.length; at += step) yield bytes.subarray(at, at + step).toBase64();
+}
+
 /** Builds the JSON of a message. Lists are encoded lazily, because they may not fit into memory. */
 class Texts {
   readonly #parts: (string | AsyncIterable<string>)[] = [];
@@ -178,10 +184,17 @@ class Texts {
 
   #add({ type, names, table }: FieldInfo, value: unknown): void {
     if (type === "message") this.addFields(table(), value as FieldValues);
-    else if (type === "bytes") this.#text += `"${(value as Uint8Array).toBase64()}"`;
+    else if (type === "bytes") this.#addBytes(value as Uint8Array);
     else if (type === "bool" || type === "string" || type === "uint32") {
       this.#text += JSON.stringify(value);
     } else this.#text += `"${names?.[value as number] ?? value}"`;
+  }
+
+  /** A long value is encoded in slices, because short strings are collected much sooner. */
+  #addBytes(bytes: Uint8Array): void {
+    if (bytes.length <= PIECE_LENGTH) return void (this.#text += `"${bytes.toBase64()}"`);
+    this.#parts.push(`${this.#text}"`, base64Slices(bytes));
+    this.#text = '"';
   }
 
   static async *#list(
