@@ -22,7 +22,8 @@ export function damageAdviceText(node: NodeOptions, damage: LogDamage | "clone")
   const { self } = node;
   const remedies = {
     forked: logForkAdviceText(node),
-    // A copy is not told to run `member replace`, which would remove the original node.
+    // This node runs on a copy of a running member's data directory. The advice omits `member
+    // replace`, because that command would remove the healthy original.
     clone: "leave the original as it is, and do not start this copy again",
     // This directory lacks acknowledged entries, but is worth keeping: if all nodes were restored
     // from copies, it may still be the newest one.

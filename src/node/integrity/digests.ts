@@ -3,18 +3,18 @@
  * sends a digest (hash) of its state to all others. The digests must be equal, because all nodes
  * apply the same entries.
  *
- * If a majority has another digest, the state of this node is wrong. It then applies no entries,
- * takes no snapshots and serves no clients, but still votes and stores entries, since its log is
- * not affected. It asks the leader for a snapshot to replace its state. If no digest has a
- * majority, nobody knows which nodes are wrong. Then all keep their states, and those that differ
- * from the leader serve no clients, so that clients see only one state.
+ * If a majority has another digest, the state of this node is wrong. The node then applies no
+ * entries, takes no snapshots and serves no clients. It still votes and stores entries, since its
+ * log is not affected. It asks the leader for a snapshot to replace its state. A node that has
+ * deleted its values to free disk space asks for a snapshot in the same way.
  *
- * A marker file in the data directory keeps a restart from clearing a wrong state, because the
- * node's own snapshot may be wrong too.
+ * If no digest has a majority, nobody knows which nodes are wrong. Then all keep their states, and
+ * those that differ from the leader serve no clients, so that clients see only one state.
  *
- * A state whose values were deleted to make room is replaced in the same way.
+ * A restart is no repair, because the node's own snapshot may be wrong too. So the marker file
+ * `diverged` tells a restarted node that it still needs the leader's snapshot.
  *
- * This finds entries that were applied differently. It does not find values that changed in memory.
+ * Digests reveal entries that were applied differently, but not values corrupted in memory.
  */
 
 import { DIGEST_FORMAT_LEVEL, type Disk, limits } from "../../base/mod.ts";
@@ -28,7 +28,7 @@ import type { Serving } from "../serving/serving.ts";
 
 /** How many recent state hashes are sent to a peer that connects, as it may have missed them. */
 const REPEATED = 8;
-/** How long the nodes' state hashes may differ without a majority before an error is logged. */
+/** If state digests differ and no digest has a majority, an error is logged after this time. */
 const GRACE_MS = 10_000;
 /** How often a node with a wrong state asks the leader for a snapshot to replace it. */
 const REQUEST_INTERVAL_MS = 5_000;
@@ -51,7 +51,7 @@ export class StateDigestComparer {
   readonly #place: { readonly disk: Disk; readonly path: string };
   /** The state hash that each node has reported, for the latest log indexes. */
   readonly #known = new Map<Index, Map<NodeId, string>>();
-  /** The latest case, since the start, in which the state of this node was found to be wrong. */
+  /** The latest divergence of this node's state that this process knows of, repaired or not. */
   #wrong: { readonly index: Index; readonly at: number; isReplaced: boolean } | null = null;
   #times = 0;
   /** The last index at which a majority had the same digest. */
@@ -79,26 +79,26 @@ export class StateDigestComparer {
     });
   }
 
-  /** The latest case in which the state was wrong, or null if there was none since the start. */
+  /** The latest divergence of this node's state, or null if this process knows of none. */
   get wrongData(): Divergence | null {
     if (this.#wrong === null) return null;
     const { at, ...wrong } = this.#wrong;
     return { ...wrong, agoMs: Math.round(this.#context.clock.now() - at) };
   }
 
-  /** An index at which nodes have different states, and no majority has the same. */
+  /** The log index at which state digests differ and no digest has a majority, or null. */
   get disputedAt(): Index | null {
     return this.#dispute?.isReported === true ? this.#dispute.index : null;
   }
 
-  /** How often the state of this node was wrong since the start. */
+  /** How many times this process has found its own state to be wrong. */
   get times(): number {
     return this.#times;
   }
 
   /**
-   * Computes and broadcasts the state's digest at fixed intervals. Call it after every applied
-   * entry.
+   * Called after every applied entry. Once in `digestIntervalEntries` entries, computes the state's
+   * digest and sends it to the other members.
    */
   applied(state: Pick<KvState, "applied" | "digest">): void {
     const { applied: index } = state;
@@ -122,14 +122,20 @@ export class StateDigestComparer {
     for (const one of latest) this.#send(peer, one);
   }
 
-  /** Treats the state as wrong, because it lacks a value that no node can supply any more. */
+  /**
+   * Called when a stored value is damaged and no peer can supply a copy. Marks the state as wrong,
+   * so that this node asks the leader for a snapshot.
+   */
   replaceState(reason: string): void {
     if (this.#context.replica.needsRepair) return;
     this.#context.log.error("the data of this node is replaced by that of the leader", { reason });
     this.#markWrong(this.#context.state().applied, reason);
   }
 
-  /** Ends a divergence or dispute, because a snapshot from the leader has replaced the state. */
+  /**
+   * Called when a snapshot from the leader has replaced this node's state. Forgets the digests of
+   * the old state, and any mismatch that they showed.
+   */
   restored(index: Index): void {
     const { self, log } = this.#context;
     for (const digests of this.#known.values()) digests.delete(self);
@@ -150,8 +156,9 @@ export class StateDigestComparer {
   }
 
   /**
-   * Removes the marker file `diverged` once a restart would load the repaired state, that is, once
-   * the log starts at or after the snapshot that replaced the wrong state.
+   * Called when a snapshot has been stored. The marker file `diverged` makes a restarted node ask
+   * for a repair. This removes the marker once the log starts at or after the snapshot that
+   * repaired the state, because a restart then loads a correct state.
    */
   snapshotStored(): void {
     const { index } = this.#context.directory.wal.status().snapshotRef;

@@ -1,11 +1,11 @@
 /**
- * Keeps nodes apart whose log histories contradict each other (`raft/history.ts`), and stops the
- * node whose history cannot go on. Its files stay as they are, because the other nodes lack its
- * writes.
+ * Detects forked logs (`raft/history.ts`), and blocks Raft messages between the sides of a fork.
+ * Halts this node if its side cannot continue. A halted node keeps its files, because they may hold
+ * writes that the other side lacks.
  *
- * Invariant N11: a peer gets the term starts of this node (the first entry of each term, with a
- * random id) before any message that depends on them. So it can drop the messages of another
- * history before Raft mistakes them for its own.
+ * Invariant N11: a peer gets this node's term starts (the first entry of each term, with a random
+ * id) before any message that depends on them. So the peer can detect a fork, and drop such
+ * messages before they reach Raft.
  */
 
 import { EMPTY, limits, listText, TERM_ID_FORMAT_LEVEL } from "../../base/mod.ts";
@@ -38,7 +38,7 @@ type Context = NodeContext & {
   readonly registry: { readonly self: Member; readonly applied: StoredRegistry | null };
 };
 
-/** A peer counts as running for this long after its last call. Running nodes call more often. */
+/** A peer without a link counts as running for this long after it last sent its log history. */
 const PRESENT_MS = 15_000;
 /** A conflicting log history that a non-member has reported is forgotten after this time. */
 const STRANGER_MS = 3_600_000;
@@ -113,8 +113,8 @@ export class LogForkDetector {
   }
 
   /**
-   * Whether this node has no leader, and hears at least half of the voters of another cluster that
-   * has the same name.
+   * Whether another cluster of the same name seems to have replaced this one. That is so if this
+   * node has no leader, and is in contact with at least half of the other cluster's voters.
    */
   get #isSuperseded(): boolean {
     if (this.#rivals.length === 0 || this.#context.raft.leader !== null) return false;
@@ -125,7 +125,7 @@ export class LogForkDetector {
     return others.some((theirs) => !hasMajorityWithout(theirs, heard));
   }
 
-  /** The nodes with another log history, including those that have stopped since. */
+  /** The nodes whose logs have forked from this node's log, even if they are no longer running. */
   get status(): ForkStatus[] {
     return this.#rivals.map(({ history: { from, commit }, fork: { index } }) => (
       { id: from.id, index, commit }
@@ -144,8 +144,9 @@ export class LogForkDetector {
   }
 
   /**
-   * Whether a Raft message may be sent. First sends this node's log history if the receiver lacks
-   * it (invariant N11).
+   * Whether a Raft message may be sent. As a side effect, sends the summary of this node's log
+   * history if the receiver lacks it. The receiver needs that summary before the message, to detect
+   * a forked log (invariant N11).
    */
   allows({ kind, to }: Message): boolean {
     if (this.isCutOff(to) || (kind === "voteRequest" && this.#isBehind)) return false;
@@ -171,8 +172,8 @@ export class LogForkDetector {
     const { raft, self } = this.#context;
     const { id, directory } = history.from;
     if (id === self) return false;
-    // A new report replaces the earlier one from the same data directory. If its sender is
-    // connected, it also replaces those from other directories with the same node name.
+    // Old reports are deleted first. One is the sender's previous report. If the sender is
+    // connected, reports with its name but another data directory are outdated too.
     for (const [key, { history: { from } }] of this.#reports) {
       if (key === directory || (from.id === id && this.#isLinked(history.from))) {
         this.#reports.delete(key);
@@ -195,7 +196,10 @@ export class LogForkDetector {
     this.#tell(peer);
   }
 
-  /** Sends `peer` the history of this node, unless it has it. False if it could not be sent. */
+  /**
+   * Sends `peer` the summary of this node's log history, unless the peer has it already or its
+   * format level is too low. Returns false if the peer is unreachable or sending fails.
+   */
   #tell(peer: NodeId): boolean {
     if (this.#told.has(peer)) return true;
     const { links, level: { max: levelMax } } = this.#context;
@@ -208,8 +212,8 @@ export class LogForkDetector {
   }
 
   /**
-   * Sends this node's log history to all members if it has changed. Called before a turn's
-   * messages.
+   * Called in each turn of the node's loop, before Raft's messages are sent. If the summary of this
+   * node's log history has changed, sends the new summary to all members.
    */
   review(): void {
     const { raft: { termStarts: starts, commit, membership }, self } = this.#context;
@@ -260,7 +264,8 @@ export class LogForkDetector {
       if (report.contradicts) rivals.push(report);
       if (was || !report.contradicts) continue;
       log.error("a node has another history", { node: history.from.id, from: fork.index });
-      // The peer gets our history again, because its copy may be too old to show the contradiction.
+      // The peer must detect the fork too, but may have an outdated summary of our log history.
+      // `connected` sends it the current one.
       this.connected(history.from.id);
     }
     this.#rivals = rivals;
@@ -270,8 +275,9 @@ export class LogForkDetector {
   #judge(): void {
     const { node, serving } = this.#context;
     const found = this.#rivals.length === 0 ? null : this.#decide();
-    // A verdict of the same kind does not replace the earlier one. The earlier message names the
-    // nodes on the other side of the fork, and a new one would omit those that have halted since.
+    // The verdict is replaced only if its kind changes (none, undecided or final). This keeps the
+    // first error message, which names the nodes on the other side of the fork. A later message
+    // would omit any of them that have halted in the meantime.
     if (found?.isFinal !== this.#verdict?.isFinal) this.#verdict = found;
     const { reason = "", isFinal } = this.#verdict ?? {};
     serving.report({
@@ -289,9 +295,10 @@ export class LogForkDetector {
       const reason = `${this.#finding(rivals)}, and no majority is left for its own`;
       return { reason, isFinal: true };
     }
-    // Both sides of a fork can have a majority if their voters differ: for example, an old copy
-    // with only n1, and the original that has grown to n1, n2 and n3. This finds the nodes with a
-    // conflicting log (`rivals`) whose side has a majority. If our side is the copy, it halts.
+    // Both sides of a fork can have a majority if their voters differ. For example, a cluster grows
+    // from n1 to n1, n2 and n3, and then n1 is started from an old copy in which it is the only
+    // voter. `serving` lists the nodes across the fork whose side has a majority too. If there are
+    // any, and this node is on the side of the old copy, this node halts.
     const serving = rivals.filter(({ history: theirs }) => {
       if (theirs.origin !== own.origin || !canBothReachQuorum(own, theirs)) return false;
       const opponents = [own, ...present.map(({ history }) => history)].filter((one) =>

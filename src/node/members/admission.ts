@@ -31,8 +31,8 @@ import type { Member, NodeId } from "../../raft/mod.ts";
 const SIZE_TOLERANCE = 0.95;
 
 /**
- * The registry change that adds a joining node. The node fills in `version`, its Keva release, when
- * it has caught up with the log.
+ * The registry change that adds a joining node. `version` (its Keva release) starts empty. The new
+ * node fills it in after catching up with the log.
  */
 export function addMemberRegistryChange(
   { id, directory, host }: ReceivedCall,

@@ -157,7 +157,10 @@ export class MemberChanges implements MemberOperations {
     });
   }
 
-  /** Whether the member has replaced one of the same name, and has not finished joining. */
+  /**
+   * Whether this member is the replacement for a removed member of the same name, and is still
+   * joining. It is joining until it has recorded its `version` and, if it is to vote, is a voter.
+   */
   #isNewSuccessor(
     { removed }: StoredRegistry,
     { id, directory, version, desiredRole }: RegistryEntry,
@@ -181,8 +184,8 @@ export class MemberChanges implements MemberOperations {
 
   async move(name: NodeId, to: NodeLocation, deadlineAt: number): MemberOperationResult<void> {
     const { node, registry } = this.#parts;
-    // The member is called at its new address before the change is proposed. The call lets this
-    // node reconnect to it, and without that member there may be no majority to commit the change.
+    // This node first calls the member at its new address, which lets the two reconnect. Only then
+    // does it propose the change, because committing may need that member for a majority.
     const found = name === node.self
       ? { ...registry.self, location: ownLocation(node) }
       : await this.#discovery.visit([name], peerAddressOf(to));
@@ -261,7 +264,10 @@ export class MemberChanges implements MemberOperations {
     });
   }
 
-  /** Admits a node to a restored cluster if it had joined the old one and has the same backup. */
+  /**
+   * Admits a member of the old cluster to the restored cluster. The caller must have been restored
+   * from the same backup as the founders.
+   */
   readmit(
     caller: ReceivedCall,
     { location, registry: theirs }: PeerDiscoveryMessage,
@@ -292,7 +298,10 @@ export class MemberChanges implements MemberOperations {
     });
   }
 
-  /** Stores an invitation for `name` in place of earlier ones, with the changes of `plan`. */
+  /**
+   * Creates an invitation for `name`, and withdraws earlier ones for that name. `plan` can refuse
+   * the request, or return further registry changes to commit in the same command.
+   */
   async #invite(
     name: NodeId,
     { deadlineAt, asOf, author, count }: MemberChangeOptions & { readonly count?: number },
@@ -382,8 +391,8 @@ export class MemberChanges implements MemberOperations {
     const membership = raft.committedMembership;
     const refusal = checkRemoval(name, { registry, membership, problems });
     if (refusal !== null) return refused(`Cannot remove ${name}: ${refusal}`);
-    // If the node joined with an invitation for several nodes, that invitation is withdrawn.
-    // Otherwise the removed node could use it to join again.
+    // A node may have joined with a multi-use invitation that is still open. That invitation is
+    // withdrawn, so that the removed node cannot use it to join again.
     const invitations = this.#withdrawn(registry, ANY_NODE_NAME).filter(({ hash }) => {
       const used = admissionRecordName(node.ports.hash, hash, entry.directory);
       return registry.invitations.some((one) => one.hash === used);
@@ -391,7 +400,10 @@ export class MemberChanges implements MemberOperations {
     return ok({ entries: [{ ...entry, desiredRole: "leaving" }], invitations });
   }
 
-  /** Waits for the leader to complete the removal. The leader continues even after the deadline. */
+  /**
+   * Waits until the leader has removed the member, or until the deadline. A timeout does not cancel
+   * the removal.
+   */
   async #untilRemoved(name: NodeId, deadlineAt: number): Promise<Removal> {
     const { registry, raft } = this.#parts;
     const isGone = () =>

@@ -1,8 +1,9 @@
 /**
- * Finds members to which there is no link. This node calls them, and its seeds (configured DNS
- * names), and both sides tell each other where they are and which member registry they know. So a
- * node that was away learns of new members, of new addresses, and of its own removal. The log
- * cannot do this, because it arrives over links. Nobody becomes a member in this way.
+ * Finds members to which this node has no link. It calls their known addresses, and the seeds
+ * (configured DNS names). In each call, the two nodes exchange their addresses and member
+ * registries. So a node that was offline learns of new members, new addresses, and its own removal.
+ * It could not learn these from the log, because replication needs a link. Discovery never adds a
+ * member to the cluster.
  */
 
 import {
@@ -59,8 +60,8 @@ export class Discovery {
   #searchAt = 0;
   #refusalCount = 0;
   /**
-   * A restored node that is no founder must ask the members to readmit it. This is the reason that
-   * came with the latest refusal, or null.
+   * Why the members last refused a call from this node, or null. It is shown to the operator while
+   * this node waits to be readmitted after a restore.
    */
   refusal: string | null = null;
 
@@ -70,7 +71,7 @@ export class Discovery {
     this.seeds = new Seeds(parts, async (peers, at) => await this.visit(peers, at) !== undefined);
   }
 
-  /** Searches for members soon, because a link has broken or the registry has changed. */
+  /** Called when a link breaks or the registry changes. Makes the next member search start soon. */
   hurry(): void {
     const soon = this.#parts.clock.now() + PAUSE_MS_MIN;
     this.#searchAt = Math.min(this.#searchAt, soon);
@@ -142,9 +143,9 @@ export class Discovery {
       if (theirs !== null && hasMember(theirs, caller)) otherCluster.examine(caller, theirs);
       return introduce(null);
     }
-    // `isForgotten` means that the caller has proved that this node lost data. This node may then
-    // run on an old copy of its directory. `examine` compares the two member registries, and halts
-    // this node if the cluster has continued with a majority of voters that it does not know.
+    // `isForgotten` means that the caller has proved that this node lost data, as when it was
+    // started from an old copy of its directory. `examine` halts this node if a majority of the
+    // voters in the caller's registry is missing from this node's registry.
     if (isForgotten && theirs !== null) foreignRegistry.examine(theirs);
     const removal = this.#removalOf(caller, theirs);
     if (removal !== null) return introduce(removal);
@@ -154,8 +155,8 @@ export class Discovery {
     if (theirs !== null && hasMember(theirs, caller) && !registry.learn(theirs)) {
       otherCluster.examine(caller, theirs);
     }
-    // The caller's new address is taken only if it has proved its key. Without keys, an operator
-    // must confirm the address.
+    // This node dials the caller's claimed address only if the caller has authenticated with a key.
+    // In a cluster without keys, an operator must confirm a new address.
     if (caller.key !== null && !links.isUp(caller.id)) {
       registry.found(caller, peerAddressOf(location));
     }
@@ -183,7 +184,10 @@ export class Discovery {
       this.#parts.forks.received({ ...history, from: { id, directory } });
   }
 
-  /** The notice for a removed caller, which is a registry without members. Null for others. */
+  /**
+   * If the caller was removed from the cluster, returns the notice that tells it so. The notice has
+   * the form of a registry without members. Returns null for any other caller.
+   */
   #removalOf(caller: Member, theirs: MemberRegistry | null): MemberRegistry | null {
     const { newest, applied } = this.#parts.registry;
     if (newest === null || hasMember(newest, caller)) return null;
@@ -200,8 +204,8 @@ export class Discovery {
     if (this.#busy.has(name)) return;
     this.#busy.add(name);
     if (await this.visit(peers, address) === undefined) {
-      // The member may have founded a second cluster, and then answers only calls with that
-      // cluster's id. So this calls again with the ids that it may have.
+      // The call has failed. The member may have founded a second cluster, and would then refuse
+      // our cluster id. So the call is repeated with each id that such a cluster could accept.
       const { links, isStopped } = this.#parts;
       for (const cluster of this.#checks.otherCluster.idsToTry(peers)) {
         if (!isStopped()) await this.#call({ peers, address, self: { ...links.self, cluster } });

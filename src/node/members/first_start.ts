@@ -1,9 +1,11 @@
 /**
- * Decides whether a new cluster may start without some of its nodes, and says what it waits for.
+ * Decides whether a new cluster may bootstrap without some of its nodes, and reports which nodes
+ * are missing.
  *
- * An empty disk may be new, or may have lost its data, and two such disks of three could found a
- * second cluster. So by default all voters are needed until the log has recorded their data
- * directories. From then on, every majority has a member that refuses an emptied disk.
+ * A node with an empty disk cannot tell whether it is new or has lost its data. If a majority were
+ * enough, two wiped nodes of three could found a second cluster. So by default the bootstrap needs
+ * all voters. It records their data directories in the log. From then on, members refuse a voter
+ * that returns with an empty disk.
  */
 
 import { listText, TERM_ID_FORMAT_LEVEL } from "../../base/mod.ts";
@@ -26,14 +28,15 @@ export class BootstrapQuorumPolicy {
   get #isMajorityEnough(): boolean {
     const { node, links, registry } = this.#parts;
     if (!this.#acceptsMajority || node.ports.clock.now() < this.#waitUntil) return false;
-    // A refused link or a known member registry shows that the cluster exists already.
+    // The cluster exists already if a peer refuses our link, or a member registry is known. Nodes
+    // of an older release (`#olderNodes`) cannot bootstrap with only a majority.
     return links.refusals.size === 0 && registry.newest === null && this.#olderNodes.length === 0;
   }
 
   /** A sentence about what the first election waits for, or null once the cluster is founded. */
   get problem(): string | null {
     const { raft, links, registry, self } = this.#parts;
-    // This checks the last membership in the log, committed or not, because elections use that one.
+    // `raft.membership` may be uncommitted. It is the right one here, because elections use it too.
     if (!isBootstrapping(raft.membership) || registry.newest !== null) return null;
     const all = memberIds(raft.membership);
     const missing = all.filter((id) => id !== self && !links.isUp(id));

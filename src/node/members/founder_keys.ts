@@ -91,9 +91,9 @@ export class FounderKeySync {
   /**
    * On the leader, deletes the founders' revoked public keys from the member registry.
    *
-   * A revoked key stays if the leader's own key files still list it. Its owner can then still
-   * connect to the leader, and would write the key back, because every node keeps its own registry
-   * entry up to date.
+   * A key is not deleted while the leader's own key files still list it. Deleting it would be
+   * futile: its owner could still connect to the leader, and would put the key back into its
+   * registry entry.
    */
   async #store({ revoked }: GrantedAndRevokedKeys): Promise<void> {
     const { self, clock, log, registry, raft, execute } = this.#parts;

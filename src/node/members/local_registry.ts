@@ -1,11 +1,11 @@
 /**
- * The newest member registry that this node knows, and what follows from it for the links: which
- * peers there are, where to dial them, and with which keys. Until the cluster has a registry, all
- * of this comes from the configuration.
+ * Holds the newest member registry that this node knows. The registry determines which peers to
+ * dial, at which addresses, and with which keys. Until the cluster has a registry, these come from
+ * the configuration.
  *
- * Invariant N6: every link leads to a member with its recorded data directory. While none is
- * recorded, it leads to the first directory that was seen. A node with a member's name but another
- * directory has lost votes and acknowledgements that others rely on.
+ * Invariant N6: a peer gets a link only if it uses the data directory that is recorded for its
+ * name. If none is recorded yet, it must use the first one that was seen under that name. A node
+ * with another directory has forgotten votes and acknowledgements that others rely on.
  */
 
 import {
@@ -44,8 +44,8 @@ import type { NodeOptions } from "../core/options.ts";
 const STORE_RETRY_MS = 1_000;
 
 /**
- * For each founder, the public keys that most other connected founders list in their key files
- * (`granted`), and those that most of them do not list (`revoked`).
+ * Which public keys each founder may use, according to the key files of the other connected
+ * founders. A key is `granted` if most of them list it, and `revoked` if most of them do not.
  */
 export type GrantedAndRevokedKeys = { readonly granted: KeysByNode; readonly revoked: KeysByNode };
 
@@ -129,7 +129,7 @@ export class LocalRegistry {
     return entryOf(this.#newest, this.self.id)?.isFounder === false;
   }
 
-  /** Why this node cannot go on; null while it is a member. */
+  /** The error message if this node was removed, or a restore replaced its cluster. Else null. */
   get removal(): string | null {
     if (this.#removal === null) return null;
     const { self, clusterName, directory } = this.#node;
@@ -149,13 +149,14 @@ export class LocalRegistry {
     const applied = storedRegistry(state, this.cluster);
     if (applied === null) return;
     const isSame = applied.revision === this.#applied?.revision;
-    // This is needed even if the revision is the same: revoking a token ends the invitations that
-    // were made with it, but does not change the registry's revision.
+    // `#applied` is updated even if the revision is the same. Revoking a token cancels the
+    // invitations that were made with that token, without changing the registry's revision.
     this.#applied = applied;
     if (isSame) return;
     this.#predecessor = PREDECESSOR_CLUSTER_RECORD.get(state) ?? null;
     if (this.#take(applied)) return;
-    // A peer with a forked log may have sent another registry with this revision. Ours wins.
+    // `#newest` may have come from a peer with a forked log, and differ from `applied` although the
+    // revisions are equal. So the registry from this node's own log replaces it.
     if (applied.revision === this.#newest?.revision && hasMember(applied, this.self)) {
       this.#newest = applied;
     }
@@ -171,8 +172,8 @@ export class LocalRegistry {
 
   /** Adopts a peer's member registry if it is newer than this node's. Returns whether it was. */
   learn(registry: MemberRegistry): boolean {
-    // After a restore, a node that is no founder sends a provisional registry until the founders
-    // readmit it. That registry is ignored: a founder that adopted it would never bootstrap.
+    // A restored node that waits to be readmitted sends only a placeholder registry, which is
+    // ignored. A founder that adopted it would take the cluster for founded, and never bootstrap.
     return !isAwaitingReadmission(registry) && registry.revision !== this.#rejectedRevision &&
       this.#take(registry);
   }
@@ -203,7 +204,7 @@ export class LocalRegistry {
     return true;
   }
 
-  /** Records that a call has found `member` at `address`, which may not be in the registry yet. */
+  /** Records the address at which a call has found `member`. The registry may list an older one. */
   found(member: Member, address: Address): void {
     if (this.#newest === null || !hasMember(this.#newest, member)) return;
     const before = this.#found.get(member.directory);
@@ -239,9 +240,9 @@ export class LocalRegistry {
   /**
    * The public keys with which each member may connect.
    *
-   * A founder's keys come from the founders' key files, so deleting a key there revokes it. The
-   * keys of a member that joined later come from the member registry. If the registry lists none,
-   * as when a running cluster first turns on keys, this node's key files are used.
+   * For a founder, the key files on the founders decide, so deleting a key there revokes it. For a
+   * member that joined later, the member registry decides. The registry may list no key for a
+   * member, for example just after authentication was turned on. Then this node's key files apply.
    */
   get authorised(): KeysByNode {
     const { granted, revoked } = this.#verdicts;
@@ -250,7 +251,8 @@ export class LocalRegistry {
       if (isFounder && !this.hasJoined) return [id, inFiles];
       const known = keys.length === 0 ? inFiles : keys;
       if (!isFounder) return [id, known];
-      // Links try a peer's keys from last to first. `known` ends with the newest, so it goes last.
+      // A link tries a peer's keys from last to first. The newest key is at the end of `known`, so
+      // `known` comes last, and that key is tried first.
       return [id, [
         ...withoutKeys(granted.get(id) ?? [], known),
         ...withoutKeys(known, revoked.get(id)),
@@ -327,7 +329,7 @@ export class LocalRegistry {
     );
   }
 
-  /** Waits for the last write of the file, so that the lock of the directory can be released. */
+  /** Stops writing the file `members`. Await it before unlocking the data directory. */
   async close(): Promise<void> {
     this.#storeAt = Infinity;
     await this.#storing;

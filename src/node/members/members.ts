@@ -41,10 +41,10 @@ import { PastMembershipProofs } from "./receipts.ts";
 import { Reconciler } from "./reconciler.ts";
 import { twoClustersAdviceText } from "./second_cluster.ts";
 
-/** The time that other nodes have to start before their absence is logged. */
+/** Membership problems are logged only after this delay, as other nodes may still be starting. */
 const GRACE_MS = 3_000;
 const REPEAT_MS = 60_000;
-/** How long a leaving node still works, for the requests that were on their way. */
+/** How long a node that is being removed keeps serving, for requests that are in flight. */
 const LEAVING_MS = 1_000;
 /**
  * Behind a load balancer, a node that is being removed serves for this long. The balancer keeps
@@ -56,7 +56,7 @@ const LEAVING = { reason: "this node is being removed from the cluster" };
 const JOINING = { reason: "this node has joined the cluster, but does not have its data yet" };
 const ONE_VOTER = { reason: "the cluster has one voter, and waits for a second one" };
 
-/** The kinds of Raft message that a leader or candidate receives. It sends all other kinds. */
+/** The kinds of Raft message that go to a leader or candidate. All other kinds come from one. */
 const ANSWERS: ReadonlySet<Message["kind"]> = new Set(
   ["voteReply", "accepted", "rejected", "heartbeatResponse", "readRequest"],
 );
@@ -84,7 +84,7 @@ export class Members {
   #reusedNames: ReadonlySet<NodeId> = new Set();
   /** Whether this node still lacks the data of its cluster, including tokens and policy. */
   #isJoining = false;
-  /** Since when this node is being removed, or null. */
+  /** When this node began to leave the cluster, or null if it is not leaving. */
   #leavingSince: number | null = null;
   #logAt: number;
   #compareAt: number;
@@ -164,7 +164,7 @@ export class Members {
     return this.#discovery.seeds.problems;
   }
 
-  /** The highest format level that each member supports; null while it cannot be reached. */
+  /** The highest format level that each member supports, or null for an unreachable member. */
   get levels(): ReadonlyMap<NodeId, number | null> {
     const { links, level, self } = this.#parts;
     return new Map(this.ids.sort().map((id) => [id, id === self ? level.max : links.levelOf(id)]));
@@ -334,8 +334,9 @@ export class Members {
   }
 
   /**
-   * Warns if `keva.toml` differs from the member registry. It waits a moment first, so that moved
-   * nodes can correct their addresses in the registry.
+   * Warns if `keva.toml` differs from the member registry, or would let this node found a second
+   * cluster after losing its disk. The check is delayed, so that nodes with a new address have time
+   * to update the registry.
    */
   #logContradictions(): void {
     const { node: { ports: { clock, log }, members, mayFound }, registry } = this.#parts;

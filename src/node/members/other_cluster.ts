@@ -24,16 +24,19 @@ import {
 import { clusterId } from "../core/options.ts";
 import type { MemberParts } from "./parts.ts";
 
-/** A node of another cluster counts as running for this long after a call. It calls every 4 s. */
+/**
+ * A node of another cluster counts as running for this long after it has called this node. A
+ * running node repeats its call at least every 4 s.
+ */
 const CALLS_MS = 12_000;
 
 export class DuplicateClusterDetector {
   readonly #parts: MemberParts;
   readonly #onGiveWay: () => void;
   /**
-   * Until this time, one call from another cluster is enough to show that this node has founded a
-   * second cluster. The time is shortly after the start for a restored node, and Infinity for a
-   * node that started without data.
+   * Until this time, this node counts as new. A new node is likely to have founded a second cluster
+   * by mistake, so it needs less evidence of that before it stops serving. A restored node is new
+   * for `CALLS_MS`, and a node that started without data is new as long as it runs.
    */
   readonly #newUntil: number;
   /** When nodes of another cluster have last called, by their data directories. */
@@ -50,9 +53,10 @@ export class DuplicateClusterDetector {
   }
 
   /**
-   * Other cluster ids with which to call `peers` if they refuse ours. A founder may have started a
-   * second cluster with another id. If it lost its disk, that id is derived from the cluster's
-   * name. If it was restored, it also accepts calls with the id of the cluster in its backup.
+   * The cluster ids to try when `peers` do not answer a call with our id. A founder among them may
+   * have started a second cluster, in one of two ways. After losing its disk, it uses the default
+   * id, which is derived from the cluster's name. After a restore, it also accepts the id of the
+   * cluster that made the backup.
    */
   idsToTry(peers: readonly NodeId[]): Uint8Array[] {
     const { node, registry, raft } = this.#parts;
@@ -69,9 +73,10 @@ export class DuplicateClusterDetector {
   }
 
   /**
-   * Takes this node out of service if the caller's registry shows that it has founded a second
-   * cluster. For example, n1 starts alone, and n2 and n3 join. Then n1 loses its disk. Its
-   * configuration lists only itself, so it founds a new cluster while n2 and n3 continue.
+   * Takes this node out of service if it has founded a second cluster by mistake. The evidence is
+   * the caller's registry (`theirs`). For example, n1 starts alone, and n2 and n3 join. Then n1
+   * loses its disk. Its configuration lists only itself, so it founds a new cluster while n2 and n3
+   * continue.
    */
   examine(caller: Member, theirs: MemberRegistry): void {
     const { clock, registry, raft } = this.#parts;
@@ -80,9 +85,10 @@ export class DuplicateClusterDetector {
       hasMember(theirs, registry.self)
     ) return;
     if (entryOf(theirs, registry.self.id) === undefined) return;
-    // A revision above `REVISIONS_SKIPPED` shows that the caller's cluster was restored. The
-    // operator may have abandoned that restore and left one node running. So unless this node is
-    // new itself, it stops serving only when a majority of that cluster's voters has called.
+    // A restore skips `REVISIONS_SKIPPED` revisions, so a higher revision shows that the caller's
+    // cluster was restored. The caller may be a leftover of a restore that the operator abandoned.
+    // So an established node (past `#newUntil`) does not stop serving for one such caller. It waits
+    // until a majority of that cluster's voters has called.
     const mayBeLeftOver = clock.now() > this.#newUntil && theirs.revision > REVISIONS_SKIPPED;
     // This also records the call, which `#majorityElsewhere` needs.
     const hasMajorityCalled = this.#hasMajorityCalled(caller, theirs);
@@ -92,15 +98,16 @@ export class DuplicateClusterDetector {
   }
 
   /**
-   * Handles a caller from the cluster whose backup this node was restored from. Returns the notice
-   * (an empty registry) that tells the caller to stop, or null if it may go on.
+   * Called on a restored node when a node of the old cluster, or of another restore, calls. Decides
+   * which side must stop serving. If the caller must, returns the notice that tells it so. Returns
+   * null if this node must stop, or if neither must yet.
    */
   noticeFor(caller: Member, theirs: MemberRegistry | null): MemberRegistry | null {
     const { predecessor } = this.#parts.registry;
     if (theirs === null) return null;
     if (this.#isOtherRestore(theirs) || this.#hasOutgrownBackup(theirs)) {
-      // This node gives way only once a majority of the other cluster has called, which shows that
-      // it runs. Until then, neither side stops.
+      // This node stops serving only after a majority of the other cluster's voters has called.
+      // That proves that the other cluster is running. Until then, neither side stops.
       if (!this.#hasMajorityCalled(caller, theirs)) return null;
       this.#onGiveWay();
       this.#hasGivenWay = true;
@@ -117,16 +124,17 @@ export class DuplicateClusterDetector {
   }
 
   /**
-   * Whether `theirs` shows that the cluster from whose backup this node was restored has gained
-   * voters since, and has a majority without our members. The check at startup misses such voters,
-   * because it calls only those in the backup. Always false later than `CALLS_MS` after the start.
+   * Whether the old cluster can go on without this restored one, with voters that joined after the
+   * backup. `theirs` is the caller's registry. For example, the backup lists only n1, and n2 and n3
+   * joined later. The restored n1 cannot look for them at startup, and learns of them only when
+   * they call. Such calls count only in the first `CALLS_MS` after startup.
    */
   #hasOutgrownBackup(theirs: MemberRegistry): boolean {
     const { clock, registry: { inherited } } = this.#parts;
     if (theirs.origin !== inherited?.origin || clock.now() > this.#newUntil) {
       return false;
     }
-    // Only a registry that is newer than the backup's can show that members have joined since.
+    // Members that joined after the backup appear only in a registry newer than the backup's.
     return theirs.revision > inherited.revision &&
       this.#majorityElsewhere(theirs).some((one) => !hasMember(inherited, one));
   }

@@ -34,8 +34,9 @@ export class RegistryEntryUpdater {
   }
 
   /**
-   * Puts a new key of this node into the member registry, and resolves when it may be used. Other
-   * members must learn it first, over the links that use the old key.
+   * Writes this node's new public key to the member registry. Resolves when the node may switch to
+   * the new key. Until then its links need the old key, so that the other members can receive the
+   * registry change.
    */
   async announceKey(key: PublicKeyBytes): Promise<void> {
     const { clock, log, registry, isStopped } = this.#parts;

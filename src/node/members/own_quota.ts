@@ -1,4 +1,7 @@
-/** How much data this node can hold, and its entry in the cluster's quota (`kv/quota.ts`). */
+/**
+ * Computes how much data this node can hold, and writes that quota to the log. `kv/quota.ts`
+ * derives the cluster's quota from those of the nodes.
+ */
 
 import {
   CHECKPOINT_FORMAT_LEVEL,
@@ -42,8 +45,8 @@ const MEMORY_QUOTA_BYTES_MAX = 64 * 1024 * MIB;
 const DISK_SHARE = 1 / 4;
 const DISK_STEP_BITS = 5;
 /**
- * The first quota is written to the log only when the data exceeds this size, or half of a node's
- * quota. From then on, every node records its quota.
+ * A nearly empty cluster stores no quotas. A node writes its quota to the log once the data exceeds
+ * this size or half of that quota, or once another node has written one.
  */
 const ANNOUNCED_FROM_BYTES = 16 * MIB;
 const RETRY_MS = 100;
@@ -60,8 +63,9 @@ export type Capacity = {
   readonly memoryBytes: number | undefined;
   readonly diskBytes: number | undefined;
   /**
-   * The size of leases, records and idempotency results. Older releases do not count these as used
-   * bytes, and all nodes must agree on that count. So the node lowers its quota instead.
+   * The size of leases, records and idempotency results. It cannot be added to the cluster's used
+   * bytes, because all nodes must compute the same usage, and older releases leave it out. So each
+   * node subtracts it from its own quota instead.
    */
   readonly uncountedBytes?: number;
 };
@@ -92,9 +96,9 @@ export function ownQuota(
   const bytes = quotaBytes ?? roomOnDisk(capacity) ?? inMemory;
   if (bytes === undefined) return undefined;
   if (inMemory === undefined) return { bytes };
-  // `keyBytes` limits the items without their values, which stay in memory. Older releases have no
-  // such limit, so keys alone may fill a configured quota. If that quota fits into memory,
-  // `keyBytes` is at least as high, so that an upgrade does not put the cluster over the limit.
+  // Keys and item metadata stay in memory, so they have their own limit, `keyBytes`. Older releases
+  // lack that limit, and let keys fill the whole configured quota. An upgrade must not put such a
+  // cluster over the limit. So `keyBytes` is at least the configured quota, if that fits in memory.
   const promisedBytes = bytes === quotaBytes && bytes <= (capacity.memoryBytes ?? 0) ? bytes : 0;
   return { bytes, keyBytes: Math.max(inMemory, promisedBytes) };
 }
@@ -104,8 +108,9 @@ function roomInMemory(capacity: Capacity, otherBytes: number): number | undefine
   if (memoryBytes === undefined) return undefined;
   const freeBytes = memoryBytes - BASE_BYTES - otherBytes;
   const roomBytes = Math.max(freeBytes / MEMORY_PER_BYTE, memoryBytes * MEMORY_SHARE_MIN);
-  // Leases, records and idempotency results (`uncountedBytes`) also need memory. They lower the
-  // quota by at most half, because users cannot free that memory as they can by deleting items.
+  // Leases, records and idempotency results (`uncountedBytes`) also need memory, so their size is
+  // subtracted from the quota. At least half of the quota remains, because deleting items would not
+  // free that memory.
   const takenBytes = uncountedBytes - uncountedBytes % UNCOUNTED_STEP_BYTES;
   const bytes = Math.max(roomBytes - takenBytes, roomBytes / 2);
   return Math.min(Math.ceil(bytes / MIB) * MIB, MEMORY_QUOTA_BYTES_MAX);
@@ -116,7 +121,8 @@ function roomOnDisk({ diskBytes, memoryBytes = Infinity }: Capacity): number | u
   // Older releases can hold data up to the size of the memory or half of the disk, whichever is
   // less. The quota is at least that much, so that an upgrade does not lower it.
   const bytes = Math.max(DISK_SHARE * diskBytes, Math.min(memoryBytes, diskBytes / 2));
-  // The quota is rounded, as some file systems vary in size and each change costs a log entry.
+  // Some file systems report a size that fluctuates. Rounding keeps the quota steady, which matters
+  // because each change of the quota costs a log entry.
   const stepBytes = 2 ** Math.max(0, Math.floor(Math.log2(bytes)) - DISK_STEP_BITS);
   return Math.ceil(bytes / stepBytes) * stepBytes;
 }

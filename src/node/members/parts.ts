@@ -1,4 +1,4 @@
-/** The parts of the node with which the files of this folder work. */
+/** The dependencies that the classes in this folder share. */
 
 import type { NodeId } from "../../raft/mod.ts";
 import type { NodeStatus } from "../../wire/mod.ts";

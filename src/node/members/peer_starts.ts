@@ -1,6 +1,7 @@
 /**
- * The last start of each peer that this node has seen, stored in the file `peers`. It lets this
- * node recognise an older copy of a peer's data directory, even after its own restart.
+ * Stores the latest known boot number of each peer in the file `peers`. A peer that connects with a
+ * lower number runs on an old copy of its data directory. The file lets this node detect that even
+ * after this node has restarted.
  */
 
 import { bytesEqual, ByteWriter, decode, limits } from "../../base/mod.ts";
@@ -14,7 +15,7 @@ const ID_BYTES = 16;
 
 export class PeerBootRecordFile implements PeerBootRecordStore {
   readonly file: SideFile;
-  /** The last start of each peer, in order of change, so that the oldest is dropped first. */
+  /** The latest boot of each peer. The least recently updated comes first, and is evicted first. */
   readonly #starts: Map<NodeId, PeerBootRecord>;
   #storing: Promise<unknown> = Promise.resolve();
   #isQueued = false;
@@ -29,7 +30,7 @@ export class PeerBootRecordFile implements PeerBootRecordStore {
     return this.#starts.get(peer);
   }
 
-  /** Records that a peer has started. A failed write of the file is harmless, and is ignored. */
+  /** Records a peer's latest boot in memory and in the file `peers`. A failed write is ignored. */
   set(peer: NodeId, start: PeerBootRecord): void {
     const last = this.#starts.get(peer);
     const isKnown = last?.boot === start.boot && last.process === start.process &&
@@ -46,7 +47,7 @@ export class PeerBootRecordFile implements PeerBootRecordStore {
     });
   }
 
-  /** Waits for the last write of the file, so that the lock of the directory can be released. */
+  /** Stops writing the file `peers`. Await it before unlocking the data directory. */
   async close(): Promise<void> {
     this.#isClosed = true;
     await this.#storing;

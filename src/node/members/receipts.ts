@@ -1,15 +1,15 @@
 /**
- * Lets members prove to a voter that it has lost data. A voter that restarts on an empty disk, or
- * on an old copy of its directory, lacks the keys of members that joined later. It would refuse
- * their calls, and could continue as a second cluster.
+ * Lets members prove to a voter that the voter has lost data. A voter that restarts on an empty
+ * disk, or on an old copy of its directory, lacks the keys of members that joined later. It would
+ * refuse their calls, and could continue as a second cluster.
  *
  * So whenever the members change, each voter writes a receipt to the log: a sequence number, with a
  * proof that only the voter's private key can produce. If a caller shows receipt 5 and the voter's
  * state has only receipt 3, the voter has lost data. Receipts up to 3 prove nothing, so a removed
- * node cannot misuse those that it has kept.
+ * node cannot misuse its old receipts.
  *
- * The record `receipt/DIRECTORY` holds the receipt, and a private key whose calls the voter accepts
- * even after the loss.
+ * The record `receipt/DIRECTORY` holds the receipt and a fallback private key. The voter accepts
+ * calls made with that key even after losing its data.
  */
 
 import {
@@ -43,7 +43,9 @@ type StoredReceipt = {
   readonly directory: string;
   readonly receipt: PastMembershipProof;
   readonly callerSecret: Uint8Array;
-  /** A hash of the members and this node's private key, to notice when the record is outdated. */
+  /**
+   * A hash of the member list and the issuer's private key. If it changes, a new receipt is due.
+   */
   readonly stamp: Uint8Array;
 };
 
@@ -75,8 +77,9 @@ export class PastMembershipProofs {
   }
 
   /**
-   * An extra public key from which this node accepts calls. The members have its private key, so
-   * they can still call after this node has lost its data, and with it their own public keys.
+   * A fallback public key from which this node accepts calls. If this node loses its data, it may
+   * no longer know the members' keys. They then call with the fallback's private key, which they
+   * have from the log.
    */
   get guests(): PublicKeyBytes[] {
     const { keys } = this.#parts.node;
@@ -93,7 +96,11 @@ export class PastMembershipProofs {
       receipt.number > (this.#stored(directory)?.receipt.number ?? 0);
   }
 
-  /** Whether `receipt` proves that this node has lost the data directory that `theirs` lists. */
+  /**
+   * Whether this node once had another data directory, and has lost it. The caller's registry
+   * (`theirs`) must list that directory for this node, and `receipt` must be a proof that this node
+   * issued while it used that directory.
+   */
   isOfLostDirectory(receipt: PastMembershipProof | undefined, theirs: MemberRegistry): boolean {
     const { self } = this.#parts.registry;
     const directory = entryOf(theirs, self.id)?.directory ?? self.directory;
@@ -116,9 +123,9 @@ export class PastMembershipProofs {
   }
 
   /**
-   * Calls a peer that may have lost its data, after an ordinary call has failed. For this case the
-   * peer has replicated a record with a key that it still accepts, and a receipt that proves the
-   * loss.
+   * Retries a failed call, in case the peer has lost its data and no longer knows this node's key.
+   * The peer has prepared for that by writing two things to the log: a fallback key that it always
+   * accepts, and a receipt. This call uses the key, and sends the receipt as proof of the loss.
    */
   async call(
     { peers, address, self: identity }: CallTarget,
@@ -144,8 +151,9 @@ export class PastMembershipProofs {
   }
 
   /**
-   * The command that stores a new proof (receipt) by which members can later show this node that it
-   * has lost data. It also deletes those of former members. Null if the stored one is current.
+   * Returns the command that stores this node's next receipt and deletes the receipts of former
+   * members, or null if no new receipt is needed. A receipt is a numbered proof. If this node loses
+   * data, members show it the receipt as evidence of the loss.
    */
   #nextReceipt(): Write | null {
     const { node, registry: { applied, self }, raft, state } = this.#parts;

@@ -82,7 +82,10 @@ export class Reconciler {
     return null;
   }
 
-  /** Whether this leader has applied all earlier changes of members, so that it cannot undo any. */
+  /**
+   * Whether this node leads, and knows the outcome of all earlier membership changes. A leader that
+   * acted on an outdated member registry could undo such a change.
+   */
   get #isCurrent(): boolean {
     const { raft, state } = this.#parts;
     return raft.role === "leader" && raft.termAt(state().applied) === raft.status.term &&
@@ -92,12 +95,12 @@ export class Reconciler {
   // --- Bootstrap --------------------------------------------------------------------------------
 
   /**
-   * Ends the bootstrap with the binding: one entry that records the voters' data directories. If
-   * Raft refuses the change, the next tick tries again.
+   * Ends the bootstrap in two steps. First, it raises the format level to the highest that all
+   * present voters support. Then it proposes the binding: the entry that records the voters' data
+   * directories. If Raft refuses the binding, the next tick tries again.
    *
-   * First, the format level is raised to the highest that all present voters support. This cannot
-   * wait until after the binding. A new cluster would then look like one in the middle of an
-   * upgrade, whose level only the operator may raise.
+   * The order matters. After the binding, a low level looks like an unfinished upgrade, and only
+   * the operator may raise it.
    */
   #bind(): void {
     const { node, raft, links, level, state, execute, input } = this.#parts;
@@ -171,7 +174,8 @@ export class Reconciler {
     const { hash } = node.ports;
     const entries = configured.flatMap((entry) => {
       const member = findMemberById(raft.membership, entry.id);
-      // The leader adds its own key if its key files list none, because joining nodes need it.
+      // Joining nodes get the leader's public key from the registry. So if the key files list no
+      // key for the leader, it records the one that it is using.
       const own = entry.id === node.self && node.keys ? [node.keys.own] : [];
       const keys = entry.keys.length === 0 ? own : entry.keys.slice(-FOUNDER_KEYS_MAX);
       const version = member?.directory === "" ? "" : node.version;

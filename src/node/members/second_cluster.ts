@@ -1,4 +1,4 @@
-/** The checks with which a node that starts makes sure that it founds no second cluster. */
+/** Startup checks that keep a node from founding a new cluster while its original one exists. */
 
 import {
   bytesEqual,
@@ -37,8 +37,9 @@ export function checkBootstrap({ self, members, keys, mayFound }: NodeOptions): 
 }
 
 /**
- * Why a restored node must not found its cluster, or null if it may. It must not if it runs at its
- * old address while a majority of the old cluster still works, perhaps with newer data.
+ * Returns why a restored node must not found a new cluster, or null if it may. The node is refused
+ * if it has its old address and a majority of the old cluster is still running. That cluster may
+ * have newer data than the backup.
  */
 export async function checkOldClusterStopped(
   node: NodeOptions,
@@ -63,7 +64,10 @@ export async function checkOldClusterStopped(
     `${doubt}; ${twoClustersAdviceText(node.self)}`;
 }
 
-/** The advice for a node that has founded, or would found, a second cluster beside its old one. */
+/**
+ * Tells the operator what to do if `self` has founded a second cluster, or is about to, while its
+ * original cluster still runs.
+ */
 export function twoClustersAdviceText(self: NodeId): string {
   const replace = `"keva member replace ${shellWord(self)}"`;
   return `to repair ${self}, move its data aside, run ${replace} there, and join ` +

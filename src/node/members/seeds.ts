@@ -37,10 +37,10 @@ const ADDRESSES_MAX = 100;
 const ADDRESSES_SHOWN = 3;
 /** The timeout for the DNS lookup of an unreachable member, whose name may no longer resolve. */
 const LOOKUP_MS = 1_000;
-/** A failing seed (DNS name of members) is logged only after this time, as nodes start slowly. */
+/** How long a seed must keep failing before a warning, as its nodes may still be starting. */
 const GRACE_MS = 3_000;
 const CHECK_INTERVAL_MS = 60_000;
-/** A seed (DNS name of members) that keeps failing and recovering is logged once in this time. */
+/** The minimum time between two warnings about the same seed, in case it flaps. */
 const QUIET_MS = 600_000;
 
 /**
