@@ -1,4 +1,4 @@
-/** Decides how much of a leader's entries a follower stores, by the space on its disk. */
+/** Decides which of the leader's entries a follower stores when its disk is short of space. */
 
 import { decodeCommand, writesValues } from "../../kv/mod.ts";
 import type { Append, Entry } from "../../raft/mod.ts";
@@ -20,14 +20,20 @@ const DEFER_MS_MAX = 4_000;
 
 export class FollowerAdmission {
   readonly #context: Context;
-  /** Since when entries are deferred, and how many files had been cleaned by then. */
+  /**
+   * When the wait in `#defers` began, and the cleaner's count of cleaned files at that time. The
+   * wait starts over whenever that count rises.
+   */
   #deferring: { readonly since: number; readonly cleanedFiles: number } | null = null;
 
   constructor(context: Context) {
     this.#context = context;
   }
 
-  /** The part of `message` that Raft gets, if any. The leader sends the rest again. */
+  /**
+   * Returns the part of `message` to pass to Raft, or null. A follower that cannot store commands
+   * now cuts the message off before the first new command. The leader resends the rest.
+   */
   admit(message: Append): Append | null {
     const { replacedValues, replica, space, state } = this.#context;
     if (space.isFull) replica.takeUnstored(message, state().applied);
@@ -36,12 +42,12 @@ export class FollowerAdmission {
   }
 
   /**
-   * Whether to drop `entries` for now; the leader will send them again. A follower without room
-   * does so while it frees space. The leader accepts writes as long as a majority has room, so
-   * storing them all would use up this follower's reserve.
+   * Whether to drop `entries` for now; the leader will resend them. The leader accepts writes as
+   * long as a majority has room, so they could use up the reserve of a follower that has no room.
+   * Such a follower therefore drops entries while it frees space.
    *
-   * The wait ends if no file was cleaned for `DEFER_MS_MAX`. Freeing space takes a checkpoint,
-   * which may itself be waiting for more entries to commit.
+   * It accepts entries again if no file was cleaned for `DEFER_MS_MAX`. This avoids a deadlock:
+   * freeing space takes a checkpoint, which may be waiting for more entries to commit.
    */
   #defers(entries: readonly Entry[]): boolean {
     const { cleaner, clock, retention, space } = this.#context;

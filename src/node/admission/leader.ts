@@ -44,7 +44,10 @@ export class LeaderAdmission {
     this.#reserve.tick();
   }
 
-  /** Takes room for `command`, which gets the log index `index`, or says why it must be refused. */
+  /**
+   * Subtracts the disk space that `command` needs from the room. Returns a failure if the command
+   * is refused, and otherwise null. `index` is the log index that the command will get.
+   */
   admit(command: Uint8Array, index: Index): Failure | null {
     const { raft, room, space } = this.#context;
     if (raft.role !== "leader" || room.refusal !== null) return null;
@@ -70,7 +73,9 @@ export class LeaderAdmission {
   }
 
   /**
-   * The disk space for idempotency results, leases and records, plus the extra bytes in flight.
+   * Estimates the disk space that deleting keys cannot free: idempotency results, leases and
+   * records. Unapplied commands may add results, so what they write beyond their own size counts
+   * too.
    */
   get #rememberedBytes(): number {
     const { applied, uncountedBytes } = this.#context.state();
@@ -92,8 +97,9 @@ export class LeaderAdmission {
   }
 
   /**
-   * How many bytes of stored values a command rewrites, or keeps as the result for its idempotency
-   * key. While all disks have ample room only transactions are decoded, as the rest use little.
+   * How many bytes of existing values a command rewrites (as an append does), or stores as its
+   * idempotency result. Finding out requires decoding the command. While all disks have ample room,
+   * that is done only for transactions, because other commands use comparatively little.
    */
   #valueUseOf(encoded: Uint8Array): ValueUse {
     const { room, space, state } = this.#context;

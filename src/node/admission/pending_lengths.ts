@@ -1,4 +1,7 @@
-/** Tracks by how many bytes each value may grow through admitted, but unapplied commands. */
+/**
+ * Tracks how much each key's value may grow once the commands that the leader has admitted are
+ * applied. An append rewrites the whole value, so its cost depends on the pending writes before it.
+ */
 
 import { BoundedQueue } from "../../base/mod.ts";
 import type { ValueUse } from "../../kv/mod.ts";
@@ -8,7 +11,7 @@ type Pending = { readonly index: Index; readonly added: ValueUse["added"] };
 
 export class PendingLengths {
   readonly byKey = new Map<string, number>();
-  /** The limit on proposals bounds this queue. */
+  /** This queue needs no limit of its own, because the leader limits its pending proposals. */
   readonly #commands = new BoundedQueue<Pending>({ itemsMax: Infinity, weightMax: Infinity });
 
   add(index: Index, added: ValueUse["added"]): void {

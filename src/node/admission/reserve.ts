@@ -1,7 +1,7 @@
 /**
- * Decides which commands without values a leader accepts when the disks have only their reserve
- * left. The next checkpoint must still fit, so this limits how much that checkpoint and the log
- * grow.
+ * When the disks have only their reserve left, a leader accepts only commands that write no values,
+ * such as deletes. Even those enlarge the log, and some enlarge the next checkpoint. This file
+ * limits them, so that the next checkpoint still fits.
  */
 
 import { actionKindOf, decodeCommand, deletesAtLeast, recordsChangedBy } from "../../kv/mod.ts";
@@ -26,7 +26,9 @@ type Context = NodeContext & {
 const SHORT = { bytesMax: 4 * 1024, ownBytes: 512 * 1024 };
 /** How much the idempotency results, leases and records may grow while there is no room. */
 const GROWTH_BYTES_MAX = 256 * 1024;
-/** The bytes that a delete with an idempotency key adds to a checkpoint, besides that key. */
+/**
+ * The checkpoint bytes for remembering one delete for retries, not counting its idempotency key.
+ */
 const REQUEST_BYTES = 32;
 
 export class ReserveAdmission {
@@ -66,7 +68,8 @@ export class ReserveAdmission {
     const fits = used.bytes + command.length <= space.deleteBytesMax ||
       (isShort && used.shortBytes < SHORT.ownBytes) ||
       (used.bytes === 0 && command.length <= space.cleanableBytes);
-    // The limit is lifted while checkpoints fail, because only deletes can make the next one fit.
+    // While checkpoints fail, a command is admitted even beyond these limits, because only more
+    // deletes can make the next checkpoint small enough to fit.
     if (!fits && snapshots.failure === undefined) {
       return failures.overloaded("deletes on a full disk", raft.leader);
     }
@@ -75,7 +78,11 @@ export class ReserveAdmission {
     return null;
   }
 
-  /** Whether the command may take more space than it frees. Changes of records are exempt. */
+  /**
+   * Whether the command may take more space than it frees. That holds for a lease grant, and for a
+   * command that deletes less than it takes to store its idempotency key. Returns false for changes
+   * of records, so that the cluster can still be administered.
+   */
   #onlyGrows(encoded: Uint8Array): boolean {
     const decoded = decodeCommand(encoded);
     if (!decoded.ok) return false;

@@ -1,4 +1,7 @@
-/** Frees the space of dead values, by moving the live ones out of files that are mostly dead. */
+/**
+ * Garbage collection of the value files. A value is dead once its key is overwritten or deleted.
+ * The cleaner copies the live values out of a mostly dead file, so that the file can be deleted.
+ */
 
 import { checkFile, cleanFile, type KvState } from "../../kv/mod.ts";
 import type { ValueFile } from "../../values/mod.ts";
@@ -13,7 +16,10 @@ type Context = NodeContext & {
   readonly replacedValues: ReplacedValues;
 };
 
-/** A file with an unreadable value is skipped for this long, or until that item changes. */
+/**
+ * The cleaner skips a file with an unreadable value for this long, or until that value's key is
+ * overwritten or deleted.
+ */
 const RETRY_MS = 60_000;
 
 export class Cleaner {
@@ -28,7 +34,7 @@ export class Cleaner {
   }
 
   tick(): void {
-    // The state of a diverged node is about to be replaced, and may lack its values.
+    // A state that waits to be replaced by a snapshot is not cleaned, as it may lack values.
     if (this.isRunning || this.#context.replica.needsRepair) return;
     const state = this.#context.state();
     const file = this.#next(state);
@@ -45,8 +51,8 @@ export class Cleaner {
       return !isStopped() && !state.isClosed;
     };
     for (let file: number | undefined = first; file !== undefined;) {
-      // Copies may borrow space from the disk's reserve, which gets it back when the old file is
-      // deleted. A file with an unreadable value cannot be deleted, so that is checked first.
+      // Space borrowed from the reserve for the copies comes back only when `file` is deleted. One
+      // unreadable value would prevent that, so such a loan is used only after checking `file`.
       const damage = space.hasLentFor(file) ? await checkFile(state, file, pause) : null;
       const unreadable = damage ?? await cleanFile(state, file, pause);
       if (unreadable === undefined) return;
@@ -80,9 +86,9 @@ export class Cleaner {
   }
 
   /**
-   * Whether cleaning this file frees anything. On a full disk the copied values stay in memory, and
-   * a written file cannot be deleted before the next checkpoint. Cleaning then helps only if a part
-   * of the file is still waiting in memory to be written.
+   * Whether cleaning this value file frees disk space or memory. On a full disk it frees no disk
+   * space, because the file is deleted only after the copies and a checkpoint have been written. It
+   * can still free memory, if part of the file is buffered there and not yet written.
    */
   #freesSpace({ writtenBytes, length }: ValueFile): boolean {
     return !this.#context.directory.values.isFull || writtenBytes < length;

@@ -1,10 +1,11 @@
 /**
- * Erases the history from the files of this node, after an administrator has asked for it
- * (`kv/erasure.ts`). Afterwards no file has a value or key that was gone by that revision.
+ * Erases the history up to a revision from this node's files, at an administrator's request
+ * (`kv/erasure.ts`). Afterwards no file contains data that was deleted or overwritten at or before
+ * that revision.
  *
  * Such data can be in the history, in the dead bytes of value files, in the log, and in older
- * snapshots. Only the completion of an erasure is persisted, so an interrupted one starts over
- * after a restart, with all files that have dead bytes by then.
+ * snapshots. Progress is not persisted, only completion. So after a restart an unfinished erasure
+ * starts over, and rewrites every value file that has dead bytes at that time.
  */
 
 import { cleanFile, describeUnreadable, ERASURE, type KvState } from "../../kv/mod.ts";
@@ -24,28 +25,32 @@ type Context = NodeContext & {
   readonly retention: LogRetention;
 };
 
-/** Watches that keep up have this long to read their changes before these are dropped. */
+/** The delay before the history is dropped, so that watches can still read the latest changes. */
 const WATCH_MS = 1_000;
-/** The pause before another attempt, if something was in the way. */
+/** The pause before retrying an erasure that could not finish, such as for lack of disk space. */
 const RETRY_MS = 2_000;
 const MIB = 1024 * 1024;
 const NEEDS_SPACE = "it needs more free space on its disk";
 
 export class Eraser {
-  /** Whether the erasure waits for room to copy a file, which the cleaner may be able to make. */
+  /**
+   * Whether the erasure lacks the disk space to copy a value file. While this is true, the cleaner
+   * also cleans files with few dead values, to free that space.
+   */
   lacksSpace = false;
   readonly #context: Context;
   readonly #files: DirectoryErasure;
   /**
-   * Revisions of erasures: `#known` is the last whose completion was looked up on disk, and `#done`
-   * is the last that this node has completed.
+   * An erasure is identified by its revision. `#done` is the last erasure that this node has
+   * completed. `#known` is the last one it has seen requested, kept so that the disk is checked
+   * only once per erasure for a record of completion.
    */
   #known: Index = 0;
   #done: Index = 0;
-  /** The last erasure whose entries have left the log. */
+  /** The revision of the last erasure for which the old log segments have been deleted. */
   #logDropped: Index = 0;
   #step = "";
-  /** Why the last round could not finish. The status shows this in preference to `#step`. */
+  /** Why the last attempt to erase did not finish. If set, the status shows it, not `#step`. */
   #obstacle: string | null = null;
   #running: Promise<void> | undefined;
   #tick: PromiseWithResolvers<void> | undefined;
@@ -94,7 +99,9 @@ export class Eraser {
     return this.#known = revision;
   }
 
-  /** Ends early if the node stops or the state is replaced. */
+  /**
+   * Erases the history up to `revision`. Aborts if the node stops or a snapshot replaces `state`.
+   */
   async #erase(state: KvState, revision: Index): Promise<void> {
     const { directory: { values }, log } = this.#context;
     log.info("erasing the history", { revision });
@@ -105,7 +112,8 @@ export class Eraser {
     this.#obstacle = null;
     while (true) {
       this.#step = "it rewrites files of values";
-      // Files are freed only by the later steps, so on a small disk it takes several rounds.
+      // Moving values takes disk space, and the old files are deleted only by the two steps after
+      // it. So a disk with little room needs several rounds of this loop.
       const obstacle = await this.#moveValues(state, isOld);
       if (!await this.#dropHistory(state, isOld)) return;
       if (!await this.#dropLog(state, revision, isOld)) return;
@@ -117,7 +125,10 @@ export class Eraser {
     log.info("history erased", { revision });
   }
 
-  /** Moves the live values out of the old files. Returns why some are left, or null. */
+  /**
+   * Moves the live values out of the value files that must be erased. Returns null if all were
+   * moved, and otherwise the reason why not.
+   */
   async #moveValues(state: KvState, isOld: IsOld): Promise<string | null> {
     const { clock, directory: { values } } = this.#context;
     const pause = async () => {
@@ -141,7 +152,11 @@ export class Eraser {
     return obstacle;
   }
 
-  /** The disk must have room for a copy of `file` and a checkpoint, and as much for clients. */
+  /**
+   * How many more bytes of room are needed to rewrite `file`; zero or less if there is enough. The
+   * rewrite takes a copy of the file and a checkpoint. That is doubled to leave room for clients'
+   * writes.
+   */
   #lackingBytes({ checkpointBytes, values }: KvState, file: number): number {
     const { space } = this.#context;
     space.measure();
@@ -149,8 +164,9 @@ export class Eraser {
   }
 
   /**
-   * Drops the history up to the last change that refers to an old file. That may include changes
-   * after the erased revision, because the history cannot be rewritten.
+   * Drops the history up to the last change that refers to a value file being erased. This may also
+   * drop changes newer than the erasure, because a stored change cannot be pointed at another file.
+   * Returns false if the erasure was aborted.
    */
   async #dropHistory(state: KvState, isOld: IsOld): Promise<boolean> {
     const revision = state.files.neededUntil(isOld);
@@ -162,7 +178,10 @@ export class Eraser {
     return true;
   }
 
-  /** Replaces the log and all snapshots by a checkpoint, if they hold anything old. */
+  /**
+   * Replaces the log and all snapshots by a new checkpoint, if they may still contain or refer to
+   * erased data. Returns false if the erasure was aborted.
+   */
   async #dropLog(state: KvState, revision: Index, isOld: IsOld): Promise<boolean> {
     const { directory, snapshots } = this.#context;
     const { wal } = directory;
@@ -171,8 +190,9 @@ export class Eraser {
     if (this.#logDropped >= revision && !holdsUnused()) return true;
     this.#step = "it replaces its log by a snapshot";
     if (!await this.#until(state, () => snapshots.renew(revision))) return false;
-    // An entry can be applied before this node has written it. Once the log has stored the
-    // snapshot's position, no entry up to `revision` can still end up in a later segment.
+    // The segments to delete (`wal.part()`) must include every entry up to `revision`. But an
+    // applied entry may still be waiting to be written, and could land in a later segment. So first
+    // wait until the log has stored the new snapshot's position, which it does after those entries.
     const index = directory.snapshots.latest()?.position.index ?? revision;
     if (!await this.#until(state, () => wal.status().snapshotRef.index >= index)) return false;
     const part = wal.part();
@@ -181,7 +201,10 @@ export class Eraser {
     return true;
   }
 
-  /** Records that nothing old is left, or returns what is in the way. */
+  /**
+   * Checks that no snapshot or value file with erased data is left, and then records on disk that
+   * the erasure is complete. Returns null on success, and otherwise the reason for the failure.
+   */
   async #finish(revision: Index, isOld: IsOld): Promise<string | null> {
     const isClear = this.#files.clearSnapshotsBefore(revision);
     if (!isClear.ok) return describeWithoutRemedy(isClear.error);
@@ -198,7 +221,10 @@ export class Eraser {
     return !this.#context.isStopped() && !state.isClosed;
   }
 
-  /** Asks `isReached` at each tick. Returns false if the work has to end. */
+  /**
+   * Waits until `isReached` returns true, polling it at each tick. Returns false if the node stops
+   * or `state` is replaced meanwhile.
+   */
   async #until(state: KvState, isReached: () => boolean | Promise<boolean>): Promise<boolean> {
     while (this.#goesOn(state) && !await isReached()) {
       if (this.#goesOn(state)) await (this.#tick ??= Promise.withResolvers()).promise;

@@ -1,10 +1,11 @@
 /**
- * Repairs damaged values with copies from peers or from the log, and answers such requests of
- * peers. A value is identified by key and revision, because each node has its own files. The store
- * accepts a copy only if it matches the checksum in its index, and writes it back in place.
+ * Repairs damaged values with copies from peers or from the log, and sends copies to peers that
+ * ask. A copy is accepted only if it has the expected checksum, and then overwrites the damaged
+ * bytes.
  *
- * The checksum alone cannot identify a value: all values of equal length that end in their own
- * CRC-32 have the same checksum.
+ * A request names the value by key and revision. File and offset would not work, because they
+ * differ between nodes. Nor would the checksum alone: all values of equal length that end in their
+ * own CRC-32 have the same checksum.
  */
 
 import {
@@ -37,13 +38,19 @@ import type { Scrubber } from "./scrubber.ts";
 type Context = NodeContext & {
   readonly scrubber: Scrubber;
   readonly digests: StateDigestComparer;
-  /** Called while no entry can be applied, so that a leader hands over. */
+  /**
+   * Called when an unreadable value keeps blocking the next entry. A leader then transfers
+   * leadership.
+   */
   readonly onStuck: () => void;
 };
 
 type NamedValue = Place & Pick<StoredItem, "key" | "revision">;
 
-/** How long a node waits for a value, and how long another searches its history for it. */
+/**
+ * A node waits `ANSWER_MS` for a peer to send a copy of a value. The peer searches its history for
+ * at most `SEARCH_MS`, so that it answers in time.
+ */
 const ANSWER_MS = 4_000;
 const SEARCH_MS = 3_000;
 /** The pause before a value that nobody had is requested again. */
@@ -57,10 +64,13 @@ export class ValueRepair {
   readonly #context: Context;
   readonly #asked = new Map<number, { to: NodeId; settle(reply: ValueReply | null): void }>();
   #lastId: number;
-  /** The highest applied index of a peer that could not supply a value. `blocked` resets it. */
+  /**
+   * The highest applied index among the peers that answered that they lack a requested value. Each
+   * call of `blocked()` resets it to 0.
+   */
   #lackingAt: Index = 0;
   #blockedAt: Index | null = null;
-  /** How often the entry after `applied` has lacked a value. */
+  /** How many attempts to apply the entry at `applied + 1` have failed on an unreadable value. */
   #attempts = { applied: 0, count: 0 };
   /**
    * The peer that supplied the last repaired value. It is asked first, so that an unresponsive peer
@@ -71,7 +81,8 @@ export class ValueRepair {
 
   constructor(context: Context) {
     this.#context = context;
-    // Ids depend on the boot, so that a late reply from before a restart matches no new request.
+    // Each boot uses its own range of request ids, so that a late reply to a request from before a
+    // restart matches no new request.
     this.#lastId = context.directory.identity.boot * 2 ** 32 % 2 ** 52;
     context.directory.values.repair = (damage, cached, purpose) =>
       this.#repair(damage, cached, purpose);
@@ -82,7 +93,10 @@ export class ValueRepair {
     return this.#blockedAt === this.#context.state().applied;
   }
 
-  /** A damaged value of a live item that no node could supply. Only one is reported at a time. */
+  /**
+   * A key's current value that is damaged here, and of which no node could supply a copy. If there
+   * are several, only one is reported.
+   */
   get lost(): Unreadable | undefined {
     const { state, scrubber } = this.#context;
     if (this.#lost === undefined) return undefined;
@@ -93,8 +107,8 @@ export class ValueRepair {
   }
 
   /**
-   * Handles a value that the next entry needs and no node could supply. Resolves when it is time to
-   * try again.
+   * Called when the next entry cannot be applied, because it needs a value that could be neither
+   * read nor repaired. Resolves when it is time to try again.
    */
   async blocked(unreadable: Unreadable): Promise<void> {
     const { clock, log, onStuck, state, digests, input } = this.#context;
@@ -102,7 +116,8 @@ export class ValueRepair {
     const reason = describeUnreadable(unreadable);
     const count = this.#attempts.applied === applied ? this.#attempts.count + 1 : 1;
     this.#attempts = { applied, count };
-    // A file may fail to open for a moment, because the process has too many open files.
+    // Damage counts as lasting at once. Other read errors, such as too many open files, may be
+    // transient, so they count as lasting only after several attempts.
     const isLasting = unreadable.kind === "damaged" || count >= ATTEMPTS.untilLasting;
     if (isLasting && !this.isBlocked) {
       const next = "if this lasts on all nodes while all are running, stop them and run " +
@@ -110,7 +125,7 @@ export class ValueRepair {
       log.error("no entry is applied until a damaged value is repaired", { reason, next });
       input(() => this.#blockedAt = applied);
     }
-    // A blocked leader answers no writes, so it hands over to a node that may not be blocked.
+    // A blocked leader can answer no writes, so it periodically tries to transfer leadership.
     if (count % ATTEMPTS.betweenHandovers === ATTEMPTS.untilLasting) input(onStuck);
     // If a peer has applied this entry and could not supply the value, it has probably dropped the
     // value for good. This node then gets past the entry by loading a snapshot.
@@ -163,7 +178,8 @@ export class ValueRepair {
       return null;
     }
     const reason = describeUnreadable(damage);
-    // Below this level, snapshot and log contain every value, so a restart rebuilds the file.
+    // At format levels without checkpoints, the snapshot and the log contain every value, so a
+    // restart rebuilds the damaged value file.
     if (state().level < CHECKPOINT_FORMAT_LEVEL) {
       halt(`${reason}; start the node again, which writes this file anew`);
     } else if (
@@ -180,9 +196,9 @@ export class ValueRepair {
   async #fromPeers(wanted: NamedValue, purpose: ReadPurpose): Promise<Uint8Array | undefined> {
     const { self, clock, node, raft, links, state } = this.#context;
     const { key, revision } = wanted;
-    // One entry can write a key twice, and both values then have the same revision. Peers look a
-    // value up by key and revision, and find only the last, so they are not asked for an earlier
-    // one. Bulk reads (images and cleaning) only read last values, so they skip this check.
+    // If one entry writes a key twice, both values have the same revision. A peer looks values up
+    // by key and revision, and would return the second. So peers are asked only for an entry's last
+    // value of a key. Bulk reads (images and cleaning) read no others, and skip the check.
     if (purpose !== "bulk" && !await isLastOfItsEntry(state(), wanted, clock)) return undefined;
     const asOf = state().find(key)?.revision === revision ? state().applied : revision;
     const peers = memberIds(raft.membership).filter((peer) =>
@@ -199,7 +215,7 @@ export class ValueRepair {
     return undefined;
   }
 
-  /** Takes the value from the command that wrote it, if that is still on the disk. */
+  /** Recovers the value from the log entry that wrote it, if the log still has that entry. */
   async #fromLog(wanted: NamedValue): Promise<Uint8Array | undefined> {
     const { clock, node, isStopped } = this.#context;
     await clock.yield(); // because reading the log blocks
@@ -220,15 +236,18 @@ export class ValueRepair {
     return read.ok ? read.value[0] : undefined;
   }
 
-  /** Shows the damage in the status, and has the rest of its file checked. */
+  /**
+   * Reports a damaged value to the scrubber. The scrubber shows it in the node's status, and calls
+   * `repair` below, which checks the whole value file, until that returns true.
+   */
   #report(damage: Unreadable): void {
     const { clock, raft, state, scrubber, directory: { snapshots, values } } = this.#context;
     const [{ file }, { applied }] = [damage.wanted, state()];
     let checkAt = 0;
     let lostKey: Uint8Array | undefined;
     let hasCheckedHistory = false;
-    // Tries the value that was unreadable last time first, and rereads the whole file only when
-    // that value is no longer a problem.
+    // Looks for an unreadable value in `file`. `lostKey` is the key at which the previous check
+    // failed. If its value is still unreadable, there is no need to reread the whole file.
     const check = async (pause: ScrubPause) => {
       const stored = lostKey && state().find(lostKey);
       const read = stored?.file === file ? await values.readAll([stored], "check") : undefined;
@@ -239,8 +258,8 @@ export class ValueRepair {
       repair: async ({ pause, needSnapshot }) => {
         if (clock.now() < checkAt) return false;
         const unreadable = await check(pause);
-        // If the lost value's key was overwritten, the damage is now in the history, so the history
-        // is checked again.
+        // The check may pass now only because `lostKey` was overwritten. The history would then
+        // still refer to the damaged value, so the history is checked again.
         const isReplaced = lostKey !== undefined && unreadable === null;
         if (!hasCheckedHistory || isReplaced) await checkHistory(state(), pause, file);
         hasCheckedHistory = true;
@@ -292,7 +311,10 @@ function matches(bytes: Uint8Array, { length, check }: NamedValue, hash: Hash): 
   return bytes.length === length && hash.crc32(bytes) === check;
 }
 
-/** Finds the item that `key` got at `revision`, in the state or in the history as of `asOf`. */
+/**
+ * Finds the version of `key` that was written at `revision`. Looks in the current state first, and
+ * then in the state as it was at revision `asOf`, which is reconstructed from the history.
+ */
 export async function findVersion(
   state: KvState,
   { key, revision, asOf }: Omit<ValueRequest, "kind" | "id">,
@@ -331,8 +353,8 @@ async function isLastOfItsEntry(
     if (state.isClosed) return false;
     const found: FoundBlock | null = await state.history.blockAfter(cursor);
     if (found === null) {
-      // The history no longer has the entry's changes. But if the key still had this value after
-      // the entry, the value was the entry's last.
+      // The history no longer lists the entry's changes. Instead, look up the key as it was after
+      // the entry: if it had the wanted value then, the entry wrote that value last.
       const version = { key, revision, asOf: revision };
       return !state.isClosed &&
         isWanted(await findVersion(state, version, { clock, searchMs: SEARCH_MS }));

@@ -1,11 +1,12 @@
 /**
- * Makes room on a follower whose disk cannot hold both its stored state and the newer one in its
- * memory, which comes from the leader's snapshot or entries. The follower gives up the stored
- * state, so that the values which only that one needs can be deleted.
+ * A follower with a full disk keeps applying the leader's entries or snapshot in memory, so its
+ * state on disk becomes outdated. If the disk cannot hold both the old and the new state, this file
+ * deletes the values that only the old state needs.
  *
- * That is safe because the commands beyond its log are committed: a majority of other nodes has all
- * of its data, and it cannot be elected. To keep that true, it adds no commands to its log until it
- * has stored a complete snapshot. A marker file tells a later start the same.
+ * That is safe because commands beyond the follower's log are committed: a majority of other nodes
+ * has all of its data, and its log is too short to win an election. To keep that true, it adds no
+ * commands to its log until it has stored a complete snapshot. A marker file keeps this rule in
+ * force across a restart.
  */
 
 import type { Disk } from "../../base/mod.ts";
@@ -43,7 +44,10 @@ export class ReplacedValues {
   readonly #marked: Index[];
   #isChangingMarker = false;
   #requestAt = 0;
-  /** How often in a row the other nodes have reported a commit beyond `index`. */
+  /**
+   * How many times in a row a majority of voters has reported a commit index above `index`, the end
+   * of this node's log.
+   */
   #confirmed = { index: 0, count: 0 };
   #confirmAt = 0;
 
@@ -60,7 +64,9 @@ export class ReplacedValues {
     serving.report({ incomplete: { reason } });
   }
 
-  /** A snapshot has replaced the state in memory, which has all its values again. */
+  /**
+   * Called when a snapshot has replaced the state in memory. Ends the outage for missing values.
+   */
   restored(): void {
     this.#context.serving.report({ incomplete: null });
   }
@@ -72,7 +78,9 @@ export class ReplacedValues {
   }
 
   /**
-   * Whether the disk is full and no checkpoint holds value files, so cleaning frees them at once.
+   * Whether the disk is still full after this node has given up its stored state. No checkpoint
+   * needs any value file then, so a cleaned file can be deleted without waiting for the next
+   * checkpoint.
    */
   get isMakingRoom(): boolean {
     const { directory: { snapshots }, space } = this.#context;
@@ -81,8 +89,8 @@ export class ReplacedValues {
 
   tick(): void {
     if (this.#isChangingMarker) return;
-    // On a full disk the cleaner's copies wait in memory. Deleted files may have made room for
-    // them.
+    // Values that the cleaner has copied wait in memory while the disk is full. Try to write them
+    // again, because deleting old value files may have freed enough space.
     if (this.isMakingRoom) this.#context.directory.values.retry();
     if (this.#wouldMakeRoom) this.#makeRoom();
     else if (this.isIncomplete) this.#requestSnapshot();
@@ -91,7 +99,11 @@ export class ReplacedValues {
     }
   }
 
-  /** Asks the other nodes, then writes the marker file, and deletes the values at a later tick. */
+  /**
+   * Takes the next of three steps at each call. First, confirm that a majority has committed beyond
+   * this node's log. Second, write the marker file that says the stored state is incomplete. Third,
+   * let the outdated value files be deleted.
+   */
   #makeRoom(): void {
     const { directory: { snapshots }, log, raft } = this.#context;
     const { index: beyond, count } = this.#confirmed;
@@ -109,10 +121,10 @@ export class ReplacedValues {
   }
 
   /**
-   * Asks whether a majority of voters has a commit index beyond this node's log. After deleting its
-   * values, this node stores no commands until it gets a snapshot beyond its log. A leader can take
-   * that snapshot only if it has committed that far. If the next leader needed this node to do so,
-   * each would wait for the other.
+   * Asks whether a majority of voters has a commit index beyond this node's log. Deleting values
+   * without that could deadlock. Say the log ends at 100: after the deletion, this node stores no
+   * commands until it gets a snapshot at 101 or later. A new leader with commit index 100 cannot
+   * take that snapshot, and might need this node's acknowledgement to commit 101.
    */
   async #confirm(): Promise<void> {
     const { clock, cluster, raft, self } = this.#context;

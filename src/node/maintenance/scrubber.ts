@@ -13,9 +13,15 @@ import type { Snapshots } from "../snapshots/snapshots.ts";
 
 type Context = NodeContext & { readonly snapshots: Snapshots };
 
-/** The length of a pause: `share` times as long as the work before it, within the bounds. */
+/**
+ * The scrubber reads files in pieces, and pauses after each. A pause lasts `share` times as long as
+ * the piece took, but at least `msMin` and at most `msMax`.
+ */
 type Rest = { readonly share: number; readonly msMin: number; readonly msMax: number };
-/** The passes run concurrently, so that hours of checking values do not delay checks of the log. */
+/**
+ * A pass reads all data of one kind once; `files` means the log and the snapshots. The passes run
+ * concurrently, so that hours of checking values do not delay checks of the log.
+ */
 const PASSES = ["files", "values", "history"] as const;
 type Pass = typeof PASSES[number];
 /**
@@ -26,11 +32,17 @@ const WEIGHTS: Record<Pass, number> = { files: 4, values: 3, history: 1 };
 type Job = Pass | "suspectedLog" | "suspectedSnapshot" | "repairs";
 
 const BETWEEN_PASSES_MS = 10_000;
-/** The rate limit allows a burst worth this much time, so a small directory is checked at once. */
+/**
+ * Unused read allowance accumulates for up to this long, as in a token bucket. So the rate limit
+ * does not slow down the check of a small data directory.
+ */
 const SAVED_MS_MAX = 16_000;
-/** Pauses within a pass are bounded, so that it also ends on a busy machine. */
+/**
+ * The usual pause between two reads. It grows with the time that a read took, so `msMax` caps it to
+ * let a pass finish on a busy machine too.
+ */
 const BETWEEN_PIECES: Rest = { share: 10, msMin: 8, msMax: 100 };
-/** The history gets the least processor time, because its loss does the least harm. */
+/** Checks of the history pause longest, because losing history does the least harm. */
 const BETWEEN_PIECES_OF_HISTORY: Rest = { share: 50, msMin: 8, msMax: 250 };
 /** The pause between pieces of a file when a repair or a follower is waiting for that file. */
 const BETWEEN_URGENT_PIECES: Rest = { share: 1, msMin: 0, msMax: 100 };
@@ -46,11 +58,12 @@ export class Scrubber {
   #reviewAt = 0;
   readonly #passAt: Record<Pass, number>;
   /**
-   * The earliest time of the next read: under the total rate limit, and under each pass's share.
+   * The earliest time at which the rate limit allows the next read. `all` is for the total limit,
+   * and the other fields are for each pass's share of it.
    */
   readonly #readAt = { all: -Infinity, files: -Infinity, values: -Infinity, history: -Infinity };
   readonly #jobs = new Map<Job, Promise<void>>();
-  /** Functions that end the present pauses early. */
+  /** One wake-up function for each job that is pausing now. `close` calls them. */
   readonly #sleepers = new Set<() => void>();
   #isClosed = false;
 
@@ -76,11 +89,13 @@ export class Scrubber {
   }
 
   /**
-   * Records damage and schedules its repair. Further reports of that file are ignored until then.
+   * Records a damaged file and schedules its repair. Further reports of the same file are ignored
+   * until it is repaired.
    */
   report(damage: FileDamage): void {
     const { clock, log, directory } = this.#context;
-    // If the whole directory is gone, `checkPlace` halts the node, and no file is reported.
+    // If the data directory was moved or deleted, `checkPlace` halts the node. Its missing files
+    // are then not reported as damage.
     if (this.#isClosed || this.#unrepaired.has(damage.fault.path) || !directory.checkPlace()) {
       return;
     }
@@ -98,14 +113,18 @@ export class Scrubber {
     this.#reviewAt = clock.now() + REVIEW_MS;
     if (!directory.checkPlace()) return;
     if (this.#unrepaired.size > 0) this.#run("repairs", () => this.#repair());
-    // A state that waits to be replaced may lack values, which must not be reported as damage.
+    // Start no pass while the state waits to be replaced by a snapshot. That state may lack values,
+    // and a pass would report them as damage.
     if (this.#context.replica.needsRepair) return;
     for (const pass of PASSES) {
       if (clock.now() >= this.#passAt[pass]) this.#run(pass, () => this.#pass(pass));
     }
   }
 
-  /** Checks the snapshots at once, because one could not be sent or was refused as damaged. */
+  /**
+   * Called when a snapshot could not be sent, or a peer refused it as damaged. Checks the snapshots
+   * at once.
+   */
   suspectSnapshot(): void {
     const { scrub } = this.#context.directory;
     this.#run(
@@ -114,7 +133,7 @@ export class Scrubber {
     );
   }
 
-  /** Checks the log and the snapshots at once, because a log entry could not be read. */
+  /** Called when a log entry could not be read. Checks the log and the snapshots at once. */
   suspectLog(): void {
     const { scrub } = this.#context.directory;
     this.#run("suspectedLog", () => this.#record(scrub.all(this.#pauses(BETWEEN_PIECES))));
@@ -133,8 +152,8 @@ export class Scrubber {
   }
 
   /**
-   * Runs one pass. It only has to read values, because any read of a damaged value triggers
-   * `repair.ts`, which reports it.
+   * Runs one pass. The `files` pass records the damage that it finds. The other two only read,
+   * because reading a damaged value triggers `repair.ts`, which reports the damage.
    */
   async #pass(pass: Pass): Promise<void> {
     const { clock, directory } = this.#context;

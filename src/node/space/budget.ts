@@ -4,7 +4,7 @@
  * Freeing space takes space: deletes go into the log, cleaning copies values, and files are
  * released only by a new checkpoint. So values never get the last part of the disk. That part is
  * the **reserve**, and the spare file (`storage/files/spare.ts`) keeps other programs from taking
- * it. What is free beyond the reserve is the **room**. As it shrinks:
+ * it. What is free beyond the reserve is the **room**. As the room shrinks:
  *
  * 1. Below `historyRoomBytes`, the oldest history is dropped (`maintenance/history_limits.ts`).
  * 2. Below `REPORTED_ROOM_BYTES_MAX`, a follower reports its room at each tick, and the leader
@@ -13,14 +13,14 @@
  *    log then no longer waits for the continuous backup (`snapshots/retention_rules.ts`).
  * 4. Below the size of the reserve, the disk is **tight**. No previous snapshot is kept, however
  *    small, and files with few dead values are cleaned too.
- * 5. Without room, it is **low**. A leader hands over if others have room, and otherwise accepts
- *    only commands without values, such as deletes (`admission/reserve.ts`). A follower first frees
- *    what it can, and then stores entries in its reserve (`admission/follower.ts`).
- * 6. When the system refuses a write, it is **full**. The spare file is released in steps.
- *    Meanwhile the node stores no commands, but applies them from memory and answers reads
- *    (`full_disk.ts`). A full leader hands over once its log is committed (`cluster_room.ts`).
- * 7. If a follower's stored state then keeps it from storing the newer one, it deletes the old
- *    values (`maintenance/replaced_values.ts`).
+ * 5. Without room, the disk is **low**. A leader transfers leadership if a majority has room, and
+ *    accepts only commands without values, such as deletes (`admission/reserve.ts`). A follower
+ *    first frees what it can, and then stores entries in its reserve (`admission/follower.ts`).
+ * 6. When a disk write fails for lack of space, the disk is **full**. The spare file is released in
+ *    steps. Meanwhile the node stores no commands, but applies them from memory and answers reads
+ *    (`full_disk.ts`). A leader transfers leadership once its log is committed (`cluster_room.ts`).
+ * 7. If a follower's disk cannot hold both its stored state and the newer state in its memory, the
+ *    follower deletes the outdated values (`maintenance/replaced_values.ts`).
  *
  * Steps 1 to 4 have independent thresholds, so they may begin in another order. A client whose
  * write is refused in step 2, 5 or 6 gets the error `diskFull`.
@@ -31,7 +31,10 @@
  */
 
 const MIB = 1024 * 1024;
-/** With less than this in log and value files, a reserve would take more than it can free. */
+/**
+ * A node keeps no reserve while its log and value files total less than this. The reserve exists to
+ * help free space, and would occupy more than there is to free.
+ */
 const STORED_BYTES_MIN = 4 * MIB;
 /**
  * The reserve per byte of checkpoint: 1 for the next checkpoint, and 0.25 for the delete commands
@@ -39,17 +42,22 @@ const STORED_BYTES_MIN = 4 * MIB;
  */
 export const RESERVE_TO_CHECKPOINT = 1.25;
 /**
- * This much stays free besides the reserve, so that the last write does not need the spare file.
+ * A margin between the room and the reserve. A write may exceed the remaining room by this much
+ * without using the reserve.
  */
 const MARGIN_BYTES = 2 * MIB;
-/** A low disk needs this much room to accept values again, so that its state does not flap. */
+/**
+ * After running out of room, a node accepts values again only above this much room. That keeps it
+ * from flapping between accepting and refusing.
+ */
 const RESUME_BYTES = MIB;
 const BURST = { shareOfDisk: 1 / 10, bytesMax: 2048 * MIB };
 /**
- * More room than this is not reported, because no burst of writes can use it up between reports.
+ * A follower reports its room to the leader only when it has less than this. With more, no burst of
+ * writes can fill its disk before the next report is due.
  */
 export const REPORTED_ROOM_BYTES_MAX = 256 * MIB;
-/** A value is written to the log and to a value file. */
+/** Each value takes disk space twice: in the log and in a value file. */
 export const COPIES = 2;
 /**
  * The disk space per byte of a result that is kept for an idempotency key. The result is stored in
@@ -59,13 +67,13 @@ export const REMEMBERED_COPIES = 1 + RESERVE_TO_CHECKPOINT;
 
 export type DiskSizes = {
   readonly hasReserve: boolean;
-  /** What the system reports as free, less all that waits to be written. */
+  /** The free space that the operating system reports, minus the bytes waiting to be written. */
   readonly freeBytes: number;
   readonly spareBytes: number;
-  /** The log and the value files, with what waits to be written. */
+  /** The size of the log and the value files, including the bytes waiting to be written. */
   readonly storedBytes: number;
   readonly checkpointBytes: number;
-  /** The most that the cleaner copies before a file can be deleted. */
+  /** The most bytes of live values that the cleaner must copy to free one value file. */
   readonly copiedBytesMax: number;
 };
 

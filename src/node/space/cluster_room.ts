@@ -1,9 +1,10 @@
 /**
- * What a leader does when its own disk or those of other nodes are full or low.
+ * What a leader does when its own disk or those of other nodes are full or nearly full.
  *
- * The leader sends committed entries to nodes that cannot store them, and hands over to a node with
- * room. Nodes with little room report how much they have. The leader subtracts each write from
- * that, so that it can refuse writes (`admission/`) before their disks fill.
+ * A follower with a full disk is sent committed entries, which it applies from memory. A leader
+ * without room transfers leadership to a node that has room. Followers with little room report how
+ * much they have. The leader subtracts each write from those amounts, so that it can refuse writes
+ * (`admission/`) before the disks fill.
  */
 
 import { type Index, majority, type NodeId, type Term } from "../../raft/mod.ts";
@@ -21,9 +22,15 @@ export class ClusterRoom {
   readonly #context: Context;
   /** Other nodes with full disks: the time of the last report, and the applied index in it. */
   readonly #full = new Map<NodeId, { readonly at: number; readonly applied: Index }>();
-  /** Other nodes with little room: the time of the last report, and what is left of that room. */
+  /**
+   * Other nodes with little room: the time of the last report, and the reported room minus the
+   * writes that the report did not yet include.
+   */
   readonly #rooms = new Map<NodeId, { readonly at: number; bytes: number }>();
-  /** The term in which this leader has not been able to commit any entry, and since when. */
+  /**
+   * Set when full disks keep this leader from committing its first entry of `term`. `since` is when
+   * it first noticed.
+   */
   #stuck: { readonly term: Term; readonly since: number } | null = null;
   #lowLeaderSince: number | null = null;
 
@@ -39,7 +46,8 @@ export class ClusterRoom {
   }
 
   /**
-   * Records a peer's report about its disk, and sends a full one the committed entries it lacks.
+   * Called when a peer reports on its disk space. Records the report. If the peer's disk is full,
+   * also sends it the next committed entries, which it applies from memory.
    */
   onReport(from: NodeId, { diskFull, roomBytes, applied, lastIndex }: NoticeBody): void {
     const { clock, inFlight } = this.#context;
@@ -48,7 +56,8 @@ export class ClusterRoom {
     else this.#rooms.set(from, { at: clock.now(), bytes: roomBytes - comingBytes });
     if (diskFull !== true || !Number.isSafeInteger(applied)) return void this.#full.delete(from);
     this.#full.set(from, { at: clock.now(), applied: applied as Index });
-    // The peer repeats its report at every tick. Answering on a busy link would queue duplicates.
+    // A busy link may still hold the entries sent for the previous report, so none are added. The
+    // peer reports again at its next tick.
     if (!this.#context.links.isBusy(from)) this.#context.raft.sendCommitted(from, applied as Index);
     if (Number.isSafeInteger(lastIndex)) this.#context.raft.endsAt(from, lastIndex as Index);
   }
@@ -95,9 +104,9 @@ export class ClusterRoom {
   }
 
   /**
-   * Transfers leadership away from a low disk if a majority has room. The leader waits first,
-   * because a checkpoint often makes room. Also, if it was just elected, the other nodes have not
-   * reported their room yet.
+   * Called at each tick while this leader has no room. Transfers leadership if a majority has room,
+   * but only after a delay. The delay lets a checkpoint free space, and lets a newly elected leader
+   * receive the other nodes' reports of their room.
    */
   #handOverToRoom(): void {
     const { clock, node, raft } = this.#context;
@@ -106,7 +115,7 @@ export class ClusterRoom {
     if (this.lacking(0) === null) raft.transfer(this.#withoutRoom(0));
   }
 
-  /** The nodes that have no room for `bytes` besides their reserve, including this one. */
+  /** The nodes that cannot store `bytes` without using their reserve. This node may be one. */
   #withoutRoom(bytes: number): ReadonlySet<NodeId> {
     const { clock, node, self, space } = this.#context;
     const since = clock.now() - node.timing.electionTimeoutMs;
@@ -116,7 +125,10 @@ export class ClusterRoom {
     return new Set([...this.fullPeers, ...low, ...space.lacks(bytes) ? [self] : []]);
   }
 
-  /** The voters in `withoutRoom`, or null if there are none or a reachable majority has room. */
+  /**
+   * Returns the voters in `withoutRoom` if the remaining reachable voters are not a majority.
+   * Returns null if they are, or if no voter lacks room.
+   */
   #preventingMajority(withoutRoom: ReadonlySet<NodeId>): NodeId[] | null {
     const { raft, links, self } = this.#context;
     const voters = raft.membership.voters.map(({ id }) => id);
@@ -126,14 +138,15 @@ export class ClusterRoom {
   }
 
   /**
-   * Gives up leadership when full disks block writes. Reads work only once a leader has committed
-   * an entry of its own term, which leads to two rules.
+   * Gives up leadership when full disks block writes. The aim is to keep reads working, and a
+   * leader serves reads only after committing an entry of its own term. There are two cases.
    *
-   * A leader with a full disk hands over only if its whole log is committed. Otherwise its
-   * successor could serve no reads until a majority had found space for the uncommitted entries.
+   * A leader with a full disk transfers leadership only if its whole log is committed. Otherwise
+   * its successor could serve no reads until a majority had found space for the uncommitted
+   * entries.
    *
-   * A leader that has committed nothing in its term gives way after an election timeout. A node
-   * with a shorter log has less to replicate, so it may succeed.
+   * A leader with no commit in its term gives up leadership after an election timeout. A
+   * successor with a shorter log has less to replicate, so it may be able to commit.
    */
   #handOver(): void {
     const { clock, raft, node } = this.#context;

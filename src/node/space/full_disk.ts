@@ -29,9 +29,12 @@ const RETRY_MS = 1_000;
 export class FullDiskHandler {
   readonly #context: Context;
   #retryAt = 0;
-  /** The latest snapshot that did not fit. The disk stays "full" until it has room for one. */
+  /**
+   * The last snapshot from the leader that did not fit on the disk. The disk counts as full until
+   * there is enough space to store a snapshot.
+   */
   #snapshot: OfferedSnapshot | undefined;
-  /** The applied index that this node has reported last. */
+  /** The applied index in this node's last disk report to the leader. */
   #reported: Index | null = null;
   #hasReportedRoom = false;
 
@@ -39,7 +42,9 @@ export class FullDiskHandler {
     this.#context = context;
   }
 
-  /** Records that the disk had no space for the log, or for `snapshot`. */
+  /**
+   * Called when writing the log, a value file or the leader's `snapshot` fails for lack of space.
+   */
   becameFull(error: StorageError, snapshot = this.#snapshot): void {
     const { clock, space } = this.#context;
     // The first retry is at the next tick if shrinking the spare file can make room.
@@ -49,15 +54,19 @@ export class FullDiskHandler {
     this.#report();
   }
 
-  /** Records the snapshot that the leader offers now, in place of one that did not fit. */
+  /**
+   * Called when the leader offers a snapshot while the disk is full. If this node is waiting for
+   * space for an earlier snapshot, it now waits for space for this one instead.
+   */
   offered(snapshot: OfferedSnapshot): void {
     this.#snapshot &&= snapshot;
   }
 
   /**
-   * Estimates the space needed for the snapshot that did not fit. The offered size may be outdated,
-   * because the leader makes no new offer while this node applies entries from memory. So once the
-   * state has caught up with that snapshot, the state's own size can lower the estimate.
+   * Estimates the space needed for the leader's snapshot that did not fit. By default that is the
+   * size that the leader announced. But this node keeps applying entries from memory, and deletes
+   * may shrink the data. So once it has caught up with the snapshot, the size of its own state can
+   * lower the estimate.
    */
   get #snapshotBytes(): number {
     const { index = 0, bytes = 0 } = this.#snapshot ?? {};
@@ -67,7 +76,7 @@ export class FullDiskHandler {
     return applied > index && 2 * dataBytes < bytes ? 2 * dataBytes : bytes;
   }
 
-  /** Records that the disk has space again, and tells the leader. */
+  /** Called when the full disk has space again. Resumes writing values, and tells the leader. */
   gotSpace(): void {
     const { directory, space } = this.#context;
     space.gotSpace();
@@ -76,7 +85,10 @@ export class FullDiskHandler {
     this.#report();
   }
 
-  /** With a full disk, asks the leader for committed entries, and looks for free space. */
+  /**
+   * Reports a full or nearly full disk to the leader. While the disk is full, also shrinks the
+   * spare file every `RETRY_MS`, and checks whether writing can resume.
+   */
   tick(): void {
     const { clock, directory, raft, space } = this.#context;
     const { obstacle } = directory.values;
@@ -91,8 +103,9 @@ export class FullDiskHandler {
   }
 
   /**
-   * With a full disk, asks the leader for more entries at once if the last ones were applied, or if
-   * a read waits for the index `wanted`.
+   * Called after the node has applied all entries that it can. With a full disk, it gets further
+   * entries by reporting to the leader. It reports now, rather than at the next tick, if it has
+   * made progress since the last report, or if a read waits for the unapplied index `wanted`.
    */
   applied(wanted: Index): void {
     const { applier: { reaches: applied }, space } = this.#context;

@@ -6,8 +6,9 @@ import type { Proposals } from "../core/proposals.ts";
 import { COPIES } from "./budget.ts";
 
 /**
- * How long the extra bytes of a command are counted. By then every healthy node has applied the
- * command, unless it never got into the log.
+ * Some commands write more than their own size, such as an append that rewrites a long value. Those
+ * extra bytes count as in flight for this long. By then every healthy node has applied the command,
+ * unless it never got into the log.
  */
 const KEPT_MS = 10_000;
 /** Commands admitted within this time are summed in one element of `#extra`, to keep it short. */

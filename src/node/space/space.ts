@@ -1,6 +1,7 @@
 /**
- * Owns the space of this node's disk. It measures the disk, and between two measurements subtracts
- * what it admits. `budget.ts` explains the terms, and what happens as the disk fills.
+ * Tracks the free space on this node's disk. It measures the disk periodically, and in between
+ * subtracts the size of each admitted write. `budget.ts` explains the terms, and what happens as
+ * the disk fills.
  */
 
 import { CHECKPOINT_FORMAT_LEVEL, type Disk, DiskError, rareBranch } from "../../base/mod.ts";
@@ -24,15 +25,21 @@ const MIB = 1024 * 1024;
 /** Checkpoints and cleaning leave this much free, for a new log segment and concurrent deletes. */
 const SLACK_BYTES = MIB / 2;
 /**
- * The cleaner does not count on this much of the room, because the leader may have admitted writes
- * that have not reached this node yet.
+ * The part of the room that is set aside for writes that the leader has admitted, but that have not
+ * reached this node yet. The cleaner does not count it as free.
  */
 const PROMISED_BYTES_MAX = 16 * MIB;
-/** Recovery from a low disk is logged after this delay, as room varies with each checkpoint. */
+/**
+ * "disk has space again" is logged only after the disk has had room for this long. Each checkpoint
+ * takes and frees space, so the message would otherwise repeat.
+ */
 const SETTLED_MS = 2_000;
 /** The disk is measured every `measureMs`, or at every tick if it has less room than `bytes`. */
 const AMPLE = { bytes: 1024 * MIB, measureMs: 500 };
-/** On a tight disk, the spare file does not grow again for this long after releasing space. */
+/**
+ * After the spare file was shrunk to free space, it does not grow for this long while room is
+ * scarce. This is also the pause after a failed attempt to grow it.
+ */
 const RELEASED_MS = 60_000;
 
 const REACHED = {
@@ -48,17 +55,17 @@ export class DiskSpace {
   readonly #context: Context;
   readonly #spare: SpareFile | undefined;
   #budget = UNMEASURED;
-  /** What was admitted since the last measurement. */
+  /** The total size of the writes admitted since the disk was last measured. */
   #admittedBytes = 0;
   #isFull = false;
-  /** When the disk was last low. Null once the recovery has been logged. */
+  /** When the disk last had no room. Reset to null once it has had room for `SETTLED_MS`. */
   #lowAt: number | null = null;
   #measureAt = 0;
   #releasedAt = -Infinity;
   #growAt = 0;
   /**
-   * How much of the reserve the cleaner has borrowed to copy live values, by the number of their
-   * old file. A loan ends when that file is deleted.
+   * For each value file, by number: the bytes that the cleaner has borrowed from the reserve to
+   * copy the file's live values. A loan ends when the file is deleted.
    */
   readonly #loans = new Map<number, number>();
 
@@ -78,7 +85,7 @@ export class DiskSpace {
     return this.#budget.isLow;
   }
 
-  /** Whether the system has refused a write, so that this node cannot store commands. */
+  /** Whether a disk write has failed for lack of space. The node stores no commands while true. */
   get isFull(): boolean {
     return this.#isFull;
   }
@@ -98,14 +105,20 @@ export class DiskSpace {
     return (RESERVE_TO_CHECKPOINT - 1) * this.#context.state().checkpointBytes + MIB;
   }
 
-  /** How much the cleaner may copy, so that the checkpoint which frees the old file still fits. */
+  /**
+   * How many bytes the cleaner can copy and still leave space for a checkpoint. A cleaned value
+   * file can be deleted only after the next checkpoint.
+   */
   get cleanableBytes(): number {
     if (!this.hasReserve) return Infinity;
     const checkpointBytes = RESERVE_TO_CHECKPOINT * this.#context.state().checkpointBytes;
     return this.#budget.usableBytes - checkpointBytes - SLACK_BYTES;
   }
 
-  /** How much the cleaner may copy now. The reserve has room for the copies of one file. */
+  /**
+   * How many bytes of live values the cleaner may copy now, either into the room or into space
+   * borrowed from the reserve. Several loans together may not exceed the size of one value file.
+   */
   copyableBytes(): number {
     const { files, values } = this.#context.state();
     const present = new Set(this.#loans.size > 0 ? values.numbers : []);
@@ -115,7 +128,10 @@ export class DiskSpace {
     return Math.max(this.#unpromisedBytes, Math.min(this.cleanableBytes, lendableBytes));
   }
 
-  /** Provides the space to copy `liveBytes` out of a value file, from the reserve if necessary. */
+  /**
+   * Called before the cleaner copies `liveBytes` out of `file`. Records a loan from the reserve if
+   * the room is too small, and shrinks the spare file if necessary.
+   */
   claimForCopies(file: number, liveBytes: number): void {
     if (liveBytes > this.#unpromisedBytes) this.#loans.set(file, liveBytes);
     this.claim(this.#context.directory.values.sizeBytes([file]));
@@ -160,9 +176,10 @@ export class DiskSpace {
   }
 
   /**
-   * Frees disk space for `bytes` by shrinking the spare file, which occupies the reserve. After a
-   * refused write (`isRefused`) the file shrinks by at least one step. It is released only as
-   * needed, because another program that is filling the disk would take whatever is free.
+   * Frees disk space for `bytes` by shrinking the spare file, which occupies the reserve. If a disk
+   * write has failed for lack of space (`isRefused`), it frees at least `SPARE_STEP_BYTES`. The
+   * rest of the spare file is kept, because another program that is filling the disk would take
+   * whatever is free.
    */
   claim(bytes: number, { isRefused = false } = {}): void {
     if (this.#spare === undefined) return;
@@ -207,7 +224,7 @@ export class DiskSpace {
     try {
       freeBytes = node.ports.disk.freeBytes(node.directory);
     } catch (error) {
-      // The last measurement stays, and storage reports what is wrong with the disk.
+      // Keep the previous measurement. Reporting a failing disk is left to the storage layer.
       if (error instanceof DiskError) return;
       throw error;
     }
@@ -227,8 +244,9 @@ export class DiskSpace {
   }
 
   /**
-   * The disk space that entries in flight will still take. A follower counts unwritten entries for
-   * the log, and uncommitted ones for the value files.
+   * The disk space that entries in flight will still take. A leader counts the commands that it has
+   * admitted but not applied. A follower counts the entries not yet written to its log, plus the
+   * uncommitted entries, whose values have yet to be written to the value files.
    */
   get #comingBytes(): number {
     const { inFlight, raft, state } = this.#context;
@@ -261,7 +279,8 @@ export class DiskSpace {
   #resizeSpare(): void {
     const [spare, now] = [this.#spare, this.#context.clock.now()];
     if (spare === undefined) return;
-    // The file may be one step too large, so that small changes of the reserve do not resize it.
+    // The spare file may exceed the reserve by up to `SPARE_STEP_BYTES`, so that it is not resized
+    // at every small change of the reserve.
     if (spare.sizeBytes > this.#budget.reserveBytes + SPARE_STEP_BYTES) {
       spare.shrinkTo(this.#budget.reserveBytes);
     }
@@ -281,7 +300,7 @@ export function diskBytesOf(
   try {
     return ports.disk.sizeBytes?.(directory);
   } catch (error) {
-    // Storage reports what is wrong with the disk.
+    // Treat the size as unknown. Reporting a failing disk is left to the storage layer.
     if (error instanceof DiskError) return undefined;
     throw error;
   }
