@@ -6,8 +6,8 @@
  * - N4 entries are applied in order, each once; `kv.applied` is the last one.
  * - N5 while a snapshot is being loaded, nothing is applied, and reads see the old items.
  *
- * Applying never waits for the disk within a turn. If an entry needs a value that is not at hand,
- * or the value files are behind, the applier stops, and asks for a turn when it can go on.
+ * Applying never waits for the disk within a turn. The applier pauses if an entry needs a value
+ * from disk, or if too many values are still unwritten. It calls `onResumed` when it can go on.
  */
 
 import {
@@ -39,17 +39,20 @@ import { loadSnapshot } from "./load_snapshot.ts";
 import type { ReplicaState } from "./replica_state.ts";
 
 export type ApplierHooks = {
-  /** An entry was applied. `outcome` is null for entries that are not commands. */
+  /** Called after each applied entry. `outcome` is null if the entry is not a command. */
   onApplied(entry: Entry, outcome: Outcome | null): void;
-  /** A snapshot has replaced the state, which is now at `index`. */
+  /** Called when a snapshot has replaced the state. `index` is the new applied index. */
   onRestored(index: Index): void;
-  /** Called when this many bytes of old state are free for garbage collection. */
+  /** Called when a snapshot replaces the state. About `bytes` of memory become garbage. */
   onDropped(bytes: number): void;
-  /** The applier has waited for the disk, and needs a turn. */
+  /** Called when a wait for the disk has ended, so that the node calls `advance` again. */
   onResumed(): void;
-  /** The next entry needs a value that cannot be read. Resolves when it is time to try again. */
+  /**
+   * Called when the next entry needs a stored value that cannot be read. The applier retries the
+   * entry when the returned promise resolves.
+   */
   onUnreadable(unreadable: Unreadable): Promise<void>;
-  /** A verified snapshot cannot be loaded. The node must stop. */
+  /** Called when an installed snapshot fails to load. The node must then stop. */
   onFailure(reason: string): void;
 };
 
@@ -66,27 +69,27 @@ export type ApplierOptions = {
 };
 
 export class Applier {
-  /** The last entry that has read a stored value. */
+  /** The index of the last applied command that needed to read a stored value. */
   lastReader: Index = 0;
   /**
-   * The last command that was applied, or the end of a snapshot that has replaced the state since.
+   * The index of the last applied command. Installing a snapshot sets it to the snapshot's index.
    */
   lastCommand: Index = 0;
   readonly #options: ApplierOptions;
   #kv: KvState;
   /**
-   * The metadata for a snapshot of the state, such as term and membership. Commands within a term
-   * change only the index, so they do not update this, and its index may be stale.
+   * The metadata, such as term and membership, that a snapshot of the present state would have. Its
+   * index may be stale, because only a new term or a non-command entry updates this field.
    */
   #ref: SnapshotRef;
-  /** Whether the state is the empty or restored one of a new cluster, before its first command. */
+  /** Whether the cluster is newly founded or restored, and no command has been applied yet. */
   #isUnused: boolean;
   #restoring: SnapshotRef | null = null;
   readonly #replica: ReplicaState;
   #isWaiting = false;
-  /** The values that were read for the next entry. */
+  /** The stored values that the next entry needs. Set while that entry waits for them to load. */
   #needed: NeededValues | undefined;
-  /** The last entry whose values were requested ahead of time. */
+  /** The index of the last entry whose stored values were prefetched from disk. */
   #prefetched: Index = 0;
   #sinceSnapshot = { bytes: 0, entries: 0, changes: 0 };
   /** The payload bytes of the log that remain to be replayed after a restart. */
@@ -110,20 +113,23 @@ export class Applier {
     return this.#kv.applied;
   }
 
-  /** The index that will be applied once the snapshot that is being loaded, if any, is in place. */
+  /** The applied index, or the index of the snapshot that is being loaded if that is higher. */
   get reaches(): Index {
     return Math.max(this.applied, this.#restoring?.position.index ?? 0);
   }
 
-  /** Whether a snapshot at `index` would be of use: it is newer, or replaces a wrong state. */
+  /**
+   * Whether a snapshot at `index` should be loaded. It must be newer than the state. If the state
+   * needs repair, a snapshot at the same index will do too.
+   */
   needs(index: Index): boolean {
     return index > this.reaches ||
       (this.#replica.needsRepair && !this.#replica.isLoading && index === this.applied);
   }
 
   /**
-   * The position and membership for a checkpoint of the state, or null if none can be made. They
-   * are tracked here because on a full disk the state can be ahead of Raft's log.
+   * The position and membership to record in a checkpoint, or null if no checkpoint can be made.
+   * Raft cannot supply them, because a node with a full disk applies entries that its log lacks.
    */
   get checkpointRef(): SnapshotRef | null {
     if (!this.#replica.isCurrent || this.#kv.level < CHECKPOINT_FORMAT_LEVEL) return null;
@@ -131,14 +137,14 @@ export class Applier {
   }
 
   /**
-   * Whether a snapshot of the state can be taken: the state is valid, and is not ahead of Raft's
-   * log, as it can be on a full disk.
+   * Whether the state is valid and Raft's log covers every applied entry, so that a snapshot can be
+   * taken. A node with a full disk may have applied entries that its log lacks.
    */
   isInLogOf(raft: Raft): boolean {
     return this.#replica.isCurrent && raft.status.applied === this.applied;
   }
 
-  /** What was applied since the last snapshot. An entry counts as at least one change. */
+  /** How much was applied since the last snapshot. Each entry adds at least 1 to `changes`. */
   get sinceSnapshot(): { bytes: number; entries: number; changes: number } {
     return { ...this.#sinceSnapshot };
   }
@@ -149,13 +155,16 @@ export class Applier {
   }
 
   /**
-   * Applies the next entries that `raft` has committed, or those that this node could not store.
-   * Returns true if more can be applied. A `gate` that holds an entry back schedules the next turn.
+   * Applies the next batch of committed entries. They come from Raft's log, or from memory if the
+   * disk was too full to store them. Returns true if more can be applied right away.
+   *
+   * `gate` may delay an entry. The gate must then schedule another turn of the node's loop.
    */
   advance(raft: Raft, gate?: { holdsBack(entry: Entry): boolean }): boolean {
     if (this.#isWaiting || !this.#replica.isCurrent) return false;
     if (this.#kv.values.isBehind) {
-      // Waits for the value files to be written. If that fails, the node halts instead of resuming.
+      // Too many values are still unwritten, so applying pauses until the disk has caught up. If
+      // writing them fails, the node halts, and applying never resumes.
       this.#wait(this.#kv.values.room().then(({ ok }) => ok));
       return false;
     }
@@ -180,8 +189,8 @@ export class Applier {
   }
 
   /**
-   * Replaces the state by the snapshot `ref`, unless the state is as new. If another snapshot
-   * follows while one is being loaded, only the newest is used.
+   * Starts loading the snapshot `ref` to replace the state, unless `needs` rejects it. If an
+   * earlier snapshot is still being loaded, that one is discarded.
    */
   restore(ref: SnapshotRef): void {
     if (!this.needs(ref.position.index)) return;
@@ -196,7 +205,9 @@ export class Applier {
     this.#options.hooks.onRestored(this.applied);
   }
 
-  /** Returns false if the entry has to wait for values. */
+  /**
+   * Applies `entry`. Returns false instead if values that it needs must first be read from disk.
+   */
   #apply(entry: Entry): boolean {
     invariant("N4", entry.index === this.applied + 1, () => `${entry.index} after ${this.applied}`);
     if (this.#replayBytes > 0) this.#kv.setReplaying(this.#replayBytes > entry.payload.length);
@@ -222,8 +233,8 @@ export class Applier {
     this.#replayBytes -= entry.payload.length;
     if (this.#kv.recordsVersion === entry.index) this.#checkLevel();
     const since = this.#sinceSnapshot;
-    // `bytes` estimates the cost of replaying the log. A short command that appends to a long value
-    // rewrites the whole value, so the bytes written count if they exceed the payload.
+    // `bytes` estimates the cost of replaying the log, which can far exceed the payload size. For
+    // example, a command that appends 10 bytes to a 1 MiB value rewrites the whole 1 MiB.
     since.bytes += Math.max(entry.payload.length, this.#kv.writtenBytes - writtenBytes);
     since.entries++;
     since.changes += Math.max(1, this.#kv.changesOfEntry);
@@ -238,8 +249,9 @@ export class Applier {
   }
 
   /**
-   * Prefetches the values that later entries read, so that they do not wait for the disk one by
-   * one. Ranges are left out, because finding their items takes as long as applying the entry.
+   * Prefetches the values that later entries will read, so that each entry need not wait for its
+   * own disk read. Key ranges are skipped: looking up their items costs as much as applying the
+   * entry.
    */
   #prefetch(entries: readonly Entry[]): void {
     const wanted: Wanted[] = [];

@@ -1,11 +1,11 @@
 /**
  * The cluster's format level (the version of the data that nodes may write) according to this
- * node's log, which may be ahead of the applied state. The node announces it in handshakes, and
- * writes its files in that format.
+ * node's log. An entry raises it when appended, without waiting to be applied. The node announces
+ * the level in handshakes, and writes its files in that format.
  *
- * Invariant N9: an entry that raises the level is stored and sent only after older nodes have been
- * disconnected, and the data directory is closed to older versions. So they never meet data that
- * they cannot read.
+ * Invariant N9: older versions of Keva never meet data that they cannot read. The node first
+ * disconnects peers that do not support the new level, and marks its data directory so that older
+ * versions refuse it. Only then does it store or send the entry that raises the level.
  */
 
 import { type Levels, TERM_ID_FORMAT_LEVEL } from "../../base/mod.ts";
@@ -17,7 +17,7 @@ export class ClusterFormatLevel implements Levels {
   readonly max: number;
   #min: number;
 
-  /** `entries` are those in the log that `state` does not include yet. */
+  /** Starts at the level of `state`, raised by `entries`, the log entries not yet applied. */
   constructor(max: number, state: KvState, entries: readonly Entry[]) {
     this.max = max;
     this.#min = state.level;
@@ -30,7 +30,7 @@ export class ClusterFormatLevel implements Levels {
 
   /** Raises the format level if the new `entries` require it. Returns whether it rose. */
   appended(entries: readonly Entry[]): boolean {
-    // At the highest format level no entry can raise it, so the entries are not scanned.
+    // The scan is skipped if the level is already the highest that this node supports.
     return this.#min < this.max && this.#raiseBy(entries);
   }
 
@@ -40,7 +40,7 @@ export class ClusterFormatLevel implements Levels {
     return this.raise(level);
   }
 
-  /** Raises the format level to `level` if that is higher, and returns whether it was. */
+  /** Raises the format level to at least `level`. Returns whether the level changed. */
   raise(level: number): boolean {
     if (level <= this.#min) return false;
     this.#min = level;

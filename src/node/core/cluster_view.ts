@@ -19,12 +19,12 @@ type Context = NodeContext & {
 
 type Question = { readonly to: NodeId; answer(status?: NodeStatus): void };
 
-/** How long an answer may take, unless the election timeout is shorter. */
+/** The timeout of a status request. The election timeout is used instead if it is shorter. */
 const ANSWER_MS_MAX = 500;
-/** The pause between status requests while a member's disk sync is awaited. It doubles. */
+/** `check` polls a member's status with exponential backoff between these two pauses. */
 const PAUSE_MS_MIN = 2;
 const PAUSE_MS_MAX = 100;
-/** The longest wait for a member's disk sync. By then, it reports its disk as stalled. */
+/** How long `check` polls: long enough for a member with a hung disk to report the stall. */
 const CHECK_MS_MAX = limits.diskStallMs + 2 * PAUSE_MS_MAX;
 
 export class ClusterView {
@@ -39,8 +39,9 @@ export class ClusterView {
   }
 
   /**
-   * Gets the status of any member, including this node. Repeats the request until the member
-   * reports a recent disk sync or a stalled disk, or until `deadlineAt`.
+   * Gets the status of a member, which may be this node, with evidence of whether its disk works.
+   * Polls until the status shows a recent sync or a stalled disk. If time runs out first, the
+   * result has `isDiskUnproven`. Returns undefined if the member does not answer.
    */
   async check(member: NodeId, deadlineAt = Infinity): Promise<NodeStatus | undefined> {
     const { clock, self, onOwnRequest } = this.#context;
@@ -91,9 +92,9 @@ function decodeStatus(bytes: Uint8Array): NodeStatus | undefined {
 }
 
 /**
- * Why a member cannot be relied on to have the entries up to `commit` and to store more, or null.
- * `status` comes from {@link ClusterView.check}. The report of `leader` can show a broken link that
- * the member has not noticed yet.
+ * Returns null if a member is healthy and has applied the log up to `commit`, or else its problem.
+ * `status` is the member's answer to {@link ClusterView.check}. `leader` holds the leader's status,
+ * which can reveal a broken link that the member has not noticed yet.
  */
 export function checkReadiness(
   status: NodeStatus | undefined,

@@ -1,6 +1,6 @@
 /**
- * What every part of a node may use. A part that needs others adds them to this type, and
- * `parts.ts` gives it only those.
+ * `NodeContext` holds the dependencies that all parts of a node share. A part that depends on other
+ * parts extends the type, as in `NodeContext & { reads: Reads }`. `parts.ts` passes them in.
  */
 
 import type { Clock, Log, Result } from "../../base/mod.ts";
@@ -15,7 +15,7 @@ import type { Failure } from "./types.ts";
 
 /** The functions of the loop (loop.ts) that the parts of a node may call. */
 export type LoopControl = {
-  /** Calls `act`, which changes Raft, and schedules a turn. */
+  /** Runs `act`, a call into Raft. Then schedules a turn of the loop to handle Raft's output. */
   readonly input: (act: () => void) => void;
   /** Replicates and applies a command, and returns its outcome. */
   readonly execute: (command: Command, deadlineAt: number) => Promise<Result<Outcome, Failure>>;

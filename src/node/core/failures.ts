@@ -60,7 +60,7 @@ function rejected(code: FailureCode, reason: string, leader: NodeId | null): Fai
   return { code, effect: "none", reason, leader };
 }
 
-/** Makes the function for a failure whose reason is always the same. */
+/** Returns a factory for failures that differ only in the leader that they name. */
 function fixed(
   code: FailureCode,
   effect: Failure["effect"],

@@ -1,4 +1,4 @@
-/** Notices that the process was paused, as by SIGSTOP, while requests have queued up. */
+/** Detects that the process was frozen, for example by SIGSTOP, from a late timer tick. */
 
 import { type Clock, limits } from "../../base/mod.ts";
 

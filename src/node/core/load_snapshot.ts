@@ -20,7 +20,10 @@ export async function loadSnapshot(
   options: {
     readonly hash: Hash;
     readonly pause: (step: StartupLoadProgress) => Promise<void>;
-    /** Whether to wait when the values of an image fit neither on the disk nor into memory. */
+    /**
+     * Loading an image writes its values to disk, or keeps them in memory if the disk is full. When
+     * neither has room, loading waits for space if this is true, and fails otherwise.
+     */
     readonly waitsForSpace?: boolean;
   },
 ): Promise<Result<KvState, string>> {

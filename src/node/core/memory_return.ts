@@ -1,7 +1,7 @@
 /**
- * Decides when the process gives memory back to the system: after the items have shrunk by a
- * quarter or were replaced by a snapshot, after a backup was sent, and when the process is near its
- * memory limit. Near that limit it also lowers the limits of unsent answers (`bufferShare`).
+ * Decides when the process gives memory back to the operating system. That happens after the items
+ * have shrunk by a quarter, after a snapshot has replaced them, after a backup was sent, and near
+ * the memory limit. Near that limit, `bufferShare` also shrinks the buffers for client responses.
  */
 
 import type { Clock, Process } from "../../base/mod.ts";
@@ -11,21 +11,22 @@ import type { Index } from "../../raft/mod.ts";
 /** Memory is returned only if this much was freed. Less is not worth a garbage collection. */
 const FREED_BYTES_MIN = 16 * 1024 * 1024;
 const FREED_SHARE_MIN = 1 / 4;
-/** Memory is returned after this delay, because further deletes usually follow. */
+/** The delay before freed memory goes back to the system. A burst of deletes then does it once. */
 const DELAY_MS = 2_000;
 
 /**
- * V8 does not know the node's memory limit, and lets garbage pile up. So a collection is forced,
- * although it delays requests, if less than `leftBytes` is left and the heap has grown by both
- * `garbageBytes` and `garbageShare`.
+ * When to force a garbage collection. V8 does not know the node's memory limit, so it may collect
+ * too late. A collection is forced if less than `leftBytes` of memory is free, and the heap has
+ * grown by at least `garbageBytes` and by at least the fraction `garbageShare`.
  */
 const TIGHT = { leftBytes: 192 * 1024 * 1024, garbageBytes: 12 * 1024 * 1024, garbageShare: 1 / 4 };
 /**
- * The allocator keeps freed buffers, and the JavaScript heap cannot reuse them. So memory is
- * returned when the process uses more than `share` of its limit, and has grown by `grownBytes`.
+ * When to make the native allocator return freed buffers to the system. Until it does, the
+ * JavaScript heap cannot use that memory. The process must use more than `share` of its memory
+ * limit, and have grown by `grownBytes`. Returns are at least `intervalMs` apart.
  */
 const FULL = { share: 1 / 2, grownBytes: 32 * 1024 * 1024, intervalMs: 2_000 };
-/** Between these shares of the memory limit, `bufferShare` falls from 1 to `shareMin`. */
+/** As memory use rises from 70% to 85% of the limit, buffer limits shrink to a quarter. */
 const SHRINKING = { from: 0.7, to: 0.85, shareMin: 1 / 4 };
 const LOOK_MS = { tight: 100, usual: 1_000 };
 /** How long the memory limit is cached. It rarely changes, and is slow to read. */
@@ -37,7 +38,10 @@ export class MemoryReleaseScheduler {
   readonly #ports: Ports;
   #peakBytes = 0;
   #dueAt = Infinity;
-  /** The index of the last large deletion. Its values stay in memory until a snapshot covers it. */
+  /**
+   * The applied index at the last large deletion. Deleted data can stay in memory until a snapshot
+   * reaches that index, so memory is returned to the system once more at that point.
+   */
   #deletedAt: Index = Infinity;
   readonly #memoryBytes: number | undefined;
   #limit = { bytes: Infinity, until: 0 };
@@ -46,7 +50,7 @@ export class MemoryReleaseScheduler {
   /** The lowest resident size of the process since `#returnIfGrown` last returned memory. */
   #residentBytesMin = Infinity;
   #returnAt = 0;
-  /** The smallest heap since the last forced collection. */
+  /** Estimates the heap without garbage: its smallest size since the last forced collection. */
   #liveHeapBytes = Infinity;
 
   /** `memoryBytes` overrides the memory limit that the system reports. */
@@ -60,7 +64,7 @@ export class MemoryReleaseScheduler {
     return this.#bufferShare;
   }
 
-  /** Gives memory back to the system at once if the `bytes` that became garbage are enough. */
+  /** Called when `bytes` of memory have become garbage. A large amount is released at once. */
   dropped(bytes: number): void {
     if (bytes >= FREED_BYTES_MIN) this.#ports.process.returnMemory?.();
   }

@@ -50,7 +50,7 @@ export type MemorySettings = {
 export type NodeOptions = {
   readonly ports: Ports;
   readonly self: NodeId;
-  /** Address on which to listen for other nodes, if it differs from the one that they use. */
+  /** The address to bind for peer connections, if it differs from the advertised address. */
   readonly listen?: Address | undefined;
   readonly version: string;
   /** The highest format level that this node supports. Lower than the default only in tests. */
@@ -58,18 +58,18 @@ export type NodeOptions = {
   readonly clusterName: string;
   /** All nodes of the configuration, including this one. They are the voters of a new cluster. */
   readonly members: readonly NodeMember[];
-  /** If false, the node refuses to start without data, instead of founding a cluster. */
+  /** Whether a node with an empty data directory may found a cluster. If false, its start fails. */
   readonly mayFound?: boolean | undefined;
   /** How many of `members` must run to found a new cluster. Absent: all. */
   readonly bootstrap?: "all" | "majority" | undefined;
-  /** If true, clients are refused while the cluster has only one voter, and so only one disk. */
+  /** If true, clients are refused while there is only one voter, as writes would have no copy. */
   readonly needsTwoVoters?: boolean | undefined;
   /**
    * Whether clients may reach this node through a load balancer. If so, the node keeps serving for
    * a while before it stops, so that the balancer has time to notice.
    */
   readonly mayHaveBalancer?: boolean | undefined;
-  /** Where else to look for members that cannot be reached. */
+  /** DNS names under which to look for members that are unreachable at their known addresses. */
   readonly seeds?: readonly Seed[] | undefined;
   /** A spare node replaces a voter that has been unreachable for this long. Absent: never. */
   readonly replaceAfterMs?: number | undefined;
@@ -82,7 +82,7 @@ export type NodeOptions = {
     /** Returns this node's private key as text. `members/receipts.ts` derives secrets from it. */
     readonly privateKey: () => string;
     readonly authorised: KeysByNode;
-    /** In these two functions, `secret` is the 32 bytes of a private key. */
+    /** Derives the public key. Here and in `endpointOf`, `secret` is a private key of 32 bytes. */
     readonly publicKeyOf: (secret: Uint8Array) => PublicKeyBytes;
     readonly endpointOf: (secret: Uint8Array) => SecureEndpoint;
   };
@@ -93,7 +93,7 @@ export type NodeOptions = {
     readonly segmentBytes: number;
     readonly snapshotBytes: number;
     readonly snapshotEntries: number;
-    /** How fast the files are reread to find damage. Absent: a default. */
+    /** How fast the data directory is reread in the background to find damage. Has a default. */
     readonly scrubBytesPerSecond?: number;
     /** How much of the log is kept in memory. Only tests set this. */
     readonly logMemoryBytes?: number | undefined;
@@ -102,9 +102,11 @@ export type NodeOptions = {
   };
   /** Absent: there are no scheduled backups. */
   readonly backup?: ScheduledBackupSettings;
-  /** Reports the progress of the start. The node holds the lock of its directory by then. */
+  /** Called with the progress of loading at startup, once the data directory is locked. */
   readonly onLoad?: (part: "log" | "snapshot", step: StartupLoadProgress) => void;
-  /** The node has stopped because of an error or its removal. Its process must end. */
+  /**
+   * Called when an error or removal from the cluster has stopped the node. The process must end.
+   */
   readonly onHalt: (reason: string, permanence?: NodeHaltOptions) => void;
 };
 

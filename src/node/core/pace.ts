@@ -3,7 +3,7 @@
 import { type Clock, sleep } from "../../base/mod.ts";
 
 const PAUSE_SHARE = 3;
-/** Limits the pauses, so that the work also ends on a very slow disk. */
+/** Pauses grow with the duration of a step. This cap lets work finish on a very slow disk too. */
 const PAUSE_MS_MAX = 100;
 
 export class Pacer {
@@ -15,7 +15,7 @@ export class Pacer {
     this.#startedAt = clock.now();
   }
 
-  /** Sleeps in proportion to the time of the step that has just ended. */
+  /** Call after each step of work. Sleeps three times as long as the step took, up to a cap. */
   async pause(): Promise<void> {
     await rest(this.#clock, this.#clock.now() - this.#startedAt);
     this.#startedAt = this.#clock.now();
@@ -24,12 +24,13 @@ export class Pacer {
 
 /** A node counts as busy for this long after a write. */
 const BUSY_MS = 100;
-/** An idle node works at most this long before it lets waiting requests run. */
+/** While no client writes, background work yields to the event loop at this interval. */
 const TURN_MS = 2;
 
 /**
- * Pauses like {@link Pacer} while clients write, and hardly at all otherwise. `writes` returns a
- * number that changes with each write.
+ * Returns a function for background work to await between steps. While clients write, it sleeps
+ * like {@link Pacer}. Otherwise it only yields to the event loop now and then. To detect writes it
+ * calls `writes`, which must return a number that changes with each write.
  */
 export function pauseWhenBusy(clock: Clock, writes: () => number): () => Promise<void> {
   let seen = writes();

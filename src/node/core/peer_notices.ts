@@ -14,7 +14,7 @@ const IDS = {
 };
 type Kind = keyof typeof IDS;
 
-/** Another version may send other fields, so the receiver checks those that it uses. */
+/** The JSON fields of a notice. Receivers must validate them, as they may vary between versions. */
 export type NoticeBody = Readonly<Record<string, unknown>>;
 type Notice = { readonly kind: Kind; readonly body: NoticeBody };
 
@@ -22,14 +22,17 @@ export function encodeNotice(kind: Kind, body: NoticeBody): PeerMessage {
   return { kind: "statusReply", id: IDS[kind], status: utf8(JSON.stringify(body)) };
 }
 
-/** The notice in `message`, or else the message itself. A malformed notice has no fields. */
+/**
+ * Decodes `message` if it is a notice, and returns any other message unchanged. A malformed notice
+ * gets an empty body.
+ */
 export function decodeNotice(message: PeerMessage): PeerMessage | Notice {
   if (message.kind !== "statusReply") return message;
   const kind = (Object.keys(IDS) as Kind[]).find((kind) => IDS[kind] === message.id);
   return kind === undefined ? message : { kind, body: decodeObject(message.status) };
 }
 
-/** The fields of a JSON object. Anything else has none. */
+/** Parses `bytes` as a JSON object. Returns `{}` for invalid JSON or a primitive value. */
 export function decodeObject(bytes: Uint8Array): NoticeBody {
   const text = fromUtf8(bytes);
   try {

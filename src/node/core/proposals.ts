@@ -1,9 +1,10 @@
 /**
- * Commands that this node has appended to its log as leader, and whose outcome is open.
+ * Commands that this node has appended to its log as leader, and that await their outcome.
  *
- * Invariant N1: a command gets its outcome only from the entry that contains it, that is, with the
- * same index and term. It ends with "effect none" only when an entry of another term is applied at
- * its index, or one of a later term before it, because terms never decrease along the log.
+ * Invariant N1: a command gets its outcome only from the entry with the same index and term. It
+ * fails with `effect: none` only when it can never commit. For a command at 7@2, that is certain
+ * once another entry is applied at its index (7@3), or an earlier entry of a later term (6@3). The
+ * second case holds because terms never decrease along the log.
  */
 
 import { err, limits, ok } from "../../base/mod.ts";
@@ -44,15 +45,18 @@ export class Proposals {
     this.#total += submissions.length;
     let index = first.index;
     for (const submission of submissions) {
-      // An earlier proposal at this index was truncated here, but another node may still commit it,
-      // so it fails with an unknown outcome.
+      // If an older proposal still waits at this index, its entry was truncated from this log.
+      // Another node may still have that entry and commit it, so its outcome is unknown.
       this.#take(index)?.submission.settle(err(failures.outcomeLost(null)));
       this.#proposals.set(index++, { term: first.term, submission });
       this.#bytes += submission.command.length;
     }
   }
 
-  /** Settles the proposal at the applied entry's index. `outcome` is null for a non-command. */
+  /**
+   * Called when `entry` has been applied. A proposal at its index gets `outcome` if the terms
+   * match, and fails otherwise. `outcome` is null if the entry is not a command.
+   */
   applied(entry: Entry, outcome: Outcome | null, leader: NodeId | null): void {
     if (entry.term > this.#appliedTerm) {
       this.#appliedTerm = entry.term;
@@ -68,7 +72,10 @@ export class Proposals {
     proposal.submission.settle(own ? ok(outcome) : err(failures.overwritten(leader)));
   }
 
-  /** A snapshot has replaced the state, so the outcomes of entries up to `index` are unknown. */
+  /**
+   * Called when a snapshot at `index` has replaced the state. Fails the proposals up to `index`:
+   * this node will never apply their entries, so it cannot learn their outcomes.
+   */
   skippedTo(index: Index, leader: NodeId | null): void {
     this.#failWhere((at) => at <= index, failures.outcomeSkipped(leader));
   }

@@ -24,7 +24,7 @@ export class Reads {
   #batches: Batch[] = [];
   #count = 0;
   #catchUp: Omit<Batch, "readers"> | null = null;
-  /** Number of reads in each released batch. */
+  /** The sizes of the completed read batches, for the metrics. */
   readonly batchReads = Histogram.ofBatches();
 
   get count(): number {
@@ -32,8 +32,8 @@ export class Reads {
   }
 
   /**
-   * Waits until the leader has confirmed a read index for `ticket`, and it is applied. Never
-   * rejects.
+   * Waits until the leader has confirmed a read index for `ticket`, and this node has applied its
+   * log up to that index. Never rejects.
    */
   wait(ticket: ReadBatchId, deadlineAt: number): Promise<Result<void, Failure>> {
     if (this.#count >= limits.readsWaitingMax) {
@@ -54,8 +54,8 @@ export class Reads {
   }
 
   /**
-   * Marks the node as catching up, until the leader has confirmed a read index for `ticket` and
-   * this node has applied it.
+   * Marks the node as catching up. The mark is cleared once the leader has confirmed a read index
+   * for `ticket`, and this node has applied its log up to that index.
    */
   beginCatchUp(ticket: ReadBatchId): void {
     this.#catchUp = { ticket, index: null };
@@ -68,7 +68,7 @@ export class Reads {
     }
   }
 
-  /** Releases all batches whose index is applied. */
+  /** Called when the log is applied up to `index`. Resolves the reads that waited for that. */
   applied(index: Index): void {
     if ((this.#catchUp?.index ?? Infinity) <= index) this.#catchUp = null;
     while (this.#batches.length > 0) {

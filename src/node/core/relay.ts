@@ -18,10 +18,14 @@ type Pending = { readonly to: NodeId; resolve(answer: unknown): void };
 const ID_BYTES = 12;
 
 export class Relay {
-  /** Answers a request from another member, or returns null if it cannot. It must not reject. */
+  /**
+   * Called with another member's request. Returns the answer (null: unsupported). Never rejects.
+   */
   onRequest: (request: unknown) => Promise<object | null> = () => Promise.resolve(null);
   readonly #context: Context;
-  /** This map needs no limit of its own, because each entry belongs to an open client request. */
+  /**
+   * The unanswered requests by id. Each serves an open client request, which bounds their number.
+   */
   readonly #pending = new Map<unknown, Pending>();
 
   constructor(context: Context) {
@@ -57,7 +61,7 @@ export class Relay {
     if (pending?.to === from) pending.resolve(answer);
   }
 
-  /** Fails the requests to `peer` at once, because they or their answers may have been lost. */
+  /** Called when the link to `peer` breaks. Fails the requests that wait for its answer. */
   disconnected(peer: NodeId): void {
     for (const { to, resolve } of this.#pending.values()) if (to === peer) resolve(undefined);
   }

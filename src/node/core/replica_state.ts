@@ -7,17 +7,18 @@
  *
  * 1. It applies only what a leader has called committed, in order. By leader completeness, every
  *    later log has the same entries, so its state is one that all nodes pass through.
- * 2. Raft sees only the stored part of a message (`storablePart`). So the node acknowledges, and
- *    votes by, only what is on its disk, and a commit never counts on its memory.
+ * 2. Raft sees only the stored part of a message (`storablePart`). So the node's acknowledgements
+ *    and votes depend only on its disk, and an entry in its memory never counts towards a commit.
  * 3. Its log lacks a committed entry, so it cannot be elected.
  * 4. A restart loses the unstored entries. The node is then an ordinary lagging follower, and each
  *    linearizable read waits for the leader's commit index as always.
- * 5. It compacts no log at a position that the log lacks. It may store its state as a checkpoint,
- *    which Raft installs like a snapshot from the leader. By 1, the two are equal.
+ * 5. It never compacts its log beyond the last stored entry. It may store its state as a
+ *    checkpoint, which Raft installs like a snapshot from the leader. By point 1, a snapshot from
+ *    the leader at that index would hold the same state.
  *
- * Point 1 fails if the other nodes are put back to older disks. Raft cannot notice that for entries
- * outside its log, so `contradicts` does, and the node halts. It knows only entries that were
- * applied one by one, not those in a snapshot that was loaded without being stored.
+ * Point 1 fails if the other nodes' disks are rolled back, so that they lose committed entries.
+ * Raft cannot detect a conflict with entries outside its log. `contradicts` detects it, and the
+ * node halts. That check does not cover a snapshot that was loaded without being stored.
  */
 
 import { limits, Transitions } from "../../base/mod.ts";
@@ -33,12 +34,13 @@ import {
 const NEXT = {
   /** The log has every applied entry. */
   inLog: ["aheadOfLog", "loading", "diverged", "incomplete"],
-  /** The state is beyond Raft's commit index, so the log may lack some applied entries. */
+  /** Entries beyond the local commit index were applied, because a full disk could not log them. */
   aheadOfLog: ["inLog", "loading", "diverged"],
   /** A newer snapshot is being loaded. Nothing is applied, and reads see the old items. */
   loading: ["inLog", "aheadOfLog", "repairing"],
   /**
-   * The state is wrong (`integrity/digests.ts`). Nothing is applied or read until it is replaced.
+   * The state's digest differs from the majority's (`integrity/digests.ts`). Nothing is applied or
+   * read until the state is replaced.
    */
   diverged: ["repairing", "inLog", "aheadOfLog"],
   /**
@@ -63,7 +65,7 @@ export class ReplicaState {
     this.#raft = raft;
   }
 
-  /** Whether entries may be applied to the state, and checkpoints be made of it. */
+  /** Whether the state is valid and not being replaced. Applying and checkpoints require this. */
   get isCurrent(): boolean {
     return this.#name === "inLog" || this.#name === "aheadOfLog";
   }
@@ -77,12 +79,12 @@ export class ReplicaState {
     return this.#name === "loading" || this.#name === "repairing";
   }
 
-  /** Entries up to `index` have been applied. */
+  /** Called after entries up to `index` were applied. Notes if the state is ahead of the log. */
   applied(index: Index): void {
     if (this.isCurrent) this.replaced(index);
   }
 
-  /** A sound state at `index` has taken the place of the old one. */
+  /** Called when a valid state, applied up to `index`, has replaced the previous state. */
   replaced(index: Index): void {
     this.#enter(index > this.#raft.commit ? "aheadOfLog" : "inLog");
   }
@@ -96,8 +98,9 @@ export class ReplicaState {
   }
 
   /**
-   * Cuts `message` off before the first command that the log lacks, for a follower that has no disk
-   * space for commands. Returns null if the message starts beyond the end of the log.
+   * The part of `message` that a follower with a full disk can accept. Such a follower stores no
+   * new commands, so the entries are cut off before the first command that its log lacks. Returns
+   * null if the message starts beyond the end of the log.
    */
   storablePart(message: Append): Append | null {
     const [raft, { previous, entries }] = [this.#raft, message];
@@ -109,8 +112,9 @@ export class ReplicaState {
   }
 
   /**
-   * Keeps the committed entries of a message that does not fit on the full disk, to apply them from
-   * memory. Only one message is kept at a time, because the leader sends the rest again.
+   * Called with an AppendEntries message that the full disk cannot store. Keeps its committed
+   * entries, to apply them from memory. Until they are applied, further messages are ignored. That
+   * loses nothing, because the leader resends unacknowledged entries.
    */
   takeUnstored({ entries, commit }: Append, applied: Index): void {
     if (this.unstoredEnd > applied) return;

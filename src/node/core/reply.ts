@@ -33,8 +33,8 @@ const CODES: readonly FailureCode[] = [
 ];
 
 /**
- * Encodes the replies as views of one buffer, because a buffer for each would cost more than its
- * content.
+ * Encodes each reply. The results share one buffer, because replies are tiny, and allocating a
+ * buffer for each would cost more than encoding it.
  */
 export function encodeReplies(replies: readonly ForwardedWriteReply[]): Uint8Array[] {
   const writer = new ByteWriter(pooledBytes(32 * replies.length));

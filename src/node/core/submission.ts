@@ -3,7 +3,7 @@
 import type { ForwardedWriteReply } from "./reply.ts";
 
 export type SubmittedCommand = {
-  /** The encoded command. The leader writes its time into it before appending it. */
+  /** The encoded command. The leader writes a timestamp into these bytes before logging them. */
   readonly command: Uint8Array;
   /** The largest possible size of the command's outcome. Absent if the outcome is small. */
   readonly outcomeBytesMax?: number;

@@ -25,28 +25,25 @@ import type {
   Removal,
 } from "../../wire/mod.ts";
 
-/** The state at one moment as a snapshot file. */
+/** A backup in progress: a snapshot of the state, produced as a stream of bytes. */
 export type Backup = {
   readonly cluster: string;
-  /** The cluster id in hexadecimal. It is not unique: clusters of the same name may share it. */
+  /** The id used in handshakes, in hexadecimal. Clusters of the same name may share it. */
   readonly clusterId: string;
-  /** The unique id of the cluster. During the bootstrap it equals `clusterId`. */
+  /** The unique id of the cluster. Until the bootstrap has set one, `clusterId` stands in. */
   readonly origin: string;
   /** The id that stands for the cluster in the backup's file name. Absent: `origin` is used. */
   readonly backupId?: string;
   /** The revision of the last write that the backup contains. */
   readonly revision: number;
   /**
-   * The bytes of the file, in order. Each piece is made on demand, and is valid until the next is
-   * read. It rejects with UnreadableError if a value is lost.
+   * The bytes of the backup file, in chunks that are made on demand. A chunk is valid only until
+   * the next call of `next()`. That call rejects with UnreadableError if a stored value is lost.
    */
   readonly frames: AsyncIterator<Uint8Array, void>;
-  /** Await this before each piece of `frames`, so that the node's clients are not delayed. */
+  /** Throttles the backup in favour of client requests. Await it before each chunk of `frames`. */
   pause(): Promise<void>;
-  /**
-   * Ends the backup. Must be called, because the files of its values stay on the disk until
-   * then.
-   */
+  /** Ends the backup. Must be called: an open backup keeps value files from being deleted. */
   close(): void;
 };
 
@@ -73,7 +70,7 @@ export type RelayFailure = "unreachable" | "unsupported" | "unanswered";
 export type FailureCode =
   /** No leader is known, or the request could not be sent to it. */
   | "noLeader"
-  /** The command exceeds a limit of the log. It has not left this node. */
+  /** The command exceeds a limit on log entries, and was not sent to any other node. */
   | "parameterInvalid"
   /** A queue is full. */
   | "overloaded"
@@ -81,13 +78,13 @@ export type FailureCode =
   | "timeout"
   /** Leadership changed while the command was being replicated. */
   | "leaderChanged"
-  /** The leader's disk is full, or those of so many nodes that no majority can store. */
+  /** The leader's disk is full, or too few voters have disk space to form a majority. */
   | "diskFull"
-  /** The data of this node is wrong, because a majority has other data. */
+  /** The data of this node has diverged from that of the majority. */
   | "dataWrong"
   /** This node is new, and does not have the data yet. */
   | "joining"
-  /** This node is shutting down, or will be. */
+  /** This node is shutting down, or is being taken out of service. */
   | "stopping";
 
 export interface Replica {
@@ -96,15 +93,20 @@ export interface Replica {
   readonly hasJoined: boolean;
   /** The unique id of the cluster. Null while the cluster is being founded. */
   readonly origin: string | null;
-  /** Whether the process was paused until just now, so that arriving requests may be old. */
+  /**
+   * Whether the process has just resumed from a freeze, such as SIGSTOP. Requests that arrive now
+   * may have waited in their sockets for a long time.
+   */
   readonly hasHung: boolean;
   /** A factor for the size limits of buffers: normally 1, and less near the memory limit. */
   readonly bufferShare?: number;
   /**
-   * Replicates and applies a command, and returns its outcome. `deadlineAt` is a time of
-   * `Clock.now()`. Never rejects. The bytes in `command` must not change until the promise has
-   * settled, because a long command is copied over several turns. A value with `valueRoomBytes`
-   * (spare room around it) may be used in place, and must never change.
+   * Replicates and applies a command, and returns its outcome. Never rejects. `deadlineAt` is
+   * compared with `Clock.now()`.
+   *
+   * The caller must not modify the bytes in `command` until the promise settles, because a long
+   * command is copied asynchronously. A value that sets `valueRoomBytes` must never be modified,
+   * because the log entry may share its buffer.
    */
   execute(command: Command, deadlineAt: number): Promise<Result<Outcome, Failure>>;
   /**
@@ -121,49 +123,57 @@ export interface Replica {
   readonly reachesLeader: boolean;
   /** Whether this node has just started or reconnected, and may still lack committed entries. */
   readonly isCatchingUp?: boolean;
-  /** The time by which items and leases expire, as far as this node knows it. */
+  /** This node's estimate of cluster time, the shared clock that expires items and leases. */
   readonly clusterTimeMs: number;
   /**
-   * Sets cluster time to the voters' wall clocks, and returns the change in milliseconds. The error
-   * is a message for the operator, or the failure of the write. The caller must ensure that the
-   * state is up to date, and that the format level is at least 4.
+   * Sets cluster time (the clock for expiry) to match the voters' wall clocks, and returns the
+   * adjustment in milliseconds. A string error tells the operator why that is not possible now. A
+   * `Failure` means that writing the adjustment failed.
+   *
+   * The caller must ensure that the state is up to date, and that the format level is at least 4.
    */
   correctTime(deadlineAt: number): Promise<Result<number, string | Failure>>;
-  /** The highest format level that each member supports; null while it cannot be reached. */
+  /** The highest format level that each member supports, or null for an unreachable member. */
   levels(): ReadonlyMap<NodeId, number | null>;
   /** Raises the format level of the cluster. All members must support the new level. */
   raiseLevel(level: number, deadlineAt: number): Promise<Result<Outcome, Failure>>;
   /** Why clients should use another node although this one runs, or null. */
   readonly outage: Failure | null;
-  /** The outage, if it makes all reads and writes fail. */
+  /** Why this node refuses all reads and writes. Null if it still executes them. */
   readonly inability: Failure | null;
-  /** The kind of the outage, if reads and writes still work. */
+  /** Why this node sends clients away although it can still read and write, or null. */
   readonly departure: Departure | null;
   /** Notifies its listeners when an outage begins, ends, or changes its kind. */
   readonly outages: ChangeNotifier;
   /**
-   * Prepares this node for being stopped: it hands leadership over and begins an outage. Returns
-   * the other nodes that have all data. If the cluster cannot spare this node, it changes nothing
-   * and returns the reason.
+   * Prepares this node for being stopped: sends clients away, then transfers leadership. Returns
+   * the other voters that have all data. If the cluster cannot do without this node, the node stays
+   * in service, and the error says why.
    */
   drain(deadlineAt: number): Promise<Result<readonly NodeId[], string>>;
   /** Transfers leadership to the voter `to`. Returns whether `to` leads by the deadline. */
   transferLeadership(to: NodeId, deadlineAt: number): Promise<boolean>;
-  /** Returns this node to service. */
+  /** Undoes `drain`, so that this node serves clients again. */
   endDrain(): Promise<void>;
   /** Sends `request` as JSON to the service of another member, and returns the answer. */
   relay(to: NodeId, request: object, deadlineAt: number): Promise<Result<unknown, RelayFailure>>;
-  /** Begins a backup of the state. Fails while the state is ahead of the log (full disk). */
+  /**
+   * Begins a backup of the state. Fails if the node has stopped, has lost a value, or has a state
+   * that does not match its log, as can happen on a full disk.
+   */
   backup(): Result<Backup, Failure>;
   /** Notifies its listeners once per turn in which entries were applied. */
   readonly advances: ChangeNotifier;
-  /** Replaces the authorised keys of the other nodes. Only for links with keys. */
+  /** Sets the other nodes' public keys, as listed in the key files. Needs authenticated links. */
   authorise(authorised: KeysByNode): void;
-  /** Whether a member's key stays valid although no key file lists it. */
+  /**
+   * Whether `key` would still authenticate `member` if no key file listed it. For example, a member
+   * that joined by invitation is trusted through the member registry alone.
+   */
   keepsTrusting(member: NodeId, key: PublicKeyBytes): boolean;
   /** Puts a new key of this node into the member registry. Resolves when the key may be used. */
   announceKey(key: PublicKeyBytes): Promise<void>;
-  /** Moves the links to this node's new key, without losing messages. */
+  /** Reconnects the outgoing links using this node's new key, without losing messages. */
   renewLinks(): void;
   /** The authorised keys, and which of them are in use. */
   linkKeys(): LinkKeyStatus;
@@ -174,7 +184,7 @@ export interface Replica {
   readonly memberOperations: MemberOperations;
   /** The status of this node. It is cheap to compute. */
   status(): NodeStatus;
-  /** The status after a test of the disk, which takes up to `limits.diskStallMs`. */
+  /** Like `status`, but first tests the disk. The test can take about `limits.diskStallMs`. */
   checkedStatus(): Promise<NodeStatus>;
   /** The counters and measurements of this node since its start. */
   metrics(): NodeMetrics;
@@ -187,17 +197,26 @@ export interface Replica {
 
 export type MemberChangeOptions = {
   readonly deadlineAt: number;
-  /** The last revision that the caller knew. Newer members and invitations are left unchanged. */
+  /**
+   * The last revision that the caller knew. The operation does not touch members or invitations
+   * that were created after it.
+   */
   readonly asOf: number;
-  /** The record name of the caller's token or certificate. Revoking it ends its invitations. */
+  /**
+   * The name of the record for the caller's token or certificate. Revoking that credential cancels
+   * the invitations made with it.
+   */
   readonly author: string | null;
 };
 
 export interface MemberOperations {
   invite(name: NodeId, options: MemberChangeOptions): MemberOperationResult<NewInvitation>;
-  /** Makes one invitation for `count` nodes that choose their names. It replaces the last one. */
+  /**
+   * Makes one shared invitation with which `count` nodes can join, under names of their choice. Any
+   * earlier shared invitation becomes invalid.
+   */
   inviteSeveral(count: number, options: MemberChangeOptions): MemberOperationResult<NewInvitation>;
-  /** Ends the invitation of `inviteSeveral`, if there is one. */
+  /** Cancels the shared invitation that `inviteSeveral` made, if there is one. */
   withdraw(options: MemberChangeOptions): MemberOperationResult<void>;
   /** Removes a member, or withdraws the invitation for this name. */
   remove(name: NodeId, options: MemberChangeOptions): MemberOperationResult<Removal>;
@@ -206,7 +225,10 @@ export interface MemberOperations {
     name: NodeId,
     options: MemberChangeOptions,
   ): MemberOperationResult<NewInvitation & Removal>;
-  /** Invites `name`, and removes an unreachable member of that name, even one that just joined. */
+  /**
+   * Invites a node called `name`. An existing member of that name is removed if it is unreachable,
+   * even if it has only just joined. If that member is up, the call fails.
+   */
   inviteAnew(name: NodeId, options: MemberChangeOptions): MemberOperationResult<NewInvitation>;
   /** Records the address at which a member runs now. */
   move(name: NodeId, to: NodeLocation, deadlineAt: number): MemberOperationResult<void>;
@@ -222,7 +244,7 @@ export type MemberError = Omit<Failure, "code"> & {
     | "outdated"
     | "upgradeIncomplete"
     | "recordsFull";
-  /** Set if a new node could be admitted with another name or address. */
+  /** Set if a new node was refused because of its name or address. Another one may be accepted. */
   readonly conflict?: "name" | "address";
 };
 
@@ -233,7 +255,7 @@ export type NewInvitation = {
   readonly expiresMs: number;
 };
 
-/** The part of the status that only the server for clients knows. */
+/** The fields of a node's status that the client-facing API server fills in. */
 export type ClientsStatus = Pick<
   NodeStatus,
   | "connections"
@@ -250,9 +272,9 @@ export type ClientsStatus = Pick<
 
 export type NodeMetrics = {
   readonly status: NodeStatus;
-  /** Time of the start, by the clock of the machine. */
+  /** When this node started, by the machine's wall clock. */
   readonly startedAtMs: number;
-  /** How often the clock of the machine has been set since the start. */
+  /** How often the machine's wall clock has jumped since this node started. */
   readonly clockTimesSet: number;
   /** How often the node's data has differed from the majority's since the start. */
   readonly timesDiverged: number;
@@ -266,7 +288,7 @@ export type NodeMetrics = {
     readonly elections: number;
     /** Messages ignored because they were stale, misdirected or malformed. */
     readonly ignored: number;
-    /** How often this node, as leader, has confirmed for reads that it still leads. */
+    /** The number of ReadIndex rounds in which this node has confirmed its leadership. */
     readonly readRounds: number;
     /** On the leader: Raft's match index of each follower. */
     readonly matched: ReadonlyMap<NodeId, number>;
@@ -286,7 +308,7 @@ export type NodeMetrics = {
   };
   readonly reads: {
     readonly pending: number;
-    /** Number of reads in each released batch. */
+    /** The sizes of the completed read batches. A batch shares one ReadIndex request. */
     readonly batchReads: HistogramSnapshot;
   };
   readonly links: Links["counters"] & { readonly up: ReadonlyMap<NodeId, boolean> };
@@ -305,9 +327,9 @@ export type NodeMetrics = {
 };
 
 export type ValueMetrics = {
-  /** The size of the files that only the history needs. */
+  /** The size of the value files that are kept only for the history of changes. */
   readonly historyFileBytes: number;
-  /** Counts since the start. */
+  /** This counter and the next three are totals since the node started. */
   readonly cachedReads: number;
   readonly fileReads: number;
   readonly cleanedFiles: number;

@@ -48,20 +48,21 @@ export class Drain {
   }
 
   /**
-   * Whether this node is drained, or is checking whether the other voters can do without it. The
-   * check counts too. Otherwise two nodes that drain at once could each rely on the other.
+   * Whether this node reports itself to its peers as drained. It already does so while it checks
+   * whether the other voters can do without it. Otherwise two nodes that drain at once could each
+   * count on the other to stay.
    */
   get isLeaving(): boolean {
     return this.#context.serving.has("drained") || this.#isDeciding;
   }
 
   /**
-   * Drains this node, and returns the other nodes that have all data. If there are too few of them
-   * until `deadlineAt`, returns the reason and leaves the node as it was.
+   * Drains this node, and returns the other voters that have all data. If those voters cannot take
+   * over by `deadlineAt`, the drain is undone, and the error says why.
    */
   async begin(deadlineAt: number): Promise<Result<readonly NodeId[], string>> {
-    // A drain that is already running may have checked the other voters before the latest writes.
-    // So this waits for it to end, and then starts a new one.
+    // The result of a drain that is already running may not cover the latest writes. So this call
+    // waits for that drain and, if it succeeded, runs another.
     const earlier = this.#running && await this.#running;
     if (earlier?.ok === false) return earlier;
     this.#running ??= this.#drain(deadlineAt).finally(() => {
@@ -71,19 +72,22 @@ export class Drain {
     return await this.#running;
   }
 
-  /** Returns this node to service. */
+  /** Lets this node serve clients again, after waiting for any drain in progress. */
   async end(): Promise<void> {
     while (this.#running !== null) await this.#running;
     this.#set(false);
   }
 
-  /** Transfers leadership to a node with all committed entries, so that writes hardly wait. */
+  /**
+   * Transfers leadership to a voter that has all committed entries. Writes pause during a transfer,
+   * and a lagging voter would prolong the pause.
+   */
   handOver(): void {
     const { raft } = this.#context;
     const behind = [...raft.matched].filter(([, matched]) => matched < raft.commit);
-    // Voters that must not become leader, judged by the statuses that the last drain collected.
-    // While that drain runs, any problem excludes a voter. Afterwards the statuses are stale, and
-    // exclude only voters that were drained themselves.
+    // The voters that must not become leader. During a drain, the statuses in `#others` are fresh,
+    // so any health problem excludes a voter. After the drain they are stale, so a voter is
+    // excluded only if it reported being drained.
     const unfit = this.#others.filter(({ status }) =>
       this.#running === null
         ? status?.drained === true
@@ -92,9 +96,7 @@ export class Drain {
     raft.transfer(new Set([...behind.map(([id]) => id), ...unfit.map(({ id }) => id)]));
   }
 
-  /**
-   * Transfers leadership to `to` if it is healthy, and returns whether it leads by the deadline.
-   */
+  /** Transfers leadership to `to`, unless `to` is unhealthy. Returns whether `to` leads in time. */
   async handOverTo(to: NodeId, deadlineAt: number): Promise<boolean> {
     const { clock, raft, cluster, input, isStopped } = this.#context;
     if (raft.leader === to) return true;
@@ -128,7 +130,8 @@ export class Drain {
 
   async #othersWithAllData(deadlineAt: number): Promise<Result<readonly NodeId[], string>> {
     const { clock, node, raft, state, catchUp, replica, isStopped } = this.#context;
-    // A node with wrong data applies nothing, so it cannot catch up.
+    // Catch up first, to learn the commit index that the other voters must have reached. A node
+    // whose state needs repair skips this, because it cannot apply entries.
     const current = replica.needsRepair ? ok() : await catchUp(deadlineAt);
     if (!current.ok) return err(current.error.reason);
     // A node with a full disk applies committed entries that it could not store in its log. Its
@@ -151,7 +154,10 @@ export class Drain {
     }
   }
 
-  /** Whether `nodes` can elect a leader: one of them has links with a majority of the voters. */
+  /**
+   * Whether `nodes` alone can elect a leader. One of them must be linked with enough of the others
+   * to form a majority of all voters.
+   */
   #canElect(nodes: readonly Other[]): boolean {
     const needed = majority(this.#context.raft.membership.voters.length);
     return nodes.some((one) => nodes.filter((other) => !isLinkBroken(one, other)).length >= needed);

@@ -30,18 +30,22 @@ export async function finishRequests(
   input(handOver);
   await untilIdle();
   if (!wasLeader) return;
-  // Other nodes forward writes here until they know the new leader, so this node stays to refuse
-  // them. If it closed its links instead, the outcome of those writes would be unknown.
+  // Peers forward writes here until they learn of the new leader. This node stays up briefly to
+  // refuse those writes, so that the peers can safely retry them. If it closed its links now, the
+  // peers could not tell whether the writes had happened.
   await sleep(clock, 2 * node.timing.heartbeatIntervalMs);
   await untilIdle();
 }
 
-/** Whether a load balancer may still send clients here, although another node could serve them. */
+/**
+ * Whether a stopping node should keep serving until a load balancer has noticed the shutdown. That
+ * helps only if another voter is reachable to take the clients.
+ */
 export function needsBalancerNotice({ node, raft, links }: NodeContext): boolean {
   return node.mayHaveBalancer === true && raft.membership.voters.some(({ id }) => links.isUp(id));
 }
 
-/** Whether this node leads and a majority is reachable, so that another node can take over. */
+/** Whether this node leads, and reaches enough other voters to form a majority without it. */
 function canHandOver({ raft, links }: NodeContext): boolean {
   const { voters } = raft.membership;
   const up = voters.filter(({ id }) => links.isUp(id));

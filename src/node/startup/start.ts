@@ -41,12 +41,13 @@ import { forbidStart } from "../serving/serving.ts";
 import { StateLoader } from "./state_loader.ts";
 
 /**
- * While the disk is full, new values stay in memory, and may fill this share of it. The share
- * covers the default quota of Keva 0.2.0, so all data of a cluster upgraded from that release fits.
+ * The share of the memory limit that unwritten values may use while the disk is full. It covers the
+ * default data quota of Keva 0.2.0, so a node upgraded from that release can load all its data even
+ * on a full disk.
  */
 const FULL_DISK_SHARE = 0.45;
 
-/** Why a node did not start, and what to do. */
+/** Why a node did not start, and whether a restart is futile until an operator acts. */
 export type StartError = { readonly reason: string } & NodeHaltOptions;
 
 /** The share of the memory for cached values. */
@@ -55,7 +56,8 @@ const CACHE_SHARE = { usual: 1 / 16, max: 1 / 2 };
 /** Starts a node. After a failure, everything that was opened is closed again. */
 export async function startNode(options: NodeOptions): Promise<Result<Node, StartError>> {
   const { ports } = options;
-  // Storage and links are opened before the node exists. Their events are ignored until then.
+  // Storage and links are opened before the node exists. Until then their events are ignored,
+  // except that a storage error is kept in `failure` and fails the start.
   let node: Node | null = null;
   let failure: StorageError | undefined;
   const loader = new StateLoader(options);
@@ -164,8 +166,8 @@ async function initialState(
   if (!kv.ok) return err({ reason: kv.error });
   const level = new ClusterFormatLevel(levelMax, kv.value, entries);
   const registry = new LocalRegistry(options, directory.identity, kv.value);
-  // A member registry exists only from this format level on. A new member gets the registry when it
-  // joins, before its log has the entry that raised the level.
+  // Having a member registry proves that the cluster is at least at this format level. A new
+  // member's log may not show that yet, because the member gets the registry before the log.
   if (registry.newest !== null) level.raise(REGISTRY_FORMAT_LEVEL);
   if (registry.removal !== null) return err({ reason: registry.removal, isPermanent: true });
   const old = registryFromBackup(kv.value, registry.cluster);
@@ -177,15 +179,15 @@ async function initialState(
     ? await checkOldClusterStopped(options, { old, identity: directory.identity, founders })
     : null;
   if (reason === null) return ok({ kv: kv.value, level, registry });
-  // This node was restored, but the old cluster still runs. A marker file makes later starts fail
-  // too. Otherwise one could succeed while the old cluster is briefly down.
+  // This node was restored from a backup, but the original cluster still runs. A marker file blocks
+  // all later starts, so that the node cannot start while that cluster is briefly down.
   await forbidStart(options, reason);
   return err({ reason, isPermanent: true });
 }
 
 /**
- * Why the configured nodes do not match the members in the log, or null. They must match while
- * there is no member registry, because only the configuration has their addresses.
+ * Checks a node that has no member registry, and returns an error message or null. Such a node
+ * knows addresses only from its configuration, which must therefore list the members in the log.
  */
 function membershipMismatch(
   directory: DataDirectory,
@@ -198,8 +200,8 @@ function membershipMismatch(
       `"keva member replace ${shellWord(self)}"`;
   }
   const recovered = latestMembership(directory);
-  // Members can change only in a cluster that has a member registry. This node will get that
-  // registry from its log or from a peer, so the configuration need not match.
+  // A membership change in the log proves that the cluster has a member registry. This node will
+  // get that registry from its log or from a peer, so the configuration need not match.
   if (hasChangesInLog(directory)) return null;
   const known = [...recovered.voters, ...recovered.learners].map(({ id }) => id).sort();
   // A restored cluster starts without the members that had joined the old one by invitation. They

@@ -1,4 +1,4 @@
-/** Loads a starting node's state while recovery checks its snapshot, and reports progress. */
+/** Loads the state from the snapshot when a node starts, and reports the progress of recovery. */
 
 import { ok, type Result } from "../../base/mod.ts";
 import type { KvState } from "../../kv/mod.ts";
@@ -26,9 +26,9 @@ export class StateLoader implements RecoveryLoader {
   }
 
   /**
-   * Whether recovery must keep an entry in memory instead of evicting it. That is so for entries
-   * that set the format level or carry a term's id. The node needs both before it applies the log
-   * (invariants N9 and R14).
+   * Whether recovery must keep the payload of `entry` in memory. True if the entry sets the format
+   * level, or starts a term and carries that term's unique id. The node reads such entries at
+   * startup, before it applies the log.
    */
   readonly needs = (entry: Entry): boolean => formatLevelOfEntry(entry) > 0;
 
@@ -45,7 +45,7 @@ export class StateLoader implements RecoveryLoader {
     return loaded.ok;
   }
 
-  /** The state at the snapshot that recovery has chosen. */
+  /** Returns the state in the snapshot `ref`. Reuses the result of `load` if that matches. */
   async take(snapshots: SnapshotStore, ref: SnapshotRef): Promise<Result<KvState, string>> {
     const loaded = this.#loaded;
     // The reference is dropped, so that this state can be freed if a snapshot replaces it later.
