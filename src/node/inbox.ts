@@ -88,7 +88,8 @@ export class Inbox {
     digests.connected(peer);
     this.#loop.input(() => {
       raft.connected(peer);
-      // A node that had no link to a leader may have missed entries.
+      // This node has connected to its leader, or knows no leader. Either way it may have missed
+      // entries, so it counts as catching up until it has applied the leader's commit index.
       if ((raft.leader ?? peer) === peer) reads.beginCatchUp(raft.read());
     });
   }

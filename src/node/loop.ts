@@ -36,7 +36,7 @@ import { finishRequests, needsBalancerNotice } from "./departure/shutdown.ts";
 import { damageAdviceText } from "./integrity/advice.ts";
 import { createParts, type OpenedNodeResources, type Parts } from "./parts.ts";
 
-/** The peers to and from which a long message is on its way. */
+/** The peers to which a long message is being sent, and those from which one is arriving. */
 type LinkProgress = ReturnType<Links["takeProgress"]>;
 
 const BACKLOG_SLICE_MS = 20;
@@ -48,10 +48,10 @@ export class Loop implements LoopControl {
   readonly #options: NodeOptions;
   readonly #ticker: Timer;
   readonly #replay = Promise.withResolvers<void>();
-  /** The commit index at the node's start. It becomes Infinity once that index is applied. */
+  /** The commit index at startup, up to which the log is replayed. Infinity after the replay. */
   #replayEnd: number;
 
-  /** When applying a backlog of entries must next yield to the event loop. */
+  /** The time at which the loop must pause applying a backlog, and yield to the event loop. */
   #yieldAt: number | undefined;
   #turnScheduled = false;
   #isStopBegun = false;
@@ -107,9 +107,10 @@ export class Loop implements LoopControl {
   }
 
   /**
-   * Handles a command that reads a damaged value. It catches up with the leader, and refuses the
-   * command only if the value is still needed and unreadable. Meanwhile the key may have been
-   * overwritten, or a peer with an intact copy may be back.
+   * Called when a value that `command` reads is damaged on this node. The node first catches up
+   * with the leader, because the key may have been overwritten. If it was not, the node reads the
+   * value again, because a peer with an intact copy may be back. If that fails too, the command is
+   * refused. Otherwise it is executed.
    */
   async #refuseIfStillLost(
     command: Command,
@@ -193,8 +194,9 @@ export class Loop implements LoopControl {
   }
 
   /**
-   * Schedules a turn that applies more entries. It yields to the event loop regularly, and always
-   * while there is no leader, because unread sockets would cause or delay an election.
+   * Schedules a turn that applies more of a backlog of entries. Every `BACKLOG_SLICE_MS` it first
+   * yields to the event loop, or unread heartbeats would cause an election. While there is no
+   * leader it yields every time, so that votes are not delayed.
    */
   #applyMoreSoon(): void {
     const { clock } = this.#options.ports;
@@ -220,8 +222,8 @@ export class Loop implements LoopControl {
     }
     const progress = parts.links.takeProgress();
     this.#tickConsensus(progress);
-    // `serving` comes last, because it halts the node or begins an outage if one of the other three
-    // finds a problem. They run early in the tick, so that a halt skips the remaining work.
+    // `members`, `forks` and `digests` look for problems. `serving` runs after them, and reacts by
+    // halting the node or beginning an outage. A halt skips the rest of the tick.
     for (const part of [parts.members, parts.forks, parts.digests, parts.serving]) {
       if (!this.#stopped) part.tick();
     }
@@ -237,7 +239,10 @@ export class Loop implements LoopControl {
     this.schedule();
   }
 
-  /** Tells Raft which peers are busy with long messages before its tick can time them out. */
+  /**
+   * Ticks Raft. Heartbeats queue behind a long message, so this first tells Raft with which peers
+   * such a message is making progress. Otherwise the tick could time those peers out.
+   */
   #tickConsensus({ to, from }: LinkProgress): void {
     const { raft, largeDeletes, writes } = this.parts;
     for (const peer of to) raft.transferring(peer, "to");
@@ -249,8 +254,8 @@ export class Loop implements LoopControl {
 
   /**
    * The order matters. Free disk space is measured first, because the other parts depend on it.
-   * Snapshots claim space before the cleaner and the eraser, which move values out of old files:
-   * those files can be deleted only after the next snapshot.
+   * Snapshots get to claim that space before the cleaner and the eraser. Those two copy values out
+   * of old value files, which frees nothing until a snapshot allows the old files to be deleted.
    */
   #tickStorage({ to, from }: LinkProgress): void {
     const { space, replacedValues, retention, snapshots, transfers, intake } = this.parts;
@@ -266,9 +271,9 @@ export class Loop implements LoopControl {
     const { directory, drain, largeDeletes, raft, serving } = this.parts;
     if (raft.role !== "leader") return;
     if (serving.verdict.handsOver) drain.handOver();
-    // A leader whose disk has stalled hands over, because it no longer counts towards the majority
-    // of a commit. A large delete blocks the event loop, which only makes a sync look slow, so the
-    // sync time is ignored after one.
+    // A leader whose disk has stalled transfers leadership, because its unsynced log cannot help to
+    // commit entries. The check is skipped just after a large delete: such a delete blocks the
+    // event loop, so that even a healthy disk's sync looks slow.
     const stalledMs = largeDeletes.isRecent ? 0 : directory.wal.status().pendingSyncMs;
     if (stalledMs > this.#options.timing.electionTimeoutMs) raft.transfer();
   }
@@ -318,8 +323,8 @@ export class Loop implements LoopControl {
     this.#stopping = true;
     await finish(deadlineAt - clock.now());
     await backups?.continuous?.saveLast();
-    // An old log segment, kept only for the continuous backup, may be damaged and due for deletion.
-    // That deletion is finished now, because the next start would fail on the damage.
+    // A damaged log segment is deleted in the background once a snapshot covers it. That deletion
+    // must finish before the node stops, or the next start would fail on the damage.
     if (this.parts.scrubber.hasUnrepaired) await this.parts.retention.finishDrop(deadlineAt);
     await snapshots.takeBeforeStop(deadlineAt);
     await this.#close();
@@ -348,8 +353,8 @@ export class Loop implements LoopControl {
     );
     try {
       await Promise.all([snapshotsClosed, backupsClosed, ...filesClosed]);
-      // At format levels without checkpoints, value files are temporary, and `kv.close` deletes
-      // them. After a downgrade, an older version of Keva would leave them on the disk forever.
+      // At format levels without checkpoints, value files are temporary, so `kv.close` deletes them
+      // now. The next start may be by an older version of Keva, which would never delete them.
       const { kv } = this.parts.applier;
       if (kv.level < CHECKPOINT_FORMAT_LEVEL) kv.close();
       await directory.release();

@@ -58,7 +58,7 @@ type Context = NodeContext & {
   readonly backups: Backups | undefined;
 };
 
-/** Recent percentiles cover the last one to two periods of this length. */
+/** The histograms of recent latencies cover the current and the previous period of this length. */
 const PERIOD_MS = 60_000;
 /** The status reports the median fsync time only after this many syncs. */
 const SYNCS_MIN = 5;
@@ -317,8 +317,8 @@ type Measured = Pick<
 const KEPT_MS = 5_000;
 
 /**
- * Measures the node's use of memory, files and disk. Results are cached, as each open web page asks
- * for them.
+ * Measures the node's use of memory, files and disk. Results are cached, because every browser that
+ * shows the web UI polls for them.
  */
 class Resources {
   readonly #node: NodeOptions;

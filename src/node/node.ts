@@ -1,6 +1,6 @@
 /**
- * A running node, as the layers above see it. Its work is done by the parts in parts.ts, which
- * loop.ts runs and to which inbox.ts passes events.
+ * The interface of a running node to the layers above. It delegates to the node's parts: parts.ts
+ * creates them, loop.ts runs them, and inbox.ts passes events to them.
  */
 
 import {
@@ -69,7 +69,7 @@ export class Node implements Replica {
   }
 
   /**
-   * Exposes the parts to tests. Being static hides it from other layers, because `mod.ts` exports
+   * Exposes the parts to tests. Other layers cannot call a static method, because `mod.ts` exports
    * `Node` only as a type.
    */
   static partsOf(node: Node): Parts {
@@ -148,8 +148,8 @@ export class Node implements Replica {
   }
 
   /**
-   * Stores the commit index, so that the next start applies the present tokens and rules even if it
-   * finds no leader.
+   * Writes the commit index to disk. After a restart, the node can then replay its log up to the
+   * current tokens and access rules, even if no leader tells it what is committed.
    */
   keepRecords(): void {
     this.#loop.input(() => this.#parts.raft.storeCommit(this.state.recordsVersion));

@@ -1,7 +1,7 @@
 /**
- * Creates the parts of a node, which the loop runs. Each gets the common context, and those earlier
- * parts that it needs. It reaches a later one only by an event, whose name begins with `on`. So the
- * parts form no cycle, which the layering test checks.
+ * Creates the parts of a node, which `loop.ts` runs. Each part gets the common context, and may
+ * depend on parts created before it. It can reach a part created after it only through a callback
+ * whose name begins with `on`. So the dependencies form no cycle. The layering test checks this.
  */
 
 import { err, hex, limits } from "../base/mod.ts";
@@ -109,8 +109,8 @@ export function createParts(
     onFailure: halt,
   };
   const replayBytes = directory.recovered.evicted?.lengths.reduce((sum, bytes) => sum + bytes);
-  // No closure may capture `opened`. That would keep `opened.kv` from being garbage collected after
-  // a snapshot has replaced it.
+  // No closure in this function may capture `opened`. It would keep the initial state (`opened.kv`)
+  // in memory even after a snapshot has replaced that state.
   const applier = new Applier(
     {
       clock,
@@ -125,8 +125,8 @@ export function createParts(
     directory.recovered.snapshot,
   );
 
-  // During an outage of this node, the reads and writes of its background tasks (backups, repairs
-  // of members) fail. That leaves those tasks to other nodes.
+  // During an outage, this node refuses the reads and writes of its own background tasks too, such
+  // as backups. Healthy nodes should do that work instead.
   const refusal = () => serving.outage && Promise.resolve(err(serving.outage));
   const context: NodeContext = {
     ...{ node, self, clock, log, directory, raft, replica, links, level, halt, isStopped },
@@ -137,7 +137,10 @@ export function createParts(
     linearize: (at) => refusal() ?? loop.linearize(at),
     catchUp: (at) => loop.catchUp(at),
   };
-  /** Locks older versions out of the links and the data directory when the format level rises. */
+  /**
+   * Called when the format level rises. From then on, versions of Keva that are too old for the
+   * level can neither connect to this node nor open its data directory.
+   */
   const onLevelRaised = () => {
     log.info("level raised", { level: level.min });
     directory.raiseLevel(level.min);
@@ -245,7 +248,7 @@ type RaftEvents = {
    * forked logs.
    */
   onElected(): Uint8Array;
-  /** An entry that a follower needs cannot be read. */
+  /** Called when the leader cannot read from disk a log entry that a follower needs. */
   onUnreadable(index: Index, error: StorageError): void;
 };
 

@@ -28,8 +28,9 @@ export function backupIdOf(state: KvState, origin: string): string {
 }
 
 /**
- * Takes a new backup id if some of `files` come from a history that this cluster's log does not
- * have, and returns whether it did. Call it before writing to the backup store.
+ * Gives the cluster a new backup id if some of the backup `files` contain writes that are not in
+ * its log, as after a rollback of the data directories. The new id keeps the two histories apart.
+ * Returns whether the id has changed. Call it before writing to the backup store.
  */
 export async function leaveOtherHistory(
   context: NodeContext,
@@ -41,12 +42,13 @@ export async function leaveOtherHistory(
   // The update is conditional: it fails if another node changes the backup id first.
   const id = hex(node.ports.random.bytes(16));
   const command = BACKUP_ID.update(state(), { origin: origin() as string, id });
-  // The files may look foreign only because this node lags, so it catches up and checks again.
+  // A lagging node would mistake newer backups of its own cluster for those of another history. So
+  // this node catches up with the leader, and checks again.
   const current = await linearize(deadlineAt);
   if (!current.ok) return err(current.error.reason);
   if (!hasOtherHistory(context, files)) return ok(false);
   const stored = await execute(command, deadlineAt);
-  // A follower may get the outcome before it has applied the new id.
+  // Waits until this node has applied the new id. On a follower, `execute` can return before that.
   const applied = stored.ok ? await linearize(deadlineAt) : stored;
   if (!applied.ok) return err(applied.error.reason);
   log.warn("the place has backups of another history of this cluster; new ones get another ID");
@@ -54,8 +56,9 @@ export async function leaveOtherHistory(
 }
 
 /**
- * A short hash of the unique id of the term that contains `index`. Change files carry it, to tell
- * apart histories that use the same indexes. It is hashed because the id must stay secret.
+ * Each leader gives its term a unique id. This returns a short hash of that id for the entry at
+ * `index`. Change files carry the hash, to tell apart forked logs that use the same indexes. They
+ * do not carry the id itself, which must stay secret.
  */
 export function termMarkAt({ node, raft }: NodeContext, index: Index): string {
   const start = raft.termStarts.findLast((start) => start.index <= index);

@@ -1,7 +1,7 @@
 /**
- * A node's part in scheduled backups. When one is due, the leader chooses a node and names it in
- * its own status. That node sees this, makes the backup, and shows the result in its own status.
- * Older versions ignore these fields, and are not chosen.
+ * A node's part in scheduled backups. Nodes coordinate by polling each other's status. When a
+ * backup is due, the leader's status names the node that is to make it. That node makes the backup,
+ * and shows the result in its own status. A node whose version is too old for this is never chosen.
  */
 
 import {
@@ -31,15 +31,16 @@ type Context = NodeContext & {
   readonly retention: LogRetention;
   readonly time: ClusterTime;
   readonly cluster: ClusterView;
-  /** Returns this node's own status. */
+  /** Called when this node needs its own status, which it cannot request over a link. */
   readonly onOwnRequest: () => NodeStatus;
 };
 
 /** How often the leader checks whether a backup is due, and a follower whether it was chosen. */
 const LOOK_INTERVAL_MS = 5_000;
 /**
- * How long closing waits for a running backup. It is a little longer than the backup store's own
- * cleanup, so that the log can say which files were left behind.
+ * How long `close` waits for an aborted backup to delete its incomplete files. It is a little
+ * longer than the timeout of that cleanup, so that there is time to log which files were left
+ * behind.
  */
 const CLOSE_TIMEOUT_MS = BACKUP_CLEANUP_TIMEOUT_MS + 250;
 
@@ -136,7 +137,10 @@ export class Backups {
     void this.#look().finally(() => this.#isLooking = false);
   }
 
-  /** Aborts a running full backup early, because aborting an upload takes time. */
+  /**
+   * Called when shutdown begins. Stops the periodic saving of changes, and aborts a running full
+   * backup. That is not left to `close`, because aborting an upload takes time.
+   */
   beginStop(): void {
     this.#closeAt ??= this.#context.clock.now() + CLOSE_TIMEOUT_MS;
     void this.#maker.close();

@@ -1,11 +1,11 @@
 /**
- * The continuous backup of one leader in one term. Every few seconds it copies the new entries of
- * its log to a change file. It keeps nothing in memory, so a store that hangs costs only log on
- * disk.
+ * The continuous backup of one leader in one term. Every few seconds the leader copies its new log
+ * entries to a change file. Unsaved entries wait in the log on disk, so a backup store that hangs
+ * costs disk space, but no memory.
  *
- * If the log no longer has the next entry, the change files restart at the applied index, and the
- * next full backup makes them usable. Waiting for that backup first could leave another gap,
- * because the log may be compacted while the backup runs.
+ * If an entry is compacted before it was saved, saving resumes at the applied index, which leaves a
+ * gap. The change files after the gap become usable with the next full backup. Saving does not wait
+ * for that backup, because more entries could be compacted meanwhile.
  */
 
 import {
@@ -40,7 +40,10 @@ export type ChangeWriterOptions = {
   readonly reported: { readonly revision: Index; readonly savedAt: number };
 };
 
-/** Consecutive change files with the entries in (`since`, `through`], up to date at time `at`. */
+/**
+ * An unbroken sequence of change files, with the log entries from `since + 1` to `through`. `at` is
+ * the monotonic time at which `through` was the last applied entry.
+ */
 type Run = { readonly since: Index; readonly through: Index; readonly at: number };
 
 /** A full backup that this node has seen in the store, and the change files that continue it. */
@@ -72,12 +75,16 @@ const TROUBLES = new Map<BackupCondition, () => void>(
  * this long. A network share may show a new file late.
  */
 const UNSEEN_MS_MAX = 120_000;
-/** The status calls the store slow after this long, as its requests may take minutes to fail. */
+/**
+ * If saving changes takes longer than this, the status reports the backup store as slow. Waiting
+ * for an error instead could take minutes.
+ */
 const SLOW_MS = 15_000;
 /**
- * The pause between listings of the store: the interval of full backups divided by `perBackup`, but
- * at least `msMin`. It grows with the interval, because more change files pile up to be listed.
- * While the last full backup is missing, the pause is `unseenMs`.
+ * How often the leader lists the backup store to check that its files are still there: `perBackup`
+ * times between two scheduled full backups, but at least `msMin` apart. Rare full backups thus mean
+ * rare listings, as each has more change files to list. While the last full backup is missing, the
+ * store is listed every `unseenMs`.
  */
 const LOOK = { msMin: 30_000, perBackup: 120, unseenMs: 20_000 };
 
@@ -136,8 +143,9 @@ export class ChangeWriter {
     const { missing } = this.#options;
     return backupConditionOf({
       hasBase: this.#chain !== undefined,
-      // If each node has its own backup directory, and the previous backup was not in this one, a
-      // newer backup counts as unseen even before this leader has looked for it.
+      // `unseen` is reset by each new backup, until this leader has looked for it. If each node has
+      // its own backup directory (`isElsewhere`), the leader will probably miss the new backup too.
+      // So the result of the previous search is used meanwhile.
       isUnseen: missing.isElsewhere ? this.#hasMissedLast : this.unseen !== undefined,
       missing,
       hasFailed: this.isFailing,
@@ -176,7 +184,10 @@ export class ChangeWriter {
     return isUnseen ? { last, wasSeen: last.path === this.#found } : undefined;
   }
 
-  /** Whether only a new full backup makes the newest writes restorable with this node's keys. */
+  /**
+   * Whether a new full backup is needed, because the change files after the last one have a gap or
+   * are encrypted with keys other than this node's.
+   */
   get needsFullBackup(): boolean {
     return this.#hasGap || this.#options.last().revision < this.#otherKeysThrough;
   }
@@ -200,14 +211,18 @@ export class ChangeWriter {
   }
 
   /**
-   * Called when the store has no room for a full backup. Schedules the deletion of the change
-   * files, but only if they are not keeping up anyway: saving fails, or they have a gap.
+   * Called when the store has no room for a full backup. Schedules the deletion of all change files
+   * to free space, but only if the continuous backup is already broken: it is failing or has a gap.
    */
   makeRoom(): void {
     this.#mustMakeRoom = this.isFailing || this.#hasGap;
   }
 
-  /** Saves the new entries. With `isLast`, it skips optional work. Calls must not overlap. */
+  /**
+   * Saves the new log entries to a change file. Calls must not overlap. `isLast` means that the
+   * node is stopping or no longer leads, so the periodic check and cleanup of the store are
+   * skipped.
+   */
   async work({ isLast }: { readonly isLast: boolean }): Promise<void> {
     const { clock, log, isStopped } = this.#context;
     this.#workingSince = clock.now();
@@ -259,8 +274,9 @@ export class ChangeWriter {
       .reduce((max, { last }) => Math.max(max, last), 0);
     const run = chain?.run ?? await this.#findRun(last, files);
     const since = Math.max(run.since, unbrokenSince(files, run.through));
-    // Detects deleted change files. The listing is compared with what earlier leaders reported as
-    // saved, or, once this leader has a chain, with that chain.
+    // Detects whether saved change files have disappeared from the store. The listed files should
+    // cover all entries from the last full backup to the last saved revision. A leader that has no
+    // chain yet takes that revision from the previous leader's report.
     const hasVanished = chain === undefined
       ? since > last.revision || Math.max(run.through, last.revision) < reported.revision
       : since > Math.max(run.since, last.revision);
@@ -281,8 +297,9 @@ export class ChangeWriter {
       const atMs = files.find(({ last }) => last === through)?.atMs ?? 0;
       return { since: unbrokenSince(files, through), through, at: this.#momentOf(atMs) };
     };
-    // The previous leader may still be verifying the newest change file, and deletes it if that
-    // fails. So its entries are saved again if possible, unless they were reported as saved.
+    // The newest change file may yet disappear: the previous leader may still be verifying it, and
+    // deletes a file that fails the check. So unless that file was reported as saved, this leader
+    // saves the same entries again, if its log still has them.
     const checked = files.some(({ last }) => last === reported.revision)
       ? Math.max(reported.revision, newest.first - 1)
       : newest.first - 1;
@@ -329,8 +346,8 @@ export class ChangeWriter {
     const [index, term] = [kv.applied, raft.termAt(kv.applied)];
     if (index <= through || term === undefined) return ok();
     if (replica.needsRepair) return err("the data of this node is wrong");
-    // Only the first entry was checked above. If a later one turns out to be unreadable, this save
-    // fails, and the change files start again at the applied index, leaving a gap.
+    // Called if an entry to be saved turns out to be missing from the log. This save then fails,
+    // and the next one starts after the applied index, which leaves a gap in the change files.
     const onGone = () => void (chain.run = this.#runFromNow());
     const saved = await changes.save({
       cluster: directory.identity.cluster,

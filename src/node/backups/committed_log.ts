@@ -1,4 +1,4 @@
-/** Reads committed entries from the log on disk, also those that a snapshot has replaced. */
+/** Reads committed entries from the log on disk, even if a snapshot already covers them. */
 
 import { StoreError } from "../../backup/mod.ts";
 import { sleep } from "../../base/mod.ts";
@@ -25,7 +25,7 @@ export async function* committedEntries(
   }
 }
 
-/** Whether the log has the entry after `index`, or will get it. */
+/** Whether the log can be read from `index + 1`: that entry is on disk, or not applied yet. */
 export async function hasLogAfter(context: NodeContext, index: Index): Promise<boolean> {
   return index >= context.state().applied ||
     (await readFrom(context, index + 1, index + 1)).length > 0;
@@ -33,9 +33,10 @@ export async function hasLogAfter(context: NodeContext, index: Index): Promise<b
 
 async function readFrom(context: NodeContext, from: Index, last: Index): Promise<Entry[]> {
   const { clock, raft, directory: { wal }, isStopped } = context;
-  // Waits while Raft is ahead of the log on disk, which happens in two ways. An entry may be
-  // committed before this node has synced it. And reading an entry needs its term, which Raft
-  // forgets at a snapshot, but `wal` supplies only once it has recorded that snapshot.
+  // Waits for two things. The entry `from` must be synced here, as a majority can commit it without
+  // this node. And `wal` must have recorded Raft's latest snapshot: reading an entry needs its
+  // term, and the terms before a snapshot are known only to `wal`, once it has recorded that
+  // snapshot.
   const isAhead = () =>
     raft.status.stable < from || raft.status.snapshot.index > wal.status().snapshotRef.index;
   while (isAhead() && !isStopped()) await sleep(clock, POLL_MS);

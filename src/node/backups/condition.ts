@@ -29,10 +29,10 @@ export type BackupCondition =
   /** The last full backup was deleted. */
   | "lost"
   /**
-   * Some entries were never saved, so the later ones are of use only after the next full backup.
+   * Some entries are in no change file. Later writes cannot be restored until the next full backup.
    */
   | "gap"
-  /** This leader does not see the last full backup, and waits for its maker to look. */
+  /** This leader cannot find the last full backup, and is asking the node that made it. */
   | "unseen"
   | "slow"
   | "sound";

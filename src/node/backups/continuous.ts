@@ -1,6 +1,6 @@
 /**
- * Continuous backup, as each node takes part in it. The leader writes the change files. Every node
- * keeps the log that is not saved yet for a while, because it may be the next leader.
+ * A node's part in the continuous backup. Only the leader writes change files. But any node may be
+ * the next leader, so each delays the deletion of log entries that are not backed up yet.
  */
 
 import { ChangeKeeper, StoreError } from "../../backup/mod.ts";
@@ -20,7 +20,10 @@ type Options = Pick<ChangeWriterOptions, "plan" | "keeper" | "nowMs" | "missing"
   readonly onRecovered: () => void;
 };
 
-/** The time between change files. It trades requests to the store against loss in a disaster. */
+/**
+ * The time between change files. A shorter one loses fewer writes if the cluster is destroyed, but
+ * sends more requests to the backup store.
+ */
 const INTERVAL_MS = 4_000;
 /** How long a stopping node tries to save its last changes. */
 const LAST_SAVE_MS = 2_000;
@@ -65,7 +68,7 @@ export class ContinuousBackup {
     this.#writer?.makeRoom();
   }
 
-  /** Takes note of the leader's status. */
+  /** Remembers how far the leader has backed up the log, so that this node keeps the rest. */
   learn({ lossMs, restorable }: ContinuousBackupStatus): void {
     this.#reported = {
       isUsed: lossMs !== undefined,
@@ -79,7 +82,8 @@ export class ContinuousBackup {
     this.#options.missing.observe(this.#writer ? { unseen: this.#writer.unseen } : null);
     if (this.#isClosing) return;
     const { clock, raft } = this.#context;
-    // A leader that has stepped down keeps saving its committed entries until a new one is known.
+    // A former leader keeps its writer, and goes on saving committed entries, until it learns who
+    // leads now. Only then is the writer dropped.
     if (this.#writer === undefined && raft.leader !== null) this.#leading = undefined;
     const writer = this.#leading?.writer ?? this.#beginTerm();
     this.#writer?.tick();
@@ -92,7 +96,10 @@ export class ContinuousBackup {
     this.#isClosing = true;
   }
 
-  /** Saves the last changes, because all nodes may be stopping. */
+  /**
+   * Called at shutdown. Saves the entries that are in no change file yet. They cannot be left to
+   * the next leader, because the whole cluster may be stopping.
+   */
   async saveLast(): Promise<void> {
     const { clock, log } = this.#context;
     const writer = this.#leading?.writer;
@@ -103,7 +110,7 @@ export class ContinuousBackup {
     if (count > 0 && writer === this.#writer) log.warn("last changes not backed up", { count });
   }
 
-  /** Resolves when the file that is being written, if any, is removed. */
+  /** Aborts saving, and resolves when any incomplete change file is removed. */
   close(): Promise<void> | undefined {
     this.#isClosing = this.#isClosed = true;
     this.#changes.interrupt();

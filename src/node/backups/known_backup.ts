@@ -1,7 +1,7 @@
 /**
- * The last valid backup of the cluster. It is a record of the kind `setting`, whose body is JSON,
- * so that every node knows it after a restart. Clusters of format level 1 have no settings; there,
- * nodes learn it from each other and from the backup store.
+ * Tracks which valid full backup is the cluster's latest. Its path, time and revision are stored as
+ * JSON in a replicated `setting` record, so that every node knows them after a restart. At format
+ * level 1, which has no settings, nodes learn them from each other and from the backup store.
  */
 
 import { ENCRYPTED_SUFFIX, type ScheduledBackupManager } from "../../backup/mod.ts";
@@ -15,7 +15,7 @@ const RECORD = { of: "setting", name: "backup" } as const;
 export class KnownBackup {
   readonly #context: NodeContext;
   readonly #keeper: ScheduledBackupManager;
-  /** The cluster id, which is derived from the name, so other clusters may have it too. */
+  /** Derived from the cluster's name, so two clusters with the same name have the same id. */
   readonly #clusterId: string;
   /** The newest backup that nodes have reported, or that was found in the backup store. */
   #learned: LastBackup | undefined;
@@ -55,7 +55,10 @@ export class KnownBackup {
     if (isNewer(last, this.#ifOwn(this.#learned))) this.#learned = last;
   }
 
-  /** Looks once in the backup store for the newest backup, which nodes may forget in a restart. */
+  /**
+   * If this node knows of no backup, as can happen after a restart, looks for the newest one in the
+   * backup store. The store is searched at most once.
+   */
   async search(): Promise<void> {
     if (this.#isSearched || this.last !== undefined) return;
     const newest = await this.#keeper.newest();
@@ -100,7 +103,10 @@ export class KnownBackup {
     return text?.ok ? JSON.parse(text.value) : {};
   }
 
-  /** Drops a backup of another cluster with the same name, which nodes of Keva 0.1.0 may report. */
+  /**
+   * Returns `last` if it is a backup of this cluster, or else undefined. A node that runs Keva
+   * 0.1.0 may report the backup of a different cluster that has the same name.
+   */
   #ifOwn(last: LastBackup | undefined): LastBackup | undefined {
     const origin = this.#context.origin();
     if (last === undefined) return undefined;

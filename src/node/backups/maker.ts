@@ -48,9 +48,9 @@ export class BackupMaker {
   }
 
   /**
-   * Checks whether this node sees the backup at `path`, which the leader asks about, and puts the
-   * answer into its status. It checks only the last backup, and only if this node or the leader
-   * made it.
+   * Called when the leader asks nodes to look for the backup at `path`. This node puts whether it
+   * sees that file into its status. It answers only for the last full backup, and only if this node
+   * or the leader made it.
    */
   async lookFor(path: string | undefined): Promise<void> {
     const { keeper, known: { last } } = this.#options;
@@ -61,7 +61,7 @@ export class BackupMaker {
     this.#sought = isAsked && found?.ok ? { path: last.path, isThere: found.value } : undefined;
   }
 
-  /** Aborts a running backup, and resolves when its file is removed. */
+  /** Aborts a running backup, and resolves when the incomplete backup file is removed. */
   close(): Promise<void> | undefined {
     this.#isClosed = true;
     // Requests to the store are aborted only if a full backup is running. Otherwise they must keep
@@ -70,7 +70,7 @@ export class BackupMaker {
     return this.#making;
   }
 
-  /** Pauses so that clients are served, and throws if the node is stopping. */
+  /** Called between chunks of a backup, to leave time for clients. Throws if the node stops. */
   async pause(): Promise<void> {
     await this.#pace.pause();
     if (this.#isClosed) throw new StoreError("the node has stopped");
@@ -99,7 +99,7 @@ export class BackupMaker {
       ...!made.ok && { problem: made.error.reason },
       ...isStoreFull && { isStoreFull },
     };
-    // Copying and checking a backup takes tens of MiB, so this returns them to the system.
+    // Returns the memory used to copy and check the backup, tens of MiB, to the operating system.
     if (!this.#isClosed) node.ports.process.returnMemory?.();
   }
 

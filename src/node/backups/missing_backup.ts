@@ -1,10 +1,10 @@
 /**
- * Decides whether the last full backup is lost. If the leader does not find it, it may be in a
- * local directory of the node that has made it (its maker), so that node is asked to look.
+ * Decides whether the last full backup is lost. A backup that the leader cannot find may be in a
+ * local directory of the node that made it (its maker). So the leader asks the maker to look.
  *
- * In a directory that the nodes have shared before, a backup that only its maker sees counts as
- * lost too, because one of the nodes has lost its mount. That may be the leader, so the followers
- * are asked to look for a backup that the leader has made.
+ * If the nodes are known to share one backup directory, a backup that only its maker sees counts as
+ * lost too: some node must have lost its mount. The leader could be that node, so it asks the
+ * followers to look for the backups that it makes itself.
  */
 
 import { memberIds, type NodeId } from "../../raft/mod.ts";
@@ -12,7 +12,7 @@ import type { ContinuousBackupStatus, LastBackup, NodeStatus } from "../../wire/
 import type { NodeContext } from "../core/context.ts";
 import type { KnownBackup } from "./known_backup.ts";
 
-/** A backup that this leader does not find. `wasSeen` means that it has found it earlier. */
+/** A backup that this leader cannot find. `wasSeen` is true if the leader found it earlier. */
 export type Unseen = { readonly last: LastBackup; readonly wasSeen: boolean };
 
 type Options = {
@@ -27,7 +27,7 @@ type Options = {
  * cannot read its backup directory, for this long, the backup counts as lost.
  */
 const ANSWER_MS_MAX = 20_000;
-/** NFS may show a new file to other machines a minute late. */
+/** How long other nodes get to see a new backup. NFS may show a new file a minute late. */
 const SHOWN_MS_MAX = 80_000;
 
 export class MissingBackup {
@@ -44,8 +44,9 @@ export class MissingBackup {
    */
   #leading: { readonly unseen: Unseen | undefined } | null = null;
   /**
-   * The missing backup about which the leader is asking the node that made it. `since` is when it
-   * first asked. `unansweredAt` is when the answers stopped, or Infinity while that node answers.
+   * Set while the leader cannot find the backup at `path`, and asks the node that made it. `since`
+   * is the time of the first request. `unansweredAt` is when that node stopped answering, or
+   * Infinity while it answers.
    */
   #asking: { readonly path: string; readonly since: number; unansweredAt: number } | undefined;
   /**
@@ -59,7 +60,10 @@ export class MissingBackup {
     this.#options = options;
   }
 
-  /** The last backup, if this node leads and needs other nodes to look for it. */
+  /**
+   * The last full backup, if this leader wants other nodes to look for it. Either the leader cannot
+   * find it, or the leader wrote it to a shared directory and no follower has seen it there yet.
+   */
   get sought(): LastBackup | undefined {
     const { last, wasShared } = this.#options.known;
     const isOwn = last?.by === this.#context.self && wasShared && this.#leading !== null;
@@ -84,12 +88,18 @@ export class MissingBackup {
     return this.#isAtMaker;
   }
 
-  /** Whether each node has its own backup directory, and they were never seen to share one. */
+  /**
+   * Whether the nodes seem to have separate backup directories: only the node that made the last
+   * backup sees it, and the nodes were never known to share a directory.
+   */
   get isElsewhere(): boolean {
     return this.#isAtMaker && !this.#options.known.wasShared;
   }
 
-  /** Whether this backup was the last to be declared lost, even if a newer one exists by now. */
+  /**
+   * Whether the given backup is the one most recently declared lost. Unlike `isLost`, this can be
+   * true after a newer backup has been made.
+   */
   wasLost({ path }: LastBackup): boolean {
     return path === this.#lost;
   }
@@ -99,27 +109,34 @@ export class MissingBackup {
     this.#leading = leading;
   }
 
-  /** The backup that was missing at the last tick, unless a newer one has become known since. */
+  /**
+   * The last full backup, if this leader could not find it at the last tick. A miss is ignored once
+   * a newer backup is known.
+   */
   get #unseen(): Unseen | undefined {
     const unseen = this.#leading?.unseen;
     return unseen && unseen.last.path === this.#options.known.last?.path ? unseen : undefined;
   }
 
-  /** Called regularly on a follower, with the report of the leader. */
+  /**
+   * Called regularly on a follower. Clears what this node tracked as leader. If the leader's
+   * `report` has no `lossMs`, the last backup is visible only to the node that made it.
+   */
   follow(report: ContinuousBackupStatus | undefined): void {
     this.#lost = this.#confirmed = this.#asking = undefined;
     this.#unconfirmedAt = Infinity;
     if (report !== undefined) this.#isAtMaker = report.lossMs === undefined;
   }
 
-  /** Called regularly on the leader. */
+  /** Called regularly on the leader. Asks other nodes about the last backup, if it is in doubt. */
   async check(): Promise<void> {
     const [last, unseen] = [this.sought, this.#unseen];
     if (last === undefined) this.#unconfirmedAt = Infinity;
     else if (unseen === undefined) await this.#askFollowers(last);
     else if (this.isUnconfirmed) {
-      // No follower saw this leader's backup, and now the leader does not either. Most likely the
-      // backup went to its local disk, and the shared directory is mounted over it again.
+      // No follower found this leader's backup, and now the leader cannot find it either. Most
+      // likely the leader had lost the shared mount, and wrote the backup to its local disk. The
+      // mount is now back and hides that file, so a new backup is worth trying.
       [this.#lost, this.#unconfirmedAt] = [undefined, Infinity];
       this.#options.onRecovered();
     } else if (!this.isLost) await this.#askMaker(unseen);
@@ -141,7 +158,8 @@ export class MissingBackup {
   }
 
   /**
-   * Asks whether a follower sees `last`. One that cannot read the store counts as not seeing it.
+   * Asks the followers whether they see `last`, a backup that this leader made. If they keep
+   * failing to find it, or to read the store at all, the backup is declared lost.
    */
   async #askFollowers(last: LastBackup): Promise<void> {
     const { clock, raft, self } = this.#context;

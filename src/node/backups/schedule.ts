@@ -1,6 +1,7 @@
 /**
- * The leader decides when a full backup is due, and which node makes it. A new leader finds a
- * running backup in the status of its maker. In rare cases two nodes make one, which does no harm.
+ * The leader decides when a full backup is due, and which node makes it. Before it assigns one, it
+ * checks in the nodes' statuses whether a backup from an earlier term is still running. In rare
+ * cases two nodes make a backup at once, which does no harm.
  */
 
 import { memberIds, type NodeId } from "../../raft/mod.ts";
@@ -29,16 +30,19 @@ type Task = {
   readonly by: NodeId;
   readonly replacesLost: boolean;
   readonly begunAt: number;
-  /** When the chosen node was last known to work on it. */
+  /** When the task was assigned, or when the chosen node last reported the backup as running. */
   readonly since: number;
 };
 type Outcome = Pick<NonNullable<BackupStatus["job"]>, "problem" | "isStoreFull">;
 
 /** If the chosen node has not begun the backup within this time, the attempt counts as failed. */
 const BEGIN_MS_MAX = 30_000;
-/** The first pause after a failure or a lost backup. It doubles up to the schedule's interval. */
+/**
+ * The pause before a retry, after a backup has failed or was lost again. It doubles with each
+ * further failure or loss, up to the interval between scheduled backups.
+ */
 const RETRY_MS_MIN = 30_000;
-/** An unscheduled backup waits for this multiple of the duration of the previous backup. */
+/** If a backup took time T, an unscheduled one starts no sooner than this factor times T later. */
 const EXTRA_PAUSE_FACTOR = 3;
 /** A follower that lacks more entries than this is still catching up. */
 const LAG_MAX = 1_000;
@@ -56,8 +60,9 @@ export class BackupSchedule {
   /** How many backups in a row were lost. */
   #losses = 0;
   /**
-   * The earliest times for the next backup. `any` applies to all, `extra` to unscheduled ones, and
-   * `replacement` to those that replace a lost backup.
+   * The earliest monotonic time for the next backup, by its kind: `scheduled`, `extra`
+   * (unscheduled) or `replacement` (of a lost backup). `any` is the backoff after a failure, and
+   * delays all kinds.
    */
   readonly #notBefore = { any: 0, scheduled: 0, extra: 0, replacement: 0 };
 
@@ -77,12 +82,14 @@ export class BackupSchedule {
     this.#notBefore.any = this.#notBefore.replacement = 0;
   }
 
-  /** Called regularly on a node that does not lead. */
+  /**
+   * Called regularly on a node that does not lead. Clears the task and problem it had as leader.
+   */
   resign(): void {
     this.#task = this.#problem = undefined;
   }
 
-  /** Called regularly on the leader. */
+  /** Called regularly on the leader. Checks on the running backup, or assigns one if it is due. */
   async lead(): Promise<void> {
     const { clock, raft } = this.#context;
     const { known, missing, ask } = this.#options;
@@ -107,9 +114,11 @@ export class BackupSchedule {
     // has recorded that leap, or old backups would be deleted as if the time had really passed.
     if (!time.isKnown || time.jump !== null) return false;
     const ageMs = nowMs() - (last?.atMs ?? 0);
-    // A negative age means that clocks were set back while the cluster was down, and counts as due.
+    // The age is negative if the clocks were set back after the last backup. Its real age is then
+    // unknown, so it counts as old.
     const isOld = ageMs >= everyMs || ageMs < 0;
-    // A change of encryption keys needs a full backup, so that a restore needs only the new keys.
+    // An unscheduled full backup is needed if there is none yet, or the continuous backup asks for
+    // one. New encryption keys also call for one, so that a restore does not need the old keys.
     const isNeeded = last === undefined || last.keysId !== keysId || continuous?.needsFullBackup;
     const [now, { any, scheduled, extra, replacement }] = [clock.now(), this.#notBefore];
     return now >= any && (
@@ -156,7 +165,8 @@ export class BackupSchedule {
     this.#task = this.#problem = undefined;
     this.#failed.clear();
     this.#failures = 0;
-    // The next backup waits half an interval of monotonic time, even if cluster time leaps ahead.
+    // Backups are due by cluster time, which can jump ahead. So that a jump does not trigger the
+    // next one at once, at least half the interval must pass on the monotonic clock.
     this.#notBefore.scheduled = now + everyMs / 2;
     // With a slow store, entries are compacted before they reach a change file. Each such gap calls
     // for an extra full backup, so without this pause full backups would run nonstop.
@@ -168,8 +178,8 @@ export class BackupSchedule {
   }
 
   #noteFailure({ by }: Task, { problem, isStoreFull }: Outcome): void {
-    // After the first failure on a full store, only change files older than the last full backup
-    // are deleted. If the store is still full at the next failure, the newer ones may go too.
+    // A node whose backup fails on a full store deletes the change files from before the last full
+    // backup (`maker.ts`). If the retry finds the store full too, the leader may delete the rest.
     if (isStoreFull && this.#failures > 0) this.#options.continuous?.makeRoom();
     this.#task = undefined;
     this.#failed.add(by);

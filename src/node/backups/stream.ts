@@ -1,4 +1,4 @@
-/** The present state as a backup for a client. */
+/** Streams the current state to a client that downloads a backup. */
 
 import { hex } from "../../base/mod.ts";
 import { imageBlocks } from "../../kv/mod.ts";
@@ -8,7 +8,10 @@ import { pauseWhenBusy } from "../core/pace.ts";
 import type { Backup } from "../core/types.ts";
 import { backupIdOf } from "./backup_id.ts";
 
-/** Streams a frozen view of the state, which must be sound and have a position in the log. */
+/**
+ * Streams a frozen view of the state as a backup. The caller must first check that the state is
+ * valid and not ahead of Raft's log (`Applier.isInLogOf`).
+ */
 export function streamBackup(context: NodeContext, onClose: () => void): Backup {
   const { clock, directory, node, raft, state } = context;
   const ref = raft.snapshotAt(state().applied);

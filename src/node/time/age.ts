@@ -1,15 +1,22 @@
 /**
- * Computes lower bounds for ages. Every deletion by age uses them, because it cannot be undone and
- * cluster time can be wrong: after a restart of all nodes it jumps to their wall clocks, and the
- * leader may undo that jump later (`time_correction.ts`).
+ * Computes how old something is at least, even if cluster time is wrong. After a restart of all
+ * nodes, cluster time jumps forward to their wall clocks. If those clocks were wrong, the leader
+ * undoes the jump later (`time_correction.ts`). A deletion cannot be undone, so everything that is
+ * deleted by age uses these lower bounds.
  */
 
 import { recentClockJumpsTotalMs, type TimeJump } from "../../kv/mod.ts";
 
-/** A cluster time that has certainly been reached, and the recorded jumps that have led to it. */
+/**
+ * The input for computing ages: `nowMs` is the present cluster time or a lower bound of it, and
+ * `jumps` lists the forward jumps of cluster time that `nowMs` includes.
+ */
 export type CertainTime = { readonly nowMs: number; readonly jumps: readonly TimeJump[] };
 
-/** If the cluster seems to have been stopped this long, the wall clocks may be wrong. */
+/**
+ * A forward jump of cluster time at a restart looks like downtime. A jump of this size or more is
+ * suspicious, because the machines may have started with wrong wall clocks.
+ */
 const LONG_STOP_MS = 600_000;
 /** A machine usually synchronises its clock within this time after its start. */
 export const CLOCK_SYNC_MS = 20_000;

@@ -27,14 +27,14 @@ export type ClockStatus = Pick<
   "clusterTimeMs" | "timeCorrectionMs" | "wallTimeMs" | "clockSet"
 >;
 
-/** How often a follower asks the leader for the time. Clocks drift under 1 ms meanwhile. */
+/** How often a follower asks the leader for the time. In between, clocks drift less than 1 ms. */
 const ASK_INTERVAL_MS = 10_000;
 const ASK_RETRY_MS = 500;
 /** How long a node waits for other nodes to report the time of their wall clocks. */
 export const PEER_CLOCKS_TIMEOUT_MS = 2_000;
-/** How often the clock of this machine is checked. */
+/** How often the node checks whether somebody has set this machine's wall clock. */
 const LOOK_INTERVAL_MS = 1_000;
-/** Clocks that differ by less than this count as equal. Smaller changes are not reported. */
+/** Two times that differ by less than this count as equal when clocks are compared. */
 export const CLOCK_SKEW_MS = 2_000;
 /**
  * When all nodes restart, cluster time jumps forward to the wall clocks. A jump of at least this
@@ -69,7 +69,7 @@ export class ClusterTime {
     this.#wallAheadMs = this.#readWall();
   }
 
-  /** How often the clock of this machine has been changed since the start. */
+  /** How many times this machine's wall clock has been set since the node started. */
   get timesSet(): number {
     return this.#timesSet;
   }
@@ -88,8 +88,8 @@ export class ClusterTime {
   }
 
   /**
-   * How cluster time leapt forward when this leader took it from the wall clocks, after a restart
-   * of all nodes. Null if it did not, or once the log has recorded the leap.
+   * The forward jump of cluster time that still has to be recorded in the log, or null. Such a jump
+   * happens after a restart of all nodes, when the leader takes the time from the wall clocks.
    */
   get jump(): TimeJump | null {
     if (this.#jump === null) return null;
@@ -185,7 +185,7 @@ export class ClusterTime {
     return this.isKnown;
   }
 
-  /** Asks a newly connected member for the time, if this node does not know it yet. */
+  /** Called when `member` connects. Asks it for the cluster time, unless that is already known. */
   connected(member: NodeId): void {
     if (this.#aheadMs === null) void this.#ask(member);
   }
@@ -211,9 +211,10 @@ export class ClusterTime {
     const { applied: revision, timeMs: fromMs, level, timeSetting } = state();
     const clocks = this.#clocksAheadMs;
     const clocksMs = Math.floor(this.#monotonicMs() + medianOf(clocks));
-    // The gap between the last applied time and the wall clocks counts as downtime, and ages items.
-    // But if cluster time was set back earlier, that may have been a mistake, and explain part of
-    // the gap. So a gap of 70 min after a setback of 60 min advances cluster time by only 10 min.
+    // The gap between the last applied command and the wall clocks counts as downtime, and brings
+    // items closer to expiry. But if a correction has set cluster time back by mistake, that amount
+    // is in the gap without being downtime. So it is subtracted: a gap of 70 min, after the time
+    // was set back by 60 min, advances cluster time by only 10 min.
     const gapMs = clocksMs - fromMs;
     const withheldMs = gapMs < CLOCK_SKEW_MS ? 0 : Math.min(gapMs, timeSetting.setBackMs);
     const toMs = clocksMs - withheldMs;

@@ -67,7 +67,10 @@ export class LeaseGrace {
   readonly #context: LeaseGraceContext;
   #term = 0;
   #tickedMs = 0;
-  /** Recent interruptions, the oldest first. A new one replaces all shorter ones. */
+  /**
+   * Recent periods in which clients may have been unable to renew leases, the oldest first. A new
+   * interruption replaces all shorter ones, because it gives at least as much grace.
+   */
   #interruptions: Interruption[] = [];
   /** When the present interruption began, or Infinity if there is none. */
   #interruptedSinceMs = Infinity;
@@ -75,9 +78,9 @@ export class LeaseGrace {
   /** The last applied index and when it was seen, to notice that applying has stalled. */
   #applied = { index: 0, atMs: 0 };
   #timed = { index: 0, atMs: 0 };
-  /** The groups of expired leases, the oldest first. */
+  /** The grace period used by each group of leases that expired together, the oldest first. */
   #served: Served[] = [];
-  /** How many nodes do not answer, and when the last of them was found silent. */
+  /** How many nodes do not answer the leader, and when that number last rose. */
   readonly #silence = { nodes: 0, sinceMs: 0 };
 
   constructor(context: LeaseGraceContext) {
@@ -85,8 +88,9 @@ export class LeaseGrace {
   }
 
   /**
-   * Detects interruptions and counts the grace period used. An up-to-date leader calls it at each
-   * tick, and before it ends leases.
+   * Detects interruptions that may have kept clients from renewing leases, and counts how much of
+   * their grace period the expired leases have used. Called on an up-to-date leader at each tick,
+   * and before it ends leases.
    */
   review(): void {
     const { time, raft, state, log } = this.#context;
@@ -146,7 +150,11 @@ export class LeaseGrace {
     );
   }
 
-  /** Counts the time since the last review as an interruption, as used grace period, or as both. */
+  /**
+   * Accounts for the time since the last `review`. If the cluster was working, that time uses up
+   * the grace period of expired leases. If it stood still, the time counts as an interruption. If
+   * writes were only slow, it counts as both.
+   */
   #countTime(nowMs: number, isNew: boolean): void {
     const { raft, node, room, serving, tickMs } = this.#context;
     const silenceMs = node.timing.electionTimeoutMs / 2;
@@ -174,9 +182,10 @@ export class LeaseGrace {
   }
 
   /**
-   * Updates the groups in which expired leases count their used grace period. A group covers all
-   * leases that had expired by its `dueMs`. It is dropped when those have ended, or when the next
-   * group has used up the longest possible grace. `first` is the lease that expired earliest.
+   * Updates `#served`. Leases that expired at about the same time form a group, with one counter of
+   * the grace period used. This starts a group for newly expired leases, and drops a group whose
+   * leases have all ended. It also merges a group into the next one once both have used up the
+   * longest possible grace. `first` is the lease that expired earliest.
    */
   #regroup(first: Lease): void {
     this.#served = this.#served.filter((group, at, all) =>

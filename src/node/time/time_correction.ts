@@ -1,10 +1,10 @@
 /**
  * Brings cluster time back in line with the wall clocks of the machines.
  *
- * A difference alone does not tell which of the two is wrong, so as a rule an operator must ask for
- * a correction. The leader makes two corrections by itself. It undoes a forward jump whose target
- * the wall clocks of a majority have not reached. And because those clocks may have been wrong, it
- * follows them if they move forward again, by at most the amount that cluster time was set back.
+ * If the two differ, either may be wrong, so normally an operator must ask for a correction. The
+ * leader acts by itself in two cases. First, it sets cluster time back after a jump to a time that
+ * is still in the future for a majority of the wall clocks. Second, if the wall clocks later move
+ * ahead again, it moves cluster time forward, by at most the amount that was set back.
  *
  * No correction shortens the time that an item has left, and a restart does not count the amount
  * set back as downtime (`cluster_time.ts`). So wrong corrections can only make lifetimes longer.
@@ -43,7 +43,7 @@ const OBSTACLES = {
 export class TimeCorrection {
   readonly #context: Context;
   #isBusy = false;
-  /** The number of running corrections. Between their steps, cluster time is still wrong. */
+  /** How many corrections are running. Expiry waits for them, as each can take several steps. */
   #correcting = 0;
   #reviewed = { term: 0, at: -Infinity };
 
@@ -81,15 +81,19 @@ export class TimeCorrection {
   }
 
   /**
-   * Sets cluster time to the voters' wall clocks, unless they are close to it, and returns by how
-   * much. This node must be up to date.
+   * Sets cluster time to the voters' wall clocks, and returns how many ms it has moved. A small
+   * difference is left alone. This node must have caught up with the leader before the call.
    */
   async correct(deadlineAt: number): Promise<Result<number, string | Failure>> {
     const done = await this.#correct(deadlineAt, false);
     return done.ok || typeof done.error !== "string" ? done : err(OBSTACLES[done.error]);
   }
 
-  /** With `isUnasked`, this makes only the corrections that need no operator. */
+  /**
+   * Moves cluster time to the voters' wall clocks in steps, and returns the total ms moved.
+   * `isUnasked` means that no operator has requested this. It then only undoes a wrong forward
+   * jump, or an earlier step back.
+   */
   async #correct(
     deadlineAt: number,
     isUnasked: boolean,
@@ -114,7 +118,8 @@ export class TimeCorrection {
         if (outcome.value.kind !== "writeApplied") return err("busy");
         log.warn("cluster time set to the clocks", { byMs });
         doneMs += byMs;
-        // A follower gets the outcome before it applies the command, so this waits for that.
+        // The next step is computed from the local state, so this waits until the command is
+        // applied here. A follower can get the outcome from the leader before that.
         const { revision } = outcome.value;
         await pollUntil(clock, () => state().applied >= revision, { pollMs: POLL_MS, deadlineAt });
       }
@@ -127,8 +132,9 @@ export class TimeCorrection {
    * Returns by how much to move cluster time next, or 0 to leave it. `offMs` is the voters' wall
    * time minus cluster time. `isUnasked` means that no operator has requested the correction.
    *
-   * Cluster time may have jumped forward several times, as it does when all nodes restart. A step
-   * back undoes only the last jump, because the expiry times to shift differ from jump to jump.
+   * Each restart of all nodes may have made cluster time jump forward. Undoing a jump also shifts
+   * the expiry times of the items written after it. Those items differ from jump to jump, so one
+   * step undoes at most one jump, the latest.
    */
   #nextStepMs(offMs: number, isUnasked: boolean): number {
     const { time, state } = this.#context;
@@ -145,17 +151,22 @@ export class TimeCorrection {
     if (isUnasked && !isExplained) return 0;
     const undoMs = last.fromMs - last.toMs;
     if (offMs <= undoMs - CLOCK_SKEW_MS) return undoMs;
-    // The last jump was too long, and only a part of it is undone. If a restart made it (its
-    // revision is not 0), the rest counts as downtime, and ages the items from before the restart.
-    // But time that earlier corrections have set back (`setBackMs`) must not age them. So this step
-    // goes back that much too far. The next step goes forward again, and shifts all expiry times
-    // with it. Example: the jump was 60 min, `offMs` is -20 min, and `setBackMs` is 10 min. Steps
-    // of -30 and +10 min age those items by 30 min, where one step of -20 would age them by 40.
+    // The last jump went too far, and only part of it is undone. If the jump came from a restart
+    // (`revision` is not 0), the part that remains counts as downtime, and ages the items. But up
+    // to `setBackMs` of that part may only make up for earlier corrections that set the time back.
+    // That amount must not age items, so this step undoes it too. The next step adds it again as a
+    // forward correction, which ages nothing because expiry times move with it.
+    //
+    // Example: the jump was 60 min, `offMs` is -20 min, and `setBackMs` is 10 min. One step of -20
+    // would leave the items 40 min older. Steps of -30 and +10 leave them 30 min older.
     const furtherMs = last.revision === 0 ? 0 : Math.min(offMs - undoMs, timeSetting.setBackMs);
     return furtherMs < CLOCK_SKEW_MS ? offMs : offMs - furtherMs;
   }
 
-  /** Whether cluster time once leapt to a time that this machine's wall clock has not reached. */
+  /**
+   * Whether a recorded forward jump of cluster time looks like a mistake: it went to a time that is
+   * still in the future by this machine's wall clock.
+   */
   get #isSuspect(): boolean {
     const { clock, state } = this.#context;
     return state().timeSetting.jumps.some(({ toMs }) => clock.wallTime() + CLOCK_SKEW_MS < toMs);
@@ -168,8 +179,9 @@ export class TimeCorrection {
   }
 
   /**
-   * Records in the log that cluster time leapt forward after a restart. An empty command is enough,
-   * because the leader puts that record (`ClusterTime.firstCommand`) before any command.
+   * Records in the log that cluster time jumped forward after a restart. The leader appends that
+   * record (`ClusterTime.firstCommand`) by itself ahead of the next command, so this only submits
+   * an empty command to trigger it.
    */
   async #noteJump(deadlineAt: number): Promise<void> {
     const { time, execute } = this.#context;
@@ -184,8 +196,8 @@ export class TimeCorrection {
   }
 
   /**
-   * The total that all corrections must add up to for cluster time to match the voters' wall
-   * clocks. Null unless the clocks of a majority agree.
+   * The value that `correctionMs`, the sum of all corrections, must have for cluster time to match
+   * the voters' wall clocks. Null unless the clocks of a majority agree.
    */
   async #correctionByClocks(): Promise<number | null> {
     const { self, raft: { membership: { voters } }, time, cluster } = this.#context;
