@@ -64,8 +64,8 @@ export class Serving {
   }
 
   /**
-   * Why clients should use another node, or null. This covers every outage, and also a shutdown and
-   * the wait for a second voter, during which the node continues its own tasks.
+   * Why clients should use another node, or null. It is set whenever `outage` is. It is also set
+   * during a shutdown, and while the cluster waits for its second voter.
    */
   get forClients(): Failure | null {
     return this.#failureOf(this.#verdict.forClients);
@@ -104,7 +104,7 @@ export class Serving {
     this.changes.notify(KINDS.indexOf(departure ?? (forClients ? "unable" : null)));
   }
 
-  /** Halts the node, and forbids its next start, when a cause has lasted long enough for that. */
+  /** Carries out `haltsAfterMs` and `forbidsStart` for each cause that has lasted long enough. */
   tick(): void {
     const { clock, node, halt, isStopped } = this.#context;
     for (const [cause, { since, evidence }] of this.#found) {

@@ -1,6 +1,7 @@
 /**
- * Why a node refuses to serve. Other parts only report what they find, and this table says what
- * follows from it. Of several causes, clients are told the first. `serving.ts` acts on the result.
+ * Lists the causes for which a node refuses to serve, with the consequences of each. Other parts of
+ * the node report the causes, and `serving.ts` carries out the consequences. If several causes
+ * apply, clients are told the one that comes first in `TABLE`.
  *
  * A node that serves can still fail single requests, for lack of a leader, time or disk space
  * (`core/failures.ts`).
@@ -11,12 +12,15 @@ import type { Departure, FailureCode } from "../core/types.ts";
 type Rule = {
   /**
    * - `all`: every read and write fails.
-   * - `clients`: those of clients fail, but the node goes on with its own work, such as backups.
-   * - `softly`: clients are sent to other nodes, and are served if they cannot go.
+   * - `clients`: client requests fail, but the node continues its own work, such as backups.
+   * - `softly`: clients are sent to other nodes, but those that cannot switch are still served.
    */
   readonly refuses: "all" | "clients" | "softly";
   readonly code: FailureCode;
-  /** A leader does not hand over for this cause, as the other nodes may have the same problem. */
+  /**
+   * A leader does not transfer leadership for this cause, because the other nodes may have the same
+   * problem.
+   */
   readonly keepsLeadership?: true;
   /** The node halts when the cause has lasted this long. */
   readonly haltsAfterMs?: number;
@@ -41,22 +45,28 @@ const TABLE = {
    */
   unsafeDirectory: { ...WRONG, haltsAfterMs: 0, forbidsStart: true },
   /**
-   * The log has forked, and this node's side cannot continue. The node halts after a delay, so that
-   * all peers can learn of the fork.
+   * The nodes' logs have forked into conflicting histories, and this node's history cannot
+   * continue. The node halts after a delay, so that all peers can learn of the fork.
    */
   forkLost: { ...WRONG, keepsLeadership: true, haltsAfterMs: 3_000, forbidsStart: true },
   /** The log has forked, and an operator must choose a side (`integrity/forks.ts`). */
   forkUndecided: { ...WRONG, keepsLeadership: true },
-  /** The state differs from that of a majority, until a snapshot replaces it. */
+  /** This node's state differs from the majority's. A snapshot from the leader will repair it. */
   wrongData: WRONG,
-  /** Before this start, the node deleted values to free a full disk. It needs a snapshot. */
+  /**
+   * Before its restart, the node deleted value files to free a full disk. Its state is incomplete
+   * until the leader sends a snapshot.
+   */
   incomplete: UNREADY,
   /**
    * The nodes' digests differ, no digest has a majority, and this node's differs from the leader's
    * (`integrity/digests.ts`).
    */
   disputed: WRONG,
-  /** The node has no leader, and hears half of the voters of another cluster with the same name. */
+  /**
+   * This node's cluster seems to have been replaced: the node has no leader, and hears from at
+   * least half of the voters of another cluster with the same name.
+   */
   superseded: UNREADY,
   /**
    * A cluster restored from a backup has replaced this node's cluster. The node halts at once,
@@ -67,11 +77,14 @@ const TABLE = {
   removed: { ...GONE, haltsAfterMs: 2_000 },
   /** The node is being removed, and the grace period for requests in flight has ended. */
   left: GONE,
-  /** The node has founded a cluster while its original one runs (`members/other_cluster.ts`). */
+  /**
+   * The node has founded a second cluster, for example after losing its disk, while its original
+   * cluster is still running (`members/other_cluster.ts`).
+   */
   secondCluster: { ...UNREADY, keepsLeadership: true, forbidsStart: true },
   /** A new member cannot get its data, for example because the other nodes refuse it. */
   cannotJoin: { ...UNREADY, keepsLeadership: true },
-  /** A new member does not have the data yet, which includes the tokens and the policy. */
+  /** A new member has not received the data yet, so it cannot even check tokens or permissions. */
   joining: { ...UNREADY, keepsLeadership: true, isPlanned: true },
   /**
    * The autopilot (`keva replica`) has found a second cluster among the nodes behind its DNS name,
@@ -83,8 +96,9 @@ const TABLE = {
   /** `keva drain` has prepared the node for a stop. */
   drained: DEPARTING,
   /**
-   * A cluster run by `keva replica` has only one voter, so a write would be on only one disk.
-   * Clients are refused, but the node's own writes must work, so that it can admit a second voter.
+   * The cluster is run by `keva replica` and is still waiting for its second voter. Clients are
+   * refused, because their writes would be on only one disk. The node's own writes still work,
+   * because it needs them to add the second voter.
    */
   oneVoter: { refuses: "clients", code: "joining" },
   /** The process was told to end. */
@@ -98,11 +112,11 @@ export const CAUSES = Object.keys(TABLE) as Cause[];
 export type ServingVerdict = {
   /** Why all reads and writes fail, also the node's own. */
   readonly inability: Cause | undefined;
-  /** Why the node is out of service, and leaves the cluster's tasks to others. */
+  /** Why the node is out of service, and leaves background tasks such as backups to other nodes. */
   readonly outage: Cause | undefined;
   /** Why clients should use another node. */
   readonly forClients: Cause | undefined;
-  /** Set if the node sends its clients away, but still works. */
+  /** Set if the node is stopping, leaving or drained, but is still able to serve requests. */
   readonly departure: Departure | null;
   readonly handsOver: boolean;
 };

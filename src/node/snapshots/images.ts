@@ -1,6 +1,6 @@
 /**
- * A stored snapshot as an image, for a follower or a backup. The image of a checkpoint is made
- * while it is read, from the checkpoint and the value files that its reader holds.
+ * Reads a stored snapshot as an image, for a follower or a backup. If the snapshot is a checkpoint,
+ * the image is generated on the fly from the checkpoint and the value files.
  */
 
 import {
@@ -36,7 +36,7 @@ const ENDS_EARLY = "the snapshot ends early";
 /** The snapshot file has turned out to be unreadable. */
 class SnapshotError extends Error {}
 
-/** The image of the snapshot of `reader`, which must stay open while the image is read. */
+/** Opens the snapshot in `reader` as an image. Keep `reader` open while the image is being read. */
 export function openImage(
   reader: SnapshotReader,
   ports: Ports,
@@ -54,7 +54,8 @@ export function openImage(
 
 /**
  * Generates the image in chunks, and ends after an error. A chunk is valid only until the next is
- * requested. The random ids of Raft terms prove membership, so only `isForMember` includes them.
+ * requested. Each Raft term has a random id, and knowing these ids proves membership of the
+ * cluster. So the image includes them only if `isForMember` is set.
  */
 export async function* imageChunks(
   reader: SnapshotReader,
@@ -88,7 +89,10 @@ class CheckpointImage implements Image {
   readonly #reader: SnapshotReader;
   readonly #ports: Ports;
   #chunks: ReturnType<typeof imageChunks> | undefined;
-  /** The last chunk, which ends at `#end`. The sender reads it again if the link was full. */
+  /**
+   * The most recently generated chunk, which ends at offset `#end`. It is kept because the sender
+   * asks for it again if the link's send buffer was full.
+   */
   #last: Uint8Array = new Uint8Array();
   #end = 0;
 
@@ -113,7 +117,10 @@ class CheckpointImage implements Image {
     return ok(new CheckpointImage(reader, ports, snapshotFileBytes(reader.head, sizes)));
   }
 
-  /** Seeking generates all bytes before `offset` too, because frame checksums are chained. */
+  /**
+   * Reads from `offset` on. Each frame's checksum depends on the frames before it. So seeking
+   * forward generates the skipped bytes too, and seeking before the last chunk starts over.
+   */
   async read(offset: number): Promise<Result<Uint8Array, string>> {
     if (this.#chunks === undefined || offset < this.#end - this.#last.length) {
       this.#chunks = imageChunks(this.#reader, { ...this.#ports, isForMember: true });

@@ -1,9 +1,11 @@
 /**
- * Avoids elections while a large range is deleted, which can block each node for seconds. If nodes
- * blocked one after another, each new leader would time out in turn. So the leader announces the
- * commit before it applies the entry, and nodes that finish first wait longer for the others.
+ * Avoids elections during the delete of a large range, which can block each node for seconds. If
+ * the nodes applied it one after another, each newly elected leader would block and be replaced in
+ * turn. So the leader announces the commit before it applies the entry, and all nodes block at the
+ * same time. Nodes that finish first then wait longer than usual for the others.
  *
- * A snapshot that is being written would keep all the deleted items in memory, so it begins anew.
+ * A large delete also restarts a snapshot that is being written, because the snapshot's frozen view
+ * of the state would keep all the deleted items in memory.
  */
 
 import { limits } from "../../base/mod.ts";
@@ -11,7 +13,10 @@ import type { Entry, Index } from "../../raft/mod.ts";
 import type { NodeContext } from "../core/context.ts";
 import type { Snapshots } from "./snapshots.ts";
 
-/** How long the leader delays the delete, so that its commit announcement is sent first. */
+/**
+ * How long the leader waits before applying a large delete, so that the new commit index is sent to
+ * the followers before the delete blocks the leader.
+ */
 const SEND_MS = 5;
 const LOGGED_MS_MIN = 500;
 /** A running snapshot is restarted only if a delete may remove more than this share of items. */
@@ -32,12 +37,15 @@ export class LargeDeletes {
     this.#context = context;
   }
 
-  /** Whether this node has just deleted a large range, which others may still be doing. */
+  /** Whether this node has just applied a large delete. Other nodes may still be blocked by it. */
   get isRecent(): boolean {
     return this.#context.clock.now() < this.#recentUntil;
   }
 
-  /** Prepares for `entry` to be applied, or returns true if it has to wait. */
+  /**
+   * Called before `entry` is applied. Returns true if the entry must wait until the leader has
+   * announced its commit. Otherwise, a large delete may restart the running snapshot.
+   */
   holdsBack(entry: Entry): boolean {
     if (this.#announces(entry)) return true;
     const { snapshots, state } = this.#context;
@@ -46,7 +54,10 @@ export class LargeDeletes {
     return false;
   }
 
-  /** Announces the commit of a large delete, and returns true until the leader may apply it. */
+  /**
+   * On the leader, sends the commit index to the followers before a large delete is applied.
+   * Returns true while the delete must wait for those messages to go out.
+   */
   #announces({ index, kind, payload }: Entry): boolean {
     const { clock, raft, state, input } = this.#context;
     if (this.#isSending) return true;
@@ -59,8 +70,8 @@ export class LargeDeletes {
   }
 
   /**
-   * After a large delete, the other voters are probably blocked by it too. So Raft is told to treat
-   * them as alive, for as long again as the delete has blocked this node.
+   * Detects that this node has just applied a large delete, which probably blocks the other voters
+   * too. If it blocked this node for 2 s, Raft is told to treat them as alive for the next 2 s.
    */
   tick(): void {
     const { self, clock, log, raft, state } = this.#context;

@@ -1,5 +1,6 @@
 /**
- * Decides whether a node begins a snapshot now, and why. `schedule.ts` has the limits of the log.
+ * Decides whether a node begins a snapshot now, and why. The thresholds for the length of the log
+ * are in `schedule.ts`.
  */
 
 import {
@@ -17,29 +18,33 @@ import {
 } from "./schedule.ts";
 
 export const SNAPSHOT_REASONS = [
-  /** A backup, a repair, an erasure, a follower or a stop needs it. */
+  /** Another part of the node has asked for a snapshot, for example for a backup or a repair. */
   "requested",
   /** The disk is filling up, and needs the space that the log and unused value files take. */
   "space",
   /** The log has reached `storage.snapshot_bytes` or `storage.snapshot_entries`. */
   "longLog",
-  /** After many deletes, the files are much larger than the state. */
+  /** The log, snapshot or value files hold much obsolete data, for example after many deletes. */
   "waste",
-  /** A restart would replay the log slowly, or would read values that no other voter can repair. */
+  /** A checkpoint would make the next restart quicker or safer, by leaving less log to replay. */
   "start",
 ] as const;
 export type SnapshotReason = typeof SNAPSHOT_REASONS[number];
 
-/** The least time between snapshots that only free space, by what they free. */
+/**
+ * The minimum time between snapshots that are taken only to free disk space. It depends on the
+ * reason: the disk is filling up, value files are unused, or the log is mostly obsolete.
+ */
 const FREEING_MS = { neededRoom: 200, unusedValues: 5_000, wastedLog: 60_000 };
 /**
- * The least time between the checkpoints that a sole voter takes so that a restart replays no entry
- * that reads a stored value. If that value were damaged, the replay would be stuck.
+ * Some entries, such as increments, read a stored value. If that value is damaged, a sole voter
+ * cannot replay the entry at a restart. So it takes a checkpoint after such entries, but at most
+ * once in this interval.
  */
 const FOR_VALUES_MS = 60_000;
-/** A node that has applied nothing for this long has time for a checkpoint. */
+/** A node counts as idle, and takes a checkpoint sooner, after applying nothing for this long. */
 const QUIET_MS = 200;
-/** For a follower that is down, the log may grow to this share of the size of the data. */
+/** The log is kept for an unreachable follower until it reaches this share of the data's size. */
 const ABSENT_FOLLOWER_SHARE = 1 / 4;
 
 export type LogFacts = {
@@ -53,12 +58,18 @@ export type LogFacts = {
 };
 
 export type SnapshotFacts = LogFacts & {
-  /** No snapshot runs or has just failed, and the state is sound and has a position in the log. */
+  /**
+   * Whether a snapshot is possible now. None may be running or have just failed, and the state must
+   * be valid and not ahead of the log.
+   */
   readonly canBegin: boolean;
-  /** The last snapshot is written, but the log has not yet synced its position as the new start. */
+  /**
+   * The newest snapshot is written, but the log has not yet durably recorded that it starts at that
+   * snapshot.
+   */
   readonly isRefPending: boolean;
   readonly isRequested: boolean;
-  /** The node still applies the log that it has found at its start. */
+  /** The node has just started, and is still replaying its log. */
   readonly isReplaying: boolean;
   readonly isCaughtUp: boolean;
   readonly isDeleting: boolean;
@@ -87,13 +98,15 @@ export function planSnapshot(facts: SnapshotFacts): SnapshotReason | null {
 
 /**
  * Whether the log is long enough to compact. While a follower lags, the log may grow as large as an
- * image. Otherwise a follower that has just received one would need the next, and never catch up.
+ * image. Without that allowance, the entries written during a snapshot transfer could be compacted
+ * before the follower gets them. It would need another snapshot, and might never catch up.
  */
 export function isLogLong(facts: LogFacts): boolean {
   const { growth, behind, dataBytes } = facts;
   if (!isSnapshotDue(growth)) return false;
   const shares = behind.map(({ isUp, hasLog }) => isUp ? 1 : hasLog ? ABSENT_FOLLOWER_SHARE : 0);
-  // The limit on changes only keeps restarts quick, so it is ignored while a follower catches up.
+  // Many changed items normally trigger a snapshot, only to keep restarts quick. A follower that
+  // needs the log matters more, so the changes then count as 0.
   const log = isLogAwaited(facts) ? { ...growth.log, changes: 0 } : growth.log;
   return isSnapshotDue({ ...withCost(growth, Math.max(0, ...shares) * dataBytes), log });
 }
@@ -110,9 +123,9 @@ export function helpsStart(facts: SnapshotFacts): boolean {
 function isGoodMoment(facts: SnapshotFacts): boolean {
   const { growth, sizes, sinceMs, behind, isCaughtUp, startNeedsValues } = facts;
   const waitedMs = sinceMs.applied >= QUIET_MS ? sinceMs.taken : sinceMs.helpful;
-  // Usually the checkpoint waits for all lagging followers, as it would compact entries that they
-  // need. With `startNeedsValues`, a damaged value could block the restart of this sole voter. It
-  // then waits only for learners that are up, since one that is down could not repair the value.
+  // A checkpoint compacts the log, so it usually waits until no follower lags. It is more urgent
+  // with `startNeedsValues`: until it is taken, a damaged value could block this node's restart. In
+  // that case it waits only for lagging followers that are reachable.
   const isLogNeeded = startNeedsValues ? isLogAwaited(facts) : behind.length > 0;
   return isCaughtUp && !isLogNeeded &&
     waitedMs >= affordableAfterMs(withCost(growth, sizes.nextBytes));
@@ -127,7 +140,10 @@ function isWasteful({ growth: { log }, sizes, sinceMs: { freed } }: SnapshotFact
     });
 }
 
-/** Whether a follower is catching up from the log, and the log is still smaller than an image. */
+/**
+ * Whether to keep the log for a reachable follower that lags. That is worthwhile only while the log
+ * is smaller than an image, and the disk has ample space.
+ */
 function isLogAwaited({ growth: { log, diskFreeBytes }, behind, dataBytes }: LogFacts): boolean {
   return log.entries > 0 && log.bytes < dataBytes && behind.some(({ isUp }) => isUp) &&
     diskFreeBytes() >= FREE_TO_DATA_MIN * dataBytes;

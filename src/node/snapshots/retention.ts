@@ -41,14 +41,14 @@ const HELD = {
 
 export class LogRetention {
   readonly #context: Context;
-  /** The newest snapshot that the durable log refers to. */
+  /** The snapshot at which the log on disk starts, and which a restart would load. */
   #newest: { readonly index: Index; readonly bytes: number; readonly isImage: boolean };
   /** The size of the log between `#newest` and the snapshot that is being taken. */
   #coveredBytes = 0;
   #mayHaveFallback = true;
   #isHurried = false;
   #backedUp: Index = Infinity;
-  /** The number of deletions that wait or run. */
+  /** The number of `referenceStored` calls that have not finished deleting old files. */
   #deletions = 0;
   /** The last entry that `dropCovered` is about to delete, or null. */
   #dropping: Index | null = null;
@@ -78,7 +78,7 @@ export class LogRetention {
       logBytes: wal.status().sizeBytes - limits.walRoomBytes,
       newestBytes,
       nextBytes: hasCheckpoints ? checkpointBytes : dataBytes,
-      // If the newest snapshot is an image, it duplicates the value files, so it counts as unused.
+      // An image holds a second copy of every value, so its size counts as unused too.
       unusedValueBytes: values.sizeBytes(unused) + (isImage ? newestBytes : 0),
     };
   }
@@ -87,18 +87,21 @@ export class LogRetention {
     return this.#deletions > 0;
   }
 
-  /** Whether a snapshot that frees space is due, or the files before it are being deleted. */
+  /**
+   * Whether disk space will be freed soon: old log segments and snapshots are being deleted, or a
+   * snapshot is due that allows their deletion.
+   */
   get isFreeing(): boolean {
     return this.isDeleting || takesNeededRoom(this.sizes);
   }
 
-  /** Whether a snapshot is due that frees much of the log. */
+  /** Whether the disk needs space, and the log is long enough that compacting it would help. */
   get canFreeLog(): boolean {
     return this.#context.directory.wal.status().sizeBytes > LONG_LOG_BYTES &&
       takesNeededRoom(this.sizes);
   }
 
-  /** Whether `dropCovered` is at work, and the continuous backup still lacks those entries. */
+  /** Whether `dropCovered` is about to delete entries that the continuous backup has not saved. */
   get waitsForBackup(): boolean {
     return this.#backedUp < (this.#dropping ?? 0);
   }
@@ -107,12 +110,18 @@ export class LogRetention {
     return this.#dropping !== null;
   }
 
-  /** Holds the entries after `index` for the continuous backup. Infinity holds none. */
+  /**
+   * Delays the deletion of the entries after `index`, because the continuous backup has not saved
+   * them yet. Pass Infinity if the backup needs no entries.
+   */
   holdForBackup(index: Index): void {
     this.#backedUp = index;
   }
 
-  /** Records that a snapshot has begun, with `logBytes` applied since the previous attempt. */
+  /**
+   * Called when a snapshot begins. `logBytes` is the size of the entries that were applied since
+   * the previous snapshot began.
+   */
   snapshotBegun(logBytes: number): void {
     this.#coveredBytes += logBytes;
   }
@@ -159,7 +168,10 @@ export class LogRetention {
     if (isDue && !this.isDeleting) void this.referenceStored(this.newestIndex);
   }
 
-  /** Finishes `dropCovered` without waiting for anybody, because the node is about to stop. */
+  /**
+   * Called when the node is about to stop. Lets a running `dropCovered` delete its files without
+   * waiting for the backup or for followers, and waits until it is done.
+   */
   async finishDrop(deadlineAt: number): Promise<void> {
     this.#isHurried = this.isDropping;
     await pollUntil(this.#context.clock, () => !this.isDropping, {
@@ -168,7 +180,7 @@ export class LogRetention {
     });
   }
 
-  /** Resolves when the lock of the directory may be released. */
+  /** Waits for running file deletions, so that the data directory's lock can be released. */
   close(): Promise<void> {
     return this.#removing;
   }
@@ -187,7 +199,8 @@ export class LogRetention {
 
   async #delete(index: Index): Promise<Result<void, StorageError>> {
     const { directory, isStopped } = this.#context;
-    // After a stop, another process may have the directory.
+    // Once this node has stopped, another process may own the data directory, so nothing is
+    // deleted.
     if (isStopped() || !directory.checkPlace()) return ok();
     if (index === this.newestIndex) this.#mayHaveFallback = false;
     const removing = directory.retire(index);

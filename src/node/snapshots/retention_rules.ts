@@ -4,13 +4,14 @@
  * 1. **The next start** needs all entries after the snapshot to which the durable log refers.
  *    Storage never deletes those (invariant W5). `plan.ts` decides when the next snapshot is taken.
  * 2. **The fallback** is the snapshot before the newest, with the log between the two. A node
- *    starts from it if the newest one is damaged. It goes early if `keepsFallback` says so, for an
- *    erasure, or with a damaged segment, but only just after the newest snapshot file was read
- *    and found sound. Its value files are not read for this.
- * 3. **The continuous backup** holds the entries that it lacks for two minutes, whatever the reason
- *    for the deletion is. Only a lack of space ends that early, or a stop with a damaged file.
- * 4. **Followers** hold the entries that they lack for five seconds while space is short. Otherwise
- *    `plan.ts` postpones the next snapshot for them.
+ *    starts from it if the newest one is damaged. The fallback is deleted early to save space
+ *    (`keepsFallback`), to erase data, or to remove a damaged log segment. Just before that, the
+ *    newest snapshot file is verified, though not the value files that it refers to.
+ * 3. **The continuous backup** delays any deletion of entries that it has not saved, by up to two
+ *    minutes. The delay ends early only if space is short, or if the node is stopping and must
+ *    first delete a damaged file.
+ * 4. **Lagging followers** usually make `plan.ts` postpone the next snapshot, so the log stays.
+ *    When space is short, they can only delay the deletion by up to five seconds.
  *
  * `retention.ts` applies these rules, and nothing else deletes the log.
  */
@@ -18,13 +19,21 @@
 import type { Index } from "../../raft/mod.ts";
 import type { DiskSpace } from "../space/space.ts";
 
-/** Log and snapshot count as mostly waste if they exceed this multiple of the needed size. */
+/**
+ * A snapshot and its log are mostly waste if together they are this many times larger than a
+ * snapshot of the current state.
+ */
 const KEPT_TO_NEEDED_MAX = 4;
-/** Less waste than this share of `storage.snapshot_bytes` is ignored. */
+/** Obsolete data smaller than this share of `storage.snapshot_bytes` is not worth freeing early. */
 const WASTE_SHARE_MIN = 1 / 4;
-/** Value files that only snapshots need may take this share of the data. */
+/**
+ * Value files that only snapshots still refer to are tolerated up to this share of the data's size.
+ */
 const UNUSED_SHARE_MAX = 1 / 4;
-/** The log and unused value files are freed early if together they exceed all three limits. */
+/**
+ * The log and the unused value files are freed early if their total size exceeds all of these: a
+ * share of the disk's room, a share of the next snapshot's size, and a fixed minimum.
+ */
 const IN_THE_WAY = { shareOfRoom: 1 / 2, shareOfSnapshot: 1 / 8, bytes: 128 * 1024 };
 
 const HOLD_MS_MAX = { follower: 5_000, backup: 120_000 };
@@ -40,7 +49,7 @@ export type StoredSizes = {
   /** The size of the newest snapshot, and the estimated size of the next one. */
   readonly newestBytes: number;
   readonly nextBytes: number;
-  /** The values that snapshots keep although the state no longer needs them. */
+  /** The size of the value files that snapshots still refer to, but the current state does not. */
   readonly unusedValueBytes: number;
 };
 
@@ -50,17 +59,17 @@ export type Deletion = {
   readonly waitedMs: Readonly<Record<LogHolder, number>>;
   readonly isSpaceShort: boolean;
   /**
-   * The last entry that each holder has. For `follower` it is the minimum over the reachable
-   * followers whose disks are not full.
+   * The index of the last entry that the continuous backup and the followers have stored. For
+   * `follower` it is the minimum over the reachable followers whose disks are not full.
    */
   readonly has: Readonly<Record<LogHolder, Index>>;
 };
 
 /**
- * Who still needs the entries that are to be deleted, and is worth waiting for, or null. Usually
- * that can only be the continuous backup. When space is short the backup is ignored, because a gap
- * in it does less harm than refused writes. The deletion then waits for lagging followers instead,
- * which would otherwise need a snapshot and may have no room for one.
+ * Returns whom a deletion of log entries must wait for, or null if it may proceed. Usually it waits
+ * only for the continuous backup. When space is short it ignores the backup, because a gap in the
+ * backup does less harm than refused writes. It then waits for lagging followers instead: without
+ * the entries they would need a snapshot, and they may have no room for one.
  */
 export function holderOfLog({ index, waitedMs, isSpaceShort, has }: Deletion): LogHolder | null {
   const holder = isSpaceShort ? "follower" : "backup";
@@ -80,13 +89,16 @@ export function isSpaceShort(sizes: StoredSizes): boolean {
   return sizes.space.isTight || takesNeededRoom(sizes);
 }
 
-/** Whether the log and old snapshots take space that the disk is about to lack. */
+/**
+ * Whether the disk is filling up, so that the log and the unused value files should be freed early.
+ */
 export function takesNeededRoom(
   { space, logBytes, nextBytes, unusedValueBytes }: StoredSizes,
 ): boolean {
   if (!space.hasReserve) return false;
-  // The cleaner has copied values into the reserve, and only a checkpoint frees their old files.
-  // That cannot wait for the limits below: a low disk refuses values, so the log hardly grows.
+  // `hasLoans` means that the cleaner has used part of the reserve to copy live values out of old
+  // files. Only a checkpoint frees those files. The thresholds below might never trigger one,
+  // because a nearly full disk accepts only deletes, so the log hardly grows.
   if (space.isLow && space.hasLoans && unusedValueBytes > 0) return true;
   const { bytes, shareOfSnapshot, shareOfRoom } = IN_THE_WAY;
   return logBytes + unusedValueBytes >

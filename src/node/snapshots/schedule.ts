@@ -2,31 +2,40 @@
 
 /** If the state exceeds this multiple of `snapshotBytes`, snapshots are taken less often. */
 const STATE_TO_LOG_MAX = 4;
-/** Voters stagger their snapshots: their log size limits differ by up to this share of the data. */
+/**
+ * To stagger the voters' snapshots, each voter raises its thresholds by a different share, up to
+ * this one.
+ */
 const STAGGER_SHARE = 1 / 4;
-/** With less free disk space than this multiple of the data, snapshots are not postponed. */
+/**
+ * Postponing a snapshot lets the log grow, so it requires free disk space of at least this multiple
+ * of the data's size.
+ */
 export const FREE_TO_DATA_MIN = 3;
 
 /**
- * The number of changed items triggers a snapshot only from here on. Otherwise, with a small
- * `snapshotEntries`, every large transaction would cause one.
+ * A snapshot is also due when the log's entries have changed many items. That threshold follows
+ * `snapshotEntries`, but is never below this minimum. Otherwise, with a small `snapshotEntries`,
+ * every large transaction would cause a snapshot.
  */
 const CHANGES_MIN = 100_000;
 
 /** One byte of a checkpoint takes about as long to write and load as this many bytes of values. */
 const CHECKPOINT_COST = 6;
 /**
- * Checkpoints that only speed up a restart may write this much on average: 2 % of a core's time.
+ * The limit on the average write rate of checkpoints that are taken only to speed up a restart.
+ * Writing at this rate takes about 2 % of one core.
  */
 const AFFORDABLE_BYTES_PER_MS = 640;
 /**
- * A log is quick to replay, and needs no checkpoint, if it has fewer changes than `changes` or than
- * `shareOfSetting` times `snapshotEntries`.
+ * A log that changes few items is quick to replay, and needs no checkpoint. The threshold is
+ * `changes` or `shareOfSetting * snapshotEntries`, whichever is larger.
  */
 const SHORT_LOG = { changes: 10_000, shareOfSetting: 1 / 10 };
 /**
- * The limits of `SHORT_LOG` are multiplied by `share` once the last checkpoint is `ageMs` old.
- * Replay runs before the JIT has warmed up, so on a busy machine even a short log takes seconds.
+ * Once the last checkpoint is `ageMs` old, a shorter log justifies the next one: the limits of
+ * `SHORT_LOG` are multiplied by `share`. Even a short log can delay a restart by seconds on a busy
+ * machine, because it is replayed before the JIT has warmed up.
  */
 const OLD_LOG = { ageMs: 60_000, share: 1 / 5 };
 /** Applying a change takes about as long as loading this much of a checkpoint. */
@@ -34,9 +43,14 @@ const BYTES_PER_CHANGE = 512;
 
 export type LogGrowth = {
   readonly settings: { readonly snapshotBytes: number; readonly snapshotEntries: number };
-  /** `sizeBytes` is what a snapshot costs, and so how much log is worth keeping to avoid one. */
+  /**
+   * `sizeBytes` estimates the cost of a snapshot. The higher it is, the longer the log may grow
+   * before a snapshot is due.
+   */
   readonly state: { readonly applied: number; readonly sizeBytes: number };
-  /** What was applied since the last snapshot. */
+  /**
+   * The size of the log entries applied since the last snapshot. `changes` counts changed items.
+   */
   readonly log: { readonly bytes: number; readonly entries: number; readonly changes: number };
   /** This node's rank among the voters as a fraction in [0, 1), used to stagger their snapshots. */
   readonly phase: number;
@@ -53,7 +67,10 @@ export function isSnapshotDue(growth: LogGrowth): boolean {
     hasEnoughBytes(growth, scale * growth.settings.snapshotBytes);
 }
 
-/** What a checkpoint costs, as the size of an image that takes as long to write and to load. */
+/**
+ * Estimates the cost of writing and loading a checkpoint. The unit is bytes of an image: a result
+ * of 6 MB means that the checkpoint takes as long as an image of 6 MB.
+ */
 export function checkpointCostBytes(
   { checkpointBytes, dataBytes }: { readonly checkpointBytes: number; readonly dataBytes: number },
 ): number {
@@ -73,7 +90,10 @@ export function slowsStart(
   );
 }
 
-/** The wait that keeps checkpoints within `AFFORDABLE_BYTES_PER_MS`, staggered across voters. */
+/**
+ * How long to wait between checkpoints, so that their average write rate stays within
+ * `AFFORDABLE_BYTES_PER_MS`. The time differs by voter, to stagger their checkpoints.
+ */
 export function affordableAfterMs({ state, phase }: Pick<LogGrowth, "state" | "phase">): number {
   return (1 + phase * STAGGER_SHARE) * state.sizeBytes / AFFORDABLE_BYTES_PER_MS;
 }
@@ -101,8 +121,8 @@ function hasEnoughEntries({ state, log, phase }: LogGrowth, interval: number): b
 }
 
 /**
- * Whether the log has enough bytes for a snapshot. If the disk has room, the log may become as
- * large as a snapshot, so that snapshots write no more bytes than clients have sent.
+ * Whether the log has grown by enough bytes to make a snapshot due. If the disk has room, the log
+ * must also be as large as a snapshot. That way, snapshots write no more bytes than the log does.
  */
 function hasEnoughBytes(
   { state, log, phase, diskFreeBytes }: LogGrowth,

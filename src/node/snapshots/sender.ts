@@ -25,9 +25,9 @@ type Transfer = {
   readonly attempt: number;
   readonly install: InstallSnapshotMessage;
   readonly reader: SnapshotReader;
-  /** Null until the size of the image is known. */
+  /** Null while the image is being opened, and after reading it has failed repeatedly. */
   image: Image | null;
-  /** Whether this node is preparing the next chunk, so that the follower cannot answer yet. */
+  /** Whether this node is reading the image from disk. The transfer does not time out meanwhile. */
   isReading: boolean;
   /** Bytes that the follower has. */
   acknowledged: number;
@@ -45,7 +45,7 @@ export type SnapshotSenderOptions = {
   readonly log: Log;
   readonly store: SnapshotStore;
   readonly send: (to: NodeId, chunk: SnapshotChunk) => boolean;
-  /** Called when the follower did not get the snapshot. Raft must find out again what it needs. */
+  /** Called when a transfer has failed, so that Raft checks again what the follower needs. */
   readonly onFailure: (to: NodeId) => void;
   /** Called when the snapshot file may be damaged. */
   readonly onSuspect: () => void;
@@ -82,7 +82,7 @@ export class SnapshotSender {
     const { clock, log, store, onFailure, onSuspect } = this.#options;
     const { to, snapshot: { position } } = install;
     this.cancel(to);
-    // A damaged snapshot is being replaced, and Raft will ask again for the new one.
+    // A snapshot known to be damaged is not sent. This node will replace it, and Raft will retry.
     if (store.isDamaged(position)) return onFailure(to);
     const reader = store.open(position);
     if (!reader.ok) {
@@ -128,7 +128,8 @@ export class SnapshotSender {
     transfer.heardAt = this.#options.clock.now();
     if (ack.refused !== undefined) {
       this.#options.log.warn("snapshot refused", { by: from, reason: ack.refused });
-      // A refusal after the last chunk may mean that our file is damaged, so it is checked.
+      // The follower verifies the snapshot after the last chunk. A refusal at that point may mean
+      // that this node's snapshot file is damaged.
       if (transfer.sent === transfer.image?.sizeBytes) this.#options.onSuspect();
       return this.#fail(from);
     }
@@ -138,7 +139,8 @@ export class SnapshotSender {
       this.#deliveredAt.set(from, transfer.heardAt);
       return this.cancel(from);
     }
-    // The follower decides where to continue, even if that is before or after the expected offset.
+    // The follower may ask for an offset outside the bytes in flight: a later one to resume an
+    // earlier transfer, or an earlier one to start over. Sending continues from there.
     if (ack.offset > transfer.sent || ack.offset < transfer.acknowledged) {
       transfer.sent = ack.offset;
     }
@@ -174,7 +176,10 @@ export class SnapshotSender {
     this.#options.onFailure(to);
   }
 
-  /** Handles a finished read. Returns false if it has failed, or the transfer was cancelled. */
+  /**
+   * Called when opening or reading the image has finished. Returns false if that has failed, or if
+   * the transfer was cancelled meanwhile.
+   */
   #goesOn<T>(
     to: NodeId,
     transfer: Transfer,
@@ -186,8 +191,8 @@ export class SnapshotSender {
     if (read.ok) return true;
     log.warn("snapshot cannot be sent", { to, reason: read.error });
     onSuspect();
-    // If the same snapshot fails twice, a value is probably lost. The transfer is then left to time
-    // out, which slows the retries down.
+    // If reading the same snapshot fails twice, one of its values is probably lost. Failing the
+    // transfer would make Raft retry at once, so the transfer is left to time out instead.
     const { index } = transfer.install.snapshot.position;
     if (index === this.#unreadable) transfer.image = null;
     else this.#fail(to);
@@ -215,7 +220,8 @@ export class SnapshotSender {
         bytes,
         attempt,
       } as const;
-      // If the link is full or down, the next acknowledgement retries, or the transfer times out.
+      // Sending fails if the link is congested or down. The next acknowledgement triggers a retry.
+      // If none arrives, the transfer times out.
       if (!this.#options.send(to, chunk)) return;
       transfer.sent += bytes.length;
       if (!transfer.isPaced) return this.#pump(to, transfer);

@@ -1,5 +1,6 @@
 /**
- * Takes this node's snapshots: collects the facts for `plan.ts`, and the requests of other parts.
+ * Takes this node's snapshots, on schedule or when another part of the node asks for one. This file
+ * collects the facts, and `plan.ts` decides from them whether a snapshot begins.
  */
 
 import {
@@ -41,9 +42,9 @@ type Context = NodeContext & {
   readonly retention: LogRetention;
 };
 
-/** How long the free space of the disk is remembered, because every turn may ask for it. */
+/** How long the disk's free space is cached. It may be needed in every turn of the event loop. */
 const FREE_BYTES_KEPT_MS = 1_000;
-/** How long a backup waits for a snapshot that is being taken, and how often it looks. */
+/** How long `upToDate` waits until a snapshot exists or can begin, and how often it checks. */
 const UP_TO_DATE_MS_MAX = 600_000;
 const UP_TO_DATE_POLL_MS = 200;
 /** How often a stopping node looks whether its last checkpoint is durable. */
@@ -64,12 +65,12 @@ export class Snapshots {
   /** The last snapshot that this process has written, and the cluster time of its state. */
   #written = { index: 0, timeMs: 0 };
   #free = { at: -Infinity, bytes: 0 };
-  /** The last entry that a follower needed, and that could not be read from disk. */
+  /** The highest index of a log entry that could not be read from disk for a follower. */
   #unreadable: Index = 0;
   /**
-   * Whether the running snapshot may be aborted and begun again, so that it does not keep the items
-   * of a large delete in memory. That is forbidden if a caller waits for it, or if it is itself the
-   * second attempt. "due" means that it was aborted, and the second attempt has not begun.
+   * Whether a large delete may restart the running snapshot, which would otherwise keep the deleted
+   * items in memory. A restart is "forbidden" if a caller waits for the snapshot, or if it was
+   * restarted once already. "due" means that it was aborted, and has not begun again yet.
    */
   #restart: "allowed" | "due" | "forbidden" = "forbidden";
 
@@ -95,7 +96,8 @@ export class Snapshots {
   }
 
   /**
-   * Called in each turn after the replay of the log. Most turns need only the first, cheap check.
+   * Begins a snapshot if the log is long, or if one was requested. Called in every turn of the
+   * event loop once the startup replay is over, so the cheap `isSnapshotDue` is checked first.
    */
   takeWhenDue(): void {
     this.#isReplaying = false;
@@ -109,20 +111,25 @@ export class Snapshots {
     this.#appliedAtTick = applied;
     const facts = this.#facts;
     this.#at.helpful = helpsStart(facts) ? Math.min(this.#at.helpful, clock.now()) : Infinity;
-    // The growing log uses up the space that was freed for the running snapshot, so claim it again.
+    // `claim` frees disk space for the running snapshot by shrinking the spare file. It is repeated
+    // at every tick, because the growing log uses up that space.
     if (this.#snapshotter.isWriting) space.claim(facts.sizes.nextBytes);
     void this.#begin(facts);
   }
 
   /**
-   * Takes a snapshot if `index` is applied and one can begin now, and returns whether it is
-   * durable. If nothing was applied since the last snapshot, the new one replaces that file.
+   * Takes a snapshot that covers `index`, and returns true once it is durable. Returns false if
+   * `index` is not applied yet, or the snapshot cannot begin now or fails. If nothing was applied
+   * since the previous snapshot, that snapshot's file is rewritten.
    */
   async renew(index: Index): Promise<boolean> {
     return await this.#request(index) ?? false;
   }
 
-  /** Takes the next step towards the deletion of `part`. Call it again until it returns true. */
+  /**
+   * Deletes the log segments of `part`, one step per call: start a new segment, take a snapshot
+   * that covers the old ones, then delete them. Call it repeatedly until it returns true.
+   */
   dropLog(part: LogPart): boolean {
     const { directory: { snapshots, wal }, retention } = this.#context;
     if (retention.isDropping) return false;
@@ -135,7 +142,10 @@ export class Snapshots {
     return false;
   }
 
-  /** Schedules a snapshot to send in place of the log entry at `index`, which cannot be read. */
+  /**
+   * Called when the log entry at `index` cannot be read for a follower. Schedules a snapshot that
+   * covers the entry, so that the follower can be sent the snapshot instead.
+   */
   replaceLog(index: Index, error: StorageError): void {
     const { log, raft } = this.#context;
     if (index <= Math.max(this.#unreadable, raft.status.snapshot.index)) return;
@@ -155,8 +165,8 @@ export class Snapshots {
   }
 
   /**
-   * Opens a snapshot that includes everything applied so far, and takes one if needed. The caller
-   * closes it.
+   * Opens a snapshot that includes everything applied so far. If none exists, one is taken first.
+   * The caller must close the reader.
    */
   async upToDate(): Promise<Result<SnapshotReader, string>> {
     const { applier, directory: { snapshots }, clock, isStopped, replica } = this.#context;
@@ -179,14 +189,17 @@ export class Snapshots {
     return err("no snapshot could be taken in time, as on a full disk");
   }
 
-  /** The time of the last command in the snapshot at `index`, which `upToDate` has just opened. */
+  /**
+   * The cluster time of the snapshot at `index`. Valid only right after `upToDate` has opened it.
+   */
   timeOf(index: Index): number {
     return index === this.#written.index ? this.#written.timeMs : this.#context.applier.kv.timeMs;
   }
 
   /**
-   * On a sole voter, takes a last checkpoint if a restart would replay entries that read stored
-   * values. No other voter could repair such a value if it were damaged.
+   * Called before the node stops. A sole voter takes a last checkpoint if a restart would replay
+   * entries that read stored values, such as increments. If such a value were damaged, no other
+   * voter could repair it, and the replay would be stuck.
    */
   async takeBeforeStop(deadlineAt: number): Promise<void> {
     const { applier, clock, isStopped, log, raft } = this.#context;
@@ -228,7 +241,10 @@ export class Snapshots {
     return this.#begin({ ...this.#facts, isRequested: true }, { mayRestart: false });
   }
 
-  /** Takes a snapshot and compacts the log if the plan says so. Otherwise it returns null. */
+  /**
+   * Takes a snapshot and then compacts the log. Resolves to whether the snapshot is durable.
+   * Returns null if `planSnapshot` decides against a snapshot.
+   */
   #begin(facts: SnapshotFacts, options = { mayRestart: true }): Promise<boolean> | null {
     const { applier: { applied }, clock, directory, input, raft, retention } = this.#context;
     const reason = planSnapshot(facts);
@@ -236,14 +252,15 @@ export class Snapshots {
     TAKEN.get(reason)?.();
     const frees = reason === "space" || reason === "waste";
     if (frees) this.#at.freed = clock.now();
-    // Only whole segments are deleted, so later entries must go into a new one.
+    // The log is deleted in whole segments. Starting a new segment now allows the current one to be
+    // deleted after the snapshot.
     if (reason === "space" && !facts.hasFailed) directory.wal.roll();
     const isInPlace = applied === retention.newestIndex;
     const ref = raft.snapshotAt(applied);
     return this.write(ref, options).then((isDurable) => {
       if (isDurable) input(() => raft.compact(ref));
-      // Old files are usually deleted when the log has stored the new snapshot's position. This
-      // snapshot has the same position as the last, so the log stores nothing: delete them here.
+      // Old files are usually deleted once the log has recorded the new snapshot's position. If the
+      // position is unchanged (`isInPlace`), the log records nothing, so the deletion starts here.
       if (isDurable && frees && isInPlace) void retention.referenceStored(retention.newestIndex);
       return isDurable;
     });
@@ -315,8 +332,8 @@ export class Snapshots {
   }
 
   /**
-   * The time since the last snapshot or the start. It is 0 while a member is unreachable, so that
-   * age alone does not compact a log that this member will need.
+   * The time since the last snapshot, or since the node started. An old log is compacted sooner. So
+   * the age is reported as 0 while a member is unreachable, as that member will need the log.
    */
   get #logAgeMs(): number {
     const { clock, raft, links, self } = this.#context;
@@ -325,8 +342,9 @@ export class Snapshots {
   }
 
   /**
-   * Whether a restart of a sole voter would replay an entry that reads a stored value. If that
-   * value were damaged, no peer could repair it, and the replay would be stuck.
+   * Whether this node is the only voter, and a restart would replay an entry that reads a stored
+   * value, such as an increment. If that value were damaged, no other voter could repair it, and
+   * the replay would be stuck.
    */
   get #startNeedsValues(): boolean {
     const { applier: { kv, lastReader }, raft, retention } = this.#context;

@@ -47,7 +47,7 @@ export class Snapshotter {
   #reading: SnapshotData | undefined;
   #isClosed = false;
   #isHurried = false;
-  /** When a failure may be logged again. Quick retries on a full disk would flood the log. */
+  /** The earliest time for the next warning, so that quick retries do not flood the output. */
   #warnAt = -Infinity;
   #retryAt = -Infinity;
   readonly #durationMs = Histogram.ofLatency();
@@ -70,7 +70,7 @@ export class Snapshotter {
     return this.#writing !== undefined;
   }
 
-  /** Whether a snapshot still needs the items as they were when it began. */
+  /** Whether a running snapshot is still reading its frozen view of the state. */
   get isReading(): boolean {
     return this.#reading !== undefined;
   }
@@ -81,9 +81,9 @@ export class Snapshotter {
   }
 
   /**
-   * Writes `snapshotData` as the snapshot `ref`, and closes it. Returns true when the snapshot is
-   * durable. A failure is only logged, because the log still contains everything. A later attempt
-   * may succeed.
+   * Writes `snapshotData` as the snapshot `ref`, and then closes `snapshotData`. Returns whether
+   * the snapshot is durable. A failure does not stop the node, because the Raft log has not been
+   * compacted, and a later attempt may succeed.
    */
   async take(ref: SnapshotRef, snapshotData: SnapshotData): Promise<boolean> {
     const startedAt = this.#clock.now();
@@ -114,7 +114,8 @@ export class Snapshotter {
   }
 
   /**
-   * For a node that is stopping: writes at full speed, and allows a retry at once after a failure.
+   * Called when the node is about to stop. Snapshots are then written at full speed, and the pause
+   * after an earlier failure ends.
    */
   hurry(): void {
     this.#isHurried = true;

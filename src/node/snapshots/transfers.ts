@@ -47,7 +47,10 @@ export class SnapshotTransfers {
     else raft.lost(message.to);
   }
 
-  /** Sends a snapshot only if there is a link, because a transfer is slow to time out. */
+  /**
+   * Starts the transfer. If the link to the follower is down, Raft is told at once instead, so that
+   * it does not have to wait for the transfer's long timeout.
+   */
   #send(install: InstallSnapshotMessage): void {
     const { links, raft, input } = this.#context;
     if (links.isUp(install.to)) this.sender.start(install);
@@ -55,12 +58,12 @@ export class SnapshotTransfers {
   }
 
   /**
-   * Sends a snapshot of at least `index` to a node whose state is wrong. If there is none, this
-   * only takes one, and sends it when the node asks again.
+   * Called when the peer `to` asks for a snapshot to repair its wrong state. Sends the newest
+   * snapshot if it covers `index`. Otherwise takes a new one, to be sent when the peer asks again.
    */
   provide(to: NodeId, index: Index): void {
     const { directory, node, raft, snapshots, replica } = this.#context;
-    // The peer repeats its request while it waits, which must not restart a running transfer.
+    // The peer repeats its request while it waits. A repeat must not restart a running transfer.
     if (raft.role !== "leader" || replica.needsRepair || this.sender.isSending(to)) return;
     const newest = directory.snapshots.latest();
     if (newest !== undefined && newest.position.index >= index) {

@@ -26,9 +26,9 @@ export type ForwardToLeaderCallback = (
 type ForwardedFrame = { readonly to: NodeId; readonly submissions: readonly SubmittedCommand[] };
 
 /**
- * A frame takes no more commands once it has this many bytes. The last command may overshoot, so
- * this leaves room for the largest one. The possible size of the commands' outcomes has the same
- * limit, because they come back in one frame too.
+ * No more commands are added to a forwarded frame once it has this many bytes. The last command may
+ * overshoot, so the limit leaves room for a command of maximum size. The same limit applies to the
+ * worst-case size of the commands' outcomes, because they come back in one frame too.
  */
 const FORWARD_BYTES_MAX = limits.peerFrameBytesMax - limits.commandBytesMax - 1024 * 1024;
 
@@ -56,7 +56,7 @@ export class PendingWrites {
     this.#lastId = (boot % BOOTS) * FRAMES_PER_BOOT;
   }
 
-  /** The number of writes that wait for a leader. */
+  /** The number of writes that have not been proposed or forwarded yet. */
   get waiting(): number {
     return this.#waiting.length;
   }
@@ -73,7 +73,10 @@ export class PendingWrites {
     return !full && this.#waiting.push(submission);
   }
 
-  /** Queues a write again after a node has refused it because that node is not the leader. */
+  /**
+   * Queues a write again that could not be sent, or was answered with "notLeader". If the queue is
+   * full, the write fails.
+   */
   putBack(submission: SubmittedCommand, leader: NodeId | null): void {
     if (!this.#waiting.push(submission)) submission.settle(err(failures.noLeader(leader)));
   }
@@ -103,8 +106,8 @@ export class PendingWrites {
   }
 
   /**
-   * Settles the writes of the forwarded frame `id`. Returns false if `from` said that it is no
-   * leader.
+   * Called when `from` has answered the forwarded frame `id`. Settles the frame's writes, and
+   * returns false if `from` said that it is not the leader.
    */
   replied(from: NodeId, id: number, replies: readonly Uint8Array[]): boolean {
     const frame = this.#forwarded.get(id);
@@ -119,7 +122,7 @@ export class PendingWrites {
     return leads;
   }
 
-  /** Fails the writes that were forwarded to `peer`, whose link broke, with an unknown outcome. */
+  /** Called when the link to `peer` breaks. The writes forwarded to it fail with effect unknown. */
   disconnected(peer: NodeId): void {
     for (const [id, frame] of this.#forwarded) {
       if (frame.to !== peer) continue;

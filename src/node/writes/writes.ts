@@ -51,7 +51,7 @@ export class Writes {
     this.#pending = new PendingWrites(context.directory.identity.boot);
   }
 
-  /** The number of writes whose outcome is open. */
+  /** The number of writes that are still waiting for their outcome. */
   get count(): number {
     return this.#proposals.count + this.#pending.count;
   }
@@ -61,12 +61,15 @@ export class Writes {
     return { proposals: this.#proposals.total, forwardCommands: this.#pending.frameCommands };
   }
 
-  /** Accepts a client's command. The next `dispatch` appends or forwards it. Never rejects. */
+  /**
+   * Queues a client's command, for the next `dispatch` to append or forward. The promise never
+   * rejects: failures are returned as results.
+   */
   submit(
     { command, outcomeBytesMax = 0, deadlineAt }: Omit<SubmittedCommand, "settle">,
   ): Promise<Result<Outcome, Failure>> {
-    // A command beyond the limits is refused here, because it would stop every node that applies
-    // it.
+    // An invalid or unsupported command must not reach the log, because it would stop every node
+    // that tries to apply it.
     const problem = checkCommandSupported(command, this.#context.level.max);
     if (problem !== null) return Promise.resolve(err(failures.invalid(problem, this.#leader)));
     return new Promise((answer) => {
@@ -99,10 +102,11 @@ export class Writes {
       if (this.#pending.waiting > 0) this.#refusedBy = self; // refused, as during a handover
       return;
     }
-    // Nothing is forwarded while the leader has no link back, because its answer would be lost.
+    // Links are one-way. Without a link from the leader to this node, the leader's answer would be
+    // lost, so the writes wait.
     if (!links.canReceiveFrom(leader) || this.#isGathering()) return;
-    // This forwards even if earlier frames are unanswered. Waiting for them would give larger
-    // frames, but about a seventh fewer writes per second.
+    // Writes are forwarded even while earlier frames are unanswered. Waiting for the answers would
+    // give larger batches, but lower the write throughput by about a seventh.
     this.#pending.forward(
       leader,
       clock.now(),
@@ -121,8 +125,9 @@ export class Writes {
     commands.forEach((command, position) => {
       const settle = (reply: ForwardedWriteReply) => {
         replies[position] = reply;
-        // If a new node has taken the sender's name meanwhile, no reply is sent. That node reuses
-        // the frame ids, and could mistake the reply for one to its own writes (invariant N10).
+        // The reply is sent when all commands are settled, unless a new node has taken over the
+        // sender's name meanwhile. The new node uses the same frame ids, and could mistake the
+        // reply for an answer to its own writes (invariant N10).
         if (--open > 0 || links.directoryOf(from) !== directory) return;
         links.send(from, { kind: "forwardReply", id, replies: encodeReplies(replies) });
       };
@@ -131,9 +136,9 @@ export class Writes {
       if (problem === null) submissions.push({ command, deadlineAt, settle });
       else settle(err(failures.unreadable(problem)));
     });
-    // A sole voter that must wait for a second voter refuses forwarded writes too. It cannot rely
-    // on the sender to refuse them: the sender may have received the entry that makes it a voter,
-    // while the leader lost that entry in a crash.
+    // While the cluster waits for its second voter, the leader refuses forwarded writes too. The
+    // sender usually refuses them itself, but may wrongly believe that it is the second voter. That
+    // happens if the leader sent it the promotion, and then lost that entry in a crash.
     if (serving.lackOfVoters !== null) submissions.forEach(({ settle }) => settle("notLeader"));
     else if (submissions.length > 0) this.#propose(submissions);
   }

@@ -1,11 +1,14 @@
 /**
- * Decides what becomes of a snapshot that the leader sends in chunks. There is one transfer at a
- * time, and a new one replaces it.
+ * Receives a snapshot that the leader sends in chunks. Only one transfer runs at a time: a new
+ * transfer replaces the running one.
  *
- * Usually the snapshot is stored (`storing.ts`). On a disk without room for the file and its
- * values, it is loaded while it arrives (`loading.ts`), which puts the state ahead of the log.
- * Applying entries from memory on a full disk does that too. A node whose state is ahead of its log
- * writes a checkpoint of that state, and installs it in place of the leader's snapshot.
+ * Usually the snapshot is stored as a file (`storing.ts`), and loading it later copies its values
+ * into the value files. If the disk has no room for both copies, the snapshot is instead loaded
+ * while it arrives (`loading.ts`).
+ *
+ * After such a load, the state is ahead of the log. The same happens when a node with a full disk
+ * applies entries without storing them. In both cases the node writes a checkpoint of its state,
+ * and Raft installs that checkpoint in place of the leader's snapshot.
  */
 
 import { CHECKPOINT_FORMAT_LEVEL, limits } from "../../../base/mod.ts";
@@ -22,7 +25,7 @@ export class SnapshotIntake {
   readonly #replies: Replies;
   readonly #storing: StoringIntake;
   readonly #loading: LoadingIntake;
-  /** Resolves when all loads have ended, also the aborted ones. */
+  /** Resolves when all loads begun by `#loading` have ended, including aborted ones. */
   #work = Promise.resolve();
 
   /** The applied index at which `#storeOwnState` last failed to write a checkpoint. */
@@ -33,7 +36,8 @@ export class SnapshotIntake {
     const replies = this.#replies = new Replies(context);
     this.#storing = new StoringIntake(context, replies);
     this.#loading = new LoadingIntake(context, replies, (from, chunk) => {
-      // The leader offers its snapshot again until this node has stored the loaded state.
+      // Called when a directly loaded snapshot has become the state, which now needs a checkpoint.
+      // If none can begin yet, the transfer ends, and the leader's next offer triggers a retry.
       if (!this.#storeOwnState(from, chunk)) replies.end(from, chunk, "it cannot be stored yet");
     });
   }
@@ -49,13 +53,14 @@ export class SnapshotIntake {
     const { index } = chunk.snapshot.position;
     const isOfUse = !replica.isLoading && applier.needs(index);
     if (index <= commit && !(replica.needsRepair && isOfUse)) {
-      // This node has the snapshot's entries already, so the transfer is skipped. Raft's answer
-      // tells the leader where the log ends.
+      // This node has already committed all entries that the snapshot covers, so the transfer is
+      // skipped. Raft still gets the install message, so that it reports its progress to the
+      // leader.
       this.#replies.done(from, chunk);
       return this.#replies.deliver(from, chunk);
     }
     if (space.isFull) fullDisk.offered({ index, bytes: chunk.sizeBytes });
-    // A sender whose chunk is dropped here will try again.
+    // These two stages cannot be interrupted, so the chunk is dropped. The leader will retry.
     if (stage.is("verifying") || stage.is("checkpointing")) return;
     if (space.isFull && chunk.offset === 0) this.#storing.discard();
     if (this.#loading.isRunning(chunk)) return this.#loading.add(chunk);
@@ -66,16 +71,16 @@ export class SnapshotIntake {
       return this.#awaitAtClose(this.#loading.begin(from, chunk));
     }
     if (space.isFull) return this.#replies.refuse(from, chunk, "its disk is full");
-    // The state already includes this snapshot, and only needs a checkpoint, which cannot begin
-    // yet. The chunk gets no answer, so that the leader waits for its timeout before it offers
-    // again.
+    // The state has already reached this snapshot's index, but `#storeOwnState` could not begin its
+    // checkpoint yet. Leaving the chunk unanswered delays the leader's next attempt until the
+    // transfer has timed out.
     if (applier.applied >= index && applier.checkpointRef !== null) return;
     this.#storing.add(from, chunk);
   }
 
   /**
-   * Frees the disk space of abandoned transfers. A message is still arriving from the peers in
-   * `sending`, so their transfers do not time out.
+   * Frees the disk space of abandoned transfers. `sending` lists the peers from which a long
+   * message is still arriving. Their transfers do not time out.
    */
   tick(sending: readonly NodeId[]): void {
     this.#loading.tick(sending);
@@ -83,8 +88,8 @@ export class SnapshotIntake {
   }
 
   /**
-   * Waits for a file that is being moved into place, so that the lock of the directory can be
-   * released.
+   * Stops the running transfer, and waits until it no longer writes to the data directory. The
+   * directory's lock can then be released.
    */
   async close(): Promise<void> {
     const { stage } = this.#context;
@@ -93,14 +98,17 @@ export class SnapshotIntake {
     await Promise.all([stage.now.name === "verifying" && stage.now.done, this.#work]);
   }
 
-  /** Whether a transfer that begins with `chunk` is possible only without storing the image. */
+  /**
+   * Whether to load the snapshot directly as it arrives, because the disk has no room to store it
+   * as a file first.
+   */
   #mustLoad(from: NodeId, chunk: SnapshotChunk): boolean {
     const { directory, node, raft, replica, space } = this.#context;
     if (space.isFull) return chunk.sizeBytes <= directory.values.fullDiskBytesMax;
     const isNew = chunk.offset === 0 && this.#storing.transferOf(from, chunk) === null;
-    // A state that is loaded without a file must be saved as a checkpoint later, which works only
-    // if it is ahead of the log. So a snapshot that repairs the state is stored if the log reaches
-    // it.
+    // A directly loaded state becomes durable through `#storeOwnState`, which requires the state to
+    // be ahead of the log. A snapshot that repairs a wrong state may have an index within the log.
+    // Such a snapshot must therefore be stored as a file.
     const isInLog = chunk.snapshot.position.index <= raft.status.last.index;
     if (!isNew || (replica.needsRepair && isInLog)) return false;
     space.measure();
@@ -113,10 +121,11 @@ export class SnapshotIntake {
   }
 
   /**
-   * Begins a checkpoint if the state is ahead of the log, and returns whether one has begun. Raft
-   * installs the checkpoint in place of the offered snapshot. Even a checkpoint that is older than
-   * the offer helps: it frees the files of the previous one, and the leader may still have the
-   * entries after it.
+   * If this node's state is ahead of its log, begins a checkpoint of the state. Returns whether one
+   * has begun. Raft then installs the checkpoint in place of the leader's snapshot.
+   *
+   * This helps even if the checkpoint is older than the leader's snapshot. It frees the files of
+   * the previous checkpoint, and the node may be able to catch up from the leader's log.
    */
   #storeOwnState(from: NodeId, chunk: SnapshotChunk): boolean {
     const { applier, replica, space, level, onLevelRaised, isStopped, raft, snapshots, stage } =
@@ -137,7 +146,8 @@ export class SnapshotIntake {
       if (isStopped()) return;
       if (!isDurable || replica.needsRepair) {
         this.#failedAt = index;
-        // Reporting the full disk lets the node apply entries from memory, and delete old values.
+        // If the checkpoint did not fit, `failed` marks the disk as full. The node then applies
+        // committed entries without storing them, so that deletes can still free space.
         const { failure } = snapshots;
         if (failure?.code === "full") return this.#replies.failed(from, chunk, failure);
         return this.#replies.refuse(from, chunk, "it could not store its own state");

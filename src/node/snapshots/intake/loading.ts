@@ -1,4 +1,4 @@
-/** Makes an arriving snapshot the node's state without storing its file. */
+/** Loads an arriving snapshot directly into a new state, without storing a snapshot file. */
 
 import { assert } from "../../../base/mod.ts";
 import type { SnapshotChunk } from "../../../peers/mod.ts";
@@ -7,9 +7,9 @@ import { type IntakeContext, isOf, type Replies } from "./replies.ts";
 import { StateReceiver } from "./state_receiver.ts";
 
 /**
- * A load is aborted after this long without data, because a partial state takes much room. The
- * timeout is generous, because an aborted load must start over, and the sender may only have paused
- * to repair a damaged value.
+ * Loading a snapshot is aborted after this long without a chunk, because the partly loaded state
+ * takes much disk space. The timeout is generous: an aborted load must start over, and the sender
+ * may only have paused to repair a damaged value.
  */
 const SILENCE_MS_MAX = 20_000;
 
@@ -33,7 +33,7 @@ export class LoadingIntake {
     return now.name === "loading" && isOf(chunk, now.first);
   }
 
-  /** Resolves when the load has ended, in whichever way. */
+  /** Starts loading the snapshot. Resolves when the load has succeeded, failed or been aborted. */
   begin(from: NodeId, chunk: SnapshotChunk): Promise<void> {
     const { clock, directory: { identity, values }, node, stage } = this.#context;
     const receiver = new StateReceiver({
@@ -47,7 +47,7 @@ export class LoadingIntake {
     });
     const load = { name: "loading" as const, from, first: chunk, receiver, heardAt: clock.now() };
     stage.enter(load);
-    // A sender that has continued an earlier transfer must go back to the beginning.
+    // A load cannot resume an earlier transfer. If the sender is past offset 0, it must start over.
     if (chunk.offset > 0) this.#replies.wants(from, chunk, 0);
     else this.add(chunk);
     return receiver.loaded.then((loaded) => {
@@ -56,7 +56,7 @@ export class LoadingIntake {
     });
   }
 
-  /** Takes a chunk of the running load. */
+  /** Passes a chunk to the running load. A chunk that is out of order is ignored. */
   add({ offset, bytes }: SnapshotChunk): void {
     const load = this.#context.stage.now;
     assert(load.name === "loading", "a load is running");
@@ -71,7 +71,10 @@ export class LoadingIntake {
     stage.enter({ name: "idle" });
   }
 
-  /** The peers in `sending` get more time, because a long message from them is still arriving. */
+  /**
+   * Aborts the load if its sender has been silent for too long. The peers in `sending` do not count
+   * as silent, because a long message from them is still arriving.
+   */
   tick(sending: readonly NodeId[]): void {
     const [load, now] = [this.#context.stage.now, this.#context.clock.now()];
     if (load.name !== "loading") return;

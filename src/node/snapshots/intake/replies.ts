@@ -1,4 +1,4 @@
-/** What the receiver of a snapshot tells its sender, and its own Raft. */
+/** Answers the leader during a snapshot transfer, and passes the finished snapshot to Raft. */
 
 import type { SnapshotChunk } from "../../../peers/mod.ts";
 import type { NodeId } from "../../../raft/mod.ts";
@@ -36,7 +36,10 @@ export class Replies {
     return this.#received;
   }
 
-  /** The chunks of a refused transfer that are still on their way must not begin it again. */
+  /**
+   * Whether `chunk` belongs to the transfer that was refused last. Such chunks may still be in
+   * flight, and must not start the transfer again.
+   */
   isRefused(chunk: SnapshotChunk): boolean {
     return isOf(chunk, this.#refused);
   }
@@ -62,8 +65,9 @@ export class Replies {
   }
 
   /**
-   * Passes the snapshot to Raft, which ignores it if its entries are committed already. With
-   * `replacesState` it is loaded anyway to repair the state, and the log is compacted up to it.
+   * Tells Raft to install the snapshot. Raft ignores a snapshot whose entries are already
+   * committed. To repair a wrong state with such a snapshot, set `replacesState`: the snapshot is
+   * then loaded anyway, and the log is compacted up to its index.
    */
   deliver(from: NodeId, { term, snapshot }: SnapshotChunk, { replacesState = false } = {}): void {
     const { self, raft, applier, input } = this.#context;
@@ -78,7 +82,8 @@ export class Replies {
     const { directory, fullDisk } = this.#context;
     this.refuse(from, chunk, describeWithoutRemedy(error));
     if (error.code !== "full") return;
-    // The received part would keep the disk full, even when the next snapshot is much smaller.
+    // The partly received file is deleted. It could otherwise keep the disk too full even for a
+    // much smaller snapshot.
     directory.snapshots.discardIncoming();
     fullDisk.becameFull(error, { index: chunk.snapshot.position.index, bytes: chunk.sizeBytes });
   }
@@ -88,7 +93,7 @@ export class Replies {
     this.end(from, chunk, reason);
   }
 
-  /** Makes the sender give the transfer up, and find out again what this node needs. */
+  /** Tells the leader to abort the transfer. The leader then checks again what this node needs. */
   end(from: NodeId, chunk: SnapshotChunk, reason: string): void {
     this.#context.stage.suspend();
     this.#refused = { term: chunk.term, attempt: chunk.attempt };

@@ -19,7 +19,9 @@ type Stage =
   | Storing
   /** The complete file is verified and moved into place. That cannot be interrupted. */
   | { readonly name: "verifying"; readonly done: Promise<void> }
-  /** The chunks become the new state at once, because the disk has no room for the file. */
+  /**
+   * The chunks are loaded directly into a new state, as the disk has no room for a snapshot file.
+   */
   | {
     readonly name: "loading";
     readonly from: NodeId;
@@ -27,7 +29,10 @@ type Stage =
     readonly receiver: StateReceiver;
     heardAt: number;
   }
-  /** The node stores its own state, which is ahead of its log, in place of the snapshot. */
+  /**
+   * The node's state is ahead of its log. The node writes a checkpoint of that state, to install in
+   * place of the leader's snapshot.
+   */
   | { readonly name: "checkpointing" };
 
 const STAGES = new Transitions<Stage["name"]>("snapshot intake", {
@@ -54,7 +59,7 @@ export class IntakeStage {
     this.#now = next;
   }
 
-  /** Stops storing a file but keeps the received part, from which the next transfer continues. */
+  /** Stops storing the snapshot. The partial file stays, so that the next transfer can resume. */
   suspend(): void {
     if (this.#now.name !== "storing") return;
     this.#now.receiver.suspend();

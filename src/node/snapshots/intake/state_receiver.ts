@@ -1,6 +1,7 @@
 /**
- * Loads a snapshot while it arrives, for a disk without room for both the image and its values.
- * The result is only a state. It is not durable until a checkpoint has been made of it.
+ * Builds a state from a snapshot while its chunks arrive. This is for a disk without room for both
+ * the image file and the value files that are filled from it. The resulting state is not durable
+ * until the node has written a checkpoint of it.
  */
 
 import {
@@ -29,16 +30,18 @@ export type StateReceiverOptions = {
   readonly cluster: Uint8Array;
   readonly position: Position;
   readonly sizeBytes: number;
-  /** Called when the bytes up to `offset` have been used, so that further ones may be sent. */
+  /** Called when the load has consumed the bytes up to `offset`, so the leader may send more. */
   readonly onUsed: (offset: number) => void;
 };
 
 const PATH = "the leader's snapshot";
 
 export class StateReceiver {
-  /** The caller must use or close the state. */
+  /**
+   * Resolves to the loaded state. The caller owns that state, and must close it if it is unused.
+   */
   readonly loaded: Promise<Result<KvState, StorageError>>;
-  /** The bytes that have arrived. */
+  /** The number of bytes received so far. */
   offset = 0;
   readonly #options: StateReceiverOptions;
   readonly #waiting: Uint8Array[] = [];
@@ -56,7 +59,9 @@ export class StateReceiver {
     this.#arrived?.resolve();
   }
 
-  /** Makes `loaded` fail soon, unless all bytes have been used. */
+  /**
+   * Aborts the load. `loaded` then resolves to an error, unless the last chunk was already read.
+   */
   abort(): void {
     this.#isAborted = true;
     this.#arrived?.resolve();

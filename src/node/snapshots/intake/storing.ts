@@ -1,6 +1,6 @@
 /**
- * Stores an arriving snapshot in a file. When that is verified and durable, Raft gets the leader's
- * install message. A transfer that has ended half way is continued by the next one.
+ * Stores an arriving snapshot in a file. Once the file is verified and durable, Raft is told to
+ * install it. If a transfer is interrupted, the next one resumes where it stopped.
  */
 
 import type { SnapshotChunk } from "../../../peers/mod.ts";
@@ -30,7 +30,8 @@ export class StoringIntake {
     const transfer = this.transferOf(from, chunk) ?? this.#begin(from, chunk);
     if (transfer === null) return;
     const { receiver } = transfer;
-    // After a crash the partial file may end inside this chunk, so only the rest of it is written.
+    // A transfer that resumes after a crash may already have the start of this chunk on disk. Only
+    // the missing bytes are written.
     const knownBytes = receiver.offset - chunk.offset;
     if (knownBytes >= 0 && knownBytes < chunk.bytes.length) {
       const written = receiver.write(receiver.offset, chunk.bytes.subarray(knownBytes));
