@@ -290,6 +290,8 @@ export type ContinuousBackupStatus = {
   readonly lossMs?: number;
   /** These revisions and all between them can be restored. Earlier ones often can, too. */
   readonly restorable?: { readonly first: number; readonly last: number };
+  /** The last revision in the change files, while a full backup is ahead of them. */
+  readonly changesEnd?: number;
   /** Why the newest writes are not saved. */
   readonly problem?: string;
 };

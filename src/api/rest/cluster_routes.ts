@@ -77,6 +77,7 @@ const statusFields = () => ({
     continuous: z.looseObject({
       lossMs: ms.optional(),
       restorable: z.looseObject({ first: count, last: count }).optional(),
+      changesEnd: count.optional(),
       problem: text.optional(),
     }).optional(),
   }).optional(),

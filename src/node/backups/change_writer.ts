@@ -131,10 +131,12 @@ export class ChangeWriter {
     // The restorable range starts at the newest full backup, because older ones may get deleted. If
     // this node cannot find that backup, the range starts at the one that its chain continues.
     const first = (this.unseen && base ? base : last).revision;
+    const restorable = { first, last: Math.max(first, this.#restorable) };
+    const changesEnd = this.#chain?.run.through ?? Infinity;
     return {
       lossMs: this.#isComplete ? 0 : msSince(this.#savedAt),
-      ...base && !this.#isPlaceGone &&
-        { restorable: { first, last: Math.max(first, this.#restorable) } },
+      ...base && !this.#isPlaceGone && { restorable },
+      ...changesEnd < restorable.last && { changesEnd },
       ...problem,
     };
   }

@@ -44,6 +44,8 @@ export class ContinuousBackup {
    * and the monotonic time up to which writes are saved.
    */
   #reported = { isUsed: true, revision: 0, savedAt: -Infinity };
+  /** The log after this revision is held, since a full backup cannot restore earlier revisions. */
+  #changesEnd = 0;
 
   constructor(context: Context, options: Options) {
     const { ports: { hash }, clusterName: cluster } = context.node;
@@ -69,7 +71,8 @@ export class ContinuousBackup {
   }
 
   /** Remembers how far the leader has backed up the log, so that this node keeps the rest. */
-  learn({ lossMs, restorable }: ContinuousBackupStatus): void {
+  learn({ lossMs, restorable, changesEnd }: ContinuousBackupStatus): void {
+    this.#changesEnd = changesEnd ?? restorable?.last ?? this.#changesEnd;
     this.#reported = {
       isUsed: lossMs !== undefined,
       revision: restorable?.last ?? this.#reported.revision,
@@ -119,8 +122,8 @@ export class ContinuousBackup {
 
   #holdLog(): void {
     const { retention, state } = this.#context;
-    const { isUsed, revision } = this.#reported;
-    retention.holdForBackup(isUsed && state().level >= CHANGES_FORMAT_LEVEL ? revision : Infinity);
+    const isHeld = this.#reported.isUsed && state().level >= CHANGES_FORMAT_LEVEL;
+    retention.holdForBackup(isHeld ? this.#changesEnd : Infinity);
   }
 
   get #writer(): ChangeWriter | undefined {

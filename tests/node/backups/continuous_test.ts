@@ -58,6 +58,19 @@ Deno.test("continuous backup: a write is saved within seconds, and an idle clust
   assert.deepEqual([disk.operationCount, statusOf(cluster)?.lossMs], [operations, 0]);
 });
 
+Deno.test("continuous backup: a full backup does not release log that the change files lack", async () => {
+  const backup = { ...BACKUP, everyMs: 20_000 };
+  const [cluster, disk] = await started({ backup, snapshotEntries: 5, segmentBytes: 2_048 });
+  disk.faults.failSync = (path) => path.startsWith(CHANGES);
+  await write(cluster, 1);
+  const { applied } = cluster.node(await cluster.leader());
+  await write(cluster, 40, 1_000);
+  cluster.crash(await cluster.leader());
+  disk.faults.failSync = undefined;
+  await caughtUp(cluster);
+  assert.ok((await restoredState(disk, applied)).ok, "a revision before a full backup is lost");
+});
+
 Deno.test("continuous backup: no file has the id of a term", async () => {
   const [cluster, disk] = await started();
   cluster.crash(await cluster.leader());
@@ -331,6 +344,16 @@ Deno.test("continuous backup: a leader that has lost its mount reports a loss, a
   assert.deepEqual([lossMs > 0, restorable], [true, undefined]);
   assert.match(problem, /does not see|only n\d sees/);
   assert.ok(fullBackups(disk) > 1);
+  // The followers keep making full backups, so the loss rises and falls with the age of the last one.
+  let lossMsMax = 0;
+  for (let sample = 0; sample < 20; sample++) {
+    await write(cluster, 1, 5_000);
+    const { clusterTimeMs = NaN, backup } = cluster.node(leader).status();
+    const { lossMs = 0 } = backup?.continuous ?? {};
+    assert.ok(lossMs >= clusterTimeMs - (backup?.last?.atMs ?? NaN), JSON.stringify(backup));
+    lossMsMax = Math.max(lossMsMax, lossMs);
+  }
+  assert.ok(lossMsMax > 30_000, `${lossMsMax} ms`);
 });
 
 for (const isMounted of [true, false]) {
