@@ -163,7 +163,9 @@ export class SnapshotFiles implements SnapshotStore {
   async retire(index: Index): Promise<Result<void, StorageError>> {
     const positions = this.positions();
     if (!positions.ok) return positions;
-    const old = positions.value.filter((position) =>
+    // A snapshot that another program has deleted is not listed, but still holds its value files.
+    const names = new Set([...positions.value.map(snapshotName), ...this.#held.keys()]);
+    const old = [...names].flatMap((name) => snapshotPosition(name) ?? []).filter((position) =>
       position.index < index && position.index !== this.#latest?.position.index
     );
     return old.length === 0 ? ok() : await this.#removeDurably(old);

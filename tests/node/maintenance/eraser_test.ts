@@ -239,3 +239,10 @@ Deno.test("a node that learns of the erasure from a snapshot cleans its old file
   await assertErased(cluster, "n3", revision);
   assert.equal(cluster.node("n3").metrics().snapshots.received, 1);
 });
+
+Deno.test("erasure: a snapshot that another program has deleted keeps no old values", async () => {
+  const cluster = await leaked({ nodes: 1 });
+  const disk = cluster.disk("n1");
+  for (const name of disk.list("data/snapshots")) disk.remove(`data/snapshots/${name}`);
+  await assertErased(cluster, "n1", await erase(cluster));
+});
