@@ -37,7 +37,7 @@ export class FollowerAdmission {
   admit(message: Append): Append | null {
     const { replacedValues, replica, space, state } = this.#context;
     if (space.isFull) replica.takeUnstored(message, state().applied);
-    else if (!replacedValues.isIncomplete && !this.#defers(message.entries)) return message;
+    else if (!replacedValues.isIncomplete && !this.#defers(message)) return message;
     return replica.storablePart(message);
   }
 
@@ -49,14 +49,16 @@ export class FollowerAdmission {
    * It accepts entries again if no file was cleaned for `DEFER_MS_MAX`. This avoids a deadlock:
    * freeing space takes a checkpoint, which may be waiting for more entries to commit.
    */
-  #defers(entries: readonly Entry[]): boolean {
-    const { cleaner, clock, retention, space } = this.#context;
+  #defers({ previous, entries }: Append): boolean {
+    const { cleaner, clock, raft, retention, space } = this.#context;
     const bytes = entries.reduce((sum, one) => sum + one.payload.length, 0);
     if (space.admit(COPIES * bytes) || !(cleaner.isRunning || retention.isFreeing)) {
       this.#deferring = null;
       return false;
     }
-    if (!retention.canFreeLog && !entries.some(hasValues)) return false;
+    // Raft would reject what follows deferred entries, and the leader would resend those at once.
+    const followsDeferred = this.#deferring !== null && previous.index > raft.status.last.index;
+    if (!followsDeferred && !retention.canFreeLog && !entries.some(hasValues)) return false;
     const { cleanedFiles } = cleaner;
     if (this.#deferring?.cleanedFiles !== cleanedFiles) {
       this.#deferring = { since: clock.now(), cleanedFiles };
