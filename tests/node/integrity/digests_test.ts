@@ -213,3 +213,13 @@ digestTest(
     assert.equal(starts?.length, 1);
   },
 );
+
+Deno.test("digests: two nodes whose data is disputed do not hand over in a fast circle", async () => {
+  const cluster = await SimCluster.started({ nodes: 2 });
+  for (const id of cluster.ids) {
+    cluster.node(id).parts.serving.report({ disputed: { reason: "it differed from a leader's" } });
+  }
+  await cluster.clock.advance(10_000);
+  const { term } = cluster.node("n1");
+  assert.ok(term < 10, `${term} elections in ten seconds`);
+});
