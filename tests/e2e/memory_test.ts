@@ -47,14 +47,14 @@ clusterTest(
   async ({ cluster }) => {
     await cluster.start();
     const node = cluster.node("n1");
-    const keySuffix = "k".repeat(4_000);
-    const items = new ManyItems(25_000, { valueBytes: 1, keySuffix });
+    const prefix = "k".repeat(4_000);
+    const items = new ManyItems(25_000, { valueBytes: 1, prefix });
     await items.write(node);
     const fullBytes = await residentBytes(node);
-    assert.equal((await cluster.keva(["delete", "--prefix", "many/", "--timeout", "60s"])).code, 0);
+    assert.equal((await cluster.keva(["delete", "--prefix", "k", "--timeout", "60s"])).code, 0);
     await until(
       "less memory",
-      async () => await residentBytes(node) < fullBytes - 0.5 * items.count * keySuffix.length,
+      async () => await residentBytes(node) < fullBytes - 0.5 * items.count * prefix.length,
     );
   },
 );

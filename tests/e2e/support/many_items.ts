@@ -9,16 +9,16 @@ const AT_ONCE = 16;
 export class ManyItems {
   readonly count: number;
   readonly #valueBytes: number;
-  readonly #keySuffix: string;
+  readonly #prefix: string;
 
-  constructor(count: number, { valueBytes = 4096, keySuffix = "" } = {}) {
+  constructor(count: number, { valueBytes = 4096, prefix = "many/" } = {}) {
     this.count = count;
     this.#valueBytes = valueBytes;
-    this.#keySuffix = keySuffix;
+    this.#prefix = prefix;
   }
 
   target(number: number): string {
-    return `/v1/storage/key/many/${number}${this.#keySuffix}`;
+    return `/v1/storage/key/${this.#prefix}${number}`;
   }
 
   value(number: number): string {
