@@ -5,16 +5,10 @@
  */
 
 import assert from "node:assert/strict";
-import { homedir } from "node:os";
 import { ROOT } from "../../tools/paths.ts";
 import { testFilesUnder } from "../../tools/test_files.ts";
 import { program, testWith } from "../support/needs.ts";
-
-const CACHE = `${Deno.env.get("XDG_CACHE_HOME") ?? `${homedir()}/.cache`}/keva`;
-const OTHERS = [
-  { age: "oldest", version: "2.7.14", prefix: `${CACHE}/oldest-deno` },
-  { age: "newest", version: "latest", prefix: `${CACHE}/deno` },
-];
+import { NEWEST_DENO, OLDEST_DENO } from "../support/other_denos.ts";
 
 async function run(deno: string, args: string[]): Promise<string> {
   const command = new Deno.Command(deno, { args, cwd: ROOT, env: { NO_COLOR: "1" } });
@@ -24,11 +18,9 @@ async function run(deno: string, args: string[]): Promise<string> {
   return printed;
 }
 
-for (const { age, version, prefix } of OTHERS) {
-  const deno = Deno.env.get(`${age.toUpperCase()}_DENO`) ?? `${prefix}/node_modules/.bin/deno`;
+for (const { age, deno, install } of [OLDEST_DENO, NEWEST_DENO]) {
   // All tests run on the pinned version anyway.
   if (await run(deno, ["-V"]).catch(() => "") === `deno ${Deno.version.deno}\n`) continue;
-  const install = `npm install --prefix ${prefix} deno@${version}`;
   const needs = [program(`the ${age} Deno: ${install}`, deno, "--version")];
   for (const folder of ["contract", "platform", "server", "client", "embedding"]) {
     testWith(`tests/${folder} passes on the ${age} Deno`, needs, async () => {

@@ -11,10 +11,20 @@ export type FolderCoverage = {
   readonly missed: string[];
 };
 
-export const FOLDERS = ["raft", "kv", "storage", "values", "peers", "service", "api"] as const;
+export const FOLDERS = [
+  "raft",
+  "kv",
+  "storage",
+  "values",
+  "peers",
+  "node",
+  "backup",
+  "service",
+  "api",
+] as const;
 const TESTS = [
   ...FOLDERS,
-  "node",
+  "setup",
   "server",
   "client",
   "cli",

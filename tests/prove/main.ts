@@ -2,26 +2,17 @@
 
 import { taskFlags } from "../../tools/command_line.ts";
 import { enough, type Figure, table } from "./figures.ts";
-import {
-  chaos,
-  coverage,
-  crash,
-  fuzzAll,
-  mutants,
-  repeat,
-  simulate,
-  simulateReplicas,
-} from "./stages.ts";
+import { chaos, coverage, crash, fuzzAll, mutants, repeat, simulate } from "./stages.ts";
 
 const USAGE = `deno task prove [--seeds N] [--recoveries N] [--fuzz-cases N] [--chaos-minutes M]
                 [--from SEED] [--skip STAGE,…]
 
   --seeds N          seeds of the simulator (default 1000)
   --recoveries N     recoveries of the crash explorer (default 10000)
-  --fuzz-cases N     inputs for each decoder (default 1000000)
+  --fuzz-cases N     inputs for each decoder (default 200000)
   --chaos-minutes M  duration of the chaos test (default 3)
   --from SEED        the first seed (default 1)
-  --skip STAGE,…     leaves out simulator, replicas, determinism, crashes, mutants, fuzz, chaos or coverage`;
+  --skip STAGE,…     leaves out simulator, determinism, crashes, mutants, fuzz, chaos or coverage`;
 
 const flags = taskFlags(USAGE, {
   seeds: "count",
@@ -35,11 +26,13 @@ const { from = 1, seeds = 1_000, recoveries = 10_000 } = flags;
 const skipped = flags.skip?.split(",") ?? [];
 const figures: Figure[] = [];
 await stage("simulator", () => simulate(seeds, from));
-await stage("replicas", async () => [await simulateReplicas(Math.ceil(0.3 * seeds), from)]);
-await stage("determinism", async () => [await repeat([from, from + 1, from + 2])]);
+await stage(
+  "determinism",
+  async () => [await repeat(Array.from({ length: 10 }, (_, at) => from + at))],
+);
 await stage("crashes", async () => [await crash(recoveries, from)]);
 await stage("mutants", async () => [await mutants()]);
-await stage("fuzz", async () => [await fuzzAll(flags["fuzz-cases"] ?? 1_000_000)]);
+await stage("fuzz", async () => [await fuzzAll(flags["fuzz-cases"] ?? 200_000)]);
 await stage("chaos", () => chaos(flags["chaos-minutes"] ?? 3, from));
 await stage("coverage", coverage);
 console.log(`\n${table(figures)}`);

@@ -24,8 +24,8 @@ const summary = await runBatch({
   seeds: numbersFrom(from),
   jobs,
   endsAtMs: Date.now() + 0.8 * minutes * 60_000,
-  onDone: ({ swarm, failure }) => {
-    if (failure !== null) fails(`deno task sim --seed ${swarm.seed}`, failure);
+  onDone: ({ seed, failure }) => {
+    if (failure !== null) fails(`deno task sim --seed ${seed}`, failure);
   },
 });
 const crashes = await crashUntil(Date.now() + 0.2 * minutes * 60_000);

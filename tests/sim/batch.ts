@@ -4,12 +4,14 @@
 
 import { NO_CHECKS, sumOf, type Tally } from "./etcd/parts.ts";
 import { NO_WORK } from "./run.ts";
-import { drawSwarm } from "./swarm.ts";
 import type { Done, Job } from "./worker.ts";
 
 export type BatchOptions = {
   readonly seeds: Iterable<number>;
   readonly jobs: number;
+  readonly isReplicas?: boolean;
+  /** The counts of an earlier batch, to which this one adds. */
+  readonly reached?: Summary["reached"];
   /** No seed is started after this time. */
   readonly endsAtMs: number;
   readonly onDone: (done: Done) => void;
@@ -17,8 +19,8 @@ export type BatchOptions = {
 
 /** Regular reports, so that a long run that is stopped early still has a result. */
 const SEEDS_PER_REPORT = 100;
-/** Seeds that run longer are reported by name. */
-const SLOW_SEED_MS = 180_000;
+/** A seed takes seconds, so one that runs this long has a deadlock or an endless loop. */
+const SEED_MS_MAX = 300_000;
 
 export type Summary = {
   seeds: number;
@@ -47,7 +49,7 @@ export async function runBatch(options: BatchOptions): Promise<Summary> {
     events: 0,
     checks: 0,
     etcd: NO_CHECKS,
-    reached: new Map(),
+    reached: options.reached ?? new Map(),
   };
   const seeds = options.seeds[Symbol.iterator]();
   const done = (one: Done) => {
@@ -70,7 +72,7 @@ export async function runBatch(options: BatchOptions): Promise<Summary> {
   };
   const nextSeed = () => Date.now() < options.endsAtMs ? seeds.next() : { done: true as const };
   await Promise.all(
-    Array.from({ length: options.jobs }, () => runWorker(nextSeed, done)),
+    Array.from({ length: options.jobs }, () => runWorker(nextSeed, done, options)),
   );
   return summary;
 }
@@ -78,19 +80,17 @@ export async function runBatch(options: BatchOptions): Promise<Summary> {
 async function runWorker(
   nextSeed: () => { done?: boolean; value?: number },
   done: (one: Done) => void,
+  { isReplicas = false }: BatchOptions,
 ): Promise<void> {
   let worker = newWorker();
   for (let next = nextSeed(); !next.done; next = nextSeed()) {
     const seed = next.value as number;
-    const slow = setTimeout(() => console.log(`  seed ${seed} takes long`), SLOW_SEED_MS);
     try {
-      done(await ask(worker, { seed, traceLinesMax: 300 }));
+      done(await ask(worker, { seed, isReplicas }));
     } catch (error) {
-      done({ ...NOTHING, swarm: drawSwarm(seed), failure: String(error) });
+      done({ ...NO_WORK, seed, reached: new Map(), failure: String(error) });
       worker.terminate();
       worker = newWorker();
-    } finally {
-      clearTimeout(slow);
     }
   }
   worker.terminate();
@@ -100,22 +100,21 @@ function newWorker(): Worker {
   return new Worker(new URL("./worker.ts", import.meta.url), { type: "module" });
 }
 
-/** The result for a seed whose worker has ended unexpectedly. */
-const NOTHING = { ...NO_WORK, reached: new Map<string, number>(), hash: "", trace: null };
-
 function ask(worker: Worker, job: Job): Promise<Done> {
-  return new Promise((resolve, reject) => {
+  let timeout: ReturnType<typeof setTimeout> | undefined;
+  return new Promise<Done>((resolve, reject) => {
+    timeout = setTimeout(() => reject(new Error("it never ends")), SEED_MS_MAX);
     worker.onmessage = ({ data }: MessageEvent<Done>) => resolve(data);
     worker.onerror = (event) => {
       event.preventDefault();
       reject(new Error(event.message));
     };
     worker.postMessage(job);
-  });
+  }).finally(() => clearTimeout(timeout));
 }
 
 /** A table of the named states and rare branches. */
-export function reachedText({ reached }: Summary): string {
+export function reachedText(reached: Summary["reached"]): string {
   const rows = [...reached].sort(([a], [b]) => a < b ? -1 : 1)
     .map(([name, { times, seeds }]) => [times || "NEVER", seeds, name]);
   return [["times", "seeds", "state or branch"], ...rows]

@@ -12,7 +12,7 @@ deno task sim [--seeds N] [--minutes M] runs many seeds (default: for 5 minutes)
               [--with OPTION[=VALUE],…] only seeds that have drawn these, as in scenario=undo or
                                         erases,faults=crash; a trace begins with all options
               [--jobs N]                how many run in parallel (default: one on each core)
-deno task sim --replicas …              the same for clusters that form themselves (default: 300 seeds)`;
+deno task sim --replicas …              the same for clusters that form themselves`;
 
 const flags = taskFlags(USAGE, {
   seed: "seed",
@@ -27,8 +27,8 @@ const flags = taskFlags(USAGE, {
 /** If so many seeds in a row do not match `--with`, it asks for something that is never drawn. */
 const MISSES_MAX = 100_000;
 
-if (flags.replicas) await replicas();
-else if (flags.seed === undefined) await many();
+if (flags.seed === undefined) await many();
+else if (flags.replicas) await oneOfReplicas(flags.seed);
 else await one(flags.seed);
 
 async function one(seed: number): Promise<void> {
@@ -45,34 +45,24 @@ async function many(): Promise<void> {
   const count = flags.seeds ?? Infinity;
   const summary = await runBatch({
     seeds: wantedSeeds(from).take(count),
+    isReplicas: flags.replicas === true,
     jobs: flags.jobs ?? navigator.hardwareConcurrency,
     endsAtMs: Date.now() + minutes * 60_000,
-    onDone: ({ swarm, failure }) => {
+    onDone: ({ seed, failure }) => {
       if (failure === null) return;
-      console.log(`\nseed ${swarm.seed} fails: ${failure.split("\n")[0]}`);
-      console.log(`  deno task sim --seed ${swarm.seed}`);
+      console.log(`\nseed ${seed} fails: ${failure.split("\n")[0]}`);
+      console.log(`  deno task sim ${flags.replicas ? "--replicas " : ""}--seed ${seed}`);
     },
   });
-  console.log(reachedText(summary));
+  console.log(reachedText(summary.reached));
   console.log(`seeds from ${from}: ${summaryText(summary)}`);
   Deno.exit(summary.failures === 0 && summary.seeds > 0 ? 0 : 1);
 }
 
-async function replicas(): Promise<void> {
-  const from = flags.seed ?? flags.from ?? await commitSeed();
-  const endsAtMs = Date.now() + (flags.minutes ?? 600) * 60_000;
-  const count = flags.seed === undefined ? flags.seeds ?? (flags.minutes ? Infinity : 300) : 1;
-  let [done, failed] = [0, 0];
-  for (const seed of numbers(from).take(count)) {
-    if (Date.now() >= endsAtMs) break;
-    const failure = await runReplicas(seed, flags.seed === undefined ? undefined : console.log);
-    done++;
-    if (failure === null) continue;
-    failed++;
-    console.log(`\nseed ${seed} fails: ${failure}\n  deno task sim --replicas --seed ${seed}`);
-  }
-  console.log(`replicas, seeds from ${from}: ${done} seeds, ${failed} failed`);
-  Deno.exit(failed === 0 ? 0 : 1);
+async function oneOfReplicas(seed: number): Promise<void> {
+  const failure = await runReplicas(seed, console.log);
+  console.log(failure ?? `seed ${seed} passes`);
+  Deno.exit(failure === null ? 0 : 1);
 }
 
 function* wantedSeeds(from: number): Generator<number> {
@@ -89,10 +79,6 @@ function isWanted(seed: number): boolean {
     const [name = "", value] = wanted.split("=");
     return [options[name]].flat().some((one) => value === undefined ? one : `${one}` === value);
   });
-}
-
-function* numbers(from: number): Generator<number> {
-  for (let seed = from;; seed++) yield seed;
 }
 
 /** Every commit runs other seeds, which can be repeated. */

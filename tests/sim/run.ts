@@ -8,6 +8,7 @@ import { runMixed } from "./mixed/run.ts";
 import { World } from "./mixed/world.ts";
 import { runRacingReads } from "./scenarios/racing_reads.ts";
 import { runRestores } from "./scenarios/restores.ts";
+import { runSplitBrains } from "./scenarios/split_brains.ts";
 import { runUndo } from "./scenarios/undo.ts";
 import { runSharing } from "./sharing/run.ts";
 import { drawSwarm, type Scenario, type Swarm } from "./swarm.ts";
@@ -63,6 +64,7 @@ export async function runSeed(seed: number, { traceLinesMax = 300 } = {}): Promi
     undo: () => runUndo(random, trace),
     worstDay: () => runWorstDay({ swarm, random, trace }),
     restores: () => runRestores(random, trace),
+    splitBrains: () => runSplitBrains(random, trace),
     sharing: () => runSharing(swarm, trace),
     racingReads: () => runRacingReads(seed),
   };
@@ -78,11 +80,15 @@ export async function runSeed(seed: number, { traceLinesMax = 300 } = {}): Promi
   addEventListener("unhandledrejection", onUnhandled);
   await withLimits(swarm.limits, async () => void await scenarios[swarm.scenario]()).catch(fail);
   removeEventListener("unhandledrejection", onUnhandled);
-  const reached = new Map(
-    Array.from(reachedCounts(), ([name, count]) => [name, count - (before.get(name) ?? 0)]),
-  );
+  const reached = reachedSince(before);
   const work = world === undefined ? NO_WORK : workOf(world);
   return { ...work, swarm, failure, reached, hash: trace.hash, trace: trace.text };
+}
+
+export function reachedSince(before: ReadonlyMap<string, number>): Map<string, number> {
+  return new Map(
+    Array.from(reachedCounts(), ([name, count]) => [name, count - (before.get(name) ?? 0)]),
+  );
 }
 
 function workOf(world: World): Work {

@@ -15,9 +15,10 @@ export const SCENARIOS = {
   mixed: 80,
   undo: 4,
   worstDay: 5,
-  restores: 5,
-  sharing: 3,
-  racingReads: 3,
+  restores: 4,
+  splitBrains: 3,
+  sharing: 2,
+  racingReads: 2,
 } as const;
 
 export type Scenario = keyof typeof SCENARIOS;
@@ -29,6 +30,7 @@ const TRIALS = {
   restart: 3,
   fullDisks: 3,
   damagedFiles: 2,
+  outdatedValues: 1,
   slowLinks: 1,
   clockCorrections: 1,
 } as const;
@@ -133,6 +135,7 @@ export type Swarm = {
   readonly bytesPerMs: number;
   readonly syncMsMax: number;
   readonly snapshotEntries: number;
+  readonly snapshotBytes: number;
   readonly segmentBytes: number;
   readonly clients: number;
   /** The number of operations that a client sometimes sends at once, all to one node. */
@@ -148,6 +151,8 @@ export type Swarm = {
   readonly safetyMs: number;
   readonly faultEveryMs: number;
   readonly faults: readonly FaultKind[];
+  /** Whether nodes crash just after they have begun something rare. */
+  readonly ambushes: boolean;
   /** The number of clients that increment the counter. */
   readonly counters: number;
   readonly watchers: number;
@@ -209,7 +214,7 @@ const MIB = 1024 * 1024;
 const RARE_FAULTS: readonly FaultKind[] = ["bitFlip", "wrongClocks"];
 
 /** Megabytes of data in tiny pieces would take minutes. */
-const LIMITS_FOR_SMALL_DISKS = {
+const LIMITS_FOR_LARGE_VALUES = {
   snapshotBlockBytes: 131_072,
   snapshotChunkBytes: 262_144,
   valueFileBytesMax: 67_108_864,
@@ -242,18 +247,26 @@ export function drawSwarm(seed: number): Swarm {
   const clients = pick([2, 4, 8]);
   const valueBytesMax = pick([8, 8, 100, 100, 2_000, hasSmallDisks ? 100 : 20_000]);
   const large = valueBytesMax > 100; // Then long logs and short segments would only take more time.
-  const rounds = large || hasSmallDisks ? 150 : pick([200, 600]);
-  const faults = FAULTS.filter((fault) => random.chance(1, RARE_FAULTS.includes(fault) ? 7 : 3));
+  const readPercent = pick([20, 50, 70, 90, 90]);
+  // Writes take most of the time, so their number is what a seed draws.
+  const rounds = (large || hasSmallDisks ? 50 : pick([80, 200])) * 100 / (105 - readPercent);
+  // With few kinds of faults, each of them happens several times, and meets itself.
+  const oneIn = pick([2, 3, 6]);
+  const faults = FAULTS.filter((fault) =>
+    random.chance(1, RARE_FAULTS.includes(fault) ? 2 * oneIn + 1 : oneIn)
+  );
   const memberChanges = random.chance(1, 3);
   // Damage is bearable only if no other node is lost for good meanwhile.
   const keepsNodes = !memberChanges && !faults.includes("bitFlip");
   const isContinuous = backupEveryMs > 0 && random.chance(4, 5);
   const sharesStore = backupEveryMs > 0 &&
     (hasSmallDisks || random.chance(isContinuous ? 7 : 2, 8));
+  const trial = weighted(TRIALS);
+  const hasLargeValues = hasSmallDisks || trial === "outdatedValues";
   return {
     seed,
     scenario,
-    trial: weighted(TRIALS),
+    trial,
     level: isNewest ? LEVELS.max : oldLevel,
     oldNodes: isNewest ? 0 : pick([1, 2, 7]),
     disturbsFounding: random.chance(1, 8),
@@ -262,10 +275,12 @@ export function drawSwarm(seed: number): Swarm {
     nodes,
     electionTimeoutMs,
     delayMsMax: pick([0, 1, 5, 20]),
-    fragment: random.chance(1, 4) && !hasSmallDisks,
+    fragment: random.chance(1, 4) && !hasLargeValues,
     bytesPerMs: hasSmallDisks ? Infinity : pick([Infinity, Infinity, Infinity, 100, 400]),
     syncMsMax: pick([0, 1, 5, 20]),
-    snapshotEntries: pick(large ? [4, 20, 100, 100] : [4, 20, 20, 100, 100, 500, 5_000]),
+    snapshotEntries: pick(
+      large ? [4, 20, 20, 100, 100] : [4, 20, 20, 100, 100, 100, 500, 500, 5_000],
+    ),
     segmentBytes: hasSmallDisks ? MIB : pick(large ? [16_384, 262_144] : [2_048, 16_384, 262_144]),
     cacheBytes: pick([0, 0, 2_048, MIB]),
     neverBlocks: random.chance(1, 2),
@@ -274,10 +289,10 @@ export function drawSwarm(seed: number): Swarm {
     faultEveryMs: electionTimeoutMs * (quiet ? 15 : pick([1, 2, 4])),
     faults,
     clients,
-    burst: pick([1, 15, 30, 30, 50]),
+    burst: pick([1, 15, 30, 50, 50]),
     keys: pick([1, 3, 10, 40]),
     hotPercent: pick([0, 20, 80]),
-    readPercent: pick([20, 50, 70, 90]),
+    readPercent,
     valueBytesMax,
     thinkMsMax: Math.ceil(2 * safetyMs * clients / rounds),
     watchers: pick([0, 1, 3]),
@@ -302,7 +317,7 @@ export function drawSwarm(seed: number): Swarm {
     damagesFiles: keepsNodes && isNewest && random.chance(1, 4),
     damagesValues: keepsNodes && random.chance(1, 3),
     // A node makes wrong backups until it knows that its data is wrong.
-    hasWrongData: keepsNodes && isNewest && nodes >= 3 && backupEveryMs === 0 &&
+    hasWrongData: keepsNodes && isNewest && nodes >= 2 && backupEveryMs === 0 &&
       random.chance(1, 2),
     keyedCallers: pick([1, 3]),
     sharedLeasesMax: pick([32, 64]),
@@ -311,8 +326,10 @@ export function drawSwarm(seed: number): Swarm {
       ...drawLimits(pick),
       ...drawEtcdLimits(pick),
       ...drawValueLimits(pick),
-      ...hasSmallDisks && LIMITS_FOR_SMALL_DISKS,
+      ...hasLargeValues && LIMITS_FOR_LARGE_VALUES,
     },
+    snapshotBytes: pick([65_536, 64 * MIB, 64 * MIB]),
+    ambushes: random.chance(1, 4),
   };
 }
 
@@ -357,7 +374,7 @@ function drawLimits(
     readsWaitingMax: pick([4, 65_536, 65_536, 65_536]),
     snapshotChunkBytes: pick([300, 10_000, 262_144]),
     walFrameBytesMax: pick([500, 16 * 1024 * 1024]),
-    walRoomBytes: pick([512, 4_096, 262_144]),
+    walRoomBytes: pick([512, 512, 4_096, 4_096, 262_144]),
     walRoomFrameBytesMax: pick([0, 1_000, 16 * 1024]),
     historyBytes: pick([1_000, 50_000, 33_554_432, 33_554_432]),
     watchChangesPerTurnMax: pick([1, 1_024]),

@@ -2,13 +2,16 @@
  * Runs the seeds that it receives, one at a time.
  */
 
-import { runSeed, type Verdict } from "./run.ts";
+import { reachedCounts } from "../../src/base/states.ts";
+import { runReplicas } from "./replicas/run.ts";
+import { NO_WORK, reachedSince, runSeed, type Verdict } from "./run.ts";
 
 export type Job = {
   readonly seed: number;
-  readonly traceLinesMax: number;
+  /** Whether the seed is one of the clusters that form themselves. */
+  readonly isReplicas: boolean;
 };
-export type Done = Omit<Verdict, "trace"> & { readonly trace: string | null };
+export type Done = Omit<Verdict, "swarm" | "hash" | "trace"> & { readonly seed: number };
 
 declare const self: DedicatedWorkerGlobalScope;
 interface DedicatedWorkerGlobalScope {
@@ -16,8 +19,9 @@ interface DedicatedWorkerGlobalScope {
   postMessage(done: Done): void;
 }
 
-self.onmessage = async ({ data }) => {
-  const verdict = await runSeed(data.seed, data);
-  // The trace is needed only after a failure.
-  self.postMessage({ ...verdict, trace: verdict.failure === null ? null : verdict.trace });
+self.onmessage = async ({ data: { seed, isReplicas } }) => {
+  if (!isReplicas) return self.postMessage({ ...await runSeed(seed, { traceLinesMax: 1 }), seed });
+  const before = new Map(reachedCounts());
+  const failure = await runReplicas(seed);
+  self.postMessage({ ...NO_WORK, seed, failure, reached: reachedSince(before) });
 };

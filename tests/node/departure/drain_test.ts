@@ -149,3 +149,17 @@ Deno.test("drain: its end returns the node to service", async () => {
   assert.equal((await refused).ok, false);
   assert.deepEqual(changes, [true, false]);
 });
+
+Deno.test("drain: a second call does not get the outdated answer of one in progress", async () => {
+  for (let pauseMs = 50; pauseMs < 500; pauseMs += 100) {
+    const cluster = await SimCluster.started({ nodes: 3 });
+    const leader = await cluster.leader();
+    const [drained, slow] = others(cluster, leader) as [string, string];
+    cluster.network.route(slow, drained).set({ delayMsMin: 200, delayMsMax: 200 });
+    void cluster.node(drained).drain(cluster.clock.now() + 5_000);
+    await cluster.clock.advance(pauseMs);
+    cluster.network.route(leader, slow).hold();
+    assert.ok((await cluster.put(leader, "key", "value")).ok);
+    assert.ok(!(await drain(cluster, drained)).ok, `${slow} counts although it lacks a write`);
+  }
+});

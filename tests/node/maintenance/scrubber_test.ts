@@ -294,3 +294,16 @@ Deno.test("a node that restarts often still checks its newest values", async () 
     await cluster.clock.advance(20_000);
   }
 });
+
+Deno.test("a node finds damage where a full disk has refused a write", async () => {
+  const cluster = await SimCluster.started({ nodes: 1 });
+  const disk = cluster.disk("n1");
+  const segment = files(disk, "wal").at(-1)!;
+  disk.faults.capacityBytes = disk.usedBytes;
+  assert.ok(!(await cluster.put("n1", "large", "x".repeat(400_000))).ok);
+  disk.faults.capacityBytes = Infinity;
+  extend(disk, segment);
+  disk.faults.capacityBytes = 0;
+  await cluster.clock.advance(REPAIR_MS);
+  assert.ok(cluster.node("n1").status().damage?.found, "the damage is overlooked");
+});

@@ -44,10 +44,10 @@ class World {
     this.replica.advances.notify(this.twins.state.applied);
   }
 
-  put(name: string): void {
+  put(name: string, value = utf8(name)): void {
     const key = utf8(name);
     this.twins.apply({
-      action: { kind: "put", key, value: key, lease: 0n, returnsPrevious: false },
+      action: { kind: "put", key, value, lease: 0n, returnsPrevious: false },
     });
     this.announce();
   }
@@ -172,6 +172,24 @@ Deno.test("WatchStream answers a request for progress between the earlier and th
   });
 });
 
+Deno.test("WatchStream gives a long turn to the watch that needs it", async () => {
+  await withLimits({ streamChangesPerTurnMax: 1 }, async () => {
+    const world = new World();
+    const stream = await world.open();
+    for (const key of "ab") stream.add(request(0, utf8(key)));
+    world.put("b", new Uint8Array(2 * limits.longReadBytes));
+    stream.requestProgress();
+    world.put("a");
+    const events = Array.from({ length: 20 }, () => valueOf(stream.take())).flat();
+    stream.end();
+    assert.deepEqual(
+      events.map(({ kind }) => kind),
+      ["changes", "progress", "changes"],
+      "a watch starves",
+    );
+  });
+});
+
 Deno.test("WatchStream gives a watch from the future nothing before its revision", async () => {
   const world = new World();
   const stream = await world.open();
@@ -219,6 +237,17 @@ Deno.test("WatchStream begins at the compacted revision, but not before", async 
   const stream = await world.open();
   for (const from of [2, 3]) stream.add(request(from));
   assert.deepEqual(await world.lines(stream), ["compacted 3", "change 3", "change 4"]);
+  stream.end();
+});
+
+Deno.test("WatchStream reports a deletion of the compacted revision", async () => {
+  const world = new World();
+  world.put("a");
+  world.twins.apply({ action: { kind: "delete", keys: utf8("a"), returnsPrevious: false } });
+  world.twins.apply({ action: { kind: "compact", revision: 3 } });
+  const stream = await world.open();
+  stream.add(request(3));
+  assert.deepEqual(await world.lines(stream), ["change 3"], "the deletion is lost");
   stream.end();
 });
 

@@ -67,6 +67,10 @@ export class Invariants {
   #checkNode(id: string, node: Node): void {
     const { role, term, commit, last } = node.consensus;
     const seen = this.#seen.get(id);
+    // Most events change nothing on a node, and the messages below are built even if all is well.
+    const isSame = seen?.node === node && seen.term === term && seen.commit === commit &&
+      seen.last === last.index && (role !== "leader" || seen.ledTerm === term);
+    if (isSame) return this.#checkState(id, seen);
     assert.ok(commit <= last.index, `${id} committed ${commit}, its log ends at ${last.index}`);
     if (role === "leader") this.#checkLeader(id, term);
     if (seen === undefined || seen.node !== node) {

@@ -34,8 +34,7 @@ export type ValueFilesOptions = {
 const EVERY_MS = 1_000;
 const BYTES_PER_MS = 30;
 const FREEING_MS = 60_000;
-/** Tiny blocks are read one at a time, so the history of a busy run takes minutes. */
-const READING_MS = 1_200_000;
+const READING_MS = 60_000;
 /** Two files are open, and cleaning and the history each leave one. */
 const SLACK_FILES = 4;
 const hash = nativeHash();
@@ -92,7 +91,12 @@ export class ValueFiles {
     const sound = cluster.running.filter((id) => !isDamaged(id));
     if (sound.length === 0) return;
     const id = sound[this.#random.below(sound.length)] as string;
-    const read = () => cluster.wait(historyOf(cluster.node(id).state, id), READING_MS);
+    const read = () => {
+      const { state } = cluster.node(id);
+      // This check reads one block after the other, and then its values. Each read waits for the disk.
+      const diskMs = 2 * state.history.blocks.length * swarm.syncMsMax;
+      return cluster.wait(historyOf(state, id), READING_MS + diskMs);
+    };
     const before = await read();
     const hasCheckpoint = cluster.node(id).parts.directory.snapshots.valueFiles().size > 0;
     const { applied, history: { floor } } = cluster.node(id).state;

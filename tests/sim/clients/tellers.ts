@@ -86,7 +86,7 @@ export class Tellers {
         else if (dice < 8) await this.#look(name, id);
         else await this.#list(name, id, dice === 8);
       }
-      await this.#sleep(1 + random.below(swarm.thinkMsMax));
+      await this.#sleep(1 + random.below(swarm.electionTimeoutMs / 2));
     }
     this.#running--;
   }

@@ -82,7 +82,7 @@ export class EtcdClients {
       await Promise.all(
         Array.from({ length: count }, () => random.chance(2, 5) ? this.#read(id) : this.#write(id)),
       );
-      await sleep(cluster.clock, 1 + random.below(Math.max(THINK_MS_MIN, swarm.thinkMsMax)));
+      await sleep(cluster.clock, 1 + random.below(Math.max(THINK_MS_MIN, swarm.safetyMs / 100)));
     }
     this.running--;
   }

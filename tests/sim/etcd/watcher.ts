@@ -155,7 +155,7 @@ export class EtcdWatcher {
       else {session.send({
           cancel_request: { watch_id: actions.pick([...session.watches.keys()]) },
         });}
-      await sleep(clock, 1 + random.below(4 * Math.max(THINK_MS_MIN, swarm.thinkMsMax)));
+      await sleep(clock, 1 + random.below(4 * Math.max(THINK_MS_MIN, swarm.safetyMs / 100)));
     }
   }
 

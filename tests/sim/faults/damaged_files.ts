@@ -135,6 +135,9 @@ export class DamagedFiles {
     const harm = pick(HARMS);
     // Without its open segment, a node stops.
     if (harm === "remove" && path === segments.at(-1)) return;
+    // It also stops if it cannot read an entry that it has yet to apply.
+    const { applied, last } = cluster.node(id).consensus;
+    if (segments.includes(path) && applied < last.index) return;
     const offset = damage(disk, path, { harm, random });
     if (offset === undefined) return;
     nemesis.injected++;

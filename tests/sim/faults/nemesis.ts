@@ -46,6 +46,9 @@ export type NemesisOptions = {
 };
 
 const REMOVED = /^\S+ was removed from /;
+/** The log lines that begin work of several steps, which a random crash would seldom interrupt. */
+const RARE_WORK =
+  /^(snapshot received|erasing the|the data of this node|data replaced|outdated values|disk has space|cluster time set|member promoted)/;
 const WALL_JUMP_MS = 3_600_000;
 const DAY_MS = 86_400_000;
 
@@ -82,6 +85,16 @@ export class Nemesis {
       this.#calmNode(id);
       this.restart(id);
     }
+  }
+
+  logged(id: string, line: string): void {
+    const { cluster, random, swarm, trace } = this.#options;
+    if (!swarm.ambushes || !RARE_WORK.test(line) || random.chance(2, 3)) return;
+    cluster.clock.after(random.below(5 * swarm.syncMsMax + 1), () => {
+      if (!this.#active || !cluster.isRunning(id)) return;
+      trace.add("fault", `crash ${id} in the middle of rare work`);
+      this.reboot(id);
+    });
   }
 
   /** Fills the disks of `ids` completely, until `calm` is called. */
@@ -188,7 +201,9 @@ export class Nemesis {
 
   #inject(fault: FaultKind): void {
     const { cluster, random, swarm, trace } = this.#options;
-    const id = this.#anyNode();
+    // Most mistakes show only when the leader changes.
+    const leader = cluster.running.find((one) => cluster.node(one).leader === one);
+    const id = leader !== undefined && random.chance(1, 3) ? leader : this.#anyNode();
     if (this.spared.has(id) && ENDING_FAULTS.has(fault)) return;
     if (this.#isFelt(fault, id)) this.injected++;
     const long = fault === "fullDisk" && random.chance(1, 2) ? 4 : 1;
@@ -289,7 +304,7 @@ export class Nemesis {
     if (!cluster.isRunning(id) || this.#stopping.has(id) || this.spared.has(id)) return;
     this.#stopping.add(id);
     const node = cluster.node(id);
-    void node.stop(3_000).then(() => {
+    void node.stop(3_000, () => Promise.resolve()).then(() => {
       if (!cluster.isRunning(id) || cluster.node(id) !== node) return; // It crashed meanwhile.
       this.#stopping.delete(id);
       cluster.ended(id);

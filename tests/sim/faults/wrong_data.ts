@@ -8,6 +8,9 @@ import { latin1Bytes, latin1Text, utf8 } from "../../../src/base/mod.ts";
 import type { KvState } from "../../../src/kv/mod.ts";
 import { type ActorOptions, anyOf, Repeater } from "../actor.ts";
 import { TIMEOUT_MS } from "../asking.ts";
+import type { Nemesis } from "./nemesis.ts";
+
+type Options = ActorOptions & { readonly nemesis: Nemesis };
 
 const RECORD = "simulated";
 const [RIGHT, WRONG] = ["the right body", "the wrong body"];
@@ -20,14 +23,14 @@ export function isWrong(state: KvState): boolean {
 }
 
 export class WrongData {
-  readonly #options: ActorOptions;
+  readonly #options: Options;
   readonly #repeater: Repeater;
   #victim: string | undefined;
   #isFound = false;
-  /** The victim can become leader before it is found, and send its state to others. */
-  #hasSpread = false;
+  /** Whether the right data may have no majority: of two nodes, or if the victim has led and spread it. */
+  #lacksMajority = false;
 
-  constructor(options: ActorOptions) {
+  constructor(options: Options) {
     this.#options = options;
     this.#repeater = new Repeater(options);
   }
@@ -40,13 +43,18 @@ export class WrongData {
     this.#repeater.finish();
   }
 
+  mayBeWrong(id: string): boolean {
+    return id === this.#victim || this.#lacksMajority;
+  }
+
   check(): void {
     if (this.#victim === undefined) return;
-    this.#hasSpread ||= this.#wrongNodes.some((id) => id !== this.#victim);
+    this.#lacksMajority ||= this.#options.swarm.nodes === 2 ||
+      this.#wrongNodes.some((id) => id !== this.#victim);
   }
 
   logged(id: string, line: string): void {
-    if (!ACCUSATION.test(line) || this.#hasSpread) return;
+    if (!ACCUSATION.test(line) || this.#lacksMajority) return;
     // While other nodes are away, a node can see a difference without knowing who is wrong.
     if (this.#victim !== undefined && line.startsWith("nodes have")) return;
     assert.equal(id, this.#victim, `${id}, whose data is right, says: ${line}`);
@@ -62,10 +70,20 @@ export class WrongData {
     if (victim === undefined) return;
     const writeUntil = (what: string, holds: () => boolean) =>
       served(what, async () => {
+        if (cluster.running.length < cluster.ids.length) return false;
         if (holds()) return true;
         const id = anyOf(random, cluster.running) as string;
+        // If each side has led, no node serves until an operator starts one again.
+        if (
+          this.#lacksMajority && cluster.running.every((one) => cluster.node(one).outage !== null)
+        ) {
+          this.#options.nemesis.replaceProcess(id);
+          return false;
+        }
         // Without a right majority, it takes an operator to say what is right.
-        await (this.#hasSpread ? cluster.wait(this.#set(id, "new")) : cluster.put(id, "more", "x"));
+        await (this.#lacksMajority
+          ? cluster.wait(this.#set(id, "new"))
+          : cluster.put(id, "more", "x"));
         return false;
       });
     const isRight = () => this.#wrongNodes.length === 0;

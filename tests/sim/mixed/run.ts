@@ -110,7 +110,12 @@ async function finishWork(world: World): Promise<void> {
       return bookRevision !== undefined || (level === 1 && !isComplete);
     }));
   const erasureMs = 2 * LIVENESS_MS + (swarm.isContinuous ? LOG_KEPT_MS : 0);
-  await until("the end of the erasure", () => erasures.isDone, erasureMs);
+  await until("the end of the erasure", () => erasures.isDone, erasureMs).finally(() => {
+    for (const id of cluster.running) {
+      const { step } = cluster.node(id).status().erasure ?? {};
+      if (step !== undefined) world.trace.add(id, `has not erased its history: ${step}`);
+    }
+  });
   for (const id of cluster.running) erasures.checkDisk(id);
 }
 

@@ -2,6 +2,7 @@
 
 import { bearFullDisks } from "../trials/full_disks.ts";
 import { bearSlowLinks, bearWrongClocks } from "../trials/links_and_clocks.ts";
+import { bearOutdatedValues } from "../trials/outdated_values.ts";
 import type { World } from "./world.ts";
 
 export async function runTrial(world: World): Promise<void> {
@@ -20,6 +21,11 @@ export async function runTrial(world: World): Promise<void> {
     case "fullDisks":
       await bearFullDisks(options);
       nemesis.calm();
+      return await world.healthy("with space");
+    case "outdatedValues":
+      if (isComplete && cluster.ids.length >= 3 && !swarm.hasSmallDisks) {
+        await bearOutdatedValues(options);
+      }
       return await world.healthy("with space");
     case "damagedFiles":
       world.damagedFiles.damageSeveral();

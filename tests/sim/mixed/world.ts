@@ -153,7 +153,11 @@ export class World {
       new DenoKvClient(parts()),
       new KeyChanges(parts()),
       this.access = new AccessChanges(parts()),
-      this.backups = new Backups({ ...parts(), committedTerm: () => invariants.committedTerm }),
+      this.backups = new Backups({
+        ...parts(),
+        isDamaged: (id) => isDamaged(id) || this.wrongData.mayBeWrong(id),
+        committedTerm: () => invariants.committedTerm,
+      }),
       this.erasures = new Erasures(parts()),
       this.upgrades = new Upgrades(parts()),
       this.members = new MemberChanges({
@@ -191,10 +195,9 @@ export class World {
     cluster.clock.onSettled = () => {
       const { clock } = cluster;
       if (clock.now() > instant.ms) instant = { ms: clock.now(), events: clock.events };
-      assert.ok(
-        clock.events < instant.events + EVENTS_AT_ONCE_MAX,
-        "the nodes are busy without end",
-      );
+      if (clock.events > instant.events + EVENTS_AT_ONCE_MAX) {
+        assert.fail("the nodes are busy without end");
+      }
       this.#guard(check);
     };
   }
@@ -254,6 +257,7 @@ export class World {
       isKeyed: swarm.isKeyed,
       electionTimeoutMs: swarm.electionTimeoutMs,
       snapshotEntries: swarm.snapshotEntries,
+      snapshotBytes: swarm.snapshotBytes,
       segmentBytes: swarm.segmentBytes,
       cacheBytes: swarm.cacheBytes,
       neverBlocks: swarm.neverBlocks,
@@ -290,6 +294,7 @@ export class World {
 
   #logged(id: string, line: string): void {
     if (!this.damagedValues.explains(id, line)) this.damagedFiles.logged(id, line);
+    this.nemesis.logged(id, line);
     this.wrongData.logged(id, line);
     if (line.startsWith("snapshot taken")) this.valueFiles.checkDisk(id);
     if (line.startsWith("cluster time taken from clocks")) this.expiries.timeLost();

@@ -52,6 +52,8 @@ export const AUTOPILOT_MUTANTS: readonly Mutant[] = [
     ...of("autopilot/volume.ts"),
     find: 'this.#state.stage !== "joining" || ',
     replace: "true || ",
-    expects: /has not joined its cluster yet/,
+    net: "tests/sim/replicas/replicas_test.ts",
+    only: "half of its data",
+    expects: /keva-1 never joins/,
   },
 ];

@@ -287,9 +287,9 @@ export const CORE_MUTANTS: readonly Mutant[] = [
     file: "src/raft/history.ts",
     find: "return needed(one) + needed(other) <= shared;",
     replace: "return needed(one) + needed(other) < 0;",
-    net: "sim",
-    scenario: "restores",
-    expects: /ready nodes serve different histories/,
+    net: "tests/node/integrity/forks_test.ts",
+    only: "a former sole voter gives way",
+    expects: /AssertionError/,
   },
   {
     name: "accepts-anything-below-its-commit",

@@ -1,6 +1,6 @@
 /** Mistakes in what Deno KV needs of state machine and service. */
 
-import type { Mutant } from "./mutant.ts";
+import { hasFaults, type Mutant } from "./mutant.ts";
 
 function of(file: string): Pick<Mutant, "file" | "net" | "suits"> {
   return { file: `src/${file}`, net: "sim", suits: ({ counters }) => counters > 0 };
@@ -29,6 +29,7 @@ export const DENO_KV_MUTANTS: readonly Mutant[] = [
     ...of("service/service.ts"),
     find: "const level = requiredLevel(transaction);",
     replace: "const level = 1;",
+    suits: (swarm) => swarm.counters > 0 && swarm.level === 1,
     expects: /was written at level 1/,
   },
   {
@@ -37,6 +38,8 @@ export const DENO_KV_MUTANTS: readonly Mutant[] = [
     ...of("service/service.ts"),
     find: "const failed = await linearize(this.#replica, this.#commands.deadline());",
     replace: "const failed = null;",
+    suits: (swarm) =>
+      swarm.counters > 0 && hasFaults(swarm, "slowNetwork") && swarm.safetyMs >= 24_000,
     expects: /a read of ranges has revision/,
   },
   {

@@ -25,7 +25,7 @@ export const ETCD_MUTANTS: readonly Mutant[] = [
     ...of(WATCHES, readsInSteps),
     find: "    if (this.#due.values().some(({ cursor }) => cursor.revision < revision)) return;\n",
     replace: "",
-    expects: /a watch at .* (gets .* events|is compacted to)/,
+    expects: /a watch at .* (gets .* events|is compacted to|gets the progress .* before the event)/,
   },
   {
     name: "etcd-future-watch-gets-old-events",
@@ -53,7 +53,7 @@ export const ETCD_MUTANTS: readonly Mutant[] = [
     find: "const { wantsPrevious } = request;",
     replace:
       "if (cursor.position !== CURSOR_BEFORE_HISTORY) cursor.skipTo(state.history.floor);\nconst { wantsPrevious } = request;",
-    expects: /events up to .* of the model/,
+    expects: /events up to .* of the model|gets the progress .* before the event/,
   },
   {
     name: "etcd-event-twice",
@@ -70,7 +70,9 @@ export const ETCD_MUTANTS: readonly Mutant[] = [
     find: "changes = withoutOmitted(batch.changes, request);",
     replace:
       "changes = batch.changes.filter((one) => one.item !== null || one.revision !== state.compacted);",
-    expects: /events up to .* of the model/,
+    net: "tests/service/watch/range_watches_test.ts",
+    only: "deletion of the compacted",
+    expects: /the deletion is lost/,
   },
   {
     name: "etcd-quiet-span-hides-changes",
@@ -78,7 +80,9 @@ export const ETCD_MUTANTS: readonly Mutant[] = [
     ...of("service/watch/quiet_spans.ts", ({ limits }) => limits.historyBytes <= 50_000),
     find: "span.id === digest && span.after <= revision",
     replace: "span.id === digest",
-    expects: /a watch at \d+ gets/,
+    net: "tests/api/etcd/quiet_watches_test.ts",
+    only: "no watch skips an event",
+    expects: /Error/,
   },
   {
     name: "etcd-revision-differs-after-crash",
@@ -95,6 +99,10 @@ export const ETCD_MUTANTS: readonly Mutant[] = [
     ...of("service/kv/actions.ts", restarts),
     find: "ok({ revision: present.revision, result: result.value })",
     replace: "ok({ revision: state.work && present.revision, result: result.value })",
+    suits: (swarm) =>
+      swarm.etcdClients === 2 && swarm.oldNodes === 0 && swarm.snapshotEntries === 4 &&
+      swarm.burst === 1 && swarm.tellers + swarm.expiring === 0 && swarm.faults.includes("stop") &&
+      swarm.faultEveryMs <= 2 * swarm.electionTimeoutMs,
     expects: /is answered at .* was applied/,
   },
   {
@@ -149,9 +157,9 @@ export const ETCD_MUTANTS: readonly Mutant[] = [
     story: "An item is put into a lease while nodes of the older version take part.",
     file: "src/service/service.ts",
     net: "sim",
-    suits: ({ etcdClients, oldNodes }) => etcdClients > 0 && oldNodes > 0,
     find: "(commands.hasLevel(ETCD_API_FORMAT_LEVEL)\n",
     replace: "(true\n",
+    suits: (swarm) => swarm.etcdClients > 0 && swarm.level < 3,
     expects: /but the cluster has level/,
   },
 ];

@@ -5,10 +5,11 @@
 
 import { exploreCrashes } from "../../crash/explore.ts";
 import { explore } from "../../raft/explore/explore.ts";
+import { OLDEST_DENO } from "../../support/other_denos.ts";
 import { runReplicas } from "../replicas/run.ts";
 import { runSeed } from "../run.ts";
-import { drawSwarm, type Swarm } from "../swarm.ts";
-import { type Harness, isFound, LOADED, type Mutant } from "./mutant.ts";
+import { drawSwarm } from "../swarm.ts";
+import { type Harness, isFound, isTried, LOADED, type Mutant } from "./mutant.ts";
 import { MUTANTS } from "./mutants.ts";
 
 /** A test file that runs longer is stopped, which does not count as found. */
@@ -16,9 +17,7 @@ const TEST_FILE_MS_MAX = 900_000;
 
 const [name, firstSeed, seedsMax] = Deno.args as [string, string, string];
 const mutant = MUTANTS.find((mutant) => mutant.name === name) as Mutant;
-const { net, scenario = "mixed" } = mutant;
-const suits = (swarm: Swarm) =>
-  net !== "sim" || (swarm.scenario === scenario && (mutant.suits?.(swarm) ?? true));
+const { net } = mutant;
 
 /** Why the seed fails, or null. */
 const harnesses: Record<Harness, (seed: number) => Promise<string | null>> = {
@@ -34,7 +33,7 @@ let seed = Number(firstSeed);
 addEventListener("error", (event) => report(reasonOf(event.error)));
 console.log(LOADED);
 for (let tried = 0; tried < Number(seedsMax); seed++) {
-  if (!suits(drawSwarm(seed))) continue;
+  if (!isTried(mutant, drawSwarm(seed))) continue;
   tried++;
   report(null);
   const failure = await run(seed);
@@ -71,5 +70,6 @@ async function runTestFile(): Promise<string | null> {
 
 function deno(...args: string[]): Promise<Deno.CommandOutput> {
   const signal = AbortSignal.timeout(TEST_FILE_MS_MAX);
-  return new Deno.Command(Deno.execPath(), { args, env: { NO_COLOR: "1" }, signal }).output();
+  const program = mutant.needsOldestDeno ? OLDEST_DENO.deno : Deno.execPath();
+  return new Deno.Command(program, { args, env: { NO_COLOR: "1" }, signal }).output();
 }

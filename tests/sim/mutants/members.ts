@@ -3,7 +3,13 @@
 import type { Mutant } from "./mutant.ts";
 
 function of(file: string): Pick<Mutant, "file" | "net" | "suits"> {
-  return { file: `src/${file}`, net: "sim", suits: ({ memberChanges }) => memberChanges };
+  return {
+    file: `src/${file}`,
+    net: "sim",
+    suits: (swarm) =>
+      swarm.memberChanges && swarm.oldNodes === 0 && swarm.faults.length <= 4 &&
+      swarm.safetyMs >= 24 * swarm.faultEveryMs,
+  };
 }
 
 export const MEMBER_MUTANTS: readonly Mutant[] = [
@@ -37,6 +43,7 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
     ...of("members/rules.ts"),
     find: "const more = [...voters, learner];",
     replace: 'const more = [...voters, { ...learner, directory: "" }];',
+    scenario: "worstDay",
     expects: /never: one cluster of/,
   },
   {
@@ -102,6 +109,7 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
     ...of("node/members/local_registry.ts"),
     find: "registry.revision > known.revision",
     replace: "registry.revision !== known.revision",
+    scenario: "worstDay",
     expects: /never: one cluster of/,
   },
 ];

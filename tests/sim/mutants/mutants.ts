@@ -7,6 +7,7 @@ import { ETCD_MUTANTS } from "./etcd.ts";
 import { MEMBER_MUTANTS } from "./members.ts";
 import type { Mutant } from "./mutant.ts";
 import { PROTOCOL_MUTANTS } from "./protocol.ts";
+import { REGRESSION_MUTANTS } from "./regressions.ts";
 import { REPLICA_MUTANTS } from "./replica.ts";
 import { SHARING_MUTANTS } from "./sharing.ts";
 import { STORAGE_MUTANTS } from "./storage.ts";
@@ -27,4 +28,5 @@ export const MUTANTS: readonly Mutant[] = [
   ...UNDO_MUTANTS,
   ...WORST_DAY_MUTANTS,
   ...AUTOPILOT_MUTANTS,
+  ...REGRESSION_MUTANTS,
 ];

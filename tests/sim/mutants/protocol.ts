@@ -2,7 +2,7 @@
  * Mistakes in consensus: elections, commits and reads.
  */
 
-import type { Mutant } from "./mutant.ts";
+import { hasFaults, type Mutant } from "./mutant.ts";
 
 function of(file: string): Pick<Mutant, "file" | "net"> {
   return { file: `src/raft/${file}`, net: "sim" };
@@ -15,6 +15,8 @@ export const PROTOCOL_MUTANTS: readonly Mutant[] = [
     ...of("replication.ts"),
     find: "  if (index <= core.commit || core.log.term(index) !== core.term) return;",
     replace: "  if (index <= core.commit) return;",
+    suits: (swarm) =>
+      hasFaults(swarm, "blackout") && swarm.limits.appendEntriesMax === 1 && swarm.syncMsMax > 0,
     expects: /R10: .* its own term begins at/,
   },
   {
@@ -23,6 +25,7 @@ export const PROTOCOL_MUTANTS: readonly Mutant[] = [
     ...of("replication.ts"),
     find: "id === core.id ? core.log.stable :",
     replace: "id === core.id ? core.log.last.index :",
+    suits: (swarm) => swarm.syncMsMax === 20,
     expects: /only the disks of/,
   },
   {
@@ -31,6 +34,7 @@ export const PROTOCOL_MUTANTS: readonly Mutant[] = [
     ...of("election.ts"),
     find: "  const outbox = granted ? core.sendAfterWrite : core.send;",
     replace: "  const outbox = core.send;",
+    suits: (swarm) => swarm.syncMsMax === 20,
     expects: /votes for \w+, but its disk says/,
   },
   {
@@ -48,6 +52,7 @@ export const PROTOCOL_MUTANTS: readonly Mutant[] = [
     ...of("election.ts"),
     find: "  const granted = upToDate && free;",
     replace: "  const granted = free;",
+    suits: (swarm) => hasFaults(swarm, "crash") && swarm.faultEveryMs === swarm.electionTimeoutMs,
     expects: /leads with a log up to/,
   },
   {
@@ -56,15 +61,16 @@ export const PROTOCOL_MUTANTS: readonly Mutant[] = [
     ...of("replication.ts"),
     find: '  core.sendAfterWrite.push({ kind: "accepted", ...reply, matched });',
     replace: '  core.send.push({ kind: "accepted", ...reply, matched });',
+    suits: (swarm) => swarm.syncMsMax === 20,
     expects: /accepts up to .* but its disk ends/,
   },
   {
     name: "accepted-without-space",
-    suits: ({ faults }) => faults.includes("fullDisk"),
     story: "A follower on a full disk acknowledges entries that it has only applied.",
     ...of("raft.ts"),
     find: 'one.kind !== "accepted" || one.matched <= to)',
     replace: 'one.kind !== "accepted" || one.matched <= core.commit)',
+    suits: (swarm) => hasFaults(swarm, "fullDisk") && swarm.trial === "fullDisks",
     expects: /accepts up to .* but its disk ends/,
   },
   {
@@ -73,6 +79,7 @@ export const PROTOCOL_MUTANTS: readonly Mutant[] = [
     ...of("replication.ts"),
     find: "  if (!core.log.matches(previous)) {",
     replace: "  if (previous.index > core.log.last.index) {",
+    suits: (swarm) => hasFaults(swarm, "isolate") && swarm.snapshotEntries >= 500,
     expects: /has the state .* but/,
   },
   {
@@ -82,6 +89,7 @@ export const PROTOCOL_MUTANTS: readonly Mutant[] = [
     find:
       "      for (const write of this.#pending) write.last = Math.min(write.last, index - 1);\n",
     replace: "",
+    suits: (swarm) => hasFaults(swarm, "isolate", "slowDisk"),
     expects: /invariant R2 broken/,
   },
   {
@@ -109,6 +117,7 @@ export const PROTOCOL_MUTANTS: readonly Mutant[] = [
     ...of("reads.ts"),
     find: "  if (core.leadership && core.committedInOwnTerm) startRound",
     replace: "  if (core.leadership) startRound",
+    suits: (swarm) => hasFaults(swarm, "isolate", "blackout") && swarm.delayMsMax > 0,
     expects: /not linearizable|cannot resume/,
   },
   {
@@ -117,6 +126,7 @@ export const PROTOCOL_MUTANTS: readonly Mutant[] = [
     ...of("reads.ts"),
     find: "  reads.attempt++;\n",
     replace: "  if (idle) reads.attempt++;\n",
+    suits: (swarm) => hasFaults(swarm, "slowNetwork") && swarm.readPercent >= 70,
     expects: /not linearizable/,
   },
   {
@@ -145,6 +155,7 @@ export const PROTOCOL_MUTANTS: readonly Mutant[] = [
     find: "socket.emit(DESTROYING);",
     replace: "",
     net: "tests/platform/workarounds/sockets_test.ts",
+    needsOldestDeno: true,
     expects: /the runtime panics: RefCell already/,
   },
 ];

@@ -2,7 +2,7 @@
  * Mistakes in the replica and the state machine: applying, answering and forwarding.
  */
 
-import type { Mutant } from "./mutant.ts";
+import { hasFaults, type Mutant } from "./mutant.ts";
 
 function of(file: string): Pick<Mutant, "file" | "net"> {
   return { file: `src/${file}`, net: "sim" };
@@ -18,6 +18,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     const { term } = raft.status;
     raft.step({ kind: "accepted", from, to, term, matched: applied as Index });
     if (!this.#context.links.isBusy(from)) this`,
+    suits: (swarm) => hasFaults(swarm, "fullDisk") && swarm.trial === "fullDisks",
     expects: /acknowledged entries were lost/,
   },
   {
@@ -26,6 +27,8 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     ...of("node/writes/pending_writes.ts"),
     find: "      settleAll(frame.submissions, failures.connectionLost(peer));",
     replace: "      for (const one of frame.submissions) this.putBack(one, peer);",
+    suits: (swarm) =>
+      hasFaults(swarm, "reset") && swarm.delayMsMax === 20 && swarm.electionTimeoutMs <= 500,
     expects: /not linearizable/,
   },
   {
@@ -35,9 +38,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     find: 'timedOut: fixed("timeout", "unknown",',
     replace: 'timedOut: fixed("timeout", "none",',
     // A write must take longer than its timeout, and then succeed.
-    suits: (swarm) =>
-      swarm.nodes <= 3 && swarm.electionTimeoutMs === 2_000 &&
-      swarm.clients >= 4 && swarm.faults.includes("stalledDisk") && swarm.faults.length <= 4,
+    suits: (swarm) => hasFaults(swarm, "stalledDisk") && swarm.electionTimeoutMs === 2_000,
     expects: /not linearizable/,
   },
   {
@@ -46,6 +47,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     ...of("node/core/proposals.ts"),
     find: "(at, { term }) => at > entry.index && term < entry.term,",
     replace: "(at) => at > entry.index,",
+    suits: (swarm) => hasFaults(swarm, "oneWay", "stalledDisk") && swarm.readPercent <= 70,
     expects: /transfers, and \d+ can have happened|not linearizable/,
   },
   {
@@ -66,11 +68,10 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     replace: `    const proposal = this.#take(entry.index);
     if (proposal === undefined) return;
     const own = outcome !== null;`,
+    suits: (swarm) =>
+      hasFaults(swarm, "isolate") && swarm.snapshotEntries >= 500 && swarm.electionTimeoutMs <= 500,
     expects: /two transfers were number|not linearizable/,
     // A deposed leader must catch up by the log while its clients still wait.
-    suits: ({ faults, nodes, snapshotEntries, electionTimeoutMs }) =>
-      faults.includes("isolate") && nodes === 3 && snapshotEntries >= 500 &&
-      electionTimeoutMs <= 500,
   },
   {
     name: "skipped-outcome-reported-as-failure",
@@ -87,8 +88,9 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     ...of("node/core/cluster_view.ts"),
     find: "  return missing > 0 ?",
     replace: "  return missing > 1_000_000 ?",
+    suits: (swarm) =>
+      swarm.drains && hasFaults(swarm, "stalledDisk", "slowNetwork") && !swarm.memberChanges,
     expects: /is drained, but/,
-    suits: ({ drains, nodes }) => drains && nodes >= 3,
   },
   {
     name: "majority-drained",
@@ -97,7 +99,8 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     find: "others.filter(({ lack }) => lack === null);",
     replace: "others.filter(({ lack, status }) => lack === null || status?.drained === true);",
     // Two operators drain a majority only of a small cluster, and it is checked only for fixed members.
-    suits: ({ drains, nodes, memberChanges }) => drains && nodes === 3 && !memberChanges,
+    suits: (swarm) =>
+      swarm.drains && !swarm.memberChanges && swarm.faults.length <= 3 && swarm.safetyMs >= 24_000,
     expects: /the majority .* is drained/,
   },
   {
@@ -106,6 +109,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     ...of("node/integrity/digests.ts"),
     find: "if (right === own) return",
     replace: 'if (right !== "") return',
+    suits: (swarm) => swarm.hasWrongData && swarm.faults.length <= 2,
     expects: /never: the wrong data of .* is found/,
   },
   {
@@ -114,6 +118,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     ...of("node/snapshots/intake/replies.ts"),
     find: "    if (replacesState) applier.restore(snapshot);",
     replace: "",
+    suits: (swarm) => swarm.hasWrongData && swarm.faults.length <= 2,
     expects: /never: .* has the right data/,
   },
   {
@@ -122,7 +127,8 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     ...of("node/time/cluster_time.ts"),
     find: "    return Math.max(appliedMs, Math.floor(monotonicMs + this.#aheadMs));",
     replace: "    return Math.max(appliedMs, this.#context.clock.wallTime());",
-    expects: /never: leases end|too early/,
+    suits: (swarm) => hasFaults(swarm, "clockJump") && swarm.etcdClients > 0 && swarm.expiring > 0,
+    expects: /never: leases end|too early|but its lifetime is|ms after its renewal/,
   },
   {
     name: "old-node-gets-new-command",
@@ -130,7 +136,8 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     ...of("node/loop.ts"),
     find: "if (parts.level.appended(ready.write?.entries ?? [])) parts.onLevelRaised();",
     replace: "",
-    expects: /only after "keva upgrade finish"/,
+    suits: (swarm) => swarm.oldNodes > 0 && swarm.faults.length <= 4,
+    expects: /only after "keva upgrade finish"|invariant N9 broken/,
   },
   {
     name: "transaction-in-part",
@@ -138,6 +145,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     ...of("kv/store.ts"),
     find: "for (const mutation of mutations) this.#mutate(mutation);",
     replace: "for (const mutation of mutations.slice(1)) this.#mutate(mutation);",
+    suits: (swarm) => swarm.tellers > 1 && swarm.delayMsMax === 20,
     expects: /the accounts add up/,
   },
   {
@@ -146,6 +154,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     ...of("service/service.ts"),
     find: "const failed = await this.#catchUp(options);",
     replace: 'const failed = await this.#catchUp({ consistency: "stale" });',
+    suits: (swarm) => swarm.tellers > 1 && swarm.delayMsMax === 20,
     expects: /transfers, and \d+ were acknowledged/,
   },
   {
@@ -154,6 +163,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     ...of("node/core/reads.ts"),
     find: "batch.index === null || batch.index > index) return;",
     replace: "batch.index === null || batch.index > index + 1_000_000) return;",
+    suits: (swarm) => swarm.backups && hasFaults(swarm, "slowNetwork"),
     expects: /a backup at .* lacks write|not linearizable/,
   },
   {
@@ -187,8 +197,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     find: "return this.write(ref, options).then(",
     replace: "void this.write(ref, options);\n    return Promise.resolve(true).then(",
     suits: (swarm) =>
-      swarm.snapshotEntries === 4 && swarm.syncMsMax === 20 &&
-      swarm.faults.includes("blackout"),
+      swarm.snapshotEntries === 4 && swarm.syncMsMax === 20 && hasFaults(swarm, "blackout"),
     expects: /the snapshot is missing/,
   },
   {
@@ -197,6 +206,8 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     ...of("node/core/applier.ts"),
     find: "this.#isWaiting || !this.#replica.isCurrent",
     replace: "this.#isWaiting || this.#replica.needsRepair",
+    suits: (swarm) =>
+      hasFaults(swarm, "crash") && swarm.snapshotEntries <= 20 && swarm.syncMsMax > 0,
     expects: /invariant R1 broken/,
   },
   {
@@ -206,6 +217,8 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     find: "    const finished = await transfer.receiver.finish();",
     replace: "    const finishing = transfer.receiver.finish();\n" +
       "    this.#replies.deliver(from, chunk);\n    const finished = await finishing;",
+    suits: (swarm) =>
+      hasFaults(swarm, "crash") && swarm.snapshotEntries <= 20 && swarm.syncMsMax > 0,
     expects: /\.snap: open failed/,
   },
   {
@@ -214,6 +227,8 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     ...of("kv/snapshot/loader.ts"),
     find: "    this.#data.restoreCounters(applied, reader.u64());",
     replace: "    this.#data.restoreCounters(applied - 1, reader.u64());",
+    suits: (swarm) =>
+      hasFaults(swarm, "crash") && swarm.snapshotEntries <= 20 && swarm.syncMsMax > 0,
     expects: /snapshot at \d+: an item of/,
   },
   {
@@ -222,6 +237,8 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     ...of("kv/data.ts"),
     find: "      records: this.records.all(),",
     replace: "      records: [],",
+    suits: (swarm) =>
+      hasFaults(swarm, "crash") && swarm.snapshotEntries <= 20 && swarm.syncMsMax > 0,
     expects: /should have the digest/,
   },
   {
@@ -230,6 +247,8 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     ...of("kv/items/views.ts"),
     find: "items.order.freeze()",
     replace: "items.order.runs",
+    suits: (swarm) =>
+      hasFaults(swarm, "crash") && swarm.snapshotEntries <= 20 && swarm.syncMsMax > 0,
     expects: /invariant S13 broken/,
   },
   {
@@ -238,6 +257,8 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     ...of("kv/snapshot/loader.ts"),
     find: "    this.#data.restoreCounters(applied, reader.u64());",
     replace: "    this.#data.restoreCounters(applied, 0 * reader.u64());",
+    suits: (swarm) =>
+      hasFaults(swarm, "crash") && swarm.snapshotEntries <= 20 && swarm.syncMsMax > 0,
     expects: /should have the digest/,
   },
   {
@@ -255,6 +276,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     ...of("kv/store.ts"),
     find: "[this.applied, leaseIdOfLifetime(lifetime)]",
     replace: "[(this.find(key)?.revision ?? 0) + 1, leaseIdOfLifetime(lifetime)]",
+    suits: (swarm) => swarm.etcdClients > 0,
     expects: /differ from the model/,
   },
   {
@@ -263,6 +285,8 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     ...of("kv/data.ts"),
     find: "    this.views.keep(slot, stored);\n",
     replace: "",
+    suits: (swarm) =>
+      hasFaults(swarm, "crash") && swarm.snapshotEntries <= 20 && swarm.syncMsMax > 0,
     expects: /invariant S13 broken/,
   },
   {
@@ -296,6 +320,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     ...of("service/watch/watch.ts"),
     find: "const { after = now } = request;",
     replace: "const after = now;",
+    suits: (swarm) => swarm.watchers > 0,
     expects: /never: watchers catch up|w\d from \S+ to /,
   },
   {
@@ -318,6 +343,8 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     ...of("kv/data.ts"),
     find: "      requests: this.requests.frozen(limits.snapshotBlockBytes - BLOCK_PREFIX_BYTES),",
     replace: "      requests: [],",
+    suits: (swarm) =>
+      hasFaults(swarm, "crash") && swarm.snapshotEntries <= 20 && swarm.counters > 0,
     expects: /should have the digest/,
   },
   {
@@ -326,6 +353,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     ...of("kv/store.ts"),
     find: "    requests.add(name, { proof, outcome, timeMs: this.timeMs });\n",
     replace: "",
+    suits: (swarm) => swarm.counters > 1,
     expects: /got two different answers/,
   },
   {
@@ -334,6 +362,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     ...of("kv/items/expiries.ts"),
     find: "this.#items.expiresMs(slot) > timeMs)",
     replace: "this.#items.expiresMs(slot) > timeMs + 500)",
+    suits: (swarm) => swarm.expiring > 0,
     expects: /ms too early/,
   },
   {
@@ -343,6 +372,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     find: "this.#data.expiries.due(this.timeMs, mutation.countMax)",
     replace:
       "this.#data.expiries.due(this.timeMs - Math.floor(performance.now() % 100), mutation.countMax)",
+    suits: (swarm) => swarm.expiring > 0,
     expects: /has the state .* but/,
   },
   {
@@ -351,6 +381,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     ...of("kv/data.ts"),
     find: "item.expiresMs ?? 0, lease);",
     replace: "item.expiresMs || this.#items.expiresMs(slot), lease);",
+    suits: (swarm) => swarm.expiring > 0,
     expects: /is due at .* not between/,
   },
   {
@@ -359,6 +390,8 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     ...of("kv/snapshot_data.ts"),
     find: "      if (stored.expiresMs !== 0) expiries.add(stored);\n",
     replace: "",
+    suits: (swarm) =>
+      hasFaults(swarm, "crash") && swarm.snapshotEntries <= 20 && swarm.expiring > 0,
     expects: /should have the digest/,
   },
   {
@@ -367,6 +400,8 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     ...of("kv/snapshot/loader.ts"),
     find: "      const expiresMs = reader.u64();",
     replace: "      const expiresMs = reader.u64() + 1_000;",
+    suits: (swarm) =>
+      hasFaults(swarm, "crash") && swarm.snapshotEntries <= 20 && swarm.expiring > 0,
     expects: /should have the digest/,
   },
   {
@@ -397,6 +432,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     ...of("service/admin/administration.ts"),
     find: 'await linearizeInService(replica, deadline()) ?? access.check(caller, "admin");',
     replace: "null;",
+    suits: (swarm) => swarm.backups && hasFaults(swarm, "slowNetwork"),
     expects: /a backup at .* lacks write/,
   },
   {
@@ -405,6 +441,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     ...of("members/restored.ts"),
     find: "const REVISIONS_SKIPPED = 1e12;",
     replace: "const REVISIONS_SKIPPED = 1;",
+    suits: (swarm) => swarm.backups,
     expects: /is used again after a restore/,
   },
   {

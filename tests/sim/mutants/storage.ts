@@ -2,18 +2,13 @@
  * Mistakes in storage: what is durable and when, and recovery after a crash.
  */
 
-import type { Mutant } from "./mutant.ts";
+import { hasFaults, type Mutant } from "./mutant.ts";
 
 function of(file: string, net: Mutant["net"]): Pick<Mutant, "file" | "net"> {
   return { file: `src/storage/${file}`, net };
 }
 
 /** The disk must work again soon, and before the failed sync of a value file halts the node. */
-const WITH_FAILED_SYNCS: Pick<Mutant, "scenario" | "suits"> = {
-  suits: ({ faults, faultEveryMs, snapshotEntries }) =>
-    faults.includes("failedSync") && faultEveryMs <= 1_000 && snapshotEntries >= 500,
-};
-
 export const STORAGE_MUTANTS: readonly Mutant[] = [
   {
     name: "ack-before-sync",
@@ -21,6 +16,7 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     ...of("wal/wal.ts", "sim"),
     find: "        await this.#sync();",
     replace: "        this.#sync().catch(() => {});",
+    suits: (swarm) => swarm.syncMsMax === 20,
     expects: /but its disk (says|ends)|only the disks of/,
   },
   {
@@ -29,8 +25,10 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     ...of("wal/wal.ts", "sim"),
     find: "    await this.#file.sync();",
     replace: "    await this.#file.sync().catch(() => {});",
+    suits: (swarm) =>
+      hasFaults(swarm, "failedSync") && swarm.snapshotEntries >= 500 &&
+      swarm.segmentBytes > 100_000 && swarm.electionTimeoutMs >= 1_000,
     expects: /but its disk (says|ends)|only the disks of/,
-    ...WITH_FAILED_SYNCS,
   },
   {
     name: "sync-error-retried",
@@ -43,8 +41,10 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
       "      if (left === 0) throw failed;\n" +
       "      await new Promise<void>((next) => clock.after(10, next));\n" +
       "    }",
-    expects: /but its disk (says|ends)|only the disks of/,
-    ...WITH_FAILED_SYNCS,
+    suits: (swarm) =>
+      hasFaults(swarm, "failedSync") && swarm.snapshotEntries >= 500 &&
+      swarm.segmentBytes > 100_000 && swarm.electionTimeoutMs >= 1_000,
+    expects: /but its disk (says|ends)|only the disks of|a damaged frame stands before/,
   },
   {
     name: "new-file-name-not-synced",
@@ -130,13 +130,15 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "damaged-frame-cut",
-    suits: ({ faults }) => faults.includes("bitFlip"),
     story: "A damaged frame and the sound ones after it are cut off like a torn tail.",
     ...of("format/decision.ts", "sim"),
     find: '    action: "refuse",\n    code: "corrupt",\n' +
       '    reason: "a damaged frame stands before a sound one",',
     replace: '    action: "cut",\n    code: "corrupt",\n' +
       '    reason: "a damaged frame stands before a sound one",',
+    suits: (swarm) =>
+      hasFaults(swarm, "bitFlip") && !swarm.memberChanges && swarm.snapshotEntries >= 500 &&
+      swarm.limits.walRoomBytes === 512 && swarm.segmentBytes > 100_000,
     expects: /starts with a log up to/,
   },
   {
@@ -145,6 +147,7 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     ...of("directory/directory.ts", "sim"),
     find: "    file.writeAt(log.lastFrame.offset, log.lastFrame.bytes);\n",
     replace: "",
+    suits: (swarm) => hasFaults(swarm, "failedSync"),
     expects: /a damaged frame stands before/,
   },
   {
@@ -171,7 +174,7 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     ...of("repair/scrub.ts", "sim"),
     find: "of [...wal.segments])",
     replace: "of wal.segments.slice(0, -1))",
-    suits: ({ damagesFiles }) => damagesFiles,
+    suits: (swarm) => swarm.trial === "damagedFiles" && swarm.snapshotEntries >= 500,
     expects: /never repairs its files/,
   },
   {

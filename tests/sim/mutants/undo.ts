@@ -31,7 +31,9 @@ export const UNDO_MUTANTS: readonly Mutant[] = [
     ...WRITER,
     find: "keysId !== changes.keysId",
     replace: "keysId === changes.keysId && false",
-    expects: /the newest state stays lost/,
+    net: "tests/node/backups/continuous_test.ts",
+    only: "changes for other keys are saved",
+    expects: /AssertionError/,
   },
   {
     name: "changes-of-two-histories-mixed",
@@ -39,7 +41,9 @@ export const UNDO_MUTANTS: readonly Mutant[] = [
     ...of("node/backups/backup_id.ts"),
     find: "state().level < CHANGES_FORMAT_LEVEL ||",
     replace: "state().level > 0 ||",
-    expects: /the newest state stays lost|a restore has other data/,
+    net: "tests/node/backups/continuous_test.ts",
+    only: "older disks takes another id",
+    expects: /AssertionError/,
   },
   {
     name: "changes-pruned-with-their-base",
@@ -47,7 +51,9 @@ export const UNDO_MUTANTS: readonly Mutant[] = [
     ...of("backup/keep/retention.ts"),
     find: "({ last }) => last <= revision",
     replace: "({ last }) => last <= revision + 20",
-    expects: /is called restorable|the backups have faults/,
+    net: "tests/backup/keep/retention_test.ts",
+    only: "retention: ",
+    expects: /AssertionError/,
   },
   {
     name: "revert-leaves-new-keys",

@@ -63,7 +63,10 @@ export const VALUE_MUTANTS: readonly Mutant[] = [
   {
     name: "values-never-cleaned",
     story: "A file stays as long as it has one live value.",
-    ...of("node/maintenance/cleaner.ts", (swarm) => cleans(swarm) && swarm.keys === 40),
+    ...of(
+      "node/maintenance/cleaner.ts",
+      (swarm) => cleans(swarm) && swarm.keys === 40 && swarm.trial === "freedSpace",
+    ),
     find: "    if (file === undefined) return;\n",
     replace: "    if (file !== null) return;\n",
     expects: /never frees its value files/,
@@ -95,7 +98,10 @@ export const VALUE_MUTANTS: readonly Mutant[] = [
   {
     name: "values-lacking-in-apply",
     story: "An entry is applied although a value that it needs has not been read.",
-    ...of("kv/store.ts", (swarm) => swarm.neverBlocks && swarm.tellers > 0 && swarm.nodes > 1),
+    ...of(
+      "kv/store.ts",
+      (swarm) => swarm.neverBlocks && swarm.tellers > 0 && swarm.cacheBytes === 0,
+    ),
     find: "    if (values.isLacking) return null;\n",
     replace: "",
     expects: /has the state .* but/,

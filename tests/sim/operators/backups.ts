@@ -126,7 +126,8 @@ export class Backups {
       try {
         for (let next; !(next = await frames.next()).done;) {
           parts.push(next.value.slice());
-          if (random.chance(1, 4)) await sleep(clock, random.below(PART_MS_MAX));
+          // An open backup holds value files, so its reader hurries once the faults have ended.
+          if (this.#active && random.chance(1, 4)) await sleep(clock, random.below(PART_MS_MAX));
         }
         return parts;
       } catch (error) {

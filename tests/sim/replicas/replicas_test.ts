@@ -255,6 +255,19 @@ Deno.test("replicas: complete data is kept although a join was under way", async
   assert.equal(directory(), before);
 });
 
+Deno.test("replicas: one that is left with half of its data during a join begins again", async () => {
+  const fleet = new Fleet({ seed: 1, size: 1 });
+  fleet.start(fleet.add(0));
+  await untilVoters(fleet, "keva-0");
+  const further = fleet.add(1);
+  fleet.start(further);
+  await fleet.clock.until(() => further.disk.exists("data/identity"));
+  fleet.kill(further);
+  further.disk.remove("data/identity");
+  fleet.start(further);
+  await untilVoters(fleet, "keva-0,keva-1").catch(() => assert.fail("keva-1 never joins"));
+});
+
 Deno.test("replicas: one with a full volume asks for no invitation until it has room", async () => {
   const lines: string[] = [];
   const fleet = new Fleet({ seed: 1, size: 1, onLog: (line) => lines.push(line) });

@@ -21,6 +21,8 @@ import type { Trace } from "../trace.ts";
 const HEAL_MS = 400_000;
 /** The leader looks for missing files more often than this. */
 const NOTICE_MS = 40_000;
+/** The leader gives a network share less time than this to show a new backup. */
+const UNMOUNTED_MS = 160_000;
 
 export async function runUndo(random: SeededRandom, trace: Trace): Promise<void> {
   await new Undo(random, trace).run();
@@ -110,6 +112,7 @@ class Undo {
   async #runMishaps(): Promise<void> {
     const cluster = this.#cluster;
     await this.#heal();
+    if (cluster.ids.length > 1 && this.#random.chance(2, 3)) await this.#loseMounts();
     for (let steps = this.#random.between(3, 10); steps > 0; steps--) {
       await (this.#random.chance(1, 3) ? this.#fault() : this.#mishap());
       const writer = this.#pick(cluster.running);
@@ -129,6 +132,21 @@ class Undo {
       await cluster.clock.advance(3_000);
     }
     for (const id of cluster.running) await cluster.stop(id);
+  }
+
+  /** For a while, each node writes to the empty directory below its mount point. */
+  async #loseMounts(): Promise<void> {
+    const cluster = this.#cluster;
+    const restartAll = () => {
+      for (const id of cluster.running) cluster.kill(id);
+      return this.#heal();
+    };
+    this.#note("no node has the place mounted");
+    for (const id of cluster.ids) cluster.unmounted.add(id);
+    await restartAll();
+    await cluster.clock.advance(UNMOUNTED_MS);
+    cluster.unmounted.clear();
+    await restartAll();
   }
 
   async #mishap(): Promise<void> {
