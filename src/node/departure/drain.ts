@@ -96,7 +96,7 @@ export class Drain {
     raft.transfer(new Set([...behind.map(([id]) => id), ...unfit.map(({ id }) => id)]));
   }
 
-  /** Transfers leadership to `to`, unless `to` is unhealthy. Returns whether `to` leads in time. */
+  /** Transfers leadership to `to` if it is healthy. Returns whether it leads by the deadline. */
   async handOverTo(to: NodeId, deadlineAt: number): Promise<boolean> {
     const { clock, raft, cluster, input, isStopped } = this.#context;
     if (raft.leader === to) return true;

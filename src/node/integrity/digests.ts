@@ -40,8 +40,8 @@ type Dispute = {
   readonly since: number;
   isReported: boolean;
   /**
-   * Whether this node's digest differed from the leader's, in which case it serves no clients. The
-   * flag stays set under a new leader, or clients would see the two states alternate.
+   * Whether this node's digest differed from the leader's. If so, this node serves no clients. The
+   * flag stays set when the leader changes, so that clients do not alternate between two states.
    */
   differsFromLeader: boolean;
 };

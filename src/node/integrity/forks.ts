@@ -98,14 +98,14 @@ export class LogForkDetector {
     const { termStarts, membership } = raft;
     if (termStarts.length > 0 || state().level >= TERM_ID_FORMAT_LEVEL) return true;
     if (!isBootstrapping(membership) || levelMax < TERM_ID_FORMAT_LEVEL) return false;
-    // The format level to assume for an unconnected node. It may run an old release, so 0 is
-    // assumed. If a majority may bootstrap without that node, its level does not matter.
+    // An unconnected node may run an old release, so it counts as format level 0. If a majority may
+    // bootstrap without that node, it counts as `levelMax`, and so passes the check below.
     const absent = raft.bootstrapsWithMajority ? levelMax : 0;
     return memberIds(membership)
       .every((id) => id === self || (links.levelOf(id) ?? absent) >= TERM_ID_FORMAT_LEVEL);
   }
 
-  /** An error message if this node has no leader and hears peers whose logs contradict its own. */
+  /** An error message if there is no leader, and a running peer's log has forked from ours. */
   get problem(): string | null {
     const present = this.#rivals.filter((one) => this.#isPresent(one));
     if (present.length === 0 || this.#context.raft.leader !== null) return null;
@@ -134,8 +134,8 @@ export class LogForkDetector {
 
   /** Whether messages from and to `peer` must be dropped. */
   isCutOff(peer: NodeId): boolean {
-    // If the log has forked and it is undecided which side continues, this node talks to nobody.
-    // Otherwise members that have not noticed the fork would go on serving with its vote.
+    // While it is undecided which side of a log fork continues, this node cuts off all peers. It
+    // must not help to form a quorum for members that have not noticed the fork.
     if (this.#verdict?.isFinal === false) return true;
     return this.#rivals.length > 0 &&
       this.#rivals.some(({ history: { from } }) =>
@@ -172,8 +172,8 @@ export class LogForkDetector {
     const { raft, self } = this.#context;
     const { id, directory } = history.from;
     if (id === self) return false;
-    // Old reports are deleted first. One is the sender's previous report. If the sender is
-    // connected, reports with its name but another data directory are outdated too.
+    // Deletes the sender's previous report. If the sender is connected, it is the current owner of
+    // its name, so reports from other data directories under that name are deleted too.
     for (const [key, { history: { from } }] of this.#reports) {
       if (key === directory || (from.id === id && this.#isLinked(history.from))) {
         this.#reports.delete(key);
@@ -295,10 +295,10 @@ export class LogForkDetector {
       const reason = `${this.#finding(rivals)}, and no majority is left for its own`;
       return { reason, isFinal: true };
     }
-    // Both sides of a fork can have a majority if their voters differ. For example, a cluster grows
-    // from n1 to n1, n2 and n3, and then n1 is started from an old copy in which it is the only
-    // voter. `serving` lists the nodes across the fork whose side has a majority too. If there are
-    // any, and this node is on the side of the old copy, this node halts.
+    // Both sides of a fork can have a majority if their voters differ. For example, n2 and n3 join
+    // n1. Then n1 restarts from an old copy of its data, in which it is the only voter. Now n1 is a
+    // majority on one side, and n2 and n3 on the other. The side with the old copy must halt.
+    // `serving` lists the peers on another side that also has a majority.
     const serving = rivals.filter(({ history: theirs }) => {
       if (theirs.origin !== own.origin || !canBothReachQuorum(own, theirs)) return false;
       const opponents = [own, ...present.map(({ history }) => history)].filter((one) =>

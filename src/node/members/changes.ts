@@ -1,13 +1,11 @@
 /**
- * The changes of members that operators and new nodes ask for. Any node serves them: it checks them
- * against the current member registry, and writes them only if the registry is still the same
- * (invariant M3).
+ * Handles requests to invite, admit, move and remove members. Any node can do so. It checks the
+ * request against the member registry, and writes the change only if the registry is still the same
+ * (invariant M3). The leader then updates Raft's membership (reconciler.ts), and each node updates
+ * its links (local_registry.ts).
  *
  * Invariant M6: a request changes no member or invitation that is newer than what its caller knew.
- * So it does no harm if it arrives late, or twice.
- *
- * The leader then adapts Raft's membership (reconciler.ts), and each node its links
- * (local_registry.ts).
+ * So a late or repeated request does no harm.
  */
 
 import {
@@ -158,8 +156,8 @@ export class MemberChanges implements MemberOperations {
   }
 
   /**
-   * Whether this member is the replacement for a removed member of the same name, and is still
-   * joining. It is joining until it has recorded its `version` and, if it is to vote, is a voter.
+   * Whether the member replaces a removed member of the same name, and has not finished joining. To
+   * finish, it must record its `version`. If its desired role is voter, it must also be promoted.
    */
   #isNewSuccessor(
     { removed }: StoredRegistry,
@@ -364,7 +362,8 @@ export class MemberChanges implements MemberOperations {
   }
 
   #withdrawn(registry: StoredRegistry, name: NodeId): StoredInvitation[] {
-    // Passing time 0 includes expired invitations, which a node with a slow clock could accept.
+    // Expired invitations are withdrawn too, because a node with a slow clock could still accept
+    // them. Asking for those that are open at time 0 includes them.
     return openInvitations(registry, 0).filter((one) => one.name === name)
       .map((one) => ({ ...one, expiresMs: 0 }));
   }

@@ -143,9 +143,8 @@ export class Discovery {
       if (theirs !== null && hasMember(theirs, caller)) otherCluster.examine(caller, theirs);
       return introduce(null);
     }
-    // `isForgotten` means that the caller has proved that this node lost data, as when it was
-    // started from an old copy of its directory. `examine` halts this node if a majority of the
-    // voters in the caller's registry is missing from this node's registry.
+    // The caller may have proved that this node has lost data (`isForgotten`). `examine` then halts
+    // this node if the cluster has moved on: most voters in the caller's registry are unknown here.
     if (isForgotten && theirs !== null) foreignRegistry.examine(theirs);
     const removal = this.#removalOf(caller, theirs);
     if (removal !== null) return introduce(removal);

@@ -28,8 +28,8 @@ export class BootstrapQuorumPolicy {
   get #isMajorityEnough(): boolean {
     const { node, links, registry } = this.#parts;
     if (!this.#acceptsMajority || node.ports.clock.now() < this.#waitUntil) return false;
-    // The cluster exists already if a peer refuses our link, or a member registry is known. Nodes
-    // of an older release (`#olderNodes`) cannot bootstrap with only a majority.
+    // A refused link or a known member registry means that the cluster exists already, and must not
+    // be founded again. A peer with an older release can bootstrap only if all nodes are present.
     return links.refusals.size === 0 && registry.newest === null && this.#olderNodes.length === 0;
   }
 
@@ -70,8 +70,8 @@ export class BootstrapQuorumPolicy {
   }
 
   /**
-   * Whether the cluster was restored from a backup. It then needs all of its first members, because
-   * a missing one may still run in the old cluster.
+   * Whether the cluster was restored from a backup. The bootstrap then needs all founders, because
+   * an absent one may still be running in the old cluster.
    */
   get #isRestored(): boolean {
     return this.#parts.epoch.some((byte) => byte !== 0);

@@ -149,8 +149,8 @@ export class LocalRegistry {
     const applied = storedRegistry(state, this.cluster);
     if (applied === null) return;
     const isSame = applied.revision === this.#applied?.revision;
-    // `#applied` is updated even if the revision is the same. Revoking a token cancels the
-    // invitations that were made with that token, without changing the registry's revision.
+    // The registry can change without getting a new revision: revoking a token cancels the
+    // invitations made with that token. So `#applied` is updated even if `isSame`.
     this.#applied = applied;
     if (isSame) return;
     this.#predecessor = PREDECESSOR_CLUSTER_RECORD.get(state) ?? null;
@@ -172,8 +172,8 @@ export class LocalRegistry {
 
   /** Adopts a peer's member registry if it is newer than this node's. Returns whether it was. */
   learn(registry: MemberRegistry): boolean {
-    // A restored node that waits to be readmitted sends only a placeholder registry, which is
-    // ignored. A founder that adopted it would take the cluster for founded, and never bootstrap.
+    // A restored node that waits to be readmitted sends a placeholder registry, which is ignored. A
+    // founder that adopted it would conclude that the cluster exists, and never bootstrap.
     return !isAwaitingReadmission(registry) && registry.revision !== this.#rejectedRevision &&
       this.#take(registry);
   }
@@ -238,11 +238,13 @@ export class LocalRegistry {
   }
 
   /**
-   * The public keys with which each member may connect.
+   * The public keys with which each member may connect. Their source depends on the member:
+   * - A founder: the key files that the operator maintains. Deleting a key there revokes it. If
+   *   this node joined later, it goes by the member registry and by peers' reports of those files.
+   * - A member that joined later: the member registry.
    *
-   * For a founder, the key files on the founders decide, so deleting a key there revokes it. For a
-   * member that joined later, the member registry decides. The registry may list no key for a
-   * member, for example just after authentication was turned on. Then this node's key files apply.
+   * If the registry lists no key for a member, as just after authentication is turned on, this
+   * node's own key files apply.
    */
   get authorised(): KeysByNode {
     const { granted, revoked } = this.#verdicts;
@@ -251,8 +253,8 @@ export class LocalRegistry {
       if (isFounder && !this.hasJoined) return [id, inFiles];
       const known = keys.length === 0 ? inFiles : keys;
       if (!isFounder) return [id, known];
-      // A link tries a peer's keys from last to first. The newest key is at the end of `known`, so
-      // `known` comes last, and that key is tried first.
+      // The order matters: a link tries a peer's keys from last to first. `known` goes last,
+      // because it ends with the peer's newest key.
       return [id, [
         ...withoutKeys(granted.get(id) ?? [], known),
         ...withoutKeys(known, revoked.get(id)),
@@ -261,8 +263,9 @@ export class LocalRegistry {
   }
 
   /**
-   * Whether `key` stays valid although no key file lists it. That is so if its owner joined by
-   * invitation, or is the only founding member left.
+   * Whether member `id` can still connect with `key` after the key is deleted from the key files.
+   * The key must be the member's newest one in the registry. The member must be a peer that joined
+   * by invitation, or the only founder among several members.
    */
   keepsTrusting(id: NodeId, key: PublicKeyBytes): boolean {
     const entry = entryOf(this.#newest, id);

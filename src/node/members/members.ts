@@ -1,6 +1,6 @@
 /**
- * The members of the cluster as one node sees them. It keeps the links in line with the member
- * registry, reports changes, and runs the other parts of this folder.
+ * Tracks the cluster's members on one node. Keeps the links in line with the member registry,
+ * reports member changes, and runs the other parts of this folder.
  *
  * Invariant N10: a node that has taken the name of a removed member is never counted as that
  * member.
@@ -56,7 +56,7 @@ const LEAVING = { reason: "this node is being removed from the cluster" };
 const JOINING = { reason: "this node has joined the cluster, but does not have its data yet" };
 const ONE_VOTER = { reason: "the cluster has one voter, and waits for a second one" };
 
-/** The kinds of Raft message that go to a leader or candidate. All other kinds come from one. */
+/** The Raft messages sent to a leader or candidate, as opposed to those that it sends. */
 const ANSWERS: ReadonlySet<Message["kind"]> = new Set(
   ["voteReply", "accepted", "rejected", "heartbeatResponse", "readRequest"],
 );
@@ -80,7 +80,7 @@ export class Members {
   #leader: NodeId | null = null;
   #listed: readonly ListedMember[];
   #version = 0;
-  /** The peers that have taken the name of a removed member which Raft's membership still lists. */
+  /** The names of replaced members for which Raft's membership still lists the old node. */
   #reusedNames: ReadonlySet<NodeId> = new Set();
   /** Whether this node still lacks the data of its cluster, including tokens and policy. */
   #isJoining = false;
@@ -179,8 +179,8 @@ export class Members {
    * leader towards n3. It may still follow n3.
    */
   confusesMembers({ kind, from, to }: Message): boolean {
-    // A node that has founded a second cluster by mistake drops all messages. With its vote, the
-    // other nodes of that cluster would go on serving.
+    // A node that has founded a second cluster by mistake drops all Raft messages, so that its
+    // votes and acknowledgements cannot keep that cluster running.
     if (this.#parts.serving.has("secondCluster")) return true;
     this.#followMembership();
     return this.#reusedNames.size > 0 && this.#reusedNames.has(ANSWERS.has(kind) ? from : to);
@@ -358,7 +358,10 @@ export class Members {
   }
 }
 
-/** The unique id of the cluster. Null while it is being founded. */
+/**
+ * The unique id of the cluster. Null during the bootstrap, and while a restored node waits to be
+ * readmitted.
+ */
 export function originOf(
   { node, registry, raft }: Pick<MemberParts, "node" | "registry" | "raft">,
 ): string | null {

@@ -34,9 +34,9 @@ export class DuplicateClusterDetector {
   readonly #parts: MemberParts;
   readonly #onGiveWay: () => void;
   /**
-   * Until this time, this node counts as new. A new node is likely to have founded a second cluster
-   * by mistake, so it needs less evidence of that before it stops serving. A restored node is new
-   * for `CALLS_MS`, and a node that started without data is new as long as it runs.
+   * Until this time, this node counts as new. When two clusters of the same name meet, a new node
+   * is likely in the wrong one, so it stops serving on less evidence. A restored node is new for
+   * `CALLS_MS`. A node that started without data is new as long as it runs.
    */
   readonly #newUntil: number;
   /** When nodes of another cluster have last called, by their data directories. */
@@ -53,10 +53,10 @@ export class DuplicateClusterDetector {
   }
 
   /**
-   * The cluster ids to try when `peers` do not answer a call with our id. A founder among them may
-   * have started a second cluster, in one of two ways. After losing its disk, it uses the default
-   * id, which is derived from the cluster's name. After a restore, it also accepts the id of the
-   * cluster that made the backup.
+   * The cluster ids to try when `peers` do not answer a call with our id. One of them may have
+   * founded a second cluster, which would accept one of these ids:
+   * - the default id for the cluster's name, if that peer has lost its disk;
+   * - the id of the cluster that made the backup, if that peer was restored.
    */
   idsToTry(peers: readonly NodeId[]): Uint8Array[] {
     const { node, registry, raft } = this.#parts;
@@ -85,10 +85,10 @@ export class DuplicateClusterDetector {
       hasMember(theirs, registry.self)
     ) return;
     if (entryOf(theirs, registry.self.id) === undefined) return;
-    // A restore skips `REVISIONS_SKIPPED` revisions, so a higher revision shows that the caller's
-    // cluster was restored. The caller may be a leftover of a restore that the operator abandoned.
-    // So an established node (past `#newUntil`) does not stop serving for one such caller. It waits
-    // until a majority of that cluster's voters has called.
+    // The caller may be left over from a restore that the operator abandoned. One such caller must
+    // not stop an established node (past `#newUntil`), so a majority of the caller's cluster must
+    // call first. A restored cluster is recognised by its revision, because a restore adds
+    // `REVISIONS_SKIPPED` to it.
     const mayBeLeftOver = clock.now() > this.#newUntil && theirs.revision > REVISIONS_SKIPPED;
     // This also records the call, which `#majorityElsewhere` needs.
     const hasMajorityCalled = this.#hasMajorityCalled(caller, theirs);
@@ -124,10 +124,11 @@ export class DuplicateClusterDetector {
   }
 
   /**
-   * Whether the old cluster can go on without this restored one, with voters that joined after the
-   * backup. `theirs` is the caller's registry. For example, the backup lists only n1, and n2 and n3
-   * joined later. The restored n1 cannot look for them at startup, and learns of them only when
-   * they call. Such calls count only in the first `CALLS_MS` after startup.
+   * Whether the old cluster still has a majority, thanks to voters that joined after the backup.
+   * `theirs` is the caller's registry.
+   *
+   * For example, n1 is restored from a backup that lists only n1, while n2 and n3 keep running. n1
+   * learns of them only when they call. Their calls count only for `CALLS_MS` after n1 starts.
    */
   #hasOutgrownBackup(theirs: MemberRegistry): boolean {
     const { clock, registry: { inherited } } = this.#parts;

@@ -35,8 +35,8 @@ export class RegistryEntryUpdater {
 
   /**
    * Writes this node's new public key to the member registry. Resolves when the node may switch to
-   * the new key. Until then its links need the old key, so that the other members can receive the
-   * registry change.
+   * the new key. Switching earlier could break the links over which the other members learn that
+   * key.
    */
   async announceKey(key: PublicKeyBytes): Promise<void> {
     const { clock, log, registry, isStopped } = this.#parts;

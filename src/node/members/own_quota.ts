@@ -26,7 +26,10 @@ const BASE_BYTES = 128 * MIB;
 const MEMORY_PER_BYTE = 2.3;
 /** At least this share of the memory is for items, so that a small node can store something. */
 const MEMORY_SHARE_MIN = 0.2;
-/** The default memory for the change history in the releases that write format level 3. */
+/**
+ * The memory to set aside for the change history, by default. It applies only while the node can be
+ * downgraded to a release that keeps the history in memory.
+ */
 const HISTORY_BYTES = 256 * MIB;
 /**
  * The memory of leases, records and idempotency results is subtracted from the node's quota. It is
@@ -39,8 +42,8 @@ const UNCOUNTED_STEP_BYTES = 16 * MIB;
  */
 const MEMORY_QUOTA_BYTES_MAX = 64 * 1024 * MIB;
 /**
- * The share of the disk that data may fill. A node that receives a snapshot holds the data three
- * times: in its old value files, in the received image, and in the new value files.
+ * The share of the disk that data may fill. It is below a third, because a node that receives a
+ * snapshot holds three copies: its old value files, the received image, and the new value files.
  */
 const DISK_SHARE = 1 / 4;
 const DISK_STEP_BITS = 5;
@@ -63,9 +66,9 @@ export type Capacity = {
   readonly memoryBytes: number | undefined;
   readonly diskBytes: number | undefined;
   /**
-   * The size of leases, records and idempotency results. It cannot be added to the cluster's used
-   * bytes, because all nodes must compute the same usage, and older releases leave it out. So each
-   * node subtracts it from its own quota instead.
+   * The size of leases, records and idempotency results. Each node subtracts it from its own quota.
+   * Counting it as used bytes would not work: all nodes must compute the same usage, and older
+   * releases do not count it.
    */
   readonly uncountedBytes?: number;
 };
@@ -109,8 +112,8 @@ function roomInMemory(capacity: Capacity, otherBytes: number): number | undefine
   const freeBytes = memoryBytes - BASE_BYTES - otherBytes;
   const roomBytes = Math.max(freeBytes / MEMORY_PER_BYTE, memoryBytes * MEMORY_SHARE_MIN);
   // Leases, records and idempotency results (`uncountedBytes`) also need memory, so their size is
-  // subtracted from the quota. At least half of the quota remains, because deleting items would not
-  // free that memory.
+  // subtracted from the quota. They may take at most half of it. Without that cap the quota could
+  // reach zero, and even deleting all items would make no room.
   const takenBytes = uncountedBytes - uncountedBytes % UNCOUNTED_STEP_BYTES;
   const bytes = Math.max(roomBytes - takenBytes, roomBytes / 2);
   return Math.min(Math.ceil(bytes / MIB) * MIB, MEMORY_QUOTA_BYTES_MAX);

@@ -44,7 +44,8 @@ type StoredReceipt = {
   readonly receipt: PastMembershipProof;
   readonly callerSecret: Uint8Array;
   /**
-   * A hash of the member list and the issuer's private key. If it changes, a new receipt is due.
+   * A hash of the member list and of the private key of the node that wrote this record. That node
+   * compares the hash to notice when either has changed, and then writes a new record.
    */
   readonly stamp: Uint8Array;
 };
@@ -77,9 +78,8 @@ export class PastMembershipProofs {
   }
 
   /**
-   * A fallback public key from which this node accepts calls. If this node loses its data, it may
-   * no longer know the members' keys. They then call with the fallback's private key, which they
-   * have from the log.
+   * The public half of this node's fallback key pair. Members get the private half from the log.
+   * They call with it if this node has lost its data, and no longer recognises their own keys.
    */
   get guests(): PublicKeyBytes[] {
     const { keys } = this.#parts.node;
@@ -87,8 +87,9 @@ export class PastMembershipProofs {
   }
 
   /**
-   * Whether this node issued `receipt`, but its state has only an earlier one or none. A node
-   * numbers its receipts and writes them to the log, so this proves that it has lost data.
+   * Whether `receipt` proves that this node has lost data. Each node writes numbered receipts to
+   * the log. If a peer shows this node's receipt 5, but the state here has only receipt 3 or none,
+   * this node has lost log entries.
    */
   isForgotten(receipt: PastMembershipProof | undefined): boolean {
     const { directory } = this.#parts.registry.self;
@@ -97,9 +98,9 @@ export class PastMembershipProofs {
   }
 
   /**
-   * Whether this node once had another data directory, and has lost it. The caller's registry
-   * (`theirs`) must list that directory for this node, and `receipt` must be a proof that this node
-   * issued while it used that directory.
+   * Whether a caller has proved that this node has lost an earlier data directory. The proof has
+   * two parts. The caller's registry (`theirs`) lists a different directory for this node, and
+   * `receipt` was made for that directory with this node's private key.
    */
   isOfLostDirectory(receipt: PastMembershipProof | undefined, theirs: MemberRegistry): boolean {
     const { self } = this.#parts.registry;
@@ -151,9 +152,9 @@ export class PastMembershipProofs {
   }
 
   /**
-   * Returns the command that stores this node's next receipt and deletes the receipts of former
-   * members, or null if no new receipt is needed. A receipt is a numbered proof. If this node loses
-   * data, members show it the receipt as evidence of the loss.
+   * A node writes a numbered receipt to the log whenever the members change, so that peers can
+   * later prove to it that it has lost data. Returns the command that writes the next receipt, or
+   * null if none is due. The command also deletes the receipts of former members.
    */
   #nextReceipt(): Write | null {
     const { node, registry: { applied, self }, raft, state } = this.#parts;

@@ -45,8 +45,9 @@ export class Reconciler {
   #isBusy = false;
   #retryAt = 0;
   /**
-   * The index that a member must have to count as up to date. Under load every member is behind the
-   * commit index, so this is a commit index from less than an election timeout ago.
+   * The log index that a member must reach to count as up to date. Under load, followers always
+   * trail the current commit index. So the target is a sample of the commit index, which stays
+   * fixed for one election timeout.
    */
   #target: { readonly index: Index; readonly until: number } = { index: 0, until: 0 };
   /** When each unreachable voter was first missed. */
@@ -174,8 +175,8 @@ export class Reconciler {
     const { hash } = node.ports;
     const entries = configured.flatMap((entry) => {
       const member = findMemberById(raft.membership, entry.id);
-      // Joining nodes get the leader's public key from the registry. So if the key files list no
-      // key for the leader, it records the one that it is using.
+      // Joining nodes need to find the leader's public key in the registry. If the key files list
+      // none for the leader (this node), the key in use is recorded instead.
       const own = entry.id === node.self && node.keys ? [node.keys.own] : [];
       const keys = entry.keys.length === 0 ? own : entry.keys.slice(-FOUNDER_KEYS_MAX);
       const version = member?.directory === "" ? "" : node.version;
@@ -272,7 +273,10 @@ export class Reconciler {
     }
   }
 
-  /** A voter that was unreachable for too long, if there is a spare and no member is leaving. */
+  /**
+   * A voter that a spare member should replace, because the voter has been unreachable for
+   * `replaceAfterMs`. Returns none if there is no spare, or while any member is leaving.
+   */
   #overdueVoter({ entries }: StoredRegistry): RegistryEntry | undefined {
     const { replaceAfterMs = Infinity } = this.#parts.node;
     const has = (desiredRole: RegistryEntry["desiredRole"]) =>

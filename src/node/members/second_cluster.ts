@@ -24,8 +24,9 @@ import type { Identity } from "../../storage/mod.ts";
 import { type NodeOptions, ownLocation } from "../core/options.ts";
 
 /**
- * Returns why a node without data must not found a cluster, or null if it may. The check matters
- * for a node that is alone in its configuration, because no other node would object.
+ * Returns why a node without data must not found a cluster, or null if it may. A node whose
+ * configuration lists only itself has no peer to tell it that it has lost its disk. The sign of
+ * such a loss is that its key differs from the configured one.
  */
 export function checkBootstrap({ self, members, keys, mayFound }: NodeOptions): string | null {
   if (mayFound === false) return "there is no data, and cluster.may_found is false";

@@ -44,8 +44,8 @@ const CHECK_INTERVAL_MS = 60_000;
 const QUIET_MS = 600_000;
 
 /**
- * Looks for missing members at the seeds of a running node, and reports seeds that fail. Each seed
- * is also tried after the start, so that a wrong one is noticed before it is needed.
+ * Looks for unreachable members at the seeds (configured DNS names), and reports seeds that fail.
+ * Each seed is also tried at startup, so that a wrong one is noticed before it is needed.
  */
 export class Seeds {
   readonly #parts: MemberParts;
@@ -86,8 +86,8 @@ export class Seeds {
   }
 
   /**
-   * Calls the addresses that a seed resolves to. Returns a problem if it cannot be resolved, or if
-   * no member answers at any address other than this node's.
+   * Calls the addresses that `seed` resolves to, except this node's own. Returns an error message
+   * if the lookup fails or no member answers, and otherwise null.
    */
   async #follow(seed: Seed, missing: readonly NodeId[]): Promise<string | null> {
     const { registry: { peers }, links, node, clock } = this.#parts;

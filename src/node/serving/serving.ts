@@ -27,8 +27,8 @@ type Evidence = { readonly reason: string; readonly haltReason?: string };
 type Findings = Partial<Record<Cause, Evidence | null | false>>;
 
 /**
- * The kinds of outage, with null for none. A `ChangeNotifier` watches a number, so `Serving` passes
- * it the index of the current kind in this list.
+ * The kinds of outage, with null for none. A `ChangeNotifier` can only watch a number, so each kind
+ * is represented by its index in this list.
  */
 const KINDS = [null, "unable", "drained", "leaving", "stopping"] as const;
 const FOUND = new Map(CAUSES.map((cause) => [cause, rareBranch(`refusal: ${cause}`)]));
@@ -104,7 +104,10 @@ export class Serving {
     this.changes.notify(KINDS.indexOf(departure ?? (forClients ? "unable" : null)));
   }
 
-  /** Carries out `haltsAfterMs` and `forbidsStart` for each cause that has lasted long enough. */
+  /**
+   * Halts the node or blocks its later starts, if a cause of outage has lasted long enough and the
+   * rule for that cause says so.
+   */
   tick(): void {
     const { clock, node, halt, isStopped } = this.#context;
     for (const [cause, { since, evidence }] of this.#found) {

@@ -41,9 +41,9 @@ import { forbidStart } from "../serving/serving.ts";
 import { StateLoader } from "./state_loader.ts";
 
 /**
- * The share of the memory limit that unwritten values may use while the disk is full. It covers the
- * default data quota of Keva 0.2.0, so a node upgraded from that release can load all its data even
- * on a full disk.
+ * While the disk is full, values that cannot be written stay in memory, up to this share of the
+ * memory limit. The share covers the default data quota of Keva 0.2.0, so a node upgraded from that
+ * release can load all its data even on a full disk.
  */
 const FULL_DISK_SHARE = 0.45;
 
@@ -179,8 +179,8 @@ async function initialState(
     ? await checkOldClusterStopped(options, { old, identity: directory.identity, founders })
     : null;
   if (reason === null) return ok({ kv: kv.value, level, registry });
-  // This node was restored from a backup, but the original cluster still runs. A marker file blocks
-  // all later starts, so that the node cannot start while that cluster is briefly down.
+  // This node was restored from a backup, but the original cluster still runs. All later starts are
+  // blocked too, because the check above would pass whenever that cluster is briefly down.
   await forbidStart(options, reason);
   return err({ reason, isPermanent: true });
 }

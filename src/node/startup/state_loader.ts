@@ -8,7 +8,7 @@ import { formatLevelOfEntry } from "../core/cluster_level.ts";
 import { loadSnapshot } from "../core/load_snapshot.ts";
 import type { NodeOptions } from "../core/options.ts";
 
-/** Loading yields to the event loop this often, so that health probes and signals are handled. */
+/** The interval at which loading yields to the event loop, for health probes and signals. */
 const TURN_MS = 50;
 
 export class StateLoader implements RecoveryLoader {
@@ -33,8 +33,8 @@ export class StateLoader implements RecoveryLoader {
   readonly needs = (entry: Entry): boolean => formatLevelOfEntry(entry) > 0;
 
   /**
-   * Loads the snapshot during recovery if it is a checkpoint, and returns whether it did. An image
-   * is loaded after recovery, by `take`, because loading it writes value files.
+   * Called during recovery. Loads the snapshot if it is a checkpoint, and returns whether it was
+   * loaded. Loading an image writes value files, so `take` does that after recovery.
    */
   async load(snapshots: SnapshotStore, ref: SnapshotRef): Promise<boolean> {
     const opened = snapshots.open(ref.position);

@@ -51,7 +51,7 @@ export class PendingWrites {
   #forwardedCount = 0;
   #forwardedBytes = 0;
 
-  /** `boot` is the number of starts with this data directory. */
+  /** `boot` selects the range of frame ids, so that no id is reused after a restart. */
   constructor(boot: number) {
     this.#lastId = (boot % BOOTS) * FRAMES_PER_BOOT;
   }
@@ -74,7 +74,7 @@ export class PendingWrites {
   }
 
   /**
-   * Queues a write again that could not be sent, or was answered with "notLeader". If the queue is
+   * Puts a write back into the queue after a failed send or a "notLeader" reply. If the queue is
    * full, the write fails.
    */
   putBack(submission: SubmittedCommand, leader: NodeId | null): void {

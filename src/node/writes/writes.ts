@@ -89,9 +89,9 @@ export class Writes {
   }
 
   /**
-   * Appends all waiting writes to this node's log, or forwards them to the leader. If this node
-   * will soon send the leader an acknowledgement, they are forwarded together with it. Called at
-   * the end of each turn, and when this node has stored entries.
+   * Called at the end of each turn, and when this node has stored entries. A leader appends the
+   * waiting writes to its log, and a follower forwards them to the leader. A follower that is
+   * syncing its log waits briefly, to send the writes together with its acknowledgement.
    */
   dispatch(): void {
     const { self, clock, links } = this.#context;
@@ -114,7 +114,7 @@ export class Writes {
     );
   }
 
-  /** Appends the commands that another node has forwarded, and replies when all are settled. */
+  /** Called when a peer forwards commands. Proposes them, and replies when all are settled. */
   onForward(from: NodeId, { id, commands, deadlineMs }: ForwardedCommands): void {
     const { clock, links, level, serving } = this.#context;
     const directory = links.directoryOf(from);
@@ -125,8 +125,8 @@ export class Writes {
     commands.forEach((command, position) => {
       const settle = (reply: ForwardedWriteReply) => {
         replies[position] = reply;
-        // The reply is sent when all commands are settled, unless a new node has taken over the
-        // sender's name meanwhile. The new node uses the same frame ids, and could mistake the
+        // One reply is sent when all commands are settled. It is dropped if the sender was replaced
+        // by a new node of the same name. That node reuses the frame ids, and could mistake the
         // reply for an answer to its own writes (invariant N10).
         if (--open > 0 || links.directoryOf(from) !== directory) return;
         links.send(from, { kind: "forwardReply", id, replies: encodeReplies(replies) });
@@ -136,9 +136,9 @@ export class Writes {
       if (problem === null) submissions.push({ command, deadlineAt, settle });
       else settle(err(failures.unreadable(problem)));
     });
-    // While the cluster waits for its second voter, the leader refuses forwarded writes too. The
-    // sender usually refuses them itself, but may wrongly believe that it is the second voter. That
-    // happens if the leader sent it the promotion, and then lost that entry in a crash.
+    // A cluster that waits for its second voter accepts no client writes. The sender checks that
+    // too, but may wrongly believe that it has become the second voter: the leader may have sent it
+    // the entry that promotes it, and then lost that entry in a crash.
     if (serving.lackOfVoters !== null) submissions.forEach(({ settle }) => settle("notLeader"));
     else if (submissions.length > 0) this.#propose(submissions);
   }
