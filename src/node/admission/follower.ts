@@ -21,8 +21,8 @@ const DEFER_MS_MAX = 4_000;
 export class FollowerAdmission {
   readonly #context: Context;
   /**
-   * When the wait in `#defers` began, and the cleaner's count of cleaned files at that time. The
-   * wait starts over whenever that count rises.
+   * Set when this follower starts dropping entries while it frees disk space. The timeout
+   * `DEFER_MS_MAX` counts from `since`, and restarts whenever the cleaner finishes another file.
    */
   #deferring: { readonly since: number; readonly cleanedFiles: number } | null = null;
 
@@ -31,8 +31,8 @@ export class FollowerAdmission {
   }
 
   /**
-   * Returns the part of `message` to pass to Raft, or null. A follower that cannot store commands
-   * now cuts the message off before the first new command. The leader resends the rest.
+   * Returns the part of `message` to pass to Raft, or null. While this follower cannot store
+   * commands, the message is cut off before the first new command. The leader resends the rest.
    */
   admit(message: Append): Append | null {
     const { replacedValues, replica, space, state } = this.#context;

@@ -1,6 +1,7 @@
 /**
- * Decides whether the leader accepts a command, by the disk space that it will take. Without a
- * majority that has room, only commands that write no values are accepted, so that deletes work.
+ * Decides whether the cluster has enough disk space for the leader to accept a command. If the
+ * leader or too many voters lack room, only commands that write no values, such as deletes, are
+ * accepted.
  */
 
 import { decodeCommand, isEncodedTransaction, type ValueUse, valueUseOf } from "../../kv/mod.ts";
@@ -54,9 +55,9 @@ export class LeaderAdmission {
     const { rewritten, returned: remembered, added } = this.#valueUseOf(command);
     const extraBytes = rewritten + REMEMBERED_COPIES * remembered;
     const bytes = COPIES * command.length + extraBytes;
-    // The result of a command with an idempotency key is stored for retries, and deletes cannot
-    // free it. So such results may take only about half of the room: if they take 10 MiB already,
-    // another one is admitted only if it leaves 10 MiB free.
+    // The result of a command with an idempotency key is stored for retries, and deleting keys does
+    // not free that space. So stored results may fill only about half of the available space. For
+    // example, if they take 10 MiB already, a new result must leave 10 MiB of room.
     const neededBytes = bytes + (remembered > 0 ? this.#rememberedBytes : 0);
     const fits = (!room.hasReports || room.lacking(neededBytes) === null) &&
       (remembered === 0 || !space.lacks(neededBytes));
@@ -74,8 +75,7 @@ export class LeaderAdmission {
 
   /**
    * Estimates the disk space that deleting keys cannot free: idempotency results, leases and
-   * records. Unapplied commands may add results, so what they write beyond their own size counts
-   * too.
+   * records. `extraAfter` covers the results of commands that are admitted but not yet applied.
    */
   get #rememberedBytes(): number {
     const { applied, uncountedBytes } = this.#context.state();
@@ -97,9 +97,11 @@ export class LeaderAdmission {
   }
 
   /**
-   * How many bytes of existing values a command rewrites (as an append does), or stores as its
-   * idempotency result. Finding out requires decoding the command. While all disks have ample room,
-   * that is done only for transactions, because other commands use comparatively little.
+   * Estimates the bytes that a command writes beyond its own size: values that it rewrites, as an
+   * append does, and values that it returns, if its result is stored for retries.
+   *
+   * While all disks have ample room, only transactions are decoded for this. Other commands add
+   * comparatively little, and count as 0.
    */
   #valueUseOf(encoded: Uint8Array): ValueUse {
     const { room, space, state } = this.#context;

@@ -20,22 +20,23 @@ type Context = NodeContext & {
 };
 
 /**
- * A command of up to `bytesMax` is short, such as the renewal of a lease. Short commands may use
- * `ownBytes` of the reserve even when long ones have exhausted the common limit.
+ * A command of at most `bytesMax` bytes, such as a lease renewal, counts as short. Short commands
+ * have their own allowance of `ownBytes` in the reserve, so long commands cannot starve them.
  */
 const SHORT = { bytesMax: 4 * 1024, ownBytes: 512 * 1024 };
 /** How much the idempotency results, leases and records may grow while there is no room. */
 const GROWTH_BYTES_MAX = 256 * 1024;
 /**
- * The checkpoint bytes for remembering one delete for retries, not counting its idempotency key.
+ * A delete with an idempotency key has its result stored in the checkpoint. This is the size of
+ * that result, without the idempotency key.
  */
 const REQUEST_BYTES = 32;
 
 export class ReserveAdmission {
   readonly #context: Context;
   /**
-   * The size of the commands admitted into the reserve: all (`bytes`), and the short ones among
-   * them (`shortBytes`). Both return to 0 once no compaction to free space is due or running.
+   * How much of the reserve is used by all admitted commands (`bytes`), and by short commands alone
+   * (`shortBytes`). `tick` resets both unless a log compaction to free space is due or running.
    */
   #used = { bytes: 0, shortBytes: 0 };
   /** The size of the idempotency results, leases and records when the room ran out. */
@@ -79,9 +80,9 @@ export class ReserveAdmission {
   }
 
   /**
-   * Whether the command may take more space than it frees. That holds for a lease grant, and for a
-   * command that deletes less than it takes to store its idempotency key. Returns false for changes
-   * of records, so that the cluster can still be administered.
+   * Whether the command may use more disk space than it frees. True for a lease grant. Also true if
+   * storing the command's idempotency key takes more bytes than the command deletes. Changes of
+   * records are exempt, so that the cluster can still be administered.
    */
   #onlyGrows(encoded: Uint8Array): boolean {
     const decoded = decodeCommand(encoded);

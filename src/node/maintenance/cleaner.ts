@@ -51,8 +51,8 @@ export class Cleaner {
       return !isStopped() && !state.isClosed;
     };
     for (let file: number | undefined = first; file !== undefined;) {
-      // Space borrowed from the reserve for the copies comes back only when `file` is deleted. One
-      // unreadable value would prevent that, so such a loan is used only after checking `file`.
+      // If the copies will use the disk's reserve, first check that all live values are readable.
+      // One unreadable value would keep `file` from being deleted, and the reserve would stay used.
       const damage = space.hasLentFor(file) ? await checkFile(state, file, pause) : null;
       const unreadable = damage ?? await cleanFile(state, file, pause);
       if (unreadable === undefined) return;

@@ -41,16 +41,15 @@ export class Eraser {
   readonly #context: Context;
   readonly #files: DirectoryErasure;
   /**
-   * An erasure is identified by its revision. `#done` is the last erasure that this node has
-   * completed. `#known` is the last one it has seen requested, kept so that the disk is checked
-   * only once per erasure for a record of completion.
+   * The revisions of the last requested erasure (`#known`) and the last completed one (`#done`).
+   * Completion is also recorded on disk, and is looked up there only when `#known` changes.
    */
   #known: Index = 0;
   #done: Index = 0;
   /** The revision of the last erasure for which the old log segments have been deleted. */
   #logDropped: Index = 0;
   #step = "";
-  /** Why the last attempt to erase did not finish. If set, the status shows it, not `#step`. */
+  /** Why the last attempt to erase did not finish. Shown in the status in place of `#step`. */
   #obstacle: string | null = null;
   #running: Promise<void> | undefined;
   #tick: PromiseWithResolvers<void> | undefined;
@@ -112,8 +111,8 @@ export class Eraser {
     this.#obstacle = null;
     while (true) {
       this.#step = "it rewrites files of values";
-      // Moving values takes disk space, and the old files are deleted only by the two steps after
-      // it. So a disk with little room needs several rounds of this loop.
+      // `#moveValues` needs disk space for its copies, but the old files are freed only afterwards,
+      // by `#dropHistory` and `#dropLog`. So a disk with little room needs several rounds.
       const obstacle = await this.#moveValues(state, isOld);
       if (!await this.#dropHistory(state, isOld)) return;
       if (!await this.#dropLog(state, revision, isOld)) return;
@@ -190,9 +189,9 @@ export class Eraser {
     if (this.#logDropped >= revision && !holdsUnused()) return true;
     this.#step = "it replaces its log by a snapshot";
     if (!await this.#until(state, () => snapshots.renew(revision))) return false;
-    // The segments to delete (`wal.part()`) must include every entry up to `revision`. But an
-    // applied entry may still be waiting to be written, and could land in a later segment. So first
-    // wait until the log has stored the new snapshot's position, which it does after those entries.
+    // `wal.part()` selects the log segments to delete, so all entries up to `revision` must be on
+    // disk before it is called. The log records a snapshot's position only after the earlier
+    // entries, so wait for that position.
     const index = directory.snapshots.latest()?.position.index ?? revision;
     if (!await this.#until(state, () => wal.status().snapshotRef.index >= index)) return false;
     const part = wal.part();

@@ -116,8 +116,8 @@ export class ValueRepair {
     const reason = describeUnreadable(unreadable);
     const count = this.#attempts.applied === applied ? this.#attempts.count + 1 : 1;
     this.#attempts = { applied, count };
-    // Damage counts as lasting at once. Other read errors, such as too many open files, may be
-    // transient, so they count as lasting only after several attempts.
+    // Corrupt data is reported immediately. Other read errors, such as too many open files, may be
+    // transient, so they are reported only after several failed attempts.
     const isLasting = unreadable.kind === "damaged" || count >= ATTEMPTS.untilLasting;
     if (isLasting && !this.isBlocked) {
       const next = "if this lasts on all nodes while all are running, stop them and run " +
@@ -185,7 +185,8 @@ export class ValueRepair {
     } else if (
       this.lost === undefined && Math.max(this.#lackingAt, raft.commit) <= state().applied
     ) {
-      // Only a node that has caught up reports a loss, as an unapplied entry may overwrite the key.
+      // The loss is reported only once this node has caught up. Until then, an unapplied entry may
+      // still overwrite the key, and the damaged value would no longer matter.
       this.#lost = { ...damage, wanted: { ...wanted, key: key.slice() } };
       const next = "if all nodes are up, write its key again or delete it";
       log.error("no node has supplied a damaged value", { reason, next });
@@ -196,9 +197,9 @@ export class ValueRepair {
   async #fromPeers(wanted: NamedValue, purpose: ReadPurpose): Promise<Uint8Array | undefined> {
     const { self, clock, node, raft, links, state } = this.#context;
     const { key, revision } = wanted;
-    // If one entry writes a key twice, both values have the same revision. A peer looks values up
-    // by key and revision, and would return the second. So peers are asked only for an entry's last
-    // value of a key. Bulk reads (images and cleaning) read no others, and skip the check.
+    // Peers look a value up by key and revision. If one entry writes A and then B to a key, both
+    // have the same revision, and a peer would return B. So peers are never asked for A. Bulk reads
+    // (for images and cleaning) only ever want B, so they skip this check.
     if (purpose !== "bulk" && !await isLastOfItsEntry(state(), wanted, clock)) return undefined;
     const asOf = state().find(key)?.revision === revision ? state().applied : revision;
     const peers = memberIds(raft.membership).filter((peer) =>
@@ -237,8 +238,8 @@ export class ValueRepair {
   }
 
   /**
-   * Reports a damaged value to the scrubber. The scrubber shows it in the node's status, and calls
-   * `repair` below, which checks the whole value file, until that returns true.
+   * Reports a damaged value to the scrubber, which shows the damage in the node's status. The
+   * scrubber then retries the `repair` callback below until the callback returns true.
    */
   #report(damage: Unreadable): void {
     const { clock, raft, state, scrubber, directory: { snapshots, values } } = this.#context;
@@ -258,8 +259,8 @@ export class ValueRepair {
       repair: async ({ pause, needSnapshot }) => {
         if (clock.now() < checkAt) return false;
         const unreadable = await check(pause);
-        // The check may pass now only because `lostKey` was overwritten. The history would then
-        // still refer to the damaged value, so the history is checked again.
+        // `check` reads only current values, so it also passes once the damaged key is overwritten.
+        // The history may still refer to the damaged value, and is therefore checked again.
         const isReplaced = lostKey !== undefined && unreadable === null;
         if (!hasCheckedHistory || isReplaced) await checkHistory(state(), pause, file);
         hasCheckedHistory = true;
@@ -353,8 +354,8 @@ async function isLastOfItsEntry(
     if (state.isClosed) return false;
     const found: FoundBlock | null = await state.history.blockAfter(cursor);
     if (found === null) {
-      // The history no longer lists the entry's changes. Instead, look up the key as it was after
-      // the entry: if it had the wanted value then, the entry wrote that value last.
+      // The history no longer has the changes made at `revision`. Instead, check whether the key
+      // held `wanted` right after that entry was applied.
       const version = { key, revision, asOf: revision };
       return !state.isClosed &&
         isWanted(await findVersion(state, version, { clock, searchMs: SEARCH_MS }));

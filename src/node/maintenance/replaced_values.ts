@@ -1,12 +1,12 @@
 /**
- * A follower with a full disk keeps applying the leader's entries or snapshot in memory, so its
- * state on disk becomes outdated. If the disk cannot hold both the old and the new state, this file
- * deletes the values that only the old state needs.
+ * Frees space on a follower whose disk is full. Such a follower keeps applying the leader's entries
+ * or snapshot in memory, so its checkpoint becomes outdated. If the disk cannot hold both the old
+ * and the new state, the follower deletes the values that only the old checkpoint needs.
  *
- * That is safe because commands beyond the follower's log are committed: a majority of other nodes
- * has all of its data, and its log is too short to win an election. To keep that true, it adds no
- * commands to its log until it has stored a complete snapshot. A marker file keeps this rule in
- * force across a restart.
+ * It does so only after the cluster has committed a command beyond the end of its log. A majority
+ * of the voters then has all the data, and the follower's log is too short to win an election. The
+ * log must stay that short, so the follower appends no commands until it has stored a complete
+ * snapshot. A marker file keeps this rule in force across a restart.
  */
 
 import type { Disk } from "../../base/mod.ts";
@@ -29,8 +29,9 @@ type Context = NodeContext & {
 
 const REQUEST_INTERVAL_MS = 2_000;
 /**
- * A peer persists its commit index with a delay, so a crash can undo an index that it has just
- * reported. Peers are therefore asked twice, with time to persist it in between.
+ * Before deleting outdated values, this node asks its peers for their commit indexes. It asks
+ * twice, with a pause, because a peer persists that index with a delay and could lose it in a
+ * crash.
  */
 const CONFIRMATIONS = { count: 2, intervalMs: 1_000 };
 
@@ -65,22 +66,25 @@ export class ReplacedValues {
   }
 
   /**
-   * Called when a snapshot has replaced the state in memory. Ends the outage for missing values.
+   * Called when a snapshot has replaced the state in memory. No values are missing any more, so the
+   * `incomplete` outage ends.
    */
   restored(): void {
     this.#context.serving.report({ incomplete: null });
   }
 
-  /** Whether the stored state may lack values, so that this node must not store commands. */
+  /**
+   * Whether the checkpoint on disk may refer to values that were deleted to make room. While true,
+   * this node appends no commands to its log, so that it cannot win an election.
+   */
   get isIncomplete(): boolean {
     return this.#marked.length > 0 &&
       this.#context.directory.wal.status().snapshotRef.index <= Math.max(...this.#marked);
   }
 
   /**
-   * Whether the disk is still full after this node has given up its stored state. No checkpoint
-   * needs any value file then, so a cleaned file can be deleted without waiting for the next
-   * checkpoint.
+   * Whether the disk is still full although this node has released the value files of its outdated
+   * checkpoints. A cleaned value file can then be deleted at once, without a new checkpoint.
    */
   get isMakingRoom(): boolean {
     const { directory: { snapshots }, space } = this.#context;
@@ -121,10 +125,12 @@ export class ReplacedValues {
   }
 
   /**
-   * Asks whether a majority of voters has a commit index beyond this node's log. Deleting values
-   * without that could deadlock. Say the log ends at 100: after the deletion, this node stores no
-   * commands until it gets a snapshot at 101 or later. A new leader with commit index 100 cannot
-   * take that snapshot, and might need this node's acknowledgement to commit 101.
+   * Asks the other voters for their commit indexes. Outdated values may be deleted only once a
+   * majority reports an index beyond this node's log.
+   *
+   * That rule prevents a deadlock. Say this node's log ends at 100. After deleting values, it
+   * stores no commands until it gets a snapshot at 101 or later. A new leader with commit index 100
+   * must commit 101 to create that snapshot, and might need this node to store 101 first.
    */
   async #confirm(): Promise<void> {
     const { clock, cluster, raft, self } = this.#context;
@@ -151,8 +157,9 @@ export class ReplacedValues {
   }
 
   /**
-   * Asks the leader for a snapshot to replace the incomplete stored state. Unasked, a leader sends
-   * entries as long as it has them, and this node must not store those.
+   * Asks the leader for a snapshot, because this node's checkpoint lacks values. Without the
+   * request, the leader would keep sending log entries, which this node refuses until it has a
+   * complete snapshot.
    */
   #requestSnapshot(): void {
     const { clock, space, links, raft: { leader, status }, self } = this.#context;

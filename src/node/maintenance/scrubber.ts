@@ -1,6 +1,7 @@
 /**
- * Rereads the files of the node slowly in the background, and has damage repaired. Otherwise damage
- * would be found only when a file is needed, and the other copies may be gone by then.
+ * Slowly rereads this node's files in the background, and starts a repair when it finds damage.
+ * Without these checks, damage would be found only when a file is needed, and the intact copies
+ * might be gone by then.
  */
 
 import { limits } from "../../base/mod.ts";
@@ -38,8 +39,8 @@ const BETWEEN_PASSES_MS = 10_000;
  */
 const SAVED_MS_MAX = 16_000;
 /**
- * The usual pause between two reads. It grows with the time that a read took, so `msMax` caps it to
- * let a pass finish on a busy machine too.
+ * The usual pause between two reads: 10 times as long as the last read took. Reads are slow on a
+ * busy machine, so `msMax` caps the pause to let the check finish there too.
  */
 const BETWEEN_PIECES: Rest = { share: 10, msMin: 8, msMax: 100 };
 /** Checks of the history pause longest, because losing history does the least harm. */

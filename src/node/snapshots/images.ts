@@ -53,9 +53,11 @@ export function openImage(
 }
 
 /**
- * Generates the image in chunks, and ends after an error. A chunk is valid only until the next is
- * requested. Each Raft term has a random id, and knowing these ids proves membership of the
- * cluster. So the image includes them only if `isForMember` is set.
+ * Yields the image in chunks, and stops at the first error. A chunk is valid only until the next
+ * one is requested.
+ *
+ * Set `isForMember` only if the image goes to a cluster member. The image then includes the random
+ * ids of the Raft terms, which are secret because nodes use them to prove their membership.
  */
 export async function* imageChunks(
   reader: SnapshotReader,
@@ -127,7 +129,7 @@ class CheckpointImage implements Image {
       [this.#last, this.#end] = [new Uint8Array(), 0];
     }
     while (offset >= this.#end) {
-      // Cached values are read without waiting, so this loop would otherwise block the event loop.
+      // Let other tasks run. If all values are cached, nothing else in this loop waits for I/O.
       await this.#ports.clock.yield();
       const parts: Uint8Array[] = [];
       for (let bytes = 0; bytes < limits.snapshotChunkBytes / 2;) {

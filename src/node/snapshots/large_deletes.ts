@@ -43,8 +43,11 @@ export class LargeDeletes {
   }
 
   /**
-   * Called before `entry` is applied. Returns true if the entry must wait until the leader has
-   * announced its commit. Otherwise, a large delete may restart the running snapshot.
+   * Called before `entry` is applied. Returns true if the entry must wait, because this leader is
+   * still telling the followers that a large delete is committed.
+   *
+   * Just before a large delete is applied, this also restarts a running snapshot if possible. That
+   * snapshot would keep the deleted items in memory.
    */
   holdsBack(entry: Entry): boolean {
     if (this.#announces(entry)) return true;
@@ -70,8 +73,9 @@ export class LargeDeletes {
   }
 
   /**
-   * Detects that this node has just applied a large delete, which probably blocks the other voters
-   * too. If it blocked this node for 2 s, Raft is told to treat them as alive for the next 2 s.
+   * Detects a large delete by the drop in the item count. The same delete probably blocks the other
+   * voters, so their silence is tolerated for a while. For example, if this node was blocked for 2
+   * s, Raft treats the other voters as alive for the next 2 s.
    */
   tick(): void {
     const { self, clock, log, raft, state } = this.#context;

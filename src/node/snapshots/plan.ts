@@ -44,7 +44,7 @@ const FREEING_MS = { neededRoom: 200, unusedValues: 5_000, wastedLog: 60_000 };
 const FOR_VALUES_MS = 60_000;
 /** A node counts as idle, and takes a checkpoint sooner, after applying nothing for this long. */
 const QUIET_MS = 200;
-/** The log is kept for an unreachable follower until it reaches this share of the data's size. */
+/** For an unreachable follower's sake, the log may grow to this share of the data's size. */
 const ABSENT_FOLLOWER_SHARE = 1 / 4;
 
 export type LogFacts = {
@@ -59,8 +59,8 @@ export type LogFacts = {
 
 export type SnapshotFacts = LogFacts & {
   /**
-   * Whether a snapshot is possible now. None may be running or have just failed, and the state must
-   * be valid and not ahead of the log.
+   * False while a snapshot is running, shortly after one has failed, and while the state is invalid
+   * or ahead of the log.
    */
   readonly canBegin: boolean;
   /**
@@ -105,8 +105,8 @@ export function isLogLong(facts: LogFacts): boolean {
   const { growth, behind, dataBytes } = facts;
   if (!isSnapshotDue(growth)) return false;
   const shares = behind.map(({ isUp, hasLog }) => isUp ? 1 : hasLog ? ABSENT_FOLLOWER_SHARE : 0);
-  // Many changed items normally trigger a snapshot, only to keep restarts quick. A follower that
-  // needs the log matters more, so the changes then count as 0.
+  // A log that changes many items normally triggers a snapshot, to keep restarts quick. That
+  // trigger is disabled (`changes: 0`) while a lagging follower needs the log.
   const log = isLogAwaited(facts) ? { ...growth.log, changes: 0 } : growth.log;
   return isSnapshotDue({ ...withCost(growth, Math.max(0, ...shares) * dataBytes), log });
 }
@@ -123,9 +123,9 @@ export function helpsStart(facts: SnapshotFacts): boolean {
 function isGoodMoment(facts: SnapshotFacts): boolean {
   const { growth, sizes, sinceMs, behind, isCaughtUp, startNeedsValues } = facts;
   const waitedMs = sinceMs.applied >= QUIET_MS ? sinceMs.taken : sinceMs.helpful;
-  // A checkpoint compacts the log, so it usually waits until no follower lags. It is more urgent
-  // with `startNeedsValues`: until it is taken, a damaged value could block this node's restart. In
-  // that case it waits only for lagging followers that are reachable.
+  // A checkpoint compacts the log, so it is postponed while any follower lags. The exception is
+  // `startNeedsValues`, which means that a damaged value could block this node's restart. The
+  // checkpoint is then urgent, and does not wait for unreachable followers.
   const isLogNeeded = startNeedsValues ? isLogAwaited(facts) : behind.length > 0;
   return isCaughtUp && !isLogNeeded &&
     waitedMs >= affordableAfterMs(withCost(growth, sizes.nextBytes));

@@ -27,7 +27,8 @@ const KEPT_TO_NEEDED_MAX = 4;
 /** Obsolete data smaller than this share of `storage.snapshot_bytes` is not worth freeing early. */
 const WASTE_SHARE_MIN = 1 / 4;
 /**
- * Value files that only snapshots still refer to are tolerated up to this share of the data's size.
+ * A value file is unused if only snapshots still refer to it. Unused files are not worth freeing
+ * early while their total size is below this share of the data's size.
  */
 const UNUSED_SHARE_MAX = 1 / 4;
 /**
@@ -54,7 +55,7 @@ export type StoredSizes = {
 };
 
 export type Deletion = {
-  /** The last entry to delete. */
+  /** The index of the last log entry to delete. */
   readonly index: Index;
   readonly waitedMs: Readonly<Record<LogHolder, number>>;
   readonly isSpaceShort: boolean;

@@ -3,8 +3,8 @@
 /** If the state exceeds this multiple of `snapshotBytes`, snapshots are taken less often. */
 const STATE_TO_LOG_MAX = 4;
 /**
- * To stagger the voters' snapshots, each voter raises its thresholds by a different share, up to
- * this one.
+ * Each voter raises its snapshot thresholds by a different amount, from 0 to 25 %, so that the
+ * voters take their snapshots at different times.
  */
 const STAGGER_SHARE = 1 / 4;
 /**
@@ -14,9 +14,9 @@ const STAGGER_SHARE = 1 / 4;
 export const FREE_TO_DATA_MIN = 3;
 
 /**
- * A snapshot is also due when the log's entries have changed many items. That threshold follows
- * `snapshotEntries`, but is never below this minimum. Otherwise, with a small `snapshotEntries`,
- * every large transaction would cause a snapshot.
+ * A snapshot is also due once the log has changed `max(snapshotEntries, CHANGES_MIN)` items.
+ * Without this minimum, a small `snapshotEntries` would cause a snapshot after every large
+ * transaction.
  */
 const CHANGES_MIN = 100_000;
 

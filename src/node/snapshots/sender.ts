@@ -1,6 +1,6 @@
 /**
- * Sends snapshots to followers that need removed log entries. A snapshot is sent in chunks, which
- * the follower acknowledges. Each acknowledgement also says where to continue.
+ * Sends snapshots to followers, in chunks. The follower acknowledges each chunk with the offset
+ * that it wants next.
  */
 
 import {

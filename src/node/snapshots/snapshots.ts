@@ -65,12 +65,14 @@ export class Snapshots {
   /** The last snapshot that this process has written, and the cluster time of its state. */
   #written = { index: 0, timeMs: 0 };
   #free = { at: -Infinity, bytes: 0 };
-  /** The highest index of a log entry that could not be read from disk for a follower. */
+  /** The highest index of an entry that a follower needed, but that was unreadable on disk. */
   #unreadable: Index = 0;
   /**
-   * Whether a large delete may restart the running snapshot, which would otherwise keep the deleted
-   * items in memory. A restart is "forbidden" if a caller waits for the snapshot, or if it was
-   * restarted once already. "due" means that it was aborted, and has not begun again yet.
+   * A running snapshot keeps deleted items in memory, so a large delete restarts it if "allowed".
+   *
+   * "forbidden": a caller waits for the snapshot, or the snapshot was already restarted once.
+   *
+   * "due": the snapshot was aborted, and has not begun again yet.
    */
   #restart: "allowed" | "due" | "forbidden" = "forbidden";
 
@@ -85,7 +87,7 @@ export class Snapshots {
     return this.#snapshotter.metrics;
   }
 
-  /** Whether no snapshot is being written, and none has just failed. */
+  /** False while a snapshot is being written, and during the retry delay after a failed one. */
   get isIdle(): boolean {
     return this.#snapshotter.idle;
   }
@@ -190,7 +192,8 @@ export class Snapshots {
   }
 
   /**
-   * The cluster time of the snapshot at `index`. Valid only right after `upToDate` has opened it.
+   * The cluster time of the snapshot at `index`. Call this right after `upToDate` has returned that
+   * snapshot, before more entries are applied.
    */
   timeOf(index: Index): number {
     return index === this.#written.index ? this.#written.timeMs : this.#context.applier.kv.timeMs;
@@ -332,8 +335,9 @@ export class Snapshots {
   }
 
   /**
-   * The time since the last snapshot, or since the node started. An old log is compacted sooner. So
-   * the age is reported as 0 while a member is unreachable, as that member will need the log.
+   * The time since the last snapshot, or since the node started. A high age triggers compaction
+   * sooner. Returns 0 while a member is unreachable, because that member will need the log to catch
+   * up.
    */
   get #logAgeMs(): number {
     const { clock, raft, links, self } = this.#context;

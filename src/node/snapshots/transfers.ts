@@ -48,8 +48,8 @@ export class SnapshotTransfers {
   }
 
   /**
-   * Starts the transfer. If the link to the follower is down, Raft is told at once instead, so that
-   * it does not have to wait for the transfer's long timeout.
+   * Starts the transfer. If the link to the follower is down, reports the failure to Raft at once
+   * rather than after the transfer's long timeout.
    */
   #send(install: InstallSnapshotMessage): void {
     const { links, raft, input } = this.#context;

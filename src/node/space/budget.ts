@@ -37,8 +37,8 @@ const MIB = 1024 * 1024;
  */
 const STORED_BYTES_MIN = 4 * MIB;
 /**
- * The reserve per byte of checkpoint: 1 for the next checkpoint, and 0.25 for the delete commands
- * that go into the log until then.
+ * The reserve includes this multiple of a checkpoint's size: 1 for writing the next checkpoint, and
+ * 0.25 for the delete commands that are logged before it.
  */
 export const RESERVE_TO_CHECKPOINT = 1.25;
 /**
@@ -60,8 +60,8 @@ export const REPORTED_ROOM_BYTES_MAX = 256 * MIB;
 /** Each value takes disk space twice: in the log and in a value file. */
 export const COPIES = 2;
 /**
- * The disk space per byte of a result that is kept for an idempotency key. The result is stored in
- * the checkpoint, and also enlarges the reserve, which must fit the next checkpoint.
+ * A result stored for an idempotency key costs this multiple of its size in disk space. It is
+ * stored once in the current checkpoint, and the reserve grows to fit it into the next one.
  */
 export const REMEMBERED_COPIES = 1 + RESERVE_TO_CHECKPOINT;
 

@@ -56,8 +56,8 @@ export class ClusterRoom {
     else this.#rooms.set(from, { at: clock.now(), bytes: roomBytes - comingBytes });
     if (diskFull !== true || !Number.isSafeInteger(applied)) return void this.#full.delete(from);
     this.#full.set(from, { at: clock.now(), applied: applied as Index });
-    // A busy link may still hold the entries sent for the previous report, so none are added. The
-    // peer reports again at its next tick.
+    // Send no more entries while the link is busy: the previous ones may still be queued on it. The
+    // peer's next report triggers another attempt.
     if (!this.#context.links.isBusy(from)) this.#context.raft.sendCommitted(from, applied as Index);
     if (Number.isSafeInteger(lastIndex)) this.#context.raft.endsAt(from, lastIndex as Index);
   }
@@ -138,14 +138,13 @@ export class ClusterRoom {
   }
 
   /**
-   * Gives up leadership when full disks block writes. The aim is to keep reads working, and a
-   * leader serves reads only after committing an entry of its own term. There are two cases.
+   * Called when full disks block writes. Gives up leadership in two cases, chosen to keep reads
+   * working. (A leader serves reads only after committing an entry of its own term.)
    *
-   * A leader with a full disk transfers leadership only if its whole log is committed. Otherwise
-   * its successor could serve no reads until a majority had found space for the uncommitted
-   * entries.
+   * Case 1: this leader's disk is full, and its whole log is committed. Uncommitted entries would
+   * block the successor's reads until a majority had found space for them.
    *
-   * A leader with no commit in its term gives up leadership after an election timeout. A
+   * Case 2: this leader has committed nothing in its term, and has waited an election timeout. A
    * successor with a shorter log has less to replicate, so it may be able to commit.
    */
   #handOver(): void {

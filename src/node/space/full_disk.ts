@@ -1,15 +1,13 @@
 /**
  * What a node does when its own disk is full or low.
  *
- * A node with a full disk adds no commands to its log, but still applies committed ones, which a
- * majority has stored. For this it tells the leader which entry it has applied last, and the leader
- * sends the next ones. So reads continue, and no unstored entries pile up in memory. Only their
- * values stay there, up to a limit. When there is space again, the log continues where it ended.
+ * A node with a full disk adds no commands to its log, but keeps applying committed ones, so that
+ * it can still serve reads. It reports its applied index, and the leader replies with the next
+ * entries. Applied entries are discarded; only their values stay in memory, up to a limit. When
+ * there is space again, the log continues where it ended.
  *
  * A disk is usually low before it is full (`budget.ts`). A follower with a low disk still stores
- * the leader's entries.
- *
- * A node with little room or none tells the leader (`cluster_room.ts`).
+ * the leader's entries. It also reports its room to the leader (`cluster_room.ts`).
  */
 
 import type { Index } from "../../raft/mod.ts";
@@ -103,9 +101,9 @@ export class FullDiskHandler {
   }
 
   /**
-   * Called after the node has applied all entries that it can. With a full disk, it gets further
-   * entries by reporting to the leader. It reports now, rather than at the next tick, if it has
-   * made progress since the last report, or if a read waits for the unapplied index `wanted`.
+   * Called when the node has applied all entries that it can. If the disk is full, the leader sends
+   * more entries only in reply to a disk report. So report at once if the applied index has
+   * advanced, or if a read is waiting for a later index (`wanted`).
    */
   applied(wanted: Index): void {
     const { applier: { reaches: applied }, space } = this.#context;

@@ -116,8 +116,9 @@ export class DiskSpace {
   }
 
   /**
-   * How many bytes of live values the cleaner may copy now, either into the room or into space
-   * borrowed from the reserve. Several loans together may not exceed the size of one value file.
+   * How many bytes of live values the cleaner may copy now. If the room is too small, the cleaner
+   * may borrow space from the reserve. Once it has a loan, it may borrow more only up to a total of
+   * one value file's size.
    */
   copyableBytes(): number {
     const { files, values } = this.#context.state();
@@ -176,10 +177,11 @@ export class DiskSpace {
   }
 
   /**
-   * Frees disk space for `bytes` by shrinking the spare file, which occupies the reserve. If a disk
-   * write has failed for lack of space (`isRefused`), it frees at least `SPARE_STEP_BYTES`. The
-   * rest of the spare file is kept, because another program that is filling the disk would take
-   * whatever is free.
+   * Shrinks the spare file, which occupies the reserve, until `bytes` fit on the disk. Releases no
+   * more than needed, because another program that is filling the disk would take the excess.
+   *
+   * Set `isRefused` after a write has failed for lack of space. The spare file then shrinks by at
+   * least `SPARE_STEP_BYTES`, even if the disk seems to have enough space.
    */
   claim(bytes: number, { isRefused = false } = {}): void {
     if (this.#spare === undefined) return;

@@ -36,13 +36,14 @@ export class SnapshotIntake {
     const replies = this.#replies = new Replies(context);
     this.#storing = new StoringIntake(context, replies);
     this.#loading = new LoadingIntake(context, replies, (from, chunk) => {
-      // Called when a directly loaded snapshot has become the state, which now needs a checkpoint.
-      // If none can begin yet, the transfer ends, and the leader's next offer triggers a retry.
+      // Called when the leader's snapshot has been loaded without being stored as a file. A
+      // checkpoint must now make the new state durable. If the checkpoint cannot begin yet, the
+      // transfer ends, and this node retries when the leader offers a snapshot again.
       if (!this.#storeOwnState(from, chunk)) replies.end(from, chunk, "it cannot be stored yet");
     });
   }
 
-  /** Snapshots received since the start. */
+  /** The number of snapshots received since this node started. */
   get received(): number {
     return this.#replies.receivedCount;
   }
@@ -71,9 +72,8 @@ export class SnapshotIntake {
       return this.#awaitAtClose(this.#loading.begin(from, chunk));
     }
     if (space.isFull) return this.#replies.refuse(from, chunk, "its disk is full");
-    // The state has already reached this snapshot's index, but `#storeOwnState` could not begin its
-    // checkpoint yet. Leaving the chunk unanswered delays the leader's next attempt until the
-    // transfer has timed out.
+    // This node has already applied all that the snapshot covers. It only needs a checkpoint of its
+    // own state, but cannot begin one yet. So ignore the chunk: the leader retries after a timeout.
     if (applier.applied >= index && applier.checkpointRef !== null) return;
     this.#storing.add(from, chunk);
   }
@@ -106,9 +106,9 @@ export class SnapshotIntake {
     const { directory, node, raft, replica, space } = this.#context;
     if (space.isFull) return chunk.sizeBytes <= directory.values.fullDiskBytesMax;
     const isNew = chunk.offset === 0 && this.#storing.transferOf(from, chunk) === null;
-    // A directly loaded state becomes durable through `#storeOwnState`, which requires the state to
-    // be ahead of the log. A snapshot that repairs a wrong state may have an index within the log.
-    // Such a snapshot must therefore be stored as a file.
+    // Direct loading works only for a snapshot that is ahead of this node's log, because only then
+    // can `#storeOwnState` make the result durable. A snapshot sent to repair a wrong state is not
+    // always ahead of the log.
     const isInLog = chunk.snapshot.position.index <= raft.status.last.index;
     if (!isNew || (replica.needsRepair && isInLog)) return false;
     space.measure();
@@ -121,11 +121,11 @@ export class SnapshotIntake {
   }
 
   /**
-   * If this node's state is ahead of its log, begins a checkpoint of the state. Returns whether one
-   * has begun. Raft then installs the checkpoint in place of the leader's snapshot.
+   * Begins a checkpoint if this node's state is ahead of its log, and returns whether it began one.
+   * Once the checkpoint is durable, Raft installs it in place of the leader's snapshot.
    *
-   * This helps even if the checkpoint is older than the leader's snapshot. It frees the files of
-   * the previous checkpoint, and the node may be able to catch up from the leader's log.
+   * Even a checkpoint older than the leader's snapshot is useful: it frees the files of the
+   * previous checkpoint, and the leader's log may still have all the later entries.
    */
   #storeOwnState(from: NodeId, chunk: SnapshotChunk): boolean {
     const { applier, replica, space, level, onLevelRaised, isStopped, raft, snapshots, stage } =

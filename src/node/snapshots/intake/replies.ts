@@ -31,7 +31,7 @@ export class Replies {
     this.#context = context;
   }
 
-  /** Snapshots received since the start. */
+  /** The number of snapshots received since this node started. */
   get receivedCount(): number {
     return this.#received;
   }
