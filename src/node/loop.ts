@@ -112,10 +112,9 @@ export class Loop implements LoopControl {
   }
 
   /**
-   * Called when a value that `command` reads is damaged on this node. The node first catches up
-   * with the leader, because the key may have been overwritten. If it was not, the node reads the
-   * value again, because a peer with an intact copy may be back. If that fails too, the command is
-   * refused. Otherwise it is executed.
+   * Called when `command` needs a value that is damaged on this node. Catches up with the leader,
+   * and executes the command if the value has been replaced meanwhile, or can now be read (a peer
+   * with an intact copy may be back). Refuses the command in all other cases.
    */
   async #refuseIfStillLost(
     command: Command,
@@ -199,9 +198,9 @@ export class Loop implements LoopControl {
   }
 
   /**
-   * Schedules a turn that applies more of a backlog of entries. Every `BACKLOG_SLICE_MS` it first
-   * yields to the event loop, or unread heartbeats would cause an election. While there is no
-   * leader it yields every time, so that votes are not delayed.
+   * Schedules a turn that applies more of a backlog of entries. Yields to the event loop every
+   * `BACKLOG_SLICE_MS`, so that heartbeats are read in time to prevent an election. While there is
+   * no leader, yields before every turn, so that votes are not delayed.
    */
   #applyMoreSoon(): void {
     const { clock } = this.#options.ports;
@@ -245,8 +244,8 @@ export class Loop implements LoopControl {
   }
 
   /**
-   * Ticks Raft. Heartbeats queue behind a long message, so this first tells Raft with which peers
-   * such a message is making progress. Otherwise the tick could time those peers out.
+   * Ticks Raft. A long message delays the heartbeats queued behind it, so a healthy peer could time
+   * out. To prevent that, Raft is first told which peers are still sending or receiving one.
    */
   #tickConsensus({ to, from }: LinkProgress): void {
     const { raft, largeDeletes, writes } = this.parts;
@@ -316,9 +315,9 @@ export class Loop implements LoopControl {
   /**
    * Hands leadership over, finishes open requests for at most `timeoutMs`, and closes the node.
    *
-   * With `dismissClients`, the node first keeps serving while load balancers notice the shutdown,
-   * and then while that function sends the clients away. Each of these two waits gets at most half
-   * of the remaining time.
+   * With `dismissClients`, new requests are still served during two initial steps. First, load
+   * balancers, if any, get half of `timeoutMs` to notice the shutdown. Then `dismissClients` gets
+   * half of the remaining time to send the clients away.
    */
   async stop(timeoutMs: number, dismissClients?: () => Promise<void>): Promise<void> {
     const { backups, clock, raft, snapshots, serving } = this.parts;

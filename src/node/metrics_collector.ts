@@ -352,7 +352,10 @@ class Resources {
   }
 }
 
-/** Ignores disk errors, because storage reports them and the status must still be available. */
+/**
+ * Returns the result of `measure`, or undefined on a disk error. The status must be available even
+ * with a broken disk, and the storage layer reports such errors itself.
+ */
 function unlessDiskFails<T>(measure: () => T): T | undefined {
   try {
     return measure();

@@ -69,8 +69,8 @@ export class Node implements Replica {
   }
 
   /**
-   * Exposes the parts to tests. Other layers cannot call a static method, because `mod.ts` exports
-   * `Node` only as a type.
+   * Exposes the parts to tests. The method is static to hide it from other layers, which get only
+   * the type `Node` from `mod.ts`, not the class.
    */
   static partsOf(node: Node): Parts {
     return node.#parts;
@@ -148,8 +148,8 @@ export class Node implements Replica {
   }
 
   /**
-   * Writes the commit index to disk. After a restart, the node can then replay its log up to the
-   * current tokens and access rules, even if no leader tells it what is committed.
+   * Persists a commit index that covers the last change of a record, such as a token or access
+   * rule. After a restart, the node can then apply that change without hearing from a leader.
    */
   keepRecords(): void {
     this.#loop.input(() => this.#parts.raft.storeCommit(this.state.recordsVersion));

@@ -35,7 +35,10 @@ type Context = NodeContext & {
   readonly onOwnRequest: () => NodeStatus;
 };
 
-/** How often the leader checks whether a backup is due, and a follower whether it was chosen. */
+/**
+ * How often the leader checks whether a backup is due. Followers check equally often whether the
+ * leader has chosen them to make it.
+ */
 const LOOK_INTERVAL_MS = 5_000;
 /**
  * How long `close` waits for an aborted backup to delete its incomplete files. It is a little
@@ -139,7 +142,7 @@ export class Backups {
 
   /**
    * Called when shutdown begins. Stops the periodic saving of changes, and aborts a running full
-   * backup. That is not left to `close`, because aborting an upload takes time.
+   * backup. Aborting an upload takes time, so it starts here rather than in `close`.
    */
   beginStop(): void {
     this.#closeAt ??= this.#context.clock.now() + CLOSE_TIMEOUT_MS;

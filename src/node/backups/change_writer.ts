@@ -36,7 +36,7 @@ export type ChangeWriterOptions = {
   readonly nowMs: () => number;
   readonly term: number;
   readonly pause: () => Promise<void>;
-  /** What earlier leaders have saved. `savedAt` is on the monotonic clock. */
+  /** The revision and the monotonic time up to which earlier leaders have backed up the log. */
   readonly reported: { readonly revision: Index; readonly savedAt: number };
 };
 
@@ -71,8 +71,8 @@ const TROUBLES = new Map<BackupCondition, () => void>(
 );
 
 /**
- * If the leader cannot find the newest full backup, it continues the chain of the previous one for
- * this long. A network share may show a new file late.
+ * How long a leader that cannot find the newest full backup keeps adding change files to the
+ * previous one. On a network share, a new file may take a while to become visible.
  */
 const UNSEEN_MS_MAX = 120_000;
 /**
@@ -81,10 +81,10 @@ const UNSEEN_MS_MAX = 120_000;
  */
 const SLOW_MS = 15_000;
 /**
- * How often the leader lists the backup store to check that its files are still there: `perBackup`
- * times between two scheduled full backups, but at least `msMin` apart. Rare full backups thus mean
- * rare listings, as each has more change files to list. While the last full backup is missing, the
- * store is listed every `unseenMs`.
+ * How often the leader lists the backup store to check that no files have vanished. The interval is
+ * the time between full backups divided by `perBackup` (12 min for daily backups), but at least
+ * `msMin`. It scales because rarer full backups leave more change files to list. While the last
+ * full backup is missing, the interval is `unseenMs`.
  */
 const LOOK = { msMin: 30_000, perBackup: 120, unseenMs: 20_000 };
 
@@ -97,7 +97,7 @@ export class ChangeWriter {
   #found = "";
   #isPlaceGone = false;
   #lookAt = 0;
-  /** The last revision in a change file that is encrypted for other keys than this node's. */
+  /** The highest revision in any change file whose encryption keys differ from this node's. */
   #otherKeysThrough: Index = 0;
   #mustMakeRoom = false;
   #restorable: Index = 0;
@@ -128,8 +128,9 @@ export class ChangeWriter {
     if (this.#options.missing.isUnconfirmed) {
       return { lossMs: msSince(this.#confirmedAt), ...problem };
     }
-    // The restorable range starts at the newest full backup, because older ones may get deleted. If
-    // this node cannot find that backup, the range starts at the one that its chain continues.
+    // The range of restorable revisions starts at the newest full backup, because older ones may
+    // get deleted. If this node cannot find the newest, the range starts at `base`, the older full
+    // backup to which it is still adding change files.
     const first = (this.unseen && base ? base : last).revision;
     const restorable = { first, last: Math.max(first, this.#restorable) };
     const changesEnd = this.#chain?.run.through ?? Infinity;
@@ -145,9 +146,9 @@ export class ChangeWriter {
     const { missing } = this.#options;
     return backupConditionOf({
       hasBase: this.#chain !== undefined,
-      // `unseen` is reset by each new backup, until this leader has looked for it. If each node has
-      // its own backup directory (`isElsewhere`), the leader will probably miss the new backup too.
-      // So the result of the previous search is used meanwhile.
+      // Right after a new full backup, `unseen` is undefined, because this leader has not looked
+      // for the file yet. With a separate backup directory on each node (`isElsewhere`), the search
+      // will probably fail like the previous one, so the previous result is kept.
       isUnseen: missing.isElsewhere ? this.#hasMissedLast : this.unseen !== undefined,
       missing,
       hasFailed: this.isFailing,
@@ -290,7 +291,7 @@ export class ChangeWriter {
     return ok();
   }
 
-  /** Finds the change files of earlier leaders that this leader can continue. */
+  /** Finds where this leader must resume saving, given the change `files` of earlier leaders. */
   async #findRun(base: LastBackup, files: readonly ChangeFile[]): Promise<Run> {
     const { changes, reported } = this.#options;
     const newest = files.at(-1);

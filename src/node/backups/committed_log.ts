@@ -25,7 +25,7 @@ export async function* committedEntries(
   }
 }
 
-/** Whether the log can be read from `index + 1`: that entry is on disk, or not applied yet. */
+/** Whether the entries after `index` are still available, rather than deleted by compaction. */
 export async function hasLogAfter(context: NodeContext, index: Index): Promise<boolean> {
   return index >= context.state().applied ||
     (await readFrom(context, index + 1, index + 1)).length > 0;
@@ -33,10 +33,10 @@ export async function hasLogAfter(context: NodeContext, index: Index): Promise<b
 
 async function readFrom(context: NodeContext, from: Index, last: Index): Promise<Entry[]> {
   const { clock, raft, directory: { wal }, isStopped } = context;
-  // Waits for two things. The entry `from` must be synced here, as a majority can commit it without
-  // this node. And `wal` must have recorded Raft's latest snapshot: reading an entry needs its
-  // term, and the terms before a snapshot are known only to `wal`, once it has recorded that
-  // snapshot.
+  // Waits until the log on disk has caught up with Raft in two ways. First, entry `from` must be
+  // synced, as a majority may have committed it without this node. Second, `wal` must know Raft's
+  // latest snapshot. Reading an entry requires its term, and Raft forgets the terms before a
+  // snapshot, so `wal` has to supply them.
   const isAhead = () =>
     raft.status.stable < from || raft.status.snapshot.index > wal.status().snapshotRef.index;
   while (isAhead() && !isStopped()) await sleep(clock, POLL_MS);

@@ -22,9 +22,9 @@ export type BackupCondition =
    * this leader cannot add change files to it.
    */
   | "separate"
-  /** The nodes used to share the directory, and one of them has lost its mount. */
+  /** The backup directory is a network share, but one node no longer has it mounted. */
   | "unshared"
-  /** The last attempt to list the files or to save changes has failed. */
+  /** The last attempt to list the backup store or to write a change file has failed. */
   | "failing"
   /** The last full backup was deleted. */
   | "lost"

@@ -21,8 +21,8 @@ type Options = Pick<ChangeWriterOptions, "plan" | "keeper" | "nowMs" | "missing"
 };
 
 /**
- * The time between change files. A shorter one loses fewer writes if the cluster is destroyed, but
- * sends more requests to the backup store.
+ * How often a change file is written. A shorter interval loses fewer writes if the cluster is
+ * destroyed, but sends more requests to the backup store.
  */
 const INTERVAL_MS = 4_000;
 /** How long a stopping node tries to save its last changes. */
@@ -133,7 +133,10 @@ export class ContinuousBackup {
     return isLeading ? this.#leading?.writer : undefined;
   }
 
-  /** Creates the term's writer, once this leader has applied all entries of earlier terms. */
+  /**
+   * Creates the writer of change files for this leader's term. Returns undefined if that is not yet
+   * possible, for example without a full backup, or while entries of earlier terms are unapplied.
+   */
   #beginTerm(): ChangeWriter | undefined {
     const { raft, state, time, origin } = this.#context;
     const { last: known, backupId } = this.#options;

@@ -64,12 +64,13 @@ export class KnownBackup {
     const newest = await this.#keeper.newest();
     this.#isSearched = true;
     if (!newest.ok) return this.#context.log.warn("backups not found", { reason: newest.error });
-    // The backup may have been saved manually, so its encryption keys are unknown.
+    // The file name shows whether the backup is encrypted, but not with which keys. They need not
+    // be this node's, because an operator may have saved the backup manually.
     const keys = newest.value?.path.endsWith(ENCRYPTED_SUFFIX) && { keysId: "unknown" };
     this.learn({ ...newest.value, by: "", ...keys });
   }
 
-  /** Writes the last backup into the replicated state, if the format level allows it. */
+  /** Records in the replicated state which backup is the latest, if the format level allows it. */
   async record(): Promise<void> {
     const { clock, state, execute } = this.#context;
     const { last, wasShared } = this;

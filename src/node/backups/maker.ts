@@ -48,9 +48,9 @@ export class BackupMaker {
   }
 
   /**
-   * Called when the leader asks nodes to look for the backup at `path`. This node puts whether it
-   * sees that file into its status. It answers only for the last full backup, and only if this node
-   * or the leader made it.
+   * Called when the leader asks whether this node can see the backup file at `path`. The answer
+   * goes into this node's status. There is no answer unless the file is the last full backup, and
+   * was made by this node or the leader.
    */
   async lookFor(path: string | undefined): Promise<void> {
     const { keeper, known: { last } } = this.#options;

@@ -23,8 +23,8 @@ type Options = {
 };
 
 /**
- * A leader that cannot find a backup asks the node that made it. If that node is unreachable, or
- * cannot read its backup directory, for this long, the backup counts as lost.
+ * A leader that cannot find a backup asks the node that made it to look for it. Without a yes or no
+ * within this time, the backup counts as lost.
  */
 const ANSWER_MS_MAX = 20_000;
 /** How long other nodes get to see a new backup. NFS may show a new file a minute late. */
@@ -75,8 +75,9 @@ export class MissingBackup {
   }
 
   /**
-   * Whether the followers have long failed to find the backups that this leader made. The leader
-   * may then have lost the shared mount, and be saving to its local disk.
+   * Whether no follower has found this leader's backups within `SHOWN_MS_MAX`. That suggests that
+   * the shared backup directory is not mounted on the leader, which writes to its local disk
+   * instead.
    */
   get isUnconfirmed(): boolean {
     return this.#context.clock.now() >= this.#unconfirmedAt + SHOWN_MS_MAX &&
@@ -104,14 +105,17 @@ export class MissingBackup {
     return path === this.#lost;
   }
 
-  /** Called at each tick. `leading` is null unless this node leads the continuous backup. */
+  /**
+   * Called at each tick with the full backup, if any, that this leader cannot find in the store.
+   * `leading` is null unless this node is the leader that writes the change files.
+   */
   observe(leading: { readonly unseen: Unseen | undefined } | null): void {
     this.#leading = leading;
   }
 
   /**
-   * The last full backup, if this leader could not find it at the last tick. A miss is ignored once
-   * a newer backup is known.
+   * The last full backup, if this leader has looked for it in the store without success. A failed
+   * search for an older backup does not count.
    */
   get #unseen(): Unseen | undefined {
     const unseen = this.#leading?.unseen;
@@ -119,8 +123,9 @@ export class MissingBackup {
   }
 
   /**
-   * Called regularly on a follower. Clears what this node tracked as leader. If the leader's
-   * `report` has no `lossMs`, the last backup is visible only to the node that made it.
+   * Called regularly on a follower with the leader's `report`. Clears what this node tracked as
+   * leader. The leader omits `lossMs` when the nodes have separate backup directories, so its
+   * absence means that only the node that made the last backup can see it.
    */
   follow(report: ContinuousBackupStatus | undefined): void {
     this.#lost = this.#confirmed = this.#asking = undefined;

@@ -38,13 +38,13 @@ type Outcome = Pick<NonNullable<BackupStatus["job"]>, "problem" | "isStoreFull">
 /** If the chosen node has not begun the backup within this time, the attempt counts as failed. */
 const BEGIN_MS_MAX = 30_000;
 /**
- * The pause before a retry, after a backup has failed or was lost again. It doubles with each
- * further failure or loss, up to the interval between scheduled backups.
+ * The initial backoff after a backup has failed, or backups have repeatedly gone missing. It
+ * doubles each time, up to the interval between scheduled backups.
  */
 const RETRY_MS_MIN = 30_000;
-/** If a backup took time T, an unscheduled one starts no sooner than this factor times T later. */
+/** After a backup that took 1 min, the next unscheduled backup must wait 3 min. */
 const EXTRA_PAUSE_FACTOR = 3;
-/** A follower that lacks more entries than this is still catching up. */
+/** A follower that lags by more entries than this is not chosen to make a backup. */
 const LAG_MAX = 1_000;
 
 export class BackupSchedule {
@@ -110,8 +110,9 @@ export class BackupSchedule {
   get #isDue(): boolean {
     const { clock, time } = this.#context;
     const { known: { last }, missing, continuous, everyMs, keysId, nowMs } = this.#options;
-    // After a restart, cluster time may leap forward to the wall clocks. Backups wait until the log
-    // has recorded that leap, or old backups would be deleted as if the time had really passed.
+    // Making a backup also deletes old ones by age. After a restart, cluster time may jump forward,
+    // which makes them look older until the jump is recorded in the log. So no backup starts before
+    // then.
     if (!time.isKnown || time.jump !== null) return false;
     const ageMs = nowMs() - (last?.atMs ?? 0);
     // The age is negative if the clocks were set back after the last backup. Its real age is then
@@ -128,9 +129,10 @@ export class BackupSchedule {
   }
 
   /**
-   * Chooses the node for the next backup, a follower if possible. The follower that made the last
-   * backup comes first, so that backups to a local directory stay on one machine. But if that
-   * backup is lost, that follower may be writing to the wrong disk, so the others come first.
+   * Chooses the node for the next backup. Prefers nodes that have not just failed, and among them
+   * followers. A tie goes to the node that made the last backup, so that local backups stay on one
+   * machine. If that backup is lost, the tie goes against that node, which may be writing to the
+   * wrong disk.
    */
   #choose(nodes: readonly NodeStatus[]): NodeId {
     const { self, raft } = this.#context;
@@ -165,11 +167,11 @@ export class BackupSchedule {
     this.#task = this.#problem = undefined;
     this.#failed.clear();
     this.#failures = 0;
-    // Backups are due by cluster time, which can jump ahead. So that a jump does not trigger the
-    // next one at once, at least half the interval must pass on the monotonic clock.
+    // The schedule uses cluster time, so a forward jump could make the next backup due at once. To
+    // prevent that, at least half the interval must also pass on the monotonic clock.
     this.#notBefore.scheduled = now + everyMs / 2;
-    // With a slow store, entries are compacted before they reach a change file. Each such gap calls
-    // for an extra full backup, so without this pause full backups would run nonstop.
+    // If the backup store is slow, log entries may be compacted before they are backed up. Each
+    // time, an extra full backup is needed. This pause keeps those from running nonstop.
     this.#notBefore.extra = now + EXTRA_PAUSE_FACTOR * (now - begunAt);
     // A lost backup is replaced by a new one. Repeated losses back off exponentially, because
     // another program may be moving each new backup away.
@@ -178,8 +180,9 @@ export class BackupSchedule {
   }
 
   #noteFailure({ by }: Task, { problem, isStoreFull }: Outcome): void {
-    // A node whose backup fails on a full store deletes the change files from before the last full
-    // backup (`maker.ts`). If the retry finds the store full too, the leader may delete the rest.
+    // Space in a full backup store is freed in two steps. After the first failure, `maker.ts`
+    // deletes the change files older than the last full backup. If a retry also finds the store
+    // full, `makeRoom` may delete the newer ones too.
     if (isStoreFull && this.#failures > 0) this.#options.continuous?.makeRoom();
     this.#task = undefined;
     this.#failed.add(by);

@@ -17,7 +17,7 @@ export class ClusterFormatLevel implements Levels {
   readonly max: number;
   #min: number;
 
-  /** Starts at the level of `state`, raised by `entries`, the log entries not yet applied. */
+  /** The initial level is the highest one required by `state` or by the unapplied log `entries`. */
   constructor(max: number, state: KvState, entries: readonly Entry[]) {
     this.max = max;
     this.#min = state.level;

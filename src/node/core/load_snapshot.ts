@@ -21,8 +21,8 @@ export async function loadSnapshot(
     readonly hash: Hash;
     readonly pause: (step: StartupLoadProgress) => Promise<void>;
     /**
-     * Loading an image writes its values to disk, or keeps them in memory if the disk is full. When
-     * neither has room, loading waits for space if this is true, and fails otherwise.
+     * Whether to wait for space, instead of failing, if the snapshot's values fit neither on disk
+     * nor in memory.
      */
     readonly waitsForSpace?: boolean;
   },

@@ -11,7 +11,7 @@ import type { Index } from "../../raft/mod.ts";
 /** Memory is returned only if this much was freed. Less is not worth a garbage collection. */
 const FREED_BYTES_MIN = 16 * 1024 * 1024;
 const FREED_SHARE_MIN = 1 / 4;
-/** The delay before freed memory goes back to the system. A burst of deletes then does it once. */
+/** Freed memory is returned after this delay, so that a burst of deletes causes only one return. */
 const DELAY_MS = 2_000;
 
 /**
@@ -21,9 +21,9 @@ const DELAY_MS = 2_000;
  */
 const TIGHT = { leftBytes: 192 * 1024 * 1024, garbageBytes: 12 * 1024 * 1024, garbageShare: 1 / 4 };
 /**
- * When to make the native allocator return freed buffers to the system. Until it does, the
- * JavaScript heap cannot use that memory. The process must use more than `share` of its memory
- * limit, and have grown by `grownBytes`. Returns are at least `intervalMs` apart.
+ * The native allocator keeps freed buffers, so the JavaScript heap cannot use their memory. It is
+ * told to release them when the process exceeds `share` of its memory limit and has grown by
+ * `grownBytes`, but at most once per `intervalMs`.
  */
 const FULL = { share: 1 / 2, grownBytes: 32 * 1024 * 1024, intervalMs: 2_000 };
 /** As memory use rises from 70% to 85% of the limit, buffer limits shrink to a quarter. */

@@ -24,7 +24,8 @@ export class Relay {
   onRequest: (request: unknown) => Promise<object | null> = () => Promise.resolve(null);
   readonly #context: Context;
   /**
-   * The unanswered requests by id. Each serves an open client request, which bounds their number.
+   * The unanswered requests by id. The map needs no size limit, because each entry belongs to an
+   * open client request, and those are limited.
    */
   readonly #pending = new Map<unknown, Pending>();
 

@@ -34,7 +34,7 @@ import {
 const NEXT = {
   /** The log has every applied entry. */
   inLog: ["aheadOfLog", "loading", "diverged", "incomplete"],
-  /** Entries beyond the local commit index were applied, because a full disk could not log them. */
+  /** The disk was full, so committed entries were applied without being stored in the local log. */
   aheadOfLog: ["inLog", "loading", "diverged"],
   /** A newer snapshot is being loaded. Nothing is applied, and reads see the old items. */
   loading: ["inLog", "aheadOfLog", "repairing"],
@@ -112,9 +112,9 @@ export class ReplicaState {
   }
 
   /**
-   * Called with an AppendEntries message that the full disk cannot store. Keeps its committed
-   * entries, to apply them from memory. Until they are applied, further messages are ignored. That
-   * loses nothing, because the leader resends unacknowledged entries.
+   * Called when the disk is too full to store an AppendEntries message. Keeps the message's
+   * committed entries, to apply them from memory. Does nothing while entries kept earlier are still
+   * unapplied. That is safe, because the leader resends unacknowledged entries.
    */
   takeUnstored({ entries, commit }: Append, applied: Index): void {
     if (this.unstoredEnd > applied) return;

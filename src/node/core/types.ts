@@ -105,8 +105,8 @@ export interface Replica {
    * compared with `Clock.now()`.
    *
    * The caller must not modify the bytes in `command` until the promise settles, because a long
-   * command is copied asynchronously. A value that sets `valueRoomBytes` must never be modified,
-   * because the log entry may share its buffer.
+   * command is copied asynchronously. A put with `valueRoomBytes` may be encoded in place, in the
+   * buffer of its value. That buffer must never be modified again.
    */
   execute(command: Command, deadlineAt: number): Promise<Result<Outcome, Failure>>;
   /**
@@ -164,7 +164,9 @@ export interface Replica {
   backup(): Result<Backup, Failure>;
   /** Notifies its listeners once per turn in which entries were applied. */
   readonly advances: ChangeNotifier;
-  /** Sets the other nodes' public keys, as listed in the key files. Needs authenticated links. */
+  /**
+   * Sets the peers' public keys from the key files. They matter only if links are authenticated.
+   */
   authorise(authorised: KeysByNode): void;
   /**
    * Whether `key` would still authenticate `member` if no key file listed it. For example, a member
@@ -244,7 +246,7 @@ export type MemberError = Omit<Failure, "code"> & {
     | "outdated"
     | "upgradeIncomplete"
     | "recordsFull";
-  /** Set if a new node was refused because of its name or address. Another one may be accepted. */
+  /** Set if a new node was refused because of its name or address. It may retry with another. */
   readonly conflict?: "name" | "address";
 };
 

@@ -1,8 +1,9 @@
 /**
- * Computes how old something is at least, even if cluster time is wrong. After a restart of all
- * nodes, cluster time jumps forward to their wall clocks. If those clocks were wrong, the leader
- * undoes the jump later (`time_correction.ts`). A deletion cannot be undone, so everything that is
- * deleted by age uses these lower bounds.
+ * Computes lower bounds for ages, so that wrong clocks cannot cause an early deletion.
+ *
+ * After a restart of all nodes, cluster time jumps forward to their wall clocks. If those are a
+ * year ahead, every backup looks a year older. The leader can undo the jump later
+ * (`time_correction.ts`), but not a deletion. So recent jumps do not count as age.
  */
 
 import { recentClockJumpsTotalMs, type TimeJump } from "../../kv/mod.ts";
@@ -14,8 +15,8 @@ import { recentClockJumpsTotalMs, type TimeJump } from "../../kv/mod.ts";
 export type CertainTime = { readonly nowMs: number; readonly jumps: readonly TimeJump[] };
 
 /**
- * A forward jump of cluster time at a restart looks like downtime. A jump of this size or more is
- * suspicious, because the machines may have started with wrong wall clocks.
+ * When all nodes restart, cluster time jumps forward by the downtime that their wall clocks show. A
+ * jump of at least this size is suspicious: the clocks may be wrong.
  */
 const LONG_STOP_MS = 600_000;
 /** A machine usually synchronises its clock within this time after its start. */

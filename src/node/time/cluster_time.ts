@@ -46,8 +46,8 @@ export class ClusterTime {
   readonly #context: Context;
   #jump: TimeJump | null = null;
   /**
-   * Add this to the monotonic clock to get cluster time without its corrections. Null until this
-   * node has learned the cluster time.
+   * Monotonic time plus this offset is steady time: cluster time minus all operator or automatic
+   * corrections. Null until this node has learned the cluster time.
    */
   #aheadMs: number | null = null;
   /** Wall time minus monotonic time of this machine, at the last check. */
@@ -139,8 +139,7 @@ export class ClusterTime {
   /** How much time has certainly passed since the cluster time `sinceMs`; see `age.ts`. */
   readonly certainAgeMs = (sinceMs: number): number => {
     const { timeMs, level, timeSetting: { jumps } } = this.#context.state();
-    // Below this format level, a forward jump of cluster time is never undone, so all of the time
-    // counts as passed.
+    // Older format levels neither record nor undo jumps of cluster time, so `nowMs()` is trusted.
     if (level < TIME_CORRECTION_FORMAT_LEVEL && this.isKnown) {
       return certainAgeMs({ nowMs: this.nowMs(), jumps }, sinceMs);
     }
@@ -211,10 +210,10 @@ export class ClusterTime {
     const { applied: revision, timeMs: fromMs, level, timeSetting } = state();
     const clocks = this.#clocksAheadMs;
     const clocksMs = Math.floor(this.#monotonicMs() + medianOf(clocks));
-    // The gap between the last applied command and the wall clocks counts as downtime, and brings
-    // items closer to expiry. But if a correction has set cluster time back by mistake, that amount
-    // is in the gap without being downtime. So it is subtracted: a gap of 70 min, after the time
-    // was set back by 60 min, advances cluster time by only 10 min.
+    // The gap between the last applied command's time and the wall clocks counts as downtime, and
+    // brings items closer to expiry. But suppose that cluster time was set back by 60 min, and the
+    // gap is 70 min. If that correction was a mistake, the downtime was only 10 min. So cluster
+    // time advances by the gap minus `setBackMs`.
     const gapMs = clocksMs - fromMs;
     const withheldMs = gapMs < CLOCK_SKEW_MS ? 0 : Math.min(gapMs, timeSetting.setBackMs);
     const toMs = clocksMs - withheldMs;
@@ -234,7 +233,7 @@ export class ClusterTime {
     return [this.#readWall(), ...this.#othersAheadMs.values()].filter((ms) => ms !== null);
   }
 
-  /** Logs when the clock of this machine was changed. */
+  /** Checks whether this machine's wall clock has jumped. If so, counts and logs the jump. */
   #lookAtWall(): void {
     const aheadMs = this.#readWall();
     const byMs = Math.round(aheadMs - this.#wallAheadMs);

@@ -4,11 +4,11 @@
  * no majority, it refuses writes, or writes are slow.
  *
  * A short interruption gives a short grace period. Otherwise a busy machine, which stalls often but
- * briefly, would slow every failover.
+ * briefly, would always delay the release of a dead client's leases.
  *
- * A lease ends when the cluster has worked again for the grace period. Further interruptions do not
- * start that time again, or a dead holder's lease could live for ever. For the same reason the time
- * used is stored in the setting `grace` (format level 4), from which the next leader continues:
+ * The grace period counts down only while the cluster works. Neither another interruption nor a new
+ * leader restarts it, or a dead client's lease could live for ever. The next leader reads the time
+ * already used from the setting `grace` (format level 4):
  *
  * ```
  * setting  steady time u64 (ms) by which the leases had expired, grace period used u64 (ms)

@@ -2,9 +2,9 @@
  * Brings cluster time back in line with the wall clocks of the machines.
  *
  * If the two differ, either may be wrong, so normally an operator must ask for a correction. The
- * leader acts by itself in two cases. First, it sets cluster time back after a jump to a time that
- * is still in the future for a majority of the wall clocks. Second, if the wall clocks later move
- * ahead again, it moves cluster time forward, by at most the amount that was set back.
+ * exception is a suspicious jump. Suppose that cluster time jumped to 15:00 at a restart, but most
+ * wall clocks now show 14:00. The leader then sets cluster time back by itself. If the wall clocks
+ * later jump ahead again, the leader follows them, by at most the amount that it went back.
  *
  * No correction shortens the time that an item has left, and a restart does not count the amount
  * set back as downtime (`cluster_time.ts`). So wrong corrections can only make lifetimes longer.
@@ -91,8 +91,8 @@ export class TimeCorrection {
 
   /**
    * Moves cluster time to the voters' wall clocks in steps, and returns the total ms moved.
-   * `isUnasked` means that no operator has requested this. It then only undoes a wrong forward
-   * jump, or an earlier step back.
+   * `isUnasked` marks an automatic correction, as opposed to an operator's. An automatic one may
+   * only undo a wrong forward jump, or undo an earlier backward correction.
    */
   async #correct(
     deadlineAt: number,
@@ -132,9 +132,9 @@ export class TimeCorrection {
    * Returns by how much to move cluster time next, or 0 to leave it. `offMs` is the voters' wall
    * time minus cluster time. `isUnasked` means that no operator has requested the correction.
    *
-   * Each restart of all nodes may have made cluster time jump forward. Undoing a jump also shifts
-   * the expiry times of the items written after it. Those items differ from jump to jump, so one
-   * step undoes at most one jump, the latest.
+   * Cluster time may have jumped forward at several restarts. The jumps are undone one per step,
+   * the latest first, because each step must shift the expiry times of a different set of items:
+   * those written after that jump.
    */
   #nextStepMs(offMs: number, isUnasked: boolean): number {
     const { time, state } = this.#context;
@@ -151,14 +151,13 @@ export class TimeCorrection {
     if (isUnasked && !isExplained) return 0;
     const undoMs = last.fromMs - last.toMs;
     if (offMs <= undoMs - CLOCK_SKEW_MS) return undoMs;
-    // The last jump went too far, and only part of it is undone. If the jump came from a restart
-    // (`revision` is not 0), the part that remains counts as downtime, and ages the items. But up
-    // to `setBackMs` of that part may only make up for earlier corrections that set the time back.
-    // That amount must not age items, so this step undoes it too. The next step adds it again as a
-    // forward correction, which ages nothing because expiry times move with it.
+    // Only part of the last jump has to be undone. If a restart caused the jump (`revision` is not
+    // 0), the rest counts as downtime, and brings items closer to expiry. But time that was set
+    // back earlier (`setBackMs`) is not downtime.
     //
-    // Example: the jump was 60 min, `offMs` is -20 min, and `setBackMs` is 10 min. One step of -20
-    // would leave the items 40 min older. Steps of -30 and +10 leave them 30 min older.
+    // Example: cluster time was set back by 10 min, later jumped 60 min, and is now 20 min ahead.
+    // One step of -20 would age the items by 40 min, though the downtime was only 30. So this step
+    // is -30, and the next is +10. A forward step ages nothing, because it moves expiry times too.
     const furtherMs = last.revision === 0 ? 0 : Math.min(offMs - undoMs, timeSetting.setBackMs);
     return furtherMs < CLOCK_SKEW_MS ? offMs : offMs - furtherMs;
   }
@@ -179,9 +178,9 @@ export class TimeCorrection {
   }
 
   /**
-   * Records in the log that cluster time jumped forward after a restart. The leader appends that
-   * record (`ClusterTime.firstCommand`) by itself ahead of the next command, so this only submits
-   * an empty command to trigger it.
+   * Records in the log that cluster time jumped forward after a restart. Submitting an empty
+   * command is enough, because the leader inserts a pending record of a jump
+   * (`ClusterTime.firstCommand`) before any command that it appends.
    */
   async #noteJump(deadlineAt: number): Promise<void> {
     const { time, execute } = this.#context;
