@@ -149,6 +149,7 @@ export class Expiries {
   #look(id: string, node: SimNode): void {
     const { state, parts } = node;
     if (parts.isStopped()) return; // Its value files are closed.
+    if (parts.replica.needsRepair) return; // Its values may be deleted, and it serves none.
     const seen = this.#seen.get(id);
     if (seen?.node === node && state.applied === seen.cursor.revision) return;
     // Null after a restart or a snapshot, or if the history is not at hand. Then only the items

@@ -98,7 +98,7 @@ export class Tellers {
     // Half of the transfers expect the balance that this node has, which may be outdated.
     const key = utf8(from);
     const { state, parts } = cluster.node(id);
-    const seen = parts.isStopped() ? undefined : itemIn(state, key);
+    const seen = parts.isStopped() || parts.replica.needsRepair ? undefined : itemIn(state, key);
     const check = seen === undefined
       ? { kind: "revision", key, revision: 0 } as const
       : { kind: "value", key, value: seen.value.slice() } as const;

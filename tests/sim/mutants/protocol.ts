@@ -52,8 +52,8 @@ export const PROTOCOL_MUTANTS: readonly Mutant[] = [
     ...of("election.ts"),
     find: "  const granted = upToDate && free;",
     replace: "  const granted = free;",
-    suits: (swarm) => hasFaults(swarm, "crash") && swarm.faultEveryMs === swarm.electionTimeoutMs,
-    expects: /leads with a log up to/,
+    net: "core",
+    expects: /leader completeness/,
   },
   {
     name: "accepted-before-write",

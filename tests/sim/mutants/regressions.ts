@@ -77,13 +77,13 @@ export const REGRESSION_MUTANTS: readonly Mutant[] = [
     name: "past-erasure-ignores-backup",
     story: "An erasure deletes the log without waiting for the continuous backup.",
     file: "src/node/snapshots/retention.ts",
-    find: "if (holder === null) break;",
-    replace: "if (holder === null || this.isDropping) break;",
     net: "sim",
     needsLongSeeds: true,
     suits: (swarm) =>
       swarm.erases && swarm.isContinuous && swarm.sharesStore && swarm.nodes <= 3 &&
       swarm.oldNodes === 0 && swarm.faults.length <= 3,
+    find: "backup: this.#backedUp }",
+    replace: "backup: this.isDropping ? Infinity : this.#backedUp }",
     expects: /the continuous backup lacks the revisions/,
   },
   {

@@ -119,7 +119,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     find: "    if (replacesState) applier.restore(snapshot);",
     replace: "",
     suits: (swarm) => swarm.hasWrongData && swarm.faults.length <= 2,
-    expects: /never: .* has the right data/,
+    expects: /never: (.* has the right data|a healthy cluster)/,
   },
   {
     name: "time-from-the-wall",

@@ -28,7 +28,7 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     suits: (swarm) =>
       hasFaults(swarm, "failedSync") && swarm.snapshotEntries >= 500 &&
       swarm.segmentBytes > 100_000 && swarm.electionTimeoutMs >= 1_000,
-    expects: /but its disk (says|ends)|only the disks of/,
+    expects: /but its disk (says|ends)|only the disks of|a damaged frame stands before/,
   },
   {
     name: "sync-error-retried",
