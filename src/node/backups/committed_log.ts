@@ -35,8 +35,8 @@ async function readFrom(context: NodeContext, from: Index, last: Index): Promise
   const { clock, raft, directory: { wal }, isStopped } = context;
   // Waits until the log on disk has caught up with Raft in two ways. First, entry `from` must be
   // synced, as a majority may have committed it without this node. Second, `wal` must know Raft's
-  // latest snapshot. Reading an entry requires its term, and Raft forgets the terms before a
-  // snapshot, so `wal` has to supply them.
+  // latest snapshot. Each entry that is read is checked against its committed term. Raft forgets the
+  // terms up to a snapshot, and `wal` treats them as committed only once it knows that snapshot.
   const isAhead = () =>
     raft.status.stable < from || raft.status.snapshot.index > wal.status().snapshotRef.index;
   while (isAhead() && !isStopped()) await sleep(clock, POLL_MS);

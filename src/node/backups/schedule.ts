@@ -131,8 +131,8 @@ export class BackupSchedule {
   /**
    * Chooses the node for the next backup. Prefers nodes that have not just failed, and among them
    * followers. A tie goes to the node that made the last backup, so that local backups stay on one
-   * machine. If that backup is lost, the tie goes against that node, which may be writing to the
-   * wrong disk.
+   * machine. If that backup is lost, another node is preferred, because its maker may have lost the
+   * mount of the shared directory.
    */
   #choose(nodes: readonly NodeStatus[]): NodeId {
     const { self, raft } = this.#context;

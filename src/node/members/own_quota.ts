@@ -66,9 +66,8 @@ export type Capacity = {
   readonly memoryBytes: number | undefined;
   readonly diskBytes: number | undefined;
   /**
-   * The size of leases, records and idempotency results. Each node subtracts it from its own quota.
-   * Counting it as used bytes would not work: all nodes must compute the same usage, and older
-   * releases do not count it.
+   * The size of leases, records and idempotency results. The usage must be equal on all nodes, and
+   * older releases leave these bytes out. So they lower the quota, which each node chooses itself.
    */
   readonly uncountedBytes?: number;
 };
@@ -82,8 +81,8 @@ export function capacityOf(machine: Machine): Capacity {
  * How much data this node can hold at the cluster's format `level`, or undefined if unknown.
  *
  * Below `CHECKPOINT_FORMAT_LEVEL`, an operator can still downgrade the node to a release that keeps
- * all values in memory. So the default quota depends on the memory below that level, and on the
- * disk from that level on.
+ * all values in memory. So in older formats the memory limits the default quota, and in newer
+ * formats the disk does.
  */
 export function ownQuota(
   settings: MemorySettings,

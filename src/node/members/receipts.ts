@@ -125,8 +125,8 @@ export class PastMembershipProofs {
 
   /**
    * Retries a failed call, in case the peer has lost its data and no longer knows this node's key.
-   * The peer has prepared for that by writing two things to the log: a fallback key that it always
-   * accepts, and a receipt. This call uses the key, and sends the receipt as proof of the loss.
+   * This node's state has a fallback key and a numbered receipt from that peer, both derived from the
+   * peer's private key. The peer recognises them, and a receipt that it lacks shows it the loss.
    */
   async call(
     { peers, address, self: identity }: CallTarget,

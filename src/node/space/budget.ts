@@ -60,8 +60,8 @@ export const REPORTED_ROOM_BYTES_MAX = 256 * MIB;
 /** Each value takes disk space twice: in the log and in a value file. */
 export const COPIES = 2;
 /**
- * A result stored for an idempotency key costs this multiple of its size in disk space. It is
- * stored once in the current checkpoint, and the reserve grows to fit it into the next one.
+ * The room that one byte of an idempotency result takes. The byte is in the stored checkpoint. It
+ * also enlarges the reserve, which must have space for the next checkpoint.
  */
 export const REMEMBERED_COPIES = 1 + RESERVE_TO_CHECKPOINT;
 

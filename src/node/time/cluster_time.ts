@@ -191,7 +191,7 @@ export class ClusterTime {
 
   async #ask(member: NodeId): Promise<void> {
     const { clock, cluster, raft } = this.#context;
-    // A node that lacks the cluster time waits longer, as a late answer is better than none.
+    // Without the cluster time, a late answer is better than none, so the usual timeout is raised.
     const status = await cluster.ask(member, this.isKnown ? undefined : PEER_CLOCKS_TIMEOUT_MS);
     if (status === undefined) return;
     const { wallTimeMs, clusterTimeMs, timeCorrectionMs = 0 } = status;
