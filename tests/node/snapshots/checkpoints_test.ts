@@ -336,3 +336,15 @@ Deno.test("the applier identifies its state as Raft does, across terms and chang
   await cluster.put("n1", "key", "last");
   await check();
 });
+
+Deno.test("the log refers to no checkpoint that is still being written", async () => {
+  const cluster = await SimCluster.started({ nodes: 1, snapshotEntries: 10 });
+  const disk = cluster.disk("n1");
+  const syncDirectory = disk.syncDirectory.bind(disk);
+  disk.syncDirectory = (path) =>
+    path.endsWith("snapshots") ? new Promise(() => {}) : syncDirectory(path);
+  for (let at = 0; at < 15; at++) assert.ok((await cluster.put("n1", `k${at}`, "x")).ok);
+  await cluster.clock.advance(1_000);
+  const { snapshotRef } = cluster.node("n1").parts.directory.wal.status();
+  assert.equal(snapshotRef.index, 0, "the log refers to a checkpoint that is not durable");
+});

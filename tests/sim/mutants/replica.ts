@@ -196,9 +196,9 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     ...of("node/snapshots/snapshots.ts"),
     find: "return this.write(ref, options).then(",
     replace: "void this.write(ref, options);\n    return Promise.resolve(true).then(",
-    suits: (swarm) =>
-      swarm.snapshotEntries === 4 && swarm.syncMsMax === 20 && hasFaults(swarm, "blackout"),
-    expects: /the snapshot is missing/,
+    net: "tests/node/snapshots/checkpoints_test.ts",
+    only: "still being written",
+    expects: /a checkpoint that is not durable/,
   },
   {
     name: "applied-while-restoring",
