@@ -232,6 +232,7 @@ export class NodeMetricsCollector {
       ...(pendingSyncMs > limits.diskStallMs && { diskStalledMs: Math.round(pendingSyncMs) }),
       ...time.status,
       ...(drain.isLeaving && { drained: true }),
+      ...(serving.has("stopping") && { isStopping: true }),
       forwardsDrains: true,
       ...(registry.storedRevision > 0 && { bookRevision: registry.storedRevision }),
       ...(serving.has("leaving") && serving.inability !== null &&

@@ -40,6 +40,8 @@ export type NodeStatus = {
   readonly clockSet?: { readonly byMs: number; readonly agoMs: number };
   /** The node serves no clients, because it will be stopped. */
   readonly drained?: boolean;
+  /** The process was told to end, so a drain of another node must not count on this one. */
+  readonly isStopping?: boolean;
   /** The revision of the member list on the node's disk. Absent if it has stored none. */
   readonly bookRevision?: number;
   /** The node is being removed, and has answered its last request. */

@@ -82,6 +82,7 @@ const statusFields = () => ({
     }).optional(),
   }).optional(),
   fsyncP50Ms: ms.optional(),
+  isStopping: z.boolean().optional(),
   lacksVoters: z.boolean().optional(),
   location: text.optional(),
   linksTo: z.array(text).optional(),

@@ -174,7 +174,7 @@ export class Drain {
     return found.map(({ id, status }) => ({
       id,
       status,
-      lack: checkReadiness(status, commit, leader),
+      lack: checkReadiness(status, commit, leader) ?? (status?.isStopping ? "is stopping" : null),
     }));
   }
 

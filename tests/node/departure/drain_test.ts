@@ -163,3 +163,11 @@ Deno.test("drain: a second call does not get the outdated answer of one in progr
     assert.ok(!(await drain(cluster, drained)).ok, `${slow} counts although it lacks a write`);
   }
 });
+
+Deno.test("drain: a node that is stopping does not count", async () => {
+  const cluster = await SimCluster.started({ nodes: 3 });
+  const [drained, stopping] = others(cluster, await cluster.leader()) as [string, string];
+  void cluster.node(stopping).stop(20_000, () => new Promise(() => {}));
+  const answer = await drain(cluster, drained);
+  assert.match(answer.ok ? "both may stop" : answer.error, /is stopping/);
+});

@@ -129,4 +129,14 @@ export const REGRESSION_MUTANTS: readonly Mutant[] = [
     only: "in a fast circle",
     expects: /elections in ten seconds/,
   },
+  {
+    name: "past-drain-counts-stopping-node",
+    story: "A node is called safe to stop although another one is shutting down.",
+    file: "src/node/departure/drain.ts",
+    find: "status?.isStopping ?",
+    replace: "false ?",
+    net: "tests/node/departure/drain_test.ts",
+    only: "is stopping does not count",
+    expects: /both may stop/,
+  },
 ];

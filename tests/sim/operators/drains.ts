@@ -67,6 +67,7 @@ export class Drains {
     const nodes = new Map(cluster.running.map((other) => [other, cluster.node(other)]));
     const node = cluster.node(id);
     const before = this.#acknowledged;
+    const serving = new Set(nodes.values().filter(({ departure }) => departure !== "stopping"));
     const via = cluster.running[random.below(cluster.running.length)] as string;
     const complete = await this.#ask(id, via, 500 + random.below(TIMEOUT_MS_MAX));
     trace.add("operator", `${id} is ${complete === null ? "needed" : `safe to stop: ${complete}`}`);
@@ -77,7 +78,13 @@ export class Drains {
       const { applied } = same;
       assert.ok(applied >= before, `${id} is drained, but ${other} has ${applied} of ${before}`);
     }
-    const drained = cluster.running.filter((other) => cluster.node(other).outage !== null);
+    const drained = cluster.running.filter((other) => {
+      const { outage, outageCause } = cluster.node(other);
+      // No drain can know of a stop that has begun after its last question.
+      const wasStopping = nodes.get(other) === cluster.node(other) &&
+        !serving.has(cluster.node(other));
+      return outageCause !== undefined || (outage !== null && wasStopping);
+    });
     // Nodes that join or leave are out of service too.
     const isMinority = swarm.memberChanges || 2 * drained.length < cluster.ids.length;
     assert.ok(isMinority, `the majority ${drained} is drained`);
