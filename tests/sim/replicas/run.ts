@@ -10,18 +10,21 @@ import assert from "node:assert/strict";
 import { utf8 } from "../../../src/base/mod.ts";
 import { Fleet, type Pod } from "./fleet.ts";
 import { QuotaLoad } from "./quota.ts";
+import { runSoleVoter } from "./sole_voter.ts";
 
 const STEP_MS = 100;
 const SETTLE_MS_MAX = 180_000;
 const CHANGES = 4;
+const SOLE_VOTER_EVERY = 15;
 
 /** Why the seed fails, or null. */
 export async function runReplicas(
   seed: number,
-  onLog?: (line: string) => void,
+  onLog: (line: string) => void = () => {},
 ): Promise<string | null> {
   try {
-    await new Run(seed, onLog ?? (() => {})).all();
+    if (seed % SOLE_VOTER_EVERY === 0) await runSoleVoter(seed, onLog);
+    else await new Run(seed, onLog).all();
     return null;
   } catch (error) {
     return error instanceof assert.AssertionError ? error.message : String((error as Error).stack);
