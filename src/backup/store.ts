@@ -28,6 +28,8 @@ export interface BackupStore {
     options?: WriteOptions,
   ): Promise<UnverifiedFile>;
   read(name: string): StoredFile;
+  /** Makes the listed names durable. Absent if a store lists only durable files. */
+  syncNames?(): Promise<void>;
   /** Removes a file. A missing file is not an error. */
   remove(name: string): Promise<void>;
   /**

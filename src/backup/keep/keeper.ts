@@ -6,7 +6,6 @@
 
 import { err, type Hash, type Log, ok, type Result } from "../../base/mod.ts";
 import { type ClusterFiles, fullFilesAmong } from "../format/chain.ts";
-import { ChangeKeeper } from "./change_keeper.ts";
 import {
   checkEncryptedFile,
   CHECKSUM_SUFFIX,
@@ -32,9 +31,10 @@ import {
   sanitiseClusterName,
   withoutFurtherSuffixes,
 } from "../format/name.ts";
+import { type BackupStore, TEMP_SUFFIX } from "../store.ts";
+import { ChangeKeeper } from "./change_keeper.ts";
 import { expiredFiles, type RetentionPeriods } from "./retention.ts";
 import { saveBackup } from "./save.ts";
-import { type BackupStore, TEMP_SUFFIX } from "../store.ts";
 
 /** What `keva.toml` says about scheduled backups. */
 export type ScheduledBackupSettings = {
@@ -129,7 +129,12 @@ export class ScheduledBackupManager {
       const valid = await this.#isValid(file, names.value);
       if (!valid.ok) return valid;
       const { atMs, revision } = parseBackupName(file) as BackupName;
-      if (valid.value) return ok({ atMs, revision, path: pathInStore(store, file) });
+      if (!valid.value) continue;
+      // The maker of this file may have renamed it, but not synced the directory yet.
+      const synced = await catchStoreErrors(async () => ok(await store.syncNames?.()));
+      return synced.ok
+        ? ok({ atMs, revision, path: pathInStore(store, file) })
+        : err(synced.error.reason);
     }
     return ok(undefined);
   }

@@ -140,6 +140,10 @@ export class DirectoryStore implements BackupStore {
     return storedFile(this.#sources, this.#prefix + name);
   }
 
+  syncNames(): Promise<void> {
+    return guard(`cannot sync ${this.location}`, () => this.#files.syncDirectory(this.location));
+  }
+
   remove(name: string): Promise<void> {
     const path = this.#prefix + name;
     return guard(`cannot remove ${path}`, () => this.#files.remove(path));

@@ -558,3 +558,16 @@ Deno.test("continuous backup: a stop deletes a damaged segment that is held", as
   await cluster.stop("n1");
   valueOf(await cluster.start("n1"));
 });
+
+Deno.test("continuous backup: a backup whose maker has ended counts only when its name is durable", async () => {
+  const disk = new SimDisk();
+  const cluster = await SimCluster.started({ nodes: 1, backup: BACKUP, backupDisk: disk });
+  const { syncDirectory } = disk;
+  disk.syncDirectory = () => new Promise(() => {});
+  await cluster.clock.until(() => fullBackups(disk) === 1);
+  cluster.kill("n1");
+  disk.syncDirectory = syncDirectory;
+  await cluster.start("n1");
+  await cluster.clock.until(() => cluster.node("n1").status().backup?.last !== undefined);
+  assert.equal(fullBackups(disk.afterCrash("drop")), 1);
+});
