@@ -43,6 +43,14 @@ export class BackupGaps {
     this.#lacking.set(id, Math.max(timeline.newest, last));
   }
 
+  /**
+   * A leader that lacks the revision `first` begins anew after `last`. If that gap is excused, so is
+   * what remains of it after the former leader has saved its beginning.
+   */
+  skipped(first: number, last: number): void {
+    if (first <= this.#excused) this.#excused = Math.max(this.#excused, last);
+  }
+
   check(): void {
     const { cluster, disk, isShortOfSpace, hasLostFiles } = this.#options;
     for (const id of cluster.running) {

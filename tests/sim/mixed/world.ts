@@ -299,6 +299,8 @@ export class World {
     if (line.startsWith("snapshot taken")) this.valueFiles.checkDisk(id);
     if (line.startsWith("cluster time taken from clocks")) this.expiries.timeLost();
     if (line.startsWith("history erased")) this.erasures.checkDisk(id);
+    const gap = /^changes missing in the backup {"first":(\d+),"last":(\d+)/.exec(line);
+    if (gap !== null) this.#gaps.skipped(Number(gap[1]), Number(gap[2]));
     // The receiver may end before it reports the snapshot, and find it at its next start.
     const receiver = /^snapshot transfer started .*"to":"(\w+)"/.exec(line)?.[1];
     if (receiver !== undefined) {
