@@ -63,12 +63,12 @@ const CASES: Record<string, Case> = {
     ...grpc("etcdserverpb.KV/RangeStream", etcd.RANGE_REQUEST, ALL_ITEMS),
     heldBytes: 6 * MIB,
   },
-  "the gateway, with a long value and its base64": {
+  "the gateway, with a long value that it encodes in slices": {
     values: [6 * MIB],
     line: "POST /v3/kv/range",
     body: JSON.stringify({ key: btoa(`${PREFIX}1000`) }),
     readBytes: 7 * MIB,
-    heldBytes: (6 + 8) * MIB,
+    heldBytes: 6 * MIB,
   },
   "the list of mökv": {
     values: [3 * MIB],
