@@ -25,6 +25,8 @@ export class FollowerAdmission {
    * `DEFER_MS_MAX` counts from `since`, and restarts whenever the cleaner finishes another file.
    */
   #deferring: { readonly since: number; readonly cleanedFiles: number } | null = null;
+  /** Whether the entries that this log needs next were last seen to write values. */
+  #hasNextValues = false;
 
   constructor(context: Context) {
     this.#context = context;
@@ -56,9 +58,11 @@ export class FollowerAdmission {
       this.#deferring = null;
       return false;
     }
-    // Raft would reject what follows deferred entries, and the leader would resend those at once.
-    const followsDeferred = this.#deferring !== null && previous.index > raft.status.last.index;
-    if (!followsDeferred && !retention.canFreeLog && !entries.some(hasValues)) return false;
+    // A message after a gap shares the fate of the entries that are missing. Raft would reject it,
+    // and the leader would resend those at once, which is useful only if they can be stored now.
+    const isAfterGap = this.#deferring !== null && previous.index > raft.status.last.index;
+    if (!isAfterGap) this.#hasNextValues = entries.some(hasValues);
+    if (!retention.canFreeLog && !this.#hasNextValues) return false;
     const { cleanedFiles } = cleaner;
     if (this.#deferring?.cleanedFiles !== cleanedFiles) {
       this.#deferring = { since: clock.now(), cleanedFiles };

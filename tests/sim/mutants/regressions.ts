@@ -113,7 +113,7 @@ export const REGRESSION_MUTANTS: readonly Mutant[] = [
     story:
       "A follower rejects what follows the entries that it defers, so they come again at once.",
     file: "src/node/admission/follower.ts",
-    find: "!followsDeferred && ",
+    find: "if (!isAfterGap) ",
     replace: "",
     net: "tests/node/admission/follower_test.ts",
     only: "defers a value",
