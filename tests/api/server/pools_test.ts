@@ -191,7 +191,7 @@ const UNSHARED: Record<string, string> = {
     fileThreadsMax copiedFileBytesMax logLengthMax historyBlockBytes valueFileBytesMax
     unwrittenValueBytesMax`,
   "a cache, whose loss costs only time": `
-    knownTokensMax knownCallersMax clientChainsRememberedMax valueCacheBytes openValueFilesMax
+    knownTokensMax knownCallersMax clientChainsRememberedMax valueCacheBytes scrubBytesPerSecond openValueFilesMax
     historyMemoryBytes changedKeysBytesMax`,
   "a queue for the disk or another node, which serves all in the order of their arrival": `
     shortValueReadsMax longValueReadsMax parallelValueReadsMax valueRepairsMax`,
