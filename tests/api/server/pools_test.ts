@@ -189,9 +189,9 @@ const UNSHARED: Record<string, string> = {
   "the node's own files and output": `
     snapshotBlockBytes walFrameBytesMax walRoomBytes walRoomFrameBytesMax walReserveBytes
     fileThreadsMax copiedFileBytesMax logLengthMax historyBlockBytes valueFileBytesMax
-    unwrittenValueBytesMax`,
+    unwrittenValueBytesMax scrubBytesPerSecond`,
   "a cache, whose loss costs only time": `
-    knownTokensMax knownCallersMax clientChainsRememberedMax valueCacheBytes scrubBytesPerSecond openValueFilesMax
+    knownTokensMax knownCallersMax clientChainsRememberedMax valueCacheBytes openValueFilesMax
     historyMemoryBytes changedKeysBytesMax`,
   "a queue for the disk or another node, which serves all in the order of their arrival": `
     shortValueReadsMax longValueReadsMax parallelValueReadsMax valueRepairsMax`,
