@@ -36,9 +36,6 @@ import { finishRequests, needsBalancerNotice } from "./departure/shutdown.ts";
 import { damageAdviceText } from "./integrity/advice.ts";
 import { createParts, type OpenedNodeResources, type Parts } from "./parts.ts";
 
-/** A node with disputed data hands the leadership over at most once in this time. */
-const HANDED_BACK_MS = 10_000;
-
 /** The peers to which a long message is being sent, and those from which one is arriving. */
 type LinkProgress = ReturnType<Links["takeProgress"]>;
 
@@ -57,8 +54,6 @@ export class Loop implements LoopControl {
   /** The time at which the loop must pause applying a backlog, and yield to the event loop. */
   #yieldAt: number | undefined;
   #turnScheduled = false;
-  /** When this node last tried to hand over because of an outage. */
-  #handedOver = { term: 0, at: -Infinity };
   #isStopBegun = false;
   #stopping = false;
   #stopped = false;
@@ -274,22 +269,12 @@ export class Loop implements LoopControl {
   #handOverIfUnfit(): void {
     const { directory, drain, largeDeletes, raft, serving } = this.parts;
     if (raft.role !== "leader") return;
-    if (serving.verdict.handsOver && !this.#isHandedBack) {
-      this.#handedOver = { term: raft.term, at: this.parts.clock.now() };
-      drain.handOver();
-    }
+    if (serving.beginsHandover()) drain.handOver();
     // A leader whose disk has stalled transfers leadership, because its unsynced log cannot help to
     // commit entries. The check is skipped just after a large delete: such a delete blocks the
     // event loop, so that even a healthy disk's sync looks slow.
     const stalledMs = largeDeletes.isRecent ? 0 : directory.wal.status().pendingSyncMs;
     if (stalledMs > this.#options.timing.electionTimeoutMs) raft.transfer();
-  }
-
-  /** If the data of all nodes is disputed, they would otherwise hand over at every tick. */
-  get #isHandedBack(): boolean {
-    const [{ clock, raft, serving }, { term, at }] = [this.parts, this.#handedOver];
-    return serving.verdict.outage === "disputed" && term < raft.term &&
-      clock.now() < at + HANDED_BACK_MS;
   }
 
   get #readFailure(): Failure {

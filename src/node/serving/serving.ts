@@ -39,6 +39,7 @@ export class Serving {
   readonly #context: Context;
   readonly #found = new Map<Cause, { readonly since: number; evidence: Evidence }>();
   #verdict = judgeServing(this.#found);
+  #lastHandover = { term: 0, at: -Infinity };
   #marking: Promise<void> | undefined;
 
   constructor(context: Context) {
@@ -78,6 +79,17 @@ export class Serving {
 
   has(cause: Cause): boolean {
     return this.#found.has(cause);
+  }
+
+  /** Whether this leader must transfer its leadership now. If so, the attempt is recorded. */
+  beginsHandover(): boolean {
+    const { clock, raft } = this.#context;
+    const { handsOver, outage } = this.#verdict;
+    if (!handsOver || outage === undefined) return false;
+    const { term, at } = this.#lastHandover;
+    if (term < raft.term && clock.now() < at + (RULES[outage].handoverPauseMs ?? 0)) return false;
+    this.#lastHandover = { term: raft.term, at: clock.now() };
+    return true;
   }
 
   report(findings: Findings): void {

@@ -22,6 +22,11 @@ type Rule = {
    * problem.
    */
   readonly keepsLeadership?: true;
+  /**
+   * If the node becomes leader again within this time after a handover, it keeps the leadership for
+   * the rest of that time. Otherwise nodes that all have the cause would hand over at every tick.
+   */
+  readonly handoverPauseMs?: number;
   /** The node halts when the cause has lasted this long. */
   readonly haltsAfterMs?: number;
   /**
@@ -62,7 +67,7 @@ const TABLE = {
    * The nodes' digests differ, no digest has a majority, and this node's differs from the leader's
    * (`integrity/digests.ts`).
    */
-  disputed: WRONG,
+  disputed: { ...WRONG, handoverPauseMs: 10_000 },
   /**
    * This node's cluster seems to have been replaced: the node has no leader, and hears from at
    * least half of the voters of another cluster with the same name.

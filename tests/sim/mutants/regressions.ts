@@ -122,8 +122,8 @@ export const REGRESSION_MUTANTS: readonly Mutant[] = [
   {
     name: "past-disputed-leaders-alternate",
     story: "Two nodes whose data is disputed hand the leadership to each other at every tick.",
-    file: "src/node/loop.ts",
-    find: " && !this.#isHandedBack",
+    file: "src/node/serving/verdict.ts",
+    find: ", handoverPauseMs: 10_000",
     replace: "",
     net: "tests/node/integrity/digests_test.ts",
     only: "in a fast circle",
