@@ -60,6 +60,22 @@ export function concat(parts: readonly Uint8Array[]): Uint8Array {
   return all;
 }
 
+/** Like {@link concat}, for a caller that owns `parts` and does not use them afterwards. */
+export function concatAndFree(parts: readonly Uint8Array[]): Uint8Array {
+  if (parts.length === 1) return parts[0] as Uint8Array;
+  const all = concat(parts);
+  parts.forEach(freeBytes);
+  return all;
+}
+
+/**
+ * Frees memory at once, where garbage would pile up faster than it is collected. A view of a part
+ * of a buffer is left alone, because the rest may be in use.
+ */
+export function freeBytes({ buffer, length }: Uint8Array): void {
+  if (length === buffer.byteLength) (buffer as ArrayBuffer).transfer(0);
+}
+
 /** The CRC-32 of `pieces` as if they were one byte string. */
 export function crc32Of(hash: Hash, pieces: readonly Uint8Array[], seed = 0): number {
   return pieces.reduce((check, piece) => hash.crc32(piece, check), seed);

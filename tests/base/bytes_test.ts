@@ -6,6 +6,7 @@ import {
   ByteWriter,
   compareBytes,
   concat,
+  concatAndFree,
   copyIfSmallView,
   crc32Of,
   decode,
@@ -137,4 +138,10 @@ Deno.test("latin1Text() and latin1Bytes() undo each other, and keep the order of
     assert.deepEqual(latin1Bytes(latin1Text(a)), a);
     assert.equal(latin1Text(a) < latin1Text(b), compareBytes(a, b) < 0);
   }));
+});
+
+Deno.test("concatAndFree frees whole buffers, but not one that a part only shares", () => {
+  const [own, shared] = [Uint8Array.of(1, 2), Uint8Array.of(3, 4)];
+  assert.deepEqual(concatAndFree([own, shared.subarray(1)]), Uint8Array.of(1, 2, 4));
+  assert.deepEqual([own.buffer.detached, shared.buffer.detached], [true, false]);
 });

@@ -1,6 +1,6 @@
 /** etcd's JSON gateway: the gRPC methods as POST requests with JSON, over any version of HTTP. */
 
-import { concat, EMPTY, err, lengthOf, limits, ok, utf8 } from "../../base/mod.ts";
+import { concat, concatAndFree, EMPTY, err, lengthOf, limits, ok, utf8 } from "../../base/mod.ts";
 import { invalidMessage } from "../grpc/frames.ts";
 import {
   type CallError,
@@ -25,10 +25,10 @@ import {
   toAsciiJsonString,
 } from "../http/response.ts";
 import type { Endpoint } from "../http/route.ts";
+import { MessageEncoder } from "../protobuf/codec.ts";
 import { encodeJsonChunks, exactNumberReviver, messageFromJson } from "../protobuf/json.ts";
 import type { Decoded, Encodable, Schema } from "../protobuf/schema.ts";
 import { etcdError } from "./errors.ts";
-import { MessageEncoder } from "../protobuf/codec.ts";
 
 type Route<In, Out> = Pick<Endpoint, "path" | "permission" | "authorization" | "wrapsValues"> & {
   readonly input: In;
@@ -218,7 +218,7 @@ async function* nextLines<Out extends Schema>(
  */
 async function* chunksOf(pieces: AsyncGenerator<Uint8Array, void>): typeof pieces {
   const first = await firstPieces(pieces);
-  yield joinAndFree(first.splice(0));
+  yield concatAndFree(first.splice(0));
   yield* pieces;
 }
 
@@ -231,16 +231,6 @@ async function firstPieces(pieces: AsyncGenerator<Uint8Array, void>): Promise<Ui
     first.push(value);
   }
   return first;
-}
-
-/** Frees the pieces at once, because many long answers make garbage faster than it is collected. */
-function joinAndFree(pieces: readonly Uint8Array[]): Uint8Array {
-  if (pieces.length === 1) return pieces[0] as Uint8Array;
-  const whole = concat(pieces);
-  for (const { buffer, length } of pieces) {
-    if (length === buffer.byteLength) (buffer as ArrayBuffer).transfer(0);
-  }
-  return whole;
 }
 
 function endpointOf(
@@ -275,7 +265,7 @@ async function bodyOf<S extends Schema>(
   const pieces = encodeJsonChunks(schema, [message]);
   const first = await firstPieces(pieces);
   if (lengthOf(first) <= WHOLE_BYTES_MAX) {
-    return ok({ status: 200, headers: HEADERS, body: joinAndFree(first) });
+    return ok({ status: 200, headers: HEADERS, body: concatAndFree(first) });
   }
   const all = async function* (): AsyncGenerator<Uint8Array, void> {
     while (first.length > 0) yield first.shift() as Uint8Array;

@@ -1,6 +1,6 @@
 /** Makes the runtime free memory. It has no function for this, so side effects are used. */
 
-import { limits, type Process } from "../../base/mod.ts";
+import { freeBytes, limits, type Process } from "../../base/mod.ts";
 
 /**
  * An allocation of `bytes + residentShare * RSS + heaps * heap size` makes V8 begin a full garbage
@@ -59,6 +59,4 @@ export function triggerGarbageCollection(): void {
  * Frees the buffer of a read at once, so that the next read gets the same memory. The runtime takes
  * 64 KiB for each read, and otherwise frees them only when the garbage collector runs.
  */
-export function freeReadBuffer({ buffer, length }: Uint8Array): void {
-  if (length === buffer.byteLength) (buffer as ArrayBuffer).transfer(0);
-}
+export const freeReadBuffer = freeBytes;
