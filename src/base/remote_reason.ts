@@ -23,3 +23,8 @@ export type RemoteReasonCode = typeof PATTERNS[number][0];
 export function parseRemoteReason(text: string): RemoteReasonCode | undefined {
   return PATTERNS.find(([, pattern]) => pattern.test(text))?.[0];
 }
+
+/** Whether one of the `seedProblems` in a node's status says that nobody answers at `address`. */
+export function isSeedProblemAbout(problem: string, address: string): boolean {
+  return problem.startsWith(`seed ${address}: no other`) || problem.endsWith(` at ${address}`);
+}

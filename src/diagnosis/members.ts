@@ -1,6 +1,6 @@
 /** Rules about members that are up, and about the number of voters. */
 
-import { shellWord } from "../base/mod.ts";
+import { isSeedProblemAbout, shellWord } from "../base/mod.ts";
 import { hasExpiredCertificate } from "./resources.ts";
 import { durationText, faultToleranceText } from "./text.ts";
 import { thresholds } from "./thresholds.ts";
@@ -209,9 +209,7 @@ function fileDamaged({ id, status }: Member): Found | undefined {
 /** A seed with the address of a member is right, and another finding says that the member is down. */
 function seeds({ id, status }: Member, members: readonly Member[]): Found[] {
   const isOfMember = (problem: string) =>
-    members.some(({ peerAddress }) =>
-      problem.startsWith(`seed ${peerAddress}: no other`) || problem.endsWith(` at ${peerAddress}`)
-    );
+    members.some(({ peerAddress }) => isSeedProblemAbout(problem, peerAddress));
   return (status?.seedProblems ?? []).filter((problem) => !isOfMember(problem)).map((problem) => ({
     kind: "seed",
     severity: "warning",

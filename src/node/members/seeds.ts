@@ -120,6 +120,7 @@ export class Seeds {
     if (others.length === 0 || answers.includes(true)) return null;
     const shown = others.slice(0, ADDRESSES_SHOWN).map(({ host, port }) => hostAndPort(host, port));
     const more = others.length > shown.length ? ` and ${others.length - shown.length} more` : "";
+    // `isSeedProblemAbout` reads this sentence, also in other releases, so its words must stay.
     return `seed ${seedText(seed)}: no other member answers at ${shown.join(", ")}${more}`;
   }
 
