@@ -1,8 +1,15 @@
 /** The oldest supported Deno and the newest one, which `.ci/run` installs. */
 
+import { execFileSync } from "node:child_process";
+import { existsSync } from "node:fs";
 import { homedir } from "node:os";
 
-type OtherDeno = { readonly age: string; readonly deno: string; readonly install: string };
+type OtherDeno = {
+  readonly age: string;
+  readonly deno: string;
+  readonly install: string;
+  installIfMissing(): void;
+};
 
 const CACHE = `${Deno.env.get("XDG_CACHE_HOME") ?? `${homedir()}/.cache`}/keva`;
 
@@ -16,6 +23,11 @@ function otherDeno(
   age: string,
   { version, prefix }: { version: string; prefix: string },
 ): OtherDeno {
-  const deno = Deno.env.get(`${age.toUpperCase()}_DENO`) ?? `${prefix}/node_modules/.bin/deno`;
-  return { age, deno, install: `npm install --prefix ${prefix} deno@${version}` };
+  const given = Deno.env.get(`${age.toUpperCase()}_DENO`);
+  const deno = given ?? `${prefix}/node_modules/.bin/deno`;
+  const args = ["install", "--prefix", prefix, `deno@${version}`];
+  const installIfMissing = () => {
+    if (given === undefined && !existsSync(deno)) execFileSync("npm", args);
+  };
+  return { age, deno, install: `npm ${args.join(" ")}`, installIfMissing };
 }

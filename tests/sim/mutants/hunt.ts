@@ -4,6 +4,7 @@
  */
 
 import { ROOT } from "../../../tools/paths.ts";
+import { OLDEST_DENO } from "../../support/other_denos.ts";
 import { computedMs } from "../../support/processor.ts";
 import { type Harness, isFound, LOADED, type Mutant } from "./mutant.ts";
 
@@ -58,7 +59,7 @@ export async function huntAll(
         if (done.killed) counts.killed++;
         console.log(lineOf(done));
       } catch (error) {
-        console.log(String(error)); // It no longer fits the sources.
+        console.log(String(error)); // The mutant could not run, and counts as a survivor.
       }
     }
     Deno.removeSync(sandbox, { recursive: true });
@@ -89,6 +90,7 @@ async function hunt(
   mutant: Mutant,
   { from = 1, share = 1 }: Search,
 ): Promise<Hunt> {
+  if (mutant.needsOldestDeno) OLDEST_DENO.installIfMissing();
   const startedMs = performance.now();
   const path = `${sandbox}/${mutant.file}`;
   const sound = Deno.readTextFileSync(path);
