@@ -64,6 +64,8 @@ export class SimDisk implements Disk {
   /** All operations in order, if `recording` is set. */
   readonly operations: DiskOperation[] = [];
   recording = false;
+  /** How much was read from open files. */
+  readBytes = 0;
   /** Called before each operation. */
   onOperation: (() => void) | undefined;
   /**
@@ -304,9 +306,14 @@ export class SimDisk implements Disk {
       if (!open) throw new DiskError("io", path, operation, "the file is closed");
       return inode;
     };
+    const readAt = (offset: number, buffer: Uint8Array): number => {
+      const count = use("read").read(offset, buffer);
+      this.readBytes += count;
+      return count;
+    };
     return {
       path,
-      readAt: (offset, buffer) => use("read").read(offset, buffer),
+      readAt,
       writeAt: (offset, bytes) => this.#write(path, use("write"), { offset, bytes }),
       size: () => use("stat").sizeBytes,
       truncate: (sizeBytes) => {
@@ -329,7 +336,7 @@ export class SimDisk implements Disk {
             if (this.#heldReads === undefined) this.schedule(resolve);
             else this.#heldReads.push(resolve);
           });
-          return use("read").read(offset, buffer);
+          return readAt(offset, buffer);
         },
         writeInBackground: async (offset, bytes) => {
           this.#write(path, use("write"), { offset, bytes });

@@ -7,6 +7,7 @@ import type { TestCluster } from "../../../src/mod.ts";
 import { nativeHash, systemClock } from "../../../src/platform/mod.ts";
 import { SnapshotStream } from "../../../src/storage/mod.ts";
 import { run } from "../../../src/cli/mod.ts";
+import { SimDisk } from "../../support/sim_disk.ts";
 import { ObjectStore } from "../../support/object_store.ts";
 import { world } from "../fake_context.ts";
 import { on, withCluster, writeFile } from "../machines.ts";
@@ -319,31 +320,21 @@ Deno.test("backups are written to a store, verified there, and restored from the
 
 Deno.test("print streams a large file, with the expiry times that follow its items", () =>
   withCluster(async (cluster) => {
-    const disk = new MemoryDisk(systemClock());
+    const disk = new SimDisk();
     const client = cluster.node("n1").client();
     const value = new Uint8Array(1_000_000).fill(0x61);
     for (let at = 0; at < 20; at++) await client.put(`k${at}`, value, at % 2 ? { ttlMs: 1e7 } : {});
     await on(cluster, ["backup", "/a.snap"], { disk });
     const sizeBytes = read(disk, "/a.snap").length;
-    let [readBytes, readAtFirstLine, printed] = [0, 0, ""];
-    const open = disk.open.bind(disk);
-    disk.open = (path, mode) => {
-      const file = open(path, mode);
-      const readAt = file.readAt.bind(file);
-      file.readAt = (offset, buffer) => {
-        const count = readAt(offset, buffer);
-        readBytes += count;
-        return count;
-      };
-      return file;
-    };
+    let [readAtFirstLine, printed] = [0, ""];
+    disk.readBytes = 0;
     const send = (text: string | Uint8Array) => {
-      readAtFirstLine ||= readBytes;
+      readAtFirstLine ||= disk.readBytes;
       printed += text;
       return Promise.resolve();
     };
     const overrides = { stdout: { ...world().context.stdout, send } };
     assert.equal((await on(cluster, ["backup", "print", "/a.snap"], { disk, overrides })).exit, 0);
     assert.ok(printed === (await on(cluster, ["export"])).stdout);
-    assert.ok(readAtFirstLine >= sizeBytes && readAtFirstLine < readBytes - sizeBytes / 2);
+    assert.ok(readAtFirstLine >= sizeBytes && readAtFirstLine < disk.readBytes - sizeBytes / 2);
   }));

@@ -242,29 +242,13 @@ Deno.test("a suspicion about the log during a pass starts another pass at once",
 });
 
 Deno.test("an idle node rereads its files at the default rate", async () => {
-  let readBytes = 0;
-  const cluster = await SimCluster.started({
-    nodes: 1,
-    prepareDisk(disk) {
-      const open = disk.open.bind(disk);
-      disk.open = (path, mode) => {
-        const file = open(path, mode);
-        const readAt = file.readAt.bind(file);
-        file.readAt = (offset, buffer) => {
-          const count = readAt(offset, buffer);
-          readBytes += count;
-          return count;
-        };
-        file.readInBackground &&= (offset, buffer) => Promise.resolve(file.readAt(offset, buffer));
-        return file;
-      };
-    },
-  });
+  const cluster = await SimCluster.started({ nodes: 1 });
+  const disk = cluster.disk("n1");
   for (let at = 0; at < 300; at++) await cluster.put("n1", `k${at % 150}`, "v".repeat(65_536));
   await cluster.clock.advance(30_000);
-  readBytes = 0;
+  disk.readBytes = 0;
   await cluster.clock.advance(100_000);
-  const kibPerSecond = readBytes / 1024 / 100;
+  const kibPerSecond = disk.readBytes / 1024 / 100;
   assert.ok(kibPerSecond > 400 && kibPerSecond < 650, `${kibPerSecond} KiB/s`);
 });
 
