@@ -25,7 +25,10 @@ export class FollowerAdmission {
    * `DEFER_MS_MAX` counts from `since`, and restarts whenever the cleaner finishes another file.
    */
   #deferring: { readonly since: number; readonly cleanedFiles: number } | null = null;
-  /** Whether the entries that this log needs next were last seen to write values. */
+  /**
+   * Whether the next entries to append write values. This is remembered from the last message that
+   * contained them, because the follower may have dropped that message.
+   */
   #hasNextValues = false;
 
   constructor(context: Context) {
@@ -44,12 +47,12 @@ export class FollowerAdmission {
   }
 
   /**
-   * Whether to drop `entries` for now; the leader will resend them. The leader accepts writes as
-   * long as a majority has room, so they could use up the reserve of a follower that has no room.
-   * Such a follower therefore drops entries while it frees space.
+   * Whether to drop `entries` for now. The leader will resend them. A follower without room drops
+   * entries while it frees disk space, to protect its reserve. The leader does not protect it,
+   * because the leader accepts writes whenever a majority has room.
    *
-   * It accepts entries again if no file was cleaned for `DEFER_MS_MAX`. This avoids a deadlock:
-   * freeing space takes a checkpoint, which may be waiting for more entries to commit.
+   * The follower accepts entries again if it has cleaned no file for `DEFER_MS_MAX`. This avoids a
+   * deadlock: freeing space needs a checkpoint, which may be waiting for more entries to commit.
    */
   #defers({ previous, entries }: Append): boolean {
     const { cleaner, clock, raft, retention, space } = this.#context;
@@ -58,8 +61,9 @@ export class FollowerAdmission {
       this.#deferring = null;
       return false;
     }
-    // A message after a gap shares the fate of the entries that are missing. Raft would reject it,
-    // and the leader would resend those at once, which is useful only if they can be stored now.
+    // If earlier entries were dropped, this message may start beyond the end of the log. Keep
+    // dropping such messages until the earlier entries can be stored. Otherwise Raft would reject
+    // the message, and the leader would at once resend entries that still do not fit.
     const isAfterGap = this.#deferring !== null && previous.index > raft.status.last.index;
     if (!isAfterGap) this.#hasNextValues = entries.some(hasValues);
     if (!retention.canFreeLog && !this.#hasNextValues) return false;

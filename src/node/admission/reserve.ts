@@ -35,8 +35,9 @@ const REQUEST_BYTES = 32;
 export class ReserveAdmission {
   readonly #context: Context;
   /**
-   * How much of the reserve is used by all admitted commands (`bytes`), and by short commands alone
-   * (`shortBytes`). `tick` resets both unless a log compaction to free space is due or running.
+   * The bytes of the commands admitted into the reserve. `shortBytes` counts only short commands.
+   * Both add up while the node waits for a log compaction to free space. At any other time, each
+   * tick resets them.
    */
   #used = { bytes: 0, shortBytes: 0 };
   /** The size of the idempotency results, leases and records when the room ran out. */

@@ -42,8 +42,8 @@ export async function leaveOtherHistory(
   // The update is conditional: it fails if another node changes the backup id first.
   const id = hex(node.ports.random.bytes(16));
   const command = BACKUP_ID.update(state(), { origin: origin() as string, id });
-  // A lagging node would mistake newer backups of its own cluster for those of another history. So
-  // this node catches up with the leader, and checks again.
+  // Catch up with the leader, and check again. The backups may contain writes that this node lacks
+  // only because it is lagging.
   const current = await linearize(deadlineAt);
   if (!current.ok) return err(current.error.reason);
   if (!hasOtherHistory(context, files)) return ok(false);

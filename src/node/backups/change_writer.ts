@@ -31,12 +31,15 @@ export type ChangeWriterOptions = {
   readonly changes: ChangeKeeper;
   readonly last: () => LastBackup;
   readonly missing: MissingBackup;
-  /** Called when this node finds a backup that another one has made. */
+  /** Called when this node finds another node's backup, which shows that they share a store. */
   readonly onShared: () => void;
   readonly nowMs: () => number;
   readonly term: number;
   readonly pause: () => Promise<void>;
-  /** The revision and the monotonic time up to which earlier leaders have backed up the log. */
+  /**
+   * The backup progress that the previous leader reported. `revision` is the last restorable
+   * revision. All writes before the monotonic time `savedAt` are backed up.
+   */
   readonly reported: { readonly revision: Index; readonly savedAt: number };
 };
 
@@ -81,10 +84,10 @@ const UNSEEN_MS_MAX = 120_000;
  */
 const SLOW_MS = 15_000;
 /**
- * How often the leader lists the backup store to check that no files have vanished. The interval is
- * the time between full backups divided by `perBackup` (12 min for daily backups), but at least
- * `msMin`. It scales because rarer full backups leave more change files to list. While the last
- * full backup is missing, the interval is `unseenMs`.
+ * How often the leader lists the backup store to check for missing files. It does so `perBackup`
+ * times between two full backups (every 12 min for daily backups), but at most once per `msMin`.
+ * Rarer backups leave more change files to list, so they get fewer checks per hour. While the last
+ * full backup is missing, the leader checks every `unseenMs`.
  */
 const LOOK = { msMin: 30_000, perBackup: 120, unseenMs: 20_000 };
 
@@ -103,8 +106,8 @@ export class ChangeWriter {
   #restorable: Index = 0;
   #savedAt: number;
   /**
-   * The time up to which writes are saved where other nodes can see them. It equals `#savedAt`, but
-   * stops advancing while a backup made by this leader has not been found by any follower.
+   * Like `#savedAt`, the time up to which writes are backed up. But after this leader makes a full
+   * backup, this time stands still until a follower confirms that it can see the backup.
    */
   #confirmedAt: number;
   #workingSince = Infinity;
@@ -146,9 +149,9 @@ export class ChangeWriter {
     const { missing } = this.#options;
     return backupConditionOf({
       hasBase: this.#chain !== undefined,
-      // Right after a new full backup, `unseen` is undefined, because this leader has not looked
-      // for the file yet. With a separate backup directory on each node (`isElsewhere`), the search
-      // will probably fail like the previous one, so the previous result is kept.
+      // If the nodes have separate backup directories (`isElsewhere`), use the result of the last
+      // search, even if it was for an older backup. `unseen` resets with each new backup, although
+      // this leader will probably not find that one either.
       isUnseen: missing.isElsewhere ? this.#hasMissedLast : this.unseen !== undefined,
       missing,
       hasFailed: this.isFailing,

@@ -33,10 +33,10 @@ export async function hasLogAfter(context: NodeContext, index: Index): Promise<b
 
 async function readFrom(context: NodeContext, from: Index, last: Index): Promise<Entry[]> {
   const { clock, raft, directory: { wal }, isStopped } = context;
-  // Waits until the log on disk has caught up with Raft in two ways. First, entry `from` must be
-  // synced, as a majority may have committed it without this node. Second, `wal` must know Raft's
-  // latest snapshot. Each entry that is read is checked against its committed term. Raft forgets the
-  // terms up to a snapshot, and `wal` treats them as committed only once it knows that snapshot.
+  // Wait until the log on disk has caught up with Raft:
+  // - Entry `from` must be synced here. A majority may have committed it without this node.
+  // - `wal` must have recorded Raft's latest snapshot. Reading an entry requires its term. Raft
+  //   forgets the terms before its snapshot, and `wal` supplies them only up to its own snapshot.
   const isAhead = () =>
     raft.status.stable < from || raft.status.snapshot.index > wal.status().snapshotRef.index;
   while (isAhead() && !isStopped()) await sleep(clock, POLL_MS);

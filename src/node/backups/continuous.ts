@@ -44,7 +44,10 @@ export class ContinuousBackup {
    * and the monotonic time up to which writes are saved.
    */
   #reported = { isUsed: true, revision: 0, savedAt: -Infinity };
-  /** The log after this revision is held, since a full backup cannot restore earlier revisions. */
+  /**
+   * The last revision saved in change files. Later log entries are kept even if a full backup
+   * covers them, because restoring to a revision between two full backups needs change files.
+   */
   #changesEnd = 0;
 
   constructor(context: Context, options: Options) {

@@ -1,10 +1,10 @@
 /**
- * Decides whether the last full backup is lost. A backup that the leader cannot find may be in a
- * local directory of the node that made it (its maker). So the leader asks the maker to look.
+ * Decides whether the last full backup is lost. If the leader cannot find the backup, it asks the
+ * node that made it (the maker), because the file may be on that node's local disk.
  *
- * If the nodes are known to share one backup directory, a backup that only its maker sees counts as
- * lost too: some node must have lost its mount. The leader could be that node, so it asks the
- * followers to look for the backups that it makes itself.
+ * If the nodes are known to share one backup directory, all of them should see the file. If only
+ * the maker sees it, some node no longer has the directory mounted, and the backup counts as lost.
+ * To check its own mount, the leader asks the followers to look for the backups that it makes.
  */
 
 import { memberIds, type NodeId } from "../../raft/mod.ts";
@@ -123,9 +123,9 @@ export class MissingBackup {
   }
 
   /**
-   * Called regularly on a follower with the leader's `report`. Clears what this node tracked as
-   * leader. The leader omits `lossMs` when the nodes have separate backup directories, so its
-   * absence means that only the node that made the last backup can see it.
+   * Called regularly on a follower. Clears what this node tracked as leader, and learns from the
+   * leader's `report` whether the nodes have separate backup directories. If they do, the report
+   * has no `lossMs`.
    */
   follow(report: ContinuousBackupStatus | undefined): void {
     this.#lost = this.#confirmed = this.#asking = undefined;

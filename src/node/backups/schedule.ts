@@ -42,7 +42,7 @@ const BEGIN_MS_MAX = 30_000;
  * doubles each time, up to the interval between scheduled backups.
  */
 const RETRY_MS_MIN = 30_000;
-/** After a backup that took 1 min, the next unscheduled backup must wait 3 min. */
+/** After a backup, the next unscheduled one waits this many times as long as that backup took. */
 const EXTRA_PAUSE_FACTOR = 3;
 /** A follower that lags by more entries than this is not chosen to make a backup. */
 const LAG_MAX = 1_000;
@@ -110,9 +110,8 @@ export class BackupSchedule {
   get #isDue(): boolean {
     const { clock, time } = this.#context;
     const { known: { last }, missing, continuous, everyMs, keysId, nowMs } = this.#options;
-    // Making a backup also deletes old ones by age. After a restart, cluster time may jump forward,
-    // which makes them look older until the jump is recorded in the log. So no backup starts before
-    // then.
+    // Wait until any forward jump of cluster time is recorded in the log. Until then, the jump
+    // makes backups look older than they are, and a new backup could delete them too early.
     if (!time.isKnown || time.jump !== null) return false;
     const ageMs = nowMs() - (last?.atMs ?? 0);
     // The age is negative if the clocks were set back after the last backup. Its real age is then
@@ -180,9 +179,9 @@ export class BackupSchedule {
   }
 
   #noteFailure({ by }: Task, { problem, isStoreFull }: Outcome): void {
-    // Space in a full backup store is freed in two steps. After the first failure, `maker.ts`
-    // deletes the change files older than the last full backup. If a retry also finds the store
-    // full, `makeRoom` may delete the newer ones too.
+    // If the backup store is out of space, it is freed in two steps. After the first failure,
+    // `maker.ts` deletes the change files older than the last full backup. If a retry runs out of
+    // space too, `makeRoom` may also delete the newer ones.
     if (isStoreFull && this.#failures > 0) this.#options.continuous?.makeRoom();
     this.#task = undefined;
     this.#failed.add(by);

@@ -119,7 +119,10 @@ export function ownLocation({ self, members }: NodeOptions): NodeLocation {
   return member.location;
 }
 
-/** The cluster id that nodes compare in handshakes: a hash of the cluster's name. */
+/**
+ * The default cluster id: a hash of the cluster's name. A restored cluster hashes this again with
+ * its epoch (`deriveClusterId`). Nodes compare their cluster ids in handshakes.
+ */
 export function clusterId(hash: Hash, name: string): Uint8Array {
   return hash.sha256(utf8(name)).slice(0, 16);
 }

@@ -60,7 +60,8 @@ export class Proposals {
   applied(entry: Entry, outcome: Outcome | null, leader: NodeId | null): void {
     if (entry.term > this.#appliedTerm) {
       this.#appliedTerm = entry.term;
-      // Later proposals of older terms can never commit, so they need not wait for their deadlines.
+      // A new term has begun at this entry. Proposals with a higher index and an older term can
+      // never commit, so they fail now instead of timing out.
       this.#failWhere(
         (at, { term }) => at > entry.index && term < entry.term,
         failures.overwritten(leader),

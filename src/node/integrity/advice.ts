@@ -1,4 +1,4 @@
-/** What an operator can do with a data directory that must not run again. */
+/** Advice for operators, shown when a node must not be restarted with its data directory. */
 
 import { shellWord } from "../../base/mod.ts";
 import type { LogDamage } from "../../raft/mod.ts";

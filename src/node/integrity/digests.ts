@@ -51,7 +51,7 @@ export class StateDigestComparer {
   readonly #place: { readonly disk: Disk; readonly path: string };
   /** The state hash that each node has reported, for the latest log indexes. */
   readonly #known = new Map<Index, Map<NodeId, string>>();
-  /** The latest divergence of this node's state that this process knows of, repaired or not. */
+  /** The last time that this node's state was found to be wrong. It stays set after a repair. */
   #wrong: { readonly index: Index; readonly at: number; isReplaced: boolean } | null = null;
   #times = 0;
   /** The last index at which a majority had the same digest. */

@@ -98,8 +98,8 @@ export class LogForkDetector {
     const { termStarts, membership } = raft;
     if (termStarts.length > 0 || state().level >= TERM_ID_FORMAT_LEVEL) return true;
     if (!isBootstrapping(membership) || levelMax < TERM_ID_FORMAT_LEVEL) return false;
-    // An unconnected node may run an old release, so it counts as format level 0. If a majority may
-    // bootstrap without that node, it counts as `levelMax`, and so passes the check below.
+    // The format level of an unconnected node is unknown. If a majority may bootstrap without that
+    // node, ignore it by assuming `levelMax`. Otherwise assume 0, as it may run an old release.
     const absent = raft.bootstrapsWithMajority ? levelMax : 0;
     return memberIds(membership)
       .every((id) => id === self || (links.levelOf(id) ?? absent) >= TERM_ID_FORMAT_LEVEL);

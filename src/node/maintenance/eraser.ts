@@ -189,9 +189,8 @@ export class Eraser {
     if (this.#logDropped >= revision && !holdsUnused()) return true;
     this.#step = "it replaces its log by a snapshot";
     if (!await this.#until(state, () => snapshots.renew(revision))) return false;
-    // `wal.part()` selects the log segments to delete, so all entries up to `revision` must be on
-    // disk before it is called. The log records a snapshot's position only after the earlier
-    // entries, so wait for that position.
+    // Wait until the log on disk refers to the new snapshot. All entries up to `revision` are then
+    // on disk too, so `wal.part()` includes them in the segments to delete.
     const index = directory.snapshots.latest()?.position.index ?? revision;
     if (!await this.#until(state, () => wal.status().snapshotRef.index >= index)) return false;
     const part = wal.part();

@@ -53,13 +53,13 @@ type NamedValue = Place & Pick<StoredItem, "key" | "revision">;
  */
 const ANSWER_MS = 4_000;
 const SEARCH_MS = 3_000;
-/** The pause before a value that nobody had is requested again. */
+/** The pause before asking again for a copy of a damaged value that no peer could supply. */
 const RETRY_MS = 1_000;
 const RECHECK_MS = 5_000;
 const ATTEMPTS = { untilLasting: 3, betweenHandovers: 10 };
 
 export class ValueRepair {
-  /** The number of values that other nodes or the log have supplied since the start. */
+  /** How many damaged values were repaired from a peer or the log since this node started. */
   repairedValues = 0;
   readonly #context: Context;
   readonly #asked = new Map<number, { to: NodeId; settle(reply: ValueReply | null): void }>();

@@ -74,8 +74,8 @@ export class ReplacedValues {
   }
 
   /**
-   * Whether the checkpoint on disk may refer to values that were deleted to make room. While true,
-   * this node appends no commands to its log, so that it cannot win an election.
+   * Whether the checkpoint on disk may refer to values that were deleted to make room. Such a node
+   * must not become leader. So it appends no commands, which keeps its log too short to win.
    */
   get isIncomplete(): boolean {
     return this.#marked.length > 0 &&
@@ -83,8 +83,8 @@ export class ReplacedValues {
   }
 
   /**
-   * Whether the disk is still full although this node has released the value files of its outdated
-   * checkpoints. A cleaned value file can then be deleted at once, without a new checkpoint.
+   * Whether value files can be deleted right after cleaning, without a new checkpoint. This is true
+   * when the node has given up the values of its old checkpoints, and the disk is still full.
    */
   get isMakingRoom(): boolean {
     const { directory: { snapshots }, space } = this.#context;
@@ -125,12 +125,12 @@ export class ReplacedValues {
   }
 
   /**
-   * Asks the other voters for their commit indexes. Outdated values may be deleted only once a
-   * majority reports an index beyond this node's log.
+   * Asks the other voters for their commit indexes. This node may delete outdated values only after
+   * a majority reports a commit index beyond the end of its log.
    *
-   * That rule prevents a deadlock. Say this node's log ends at 100. After deleting values, it
-   * stores no commands until it gets a snapshot at 101 or later. A new leader with commit index 100
-   * must commit 101 to create that snapshot, and might need this node to store 101 first.
+   * Deleting earlier could cause a deadlock. After the deletion, this node stores no commands until
+   * it gets a snapshot that is ahead of its log. The leader might have to commit another entry to
+   * make that snapshot, and might need this node to store that entry.
    */
   async #confirm(): Promise<void> {
     const { clock, cluster, raft, self } = this.#context;

@@ -1,4 +1,4 @@
-/** Whether a new node may become a member, and the change of the member registry that admits it. */
+/** Checks whether a new node may join, and builds the registry change that adds it. */
 
 import {
   bytesText,

@@ -143,8 +143,8 @@ export class Discovery {
       if (theirs !== null && hasMember(theirs, caller)) otherCluster.examine(caller, theirs);
       return introduce(null);
     }
-    // The caller may have proved that this node has lost data (`isForgotten`). `examine` then halts
-    // this node if the cluster has moved on: most voters in the caller's registry are unknown here.
+    // If the caller has proved that this node lost data, compare the two registries. `examine`
+    // halts this node if it does not know a majority of the voters in the caller's registry.
     if (isForgotten && theirs !== null) foreignRegistry.examine(theirs);
     const removal = this.#removalOf(caller, theirs);
     if (removal !== null) return introduce(removal);

@@ -172,8 +172,8 @@ export class LocalRegistry {
 
   /** Adopts a peer's member registry if it is newer than this node's. Returns whether it was. */
   learn(registry: MemberRegistry): boolean {
-    // A restored node that waits to be readmitted sends a placeholder registry, which is ignored. A
-    // founder that adopted it would conclude that the cluster exists, and never bootstrap.
+    // Ignore the placeholder registry that a restored node sends while it waits to rejoin. If a
+    // founder adopted it, the founder would think that the cluster exists, and never bootstrap.
     return !isAwaitingReadmission(registry) && registry.revision !== this.#rejectedRevision &&
       this.#take(registry);
   }
@@ -263,9 +263,10 @@ export class LocalRegistry {
   }
 
   /**
-   * Whether member `id` can still connect with `key` after the key is deleted from the key files.
-   * The key must be the member's newest one in the registry. The member must be a peer that joined
-   * by invitation, or the only founder among several members.
+   * Whether member `id` could still connect with `key` if no key file listed it. This is true if
+   * `key` is the member's newest key in the registry, and its peers trust the registry for it. They
+   * do so for a member that joined by invitation, and for a founder whose peers all joined that
+   * way. An invited node gets false for its own key.
    */
   keepsTrusting(id: NodeId, key: PublicKeyBytes): boolean {
     const entry = entryOf(this.#newest, id);

@@ -56,7 +56,7 @@ const LEAVING = { reason: "this node is being removed from the cluster" };
 const JOINING = { reason: "this node has joined the cluster, but does not have its data yet" };
 const ONE_VOTER = { reason: "the cluster has one voter, and waits for a second one" };
 
-/** The Raft messages sent to a leader or candidate, as opposed to those that it sends. */
+/** The kinds of Raft message that a follower or voter sends to a leader or candidate. */
 const ANSWERS: ReadonlySet<Message["kind"]> = new Set(
   ["voteReply", "accepted", "rejected", "heartbeatResponse", "readRequest"],
 );

@@ -62,9 +62,9 @@ export class DuplicateClusterDetector {
     const { node, registry, raft } = this.#parts;
     if (!peers.some((id) => entryOf(registry.applied, id)?.isFounder)) return [];
     const ids = new Set([hex(clusterId(node.ports.hash, node.clusterName))]);
-    // A call with the id of our predecessor (the cluster that this one was restored from) can make
-    // the receiver stop serving. So that id is tried only while this cluster has a leader. Without
-    // one, the operator may have abandoned this restore.
+    // Try the id of the cluster that this one was restored from, but only while we have a leader.
+    // Such a call can make the receiver stop serving. Without a leader, this cluster may be a
+    // restore that the operator has abandoned, and must not stop another cluster.
     if (registry.predecessor !== null && raft.leader !== null) {
       ids.add(registry.predecessor.cluster);
     }
@@ -85,10 +85,9 @@ export class DuplicateClusterDetector {
       hasMember(theirs, registry.self)
     ) return;
     if (entryOf(theirs, registry.self.id) === undefined) return;
-    // The caller may be left over from a restore that the operator abandoned. One such caller must
-    // not stop an established node (past `#newUntil`), so a majority of the caller's cluster must
-    // call first. A restored cluster is recognised by its revision, because a restore adds
-    // `REVISIONS_SKIPPED` to it.
+    // If the caller's cluster was restored, the operator may have abandoned it. So a node that is
+    // no longer new stops serving only after a majority of that cluster has called. A revision
+    // above `REVISIONS_SKIPPED` shows that a cluster was restored.
     const mayBeLeftOver = clock.now() > this.#newUntil && theirs.revision > REVISIONS_SKIPPED;
     // This also records the call, which `#majorityElsewhere` needs.
     const hasMajorityCalled = this.#hasMajorityCalled(caller, theirs);
@@ -124,11 +123,11 @@ export class DuplicateClusterDetector {
   }
 
   /**
-   * Whether the old cluster still has a majority, thanks to voters that joined after the backup.
-   * `theirs` is the caller's registry.
+   * Whether the old cluster can keep running without the restored nodes, because voters joined it
+   * after the backup. `theirs` is the caller's registry.
    *
-   * For example, n1 is restored from a backup that lists only n1, while n2 and n3 keep running. n1
-   * learns of them only when they call. Their calls count only for `CALLS_MS` after n1 starts.
+   * For example, n1 is restored from a backup that lists only n1. But n2 and n3 joined later, and
+   * form a majority without n1. A restored node checks this only for `CALLS_MS` after its start.
    */
   #hasOutgrownBackup(theirs: MemberRegistry): boolean {
     const { clock, registry: { inherited } } = this.#parts;
@@ -159,8 +158,8 @@ export class DuplicateClusterDetector {
     const voters = votersOf(theirs);
     const others = voters.filter(({ id, directory }) => {
       const ours = findMemberById(membership, id);
-      // Both clusters may list the same founder. It counts as theirs if it took no part in our
-      // bootstrap, and has called us as a member of their cluster.
+      // Both clusters may list the same founder. Count it for the other cluster if it missed our
+      // bootstrap and has since contacted this node as a member of the other cluster.
       const wasAbsent = ours?.directory === "" && !isBootstrapping(membership);
       return ours === undefined || (wasAbsent && this.#calledAt.has(directory));
     });

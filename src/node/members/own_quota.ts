@@ -66,8 +66,9 @@ export type Capacity = {
   readonly memoryBytes: number | undefined;
   readonly diskBytes: number | undefined;
   /**
-   * The size of leases, records and idempotency results. The usage must be equal on all nodes, and
-   * older releases leave these bytes out. So they lower the quota, which each node chooses itself.
+   * The memory used by leases, records and idempotency results. It is subtracted from this node's
+   * quota instead of being counted as usage. All nodes must compute the same usage, and older
+   * releases do not count these bytes.
    */
   readonly uncountedBytes?: number;
 };

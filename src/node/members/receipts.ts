@@ -78,8 +78,8 @@ export class PastMembershipProofs {
   }
 
   /**
-   * The public half of this node's fallback key pair. Members get the private half from the log.
-   * They call with it if this node has lost its data, and no longer recognises their own keys.
+   * The public fallback key that this node accepts from callers. If this node loses its data, it
+   * may forget the members' keys. They then call with the private fallback key from the log.
    */
   get guests(): PublicKeyBytes[] {
     const { keys } = this.#parts.node;
@@ -124,9 +124,9 @@ export class PastMembershipProofs {
   }
 
   /**
-   * Retries a failed call, in case the peer has lost its data and no longer knows this node's key.
-   * This node's state has a fallback key and a numbered receipt from that peer, both derived from the
-   * peer's private key. The peer recognises them, and a receipt that it lacks shows it the loss.
+   * Retries a failed call with the peer's fallback key, which the peer accepts even after losing
+   * its data. The call includes the peer's latest receipt. If the peer's own state lacks that
+   * receipt, the peer learns that it has lost data.
    */
   async call(
     { peers, address, self: identity }: CallTarget,
@@ -152,9 +152,8 @@ export class PastMembershipProofs {
   }
 
   /**
-   * A node writes a numbered receipt to the log whenever the members change, so that peers can
-   * later prove to it that it has lost data. Returns the command that writes the next receipt, or
-   * null if none is due. The command also deletes the receipts of former members.
+   * Returns the command that writes this node's next receipt, or null if none is due. The command
+   * also deletes the receipts of former members. The top of this file explains receipts.
    */
   #nextReceipt(): Write | null {
     const { node, registry: { applied, self }, raft, state } = this.#parts;

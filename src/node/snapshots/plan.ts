@@ -44,7 +44,10 @@ const FREEING_MS = { neededRoom: 200, unusedValues: 5_000, wastedLog: 60_000 };
 const FOR_VALUES_MS = 60_000;
 /** A node counts as idle, and takes a checkpoint sooner, after applying nothing for this long. */
 const QUIET_MS = 200;
-/** For an unreachable follower's sake, the log may grow to this share of the data's size. */
+/**
+ * While a follower is unreachable, the log may grow to this share of the data's size before it is
+ * compacted. That lets the follower catch up without a snapshot when it returns.
+ */
 const ABSENT_FOLLOWER_SHARE = 1 / 4;
 
 export type LogFacts = {
@@ -63,10 +66,7 @@ export type SnapshotFacts = LogFacts & {
    * or ahead of the log.
    */
   readonly canBegin: boolean;
-  /**
-   * The newest snapshot is written, but the log has not yet durably recorded that it starts at that
-   * snapshot.
-   */
+  /** True if the newest snapshot is written, but the log's reference to it is not yet synced. */
   readonly isRefPending: boolean;
   readonly isRequested: boolean;
   /** The node has just started, and is still replaying its log. */

@@ -97,9 +97,9 @@ export function takesNeededRoom(
   { space, logBytes, nextBytes, unusedValueBytes }: StoredSizes,
 ): boolean {
   if (!space.hasReserve) return false;
-  // `hasLoans` means that the cleaner has used part of the reserve to copy live values out of old
-  // files. Only a checkpoint frees those files. The thresholds below might never trigger one,
-  // because a nearly full disk accepts only deletes, so the log hardly grows.
+  // Take a checkpoint now if the cleaner has borrowed from the reserve to copy values (`hasLoans`).
+  // Only a checkpoint frees the old files, and so returns that space. The thresholds below might
+  // never be reached, because the log hardly grows while only deletes are accepted.
   if (space.isLow && space.hasLoans && unusedValueBytes > 0) return true;
   const { bytes, shareOfSnapshot, shareOfRoom } = IN_THE_WAY;
   return logBytes + unusedValueBytes >

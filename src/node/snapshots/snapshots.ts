@@ -57,7 +57,7 @@ const TAKEN = new Map(
 export class Snapshots {
   readonly #context: Context;
   readonly #snapshotter: Snapshotter;
-  /** The moments from which `SnapshotFacts.sinceMs` counts. */
+  /** When each event listed in `SnapshotFacts.sinceMs` (`plan.ts`) last happened. */
   readonly #at = { taken: -Infinity, freed: -Infinity, applied: 0, helpful: Infinity };
   readonly #startedAt: number;
   #appliedAtTick: Index = -1;
@@ -68,11 +68,10 @@ export class Snapshots {
   /** The highest index of an entry that a follower needed, but that was unreadable on disk. */
   #unreadable: Index = 0;
   /**
-   * A running snapshot keeps deleted items in memory, so a large delete restarts it if "allowed".
-   *
-   * "forbidden": a caller waits for the snapshot, or the snapshot was already restarted once.
-   *
-   * "due": the snapshot was aborted, and has not begun again yet.
+   * Whether a large delete may restart the running snapshot, to free the deleted items' memory.
+   * - "allowed": it may.
+   * - "forbidden": it may not, as a caller is waiting or the snapshot was already restarted once.
+   * - "due": a delete has aborted the snapshot, and the new one has not begun yet.
    */
   #restart: "allowed" | "due" | "forbidden" = "forbidden";
 

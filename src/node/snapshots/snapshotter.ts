@@ -43,7 +43,7 @@ export class Snapshotter {
   readonly #log: Log;
   readonly #store: SnapshotStore;
   #writing: Promise<unknown> | undefined;
-  /** The data whose blocks are being written. `abandon` clears it, which ends the writing. */
+  /** The frozen state that is being written to disk. `abandon` clears it to stop the write. */
   #reading: SnapshotData | undefined;
   #isClosed = false;
   #isHurried = false;

@@ -60,8 +60,8 @@ export const REPORTED_ROOM_BYTES_MAX = 256 * MIB;
 /** Each value takes disk space twice: in the log and in a value file. */
 export const COPIES = 2;
 /**
- * The room that one byte of an idempotency result takes. The byte is in the stored checkpoint. It
- * also enlarges the reserve, which must have space for the next checkpoint.
+ * Each byte of a result stored under an idempotency key costs this many bytes of room. It takes one
+ * byte in the current checkpoint, and the rest in the reserve for the next checkpoint.
  */
 export const REMEMBERED_COPIES = 1 + RESERVE_TO_CHECKPOINT;
 

@@ -126,8 +126,8 @@ export class ClusterRoom {
   }
 
   /**
-   * Returns the voters in `withoutRoom` if the remaining reachable voters are not a majority.
-   * Returns null if they are, or if no voter lacks room.
+   * Returns the voters that lack disk room, if no majority is reachable without them. Returns null
+   * if a majority is reachable without them, or if all voters have room.
    */
   #preventingMajority(withoutRoom: ReadonlySet<NodeId>): NodeId[] | null {
     const { raft, links, self } = this.#context;

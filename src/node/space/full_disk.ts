@@ -61,10 +61,9 @@ export class FullDiskHandler {
   }
 
   /**
-   * Estimates the space needed for the leader's snapshot that did not fit. By default that is the
-   * size that the leader announced. But this node keeps applying entries from memory, and deletes
-   * may shrink the data. So once it has caught up with the snapshot, the size of its own state can
-   * lower the estimate.
+   * Estimates the free space needed to retry a snapshot that did not fit. This is at most the size
+   * that the leader announced. It can be less once this node has applied the snapshot's entries
+   * from memory: a checkpoint may then be enough, or later deletes may have shrunk the data.
    */
   get #snapshotBytes(): number {
     const { index = 0, bytes = 0 } = this.#snapshot ?? {};

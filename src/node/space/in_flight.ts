@@ -30,7 +30,10 @@ export class BytesInFlight {
     return COPIES * this.#proposals.bytes + this.extraAfter(index);
   }
 
-  /** What the commands after `index` will write beyond their own size. */
+  /**
+   * The extra bytes that the commands after `index` will write, in addition to their own size. For
+   * example, a short append rewrites the whole value.
+   */
   extraAfter(index: Index): number {
     return this.#extra.reduce((sum, one) => one.index > index ? sum + one.bytes : sum, 0);
   }

@@ -186,8 +186,9 @@ async function initialState(
 }
 
 /**
- * Checks a node that has no member registry, and returns an error message or null. Such a node
- * knows addresses only from its configuration, which must therefore list the members in the log.
+ * Returns an error message if the configuration and the log list different members, or else null.
+ * This matters only for a node without a member registry, which gets all addresses from its
+ * configuration.
  */
 function membershipMismatch(
   directory: DataDirectory,

@@ -46,8 +46,8 @@ export class ClusterTime {
   readonly #context: Context;
   #jump: TimeJump | null = null;
   /**
-   * Monotonic time plus this offset is steady time: cluster time minus all operator or automatic
-   * corrections. Null until this node has learned the cluster time.
+   * The offset from this node's monotonic clock to steady time. Steady time is cluster time without
+   * the corrections made to it. Null until this node has learned the cluster time.
    */
   #aheadMs: number | null = null;
   /** Wall time minus monotonic time of this machine, at the last check. */
@@ -61,7 +61,10 @@ export class ClusterTime {
   #lookAt = 0;
   #set: { readonly byMs: number; readonly at: number } | null = null;
   #timesSet = 0;
-  /** The time of the last applied command, and the monotonic time at which a tick first saw it. */
+  /**
+   * `timeMs` is the cluster time of the last applied command. `at` is the monotonic time of the
+   * first tick that saw this value.
+   */
   #applied = { timeMs: NaN, at: 0 };
 
   constructor(context: Context) {
@@ -98,8 +101,8 @@ export class ClusterTime {
   }
 
   /**
-   * The command that records an unrecorded forward jump of cluster time in the log, or null. The
-   * leader appends it before any other command.
+   * The command that writes `jump` to the log, or null if there is no jump to record. The leader
+   * appends it before any other command.
    */
   get firstCommand(): Write | null {
     const { jump } = this;
@@ -191,7 +194,7 @@ export class ClusterTime {
 
   async #ask(member: NodeId): Promise<void> {
     const { clock, cluster, raft } = this.#context;
-    // Without the cluster time, a late answer is better than none, so the usual timeout is raised.
+    // Use a longer timeout while this node does not know the cluster time yet.
     const status = await cluster.ask(member, this.isKnown ? undefined : PEER_CLOCKS_TIMEOUT_MS);
     if (status === undefined) return;
     const { wallTimeMs, clusterTimeMs, timeCorrectionMs = 0 } = status;
@@ -210,10 +213,10 @@ export class ClusterTime {
     const { applied: revision, timeMs: fromMs, level, timeSetting } = state();
     const clocks = this.#clocksAheadMs;
     const clocksMs = Math.floor(this.#monotonicMs() + medianOf(clocks));
-    // The gap between the last applied command's time and the wall clocks counts as downtime, and
-    // brings items closer to expiry. But suppose that cluster time was set back by 60 min, and the
-    // gap is 70 min. If that correction was a mistake, the downtime was only 10 min. So cluster
-    // time advances by the gap minus `setBackMs`.
+    // Advance cluster time by the downtime: the gap between the last applied command and the wall
+    // clocks. Subtract `setBackMs`, the amount by which cluster time was set back earlier. If that
+    // correction was a mistake, it widened the gap, and items would expire too soon. For example,
+    // after a correction of -60 min, a gap of 70 min counts as 10 min of downtime.
     const gapMs = clocksMs - fromMs;
     const withheldMs = gapMs < CLOCK_SKEW_MS ? 0 : Math.min(gapMs, timeSetting.setBackMs);
     const toMs = clocksMs - withheldMs;

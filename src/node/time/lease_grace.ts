@@ -11,11 +11,13 @@
  * already used from the setting `grace` (format level 4):
  *
  * ```
- * setting  steady time u64 (ms) by which the leases had expired, grace period used u64 (ms)
+ * dueMs     u64  covers the leases that had expired by then (cluster time without corrections)
+ * servedMs  u64  how much of their grace period these leases have used
  * ```
  *
- * An unreachable node interrupts only its own clients. Some, such as npm's etcd3, wait a whole TTL
- * before they try another node. So leases last renewed before that node fell silent get extra time.
+ * An unreachable node interrupts only its own clients. Some clients, such as npm's etcd3, wait a
+ * whole TTL before they try another node. So a lease also gets extra time if it has not been
+ * renewed since a node became unreachable.
  */
 
 import { limits, TIME_CORRECTION_FORMAT_LEVEL } from "../../base/mod.ts";
@@ -39,8 +41,8 @@ export type LeaseGraceContext = NodeContext & {
 type Served = { dueMs: number; servedMs: number; storedMs: number };
 
 /**
- * A period of `lengthMs` in which clients may have been unable to renew leases. The cluster has
- * worked for `servedMs` since then.
+ * A period in which clients may have been unable to renew leases. `lengthMs` is how long it lasted.
+ * `servedMs` is how long the cluster has been working since then.
  */
 type Interruption = { reason: string; lengthMs: number; servedMs: number };
 
@@ -78,7 +80,7 @@ export class LeaseGrace {
   /** The last applied index and when it was seen, to notice that applying has stalled. */
   #applied = { index: 0, atMs: 0 };
   #timed = { index: 0, atMs: 0 };
-  /** The grace period used by each group of leases that expired together, the oldest first. */
+  /** How much of its grace period each group of expired leases has used, oldest group first. */
   #served: Served[] = [];
   /** How many nodes do not answer the leader, and when that number last rose. */
   readonly #silence = { nodes: 0, sinceMs: 0 };
@@ -141,7 +143,7 @@ export class LeaseGrace {
       this.#tickedMs < dueMs + Math.min(limits.leaseReconnectMs, ttlMs / 2);
   }
 
-  /** The interruption for which `lease` is in its grace period, if any. */
+  /** Returns the interruption that gives `lease` a grace period now, if there is one. */
   #causeOfGrace(lease: Lease): Interruption | undefined {
     const ownMs = this.#served.find((group) => this.#covers(group, lease))?.servedMs ?? 0;
     const graceMsMax = Math.min(limits.leaseGraceMs, lease.ttlMs / 2);

@@ -151,13 +151,14 @@ export class TimeCorrection {
     if (isUnasked && !isExplained) return 0;
     const undoMs = last.fromMs - last.toMs;
     if (offMs <= undoMs - CLOCK_SKEW_MS) return undoMs;
-    // Only part of the last jump has to be undone. If a restart caused the jump (`revision` is not
-    // 0), the rest counts as downtime, and brings items closer to expiry. But time that was set
-    // back earlier (`setBackMs`) is not downtime.
+    // This step may go back too far on purpose, so that items do not expire early. When a jump at a
+    // restart (`revision` is not 0) is partly undone, the rest of it ages the items. But up to
+    // `setBackMs` of that rest only made up for earlier backward corrections, and must be undone
+    // too.
     //
-    // Example: cluster time was set back by 10 min, later jumped 60 min, and is now 20 min ahead.
-    // One step of -20 would age the items by 40 min, though the downtime was only 30. So this step
-    // is -30, and the next is +10. A forward step ages nothing, because it moves expiry times too.
+    // Example: cluster time was set back 10 min. After 30 min of downtime it jumps 60 min, and is
+    // 20 min ahead. Going back 20 would leave the items aged by 40. So this step goes back 30, and
+    // the next goes forward 10. A forward step ages nothing, because it moves expiry times too.
     const furtherMs = last.revision === 0 ? 0 : Math.min(offMs - undoMs, timeSetting.setBackMs);
     return furtherMs < CLOCK_SKEW_MS ? offMs : offMs - furtherMs;
   }
@@ -178,9 +179,9 @@ export class TimeCorrection {
   }
 
   /**
-   * Records in the log that cluster time jumped forward after a restart. Submitting an empty
-   * command is enough, because the leader inserts a pending record of a jump
-   * (`ClusterTime.firstCommand`) before any command that it appends.
+   * Records in the log that cluster time jumped forward after a restart. An empty command triggers
+   * this: before the leader appends any command, it first appends the one that records the jump
+   * (`ClusterTime.firstCommand`).
    */
   async #noteJump(deadlineAt: number): Promise<void> {
     const { time, execute } = this.#context;
@@ -195,8 +196,8 @@ export class TimeCorrection {
   }
 
   /**
-   * The value that `correctionMs`, the sum of all corrections, must have for cluster time to match
-   * the voters' wall clocks. Null unless the clocks of a majority agree.
+   * Returns the total correction that would make cluster time match the voters' wall clocks. The
+   * total includes earlier corrections. Returns null unless the clocks of a majority agree.
    */
   async #correctionByClocks(): Promise<number | null> {
     const { self, raft: { membership: { voters } }, time, cluster } = this.#context;

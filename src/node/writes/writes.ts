@@ -136,9 +136,9 @@ export class Writes {
       if (problem === null) submissions.push({ command, deadlineAt, settle });
       else settle(err(failures.unreadable(problem)));
     });
-    // A cluster that waits for its second voter accepts no client writes. The sender checks that
-    // too, but may wrongly believe that it has become the second voter: the leader may have sent it
-    // the entry that promotes it, and then lost that entry in a crash.
+    // Refuse forwarded writes while the cluster waits for its second voter. The sender's own check
+    // is not enough, because it may wrongly believe that it is that voter. This happens if the
+    // leader sent the entry that promotes the sender, and then lost the entry in a crash.
     if (serving.lackOfVoters !== null) submissions.forEach(({ settle }) => settle("notLeader"));
     else if (submissions.length > 0) this.#propose(submissions);
   }
