@@ -74,8 +74,8 @@ export class LeaderAdmission {
   }
 
   /**
-   * Estimates the disk space that deleting keys cannot free: idempotency results, leases and
-   * records. `extraAfter` covers the results of commands that are admitted but not yet applied.
+   * Estimates the disk space that deleting keys cannot free. `uncountedBytes` is the size of
+   * idempotency results, leases and records. `extraAfter` adds what pending commands will store.
    */
   get #rememberedBytes(): number {
     const { applied, uncountedBytes } = this.#context.state();

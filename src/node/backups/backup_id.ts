@@ -39,8 +39,8 @@ export async function leaveOtherHistory(
   const { clock, execute, linearize, log, node, origin, state } = context;
   const deadlineAt = clock.now() + limits.requestTimeoutMs;
   if (state().level < CHANGES_FORMAT_LEVEL || !hasOtherHistory(context, files)) return ok(false);
-  // The update is conditional: it fails if another node changes the backup id first.
   const id = hex(node.ports.random.bytes(16));
+  // This command fails if another node changes the backup id before it is applied.
   const command = BACKUP_ID.update(state(), { origin: origin() as string, id });
   // Catch up with the leader, and check again. The backups may contain writes that this node lacks
   // only because it is lagging.

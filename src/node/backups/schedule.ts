@@ -110,8 +110,8 @@ export class BackupSchedule {
   get #isDue(): boolean {
     const { clock, time } = this.#context;
     const { known: { last }, missing, continuous, everyMs, keysId, nowMs } = this.#options;
-    // Wait until any forward jump of cluster time is recorded in the log. Until then, the jump
-    // makes backups look older than they are, and a new backup could delete them too early.
+    // After each backup, old ones are deleted by age. A forward jump of cluster time is subtracted
+    // from their ages only once it is recorded in the log, so wait for that.
     if (!time.isKnown || time.jump !== null) return false;
     const ageMs = nowMs() - (last?.atMs ?? 0);
     // The age is negative if the clocks were set back after the last backup. Its real age is then

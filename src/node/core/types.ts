@@ -137,7 +137,7 @@ export interface Replica {
   levels(): ReadonlyMap<NodeId, number | null>;
   /** Raises the format level of the cluster. All members must support the new level. */
   raiseLevel(level: number, deadlineAt: number): Promise<Result<Outcome, Failure>>;
-  /** Why clients should use another node although this one runs, or null. */
+  /** Why clients should use another node, or null. It covers `inability` and `departure`. */
   readonly outage: Failure | null;
   /** Why this node refuses all reads and writes. Null if it still executes them. */
   readonly inability: Failure | null;

@@ -57,8 +57,8 @@ export class Drain {
   }
 
   /**
-   * Drains this node, and returns the other voters that have all data. If those voters cannot take
-   * over by `deadlineAt`, the drain is undone, and the error says why.
+   * Drains this node, and returns the other voters that have applied all committed entries. If they
+   * are too few, or none has become leader by `deadlineAt`, the drain is undone and fails.
    */
   async begin(deadlineAt: number): Promise<Result<readonly NodeId[], string>> {
     // The result of a drain that is already running may not cover the latest writes. So this call

@@ -38,7 +38,10 @@ type Context = NodeContext & {
   readonly registry: { readonly self: Member; readonly applied: StoredRegistry | null };
 };
 
-/** A peer without a link counts as running for this long after it last sent its log history. */
+/**
+ * Peers without a link send summaries of their logs in single calls. Such a peer counts as running
+ * for this long after its last summary.
+ */
 const PRESENT_MS = 15_000;
 /** A conflicting log history that a non-member has reported is forgotten after this time. */
 const STRANGER_MS = 3_600_000;

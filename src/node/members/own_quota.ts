@@ -37,8 +37,8 @@ const HISTORY_BYTES = 256 * MIB;
  */
 const UNCOUNTED_STEP_BYTES = 16 * MIB;
 /**
- * The highest quota that is derived from memory. Items need up to 4 % of their size on V8's heap,
- * which is limited to 4 GiB. 64 GiB of items need up to 2.6 GiB there.
+ * The highest quota that is derived from memory. Items are mostly outside V8's heap, but up to 4 %
+ * of their size is on it. 64 GiB of items then take 2.6 GiB of the heap's 4 GiB.
  */
 const MEMORY_QUOTA_BYTES_MAX = 64 * 1024 * MIB;
 /**

@@ -123,9 +123,9 @@ export function helpsStart(facts: SnapshotFacts): boolean {
 function isGoodMoment(facts: SnapshotFacts): boolean {
   const { growth, sizes, sinceMs, behind, isCaughtUp, startNeedsValues } = facts;
   const waitedMs = sinceMs.applied >= QUIET_MS ? sinceMs.taken : sinceMs.helpful;
-  // A checkpoint compacts the log, so it is postponed while any follower lags. The exception is
-  // `startNeedsValues`, which means that a damaged value could block this node's restart. The
-  // checkpoint is then urgent, and does not wait for unreachable followers.
+  // A checkpoint compacts the log, so it waits for all lagging followers. But it does not wait for
+  // unreachable ones if replaying the log would read stored values (`startNeedsValues`). One
+  // damaged value could then block a restart, and a checkpoint avoids that replay.
   const isLogNeeded = startNeedsValues ? isLogAwaited(facts) : behind.length > 0;
   return isCaughtUp && !isLogNeeded &&
     waitedMs >= affordableAfterMs(withCost(growth, sizes.nextBytes));

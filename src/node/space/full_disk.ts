@@ -3,8 +3,8 @@
  *
  * A node with a full disk adds no commands to its log, but keeps applying committed ones, so that
  * it can still serve reads. It reports its applied index, and the leader replies with the next
- * entries. Applied entries are discarded; only their values stay in memory, up to a limit. When
- * there is space again, the log continues where it ended.
+ * entries. The new values stay in memory, and applying pauses if they grow too large. When there
+ * is space again, the log continues where it ended.
  *
  * A disk is usually low before it is full (`budget.ts`). A follower with a low disk still stores
  * the leader's entries. It also reports its room to the leader (`cluster_room.ts`).

@@ -179,8 +179,8 @@ async function initialState(
     ? await checkOldClusterStopped(options, { old, identity: directory.identity, founders })
     : null;
   if (reason === null) return ok({ kv: kv.value, level, registry });
-  // This node was restored from a backup, but the original cluster still runs. All later starts are
-  // blocked too, because the check above would pass whenever that cluster is briefly down.
+  // This node was restored from a backup, but the original cluster still runs. Block all later
+  // starts. Otherwise one of them would succeed while that cluster is briefly down.
   await forbidStart(options, reason);
   return err({ reason, isPermanent: true });
 }

@@ -146,9 +146,9 @@ export class ClusterTime {
     if (level < TIME_CORRECTION_FORMAT_LEVEL && this.isKnown) {
       return certainAgeMs({ nowMs: this.nowMs(), jumps }, sinceMs);
     }
-    // Forward jumps of cluster time must not count as age. But a follower's `nowMs()` may include a
-    // jump whose log entry it has not applied, and which `jumps` therefore lacks. So the present is
-    // taken as the time of the last applied command, plus the monotonic time since then.
+    // Forward jumps of cluster time must not count as age. A follower can learn a new time from the
+    // leader before it applies the entry that records the jump. So this uses the time of the last
+    // applied command, plus the monotonic time since then.
     const waitedMs = timeMs === this.#applied.timeMs ? this.#monotonicMs() - this.#applied.at : 0;
     return certainAgeMs({ nowMs: timeMs + waitedMs, jumps }, sinceMs);
   };

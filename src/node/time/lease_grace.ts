@@ -153,9 +153,9 @@ export class LeaseGrace {
   }
 
   /**
-   * Accounts for the time since the last `review`. If the cluster was working, that time uses up
-   * the grace period of expired leases. If it stood still, the time counts as an interruption. If
-   * writes were only slow, it counts as both.
+   * Accounts for the time since the last `review`. Time in which the cluster worked uses up the
+   * grace periods of expired leases. Time in which it stood still is an interruption, which earns
+   * leases a grace period. Time with slow writes does both.
    */
   #countTime(nowMs: number, isNew: boolean): void {
     const { raft, node, room, serving, tickMs } = this.#context;

@@ -6,8 +6,8 @@
  * wall clocks now show 14:00. The leader then sets cluster time back by itself. If the wall clocks
  * later jump ahead again, the leader follows them, by at most the amount that it went back.
  *
- * No correction shortens the time that an item has left, and a restart does not count the amount
- * set back as downtime (`cluster_time.ts`). So wrong corrections can only make lifetimes longer.
+ * No correction shortens the time that an item has left, not even across a restart
+ * (`cluster_time.ts`). So wrong corrections can only make lifetimes longer.
  */
 
 import { err, limits, ok, pollUntil, type Result, sleep } from "../../base/mod.ts";

@@ -136,9 +136,8 @@ export class Writes {
       if (problem === null) submissions.push({ command, deadlineAt, settle });
       else settle(err(failures.unreadable(problem)));
     });
-    // Refuse forwarded writes while the cluster waits for its second voter. The sender's own check
-    // is not enough, because it may wrongly believe that it is that voter. This happens if the
-    // leader sent the entry that promotes the sender, and then lost the entry in a crash.
+    // A new cluster of `keva replica` refuses client writes until it has two voters. A follower may
+    // forward one anyway, if it saw its own promotion in an entry that the leader then lost.
     if (serving.lackOfVoters !== null) submissions.forEach(({ settle }) => settle("notLeader"));
     else if (submissions.length > 0) this.#propose(submissions);
   }

@@ -54,8 +54,8 @@ export class Replies {
   }
 
   /**
-   * Records a complete snapshot. If its format level is higher than this node's, the node's level
-   * is raised, which rules out a downgrade to a version that cannot read the snapshot.
+   * Counts and logs the receipt of a complete snapshot. It also raises this node's format level to
+   * the snapshot's, to prevent a downgrade to a version that cannot read the snapshot.
    */
   received(from: NodeId, { snapshot }: SnapshotChunk, formatLevel: number): void {
     const { level, log, onLevelRaised } = this.#context;
