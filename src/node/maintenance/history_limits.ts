@@ -1,6 +1,6 @@
 /** Limits the age and size of the history, and drops its oldest part before the disk fills. */
 
-import { limits } from "../../base/mod.ts";
+import { limits, TIME_CORRECTION_FORMAT_LEVEL } from "../../base/mod.ts";
 import type { NodeContext } from "../core/context.ts";
 import { historyRoomBytes } from "../space/budget.ts";
 import { diskBytesOf, type DiskSpace } from "../space/space.ts";
@@ -8,6 +8,8 @@ import type { ClusterTime } from "../time/cluster_time.ts";
 
 const DEFAULT_SHARE_OF_DISK = 1 / 10;
 const INTERVAL_MS = 500;
+/** How often an idle leader records the time: a share of `storage.history`, but at least `msMin`. */
+const IDLE_WRITE = { share: 1 / 16, msMin: 60_000 };
 
 type Context = NodeContext & {
   readonly time: ClusterTime;
@@ -18,6 +20,7 @@ export class HistoryLimits {
   readonly #context: Context;
   #diskBytes: number | undefined;
   #dueAt = 0;
+  #idleWriteAt = 0;
 
   constructor(context: Context) {
     this.#context = context;
@@ -31,6 +34,7 @@ export class HistoryLimits {
     if (clock.now() < this.#dueAt && !isUrgent) return;
     this.apply();
     state().tidy(time.estimateMs, time.certainAgeMs);
+    this.#recordIdleTime();
     if (space.roomBytes >= wantedBytes) return;
     space.measure();
     const lackingBytes = wantedBytes - space.roomBytes - this.#releasedBytes;
@@ -46,6 +50,23 @@ export class HistoryLimits {
     history.ageMsMax = node.storage.historyMs ?? limits.historyMs;
     history.bytesMax = node.storage.historyBytes ??
       (diskBytes ? DEFAULT_SHARE_OF_DISK * diskBytes : limits.historyBytes);
+  }
+
+  /**
+   * After a restart, a node counts ages only up to the time of the last command. So an idle leader
+   * writes empty commands until the history has expired, or a restart would make it young again.
+   */
+  #recordIdleTime(): void {
+    const { clock, execute, raft, state, time } = this.#context;
+    const { history: { ageMsMax, floor, floorTimeMs, sizeBytes }, level, timeMs } = state();
+    if (raft.role !== "leader" || level < TIME_CORRECTION_FORMAT_LEVEL) return;
+    const isExpiryRecorded = sizeBytes === 0 && (floor === 0 || timeMs - floorTimeMs > ageMsMax);
+    const idleMs = Math.max(IDLE_WRITE.msMin, IDLE_WRITE.share * ageMsMax);
+    if (isExpiryRecorded || time.certainAgeMs(timeMs) < idleMs || clock.now() < this.#idleWriteAt) {
+      return;
+    }
+    this.#idleWriteAt = clock.now() + IDLE_WRITE.msMin;
+    void execute({ checks: [], mutations: [] }, clock.now() + limits.requestTimeoutMs);
   }
 
   /** The size of the value files that only snapshots still use. The next checkpoint frees them. */

@@ -42,3 +42,18 @@ Deno.test("storage.history drops changes when they are that old, also on an idle
   await cluster.clock.advance(10_000);
   assert.deepEqual([state.history.floor, state.history.sizeBytes], [applied, 0]);
 });
+
+Deno.test("history that has expired on an idle cluster does not return with a restart", async () => {
+  for (const nodes of [1, 3]) {
+    const cluster = await SimCluster.started({ nodes, historyMs: 100_000 });
+    await overwrite(cluster, 3, KIB);
+    await cluster.clock.advance(200_000);
+    cluster.kill("n1");
+    await cluster.start("n1");
+    await cluster.clock.advance(10_000);
+    const { state, applied } = cluster.node("n1");
+    assert.equal(state.history.sizeBytes, 0, "the history is back");
+    await cluster.clock.advance(200_000);
+    assert.equal(state.applied, applied, "an idle cluster without history writes nothing");
+  }
+});
