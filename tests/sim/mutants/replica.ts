@@ -56,7 +56,8 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     ...of("node/core/proposals.ts"),
     find: `    if (entry.term > this.#appliedTerm) {
       this.#appliedTerm = entry.term;
-      // Later proposals of older terms can never commit, so they need not wait for their deadlines.
+      // A new term has begun at this entry. Proposals with a higher index and an older term can
+      // never commit, so they fail now instead of timing out.
       this.#failWhere(
         (at, { term }) => at > entry.index && term < entry.term,
         failures.overwritten(leader),
