@@ -310,14 +310,20 @@ export class KevaClient {
   }
 
   /**
-   * Undoes the differences that {@link diff} shows for the same moments. Fails with
+   * Undoes the differences that {@link diff} shows for the same moments. By default it fails with
    * `conditionFailed` if one of those keys has changed after `until`. The timeout is for each part.
    */
   async revert(options: RevertOptions): Promise<RevertAnswer> {
     const resolve = async (at: Moment | undefined) =>
       typeof at === "number" ? at : await this.revision({ ...options, at });
     const [since, until] = [await resolve(options.since), await resolve(options.until)];
-    return await revert(this.#historyRequests(options), { ...options, since, until });
+    // A second attempt to overwrite would also undo what others wrote after the first one.
+    const isRepeatable = options.conflicts !== "overwrite";
+    return await revert(this.#historyRequests(options, { isRepeatable }), {
+      ...options,
+      since,
+      until,
+    });
   }
 
   /**
@@ -806,9 +812,12 @@ export class KevaClient {
     yield* this.watch({ ...options, from: revision + 1 });
   }
 
-  #historyRequests(options: CallOptions): Parameters<typeof history>[0] {
+  #historyRequests(
+    options: CallOptions,
+    { isRepeatable = true } = {},
+  ): Parameters<typeof history>[0] {
     return (method, target) =>
-      this.#json({ method, target, sendsTimeout: true, isRepeatable: true }, options);
+      this.#json({ method, target, sendsTimeout: true, isRepeatable }, options);
   }
 
   /** Sends a request whose answer is a JSON object. The node is trusted to send a `T`. */

@@ -67,8 +67,7 @@ export async function revert(
   };
   let done: RevertAnswer = { reverted: 0, kept: 0, revisions: [] };
   for (let rest = spanParameters(options);;) {
-    const target = withParameters(`${ROUTE}/revert`, { ...fixed, ...rest });
-    const part = await send("POST", target).catch((error) => {
+    const part = await revertPart(send, { ...fixed, ...rest }, options).catch((error) => {
       if (!(error instanceof KevaError) || done.reverted === 0) throw error;
       const next =
         `${done.reverted} keys were reverted before that; the same revert goes on with the rest.`;
@@ -80,14 +79,32 @@ export async function revert(
         cause: error,
       });
     });
+    const skipped = (done.skipped ?? 0) + Number(part["skipped"] ?? 0);
     done = {
       reverted: done.reverted + Number(part["reverted"]),
       kept: done.kept + Number(part["kept"]),
+      ...skipped > 0 && { skipped },
       revisions: done.revisions.concat(part["reverted"] === 0 ? [] : Number(part["revision"])),
     };
+    options.onProgress?.(done.reverted);
     if (part["next64"] === undefined) return done;
     rest = nextPage(part);
   }
+}
+
+function revertPart(
+  send: Send,
+  parameters: Record<string, string>,
+  { conflicts = "fail" }: RevertOptions,
+): Promise<Fields> {
+  const post = (more = {}) =>
+    send("POST", withParameters(`${ROUTE}/revert`, { ...parameters, ...more }));
+  if (conflicts === "fail") return post();
+  return post({ conflicts }).catch((error) => {
+    // An older node refuses the parameter, but gives the same result if there is no conflict.
+    if (error instanceof KevaError && error.code === "parameterUnknown") return post();
+    throw error;
+  });
 }
 
 function keyParameters({ key, prefix }: KeySelection): Record<string, string> {

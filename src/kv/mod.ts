@@ -50,7 +50,7 @@ export {
   revisionAtTime,
   type WantedTime,
 } from "./history/revision_at_time.ts";
-export { type ChangeSearch, searchChanges } from "./history/search.ts";
+export { type ChangeSearch, lastRevisionOfItem, searchChanges } from "./history/search.ts";
 export type {
   Change,
   ChangeBatch,

@@ -347,7 +347,9 @@ export class Service {
     const value = isShort ? state.values.readNow(present) : undefined;
     if (isShort && value !== undefined) return ok({ item: withValue(present, value), consistency });
     const { moments } = this.history;
-    const past = revision === undefined ? ok(undefined) : await moments.resolve(revision);
+    const past = revision === undefined
+      ? ok(undefined)
+      : await moments.resolveForKey(revision, { caller, key });
     const item = past.ok ? await this.#readWaiting(permission, key, past.value) : past;
     const denied = permission.recheck();
     if (denied !== null) return err(denied);

@@ -2,7 +2,7 @@
 
 import * as z from "zod";
 import { EMPTY, limits, ok, prefixEnd } from "../../base/mod.ts";
-import { KEPT_REASONS, type KeyOrRange, type Version } from "../../service/mod.ts";
+import { CONFLICT_RULES, KEPT_REASONS, type KeyOrRange, type Version } from "../../service/mod.ts";
 import { defineRoute, jsonRoute, type Parsed } from "../http/define_route.ts";
 import { encodeJsonWithLongArray } from "../http/json_bytes.ts";
 import { JSON_HEADERS } from "../http/response.ts";
@@ -20,6 +20,7 @@ import { LEASE_ERRORS } from "./lifetime.ts";
 import {
   base64url,
   bytes,
+  choice,
   consistency,
   disallowedValueError,
   flag,
@@ -183,7 +184,7 @@ const revertRoute = jsonRoute({
   id: "revert",
   summary: "Undo the changes between two moments",
   description: "Gives the keys that differ between `since` and `until` their earlier items, in " +
-    "one transaction. It fails if one of them has changed after `until`, unless to that earlier " +
+    "one transaction. By default it fails if one has changed after `until`, unless to that " +
     "item, so it can be repeated with the same revisions. It needs `key` or `prefix`, and the " +
     "permissions to read and to write all such keys.",
   permission: "write",
@@ -194,6 +195,7 @@ const revertRoute = jsonRoute({
     ...afterKey,
     in_parts: flag("If one transaction is not enough, write the first part, and return next64."),
     leased: flag("Also revert the keys that a diff shows as kept because they are leased."),
+    conflicts: choice("What to do with keys that have changed after until.", CONFLICT_RULES),
     timeout,
   },
   answer: {
@@ -205,6 +207,7 @@ const revertRoute = jsonRoute({
         revision: count,
         reverted: count,
         kept: count,
+        skipped: count.optional(),
         next64: z.string().optional(),
       }),
   },
@@ -217,17 +220,17 @@ const revertRoute = jsonRoute({
     "quotaExceeded",
   ],
   async run({ service, caller, query, options }) {
-    const { since, until, after, in_parts: inParts, leased } = query;
+    const { since, until, after, in_parts: inParts, leased, conflicts } = query;
     if (query.key === undefined && query.prefix === undefined) {
       return invalidParameter("key or prefix is missing; an empty prefix reverts all keys.");
     }
     const keys = keysOf(query);
     if (!keys.ok) return keys;
-    const request = { keys: keys.value, since, until, after, inParts, leased };
+    const request = { keys: keys.value, since, until, after, inParts, leased, conflicts };
     const answer = await service.history.revert(caller, request, options);
     if (!answer.ok) return answer;
-    const { next, ...counts } = answer.value;
-    return ok({ ...counts, ...nextField(next) });
+    const { next, skipped, ...counts } = answer.value;
+    return ok({ ...counts, ...skipped > 0 && { skipped }, ...nextField(next) });
   },
 });
 

@@ -60,7 +60,7 @@ export function optionalTextParameter(
 /** A query parameter with two allowed values, of which the first is the default. */
 export function choice<const T extends string>(
   description: string,
-  values: readonly [usual: T, other: T],
+  values: readonly [usual: T, other: T, ...T[]],
 ): QueryParameter<T> {
   return {
     description,

@@ -1,11 +1,13 @@
 /** `keva revert`: shows what going back to a moment would change, asks, and does it. */
 
+import { Option } from "@commander-js/extra-typings";
 import { CommandError, limits, printedKey, usageError } from "../../base/mod.ts";
 import {
   type Difference,
   type KevaClient,
   KevaError,
   type RevertAnswer,
+  type RevertOptions,
 } from "../../client/mod.ts";
 import type { Context } from "../context.ts";
 import { connect } from "../connect/connect.ts";
@@ -21,6 +23,7 @@ import {
   selectionArgument,
 } from "../history/selection.ts";
 import { printUndo, revertCommandText, type Target, writesAt } from "../history/undo_command.ts";
+import { ProgressCounter } from "../io/counter.ts";
 import { runInterruptibly } from "../io/interruption.ts";
 import { keyBase64Option, keyHexOption } from "../io/key_argument.ts";
 import { warn } from "../io/messages.ts";
@@ -30,10 +33,14 @@ const EPILOGUE = `
 ${SELECTION_HELP}
 You need the permissions to read and to write all of them.
 
-A revert is an ordinary write: watchers see it, and it can be reverted. It fails if one of its keys has
-changed since it was shown. With --from, it undoes only the changes up to that moment, and fails if
-one of those keys has changed later. Locks, and items whose lease or lifetime has ended, stay away.
-A key that has another lease now belongs to a running program, and is reverted only with --leased.
+A revert is an ordinary write: watchers see it, and it can be reverted. With
+--from, it undoes only the changes up to that moment. A key that has changed
+after that, or since it was shown, is a conflict. The revert then fails, unless
+--conflicts says to skip such keys or to overwrite them.
+
+Locks, and items whose lease or lifetime has ended, stay away. A key that has
+another lease now belongs to a running program, and is reverted only with
+--leased.
 
 Up to ${limits.revertKeysMax} keys and about ${
   limits.revertBytesMax / 2 ** 20
@@ -60,6 +67,11 @@ export function revertCommand(context: Context) {
     .addOption(exactOption())
     .addOption(momentOption(context, "--to", "the moment to go back to").makeOptionMandatory())
     .addOption(momentOption(context, "--from", "undo only the changes up to this moment"))
+    .addOption(
+      new Option("--conflicts <rule>", "what to do with keys that have changed again").choices(
+        ["fail", "skip", "overwrite"] as const,
+      ),
+    )
     .option("--leased", "also revert keys that have another lease now")
     .option("--dry-run", "show all changes, and make none")
     .option("-y, --yes", "do not ask")
@@ -78,19 +90,24 @@ export function revertCommand(context: Context) {
       const denied = await permissionError(client, selection);
       if (denied && !dryRun) throw denied;
       if (denied) warn(context, `the revert itself would be refused: ${denied.message}`);
-      const since = await client.revision({ at: options.to });
+      // The node may have the item of a single key at a revision from before its history.
+      const since = selection.key && typeof options.to === "number"
+        ? options.to
+        : await client.revision({ at: options.to });
       const job = {
         ...selection,
         flags: options,
         leased: options.leased,
+        conflicts: options.conflicts,
         since,
         until: await client.revision({ at: options.from }),
       };
-      const { count, all, ended, isPartlyDone, givesLease } = await show(context, client, {
+      const { count, all, ended, skipped, isPartlyDone, givesLease } = await show(context, client, {
         job,
         keysMax: dryRun ? Infinity : SHOWN_KEYS_MAX,
       });
       if (count === 0) {
+        if (skipped > 0) return reportSkipped(context, job, skipped);
         if (isPartlyDone && all === 0) return stdout.write(DONE_ALREADY);
         const hint = selection.key && all === 0
           ? " For all keys that begin with it, add --prefix."
@@ -113,7 +130,9 @@ export function revertCommand(context: Context) {
         done = await revert(context, client, { job, inParts: true }) as RevertAnswer;
       }
       const missed = done.reverted < count ? await countEnded(client, job) - ended : 0;
-      if (missed === 0 || done.reverted > 0) report(context, { ...job, leased: givesLease }, done);
+      if (done.skipped) reportSkipped(context, job, done.skipped);
+      if (done.reverted > 0) report(context, { ...job, leased: givesLease }, done);
+      else if (missed === 0 && !done.skipped) stdout.write(DONE_ALREADY);
       if (missed > 0) {
         throw new CommandError(
           "not reverted, because the earlier item has expired or lost its lease meanwhile: " +
@@ -123,7 +142,10 @@ export function revertCommand(context: Context) {
     });
 }
 
-type Job = Target & { readonly since: number; readonly until: number };
+type Job = Target & Pick<RevertOptions, "conflicts"> & {
+  readonly since: number;
+  readonly until: number;
+};
 
 type Shown = {
   /** The number of keys that the revert changes, and that with the keys that stay as they are. */
@@ -131,6 +153,8 @@ type Shown = {
   readonly all: number;
   /** The number of keys whose earlier item has ended. */
   readonly ended: number;
+  /** The number of keys that stay as they are because they have changed again. */
+  readonly skipped: number;
   /** Whether a key has its earlier item again already. It is neither shown nor counted. */
   readonly isPartlyDone: boolean;
   /** Whether the revert puts a key into a lease. */
@@ -144,19 +168,18 @@ async function show(
   { job, keysMax }: { readonly job: Job; readonly keysMax: number },
 ): Promise<Shown> {
   const [{ stdout }, zone] = [context, context.timeZone()];
-  let [count, all, ended, isPartlyDone, givesLease] = [0, 0, 0, false, false];
+  let [count, all, ended, skipped, isPartlyDone, givesLease] = [0, 0, 0, 0, false, false];
   for await (const difference of client.diff({ ...job, values: true })) {
-    const { key, before, after } = difference;
-    const kept = difference.kept === "leased" && job.leased ? undefined : difference.kept;
+    const { key, before } = difference;
+    const reason = difference.kept === "leased" && job.leased ? undefined : difference.kept;
     if (hasEnded(difference)) ended++;
-    // A revert in parts would find this conflict only after writing its earlier parts.
-    const later = kept === undefined ? difference.afterwards : undefined;
-    if (later === "changed") {
-      const problem = `the key ${printedKey(key)} has changed since revision ${job.until}`;
-      throw new CommandError(`${problem}\nnothing was changed; ${afterConflictText(job)}`);
-    }
-    isPartlyDone ||= later !== undefined;
-    if (later !== undefined) continue;
+    const later = reason === undefined ? difference.afterwards : undefined;
+    isPartlyDone ||= later === "reverted";
+    if (later === "reverted") continue;
+    const { kept, after } = later
+      ? await resolveConflict(client, job, difference)
+      : { kept: reason, after: difference.after };
+    if (later && kept) skipped++;
     if (kept === undefined) {
       count++;
       givesLease ||= before?.lease !== undefined && before.lease !== after?.lease;
@@ -166,7 +189,29 @@ async function show(
     await stdout.send(kept ? keptLine(key, kept) : differenceLines(reversed, zone));
   }
   if (all > keysMax) stdout.write(`… and ${all - keysMax} more; --dry-run shows all.\n`);
-  return { count, all, ended, isPartlyDone, givesLease };
+  return { count, all, ended, skipped, isPartlyDone, givesLease };
+}
+
+/** Why a key that has changed again stays as it is, or else the item that will be overwritten. */
+async function resolveConflict(
+  client: KevaClient,
+  job: Job,
+  { key, before }: Difference,
+): Promise<Pick<Difference, "after"> & { readonly kept?: "changed" | "leased" }> {
+  if (job.conflicts === "skip") return { kept: "changed", after: null };
+  if (job.conflicts !== "overwrite") {
+    // A revert in parts would find this conflict only after writing its earlier parts.
+    const problem = `the key ${printedKey(key)} has changed since revision ${job.until}`;
+    throw new CommandError(`${problem}\nnothing was changed; ${afterConflictText(job)}`);
+  }
+  // Unlike `get`, a list shows when an item has no content type.
+  const [first] = await Array.fromAsync(client.list({ prefix: key, limit: 1, values: true }));
+  const item = first?.key.length === key.length ? first : null;
+  const isLeased = !job.leased && item?.lease !== undefined && item.lease !== before?.lease;
+  return {
+    after: item,
+    ...isLeased && { kept: "leased" },
+  };
 }
 
 async function countEnded(client: KevaClient, job: Job): Promise<number> {
@@ -195,9 +240,13 @@ function revert(
   { job, inParts }: { readonly job: Job; readonly inParts: boolean },
 ): Promise<RevertAnswer | null> {
   const again = `some keys may be reverted; to go on: ${revertCommandText(job, job)}`;
+  const counter = new ProgressCounter(context, { verb: "reverted" });
+  const onProgress = inParts ? (count: number) => counter.reach(count) : undefined;
   return runInterruptibly(context, again, async (signal) => {
     try {
-      return await client.revert({ ...job, inParts, signal });
+      return await client.revert({ ...job, inParts, onProgress, signal }).finally(() =>
+        counter.clear()
+      );
     } catch (error) {
       if (!(error instanceof KevaError) || signal.aborted) throw error;
       if (error.code === "stepFailed" && error.effect === "none" && !inParts) return null;
@@ -214,12 +263,25 @@ function revert(
 }
 
 function afterConflictText(job: Job): string {
-  const command = revertCommandText(job, { since: job.since });
-  return `revert fewer keys, or undo the later changes too: ${command}`;
+  if (job.conflicts === "skip" || job.conflicts === "overwrite") {
+    return "this node is too old for --conflicts, so upgrade it or revert fewer keys";
+  }
+  const command = (conflicts: Job["conflicts"]) => revertCommandText(job, { ...job, conflicts });
+  return `to leave such keys alone: ${command("skip")}\nto undo their later changes too: ${
+    command("overwrite")
+  }`;
+}
+
+function reportSkipped({ stdout }: Context, { conflicts, until }: Job, count: number): void {
+  const flag = conflicts === "skip" ? "--conflicts overwrite" : "--leased";
+  stdout.write(
+    `Skipped ${
+      keyCountText(count)
+    } that changed after revision ${until}; ${flag} reverts such keys too.\n`,
+  );
 }
 
 function report(context: Context, target: Target, { reverted, revisions }: RevertAnswer): void {
-  if (reverted === 0) return context.stdout.write(DONE_ALREADY);
   const parts = revisions.length > 1 ? `, in ${revisions.length} transactions` : "";
   context.stdout.write(
     `Reverted ${keyCountText(reverted)} at revision ${revisions.at(-1)}${parts}.\n`,

@@ -12,11 +12,12 @@ import type { Difference, Version } from "../../client/mod.ts";
 import { lineDiff } from "../../diff/mod.ts";
 import { keyValueJsonLine } from "../io/json_line.ts";
 
-const KEPT: Readonly<Record<NonNullable<Difference["kept"]>, string>> = {
+const KEPT: Readonly<Record<NonNullable<Difference["kept"]> | "changed", string>> = {
   lock: "it belongs to a lock or an election",
   leaseEnded: "its lease has ended",
   leased: "it has a lease of a running program now; --leased reverts it too",
   expired: "it would have expired by now",
+  changed: "it has changed again since",
 };
 
 const SIGNS = { removed: "-", added: "+", same: " ", skipped: "…" } as const;

@@ -1,6 +1,7 @@
 /** The `keva revert` command that undoes what another command has written. */
 
 import { CommandError, printedKey } from "../../base/mod.ts";
+import type { RevertOptions } from "../../client/mod.ts";
 import type { Context } from "../context.ts";
 import { type ConnectionFlags, connectionWords } from "../io/connection_flags.ts";
 import { isFolder, type Selection } from "./selection.ts";
@@ -15,13 +16,17 @@ export type Target = Selection & {
 /** The command that undoes the changes after `since` up to `until`, or up to now. */
 export function revertCommandText(
   { key, prefix, leased, flags: connection }: Target,
-  { since, until }: { readonly since: number; readonly until?: number },
+  { since, until, conflicts }: Pick<RevertOptions, "conflicts"> & {
+    readonly since: number;
+    readonly until?: number;
+  },
 ): string {
   const bytes = key ?? prefix;
   const kind = key ? (isFolder(key) ? " --exact" : "") : isFolder(bytes) ? "" : " --prefix";
   const name = bytes.length === 0 ? '""' : printedKey(bytes);
   const from = until === undefined ? "" : ` --from ${until}`;
-  const span = `${kind} --to ${since}${from}${leased ? " --leased" : ""}`;
+  const rule = conflicts === undefined ? "" : ` --conflicts ${conflicts}`;
+  const span = `${kind} --to ${since}${from}${rule}${leased ? " --leased" : ""}`;
   const flags = [span, ...connectionWords(connection)].join(" ");
   return name.startsWith("-") ? `keva revert${flags} -- ${name}` : `keva revert ${name}${flags}`;
 }
@@ -56,6 +61,7 @@ function undoText(target: Target, { first, last, count, isOpenEnded }: Writes): 
   const command = revertCommandText(target, {
     since: first - 1,
     ...!isOpenEnded && { until: last },
+    conflicts: "skip",
   });
   const revisions = first === last ? `revision ${last}` : `revisions ${first} to ${last}`;
   const others = isOpenEnded

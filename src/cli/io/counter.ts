@@ -32,6 +32,12 @@ export class ProgressCounter {
     this.addBytes(bytes);
   }
 
+  /** Sets the number of items, for callers that count them themselves. */
+  reach(items: number): void {
+    this.items = items;
+    this.addBytes(0);
+  }
+
   /** Counts bytes that belong to no item. */
   addBytes(bytes: number): void {
     this.bytes += bytes;
@@ -59,8 +65,11 @@ export class ProgressCounter {
   #text(): string {
     const { items, bytes } = this;
     const of = this.itemsTotal === undefined ? "" : ` of ${this.itemsTotal}`;
-    const itemCount = items === 0 ? "" : `${itemCountText(items)}${of}, `;
-    const count = `${this.#verb} ${itemCount}${megabytes(bytes)}`;
+    const amounts = [
+      items > 0 && `${itemCountText(items)}${of}`,
+      (bytes > 0 || items === 0) && megabytes(bytes),
+    ];
+    const count = `${this.#verb} ${amounts.filter(Boolean).join(", ")}`;
     if (this.#bytesTotal === undefined) return count;
     const percent = Math.floor(100 * Math.min(1, bytes / Math.max(1, this.#bytesTotal)));
     return `${count} of ${megabytes(this.#bytesTotal)} (${percent} %)`;

@@ -65,6 +65,33 @@ export async function searchChanges(
   return null;
 }
 
+/**
+ * The last revision at which `key` still had its item of `revision`, which may be from before the
+ * history. Undefined if the key had no item then, or if the history no longer has that item.
+ */
+export async function lastRevisionOfItem(
+  state: State,
+  { key, revision, pause }: Pick<ChangeSearch, "pause"> & {
+    readonly key: Uint8Array;
+    readonly revision: Revision;
+  },
+): Promise<Revision | undefined> {
+  const isWanted = (item?: StoredItem | null) => (item?.revision ?? Infinity) <= revision;
+  if (isWanted(state.find(key))) return state.now.revision;
+  let last: Revision | undefined;
+  const visit = (change: StoredChange) => {
+    if (isWanted(change.previous)) last = change.revision - 1;
+    return last === undefined;
+  };
+  let from: Cursor | undefined;
+  while (true) {
+    const next = await searchChanges(state, { keys: key, from, since: revision, visit, pause });
+    if (last !== undefined || next === null || next === "unreadable") return last;
+    from = next;
+    await pause();
+  }
+}
+
 function endOf(revision: Revision): Cursor {
   return { revision, position: Infinity };
 }

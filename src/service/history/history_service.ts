@@ -31,7 +31,13 @@ import type { ReadOptions, RequestOptions } from "../types.ts";
 import { checkKeys } from "../validation.ts";
 import { type Comparison, type Difference, differencesIn } from "./differences.ts";
 import { Moments, type MomentsOptions } from "./moments.ts";
-import { checkRevertAllowed, executeRevert, planRevert, type RevertAnswer } from "./revert.ts";
+import {
+  checkRevertAllowed,
+  type ConflictRule,
+  executeRevert,
+  planRevert,
+  type RevertAnswer,
+} from "./revert.ts";
 
 type Options = MomentsOptions & { readonly access: Access; readonly leases: LeaseService };
 
@@ -82,6 +88,7 @@ export type RevertRequest = Span & {
   readonly inParts: boolean;
   /** Whether to revert keys too that have another lease at `until`, which is still alive. */
   readonly leased?: boolean | undefined;
+  readonly conflicts?: ConflictRule | undefined;
 };
 
 /** A page ends after so many changed keys, also if most of them have changed back. */
@@ -165,16 +172,17 @@ export class HistoryService {
   }
 
   /**
-   * Gives the keys that differ between `since` and `until` their earlier items again. It changes
-   * nothing if one of them has changed after `until`, unless that gave it the earlier item. So a
-   * repeated request does no harm.
+   * Gives the keys that differ between `since` and `until` their earlier items again. A key that
+   * has changed after `until` is a conflict, unless that gave it the earlier item. So a repeated
+   * request does no harm, except that `overwrite` also overwrites what was written in between.
    */
   async revert(
     caller: Caller,
     request: RevertRequest,
     options: RequestOptions,
   ): Answer<RevertAnswer> {
-    const { access, commands, leases } = this.#options;
+    const { access, commands } = this.#options;
+    const { inParts, leased, conflicts = "fail" } = request;
     const deadlineAt = commands.deadline(options);
     const check = () => checkRevertAllowed(access, caller, request.keys);
     const permission = new PermissionCheck(access, caller, check);
@@ -183,12 +191,11 @@ export class HistoryService {
     if (refused !== null) return err(refused);
     const plan = await this.#compare(caller, request, (range, comparison) => {
       const isLate = () => this.#options.clock.now() >= deadlineAt;
-      const { inParts, leased } = request;
-      return planRevert(range, { ...comparison, inParts, leased, isLate });
+      return planRevert(range, { ...comparison, inParts, leased, conflicts, isLate });
     });
     if (!plan.ok) return plan;
-    const writing = commands.until(deadlineAt, options);
-    return await executeRevert(plan.value, { commands, leases, access, permission, writing });
+    const writing = { ...this.#options, permission, leased, conflicts, options, deadlineAt };
+    return await executeRevert(plan.value, writing);
   }
 
   #readPermission(caller: Caller, keys: KeyOrRange): PermissionCheck {
@@ -234,18 +241,22 @@ export class HistoryService {
     use: (range: KeyRange, comparison: Comparison) => Promise<Awaited<Answer<T>> | null>,
   ): Answer<T> {
     const { commands, replica } = this.#options;
-    const first = await this.moments.resolve(since);
+    const first = keys instanceof Uint8Array
+      ? await this.moments.resolveForKey(since, { caller, key: keys })
+      : await this.moments.resolve(since);
     if (!first.ok) return first;
     const last = await this.moments.resolve(until ?? replica.state.applied);
     if (!last.ok) return last;
-    if (first.value > last.value) {
-      const detail = `Revision ${first.value} must not be after revision ${last.value}.`;
+    // `resolveForKey` may return a later revision than was asked for, even one after `until`.
+    const asked = typeof since === "number" ? since : first.value;
+    if (asked > last.value) {
+      const detail = `Revision ${asked} must not be after revision ${last.value}.`;
       return err(refusal("parameterInvalid", detail));
     }
     const all = rangeOfKeys(keys);
     const range = after ? rangeBeyond(all, { start: after, end: successor(after) }, false) : all;
     const [{ state, clusterTimeMs: nowMs }, turns] = [replica, commands.turnsOf(caller)];
-    const earlier = RangeReader.resumed(state, first.value, { turns, range });
+    const earlier = RangeReader.resumed(state, Math.min(first.value, last.value), { turns, range });
     const later = RangeReader.resumed(state, last.value, { turns, range });
     const present = later.at(state.applied);
     const answer = await use(range, { earlier, later, present, state, nowMs });

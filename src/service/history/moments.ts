@@ -1,9 +1,10 @@
 /** Turns times and ages into revisions, and explains why a moment is out of reach. */
 
 import { type Clock, err, type Moment, ok, pollUntil, sleep, timeText } from "../../base/mod.ts";
-import { type Revision, revisionAtTime, type TimeJump } from "../../kv/mod.ts";
+import { lastRevisionOfItem, type Revision, revisionAtTime, type TimeJump } from "../../kv/mod.ts";
 import type { Replica } from "../../node/mod.ts";
 import type { ClusterView, HistoryStatus } from "../../wire/mod.ts";
+import type { Caller } from "../access.ts";
 import type { Commands } from "../commands.ts";
 import {
   type Answer,
@@ -56,6 +57,24 @@ export class Moments {
     if (found.ok) return found;
     if (found.error === "forgotten") return err(await this.#tooOld());
     return err(found.error === "unreadable" ? UNREADABLE_HISTORY : ambiguous(found.error));
+  }
+
+  /**
+   * Like `resolve`, for reading one key. A revision from before the history is accepted too, if the
+   * key kept its item until the history began. The result is then a later revision with that item.
+   */
+  async resolveForKey(
+    moment: Moment,
+    { caller, key }: { readonly caller: Caller; readonly key: Uint8Array },
+  ): Answer<Revision> {
+    const { commands, replica: { state } } = this.#options;
+    if (typeof moment !== "number" || moment >= state.history.floor) {
+      return await this.resolve(moment);
+    }
+    const { pause } = commands.turnsOf(caller);
+    return await this.resolve(
+      await lastRevisionOfItem(state, { key, revision: moment, pause }) ?? moment,
+    );
   }
 
   /** Adds to the error for a revision that is too old how far the nodes reach back. */

@@ -1,4 +1,4 @@
-/** Plans and writes one transaction of a revert. It is an ordinary write with a check for each key. */
+/** Plans and writes one transaction of a revert, which is an ordinary write. */
 
 import {
   assert,
@@ -10,22 +10,29 @@ import {
   type Result,
 } from "../../base/mod.ts";
 import {
-  type Check,
   type Item,
   type KeyMutation,
   type KeyOrRange,
   type KeyRange,
+  type LeaseId,
   leaseIdOfLifetime,
   type Revision,
   type StoredItem,
+  type Write,
 } from "../../kv/mod.ts";
+import type { Replica } from "../../node/mod.ts";
 import { type Access, type Caller, PermissionCheck } from "../access.ts";
 import type { Commands } from "../commands.ts";
 import { type Answer, refusal, type ServiceError } from "../errors.ts";
 import type { LeaseService } from "../kv/leases.ts";
 import type { RequestOptions } from "../types.ts";
 import { firstError } from "../validation.ts";
-import { type Comparison, differencesIn } from "./differences.ts";
+import { linearize } from "../linearize.ts";
+import { type Comparison, type Difference, differencesIn } from "./differences.ts";
+
+/** What a revert does with a key that has changed again after `until`. The first is the default. */
+export const CONFLICT_RULES = ["fail", "skip", "overwrite"] as const;
+export type ConflictRule = typeof CONFLICT_RULES[number];
 
 export type RevertAnswer = {
   /** The revisions that were compared. */
@@ -36,18 +43,21 @@ export type RevertAnswer = {
   /** The number of keys that were written or deleted, and of those that a revert leaves alone. */
   readonly reverted: number;
   readonly kept: number;
+  /** The number of keys that were left alone because they have changed after `until`. */
+  readonly skipped: number;
   /** The key after which the next part begins, or null if the revert is complete. */
   readonly next: Uint8Array | null;
 };
 
-type Plan = RevertAnswer & {
-  readonly checks: readonly (Check & { readonly key: Uint8Array })[];
-  readonly mutations: readonly KeyMutation[];
-};
+/** The write requires its key to have `revision`, where 0 means no item. Null requires nothing. */
+type PlannedWrite = { readonly mutation: KeyMutation; readonly revision: Revision | null };
+
+type Plan = Omit<RevertAnswer, "reverted"> & { readonly writes: readonly PlannedWrite[] };
 
 type Planning = Comparison & {
   readonly inParts: boolean;
   readonly leased?: boolean | undefined;
+  readonly conflicts: ConflictRule;
   readonly isLate: () => boolean;
 };
 
@@ -76,10 +86,9 @@ export async function planRevert(
   range: KeyRange,
   planning: Planning,
 ): Promise<Result<Plan, ServiceError> | null> {
-  const { earlier, later, present, inParts } = planning;
-  const checks: Plan["checks"][number][] = [];
-  const items: (StoredItem | null)[] = [];
-  let [bytes, kept, examined] = [0, 0, 0];
+  const { earlier, later, present, inParts, conflicts } = planning;
+  const wanted: Difference<StoredItem>[] = [];
+  let [bytes, kept, skipped, examined] = [0, 0, 0, 0];
   let [last, next]: (Uint8Array | null)[] = [null, null];
   for await (const one of differencesIn([range], planning)) {
     if (one === null) return null;
@@ -87,65 +96,121 @@ export async function planRevert(
     const { key, before, after, afterwards } = one;
     const isKept = one.kept !== undefined && !(one.kept === "leased" && planning.leased);
     const isWanted = !isKept && (before !== null || after !== null);
-    if (isWanted && afterwards === "changed") return err(changedSince(key, later.revision));
-    const writes = isWanted && afterwards === undefined;
+    const isConflict = isWanted && afterwards === "changed";
+    if (isConflict && conflicts === "fail") return err(changedSince(key, later.revision));
+    const writes = isConflict ? conflicts === "overwrite" : isWanted && afterwards === undefined;
     const moreBytes = writes ? OVERHEAD_BYTES + 2 * key.length + (before?.length ?? 0) : 0;
-    const isFull = writes && checks.length > 0 &&
-      (checks.length === limits.revertKeysMax || bytes + moreBytes > limits.revertBytesMax);
+    const isFull = writes && wanted.length > 0 &&
+      (wanted.length === limits.revertKeysMax || bytes + moreBytes > limits.revertBytesMax);
     if (isFull && !inParts) return err(TOO_LARGE);
     if (isFull || (inParts && examined++ === EXAMINED_KEYS_MAX)) {
       next = last;
       break;
     }
     if (isKept) kept++;
-    if (writes) {
-      checks.push({ kind: "revision", key, revision: after?.revision ?? 0 });
-      items.push(before);
-    }
+    if (writes) wanted.push(one);
+    else if (isConflict) skipped++;
     bytes += moreBytes;
     last = key;
   }
   const loaded: Item[] = [];
-  for await (const part of earlier.loadParts(items.filter((one) => one !== null))) {
+  for await (const part of earlier.loadParts(wanted.flatMap(({ before }) => before ?? []))) {
     if (part === null) return null;
     loaded.push(...part.map(({ item }) => item));
   }
-  const mutations = checks.map(({ key }, at) =>
-    mutationOf(key, items[at] ? loaded.shift() : undefined)
-  );
+  const writes = wanted.map(({ key, before, after }) => ({
+    mutation: mutationOf(key, before ? loaded.shift() : undefined),
+    revision: after?.revision ?? 0,
+  }));
   const revisions = { since: earlier.revision, until: later.revision, revision: present.revision };
-  return ok({ ...revisions, reverted: checks.length, kept, next: next ?? null, checks, mutations });
+  return ok({ ...revisions, kept, skipped, next: next ?? null, writes });
 }
 
-type Writing = {
+type Writing = Pick<Planning, "conflicts" | "leased"> & {
+  readonly replica: Replica;
   readonly commands: Commands;
   readonly leases: LeaseService;
   readonly access: Access;
   readonly permission: PermissionCheck;
-  readonly writing: RequestOptions;
+  readonly options: RequestOptions;
+  readonly deadlineAt: number;
 };
 
 export async function executeRevert(
-  { checks, mutations, ...answer }: Plan,
-  { commands, leases, access, permission: { caller, check: checkKeys }, writing }: Writing,
+  { writes: planned, ...plan }: Plan,
+  writing: Writing,
 ): Answer<RevertAnswer> {
+  const { replica, commands, leases, access, conflicts, options, deadlineAt } = writing;
+  const { caller, check: checkKeys } = writing.permission;
   const check = () =>
-    checkKeys() ?? firstError(mutations, (one) => {
-      const lease = one.kind === "put" ? leaseIdOfLifetime(one.lifetime) : undefined;
+    checkKeys() ?? firstError(planned, ({ mutation }) => {
+      const lease = leaseOf(mutation);
       return lease === undefined ? null : leases.checkItems(caller, lease);
     });
   const isOld = !commands.hasLevel(ETCD_API_FORMAT_LEVEL);
   const refused = check() ??
-    (isOld ? await commands.checkLevel(ETCD_API_FORMAT_LEVEL, commands.deadline(writing)) : null);
+    (isOld ? await commands.checkLevel(ETCD_API_FORMAT_LEVEL, deadlineAt) : null);
   if (refused !== null) return err(refused);
-  if (mutations.length === 0) return ok(answer);
   const permission = new PermissionCheck(access, caller, check);
-  const executed = await commands.execute(permission, { checks, mutations }, writing);
-  if (!executed.ok) return executed;
-  const { outcome } = executed.value;
-  if (outcome.kind === "writeApplied") return ok({ ...answer, revision: outcome.revision });
-  assert(outcome.kind === "checkFailed", "a write of keys adds no record");
-  return err(changedSince(checks[outcome.check]?.key as Uint8Array, answer.until));
+  // Each failed attempt removes at least one check, so other writers cannot keep this loop running.
+  for (let writes = planned, failedWrite: PlannedWrite | undefined;;) {
+    writes = writes.flatMap((write) => {
+      const present = replica.state.find(write.mutation.key);
+      const hasChanged = write === failedWrite || (present?.revision ?? 0) !== write.revision;
+      return hasChanged ? afterConflict(write, present, writing) ?? [] : write;
+    });
+    const answer = {
+      ...plan,
+      reverted: writes.length,
+      skipped: plan.skipped + planned.length - writes.length,
+    };
+    if (writes.length === 0) return ok(answer);
+    const command = commandOf(writes);
+    const executed = await commands.execute(
+      permission,
+      command,
+      commands.until(deadlineAt, options),
+    );
+    if (!executed.ok) return executed;
+    const { outcome } = executed.value;
+    if (outcome.kind === "writeApplied") return ok({ ...answer, revision: outcome.revision });
+    assert(outcome.kind === "checkFailed", "a write of keys adds no record");
+    failedWrite = writes.filter(({ revision }) => revision !== null)[outcome.check] as PlannedWrite;
+    // The outcome names only the first changed key. Once this node has caught up, it sees the rest.
+    const failed = conflicts === "fail"
+      ? changedSince(failedWrite.mutation.key, plan.until)
+      : await linearize(replica, deadlineAt);
+    if (failed !== null) return err(failed);
+  }
+}
+
+/** What becomes of a write whose key has changed to `present`. Null skips the key. */
+function afterConflict(
+  write: PlannedWrite,
+  present: StoredItem | undefined,
+  { conflicts, leased }: Writing,
+): PlannedWrite | null {
+  if (conflicts === "fail") return write;
+  if (conflicts === "skip") return null;
+  // A running program has put the key into its lease, and must not lose it unasked.
+  if (!leased && present?.lease !== undefined && present.lease !== leaseOf(write.mutation)) {
+    return null;
+  }
+  // A check would fail again and again on a key that changes often.
+  return { ...write, revision: null };
+}
+
+function commandOf(writes: readonly PlannedWrite[]): Write {
+  return {
+    checks: writes.flatMap(({ mutation: { key }, revision }) =>
+      revision === null ? [] : { kind: "revision", key, revision }
+    ),
+    mutations: writes.map(({ mutation }) => mutation),
+  };
+}
+
+function leaseOf(mutation: KeyMutation): LeaseId | undefined {
+  return mutation.kind === "put" ? leaseIdOfLifetime(mutation.lifetime) : undefined;
 }
 
 function mutationOf(key: Uint8Array, item: Item | undefined): KeyMutation {

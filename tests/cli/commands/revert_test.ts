@@ -29,7 +29,9 @@ function withKeva(test: (keva: Keva, client: KevaClient) => Promise<void>): Prom
         stdin: answer ? "terminal" : utf8(stdin),
         overrides: { fetch, ...answer && { readLine: async ({ prompt }) => await answer(prompt) } },
       });
-      Object.assign(given.context.stdout, { isTerminal: answer !== undefined });
+      for (const output of [given.context.stdout, given.context.stderr]) {
+        Object.assign(output, { isTerminal: answer !== undefined });
+      }
       return { exit: await run(given.context), stdout: given.stdout(), stderr: given.stderr() };
     }, clientOf(cluster))
   );
@@ -38,6 +40,11 @@ function withKeva(test: (keva: Keva, client: KevaClient) => Promise<void>): Prom
 async function itemsOf(client: KevaClient): Promise<string> {
   const items = await Array.fromAsync(client.list({ values: true }));
   return items.map(({ key, value }) => `${textOf(key)}=${textOf(value)}`).join(" ");
+}
+
+function problem(status: number, code: string, detail = "Refused."): Response {
+  const headers = { "Content-Type": "application/problem+json" };
+  return Response.json({ code, detail }, { status, headers });
 }
 
 /** The command that a message ends with. */
@@ -86,6 +93,12 @@ Deno.test("the history of a key ends with the item from before it", () =>
     assert.match(stdout, RegExp(`^\\d+ \\S+ - delete a\\n${revision} - - put a old\\n$`));
     const refused = await keva(`revert a --to ${revision - 1} --yes`);
     assert.match(refused.stderr, /history of n1 reaches back to revision \d+ .*keva backup print/s);
+    await client.put("a", "new");
+    assert.equal((await keva(`get a --revision ${revision}`)).stdout, "old");
+    assert.match(
+      (await keva(`revert a --to ${revision} --yes`)).stdout,
+      /^- a new\n\+ a old\nReverted/,
+    );
   }));
 
 Deno.test("revert asks, and fails if a key changes before the answer", () =>
@@ -111,12 +124,7 @@ Deno.test("a lacking permission is told before the question, and by dry runs", (
     const { revision } = await client.put("app/a", "1");
     const later = await client.put("app/a", "2");
     const intercept = (url: string) =>
-      url.includes("/revert")
-        ? Response.json({ code: "forbidden", detail: "ann may not write app/." }, {
-          status: 403,
-          headers: { "Content-Type": "application/problem+json" },
-        })
-        : undefined;
+      url.includes("/revert") ? problem(403, "forbidden", "ann may not write app/.") : undefined;
     const line = `revert app/ --to ${revision}`;
     const refused = await keva(line, { intercept, answer: () => assert.fail("it has asked") });
     assert.deepEqual([refused.exit > 0, refused.stdout], [true, ""]);
@@ -138,7 +146,7 @@ Deno.test("a revert does not call an ended lease that of a running program", () 
     const leased = await client.put("a", "leased", { lease });
     await client.revokeLease(lease);
     const { stderr } = await keva(`revert a --to ${revision} --from ${leased.revision} --yes`);
-    assert.match(stderr, /has changed since .*\n.*later changes too: keva revert a --to \d+ /);
+    assert.match(stderr, /has changed since .*\n.*\n.*later changes too: keva revert a --to \d+ /);
   }));
 
 Deno.test("the undo of a revert or an import takes keys out of the lease that it gave them", () =>
@@ -174,7 +182,7 @@ Deno.test("a revert in parts writes nothing if a key has changed and changed bac
   withLimits({ revertKeysMax: 2 }, () =>
     withKeva(async (keva, client) => {
       for (const key of "abcde") await client.put(`app/${key}`, key);
-      const undo = commandIn(await keva("delete --prefix app/"));
+      const undo = commandIn(await keva("delete --prefix app/")).replace(" --conflicts skip", "");
       await client.put("app/e", "for a moment");
       await client.delete("app/e");
       for (const flag of ["--dry-run", "--yes"]) {
@@ -244,7 +252,7 @@ Deno.test("a revert in parts does not begin if a later change is in its way", ()
   withLimits({ revertKeysMax: 2 }, () =>
     withKeva(async (keva, client) => {
       for (const key of "abcde") await client.put(`app/${key}`, key);
-      const undo = commandIn(await keva("delete --prefix app/"));
+      const undo = commandIn(await keva("delete --prefix app/")).replace(" --conflicts skip", "");
       assert.match(undo, / --endpoints n1:2$/);
       await client.put("app/e", "later");
       assert.match(
@@ -335,4 +343,69 @@ Deno.test("get, list, export and watch take an age", () =>
       assert.deepEqual([event.kind, event.revision], ["put", revision]);
       break;
     }
+  }));
+
+Deno.test("the printed undo lists and keeps later writes, which can be overwritten on request", () =>
+  withKeva(async (keva, client) => {
+    for (const key of "abcd") await client.put(`app/${key}`, "old");
+    const undo = commandIn(await keva("delete --prefix app/"));
+    const { id: lease } = await client.grantLease(600_000);
+    await client.put("app/a", "registered", { lease });
+    await client.put("app/e", "new");
+    const { exit, stdout } = await keva(undo, {
+      answer: () => client.put("app/b", "late").then(() => "y"),
+    });
+    assert.match(stdout, /^= app\/a .*changed again.*Skipped 2 keys.*Reverted 2 keys/s);
+    assert.deepEqual([exit, await itemsOf(client)], [
+      0,
+      "app/a=registered app/b=late app/c=old app/d=old app/e=new",
+    ]);
+    const overwrite = `${undo.replace("skip", "overwrite")} --yes`;
+    assert.match(
+      (await keva(overwrite)).stdout,
+      /^= app\/a .*lease.*\n- app\/b late\n\+ app\/b old\nSkipped 1 /,
+    );
+    assert.match(await itemsOf(client), /^app\/a=registered app\/b=old /);
+    await keva(`${overwrite} --leased`);
+    assert.equal(await itemsOf(client), "app/a=old app/b=old app/c=old app/d=old app/e=new");
+  }));
+
+Deno.test("the printed undo works on a node that does not know conflicts, if there is none", () =>
+  withKeva(async (keva, client) => {
+    for (const key of "ab") await client.put(`app/${key}`, "old");
+    const undo = `${commandIn(await keva("delete --prefix app/"))} --yes`;
+    const intercept = (url: string) =>
+      url.includes("conflicts") ? problem(400, "parameterUnknown") : undefined;
+    await client.put("app/a", "later");
+    assert.match(
+      (await keva(undo, { intercept })).stderr,
+      /nothing was changed; this node is too old/,
+    );
+    await client.put("app/a", "old");
+    assert.match((await keva(undo, { intercept })).stdout, /Reverted 1 key/);
+  }));
+
+Deno.test("a revert in parts shows its progress on a terminal", () =>
+  withLimits({ revertKeysMax: 2 }, () =>
+    withKeva(async (keva, client) => {
+      for (const key of "abc") await client.put(`app/${key}`, key);
+      const undo = commandIn(await keva("delete --prefix app/"));
+      const { stderr } = await keva(undo, { answer: () => "y" });
+      assert.match(stderr, /reverted 2 items\r.*\[Kto undo /s);
+    })));
+
+Deno.test("a revert that overwrites is not sent again after its answer was lost", () =>
+  withKeva(async (keva, client) => {
+    const { revision } = await client.put("a", "old");
+    await client.put("a", "wrong");
+    let sent = 0;
+    const intercept = (url: string) =>
+      url.includes("overwrite") && sent++ === 0
+        ? Promise.reject(new TypeError("connection reset"))
+        : undefined;
+    const { stderr } = await keva(`revert a --to ${revision} --conflicts overwrite -y`, {
+      intercept,
+    });
+    assert.equal(sent, 1);
+    assert.match(stderr, /some keys may be reverted; to go on: /);
   }));

@@ -124,7 +124,13 @@ class Site {
 
   revert(
     keys: KeyOrRange,
-    span: { since: number; until?: number; inParts?: boolean; after?: Uint8Array | undefined },
+    span: {
+      since: number;
+      until?: number;
+      inParts?: boolean;
+      conflicts?: "skip" | "overwrite";
+      after?: Uint8Array | undefined;
+    },
   ) {
     return this.call((one) =>
       one.history.revert(this.caller, { keys, inParts: false, ...span }, {})
@@ -462,3 +468,61 @@ Deno.test("a time before the cluster began, or between a backup and its restore,
     await cluster.stop("n1");
   }
 });
+
+for (
+  const [conflicts, expected] of [["skip", "new,new,old"], ["overwrite", "new,old,old"]] as const
+) {
+  Deno.test(`with ${conflicts}, a revert completes although others overtake each of its attempts`, async () => {
+    const site = await Site.started({ nodes: 3 });
+    await site.grant(1n);
+    let since = 0;
+    for (const key of "abc") since = await site.put(key, "old");
+    for (const key of "abc") await site.delete(key);
+    const node = site.cluster.node("n1");
+    const execute = node.execute.bind(node);
+    let attempts = 0;
+    node.execute = async (command, deadlineAt) => {
+      attempts++;
+      const put = (
+        key: string,
+      ) => ({ kind: "put", key: utf8(key), value: utf8("new"), contentType: "" } as const);
+      await execute(
+        { checks: [], mutations: [{ ...put("a"), lifetime: { lease: 1n } }, put("b")] },
+        deadlineAt,
+      );
+      return await execute(command, deadlineAt);
+    };
+    const { reverted, skipped } = valueOf(await site.revert(ALL, { since, conflicts }));
+    assert.deepEqual([reverted, skipped, attempts], conflicts === "skip" ? [1, 2, 2] : [2, 1, 2]);
+    assert.equal([...(await site.items()).values()].join(), expected);
+  });
+}
+
+Deno.test("one key can be read from before the history, exactly if its item lasted until then", () =>
+  withLimits(TINY, async () => {
+    const [site, random] = [await Site.started(), new SeededRandom(1)];
+    const past = new Map<number, Map<string, string>>();
+    for (let count = 0; count < 80; count++) {
+      const key = count === 3 ? "still" : `${random.below(5)}`;
+      const revision = await (count % 5 === 0 ? site.delete(key) : site.put(key, `${count}`));
+      past.set(revision, await site.items());
+    }
+    const floor = [...past.keys()][20] as number;
+    site.state.history.dropUntil(floor);
+    for (const [revision, items] of past.entries().take(20)) {
+      for (const key of [..."01234", "still"]) {
+        const read = await site.call((one) => one.read(nobody, utf8(key), { ...READ, revision }));
+        const isKept = items.has(key) && items.get(key) === past.get(floor)?.get(key);
+        assert.equal(
+          read.ok ? latin1Text(read.value.item?.value ?? EMPTY) : read.error.code,
+          isKept ? items.get(key) : "revisionCompacted",
+        );
+        if (isKept) {
+          assert.deepEqual(
+            await site.differences(utf8(key), { since: revision, until: floor }),
+            [],
+          );
+        }
+      }
+    }
+  }));

@@ -6,9 +6,10 @@
 import assert from "node:assert/strict";
 import { latin1Text, sleep, utf8 } from "../../../src/base/mod.ts";
 import { prefixRange } from "../../../src/service/key_ranges.ts";
-import { nobody } from "../../../src/service/mod.ts";
+import { CONFLICT_RULES, nobody } from "../../../src/service/mod.ts";
 import type { SeededRandom } from "../../support/seeded_random.ts";
 import type { SimCluster } from "../../support/sim_cluster.ts";
+import { anyOf } from "../actor.ts";
 import { Asking } from "../asking.ts";
 
 export type RevertsOptions = {
@@ -81,9 +82,20 @@ export class Reverts {
   }
 
   async #revert(): Promise<void> {
-    const { revision: since, items } = this.#known[this.#options.random.below(this.#known.length)]!;
+    const { random } = this.#options;
+    const conflicts = anyOf(random, CONFLICT_RULES);
+    const steps = this.#known.slice(random.below(this.#known.length));
+    const later = steps.slice(conflicts === "fail" ? -1 : random.below(steps.length));
+    const { revision: since, items: before } = steps[0]!;
+    const { revision: until, items: after } = later[0]!;
+    const items = Object.fromEntries(KEYS.flatMap((name) => {
+      const isSkipped = conflicts === "skip" &&
+        later.some((one) => one.items[name] !== after[name]);
+      const text = (isSkipped || before[name] === after[name] ? later.at(-1)!.items : before)[name];
+      return text === undefined ? [] : [[name, text]];
+    }));
     const prefix = utf8(this.#prefix);
-    const request = { keys: prefixRange(prefix), since, inParts: false };
+    const request = { keys: prefixRange(prefix), since, until, conflicts, inParts: false };
     const answer = await this.#ask((service) => service.history.revert(nobody, request, {}));
     if (!answer?.ok) return assert.match(answer?.error.code ?? "", NO_CONFLICT);
     this.#note(answer.value.revision, items);

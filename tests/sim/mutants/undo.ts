@@ -63,4 +63,12 @@ export const UNDO_MUTANTS: readonly Mutant[] = [
     replace: "before !== null",
     expects: /a revert to \d+ gives other items/,
   },
+  {
+    name: "revert-skips-what-it-must-overwrite",
+    story: "A revert that was told to overwrite later changes leaves them.",
+    ...of("service/history/revert.ts"),
+    find: 'if (conflicts === "skip") return null;',
+    replace: "return null;",
+    expects: /a revert to \d+ gives other items/,
+  },
 ];
