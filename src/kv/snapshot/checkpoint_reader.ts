@@ -10,6 +10,12 @@ import type { FrozenFile } from "../items/state_files.ts";
 import { FILES_BLOCK_TAG, HISTORY_BLOCK_TAG, HISTORY_FLOOR_BLOCK_TAG } from "../snapshot_data.ts";
 import type { StoredItem } from "../types.ts";
 
+/**
+ * New files get higher numbers, which must still fit into 32 bits. A node that makes a file every
+ * second would need over a century to get here, so a higher number is damage.
+ */
+const FILE_NUMBER_MAX = 4_000_000_000;
+
 export class CheckpointReader {
   readonly #data: ReplicatedData;
   readonly #blocks: StoredBlock[] = [];
@@ -49,7 +55,8 @@ export class CheckpointReader {
     const { files, applied } = this.#data;
     for (let left = reader.u32(); left > 0; left--) {
       const file = { number: reader.u32(), length: reader.u64(), neededUntil: reader.u64() };
-      if (file.number === 0 || files.uses(file.number) || file.neededUntil > applied) {
+      const isPossible = file.number > 0 && file.number <= FILE_NUMBER_MAX;
+      if (!isPossible || files.uses(file.number) || file.neededUntil > applied) {
         throw new DecodeError("a file that is repeated or impossible");
       }
       files.restore(file);
