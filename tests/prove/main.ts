@@ -9,7 +9,7 @@ const USAGE = `deno task prove [--seeds N] [--recoveries N] [--fuzz-cases N] [--
 
   --seeds N          seeds of the simulator (default 1000)
   --recoveries N     recoveries of the crash explorer (default 10000)
-  --fuzz-cases N     inputs for each decoder (default 200000)
+  --fuzz-cases N     inputs for each decoder (default 1000000)
   --chaos-minutes M  duration of the chaos test (default 3)
   --from SEED        the first seed (default 1)
   --skip STAGE,…     leaves out simulator, determinism, crashes, mutants, fuzz, chaos or coverage`;
@@ -32,7 +32,7 @@ await stage(
 );
 await stage("crashes", async () => [await crash(recoveries, from)]);
 await stage("mutants", async () => [await mutants()]);
-await stage("fuzz", async () => [await fuzzAll(flags["fuzz-cases"] ?? 200_000)]);
+await stage("fuzz", async () => [await fuzzAll(flags["fuzz-cases"] ?? 1_000_000)]);
 await stage("chaos", () => chaos(flags["chaos-minutes"] ?? 3, from));
 await stage("coverage", coverage);
 console.log(`\n${table(figures)}`);
