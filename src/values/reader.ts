@@ -90,9 +90,11 @@ export class FileReader {
     const { clock, disk } = this.#folder;
     const [startedAt, epoch] = [clock.now(), this.#epoch];
     const handle = reopens ? disk.open(this.pathOf(file), "read") : this.#take(file);
-    const bytes = new Uint8Array(length);
     let isReusable = false;
     try {
+      // A wrong length must not allocate much more memory than the file has bytes.
+      const leftBytes = length > limits.turnBytesMax ? Math.max(0, handle.size() - offset) : length;
+      const bytes = new Uint8Array(Math.min(length, leftBytes));
       const count = await (handle.readInBackground?.(offset, bytes) ??
         handle.readAt(offset, bytes));
       isReusable = !reopens && epoch === this.#epoch;
