@@ -32,7 +32,7 @@ export class ProgressCounter {
     this.addBytes(bytes);
   }
 
-  /** Sets the number of items, for callers that count them themselves. */
+  /** Sets the number of items that are done, and shows it. */
   reach(items: number): void {
     this.items = items;
     this.addBytes(0);
