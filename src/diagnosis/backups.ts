@@ -127,13 +127,22 @@ const AFTER_LOST_VALUE = {
   fix: "Deal with the lost value first. The cluster tries again by itself.",
 };
 
+const CHECK = {
+  directory: '"keva check-config" tests a directory on each machine, but cannot see whether a ' +
+    "systemd unit lacks it in ReadWritePaths.",
+  bucket: "Check that each node can reach the object storage, and that its credentials are valid.",
+};
+
 function mendPlace(members: readonly Member[]): Pick<Finding, "fix" | "command"> {
   const isEncrypted = members.some(({ status }) => status?.backup?.keysId !== undefined);
+  const path = backupState(members)?.last?.path;
+  // The status names the place only once it has a backup.
+  const checks = path === undefined
+    ? `${CHECK.directory} ${CHECK.bucket}`
+    : CHECK[path.startsWith("s3://") ? "bucket" : "directory"];
   return {
-    fix:
-      'Mend the place in backup.to; "keva check-config" tests a directory on each machine, but ' +
-      "cannot see whether a systemd unit lacks it in ReadWritePaths. The cluster tries again by " +
-      "itself. Until then, save a backup yourself:",
+    fix: `Mend the place in backup.to. ${checks} The cluster tries again by itself. Until then, ` +
+      "save a backup yourself:",
     command: `keva backup keva.snap${isEncrypted ? " --age-recipient PUBLIC_KEY" : ""}`,
   };
 }

@@ -98,7 +98,7 @@ function loneFounder({ id, status }: Member): Found | undefined {
 
 function memberChange(
   cluster: ClusterHealthView,
-  { id, role, reachable, lag }: Member,
+  { id, role, reachable, lag, status }: Member,
 ): Found | undefined {
   const common = { kind: "memberChange", severity: "hint", fix: "Wait for it." } as const;
   if (role === "leaving") {
@@ -107,6 +107,12 @@ function memberChange(
     return { ...common, problem, cause: `This ${needs}`, brief: `${problem}; this ${needs}` };
   }
   if (role !== "joining" || !reachable) return;
+  if (status?.diskFull) {
+    const problem = `${id} cannot finish joining`;
+    const cause = "Its disk is full, and it becomes a voter only when it has stored all data.";
+    const fix = `Add disk space on ${id}. It then goes on by itself.`;
+    return { ...common, problem, cause, fix, brief: `${problem}. ${cause}` };
+  }
   const room = cluster.having("diskFull").length > 0 ? ", and a majority has disk space" : "";
   const state = `is ${lag} entries behind, and becomes a voter when it has all data${room}.`;
   return { ...common, problem: `${id} is joining`, cause: `It ${state}`, brief: `${id} ${state}` };

@@ -421,3 +421,18 @@ Deno.test("diagnose: the advice allows for maintenance that is under way", () =>
   const [drained] = diagnose(clusterOf({ n2: { drained: true } })).findings;
   assert.match(drained?.cause ?? "", /still counts/);
 });
+
+Deno.test("diagnose: the fix suits the kind of backup store, and the reason why a join waits", () => {
+  const fixes = (cluster: Cluster) => diagnose(cluster).findings.map(({ fix }) => fix).join();
+  const failing = (path: string) => {
+    const last = { atMs: NOW_MS, revision: 9, path, by: "n2" };
+    return fixes(clusterOf(everywhere({ backup: { everyMs: 60_000, last, problem: "failed" } })));
+  };
+  const topics = (text: string) => [/ReadWritePaths/.test(text), /credentials/.test(text)];
+  assert.deepEqual(topics(failing("/backup/a.snap")), [true, false]);
+  assert.deepEqual(topics(failing("s3://bucket/a.snap")), [false, true]);
+  const full = clusterOf({ n3: { diskFull: true } });
+  const joining = fixes(withMember(full, "n3", { role: "joining", isVoter: false }));
+  assert.match(joining, /Add disk space on n3/);
+  assert.doesNotMatch(joining, /Wait for it/);
+});
