@@ -83,6 +83,8 @@ const UNSEEN_MS_MAX = 120_000;
  * for an error instead could take minutes.
  */
 const SLOW_MS = 15_000;
+/** A leader that is short of disk space stops waiting for a save that takes longer than this. */
+const PROMPT_MS = 2_000;
 /**
  * How often the leader lists the backup store to check for missing files. It does so `perBackup`
  * times between two full backups (every 12 min for daily backups), but at most once per `msMin`.
@@ -181,6 +183,12 @@ export class ChangeWriter {
 
   get isFailing(): boolean {
     return this.#problem !== undefined;
+  }
+
+  /** Whether a call of `work` can be expected to save the new entries promptly. */
+  get isSaving(): boolean {
+    const isLate = this.#context.clock.now() > this.#workingSince + PROMPT_MS;
+    return this.#stage.name !== "withoutBase" && !this.isFailing && !isLate;
   }
 
   /** The last backup, if this node does not find it in the store. */

@@ -87,14 +87,14 @@ export class ContinuousBackup {
     this.#holdLog();
     this.#options.missing.observe(this.#writer ? { unseen: this.#writer.unseen } : null);
     if (this.#isClosing) return;
-    const { clock, raft } = this.#context;
+    const { clock, raft, retention } = this.#context;
     // A former leader keeps its writer, and goes on saving committed entries, until it learns who
     // leads now. Only then is the writer dropped.
     if (this.#writer === undefined && raft.leader !== null) this.#leading = undefined;
     const writer = this.#leading?.writer ?? this.#beginTerm();
     this.#writer?.tick();
-    const isDue = this.#working === undefined && clock.now() >= this.#workAt;
-    if (writer !== undefined && isDue) void this.#work(writer);
+    const isDue = clock.now() >= this.#workAt || retention.needsSaveNow;
+    if (writer !== undefined && this.#working === undefined && isDue) void this.#work(writer);
   }
 
   /** Stops the periodic saving of changes, because the node begins to shut down. */
@@ -126,7 +126,8 @@ export class ContinuousBackup {
   #holdLog(): void {
     const { retention, state } = this.#context;
     const isHeld = this.#reported.isUsed && state().level >= CHANGES_FORMAT_LEVEL;
-    retention.holdForBackup(isHeld ? this.#changesEnd : Infinity);
+    const isSaving = this.#writer?.isSaving ?? false;
+    retention.holdForBackup(isHeld ? this.#changesEnd : Infinity, { isSaving });
   }
 
   get #writer(): ChangeWriter | undefined {

@@ -32,7 +32,7 @@ type Context = NodeContext & {
   readonly onSuspect: () => void;
 };
 
-const POLL_MS = { follower: 20, backup: 200 };
+const POLL_MS = { usual: 200, urgent: 20 };
 const LONG_LOG_BYTES = 1024 * 1024;
 const HELD = {
   follower: rareBranch("log: held for a follower"),
@@ -48,6 +48,9 @@ export class LogRetention {
   #mayHaveFallback = true;
   #isHurried = false;
   #backedUp: Index = Infinity;
+  #isSaving = false;
+  /** The last entry whose deletion has had to wait while space was short. */
+  #urgentIndex: Index = 0;
   /** The number of `referenceStored` calls that have not finished deleting old files. */
   #deletions = 0;
   /** The last entry that `dropCovered` is about to delete, or null. */
@@ -106,6 +109,11 @@ export class LogRetention {
     return this.#backedUp < (this.#dropping ?? 0);
   }
 
+  /** Whether the continuous backup should save at once, because the disk needs the log's space. */
+  get needsSaveNow(): boolean {
+    return this.#isSaving && this.#backedUp < this.#urgentIndex;
+  }
+
   get isDropping(): boolean {
     return this.#dropping !== null;
   }
@@ -114,8 +122,8 @@ export class LogRetention {
    * Delays the deletion of the entries after `index`, because the continuous backup has not saved
    * them yet. Pass Infinity if the backup needs no entries.
    */
-  holdForBackup(index: Index): void {
-    this.#backedUp = index;
+  holdForBackup(index: Index, { isSaving }: Pick<Deletion, "isSaving">): void {
+    [this.#backedUp, this.#isSaving] = [index, isSaving];
   }
 
   /**
@@ -175,7 +183,7 @@ export class LogRetention {
   async finishDrop(deadlineAt: number): Promise<void> {
     this.#isHurried = this.isDropping;
     await pollUntil(this.#context.clock, () => !this.isDropping, {
-      pollMs: POLL_MS.follower,
+      pollMs: POLL_MS.urgent,
       deadlineAt,
     });
   }
@@ -192,7 +200,9 @@ export class LogRetention {
       const [holder, since] = [this.#holderOf(index, waitedMs), clock.now()];
       if (holder === null) return;
       HELD[holder]();
-      await sleep(clock, POLL_MS[holder]);
+      const isUrgent = isSpaceShort(this.sizes);
+      if (isUrgent) this.#urgentIndex = Math.max(this.#urgentIndex, index);
+      await sleep(clock, isUrgent ? POLL_MS.urgent : POLL_MS.usual);
       waitedMs[holder] += clock.now() - since;
     }
   }
@@ -214,7 +224,8 @@ export class LogRetention {
       .filter(([id]) => id !== self && links.isUp(id) && !room.fullPeers.has(id))
       .map(([, matched]) => matched);
     const has = { follower: Math.min(...matched), backup: this.#backedUp };
-    return holderOfLog({ index, waitedMs, has, isSpaceShort: isSpaceShort(this.sizes) });
+    const isSaving = this.#isSaving;
+    return holderOfLog({ index, waitedMs, has, isSaving, isSpaceShort: isSpaceShort(this.sizes) });
   }
 
   #measure(index: Index): { index: Index; bytes: number; isImage: boolean } {

@@ -8,8 +8,8 @@
  *    (`keepsFallback`), to erase data, or to remove a damaged log segment. Just before that, the
  *    newest snapshot file is verified, though not the value files that it refers to.
  * 3. **The continuous backup** delays any deletion of entries that it has not saved, by up to two
- *    minutes. The delay ends early only if space is short, or if the node is stopping and must
- *    first delete a damaged file.
+ *    minutes. When space is short, only a leader with a working backup store waits, for up to
+ *    five seconds. A stopping node that must first delete a damaged file does not wait.
  * 4. **Lagging followers** usually make `plan.ts` postpone the next snapshot, so the log stays.
  *    When space is short, they can only delay the deletion by up to five seconds.
  *
@@ -37,8 +37,8 @@ const UNUSED_SHARE_MAX = 1 / 4;
  */
 const IN_THE_WAY = { shareOfRoom: 1 / 2, shareOfSnapshot: 1 / 8, bytes: 128 * 1024 };
 
-const HOLD_MS_MAX = { follower: 5_000, backup: 120_000 };
-export type LogHolder = keyof typeof HOLD_MS_MAX;
+const HOLD_MS_MAX = { usual: 120_000, spaceShort: 5_000 };
+export type LogHolder = "follower" | "backup";
 
 export type StoredSizes = {
   readonly space: Pick<DiskSpace, "hasReserve" | "isLow" | "isTight" | "roomBytes" | "hasLoans">;
@@ -59,6 +59,8 @@ export type Deletion = {
   readonly index: Index;
   readonly waitedMs: Readonly<Record<LogHolder, number>>;
   readonly isSpaceShort: boolean;
+  /** Whether this node writes the change files, and the backup store works. */
+  readonly isSaving: boolean;
   /**
    * The index of the last entry that the continuous backup and the followers have stored. For
    * `follower` it is the minimum over the reachable followers whose disks are not full.
@@ -68,13 +70,16 @@ export type Deletion = {
 
 /**
  * Returns whom a deletion of log entries must wait for, or null if it may proceed. Usually it waits
- * only for the continuous backup. When space is short it ignores the backup, because a gap in the
- * backup does less harm than refused writes. It then waits for lagging followers instead: without
- * the entries they would need a snapshot, and they may have no room for one.
+ * only for the continuous backup. When space is short that wait is brief, because a gap in the
+ * backup does less harm than refused writes. It then also waits for lagging followers: without the
+ * entries they would need a snapshot, and they may have no room for one.
  */
-export function holderOfLog({ index, waitedMs, isSpaceShort, has }: Deletion): LogHolder | null {
-  const holder = isSpaceShort ? "follower" : "backup";
-  return has[holder] < index && waitedMs[holder] < HOLD_MS_MAX[holder] ? holder : null;
+export function holderOfLog(deletion: Deletion): LogHolder | null {
+  const { index, waitedMs, isSpaceShort, isSaving, has } = deletion;
+  const holds = (holder: LogHolder) =>
+    has[holder] < index && waitedMs[holder] < HOLD_MS_MAX[isSpaceShort ? "spaceShort" : "usual"];
+  if ((isSaving || !isSpaceShort) && holds("backup")) return "backup";
+  return isSpaceShort && holds("follower") ? "follower" : null;
 }
 
 /**

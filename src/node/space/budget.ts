@@ -10,7 +10,7 @@
  * 2. Below `REPORTED_ROOM_BYTES_MAX`, a follower reports its room at each tick, and the leader
  *    refuses a write for which no majority has room (`admission/leader.ts`).
  * 3. Below twice the size of the log, a checkpoint replaces the log and the previous snapshot. The
- *    log then no longer waits for the continuous backup (`snapshots/retention_rules.ts`).
+ *    log then waits only briefly for the continuous backup (`snapshots/retention_rules.ts`).
  * 4. Below the size of the reserve, the disk is **tight**. No previous snapshot is kept, however
  *    small, and files with few dead values are cleaned too.
  * 5. Without room, the disk is **low**. A leader transfers leadership if a majority has room, and

@@ -571,3 +571,25 @@ Deno.test("continuous backup: a backup whose maker has ended counts only when it
   await cluster.clock.until(() => cluster.node("n1").status().backup?.last !== undefined);
   assert.equal(fullBackups(disk.afterCrash("drop")), 1);
 });
+
+Deno.test("continuous backup: a leader that is short of space saves its log before it frees it", async () => {
+  const diskBytes = 32 * 1024 * 1024;
+  const prepareDisk = (disk: SimDisk) => {
+    disk.faults.capacityBytes = diskBytes;
+    Object.assign(disk, { sizeBytes: () => diskBytes });
+  };
+  const [cluster, disk] = await started({ nodes: 1, segmentBytes: diskBytes, prepareDisk });
+  const overwrite = async () => {
+    for (let count = 0; count < 1_000; count++) {
+      valueOf(await cluster.put("n1", "key", "x".repeat(20_000)));
+      await cluster.clock.advance(50);
+    }
+  };
+  await overwrite();
+  await caughtUp(cluster);
+  assert.deepEqual([fullBackups(disk), (await verified(disk)).chains.length], [1, 1]);
+  await assertNewestIsRestored(cluster, disk);
+  // A store that hangs must not make the writes fail.
+  disk.hang(BACKUPS);
+  await overwrite();
+});
