@@ -83,7 +83,7 @@ function behind(members: readonly Member[], { continuous }: BackupState): Findin
     problem: hasNone
       ? "it is not known what can be restored" +
         (isLate ? `, and ${writes} may be in no backup` : "")
-      : `${writes} are in no backup`,
+      : `${writes} ${restorable ? "are" : "may be"} in no backup`,
     cause: `Writes should be saved every few seconds, but ${problem}.`,
     ...mendPlace(members),
   }];
@@ -130,7 +130,7 @@ const AFTER_LOST_VALUE = {
 const CHECK = {
   directory: '"keva check-config" tests a directory on each machine, but cannot see whether a ' +
     "systemd unit lacks it in ReadWritePaths.",
-  bucket: "Check that each node can reach the object storage, and that its credentials are valid.",
+  bucket: "Check that each node can reach the bucket, and that its credentials allow writing.",
 };
 
 function mendPlace(members: readonly Member[]): Pick<Finding, "fix" | "command"> {

@@ -436,3 +436,9 @@ Deno.test("diagnose: the fix suits the kind of backup store, and the reason why 
   assert.match(joining, /Add disk space on n3/);
   assert.doesNotMatch(joining, /Wait for it/);
 });
+
+Deno.test("diagnose: writes are not called lost before the backup store was checked", () => {
+  const backup = { everyMs: 3_600_000, continuous: { lossMs: 180_000 } };
+  const [finding] = diagnose(clusterOf(everywhere({ backup }))).findings;
+  assert.match(finding?.problem ?? "", /may be in no backup/);
+});

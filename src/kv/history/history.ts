@@ -113,9 +113,9 @@ export class History {
   add(change: StoredChange): void {
     const { revision, position, timeMs, item, previous } = change;
     // A block ends between two log entries, unless one entry has very many changes.
-    if (position === 0 ? this.#isOpenFull : this.#open.sizeBytes >= 2 * limits.historyBlockBytes) {
-      this.#seal(position === 0 ? Infinity : position - 1);
-    }
+    if (position === 0) {
+      if (this.#isOpenFull || this.#isOpenOld(timeMs)) this.#seal();
+    } else if (this.#open.sizeBytes >= 2 * limits.historyBlockBytes) this.#seal(position - 1);
     if (this.#open.length === 0) this.#openedMs = timeMs;
     const bytes = this.#open.push(change) + (item?.length ?? 0);
     this.#openBytes += bytes;
@@ -132,7 +132,7 @@ export class History {
   tidy(nowMs: number, ageMsOf = (timeMs: number): number => nowMs - timeMs): void {
     const files = this.#files;
     if (Math.max(this.#latestMs, this.#openedMs) > nowMs + READ_MS) this.#turnBack(nowMs);
-    const isOpenOld = nowMs - this.#openedMs >= BLOCK_SHARE * this.ageMsMax;
+    const isOpenOld = this.#isOpenOld(nowMs);
     const isRead = ({ timeMs }: { timeMs: number }) => nowMs - timeMs >= READ_MS;
     // A file may be kept for one of its values, so the files can be far larger than the changes.
     const holdsTooMuch = () => files.historyBytes > this.bytesMax + files.fileBytes;
@@ -265,6 +265,11 @@ export class History {
   get #isOpenFull(): boolean {
     return this.#open.sizeBytes >= limits.historyBlockBytes ||
       this.#openBytes >= Math.min(BLOCK_SHARE * this.bytesMax, BLOCK_CHANGE_BYTES_MAX);
+  }
+
+  /** A block expires with its last change, so it must span little time, also when a log is replayed. */
+  #isOpenOld(timeMs: number): boolean {
+    return timeMs - this.#openedMs >= BLOCK_SHARE * this.ageMsMax;
   }
 
   /** Stores the open block. `position` is that of its last change, if the entry has more. */

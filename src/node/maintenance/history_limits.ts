@@ -4,12 +4,13 @@ import { limits, TIME_CORRECTION_FORMAT_LEVEL } from "../../base/mod.ts";
 import type { NodeContext } from "../core/context.ts";
 import { historyRoomBytes } from "../space/budget.ts";
 import { diskBytesOf, type DiskSpace } from "../space/space.ts";
+import { certainAgeMs } from "../time/age.ts";
 import type { ClusterTime } from "../time/cluster_time.ts";
 
 const DEFAULT_SHARE_OF_DISK = 1 / 10;
 const INTERVAL_MS = 500;
-/** How often an idle leader records the time: a share of `storage.history`, but at least `msMin`. */
-const IDLE_WRITE = { share: 1 / 16, msMin: 60_000 };
+/** How often an idle cluster records the time: a share of `storage.history`, within these bounds. */
+const IDLE_WRITE = { share: 1 / 16, msMin: 60_000, msMax: 90 * 60_000 };
 
 type Context = NodeContext & {
   readonly time: ClusterTime;
@@ -53,19 +54,23 @@ export class HistoryLimits {
   }
 
   /**
-   * After a restart, a node counts ages only up to the time of the last command. So an idle leader
-   * writes empty commands until the history has expired, or a restart would make it young again.
+   * After a restart, a node counts ages only up to the time of the last command. So an idle node
+   * writes an empty command now and then while it has history, and whenever some has expired.
+   * Otherwise a restart would make that history young again.
    */
   #recordIdleTime(): void {
-    const { clock, execute, raft, state, time } = this.#context;
+    const { clock, execute, state, time } = this.#context;
     const { history: { ageMsMax, floor, floorTimeMs, sizeBytes }, level, timeMs } = state();
-    if (raft.role !== "leader" || level < TIME_CORRECTION_FORMAT_LEVEL) return;
-    const isExpiryRecorded = sizeBytes === 0 && (floor === 0 || timeMs - floorTimeMs > ageMsMax);
-    const idleMs = Math.max(IDLE_WRITE.msMin, IDLE_WRITE.share * ageMsMax);
-    if (isExpiryRecorded || time.certainAgeMs(timeMs) < idleMs || clock.now() < this.#idleWriteAt) {
-      return;
-    }
-    this.#idleWriteAt = clock.now() + IDLE_WRITE.msMin;
+    if (level < TIME_CORRECTION_FORMAT_LEVEL || clock.now() < this.#idleWriteAt) return;
+    const { share, msMin, msMax } = IDLE_WRITE;
+    const idleMs = time.certainAgeMs(timeMs);
+    const { jumps } = state().timeSetting;
+    const isExpiryUnrecorded = floor > 0 && idleMs >= INTERVAL_MS &&
+      time.certainAgeMs(floorTimeMs) > ageMsMax &&
+      certainAgeMs({ nowMs: timeMs, jumps }, floorTimeMs) <= ageMsMax;
+    const isDue = sizeBytes > 0 && idleMs >= Math.min(Math.max(msMin, share * ageMsMax), msMax);
+    if (!isExpiryUnrecorded && !isDue) return;
+    this.#idleWriteAt = clock.now() + Math.min(msMin, share * ageMsMax);
     void execute({ checks: [], mutations: [] }, clock.now() + limits.requestTimeoutMs);
   }
 

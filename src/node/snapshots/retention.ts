@@ -195,12 +195,13 @@ export class LogRetention {
 
   async #awaitHolders(index: Index): Promise<void> {
     const { clock, isStopped } = this.#context;
-    const waitedMs = { follower: 0, backup: 0 };
+    const [usual, urgent] = [{ follower: 0, backup: 0 }, { follower: 0, backup: 0 }];
     while (!isStopped() && !this.#isHurried) {
+      const isUrgent = isSpaceShort(this.sizes);
+      const waitedMs = isUrgent ? urgent : usual;
       const [holder, since] = [this.#holderOf(index, waitedMs), clock.now()];
       if (holder === null) return;
       HELD[holder]();
-      const isUrgent = isSpaceShort(this.sizes);
       if (isUrgent) this.#urgentIndex = Math.max(this.#urgentIndex, index);
       await sleep(clock, isUrgent ? POLL_MS.urgent : POLL_MS.usual);
       waitedMs[holder] += clock.now() - since;
@@ -224,8 +225,15 @@ export class LogRetention {
       .filter(([id]) => id !== self && links.isUp(id) && !room.fullPeers.has(id))
       .map(([, matched]) => matched);
     const has = { follower: Math.min(...matched), backup: this.#backedUp };
-    const isSaving = this.#isSaving;
-    return holderOfLog({ index, waitedMs, has, isSaving, isSpaceShort: isSpaceShort(this.sizes) });
+    const { sizes } = this;
+    return holderOfLog({
+      index,
+      waitedMs,
+      has,
+      isSaving: this.#isSaving,
+      isSpaceShort: isSpaceShort(sizes),
+      isLastRoom: sizes.space.roomBytes < sizes.logBytes,
+    });
   }
 
   #measure(index: Index): { index: Index; bytes: number; isImage: boolean } {

@@ -9,7 +9,8 @@
  *    newest snapshot file is verified, though not the value files that it refers to.
  * 3. **The continuous backup** delays any deletion of entries that it has not saved, by up to two
  *    minutes. When space is short, only a leader with a working backup store waits, for up to
- *    five seconds. A stopping node that must first delete a damaged file does not wait.
+ *    five seconds, and hardly at all once the room is smaller than the log. A stopping node that
+ *    must first delete a damaged file does not wait.
  * 4. **Lagging followers** usually make `plan.ts` postpone the next snapshot, so the log stays.
  *    When space is short, they can only delay the deletion by up to five seconds.
  *
@@ -37,7 +38,7 @@ const UNUSED_SHARE_MAX = 1 / 4;
  */
 const IN_THE_WAY = { shareOfRoom: 1 / 2, shareOfSnapshot: 1 / 8, bytes: 128 * 1024 };
 
-const HOLD_MS_MAX = { usual: 120_000, spaceShort: 5_000 };
+const HOLD_MS_MAX = { usual: 120_000, spaceShort: 5_000, lastRoom: 300 };
 export type LogHolder = "follower" | "backup";
 
 export type StoredSizes = {
@@ -57,8 +58,11 @@ export type StoredSizes = {
 export type Deletion = {
   /** The index of the last log entry to delete. */
   readonly index: Index;
+  /** How long the deletion has waited. The count begins again when space becomes short. */
   readonly waitedMs: Readonly<Record<LogHolder, number>>;
   readonly isSpaceShort: boolean;
+  /** Whether so little room is left that a longer wait could make the node refuse writes. */
+  readonly isLastRoom: boolean;
   /** Whether this node writes the change files, and the backup store works. */
   readonly isSaving: boolean;
   /**
@@ -75,11 +79,12 @@ export type Deletion = {
  * entries they would need a snapshot, and they may have no room for one.
  */
 export function holderOfLog(deletion: Deletion): LogHolder | null {
-  const { index, waitedMs, isSpaceShort, isSaving, has } = deletion;
-  const holds = (holder: LogHolder) =>
-    has[holder] < index && waitedMs[holder] < HOLD_MS_MAX[isSpaceShort ? "spaceShort" : "usual"];
-  if ((isSaving || !isSpaceShort) && holds("backup")) return "backup";
-  return isSpaceShort && holds("follower") ? "follower" : null;
+  const { index, waitedMs, isSpaceShort, isLastRoom, isSaving, has } = deletion;
+  const holds = (holder: LogHolder, limit: keyof typeof HOLD_MS_MAX) =>
+    has[holder] < index && waitedMs[holder] < HOLD_MS_MAX[limit];
+  if (!isSpaceShort) return holds("backup", "usual") ? "backup" : null;
+  if (isSaving && holds("backup", isLastRoom ? "lastRoom" : "spaceShort")) return "backup";
+  return holds("follower", "spaceShort") ? "follower" : null;
 }
 
 /**

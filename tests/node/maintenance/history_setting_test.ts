@@ -57,3 +57,16 @@ Deno.test("history that has expired on an idle cluster does not return with a re
     assert.equal(state.applied, applied, "an idle cluster without history writes nothing");
   }
 });
+
+Deno.test("history that has just expired does not return with a restart, while newer history is left", async () => {
+  const cluster = await SimCluster.started({ nodes: 1, historyMs: 60_000 });
+  for (const pauseMs of [15_000, 48_000]) {
+    await overwrite(cluster, 2, KIB);
+    await cluster.clock.advance(pauseMs);
+  }
+  const { floor } = cluster.node("n1").state.history;
+  cluster.kill("n1");
+  await cluster.start("n1");
+  await cluster.clock.advance(3_000);
+  assert.ok(floor > 0 && cluster.node("n1").state.history.floor >= floor, "the history is back");
+});

@@ -94,6 +94,7 @@ for (const [what, facts, reason] of PLANS) {
 }
 
 Deno.test("the backup holds the log, and followers do if space is short, each for a limited time", () => {
+  const lastRoom = { isSpaceShort: true, isSaving: true, isLastRoom: true };
   const rows: [Partial<Deletion>, LogHolder | null][] = [
     [{ waitedMs: { backup: 119_999, follower: 0 } }, "backup"],
     [{ waitedMs: { backup: 120_000, follower: 0 } }, null],
@@ -103,12 +104,15 @@ Deno.test("the backup holds the log, and followers do if space is short, each fo
     [{ isSpaceShort: true, has: { backup: 9, follower: 10 } }, null],
     [{ isSpaceShort: true, isSaving: true, waitedMs: { backup: 4_999, follower: 0 } }, "backup"],
     [{ isSpaceShort: true, isSaving: true, waitedMs: { backup: 5_000, follower: 0 } }, "follower"],
+    [{ ...lastRoom, waitedMs: { backup: 299, follower: 0 } }, "backup"],
+    [{ ...lastRoom, waitedMs: { backup: 300, follower: 0 } }, "follower"],
   ];
   const usual = {
     index: 10,
     waitedMs: { backup: 0, follower: 0 },
     isSpaceShort: false,
     isSaving: false,
+    isLastRoom: false,
     has: { backup: 9, follower: 9 },
   };
   for (const [row, holder] of rows) assert.equal(holderOfLog({ ...usual, ...row }), holder);
