@@ -148,7 +148,7 @@ export const SUBFOLDERS: Readonly<Record<string, string[][]>> = {
     ["serving", "space"],
     ["integrity", "time", "snapshots"],
     ["maintenance", "members", "backups"],
-    ["admission"],
+    ["admission", "history"],
     ["writes"],
     ["departure"],
     ["startup"],

@@ -220,16 +220,13 @@ export const limits = {
   /** The history is stored in blocks of about this size. So many bytes of them stay in memory. */
   historyBlockBytes: 64 * KIB,
   historyMemoryBytes: 4 * MIB,
+  /** A run in the index of the history covers so many blocks, or so many smaller runs. */
+  historyIndexFanout: 16,
   /** One request searches this much of the history. Then it returns a page, even an empty one. */
   historySearchBytesMax: 64 * MIB,
   /** The keys and values that one transaction of a revert writes. More take several. */
   revertKeysMax: 500,
   revertBytesMax: 8 * MIB,
-  /**
-   * Memory in which all reads of earlier revisions together note the keys that have changed since.
-   * More: the largest of them goes through its range in several parts, which takes longer.
-   */
-  changedKeysBytesMax: 32 * MIB,
 
   /** The size of a value file, unless `storage.segment_bytes` is lower or there is little data. */
   valueFileBytesMax: 64 * MIB,
@@ -251,9 +248,9 @@ export const limits = {
   /** Damaged values that are requested from other nodes at a time. More: they wait. */
   valueRepairsMax: 16,
 
-  /** Items that a range read examines, and changes that it undoes or counts, in one loop turn. */
+  /** Items that a range read examines, and changes that it looks through, in one loop turn. */
   rangeItemsPerTurnMax: 256,
-  rangeChangesPerTurnMax: 2_048,
+  rangeChangesPerTurnMax: 16_384,
   /**
    * Result items that one request keeps in memory, and their values, of which a single longer one is
    * kept too. More: they are read while being sent.

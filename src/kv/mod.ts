@@ -42,7 +42,9 @@ export {
 } from "./commands/written_values.ts";
 export { describeCommand } from "./commands/describe.ts";
 export type { NeededValues } from "./commands/needed_values.ts";
-export type { Cursor, StoredChange } from "./history/change_block.ts";
+export { type HistorySource, historySource } from "./history/backfill.ts";
+export { readPlace, writePlace } from "./items/item_codec.ts";
+export { ChangeBlock, type Cursor, type StoredChange } from "./history/change_block.ts";
 export type { FoundBlock } from "./history/history.ts";
 export {
   misdatingStep,
@@ -76,10 +78,11 @@ export {
 } from "./snapshot/loader.ts";
 export type { ItemVisitor } from "./snapshot/summary.ts";
 export { type SnapshotDataHead, SnapshotDataWriter } from "./snapshot/writer.ts";
-export { KvState } from "./store.ts";
+export { type FormerHistory, KvState } from "./store.ts";
 export { checkCommandSupported, formatLevelSetByCommand, raiseLevelCommand } from "./level.ts";
 export { leaseIdOfLifetime } from "./items/leases.ts";
-export type { RevisionView } from "./history/revision_view.ts";
+export type { ChangedKey, KeyPast, RevisionView } from "./history/revision_view.ts";
+export { finish, finishPaced, type Steps } from "./history/steps.ts";
 export {
   itemVersionOrRevision,
   matchesRevisionFilters,

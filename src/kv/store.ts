@@ -54,7 +54,8 @@ import { PLACED_ITEM_BYTES_MAX, type SnapshotData } from "./snapshot_data.ts";
 import { leaseIdOfLifetime, type Leases } from "./items/leases.ts";
 import { storedFormatLevel } from "./level.ts";
 import { planActionStep } from "./commands/action.ts";
-import { type RevisionView, RevisionViews } from "./history/revision_view.ts";
+import { Backfill, type BackfillOptions } from "./history/backfill.ts";
+import { RevisionView } from "./history/revision_view.ts";
 import {
   exceedsKeyQuota,
   exceedsQuota,
@@ -97,6 +98,9 @@ import type {
   Write,
 } from "./types.ts";
 
+/** The history of a state that was replaced. It holds its files until it is closed. */
+export type FormerHistory = Pick<KvState, "history" | "values" | "applied" | "close">;
+
 /** Carries out a command that was planned. */
 type Plan = () => OriginalOutcome;
 
@@ -114,7 +118,6 @@ export class KvState {
   readonly #data: ReplicatedData;
   /** A buffer that is reused to encode outcomes, which are copied from it immediately. */
   readonly #outcomeWriter = new ByteWriter();
-  readonly #revisionViews: RevisionViews;
   readonly #prefixQuotas: PrefixQuotas;
   #work = 0;
   #writtenBytes = 0;
@@ -141,10 +144,9 @@ export class KvState {
   constructor(hash: Hash, data = new ReplicatedData(hash), history?: FrozenHistory) {
     this.#data = data;
     history ??= { floor: data.applied, floorTimeMs: data.timeMs, blocks: [] };
-    this.history = new History(data.files, history);
+    this.history = new History(data, history);
     this.history.dropUntil(data.files.deletedUntil);
     this.changes = new ChangeReader(this.history, data.files.store);
-    this.#revisionViews = new RevisionViews(data, this.history);
     data.isCounting = this.level >= ETCD_API_FORMAT_LEVEL;
     this.#prefixQuotas = new PrefixQuotas(data);
     this.#followLevel();
@@ -220,9 +222,9 @@ export class KvState {
     return itemBytes + this.uncountedBytes + HISTORY_BLOCK_BYTES * this.history.blocks.length;
   }
 
-  /** The memory for old items that snapshots, backups and reads of earlier revisions need. */
+  /** The memory for old items that snapshots and backups need. */
   get viewBytes(): number {
-    return this.#data.views.keptBytes + this.#revisionViews.sizeBytes;
+    return this.#data.views.keptBytes;
   }
 
   get values(): ValueStore {
@@ -313,12 +315,7 @@ export class KvState {
   /** The items as of `revision`, for as long as the history reaches back that far. */
   at(revision: Revision): RevisionView {
     assert(revision <= this.applied, "a revision of the past");
-    return this.#revisionViews.at(revision);
-  }
-
-  /** Keeps views between the pages of a long read. */
-  get views(): Pick<RevisionViews, "park" | "resume"> {
-    return this.#revisionViews;
+    return new RevisionView(revision, this.#data, this.history);
   }
 
   /** Clients of etcd's API cannot read or watch revisions before this one. */
@@ -405,10 +402,9 @@ export class KvState {
 
   // --- Files, which are not replicated ----------------------------------------------------------
 
-  /** Drops old history, and releases files and memory that are no longer needed. */
+  /** Drops old history, and releases files that are no longer needed. */
   tidy(clusterTimeMs: number, ageMsOf?: (timeMs: number) => number): void {
     this.history.tidy(clusterTimeMs, ageMsOf);
-    this.#revisionViews.tidy(clusterTimeMs);
   }
 
   /** The items whose values are in `file`, with a null after each step of the search. */
@@ -426,6 +422,20 @@ export class KvState {
     this.#data.delete(key);
   }
 
+  /** Begins to add older changes to the history. */
+  backfill(options: BackfillOptions): Backfill {
+    const at = (revision: Revision) => this.at(revision);
+    return new Backfill({ history: this.history, files: this.#data.files, at }, options);
+  }
+
+  /** Keeps the history readable after `close`, without the memory of the items. */
+  keepHistory(): FormerHistory {
+    const frozen = this.history.freeze();
+    const files = this.#data.files.copyForHistory(frozen.floor);
+    const history = new History({ files, usedBytes: 0 }, frozen);
+    return { history, values: files.store, applied: this.applied, close: files.close.bind(files) };
+  }
+
   get isClosed(): boolean {
     return this.history.floor === Infinity;
   }
@@ -433,6 +443,7 @@ export class KvState {
   /** Releases the value files, because another state has replaced this one. */
   close(): void {
     this.history.dropUntil(Infinity);
+    this.history.index.clear();
     this.#data.files.close();
   }
 

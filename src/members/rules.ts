@@ -19,7 +19,7 @@ export type LeaderView = {
   readonly leader: NodeId;
   /** Members that are up, can store entries, and have all data and the registry. */
   readonly ready: ReadonlySet<NodeId>;
-  /** Leaving members that are still answering their clients. */
+  /** Leaving members that are still answering their clients, or passing on their history. */
   readonly finishing: ReadonlySet<NodeId>;
 };
 

@@ -49,6 +49,8 @@ export class Inbox {
         return this.#loop.input(() => room.onReport(from, message.body));
       case "relayed":
         return this.#loop.parts.relay.received(from, message.body);
+      case "historyPart":
+        return this.#loop.parts.historyFetcher.exchange.received(from, message.bytes);
       case "digest":
         return this.#loop.input(() => digests.received(from, message));
       case "stateRequest":
@@ -82,9 +84,10 @@ export class Inbox {
   }
 
   onPeerUp(peer: NodeId): void {
-    const { time, digests, raft, forks, reads } = this.#loop.parts;
+    const { time, digests, raft, forks, reads, historyFetcher } = this.#loop.parts;
     forks.connected(peer);
     time.connected(peer);
+    historyFetcher.connected();
     digests.connected(peer);
     this.#loop.input(() => {
       raft.connected(peer);
@@ -95,9 +98,10 @@ export class Inbox {
   }
 
   onPeerDown(peer: NodeId): void {
-    const { transfers, writes, members, raft, relay } = this.#loop.parts;
+    const { transfers, writes, members, raft, relay, historyFetcher } = this.#loop.parts;
     transfers.sender.cancel(peer);
     writes.disconnected(peer);
+    historyFetcher.exchange.disconnected(peer);
     relay.disconnected(peer);
     members.disconnected();
     this.#loop.input(() => raft.disconnected(peer));

@@ -263,7 +263,10 @@ export class Loop implements LoopControl {
     transfers.sender.tick(to);
     intake.tick(from);
     for (const part of [fullDisk, room, admission]) part.tick();
-    for (const part of [scrubber, historyLimits, cleaner, eraser]) part.tick();
+    const { historyFetcher, historyIndexer } = this.parts;
+    for (const part of [scrubber, historyFetcher, historyLimits, cleaner, eraser, historyIndexer]) {
+      part.tick();
+    }
   }
 
   #handOverIfUnfit(): void {
@@ -341,6 +344,7 @@ export class Loop implements LoopControl {
     cluster.close();
     this.parts.relay.close();
     this.parts.repair.close();
+    this.parts.historyFetcher.exchange.close();
     const { transfers, intake, retention } = this.parts;
     transfers.sender.cancelAll();
     const snapshotsClosed = Promise.all([intake.close(), snapshots.close(), retention.close()]);

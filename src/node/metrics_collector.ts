@@ -24,6 +24,7 @@ import type { Drain } from "./departure/drain.ts";
 import type { StateDigestComparer } from "./integrity/digests.ts";
 import type { LogForkDetector } from "./integrity/forks.ts";
 import type { Cleaner } from "./maintenance/cleaner.ts";
+import type { HistoryFetcher } from "./history/fetcher.ts";
 import type { Eraser } from "./maintenance/eraser.ts";
 import type { ValueRepair } from "./maintenance/repair.ts";
 import type { Scrubber } from "./maintenance/scrubber.ts";
@@ -45,6 +46,7 @@ type Context = NodeContext & {
   readonly intake: SnapshotIntake;
   readonly scrubber: Scrubber;
   readonly eraser: Eraser;
+  readonly historyFetcher: HistoryFetcher;
   readonly members: Members;
   readonly registry: LocalRegistry;
   readonly time: ClusterTime;
@@ -179,6 +181,10 @@ export class NodeMetricsCollector {
           oldestRevision: history.floor,
           ...history.floorTimeMs > 0 && { sinceMs: history.floorTimeMs },
           sizeBytes: history.sizeBytes,
+          limitBytes: Math.floor(Math.min(history.limitBytes, Number.MAX_SAFE_INTEGER)),
+          periodMs: history.ageMsMax,
+          endedBy: history.floorCause,
+          ...this.#context.historyFetcher.isFetching && { isFetching: true },
         },
       },
       ...this.#resources.status,
@@ -288,7 +294,7 @@ export class NodeMetricsCollector {
       links: { ...links.counters, up: new Map(peers.map((peer) => [peer, links.isUp(peer)])) },
       snapshots: { ...snapshots.metrics, received: this.#context.intake.received },
       values: {
-        historyFileBytes: kv.files.historyBytes,
+        historyFileBytes: kv.history.fileBytes,
         cachedReads: kv.values.readCounts.cached,
         fileReads: kv.values.readCounts.read,
         cleanedFiles: cleaner.cleanedFiles,

@@ -29,7 +29,9 @@ import { StateDigestComparer } from "./integrity/digests.ts";
 import { LogForkDetector } from "./integrity/forks.ts";
 import { Cleaner } from "./maintenance/cleaner.ts";
 import { Eraser } from "./maintenance/eraser.ts";
-import { HistoryLimits } from "./maintenance/history_limits.ts";
+import { HistoryFetcher } from "./history/fetcher.ts";
+import { HistoryIndexer } from "./history/indexer.ts";
+import { HistoryLimits } from "./history/limits.ts";
 import { ValueRepair } from "./maintenance/repair.ts";
 import { ReplacedValues } from "./maintenance/replaced_values.ts";
 import { Scrubber } from "./maintenance/scrubber.ts";
@@ -96,6 +98,7 @@ export function createParts(
       proposals.applied(entry, outcome, raft.leader);
       digests.applied(applier.kv);
     },
+    onReplacing: (state) => historyFetcher.replacing(state),
     onRestored: (index) => {
       historyLimits.apply();
       proposals.skippedTo(index, raft.leader);
@@ -186,6 +189,8 @@ export function createParts(
   });
   const historyLimits = new HistoryLimits({ ...context, time, space });
   const eraser = new Eraser({ ...context, space, time, snapshots, retention });
+  const historyIndexer = new HistoryIndexer({ ...context, historyLimits });
+  const historyFetcher = new HistoryFetcher({ ...context, historyLimits, eraser, snapshots, time });
   const replacedValues = new ReplacedValues({
     ...context,
     applier,
@@ -230,7 +235,18 @@ export function createParts(
   const reported = {
     ...context,
     ...{ tickMs, registry, applier, reads, serving, digests, forks, space, time, snapshots },
-    ...{ intake, scrubber, repair, eraser, cleaner, members, backups, writes, drain },
+    ...{
+      intake,
+      scrubber,
+      repair,
+      eraser,
+      cleaner,
+      members,
+      backups,
+      writes,
+      drain,
+      historyFetcher,
+    },
   };
   const collector = new NodeMetricsCollector(reported);
   for (const { file } of [registry, starts]) directory.scrub.keep(file);
@@ -238,7 +254,7 @@ export function createParts(
     ...reported,
     ...{ starts, memory, hangs, cluster, relay, fullDisk, room, timeCorrection, expirer },
     ...{ retention, transfers, largeDeletes, historyLimits, replacedValues, admission },
-    ...{ followerAdmission, collector, onLevelRaised },
+    ...{ followerAdmission, historyIndexer, collector, onLevelRaised },
   };
 }
 

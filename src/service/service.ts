@@ -411,12 +411,10 @@ export class Service {
     if (!readable.ok) return readable;
     const [{ state }, turns] = [this.#replica, this.turnsOf(caller)];
     const revision = past.value ?? state.applied;
-    const reader = past.value === undefined
-      ? new RangeReader(state, revision, turns)
-      : RangeReader.resumed(state, revision, { turns, range: rangeOfPage(request) });
+    const reader = new RangeReader(state, revision, turns);
     const page = await readPage(reader, request, { visible: readable.value.ranges() });
     if (page === null) return err(await moments.explain(reader.failure));
-    if (page.next !== null && past.value !== undefined) reader.park();
+    if (page.next !== null) reader.hold();
     return ok({ ...page, revision, consistency: options.consistency });
   }
 

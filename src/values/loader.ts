@@ -70,7 +70,7 @@ export class ValueLoader {
       await Promise.all(Array.from({ length }, work));
     };
     await (purpose === "apply" ? readAll() : (isShort ? this.#short : this.#long).run(readAll));
-    if (purpose !== "peer") await this.#repairAll(job, purpose);
+    if (purpose !== "peer" && purpose !== "index") await this.#repairAll(job, purpose);
     for (const file of held) file?.release();
     return job.outcomes;
   }

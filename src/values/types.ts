@@ -29,9 +29,10 @@ export type Wanted = Place & {
  * - `peer`: another node wants to repair its copy, so damage is not repaired in turn.
  * - `bulk`: the bytes are read once, as for a backup, and would only push others out of the cache.
  *   It must not be used for replaced values, because its repair does not consult the history.
+ * - `index`: the bytes can be computed again, so damage is neither repaired nor reported.
  * - `check`: like `bulk`, but the file is read even if the cache has the bytes.
  */
-export type ReadPurpose = "client" | "apply" | "peer" | "bulk" | "check";
+export type ReadPurpose = "client" | "apply" | "peer" | "bulk" | "check" | "index";
 
 export type Unreadable = {
   /**

@@ -158,8 +158,15 @@ export type HistoryStatus = {
   readonly oldestRevision: number;
   /** The cluster time from which the history has all changes. Absent if it has them from the start. */
   readonly sinceMs?: number;
-  /** The size of the changes, with the values that they wrote. */
+  /** The size of the changes, with the values that they replaced. */
   readonly sizeBytes: number;
+  /** The present limits on size and age. These and the next fields are absent before 0.4.0. */
+  readonly limitBytes?: number;
+  readonly periodMs?: number;
+  /** Why it reaches no further back. With `start`, the node has dropped nothing since its start. */
+  readonly endedBy?: "start" | "age" | "size" | "space" | "erasure" | "damage";
+  /** Set while the node gets older changes from the others. */
+  readonly isFetching?: true;
 };
 
 export type PoolStatus = {

@@ -7,6 +7,7 @@ import {
   cleanFile,
   type Command,
   encodeCommand,
+  finish,
   KvState,
   raiseLevelCommand,
   type StoredItem,
@@ -136,9 +137,7 @@ Deno.test("a read of an earlier revision is refused if a block after it is lost"
     for (let at = 0; at < 30; at++) world.put("value", utf8(`${at}`));
     await world.flip(world.state.history.blocks[3] as Place);
     const view = world.state.at(5);
-    let readiness;
-    while ((readiness = view.prepare(ALL)) instanceof Promise) await readiness;
-    assert.equal(readiness, "forgotten");
+    assert.equal(await finish(view.count(ALL)), null);
   }));
 
 Deno.test("a check reads each value of the history once, and also the copies of cleaning", () =>

@@ -9,6 +9,7 @@ import {
   checkFile,
   checkHistory,
   cleanFile,
+  finishPaced,
   imageBlocks,
   type Item,
   type KeyRange,
@@ -16,6 +17,7 @@ import {
   raiseLevelCommand,
   type RevisionView,
   SnapshotLoader,
+  type Steps,
   type StoredItem,
 } from "../../src/kv/mod.ts";
 import { nativeHash } from "../../src/platform/mod.ts";
@@ -35,8 +37,7 @@ const FILE_BYTES = 1_500;
 const TINY = {
   historyBlockBytes: 400,
   historyMemoryBytes: 1_500,
-  changedKeysBytesMax: 1_000,
-  rangeChangesPerTurnMax: 6,
+  historyIndexFanout: 2,
   snapshotBlockBytes: 300,
   turnBytesMax: 512,
 };
@@ -81,6 +82,7 @@ class World {
         () => this.#readPast(),
         () => this.#readEntries(),
         () => this.#clean(),
+        () => this.#index(),
         () => this.#save(),
         () => this.commands.pick([this.#restart, this.#readAll, this.#checkSize]).call(this),
       ])();
@@ -214,7 +216,9 @@ class World {
     // or a block that exceeds their size.
     const bytesMax = 1.85 * files.liveBytes + this.#historyBytes + 4 * FILE_BYTES + 2_500;
     assert.ok(this.#disk.usedBytes <= bytesMax, `${this.#disk.usedBytes} of ${bytesMax} bytes`);
-    assert.equal(this.#state.values.sizeBytes(), this.#disk.usedBytes);
+    // A checkpoint does not wait for the end of the index to be written.
+    const { values } = this.#state;
+    assert.equal(values.sizeBytes() - values.unwrittenBytes, this.#disk.usedBytes);
   }
 
   #revision(): number {
@@ -223,32 +227,32 @@ class World {
     return this.random.between(Math.max(0, floor - 1, applied - back), applied);
   }
 
-  /** Reads one revision with two views at a time, because they share their memory. */
-  async #readPast(): Promise<void> {
-    const revision = this.#revision();
-    const views = [this.#state.at(revision), this.#state.at(revision)];
-    for (let left = 4; left > 0; left--) {
-      const view = this.commands.pick(views);
-      const read = this.commands.pick([this.#readOne, this.#count, this.#list]);
-      await read.call(this, view);
+  async #index(): Promise<void> {
+    const { index } = this.#state.history;
+    while (await finishPaced(index.extend(), this.#pause)) {
+      this.seen.add(`run ${index.roots[0]?.level}`);
     }
   }
 
-  /** Runs `read` when `view` is ready, and returns undefined if its revision is forgotten. */
-  async #when<T>(
-    view: RevisionView,
-    { keys, reverse = false }: { keys: Uint8Array | KeyRange; reverse?: boolean },
-    read: () => T,
-  ): Promise<T | undefined> {
+  async #readPast(): Promise<void> {
+    const view = this.#state.at(this.#revision());
+    for (let left = 4; left > 0; left--) {
+      await this.commands.pick([this.#readOne, this.#count, this.#list]).call(this, view);
+    }
+  }
+
+  /** Runs a read with writes between its steps. Null if its revision is forgotten. */
+  async #run<T>(view: RevisionView, steps: Steps<T>): Promise<T> {
     while (true) {
       await this.#disturb(12);
-      const readiness = view.prepare(keys, reverse);
-      this.seen.add(typeof readiness === "string" ? readiness : "block from the disk");
-      assert.equal(readiness === "forgotten", view.revision < this.#state.history.floor);
-      if (readiness === "forgotten") return undefined;
-      if (readiness === "ready") return read();
-      await this.#disturb(12);
-      await readiness;
+      const { done, value } = steps.next();
+      if (value instanceof Promise) this.seen.add("block from the disk");
+      if (!done) await Promise.all([this.#disturb(12), value]);
+      else {
+        this.seen.add(value === null ? "forgotten" : "ready");
+        assert.equal(value === null, view.revision < this.#state.history.floor);
+        return value;
+      }
     }
   }
 
@@ -258,24 +262,16 @@ class World {
 
   async #readOne(view: RevisionView): Promise<void> {
     const keys = this.commands.key();
-    const found = await this.#when(view, { keys }, () => {
-      const stored = view.get(keys);
-      return this.#load(stored ? [stored] : []);
-    });
-    if (found) assert.deepEqual(found, [...this.model.itemsAt(view.revision, keys)]);
+    const stored = await this.#run(view, view.get(keys));
+    if (stored === null) return;
+    const found = await this.#load(stored ? [stored] : []);
+    assert.deepEqual(found, [...this.model.itemsAt(view.revision, keys)]);
   }
 
   async #count(view: RevisionView): Promise<void> {
     const range = this.commands.range();
-    let count = 0;
-    for (let rest: KeyRange | null = range; rest !== null;) {
-      const keys: KeyRange = rest;
-      const part = await this.#when(view, { keys }, () => view.count(keys));
-      if (part === undefined) return;
-      count += part.count;
-      if ((rest = part.rest) !== null) this.seen.add("count in parts");
-    }
-    assert.equal(count, this.model.itemsAt(view.revision, range).size);
+    const count = await this.#run(view, view.count(range));
+    if (count !== null) assert.equal(count, this.model.itemsAt(view.revision, range).size);
   }
 
   async #list(view: RevisionView): Promise<void> {
@@ -283,12 +279,9 @@ class World {
     const found: [string, Item][] = [];
     for (let rest: KeyRange | null = range; rest !== null;) {
       const keys: KeyRange = rest;
-      const part = await this.#when(view, { keys, reverse }, async () => {
-        const { items, rest } = view.page(keys, reverse, this.commands.pick([1, 3, 100]));
-        return { rest, items: await this.#load(items) };
-      });
-      if (part === undefined) return;
-      found.push(...part.items);
+      const part = await this.#run(view, view.page(keys, reverse, this.commands.pick([1, 3, 100])));
+      if (part === null) return;
+      found.push(...await this.#load(part.items));
       if ((rest = part.rest) !== null) this.seen.add(reverse ? "pages down" : "pages up");
     }
     const wanted = [...this.model.itemsAt(view.revision, range)];
@@ -345,7 +338,7 @@ for (const neverBlocks of [false, true]) {
           throw new Error(`seed ${seed}`, { cause });
         });
       }
-      const always = ["behind", "cleaned", "count in parts", "entry in several blocks"]
+      const always = ["run 0", "run 2", "cleaned", "entry in several blocks"]
         .concat("forgotten", "lacking values", "pages down", "pages up", "ready");
       assert.deepEqual(always.filter((one) => !seen.has(one)), []);
       assert.ok(seen.has("block from the disk") || !neverBlocks);

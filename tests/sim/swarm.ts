@@ -107,7 +107,7 @@ type EtcdLimit =
 
 /** Limits of the value files and the history. */
 type ValueLimit =
-  | "changedKeysBytesMax"
+  | "historyIndexFanout"
   | "historyBlockBytes"
   | "historyMemoryBytes"
   | "keptBytesMax"
@@ -335,7 +335,7 @@ export function drawSwarm(seed: number): Swarm {
 
 function drawValueLimits(pick: (choices: readonly number[]) => number): Record<ValueLimit, number> {
   return {
-    changedKeysBytesMax: pick([600, 33_554_432]),
+    historyIndexFanout: pick([2, 3, 16]),
     historyBlockBytes: pick([100, 1_000, 65_536]),
     historyMemoryBytes: pick([0, 2_000, 4_194_304]),
     keptBytesMax: pick([10, 4_194_304]),
@@ -351,7 +351,7 @@ function drawEtcdLimits(pick: (choices: readonly number[]) => number): Record<Et
     leaseItemsMax: pick([2, 10_000]),
     leasesMax: pick([3, 100_000]),
     leasesPerCommandMax: pick([3, 256]),
-    rangeChangesPerTurnMax: pick([5, 4_096]),
+    rangeChangesPerTurnMax: pick([100, 16_384]),
     ...rangesOf(pick([2, 256])),
     rangeWatchProgressMs: pick([1_000, 5_000]),
     streamChangesPerTurnMax: pick([1, 40, 16_384]),

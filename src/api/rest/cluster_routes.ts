@@ -106,7 +106,15 @@ const statusFields = () => ({
   keyQuotaBytes: count.optional(),
   ownKeyQuotaBytes: count.optional(),
   valueFileBytes: count.optional(),
-  history: z.looseObject({ oldestRevision: count, sinceMs: ms.optional(), sizeBytes: count })
+  history: z.looseObject({
+    oldestRevision: count,
+    sinceMs: ms.optional(),
+    sizeBytes: count,
+    limitBytes: count.optional(),
+    periodMs: ms.optional(),
+    endedBy: z.string().optional(),
+    isFetching: z.boolean().optional(),
+  })
     .optional(),
   acceptsDeletes: z.boolean().optional(),
   pools: z.array(z.looseObject({

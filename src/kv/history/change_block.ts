@@ -8,12 +8,25 @@
  *          and the author (u16 length)
  * item     with flag 4 (written) or 8 (replaced) its expiry time u64, then as in a checkpoint
  * flags    1 there is a written item, 2 there is a replaced item, 16 there is an author, 32 the
- *          item has expired, 64 its lease has ended
+ *          item has expired, 64 its lease has ended, 128 (only in the index) the key has an item
+ *          afterwards, which is left out
  * ```
  */
 
-import { ByteReader, ByteWriter, partitionPoint, u32At } from "../../base/mod.ts";
-import { readStoredItem, writeStoredItem } from "../items/item_codec.ts";
+import {
+  ByteReader,
+  ByteWriter,
+  DecodeError,
+  latin1Text,
+  partitionPoint,
+  u32At,
+} from "../../base/mod.ts";
+import {
+  readStoredItem,
+  storedItemEnd,
+  storedItemRevisionAt,
+  writeStoredItem,
+} from "../items/item_codec.ts";
 import type { Attribution, KeyRange, Revision, StoredItem } from "../types.ts";
 
 /**
@@ -30,11 +43,27 @@ export type StoredChange = Cursor & Attribution & {
   readonly previous: StoredItem | null;
 };
 
-const [REVISION_AT, POSITION_AT, TIME_AT, KEY_LENGTH_AT, KEY_AT] = [4, 12, 16, 25, 27];
+/** What some changes add up to. */
+export type Totals = {
+  /** The lowest revision of a replaced item, or Infinity if all keys are new. */
+  readonly oldestReplaced: Revision;
+  readonly created: number;
+  readonly deleted: number;
+};
+
+const [REVISION_AT, POSITION_AT, TIME_AT, FLAGS_AT] = [4, 12, 16, 24];
+const [KEY_LENGTH_AT, KEY_AT] = [25, 27];
+const EXPIRY_BYTES = 8;
+const EXISTS_AFTER = 128;
 const WRITTEN = { exists: 1, expires: 4 };
 const REPLACED = { exists: 2, expires: 8 };
 const HAS_AUTHOR = 16;
 const CAUSES = { expiry: 32, leaseEnd: 64 };
+
+/** The position after all changes of `revision`. */
+export function endOf(revision: Revision): Cursor {
+  return { revision, position: Infinity };
+}
 
 export function isAfter(a: Cursor, b: Cursor): boolean {
   return a.revision === b.revision ? a.position > b.position : a.revision > b.revision;
@@ -47,12 +76,30 @@ export class ChangeBlock {
   /** Null if changes were added since the bytes were last read. */
   #bytes: Uint8Array | null;
   readonly #offsets: number[] = [];
+  /** The totals of the first `length` changes. */
+  readonly #totals = { length: 0, oldestReplaced: Infinity, created: 0, deleted: 0 };
 
   /** The block with these verified bytes, or an empty one that expects this many. */
   constructor(bytes: Uint8Array | number = 0) {
     this.#bytes = typeof bytes === "number" ? null : bytes;
     if (typeof bytes === "number") this.#writer = new ByteWriter(bytes);
     else for (let at = 0; at < bytes.length; at += u32At(bytes, at)) this.#offsets.push(at);
+  }
+
+  /** The block with these bytes from another node. Throws DecodeError. */
+  static checked(bytes: Uint8Array): ChangeBlock {
+    for (const reader = new ByteReader(bytes); reader.remaining > 0;) {
+      const length = reader.u32();
+      if (length <= KEY_AT) throw new DecodeError("a change that is too short");
+      reader.raw(length - REVISION_AT);
+    }
+    const block = new ChangeBlock(bytes);
+    for (let at = 0, last = endOf(0); at < block.length; at++) {
+      const change = block.change(at);
+      if (!isAfter(change, last)) throw new DecodeError("a change that is out of order");
+      last = change;
+    }
+    return block;
   }
 
   get bytes(): Uint8Array {
@@ -66,6 +113,34 @@ export class ChangeBlock {
   /** The number of changes. */
   get length(): number {
     return this.#offsets.length;
+  }
+
+  get totals(): Totals {
+    const totals = this.#totals;
+    for (; totals.length < this.length; totals.length++) {
+      const growth = this.growth(totals.length);
+      totals.oldestReplaced = Math.min(totals.oldestReplaced, this.replacedRevision(totals.length));
+      if (growth > 0) totals.created++;
+      if (growth < 0) totals.deleted++;
+    }
+    return totals;
+  }
+
+  /** Appends change `at` of `block` as the index has it: without the written item and the author. */
+  pushNet(block: ChangeBlock, at: number, existsAfter: boolean): void {
+    const writer = this.#writer as ByteWriter;
+    const [{ bytes }, from, start] = [block, block.#start(at), writer.length];
+    const flags = block.#flags(at) & (REPLACED.exists | REPLACED.expires);
+    this.#offsets.push(start);
+    this.#bytes = null;
+    writer.u32(0).u64(0).u32(0).u64(0).u8(flags | (existsAfter ? EXISTS_AFTER : 0))
+      .raw(bytes.subarray(from + KEY_LENGTH_AT, from + KEY_AT + block.#keyBytes(at)));
+    if (flags !== 0) {
+      const itemAt = block.#replacedAt(at);
+      const expiryBytes = flags & REPLACED.expires ? EXPIRY_BYTES : 0;
+      writer.raw(bytes.subarray(itemAt - expiryBytes, storedItemEnd(bytes, itemAt)));
+    }
+    writer.patchU32(start, writer.length - start);
   }
 
   /** Appends a change, and returns its size. */
@@ -110,15 +185,62 @@ export class ChangeBlock {
     return this.bytes.subarray(start, start + this.#keyBytes(at));
   }
 
+  keyText(at: number): string {
+    const start = this.#start(at) + KEY_AT;
+    return latin1Text(this.bytes, start, start + this.#keyBytes(at));
+  }
+
+  existsAfter(at: number): boolean {
+    return (this.#flags(at) & (WRITTEN.exists | EXISTS_AFTER)) !== 0;
+  }
+
+  /** 1 if the change has created its key, -1 if it has deleted it, and otherwise 0. */
+  growth(at: number): number {
+    return Number(this.existsAfter(at)) - (this.#flags(at) & REPLACED.exists ? 1 : 0);
+  }
+
+  /** The revision of the replaced item, or Infinity if the key is new. */
+  replacedRevision(at: number): Revision {
+    if (!(this.#flags(at) & REPLACED.exists)) return Infinity;
+    return this.#u64(storedItemRevisionAt(this.bytes, this.#replacedAt(at)));
+  }
+
+  /** The replaced item, with the caller's copy of its key. */
+  previous(at: number, key: Uint8Array): StoredItem | null {
+    const flags = this.#flags(at);
+    if (!(flags & REPLACED.exists)) return null;
+    const itemAt = this.#replacedAt(at);
+    const expiresMs = flags & REPLACED.expires ? this.#u64(itemAt - EXPIRY_BYTES) : 0;
+    return readStoredItem(new ByteReader(this.bytes.subarray(itemAt)), key, expiresMs);
+  }
+
+  /** In a leaf of the index, the number of the first change whose key is not below `key`. */
+  firstFrom(key: Uint8Array): number {
+    return partitionPoint(0, this.length, (at) => this.#compare(key, at) > 0);
+  }
+
+  /** Where the key of change `at` is among sorted `keys`, or -1. */
+  numberAmong(at: number, keys: readonly Uint8Array[]): number {
+    const isBelow = (number: number) => this.#compare(keys[number] as Uint8Array, at) < 0;
+    const number = partitionPoint(0, keys.length, isBelow);
+    return number < keys.length && this.isOf(at, keys[number] as Uint8Array) ? number : -1;
+  }
+
   /** Whether the key of change `at` is in the range. Unlike `key()`, this allocates nothing. */
   isIn(at: number, { start, end }: KeyRange): boolean {
     return this.#compare(start, at) <= 0 && (end === null || this.#compare(end, at) > 0);
   }
 
+  hasAnyIn(range: KeyRange): boolean {
+    for (let at = 0; at < this.length; at++) if (this.isIn(at, range)) return true;
+    return false;
+  }
+
   /** Compares from the end, because the keys of one application often begin alike. */
   isOf(at: number, key: Uint8Array): boolean {
     if (this.#keyBytes(at) !== key.length) return false;
-    const [{ bytes }, start] = [this, this.#start(at) + KEY_AT];
+    const { bytes } = this;
+    const start = this.#start(at) + KEY_AT;
     for (let i = key.length - 1; i >= 0; i--) if (key[i] !== bytes[start + i]) return false;
     return true;
   }
@@ -142,6 +264,25 @@ export class ChangeBlock {
     return { revision, position, timeMs, key, item, previous, author, cause };
   }
 
+  /** The changes after `after`, up to and including `end`. */
+  changesBetween(after: Cursor, end: Cursor): StoredChange[] {
+    const first = this.firstAfter(after);
+    return Array.from({ length: this.firstAfter(end) - first }, (_, at) => this.change(first + at));
+  }
+
+  #flags(at: number): number {
+    return this.bytes[this.#start(at) + FLAGS_AT] as number;
+  }
+
+  /** The offset of the replaced item, after its expiry time. */
+  #replacedAt(at: number): number {
+    const flags = this.#flags(at);
+    let offset = this.#start(at) + KEY_AT + this.#keyBytes(at);
+    if (flags & WRITTEN.expires) offset += EXPIRY_BYTES;
+    if (flags & WRITTEN.exists) offset = storedItemEnd(this.bytes, offset);
+    return flags & REPLACED.expires ? offset + EXPIRY_BYTES : offset;
+  }
+
   #u64(start: number): number {
     return u32At(this.bytes, start) + u32At(this.bytes, start + 4) * 2 ** 32;
   }
@@ -151,12 +292,15 @@ export class ChangeBlock {
   }
 
   #keyBytes(at: number): number {
-    const [{ bytes }, start] = [this, this.#start(at) + KEY_LENGTH_AT];
+    const { bytes } = this;
+    const start = this.#start(at) + KEY_LENGTH_AT;
     return (bytes[start] as number) | (bytes[start + 1] as number) << 8;
   }
 
   #compare(key: Uint8Array, at: number): number {
-    const [{ bytes }, start, length] = [this, this.#start(at) + KEY_AT, this.#keyBytes(at)];
+    const { bytes } = this;
+    const start = this.#start(at) + KEY_AT;
+    const length = this.#keyBytes(at);
     for (let i = 0; i < key.length && i < length; i++) {
       const difference = (key[i] as number) - (bytes[start + i] as number);
       if (difference !== 0) return difference;

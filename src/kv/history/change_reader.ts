@@ -15,8 +15,10 @@ import {
 import type { ValueStore } from "../../values/mod.ts";
 import { withValue } from "../items/items.ts";
 import type { Item, KeyRange, Revision, StoredItem } from "../types.ts";
-import type { Cursor, StoredChange } from "./change_block.ts";
+import { type Cursor, endOf, isAfter, type StoredChange } from "./change_block.ts";
 import type { FoundBlock, History } from "./history.ts";
+import { skipQuietRuns } from "./index/query.ts";
+import { awaited, finish, type Steps } from "./steps.ts";
 
 /** One change of one key. */
 export type Change = Cursor & {
@@ -68,6 +70,9 @@ export type LogEntryChangesBatch<One = Change> = {
   readonly isFull?: true;
 };
 
+/** `start` is set if the search may have skipped blocks, and is the position after them. */
+type NextBlock = FoundBlock & { readonly start?: Cursor };
+
 type Selected = LogEntryChangesBatch<StoredChange>;
 
 /** The memory of a change that was read, besides its key and values. */
@@ -86,9 +91,14 @@ export class ChangeReader {
 
   /** The next changes under the prefix after `cursor`, or null if some are no longer kept. */
   since(cursor: Cursor, query: ChangeQuery): MaybePromise<ChangeBatch | null> {
-    return andThen(this.#history.blockAfter(cursor), (found) => {
+    const { prefix = EMPTY } = query;
+    const range = { start: prefix, end: prefixEnd(prefix) };
+    return andThen(this.#nextBlock(cursor, range), (found) => {
       if (found === null) return null;
-      const { selected, ...rest } = selectChanges(found, cursor, query);
+      const { selected, ...rest } = selectChanges(found, found.start ?? cursor, {
+        ...query,
+        range,
+      });
       return andThen(this.#load(selected, false), (changes) => changes && { changes, ...rest });
     });
   }
@@ -103,7 +113,7 @@ export class ChangeReader {
         this.#load(selected.changes, query.wantsPrevious ?? false),
         (changes) => changes && { ...selected, changes },
       );
-    return andThen(this.#history.blockAfter({ revision, position: Infinity }), (found) => {
+    return andThen(this.#nextBlock(endOf(revision), query.range), (found) => {
       if (found === null) return null;
       const selected = selectEntries(found, revision, query);
       if (typeof selected !== "number") return load(selected);
@@ -126,11 +136,33 @@ export class ChangeReader {
     return true;
   }
 
+  /** The first block after `cursor` that may have a change in `range`. */
+  #nextBlock(cursor: Cursor, range: KeyRange): MaybePromise<NextBlock | null> {
+    const history = this.#history;
+    // A watch that keeps up needs only the newest block.
+    const isBehind = isAfter(history.blocks.at(-1) ?? cursor, cursor);
+    return isBehind ? finish(this.#skip(cursor, range)) : history.blockAfter(cursor);
+  }
+
+  *#skip(start: Cursor, range: KeyRange): Steps<NextBlock | null> {
+    const history = this.#history;
+    if (!history.hasAllAfter(start)) return null;
+    start = yield* skipQuietRuns(history.index, start, { range });
+    let found = yield* awaited(history.blockAfter(start));
+    for (let left = limits.historyIndexFanout; found?.end && left > 0; left--) {
+      if (found.block.hasAnyIn(range)) break;
+      const next = history.blockAtHand(found.end);
+      if (!next) break;
+      [start, found] = [found.end, next];
+    }
+    return found && { ...found, start };
+  }
+
   async #selectLongEntry(entry: Revision, query: LogEntryChangesQuery): Promise<Selected | null> {
     const changes: StoredChange[] = [];
     let [examined, bytes] = [0, 0];
     for (let after: Cursor = { revision: entry - 1, position: Infinity };;) {
-      const found = await this.#history.blockAfter(after);
+      const found = await this.#nextBlock(after, query.range);
       if (found === null) return null;
       const { block, end } = found;
       let at = block.firstAfter(after);
@@ -179,9 +211,8 @@ export class ChangeReader {
 function selectChanges(
   { block, end: blockEnd }: FoundBlock,
   cursor: Cursor,
-  { countMax, bytesMax, isShort, prefix = EMPTY }: ChangeQuery,
+  { countMax, bytesMax, isShort, range }: ChangeQuery & { readonly range: KeyRange },
 ): Omit<ChangeBatch, "changes"> & { readonly selected: StoredChange[] } {
-  const range = { start: prefix, end: prefixEnd(prefix) };
   const selected: StoredChange[] = [];
   const first = block.firstAfter(cursor);
   const end = Math.min(block.length, first + countMax);

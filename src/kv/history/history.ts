@@ -2,9 +2,8 @@
  * The changes of items, for watches and for reads of earlier revisions. They are stored in blocks
  * in the value files. Only the list of blocks and the latest ones are in memory.
  *
- * The history is not replicated, because nodes would have to agree on its size, and transfers would
- * contain it. A node that has received a snapshot has the changes since then. So applying an entry
- * must never read the history.
+ * Each node has its own limits, and fetches what it lacks in the background (`backfill.ts`). So
+ * histories differ in length, and applying an entry must never read the history.
  *
  * Invariant S9: no change after `floor` is missing. The oldest changes are removed first.
  */
@@ -12,16 +11,28 @@
 import { andThen, limits, type MaybePromise, partitionPoint } from "../../base/mod.ts";
 import type { Place, Unreadable } from "../../values/mod.ts";
 import type { StateFiles } from "../items/state_files.ts";
+import { itemQuotaBytes } from "../quota.ts";
 import type { Revision } from "../types.ts";
+import { Allowance } from "./allowance.ts";
+import { AuthorShares } from "./authors.ts";
 import { ChangeBlock, type Cursor, isAfter, type StoredChange } from "./change_block.ts";
+import { HistoryIndex } from "./index/runs.ts";
+import { awaited, type Steps } from "./steps.ts";
 
 /** A stored block. As a cursor it is the end of the block, which may be within a log entry. */
 export type StoredBlock = Place & Cursor & {
   /** The time of its last change, or of a later correction of the cluster's time. */
   timeMs: number;
-  /** The size of its changes, with the values that they wrote. */
-  readonly changeBytes: number;
+  /** The size of its changes, with the values that they replaced. */
+  changeBytes: number;
+  /** By how much they made the data grow. A checkpoint lacks this, so `measure` finds it out. */
+  growthBytes?: number;
 };
+
+/** Why the history reaches no further back. With `start`, the state began there. */
+export type FloorCause = "start" | "age" | "size" | "space" | "erasure" | "damage";
+
+type Data = { readonly files: StateFiles; readonly usedBytes: number };
 
 export type FrozenHistory = {
   readonly floor: Revision;
@@ -44,8 +55,12 @@ export class History {
   /** The limits. They apply to the size of the changes, and to that of the files they hold. */
   bytesMax: number = limits.historyBytes;
   ageMsMax: number = limits.historyMs;
+  readonly allowance = new Allowance();
+  readonly authors = new AuthorShares();
+  readonly index: HistoryIndex;
+  readonly #data: Data;
   readonly #files: StateFiles;
-  readonly #blocks: StoredBlock[];
+  #blocks: StoredBlock[];
   /** The stored blocks that are in memory, from the least to the most recently used. */
   readonly #cached = new Map<StoredBlock, ChangeBlock>();
   #cachedBytes = 0;
@@ -53,6 +68,9 @@ export class History {
   /** The size of the changes in the open block, and the time of its first one. */
   #openBytes = 0;
   #openedMs = 0;
+  #openGrowthBytes = 0;
+  #floorCause: FloorCause = "start";
+  #isMeasured: boolean;
   #last: { revision: Revision; position: number; timeMs: number };
   #floor: Revision;
   #floorTimeMs: number;
@@ -60,8 +78,11 @@ export class History {
   /** No stored block has a later time. */
   #latestMs: number;
 
-  constructor(files: StateFiles, { floor, floorTimeMs, blocks }: FrozenHistory) {
-    this.#files = files;
+  constructor(data: Data, { floor, floorTimeMs, blocks }: FrozenHistory) {
+    this.#data = data;
+    const files = this.#files = data.files;
+    this.#isMeasured = blocks.length === 0;
+    this.index = new HistoryIndex(this, files);
     this.#floor = floor;
     this.#floorTimeMs = floorTimeMs;
     this.#blocks = [...blocks];
@@ -69,6 +90,7 @@ export class History {
     this.#last = { revision, position: Infinity, timeMs };
     this.#sizeBytes = blocks.reduce((sum, { changeBytes }) => sum + changeBytes, 0);
     this.#latestMs = blocks.reduce((latest, { timeMs }) => Math.max(latest, timeMs), floorTimeMs);
+    this.#findPeak();
   }
 
   /** The oldest revision that can be read. The changes after it are in the history. */
@@ -81,13 +103,31 @@ export class History {
     return this.#floorTimeMs;
   }
 
-  /** The size of the changes, with the values that they wrote. */
+  get floorCause(): FloorCause {
+    return this.#floorCause;
+  }
+
+  /** The present limit on `sizeBytes`, without what holds add. */
+  get limitBytes(): number {
+    return this.allowance.size(this.bytesMax, 0);
+  }
+
+  get isMeasured(): boolean {
+    return this.#isMeasured;
+  }
+
+  /** The size of the changes, with the values that they replaced. */
   get sizeBytes(): number {
     return this.#sizeBytes;
   }
 
+  /** The disk space that only the history and its index need. */
+  get fileBytes(): number {
+    return this.#files.historyBytes + this.index.sizeBytes;
+  }
+
   get memoryBytes(): number {
-    return this.#cachedBytes + this.#open.sizeBytes;
+    return this.#cachedBytes + this.#open.sizeBytes + this.index.memoryBytes;
   }
 
   /** The stored blocks, oldest first. */
@@ -117,7 +157,11 @@ export class History {
       if (this.#isOpenFull || this.#isOpenOld(timeMs)) this.#seal();
     } else if (this.#open.sizeBytes >= 2 * limits.historyBlockBytes) this.#seal(position - 1);
     if (this.#open.length === 0) this.#openedMs = timeMs;
-    const bytes = this.#open.push(change) + (item?.length ?? 0);
+    const bytes = this.#open.push(change) + (previous?.length ?? 0);
+    const { allowance } = this;
+    allowance.peakDataBytes = Math.max(allowance.peakDataBytes, this.#data.usedBytes);
+    this.authors.add(change.author, bytes);
+    this.#openGrowthBytes += growthBytesOf(change);
     this.#openBytes += bytes;
     this.#sizeBytes += bytes;
     if (item !== null) this.#files.needUntil(item, revision);
@@ -125,43 +169,63 @@ export class History {
     const last = this.#last;
     [last.revision, last.position, last.timeMs] = [revision, position, timeMs];
     if (this.#sizeBytes <= this.bytesMax) return;
-    this.#dropWhile((oldest) => this.#sizeBytes > this.bytesMax && oldest.revision < revision);
+    this.#dropWhile("size", (oldest) => this.#isTooLargeFor(oldest) && oldest.revision < revision);
   }
 
   /** Drops what exceeds the limits, and releases the files that only it needed. */
   tidy(nowMs: number, ageMsOf = (timeMs: number): number => nowMs - timeMs): void {
-    const files = this.#files;
+    const [files, { allowance }] = [this.#files, this];
     if (Math.max(this.#latestMs, this.#openedMs) > nowMs + READ_MS) this.#turnBack(nowMs);
-    const isOpenOld = this.#isOpenOld(nowMs);
+    allowance.endOldHolds(nowMs);
+    this.authors.fade(Math.max(this.#sizeBytes, LATEST.bytes));
+    this.#findPeak();
     const isRead = ({ timeMs }: { timeMs: number }) => nowMs - timeMs >= READ_MS;
-    // A file may be kept for one of its values, so the files can be far larger than the changes.
-    const holdsTooMuch = () => files.historyBytes > this.bytesMax + files.fileBytes;
-    const isTooLarge = () => this.#sizeBytes > this.bytesMax || holdsTooMuch();
-    if (isOpenOld || (isRead({ timeMs: this.#openedMs }) && isTooLarge())) this.#seal();
-    this.#dropWhile((oldest) =>
-      ageMsOf(oldest.timeMs) > this.ageMsMax ||
-      (this.#sizeBytes > this.bytesMax && (oldest.revision < this.#last.revision || isRead(oldest)))
+    const isTooLarge = () => this.#isTooLargeFor(this.#last) || this.#holdsTooMuchFor(this.#last);
+    if (this.#isOpenOld(nowMs) || (isRead({ timeMs: this.#openedMs }) && isTooLarge())) {
+      this.#seal();
+    }
+    this.#dropWhile(
+      "age",
+      ({ timeMs, revision }) => ageMsOf(timeMs) > allowance.age(this.ageMsMax, revision),
+    );
+    this.#dropWhile(
+      "size",
+      (oldest) =>
+        this.#isTooLargeFor(oldest) && (oldest.revision < this.#last.revision || isRead(oldest)),
     );
     files.tidy(this.#floor);
     for (let [oldest] = this.#blocks; oldest && isRead(oldest); [oldest] = this.#blocks) {
-      if (!holdsTooMuch()) return;
-      this.dropUntil(oldest.revision);
+      if (!this.#holdsTooMuchFor(oldest)) return;
+      this.dropUntil(oldest.revision, "size");
       files.tidy(this.#floor);
     }
   }
 
   /** Drops the oldest changes until that has released `bytes` of files, or none is left to release. */
   giveWay(bytes: number, nowMs: number): void {
-    const files = this.#files;
-    const keptBytes = Math.max(0, files.historyBytes - bytes);
-    while (files.historyBytes > keptBytes) {
+    const keptBytes = Math.max(0, this.fileBytes - bytes);
+    while (this.fileBytes > keptBytes) {
       const { revision, timeMs } = this.#blocks[0] ?? this.#last;
       const isOld = nowMs - timeMs >= LATEST.ms;
       const hasEnoughLater = this.#sizeBytes > LATEST.bytes && revision < this.#last.revision;
       if (revision <= this.#floor || !(isOld || hasEnoughLater)) return;
-      this.dropUntil(revision);
-      files.tidy(this.#floor);
+      this.dropUntil(revision, "space");
+      this.#files.tidy(this.#floor);
     }
+  }
+
+  /** Reads the blocks that came from a checkpoint to learn their sizes. False if one is unreadable. */
+  *measure(): Steps<boolean> {
+    for (const stored of this.#blocks.filter(({ growthBytes }) => growthBytes === undefined)) {
+      const found = stored.revision > this.#floor ? yield* awaited(this.blockWith(stored)) : null;
+      if (this.#blocks[this.#numberWith(stored)] !== stored) continue;
+      if (found === null) return false;
+      // Version 0.3.0 counted the values that the changes wrote.
+      this.#sizeBytes -= stored.changeBytes;
+      this.#sizeBytes += Object.assign(stored, sizesOf(found.block)).changeBytes;
+      yield found.block.length;
+    }
+    return this.#isMeasured = true;
   }
 
   /** Marks the times before `timeMs` as unknown, because this cluster did not exist then. */
@@ -170,22 +234,57 @@ export class History {
   }
 
   /** Drops the changes up to `revision`. It must not be called while an entry is applied. */
-  dropUntil(revision: Revision): void {
+  dropUntil(revision: Revision, cause: FloorCause = "start"): void {
     if (revision <= this.#floor) return;
+    this.#floorCause = cause;
     if (revision >= this.#last.revision) {
       this.#sizeBytes -= this.#openBytes;
-      [this.#open, this.#openBytes] = [new ChangeBlock(), 0];
+      [this.#open, this.#openBytes, this.#openGrowthBytes] = [new ChangeBlock(), 0, 0];
     }
-    this.#dropWhile((oldest) => oldest.revision <= revision);
+    this.#dropWhile(cause, (oldest) => oldest.revision <= revision);
     if (revision === this.#floor) return;
     this.#floor = revision;
     this.#floorTimeMs = (this.#blocks[0] ?? this.#last).timeMs;
+    this.index.trim();
   }
 
   /** Stores the open block, and returns what a checkpoint needs. */
   freeze(): FrozenHistory {
     this.#seal();
     return { floor: this.#floor, floorTimeMs: this.#floorTimeMs, blocks: [...this.#blocks] };
+  }
+
+  // --- Adding older changes ----------------------------------------------------------------------
+
+  /** False if older changes of this size would certainly exceed the limit. */
+  hasRoomFor(bytes: number): boolean {
+    return this.allowance.isSizeDefault || this.#sizeBytes + bytes <= this.bytesMax;
+  }
+
+  /** Records the limit that keeps older changes out. */
+  refuseOlder(cause: "age" | "size"): false {
+    this.#floorCause = cause;
+    return false;
+  }
+
+  /** Adds all changes from an earlier floor up to the present one. The state must hold their files. */
+  prepend({ floor, floorTimeMs, blocks }: FrozenHistory): void {
+    if (this.#sizeBytes === 0) {
+      const { revision = floor, timeMs = floorTimeMs } = blocks.at(-1) ?? {};
+      this.#last = { revision, position: Infinity, timeMs };
+    }
+    this.#blocks = blocks.concat(this.#blocks);
+    for (const { changeBytes } of blocks) this.#sizeBytes += changeBytes;
+    [this.#floor, this.#floorTimeMs] = [floor, floorTimeMs];
+    if (floor === 0) this.#floorCause = "start";
+    if (this.#sizeBytes > this.limitBytes) this.#findPeak();
+    this.#dropWhile("size", (oldest) => this.#isTooLargeFor(oldest) && blocks.includes(oldest));
+  }
+
+  replaceOldest(blocks: readonly StoredBlock[]): void {
+    const [oldest] = this.#blocks.splice(0, 1, ...blocks) as [StoredBlock];
+    this.#forget(oldest);
+    this.#sizeBytes += (blocks[0]?.changeBytes ?? 0) - oldest.changeBytes;
   }
 
   // --- Reading -----------------------------------------------------------------------------------
@@ -225,17 +324,22 @@ export class History {
    * It is not cached, so that a long search does not displace the blocks that watches need. Null if
    * it cannot be read.
    */
-  blockWith(cursor: Cursor): MaybePromise<{ block: ChangeBlock; start: Cursor } | null> {
+  blockWith(
+    cursor: Cursor,
+  ): MaybePromise<{ block: ChangeBlock; start: Cursor; startMs: number } | null> {
     const blocks = this.#blocks;
-    const at = partitionPoint(0, blocks.length, (at) => isAfter(cursor, blocks[at] as StoredBlock));
+    const at = this.#numberWith(cursor);
+    const startMs = blocks[at - 1]?.timeMs ?? this.#floorTimeMs;
     const { revision = this.#floor, position = Infinity } = blocks[at - 1] ?? {};
     const [start, stored] = [{ revision, position }, blocks[at]];
     const block = stored === undefined ? this.#open : this.#cached.get(stored);
-    if (block !== undefined || stored === undefined) return { block: block as ChangeBlock, start };
+    if (block !== undefined || stored === undefined) {
+      return { block: block as ChangeBlock, start, startMs };
+    }
     const bytes = this.#files.store.readNow(stored, "bulk");
-    if (bytes !== undefined) return { block: new ChangeBlock(bytes), start };
+    if (bytes !== undefined) return { block: new ChangeBlock(bytes), start, startMs };
     return andThen(this.#files.store.readAll([stored], "bulk"), (read) => {
-      if (read.ok) return { block: new ChangeBlock(read.value[0]), start };
+      if (read.ok) return { block: new ChangeBlock(read.value[0]), start, startMs };
       this.lose(read.error, stored.revision);
       return null;
     });
@@ -243,7 +347,7 @@ export class History {
 
   /** Ends the history after damage that nobody could repair, so that it has no gap (S9). */
   lose({ kind }: Unreadable, revision: Revision): void {
-    if (kind === "damaged") this.dropUntil(revision);
+    if (kind === "damaged") this.dropUntil(revision, "damage");
   }
 
   /** Changes from before a correction of the cluster's time would otherwise never become old. */
@@ -252,6 +356,34 @@ export class History {
     this.#openedMs = Math.min(this.#openedMs, nowMs);
     this.#floorTimeMs = Math.min(this.#floorTimeMs, nowMs);
     this.#latestMs = nowMs;
+  }
+
+  #isTooLargeFor({ revision }: Cursor): boolean {
+    return this.#sizeBytes > this.allowance.size(this.bytesMax, revision);
+  }
+
+  /** A file may be kept for one of its values, so the files can be far larger than the changes. */
+  #holdsTooMuchFor({ revision }: Cursor): boolean {
+    const { allowance } = this;
+    // The index of a large delete must not push that delete out of a history with the default limit.
+    const bytes = allowance.isSizeDefault ? this.#files.historyBytes : this.fileBytes;
+    return bytes > allowance.fileSize(this.bytesMax, revision) + this.#files.fileBytes;
+  }
+
+  /** Finds the largest size of the data. A block counts as all deletes until it is measured. */
+  #findPeak(): void {
+    let bytes = this.#data.usedBytes - this.#openGrowthBytes;
+    let peak = Math.max(bytes, this.#data.usedBytes);
+    for (let at = this.#blocks.length - 1; at >= 0; at--) {
+      const { changeBytes, growthBytes = -changeBytes } = this.#blocks[at] as StoredBlock;
+      peak = Math.max(peak, bytes -= growthBytes);
+    }
+    this.allowance.peakDataBytes = peak;
+  }
+
+  #numberWith(cursor: Cursor): number {
+    const blocks = this.#blocks;
+    return partitionPoint(0, blocks.length, (at) => isAfter(cursor, blocks[at] as StoredBlock));
   }
 
   #storedAfter(cursor: Cursor): StoredBlock | undefined {
@@ -264,7 +396,8 @@ export class History {
 
   get #isOpenFull(): boolean {
     return this.#open.sizeBytes >= limits.historyBlockBytes ||
-      this.#openBytes >= Math.min(BLOCK_SHARE * this.bytesMax, BLOCK_CHANGE_BYTES_MAX);
+      this.#openBytes + Math.max(0, this.#openGrowthBytes) >=
+        Math.min(BLOCK_SHARE * this.bytesMax, BLOCK_CHANGE_BYTES_MAX);
   }
 
   /** A block expires with its last change, so it must span little time, also when a log is replayed. */
@@ -282,15 +415,15 @@ export class History {
       revision,
       historyBytes,
     });
-    const changeBytes = this.#openBytes;
-    const stored = { file, offset, length, check, revision, position, timeMs, changeBytes };
+    const sizes = { changeBytes: this.#openBytes, growthBytes: this.#openGrowthBytes };
+    const stored = { file, offset, length, check, revision, position, timeMs, ...sizes };
     this.#blocks.push(stored);
     this.#latestMs = Math.max(this.#latestMs, timeMs);
     // The blocks of one huge entry would pass through the cache, and pile up as old garbage.
     if (position === Infinity) this.#remember(stored, block);
     // A buffer that grew by doubling would take twice the memory, as a block ends just past 64 KiB.
     const expectedBytes = Math.ceil(Math.min(length, limits.historyBlockBytes) * 17 / 16);
-    [this.#open, this.#openBytes] = [new ChangeBlock(expectedBytes), 0];
+    [this.#open, this.#openBytes, this.#openGrowthBytes] = [new ChangeBlock(expectedBytes), 0, 0];
   }
 
   #remember(stored: StoredBlock, block: ChangeBlock): ChangeBlock {
@@ -308,17 +441,33 @@ export class History {
     if (this.#cached.delete(stored)) this.#cachedBytes -= stored.length;
   }
 
-  #dropWhile(isDue: (oldest: StoredBlock) => boolean): void {
+  #dropWhile(cause: FloorCause, isDue: (oldest: StoredBlock) => boolean): void {
     let count = 0;
     for (const oldest of this.#blocks) {
       // The rest of a dropped entry goes too, because its file is released with the new floor.
       if (oldest.revision > this.#floor && !isDue(oldest)) break;
       count++;
+      this.#floorCause = cause;
       this.#forget(oldest);
       this.#sizeBytes -= oldest.changeBytes;
       this.#floor = Math.max(this.#floor, oldest.revision);
       this.#floorTimeMs = oldest.timeMs;
     }
     if (count > 0) this.#blocks.splice(0, count);
+    this.index.trim();
   }
+}
+
+export function sizesOf(block: ChangeBlock): { changeBytes: number; growthBytes: number } {
+  const sizes = { changeBytes: block.sizeBytes, growthBytes: 0 };
+  for (let at = 0; at < block.length; at++) {
+    const change = block.change(at);
+    sizes.changeBytes += change.previous?.length ?? 0;
+    sizes.growthBytes += growthBytesOf(change);
+  }
+  return sizes;
+}
+
+function growthBytesOf({ item, previous }: StoredChange): number {
+  return (item ? itemQuotaBytes(item) : 0) - (previous ? itemQuotaBytes(previous) : 0);
 }

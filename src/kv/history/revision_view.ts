@@ -1,330 +1,225 @@
 /**
- * The items as of an earlier revision: the present items, with the changes since then undone.
+ * The items as of an earlier revision R. Such an item was written at or before R, and is either
+ * still present, or was replaced by a change after R. Each method first looks at the present, and
+ * then at the changes up to that moment, so entries may be applied between its steps.
  *
- * A view goes through the history after its revision, and notes the first change of each key in the
- * range that is read. So writes keep no index for the past. If too many keys have changed, the view
- * covers only a part of the range, and goes through the history again for the next part.
- *
- * Every call does a bounded amount of work, and says which keys are left for the next one.
+ * A view keeps nothing between calls. A method returns null if the history no longer reaches back to
+ * R, or cannot be read.
  */
 
-import { compareBytes, EMPTY, latin1Bytes, latin1Text, limits, successor } from "../../base/mod.ts";
+import { compareBytes, EMPTY, latin1Bytes, successor } from "../../base/mod.ts";
 import type { Items } from "../items/items.ts";
-import { newTree, type Tree } from "../items/tree.ts";
 import type { KeyRange, Revision, StoredItem } from "../types.ts";
-import type { Cursor } from "./change_block.ts";
-import type { FoundBlock, History } from "./history.ts";
+import { type ChangeBlock, endOf, type Totals } from "./change_block.ts";
+import type { History } from "./history.ts";
+import { type Query, runQuery } from "./index/query.ts";
+import type { Steps } from "./steps.ts";
 
-type PresentItems = {
+type Present = {
+  readonly applied: Revision;
   readonly items: Pick<Items, "range" | "count">;
   find(key: Uint8Array): StoredItem | undefined;
 };
 
-/** A key that has changed: its item at the view's revision, and whether it has one now. */
-type Changed = { readonly before: StoredItem | null; existsNow: boolean };
+/** A key that has changed after the view's revision, with the item that it had until then. */
+export type ChangedKey = { readonly key: Uint8Array; readonly before: StoredItem | null };
+
+/** The items of a key at the view's revision and now, and whether it has changed in between. */
+export type KeyPast = {
+  readonly before: StoredItem | null;
+  readonly now: StoredItem | null;
+  readonly hasChanged: boolean;
+};
 
 /** A partial result. `rest` is the range that is left to examine, or null if nothing is left. */
 type Part<T> = T & { readonly rest: KeyRange | null };
 
-/**
- * `ready`: the view can be read until the next entry is applied. `behind`: ask again in a later
- * turn of the event loop. `forgotten`: the history no longer reaches back that far, or cannot be
- * read. After a promise, which waits for the disk, ask again.
- */
-export type Readiness = "ready" | "behind" | "forgotten" | Promise<void>;
-
-/** The memory for a changed key, besides the key itself. */
-const CHANGED_BYTES = 240;
-/** A view may use this much memory without counting towards `limits.changedKeysBytesMax`. */
-const UNCOUNTED_BYTES = 64 * 1024;
-/** Nobody closes a view, so its memory is freed when it was not read for this long. */
-const UNUSED_MS = 10_000;
-const PARKED_MAX = 16;
-
-/** Keeps the memory of all views of one state within a limit. */
-export class RevisionViews {
-  readonly #data: PresentItems;
+export class RevisionView {
+  readonly revision: Revision;
+  readonly #data: Present;
   readonly #history: History;
-  /** The views whose memory counts, and when each was last seen to be in use. */
-  readonly #large = new Map<RevisionView, number | null>();
-  /** The views whose readers may ask for another page, oldest first. */
-  readonly #parked: RevisionView[] = [];
-  #sizeBytes = 0;
 
-  constructor(data: PresentItems, history: History) {
+  constructor(revision: Revision, data: Present, history: History) {
+    this.revision = revision;
     this.#data = data;
     this.#history = history;
   }
 
-  get sizeBytes(): number {
-    return this.#sizeBytes;
-  }
-
-  at(revision: Revision): RevisionView {
-    const onUsed = (view: RevisionView) => this.#used(view);
-    return new RevisionView(revision, { data: this.#data, history: this.#history, onUsed });
-  }
-
-  /** Keeps a view that nobody uses any more, or each page would go through the history again. */
-  park(view: RevisionView): void {
-    if (this.#parked.push(view) > PARKED_MAX) this.#parked.shift();
-  }
-
-  /** Takes out a parked view of `revision` that has noted the changes at the start of `range`. */
-  resume(revision: Revision, range: KeyRange): RevisionView | undefined {
-    const at = this.#parked.findIndex((one) => one.revision === revision && one.continues(range));
-    return at === -1 ? undefined : this.#parked.splice(at, 1)[0];
-  }
-
-  tidy(nowMs: number): void {
-    for (const [view, usedMs] of this.#large) {
-      if (usedMs === null) this.#large.set(view, nowMs);
-      else if (Math.abs(nowMs - usedMs) > UNUSED_MS && this.#large.delete(view)) view.clear();
+  /** The item under `key`, or undefined if there was none. */
+  *get(key: Uint8Array): Steps<StoredItem | undefined | null> {
+    if (this.revision < this.#history.floor) return null;
+    const stored = this.#data.find(key);
+    if ((stored !== undefined && stored.revision <= this.revision) || this.#isPresent) {
+      return stored;
     }
-    this.#measure();
+    const found = yield* this.lookUp([key]);
+    return found && (found[0]?.before ?? undefined);
   }
 
-  #used(view: RevisionView): void {
-    if (view.sizeBytes <= Math.min(UNCOUNTED_BYTES, limits.changedKeysBytesMax)) return;
-    this.#large.set(view, null);
-    for (this.#measure(); this.#sizeBytes > limits.changedKeysBytesMax; this.#measure()) {
-      const largest = this.#large.keys().reduce((a, b) => a.sizeBytes >= b.sizeBytes ? a : b);
-      if (!largest.narrow() || largest.sizeBytes <= UNCOUNTED_BYTES) this.#large.delete(largest);
-    }
-  }
-
-  #measure(): void {
-    this.#sizeBytes = this.#large.keys().reduce((sum, { sizeBytes }) => sum + sizeBytes, 0);
-  }
-}
-
-type Sources = {
-  readonly data: PresentItems;
-  readonly history: History;
-  readonly onUsed: (view: RevisionView) => void;
-};
-
-/** Call `prepare` with the same keys before each of `get`, `count` and `page`. */
-export class RevisionView {
-  readonly revision: Revision;
-  /** The memory for the keys that have changed. */
-  sizeBytes = 0;
-  readonly #sources: Sources;
-  /** The keys whose changes up to `#cursor` are in `#changed`. Null if there are none yet. */
-  #covered: KeyRange | null = null;
-  #changed: Tree<Changed> | undefined;
-  #cursor: Cursor;
-  #isReverse = false;
-  #isLost = false;
-
-  constructor(revision: Revision, sources: Sources) {
-    this.revision = revision;
-    this.#sources = sources;
-    this.#cursor = { revision, position: Infinity };
-  }
-
-  /** Gets ready to read one key, or the beginning of a range in the given direction. */
-  prepare(keys: Uint8Array | KeyRange, reverse = false): Readiness {
-    const { history, data, onUsed } = this.#sources;
-    if (this.#isLost || this.revision < history.floor) return "forgotten";
-    if (!history.hasAnyAfter({ revision: this.revision, position: Infinity })) return "ready";
-    const isOne = keys instanceof Uint8Array;
-    if (isOne && (data.find(keys)?.revision ?? Infinity) <= this.revision) return "ready";
-    const range = isOne ? { start: keys, end: successor(keys) } : keys;
-    if (isEmpty(range)) return "ready";
-    this.#isReverse = reverse;
-    onUsed(this);
-    for (let examined = 0; examined < limits.rangeChangesPerTurnMax;) {
-      if (!this.#covers(range)) this.#cover(range);
-      if (isOne && this.#changed?.has(latin1Text(keys))) return "ready";
-      if (!history.hasAnyAfter(this.#cursor)) return "ready";
-      const cursor = this.#cursor;
-      const found = history.blockAfter(cursor);
-      if (found instanceof Promise) {
-        return found.then((later) => void (this.#cursor === cursor && this.#undo(later)));
-      }
-      examined += 1 + this.#undo(found);
-      if (this.#isLost) return "forgotten";
-    }
-    return "behind";
-  }
-
-  get(key: Uint8Array): StoredItem | undefined {
-    const stored = this.#sources.data.find(key);
-    if (stored !== undefined && stored.revision <= this.revision) return stored;
-    const before = this.#changed?.get(latin1Text(key))?.before;
-    return before ? { ...before, key } : undefined;
-  }
-
-  /** Whether `key` was written or deleted after the view's revision. */
-  hasChanged(key: Uint8Array): boolean {
-    const stored = this.#sources.data.find(key);
-    return stored ? stored.revision > this.revision : this.#changed?.has(latin1Text(key)) ?? false;
-  }
-
-  /** The first keys of `range` that have changed since, with the items that they had. */
-  changes(
-    range: KeyRange,
-    countMax: number,
-  ): Part<{ readonly keys: { readonly key: Uint8Array; readonly before: StoredItem | null }[] }> {
-    const { changed, rest } = this.#changedIn(range, false, countMax);
-    const keys = changed.map(([text, { before }]) => {
-      const key = latin1Bytes(text);
-      return { key, before: before && { ...before, key } };
+  /** Looks up sorted `keys` in one pass. */
+  *lookUp(keys: readonly Uint8Array[]): Steps<KeyPast[] | null> {
+    const present = keys.map((key) => this.#data.find(key) ?? null);
+    const unsure = keys.filter((_, at) => (present[at]?.revision ?? Infinity) > this.revision);
+    const query = yield* this.#run(() => new FirstChanges(unsure));
+    return query && keys.map((key, at) => {
+      const [before, now = null] = [query.found.get(key), present[at]];
+      return { before: before === undefined ? now : before, now, hasChanged: before !== undefined };
     });
-    return { keys, rest };
   }
 
-  /** Whether reading `range` can use what the view has noted. */
-  continues(range: KeyRange): boolean {
-    return !this.#isLost && this.#covers(range);
+  /** The first keys of `range` that have changed after the view's revision, up to `until`. */
+  *changes(
+    range: KeyRange,
+    { until, countMax }: { readonly until: Revision; readonly countMax: number },
+  ): Steps<Part<{ readonly keys: ChangedKey[] }> | null> {
+    const options = { reverse: false, countMax, replacedMax: Infinity };
+    const query = yield* this.#run(() => new FirstKeys(range, options), until);
+    if (query === null) return null;
+    const keys = [...query.found.values()].sort((a, b) => compareBytes(a.key, b.key));
+    return { keys, rest: restOf(range, query.range, false) };
   }
 
-  /** Counts the items in a bounded first part of `range`, and returns the rest of the range. */
-  count(range: KeyRange): Part<{ readonly count: number }> {
-    const { changed, part, rest } = this.#changedIn(range, false, limits.rangeChangesPerTurnMax);
-    let count = this.#sources.data.items.count(part);
-    for (const [, { before, existsNow }] of changed) {
-      count += Number(before !== null) - Number(existsNow);
-    }
-    return { count, rest };
+  *count(range: KeyRange): Steps<number | null> {
+    const present = this.#data.items.count(range);
+    const query = yield* this.#run(() => new Growth(range));
+    return query && present - query.count;
   }
 
   /** The first items of `range`, or the last ones. About `countMax` keys are examined. */
-  page(
+  *page(
     range: KeyRange,
     reverse: boolean,
     countMax: number,
-  ): Part<{ readonly items: StoredItem[] }> {
-    let { changed, part, rest } = this.#changedIn(range, reverse, countMax);
-    const items: StoredItem[] = [];
-    let examined = 0;
-    for (const stored of this.#sources.data.items.range(part, reverse)) {
+  ): Steps<Part<{ readonly items: StoredItem[] }> | null> {
+    let [items, part, examined] = [[] as StoredItem[], range, 0];
+    for (const stored of this.#data.items.range(range, reverse)) {
       if (examined++ === countMax) {
-        [part, rest] = cutBefore(range, stored.key, reverse);
+        part = partBefore(range, stored.key, reverse);
         break;
       }
       if (stored.revision <= this.revision) items.push(stored);
     }
-    const { length: unchanged } = items;
-    for (const [text, { before }] of changed) {
-      const key = latin1Bytes(text);
-      if (before !== null && contains(part, key)) items.push({ ...before, key });
-    }
+    const options = { reverse, countMax, replacedMax: this.revision };
+    const query = yield* this.#run(() => new FirstKeys(part, options));
+    if (query === null) return null;
+    if (query.range !== part) items = items.filter(({ key }) => contains(query.range, key));
+    for (const { before } of query.found.values()) items.push(before as StoredItem);
     const sign = reverse ? -1 : 1;
-    if (items.length > unchanged) items.sort((a, b) => sign * compareBytes(a.key, b.key));
-    return { items, rest };
+    if (query.found.size > 0) items.sort((a, b) => sign * compareBytes(a.key, b.key));
+    return { items, rest: restOf(range, query.range, reverse) };
   }
 
-  /** Forgets the half of the changed keys that is read last. False if there is only one. */
-  narrow(): boolean {
-    const [changed, reverse] = [this.#changed, this.#isReverse];
-    if (changed === undefined || changed.size < 2) return false;
-    const entries = reverse ? changed.entriesReversed() : changed.entries();
-    const kept = this.#changed = newTree();
-    this.sizeBytes = 0;
-    for (const [text, one] of entries) {
-      if (2 * kept.size >= changed.size) {
-        [this.#covered] = cutBefore(this.#covered as KeyRange, latin1Bytes(text), reverse);
-        break;
-      }
-      kept.set(text, one);
-      this.sizeBytes += CHANGED_BYTES + text.length;
-    }
-    return true;
+  get #isPresent(): boolean {
+    return !this.#history.hasAnyAfter(endOf(this.revision));
   }
 
-  /** Frees the memory. The next read goes through the history again. */
-  clear(): void {
-    [this.#covered, this.#changed, this.sizeBytes] = [null, undefined, 0];
-    this.#cursor = { revision: this.revision, position: Infinity };
-  }
-
-  #covers({ start, end }: KeyRange): boolean {
-    const covered = this.#covered;
-    if (covered === null) return false;
-    if (!this.#isReverse) return contains(covered, start);
-    if (end === null) return covered.end === null;
-    return compareBytes(covered.start, end) < 0 &&
-      (covered.end === null || compareBytes(end, covered.end) <= 0);
-  }
-
-  /** Begins anew. A view that has left one range will probably be asked for those after it too. */
-  #cover(range: KeyRange): void {
-    const onward = this.#isReverse ? { ...range, start: EMPTY } : { ...range, end: null };
-    const covered = this.#covered === null ? range : onward;
-    this.clear();
-    this.#covered = covered;
-  }
-
-  /** Notes the changes in a block, and returns how many it has examined. */
-  #undo(found: FoundBlock | null): number {
-    if (found === null) this.#isLost = true;
-    if (found === null || this.#covered === null) return 0;
-    const { block, end } = found;
-    const first = block.firstAfter(this.#cursor);
-    for (let at = first; at < block.length; at++) {
-      if (!block.isIn(at, this.#covered)) continue;
-      const { key, item, previous } = block.change(at);
-      const [text, existsNow] = [latin1Text(key), item !== null];
-      const known = (this.#changed ??= newTree()).get(text);
-      if (known !== undefined) known.existsNow = existsNow;
-      else {
-        // The key is a part of the block, which must not stay in memory.
-        this.#changed.set(text, { before: previous && { ...previous, key: EMPTY }, existsNow });
-        this.sizeBytes += CHANGED_BYTES + text.length;
-      }
-    }
-    const last = block.length - 1;
-    this.#cursor = end ?? { revision: block.revision(last), position: Infinity };
-    this.#sources.onUsed(this);
-    return block.length - first;
-  }
-
-  /** The first changed keys in `range`, and the part of it in which there are no others. */
-  #changedIn(
-    range: KeyRange,
-    reverse: boolean,
-    countMax: number,
-  ): Part<{ readonly changed: [string, Changed][]; readonly part: KeyRange }> {
-    const changed: [string, Changed][] = [];
-    const covered = this.#covered;
-    if (covered === null || isEmpty(range)) return { changed, part: range, rest: null };
-    const bound = reverse ? covered.start : covered.end;
-    const isWhole = bound === null || !contains(range, bound) ||
-      (reverse && compareBytes(bound, range.start) === 0);
-    const [part, rest] = isWhole ? [range, null] : cutAt(range, bound, reverse);
-    const [low, high] = [latin1Text(part.start), part.end ? latin1Text(part.end) : undefined];
-    const tree = this.#changed ?? newTree<Changed>();
-    const entries = reverse ? tree.entriesReversed(high, undefined, true) : tree.entries(low);
-    for (const [text, one] of entries) {
-      if (reverse ? text < low : high !== undefined && text >= high) break;
-      if (changed.length === countMax) {
-        const [part, rest] = cutBefore(range, latin1Bytes(text), reverse);
-        return { changed, part, rest };
-      }
-      changed.push([text, one]);
-    }
-    return { changed, part, rest };
+  *#run<Q extends Query>(create: () => Q, until = this.#data.applied): Steps<Q | null> {
+    if (this.revision < this.#history.floor) return null;
+    if (this.#isPresent) return create();
+    return yield* runQuery(this.#history, { since: this.revision, until }, create);
   }
 }
 
-function isEmpty({ start, end }: KeyRange): boolean {
-  return end !== null && compareBytes(start, end) >= 0;
+/** Finds the item that the first change of each given key has replaced. */
+class FirstChanges implements Query {
+  readonly found = new Map<Uint8Array, StoredItem | null>();
+  readonly range: KeyRange;
+  /** The keys of which no change was found yet. */
+  readonly keys: Uint8Array[];
+
+  constructor(keys: readonly Uint8Array[]) {
+    this.keys = [...keys];
+    this.range = { start: keys[0] ?? EMPTY, end: successor(keys.at(-1) ?? EMPTY) };
+  }
+
+  visit(block: ChangeBlock, selected: readonly number[]): void {
+    for (const at of selected) {
+      const number = block.numberAmong(at, this.keys);
+      const [key] = number < 0 ? [] : this.keys.splice(number, 1);
+      if (key !== undefined) this.found.set(key, block.previous(at, key));
+    }
+  }
+}
+
+type FirstKeysOptions = {
+  readonly reverse: boolean;
+  readonly countMax: number;
+  /** A change counts if the item that it has replaced is no newer. Infinity includes new keys. */
+  readonly replacedMax: Revision;
+};
+
+/** Collects changed keys. If there are too many, it narrows its range to the first ones. */
+class FirstKeys implements Query {
+  readonly found = new Map<string, ChangedKey>();
+  readonly reverse: boolean;
+  range: KeyRange;
+  readonly #options: FirstKeysOptions;
+
+  constructor(range: KeyRange, options: FirstKeysOptions) {
+    this.range = range;
+    this.reverse = options.reverse;
+    this.#options = options;
+  }
+
+  needs({ oldestReplaced }: Totals): boolean {
+    return oldestReplaced <= this.#options.replacedMax;
+  }
+
+  visit(block: ChangeBlock, selected: readonly number[]): void {
+    const [{ found }, { reverse, countMax, replacedMax }] = [this, this.#options];
+    const added = new Map<string, number>();
+    for (const at of selected) {
+      if (block.replacedRevision(at) > replacedMax) continue;
+      const text = block.keyText(at);
+      if (!found.has(text) && !added.has(text)) added.set(text, at);
+    }
+    if (found.size + added.size > countMax) {
+      const sorted = [...found.keys(), ...added.keys()].sort();
+      const excess = (reverse ? sorted.reverse() : sorted).slice(countMax);
+      this.range = partBefore(this.range, latin1Bytes(excess[0] as string), reverse);
+      for (const text of excess) if (!added.delete(text)) found.delete(text);
+    }
+    for (const [text, at] of added) {
+      // A part of the block would keep all of it in memory.
+      const key = latin1Bytes(text);
+      found.set(text, { key, before: block.previous(at, key) });
+    }
+  }
+}
+
+/** Counts the keys that were created, less those that were deleted. */
+class Growth implements Query {
+  count = 0;
+  readonly range: KeyRange;
+
+  constructor(range: KeyRange) {
+    this.range = range;
+  }
+
+  needs({ created, deleted }: Totals): boolean {
+    return created + deleted > 0;
+  }
+
+  takes({ created, deleted }: Totals): boolean {
+    this.count += created - deleted;
+    return true;
+  }
+
+  visit(block: ChangeBlock, selected: readonly number[]): void {
+    for (const at of selected) this.count += block.growth(at);
+  }
 }
 
 function contains({ start, end }: KeyRange, key: Uint8Array): boolean {
   return compareBytes(start, key) <= 0 && (end === null || compareBytes(key, end) < 0);
 }
 
-type Cut = [part: KeyRange, rest: KeyRange | null];
-
-/** Splits `range` into the part before `key` in the direction of reading, and the rest. */
-function cutBefore(range: KeyRange, key: Uint8Array, reverse: boolean): Cut {
-  return cutAt(range, reverse ? successor(key) : key, reverse);
+/** The part of a range that comes before `key` in the direction of reading. */
+function partBefore({ start, end }: KeyRange, key: Uint8Array, reverse: boolean): KeyRange {
+  return reverse ? { start: successor(key), end } : { start, end: key };
 }
 
-function cutAt(range: KeyRange, middle: Uint8Array, reverse: boolean): Cut {
-  const [low, high] = [{ start: range.start, end: middle }, { start: middle, end: range.end }];
-  return reverse ? [high, low] : [low, high];
+function restOf(range: KeyRange, part: KeyRange, reverse: boolean): KeyRange | null {
+  if (part === range) return null;
+  return reverse ? { ...range, end: part.start } : { ...range, start: part.end as Uint8Array };
 }

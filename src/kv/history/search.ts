@@ -1,13 +1,16 @@
 /**
  * Lists the changes of a key or a range, the newest first. A change names the revision of the item
  * that it has replaced, so the versions of one key are found without reading the blocks between
- * them. Only before the key's creation must all blocks be searched, for an earlier deletion.
+ * them. Elsewhere the index tells which runs of blocks have none of the keys.
  */
 
 import { limits } from "../../base/mod.ts";
+import { rangeOfKeys } from "../commands/query.ts";
 import type { KeyOrRange, Revision, StoredItem } from "../types.ts";
-import { type Cursor, isAfter, type StoredChange } from "./change_block.ts";
+import { type Cursor, endOf, isAfter, type StoredChange } from "./change_block.ts";
 import type { History } from "./history.ts";
+import { skipQuietRuns } from "./index/query.ts";
+import { finish } from "./steps.ts";
 
 type State = {
   readonly history: History;
@@ -38,6 +41,7 @@ export async function searchChanges(
   const isOne = keys instanceof Uint8Array;
   const present = isOne && from === undefined ? state.find(keys) : undefined;
   let cursor = present ? endOf(present.revision) : from ?? state.now;
+  const range = rangeOfKeys(keys);
   const isLeft = () => cursor.revision > Math.max(since, history.floor);
   for (let [bytes, pausedAtBytes] = [0, 0]; isLeft();) {
     if (bytes >= limits.historySearchBytesMax) return cursor;
@@ -50,7 +54,7 @@ export async function searchChanges(
     if (found === null) return isLeft() ? "unreadable" : null;
     const { block, start } = found;
     bytes += block.sizeBytes;
-    let next = start;
+    let next: Cursor | undefined;
     for (let at = block.firstAfter(cursor) - 1; at >= 0; at--) {
       if (!(isOne ? block.isOf(at, keys) : block.isIn(at, keys))) continue;
       const change = block.change(at);
@@ -60,7 +64,7 @@ export async function searchChanges(
       const earlier = isOne && previous ? endOf(previous.revision) : start;
       next = isAfter(start, earlier) ? earlier : start;
     }
-    cursor = next;
+    cursor = next ?? await finish(skipQuietRuns(history.index, start, { range, backwards: true }));
   }
   return null;
 }
@@ -90,8 +94,4 @@ export async function lastRevisionOfItem(
     from = next;
     await pause();
   }
-}
-
-function endOf(revision: Revision): Cursor {
-  return { revision, position: Infinity };
 }

@@ -6,6 +6,7 @@ import { readLeaseId } from "./leases.ts";
 import type { Item, KeyRange, StoredItem } from "../types.ts";
 
 const TEXT_LENGTH_BYTES = 2;
+const REVISION_AND_PLACE_BYTES = 24;
 /** Flags for the optional fields after an item: creation revision and version, and lease. */
 const REWRITTEN = 1;
 const LEASED = 2;
@@ -93,6 +94,18 @@ export function readPlace(reader: ByteReader): Place {
 export function writeStoredItem(writer: ByteWriter, stored: StoredItem): void {
   writePlace(writer.text(stored.contentType).u64(stored.revision), stored);
   writeVersionAndLease(writer, stored);
+}
+
+/** The offset of the revision of the stored item that begins at `start`. */
+export function storedItemRevisionAt(bytes: Uint8Array, start: number): number {
+  return start + TEXT_LENGTH_BYTES + ((bytes[start] as number) | (bytes[start + 1] as number) << 8);
+}
+
+/** The offset after the stored item that begins at `start`. */
+export function storedItemEnd(bytes: Uint8Array, start: number): number {
+  const flagsAt = storedItemRevisionAt(bytes, start) + REVISION_AND_PLACE_BYTES;
+  const flags = bytes[flagsAt] as number;
+  return flagsAt + 1 + (flags & REWRITTEN ? 16 : 0) + (flags & LEASED ? 8 : 0);
 }
 
 export function readStoredItem(reader: ByteReader, key: Uint8Array, expiresMs = 0): StoredItem {

@@ -121,6 +121,13 @@ export class StateFiles {
     return { file: file.number, offset: file.append(block), length: block.length, check };
   }
 
+  /** Appends to a file that the caller has created and holds, and seals it when it is full. */
+  appendTo(file: ValueFile, bytes: Uint8Array): Place {
+    const [offset, check] = [file.append(bytes), this.#hash.crc32(bytes)];
+    if (file.length >= this.fileBytes) file.seal();
+    return { file: file.number, offset, length: bytes.length, check };
+  }
+
   /** Counts the value at `place` as live, or with -1 as dead. */
   count(place: Place, sign: 1 | -1): void {
     if (place.length === 0) return;
@@ -131,6 +138,22 @@ export class StateFiles {
   /** Records that the change at `revision` refers to `place`. */
   needUntil(place: Place, revision: Revision): void {
     if (place.length > 0) this.#use(place).neededUntil = revision;
+  }
+
+  /** Records that older changes, up to `revision`, refer to `file`. */
+  adopt(file: ValueFile, revision: Revision): void {
+    const use = this.#uses.get(file.number) ?? { file: file.hold(), liveBytes: 0, neededUntil: 0 };
+    use.neededUntil = Math.max(use.neededUntil, revision);
+    this.#uses.set(file.number, use);
+  }
+
+  /** Holds the files that the changes after `floor` refer to once more, until the copy is closed. */
+  copyForHistory(floor: Revision): StateFiles {
+    const copy = new StateFiles(this.#hash, this.store);
+    for (const { file, neededUntil } of this.#uses.values()) {
+      if (neededUntil > floor) copy.adopt(file, neededUntil);
+    }
+    return copy;
   }
 
   /** Releases the files that are not needed any more, given the floor of the history. */

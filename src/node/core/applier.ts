@@ -41,6 +41,8 @@ import type { ReplicaState } from "./replica_state.ts";
 export type ApplierHooks = {
   /** Called after each applied entry. `outcome` is null if the entry is not a command. */
   onApplied(entry: Entry, outcome: Outcome | null): void;
+  /** Called just before a snapshot replaces `state`. */
+  onReplacing?(state: KvState): void;
   /** Called when a snapshot has replaced the state. `index` is the new applied index. */
   onRestored(index: Index): void;
   /** Called when a snapshot replaces the state. About `bytes` of memory become garbage. */
@@ -311,6 +313,7 @@ export class Applier {
 
   #replace(kv: KvState, ref: SnapshotRef): void {
     const { checkpointBytes } = this.#kv;
+    this.#options.hooks.onReplacing?.(this.#kv);
     this.#kv.close();
     this.#kv = kv;
     this.#ref = ref;

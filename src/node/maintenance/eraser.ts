@@ -171,7 +171,9 @@ export class Eraser {
     const revision = state.files.neededUntil(isOld);
     if (revision > state.history.floor && !await this.#sleep(state, WATCH_MS)) return false;
     if (!this.#goesOn(state)) return false;
-    state.history.dropUntil(revision);
+    state.history.dropUntil(revision, "erasure");
+    // The files of the index may still have keys of the dropped changes.
+    state.history.index.clear();
     const { time } = this.#context;
     state.tidy(time.estimateMs, time.certainAgeMs);
     return true;

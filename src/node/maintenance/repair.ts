@@ -22,6 +22,7 @@ import {
   type Cursor,
   decodeCommand,
   describeUnreadable,
+  finishPaced,
   type FoundBlock,
   type KvState,
   type StoredItem,
@@ -324,16 +325,10 @@ export async function findVersion(
   const present = state.find(key);
   if (present?.revision === revision) return present;
   const view = state.at(Math.min(state.applied, Math.max(asOf, state.history.floor)));
-  for (const giveUpAt = clock.now() + searchMs; clock.now() < giveUpAt;) {
-    const readiness = view.prepare(key);
-    if (readiness === "forgotten") break;
-    if (readiness === "ready") {
-      const found = view.get(key);
-      return found?.revision === revision ? found : undefined;
-    }
-    await (readiness === "behind" ? clock.yield() : readiness);
-  }
-  return undefined;
+  const giveUpAt = clock.now() + searchMs;
+  const pause = () => clock.yield().then(() => clock.now() < giveUpAt);
+  const found = await finishPaced(view.get(key), pause);
+  return found?.revision === revision ? found : undefined;
 }
 
 /**

@@ -221,7 +221,10 @@ export class Reconciler {
         return status !== undefined && holds(entry, status) ? [entry.id] : [];
       }));
     const ready = idsWhere(({ id }, status) => this.#isReady(id, status, registry));
-    const finishing = idsWhere((entry, status) => this.#isFinishing(entry, status));
+    const staying = statuses.filter((_, at) => registry.entries[at]?.desiredRole !== "leaving");
+    const finishing = idsWhere((entry, status) =>
+      this.#isFinishing(entry, status) || isHistoryAwaited(status, staying)
+    );
     const { membership } = raft;
     const step = nextMembershipStep({ registry, membership, leader: node.self, ready, finishing });
     await (step === null ? this.#replaceSilent(registry, ready) : this.#take(step, registry));
@@ -307,4 +310,14 @@ export class Reconciler {
   get #now(): number {
     return this.#parts.clock.now();
   }
+}
+
+/** Whether a member has history that all `staying` ones lack, and one of them is still fetching. */
+function isHistoryAwaited(
+  { history: own }: NodeStatus,
+  staying: readonly (NodeStatus | undefined)[],
+): boolean {
+  const others = staying.flatMap((status) => status?.history ?? []);
+  return own !== undefined && others.some(({ isFetching }) => isFetching) &&
+    others.every(({ oldestRevision }) => oldestRevision > own.oldestRevision);
 }

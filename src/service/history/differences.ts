@@ -1,7 +1,15 @@
 /** Finds the keys whose items differ between two revisions, in the order of the keys. */
 
 import { bytesEqual, latin1Text } from "../../base/mod.ts";
-import type { Item, KeyRange, KvState, LeaseId, Revision, StoredItem } from "../../kv/mod.ts";
+import type {
+  Item,
+  KeyPast,
+  KeyRange,
+  KvState,
+  LeaseId,
+  Revision,
+  StoredItem,
+} from "../../kv/mod.ts";
 import type { RangeReader } from "../kv/range_reader.ts";
 
 /** The items of a key at the earlier and at the later revision. */
@@ -31,35 +39,22 @@ export async function* differencesIn(
   ranges: readonly KeyRange[],
   comparison: Comparison,
 ): AsyncGenerator<Difference<StoredItem> | null, void> {
-  const { earlier, later } = comparison;
-  for await (const changed of earlier.changes(ranges)) {
-    if (changed === null) return yield null;
-    for (const { key, before } of changed) {
-      const found = await later.find(key);
-      const isSame = found === null
-        ? null
-        : await areSame([earlier, before], [later, found ?? null]);
-      if (isSame === null) return yield null;
-      const difference = { key, before, after: found ?? null };
-      const afterwards = isSame ? undefined : await laterChange(difference, comparison);
-      if (afterwards === null) return yield null;
+  const { earlier, later, present } = comparison;
+  for await (const changed of earlier.changes(ranges, later.revision)) {
+    const found = changed && await later.lookUp(changed.map(({ key }) => key));
+    if (changed === null || found === null) return yield null;
+    for (const [at, { key, before }] of changed.entries()) {
+      const { before: after, now, hasChanged } = found[at] as KeyPast;
+      const isSame = await areSame([earlier, before], [later, after]);
+      const isBack = !isSame && hasChanged && await areSame([earlier, before], [present, now]);
+      if (isSame === null || isBack === null) return yield null;
+      const difference = { key, before, after };
+      const afterwards = !hasChanged ? undefined : isBack ? "reverted" : "changed";
       yield isSame
         ? { key, before: null, after: null }
         : { ...difference, kept: keptReason(difference, comparison), afterwards };
     }
   }
-}
-
-/** Null if a reader has failed. */
-async function laterChange(
-  { key, before }: Difference<StoredItem>,
-  { earlier, later, present }: Comparison,
-): Promise<Difference["afterwards"] | null> {
-  const hasChanged = await later.hasChanged(key);
-  if (!hasChanged) return hasChanged === null ? null : undefined;
-  const now = await present.find(key);
-  const isBack = now === null ? null : await areSame([earlier, before], [present, now ?? null]);
-  return isBack === null ? null : isBack ? "reverted" : "changed";
 }
 
 type Version = readonly [reader: RangeReader, stored: StoredItem | null];

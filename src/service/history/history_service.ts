@@ -235,7 +235,7 @@ export class HistoryService {
   }
 
   /** Calls `use` with the readers of a comparison. It returns null if one of them has failed. */
-  async #compare<T extends { readonly next: Uint8Array | null }>(
+  async #compare<T>(
     caller: Caller,
     { keys, since, until, after }: Span & { readonly keys: KeyOrRange },
     use: (range: KeyRange, comparison: Comparison) => Promise<Awaited<Answer<T>> | null>,
@@ -256,17 +256,14 @@ export class HistoryService {
     const all = rangeOfKeys(keys);
     const range = after ? rangeBeyond(all, { start: after, end: successor(after) }, false) : all;
     const [{ state, clusterTimeMs: nowMs }, turns] = [replica, commands.turnsOf(caller)];
-    const earlier = RangeReader.resumed(state, Math.min(first.value, last.value), { turns, range });
-    const later = RangeReader.resumed(state, last.value, { turns, range });
+    const earlier = new RangeReader(state, Math.min(first.value, last.value), turns);
+    const later = earlier.at(last.value);
+    earlier.hold();
     const present = later.at(state.applied);
     const answer = await use(range, { earlier, later, present, state, nowMs });
     if (answer === null) {
       const { failure } = [earlier, present].find(({ hasFailed }) => hasFailed) ?? later;
       return err(await this.moments.explain(failure));
-    }
-    if (answer.ok && answer.value.next !== null) {
-      earlier.park();
-      later.park();
     }
     return answer;
   }

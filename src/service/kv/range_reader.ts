@@ -7,12 +7,14 @@
 
 import { limits, type MaybePromise } from "../../base/mod.ts";
 import type {
-  KeyOrRange,
+  ChangedKey,
+  KeyPast,
   KeyRange,
   KeyValue,
   KvState,
   Revision,
   RevisionView,
+  Steps,
   StoredItem,
 } from "../../kv/mod.ts";
 import { REFUSALS, type ServiceError, UNREADABLE_HISTORY, unreadableValue } from "../errors.ts";
@@ -48,7 +50,7 @@ export class RangeReader {
   failure: ServiceError = REFUSALS.compacted;
   hasFailed = false;
   readonly #state: KvState;
-  #view: RevisionView;
+  readonly #view: RevisionView;
   readonly #turns: Turns;
   /** The items examined since the last pause. The readers of one request share this count. */
   #work = { items: 0 };
@@ -60,20 +62,9 @@ export class RangeReader {
     this.#turns = turns;
   }
 
-  /** A reader for a page of `range`, which goes on where that of the previous page was parked. */
-  static resumed(
-    state: KvState,
-    revision: Revision,
-    { turns, range }: { readonly turns: Turns; readonly range: KeyRange },
-  ): RangeReader {
-    const reader = new RangeReader(state, revision, turns);
-    reader.#view = state.views.resume(revision, range) ?? reader.#view;
-    return reader;
-  }
-
-  /** Leaves what this reader has found out to that of the next page. It must not be used again. */
-  park(): void {
-    this.#state.views.park(this.#view);
+  /** Asks the history to keep this revision for a while, because more of it will be read. */
+  hold(): void {
+    this.#state.history.allowance.hold(this.revision);
   }
 
   /** A reader of an earlier revision, for the same request. */
@@ -85,26 +76,24 @@ export class RangeReader {
 
   /** The item under `key`: undefined if there was none, null if the revision is not kept. */
   find(key: Uint8Array): MaybePromise<StoredItem | undefined | null> {
-    return this.#use(key, false, (view) => view.get(key));
+    return this.#run(this.#view.get(key));
   }
 
-  /** Whether `key` was written or deleted after this revision. */
-  hasChanged(key: Uint8Array): MaybePromise<boolean | null> {
-    return this.#use(key, false, (view) => view.hasChanged(key));
+  /** The items of sorted `keys` at this revision and now. */
+  lookUp(keys: readonly Uint8Array[]): MaybePromise<KeyPast[] | null> {
+    return this.#run(this.#view.lookUp(keys));
   }
 
-  /** The keys in sorted `ranges` that have changed since, some at a time. A failure yields null. */
+  /** The keys in sorted `ranges` that have changed up to `until`, in batches. A failure yields null. */
   async *changes(
     ranges: readonly KeyRange[],
-  ): AsyncGenerator<ReturnType<RevisionView["changes"]>["keys"] | null, void> {
+    until: Revision,
+  ): AsyncGenerator<ChangedKey[] | null, void> {
+    const options = { until, countMax: limits.rangeItemsPerTurnMax };
     for (const range of ranges) {
       for (let rest: KeyRange | null = range; rest !== null;) {
         const next: KeyRange = rest;
-        const part = await this.#use(
-          next,
-          false,
-          (view) => view.changes(next, limits.rangeItemsPerTurnMax),
-        );
+        const part = await this.#run(this.#view.changes(next, options));
         if (part === null) return yield null;
         rest = part.rest;
         this.#work.items += part.keys.length;
@@ -156,14 +145,9 @@ export class RangeReader {
   async count(ranges: readonly KeyRange[]): Promise<number | null> {
     let count = 0;
     for (const range of ranges) {
-      for (let rest: KeyRange | null = range; rest !== null;) {
-        const next: KeyRange = rest;
-        const part = await this.#use(next, false, (view) => view.count(next));
-        if (part === null) return null;
-        count += part.count;
-        rest = part.rest;
-        if (rest !== null) this.#work.items += limits.rangeItemsPerTurnMax;
-      }
+      const part = await this.#run(this.#view.count(range));
+      if (part === null) return null;
+      count += part;
     }
     return count;
   }
@@ -181,9 +165,10 @@ export class RangeReader {
       for (let rest: KeyRange | null = range; rest !== null;) {
         const next: KeyRange = rest;
         const count: number = Math.min(countMax, limits.rangeItemsPerTurnMax);
-        const page = await this.#use(next, reverse, (view) => view.page(next, reverse, count));
+        const page = await this.#run(this.#view.page(next, reverse, count));
         if (page === null) return yield null;
         rest = page.rest;
+        if (rest !== null) this.hold();
         this.#work.items += rest === null ? page.items.length : count;
         countMax = 2 * count;
         if (page.items.length > 0) yield page.items;
@@ -254,23 +239,25 @@ export class RangeReader {
     return true;
   }
 
-  #use<T>(
-    keys: KeyOrRange,
-    reverse: boolean,
-    read: (view: RevisionView) => T,
-  ): MaybePromise<T | null> {
-    const again = () => this.#use(keys, reverse, read);
-    const pause = this.#pauseIfDue();
-    if (pause !== null) return pause.then(again);
-    const readiness = this.#view.prepare(keys, reverse);
-    if (readiness === "forgotten") {
-      if (this.revision >= this.#state.history.floor) this.failure = UNREADABLE_HISTORY;
-      this.hasFailed = true;
-      return null;
+  #run<T>(steps: Steps<T | null>): MaybePromise<T | null> {
+    const goOn = () => this.#run(steps);
+    while (true) {
+      const pause = this.#pauseIfDue();
+      if (pause !== null) return pause.then(goOn);
+      const { done, value } = steps.next();
+      if (done) {
+        this.#work.items += CALL_WORK;
+        return value === null ? this.#fail() : value;
+      }
+      if (value instanceof Promise) return this.#turns.awaitDisk(value, 0).then(goOn);
+      this.#work.items += value * limits.rangeItemsPerTurnMax / limits.rangeChangesPerTurnMax;
     }
-    this.#work.items += readiness === "ready" ? CALL_WORK : Infinity;
-    if (readiness === "ready") return read(this.#view);
-    return readiness === "behind" ? again() : this.#turns.awaitDisk(readiness, 0).then(again);
+  }
+
+  #fail(): null {
+    if (this.revision >= this.#state.history.floor) this.failure = UNREADABLE_HISTORY;
+    this.hasFailed = true;
+    return null;
   }
 
   #pauseIfDue(): Promise<void> | null {

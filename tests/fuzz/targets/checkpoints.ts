@@ -5,6 +5,7 @@ import {
   checkFile,
   checkHistory,
   encodeCommand,
+  finish,
   type KvState,
   SnapshotLoader,
 } from "../../../src/kv/mod.ts";
@@ -69,9 +70,8 @@ async function readEverything(state: KvState): Promise<string> {
   const { history, changes } = state;
   const pause = () => Promise.resolve(true);
   const view = state.at(history.floor);
-  let readiness;
-  while ((readiness = view.prepare(ALL)) !== "ready" && readiness !== "forgotten") await readiness;
-  if (readiness === "ready") await state.load(view.page(ALL, false, 100).items);
+  const page = await finish(view.page(ALL, false, 100));
+  if (page !== null) await state.load(page.items);
   const query = { range: ALL, upTo: state.applied, countMax: 100, bytesMax: 10_000 };
   for (let after = history.floor; after < state.applied;) {
     const batch = await changes.entriesSince(after, { ...query, wantsPrevious: true });

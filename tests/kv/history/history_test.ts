@@ -6,6 +6,7 @@ import {
   type Change,
   type Cursor,
   encodeCommand,
+  finish,
   KvState,
   type Mutation,
   setCommandTimestamp,
@@ -163,7 +164,7 @@ Deno.test("a cleared history serves only those who have seen all changes", async
   state.history.dropUntil(state.applied);
   assert.equal(state.history.sizeBytes, 0);
   assert.equal(await all(state, after(1)), null);
-  assert.equal(state.at(1).prepare(ALL), "forgotten");
+  assert.equal(finish(state.at(1).count(ALL)), null);
   apply(state, [put("a", utf8("3"))]);
   const query = { ...UNBOUNDED, range: ALL, upTo: 3, wantsPrevious: true };
   const batch = await state.changes.entriesSince(2, query);

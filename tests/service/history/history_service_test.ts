@@ -148,7 +148,7 @@ const TINY = {
   historyBlockBytes: 300,
   historyMemoryBytes: 0,
   historySearchBytesMax: 900,
-  changedKeysBytesMax: 1_000,
+  historyIndexFanout: 2,
   rangeChangesPerTurnMax: 5,
   rangeItemsPerTurnMax: 2,
   revertKeysMax: 3,

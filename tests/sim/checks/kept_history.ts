@@ -1,6 +1,7 @@
 /**
  * No node drops history that is really younger than its limit, whatever its clock says, and neither
  * does a restart. The exceptions are an erasure, a received snapshot, damage, and a lack of space.
+ * The node must state the true one, and in a healed cluster it fetches what another node still has.
  */
 
 import assert from "node:assert/strict";
@@ -42,18 +43,40 @@ export class KeptHistory {
     this.#isActive = false;
   }
 
+  /** Whether each node has all history that any node has, as far as no limit keeps it out. */
+  get isWhole(): boolean {
+    const { cluster, swarm } = this.#options;
+    const states = cluster.running.map((id) => cluster.node(id).state);
+    const oldest = Math.min(...states.map(({ history }) => history.floor));
+    return !this.#isActive || swarm.hasSmallDisks ||
+      states.every((state) =>
+        state.level < CHECKPOINT_FORMAT_LEVEL ||
+        state.history.floor <= Math.max(oldest, ERASURE.revision(state))
+      );
+  }
+
   check(): void {
     if (!this.#isActive) return;
     const { cluster, swarm, timeline, isInTrouble } = this.#options;
     for (const id of cluster.running) {
       const node = cluster.node(id);
-      const { level, history: { floor } } = node.state;
+      const { level, history: { floor, floorCause } } = node.state;
       if (level < CHECKPOINT_FORMAT_LEVEL) this.excuse(id);
       if (node.state.isClosed || floor <= (this.#excused.get(id) ?? 0)) continue;
       const ageMs = Math.round(timeline.ageMs(floor));
+      const [isOld, hasTrouble] = [ageMs >= swarm.historyMs, isInTrouble(id)];
+      const isTrue = {
+        age: isOld,
+        size: hasTrouble,
+        space: hasTrouble,
+        damage: hasTrouble,
+        erasure: isErasing(node),
+        // A start finds the files of dropped changes missing, and does not know why.
+        start: isOld || hasTrouble || isErasing(node),
+      }[floorCause];
       assert.ok(
-        ageMs >= swarm.historyMs || isInTrouble(id) || isErasing(node),
-        `${id} has dropped its history up to ${floor}, which is only ${ageMs} ms old`,
+        isTrue,
+        `${id} has dropped its history up to ${floor}, which is only ${ageMs} ms old (${floorCause})`,
       );
       this.#excused.set(id, floor);
     }

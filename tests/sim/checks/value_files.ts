@@ -150,7 +150,7 @@ export class ValueFiles {
   #wasteOf(id: string): string | undefined {
     const { cluster, swarm } = this.#options;
     if (!cluster.isRunning(id)) return undefined;
-    const { state: { files, history }, parts: { directory } } = cluster.node(id);
+    const { state: { files, history }, parts: { directory, historyFetcher } } = cluster.node(id);
     const [disk, held, live] = [cluster.disk(id), directory.snapshots.valueFiles(), files.live()];
     let [liveBytes, historyBytes] = [0, 0];
     let fileBytes = Math.min(swarm.segmentBytes, limits.valueFileBytesMax);
@@ -159,8 +159,8 @@ export class ValueFiles {
       const sizeBytes = disk.open(`${VALUES}/${name}`, "read").size();
       fileBytes = Math.max(fileBytes, sizeBytes);
       if (live.includes(number)) liveBytes += sizeBytes;
-      else if (files.uses(number)) historyBytes += sizeBytes;
-      else if (!held.has(number)) return `nothing needs ${name}`;
+      else if (files.uses(number) || history.index.uses(number)) historyBytes += sizeBytes;
+      else if (!held.has(number) && !historyFetcher.keepsFormer) return `nothing needs ${name}`;
     }
     const excessBytes = Math.max(0, liveBytes - 2 * files.liveBytes) +
       Math.max(0, historyBytes - history.bytesMax);

@@ -9,6 +9,7 @@ import type { Actor } from "../actor.ts";
 import { Audit } from "../checks/audit.ts";
 import { BackupGaps } from "../checks/backup_gaps.ts";
 import { Invariants } from "../checks/invariants.ts";
+import { PastReads } from "../checks/past_reads.ts";
 import { KeptHistory } from "../checks/kept_history.ts";
 import { Restorable } from "../checks/restorable.ts";
 import { Timeline } from "../checks/timeline.ts";
@@ -80,6 +81,7 @@ export class World {
   readonly audit: Audit;
   readonly valueFiles: ValueFiles;
   readonly restorable: Restorable;
+  readonly pastReads: PastReads;
   readonly keptHistory: KeptHistory;
   readonly #gaps: BackupGaps;
   readonly #shortAt = new Map<string, number>();
@@ -177,6 +179,10 @@ export class World {
       this.keptHistory = new KeptHistory({
         ...parts(),
         isInTrouble: (id) => isDamaged(id) || this.#isShortOfSpace(id),
+      }),
+      this.pastReads = new PastReads({
+        ...parts(),
+        isInTrouble: (id) => isDamaged(id) || cluster.node(id).parts.replica.needsRepair,
       }),
       ...swarm.sharesStore ? [this.#gaps] : [],
       ...swarm.reverts ? [new Reverts(parts())] : [],

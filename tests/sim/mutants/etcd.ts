@@ -89,8 +89,8 @@ export const ETCD_MUTANTS: readonly Mutant[] = [
     story: "After a restart, a node takes its snapshot for the state of all earlier revisions.",
     // Other clients would notice it first.
     ...of("kv/store.ts", (swarm) => restarts(swarm) && swarm.expiring + swarm.watchers === 0),
-    find: "new History(data.files, history)",
-    replace: "new History(data.files, { ...history, floor: 0, blocks: [] })",
+    find: "new History(data, history)",
+    replace: "new History(data, { ...history, floor: 0, blocks: [] })",
     expects: /has wrong items/,
   },
   {
@@ -127,8 +127,8 @@ export const ETCD_MUTANTS: readonly Mutant[] = [
     name: "etcd-old-count-is-present",
     story: "A read of an earlier revision counts the items that have been created since.",
     ...of("kv/history/revision_view.ts"),
-    find: " - Number(existsNow);",
-    replace: ";",
+    find: "present - query.count",
+    replace: "present",
     expects: /has wrong items/,
   },
   {

@@ -89,7 +89,7 @@ export const REGRESSION_MUTANTS: readonly Mutant[] = [
   {
     name: "past-history-aged-by-wall-clock",
     story: "A node that does not know the cluster time ages its history by its own clock.",
-    file: "src/node/maintenance/history_limits.ts",
+    file: "src/node/history/limits.ts",
     find: "time.estimateMs, time.certainAgeMs)",
     replace: "time.estimateMs, (sinceMs) => time.estimateMs - sinceMs)",
     net: "sim",

@@ -304,10 +304,9 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     name: "watch-passes-over-a-gap",
     story: "A watch continues although the history no longer contains its position.",
     ...of("kv/history/change_reader.ts"),
-    find: "this.#history.blockAfter(cursor)",
-    replace: "this.#history.blockAfter(this.#history.hasAllAfter(cursor) ? cursor : " +
-      "{ revision: this.#history.floor, position: Infinity })",
-    // Expiring items and etcd's clients are checked through the history, and would fail first.
+    find: "this.#nextBlock(cursor, range), (found)",
+    replace:
+      "this.#nextBlock(this.#history.hasAllAfter(cursor) ? cursor : endOf(this.#history.floor), range), (found)",
     suits: (swarm) =>
       swarm.watchers > 0 && swarm.watcherRestMsMax > 0 && swarm.limits.historyBytes <= 1_000 &&
       swarm.nodes <= 3 && swarm.clients <= 4 &&

@@ -70,3 +70,45 @@ Deno.test("history that has just expired does not return with a restart, while n
   await cluster.clock.advance(3_000);
   assert.ok(floor > 0 && cluster.node("n1").state.history.floor >= floor, "the history is back");
 });
+
+async function writeAll(cluster: SimCluster, text: string): Promise<number> {
+  for (let at = 0; at < 50; at++) valueOf(await cluster.put("n1", `k${at}`, text.repeat(4 * KIB)));
+  return cluster.node("n1").applied;
+}
+
+Deno.test("by default, deleting all data can be undone, also after a restart and further writes", () =>
+  withLimits({ historyBytes: 40 * KIB }, async () => {
+    const cluster = await SimCluster.started({ nodes: 1 });
+    await writeAll(cluster, "a");
+    const steps = [{ kind: "deleteRange", range: { start: new Uint8Array(), end: null } }] as const;
+    valueOf(
+      await cluster.wait(
+        cluster.node("n1").execute({ checks: [], steps, elseSteps: [] }, Infinity),
+      ),
+    );
+    await cluster.dropLog("n1");
+    await cluster.stop("n1");
+    await cluster.start("n1");
+    const { history } = cluster.node("n1").state;
+    await overwrite(cluster, 20, KIB);
+    await cluster.clock.advance(60_000);
+    assert.equal(history.floor, 0);
+    await overwrite(cluster, 40, KIB);
+    await cluster.clock.advance(60_000);
+    assert.deepEqual([history.floorCause, history.sizeBytes < 42 * KIB], ["size", true]);
+  }));
+
+Deno.test("a hold keeps a revision for a while and up to a bound, but not beyond a limit that was set", () =>
+  withLimits({ historyBytes: 40 * KIB }, async () => {
+    for (const end of ["time", "size", "setting"]) {
+      const setting = end === "setting" ? { historyBytes: 240 * KIB } : {};
+      const cluster = await SimCluster.started({ nodes: 1, ...setting });
+      const [revision, { history }] = [await writeAll(cluster, "a"), cluster.node("n1").state];
+      history.allowance.hold(revision);
+      for (const text of "ba") await writeAll(cluster, text);
+      await cluster.clock.advance(30_000);
+      assert.equal(history.floor <= revision, end !== "setting", end);
+      await (end === "time" ? cluster.clock.advance(120_000) : writeAll(cluster, "c"));
+      assert.ok(history.floor > revision, end);
+    }
+  }));

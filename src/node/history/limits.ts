@@ -28,9 +28,19 @@ export class HistoryLimits {
     this.apply();
   }
 
+  get hasRoomForIndex(): boolean {
+    const { space } = this.#context;
+    return !space.isFull && !space.isTight && space.roomBytes > this.#wantedBytes / 2;
+  }
+
+  /** Fetching ends well before the history would have to give way, so that the two do not alternate. */
+  get hasRoomToFetch(): boolean {
+    return this.hasRoomForIndex && this.#context.space.roomBytes > 1.5 * this.#wantedBytes;
+  }
+
   tick(): void {
     const { clock, state, time, space } = this.#context;
-    const wantedBytes = historyRoomBytes(this.#diskBytes, state().files.fileBytes);
+    const wantedBytes = this.#wantedBytes;
     const isUrgent = space.roomBytes < wantedBytes / 2;
     if (clock.now() < this.#dueAt && !isUrgent) return;
     this.apply();
@@ -48,6 +58,9 @@ export class HistoryLimits {
     const { history } = state();
     const diskBytes = this.#diskBytes = diskBytesOf(node) ?? this.#diskBytes;
     this.#dueAt = clock.now() + INTERVAL_MS;
+    history.allowance.isSizeDefault = node.storage.historyBytes === undefined;
+    history.allowance.isAgeDefault =
+      (node.storage.historyMs ?? limits.historyMs) === limits.historyMs;
     history.ageMsMax = node.storage.historyMs ?? limits.historyMs;
     history.bytesMax = node.storage.historyBytes ??
       (diskBytes ? DEFAULT_SHARE_OF_DISK * diskBytes : limits.historyBytes);
@@ -72,6 +85,10 @@ export class HistoryLimits {
     if (!isExpiryUnrecorded && !isDue) return;
     this.#idleWriteAt = clock.now() + Math.min(msMin, share * ageMsMax);
     void execute({ checks: [], mutations: [] }, clock.now() + limits.requestTimeoutMs);
+  }
+
+  get #wantedBytes(): number {
+    return historyRoomBytes(this.#diskBytes, this.#context.state().files.fileBytes);
   }
 
   /** The size of the value files that only snapshots still use. The next checkpoint frees them. */

@@ -1,0 +1,45 @@
+/** Keeps the index of the history up to date, in the background. */
+
+import { finishPaced, type KvState } from "../../kv/mod.ts";
+import { rareBranch } from "../../base/mod.ts";
+import type { NodeContext } from "../core/context.ts";
+import { pauseWhenBusy } from "../core/pace.ts";
+import type { HistoryLimits } from "./limits.ts";
+
+type Context = NodeContext & { readonly historyLimits: HistoryLimits };
+
+/** The pause after an attempt that has failed, as for a lack of file descriptors. */
+const RETRY_MS = 1_000;
+const MERGED = rareBranch("history: runs merged");
+
+export class HistoryIndexer {
+  readonly #context: Context;
+  #dueAt = 0;
+
+  constructor(context: Context) {
+    this.#context = context;
+  }
+
+  tick(): void {
+    const { clock, state, historyLimits } = this.#context;
+    const { history } = state();
+    if (clock.now() < this.#dueAt) return;
+    if (history.isMeasured && !(history.index.isBehind && historyLimits.hasRoomForIndex)) return;
+    this.#dueAt = Infinity;
+    void this.#work(state()).then((isDone) => this.#dueAt = clock.now() + (isDone ? 0 : RETRY_MS));
+  }
+
+  async #work(state: KvState): Promise<boolean> {
+    const { clock, isStopped, historyLimits } = this.#context;
+    const { history, history: { index }, values } = state;
+    const rest = pauseWhenBusy(clock, () => state.applied);
+    const pause = () => rest().then(() => !isStopped() && !state.isClosed);
+    const pauseToWrite = async () =>
+      (await values.room({ waitsForSpace: false })).ok && await pause() &&
+      historyLimits.hasRoomForIndex;
+    while (await pauseToWrite() && await finishPaced(index.extend(), pauseToWrite)) {
+      if (index.roots.at(-1)?.level) MERGED();
+    }
+    return await pause() && await finishPaced(history.measure(), pause) === true && !index.isBehind;
+  }
+}
