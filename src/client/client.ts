@@ -45,6 +45,7 @@ import type {
   GetOptions,
   GrantOptions,
   HistoryOptions,
+  HistoryRoom,
   Holder,
   InterruptionOptions,
   Invitation,
@@ -307,6 +308,11 @@ export class KevaClient {
   /** The keys whose items differ between two moments, in order. */
   diff(options: DiffOptions): AsyncGenerator<Difference, void, void> {
     return diff(this.#historyRequests(options), options);
+  }
+
+  /** Tells before a large write whether the history could keep it. It needs a node of 0.4.0. */
+  historyRoom(options: CallOptions = {}): Promise<HistoryRoom> {
+    return this.#json({ method: "GET", target: "/v1/history/room" }, options);
   }
 
   /**
@@ -828,7 +834,9 @@ export class KevaClient {
   #send(request: Call, options: CallOptions): Promise<Answer> {
     this.#checks?.begin();
     const timeoutMs = options.timeoutMs ?? this.#timeoutMs;
-    return this.#transport.send({ ...request, timeoutMs, signal: options.signal });
+    const mark = options.asJob !== undefined &&
+      { headers: { ...request.headers, "keva-job": options.asJob } };
+    return this.#transport.send({ ...request, ...mark, timeoutMs, signal: options.signal });
   }
 }
 

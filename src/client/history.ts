@@ -47,7 +47,11 @@ export async function* diff(
   options: DiffOptions,
 ): AsyncGenerator<Difference, void, void> {
   for (let rest = spanParameters(options);;) {
-    const target = withParameters(`${ROUTE}/diff`, { ...readParameters(options), ...rest });
+    const target = withParameters(`${ROUTE}/diff`, {
+      ...readParameters(options),
+      ...options.job !== undefined && { job: options.job },
+      ...rest,
+    });
     const page = await send("GET", target);
     yield* (page["differences"] as Fields[]).map(differenceOf);
     if (page["next64"] === undefined) return;
@@ -62,6 +66,7 @@ export async function revert(
 ): Promise<RevertAnswer> {
   const fixed = {
     ...keyParameters(options),
+    ...options.job !== undefined && { job: options.job },
     ...options.inParts === true && { in_parts: "true" },
     ...options.leased === true && { leased: "true" },
   };
@@ -129,12 +134,13 @@ function nextPage({ since, until, next64 }: Fields): Record<string, string> {
 }
 
 function changeOf(fields: Fields): PastChange {
-  const { author, cause } = fields as Pick<PastChange, "author" | "cause">;
+  const { author, job, cause } = fields as Pick<PastChange, "author" | "job" | "cause">;
   const about = {
     key: keyOf(fields),
     revision: Number(fields["revision"]),
     timeMs: Number(fields["timeMs"]),
     ...author !== undefined && { author },
+    ...job !== undefined && { job },
     ...cause !== undefined && { cause },
   };
   return fields["kind"] === "put"

@@ -119,7 +119,10 @@ const tables = {
       max: 100_000_000,
     }),
     history: intervalSetting("24h"),
-    history_bytes: optionalByteSizeSetting("a tenth of the disk", { min: MIB, max: 65_536 * GIB }),
+    history_bytes: optionalByteSizeSetting("a tenth of the disk, plus the size of the data", {
+      min: MIB,
+      max: 65_536 * GIB,
+    }),
     cache_bytes: optionalByteSizeSetting("64 MiB, or a sixteenth of the memory if that is less", {
       min: 0,
       max: 64 * GIB,

@@ -62,7 +62,7 @@ export type ClusterConfig = {
     readonly snapshotEntries: number;
     /** How long changes stay in the history. Absent: a day. */
     readonly historyMs?: number;
-    /** Disk space for the history. Absent: a tenth of the disk. */
+    /** Disk space for the history. Absent: a tenth of the disk, plus the size of the data. */
     readonly historyBytes?: number;
     /** Memory for values that were read. Absent: it follows from the memory. */
     readonly cacheBytes?: number;

@@ -52,13 +52,28 @@ export {
   revisionAtTime,
   type WantedTime,
 } from "./history/revision_at_time.ts";
-export { type ChangeSearch, lastRevisionOfItem, searchChanges } from "./history/search.ts";
+export {
+  type ChangeSearch,
+  effectOfJob,
+  type JobEffect,
+  lastRevisionOfItem,
+  searchChanges,
+} from "./history/search.ts";
 export type {
   Change,
   ChangeBatch,
   LogEntryChangesBatch,
   LogEntryChangesQuery,
 } from "./history/change_reader.ts";
+export {
+  type Job,
+  jobText,
+  joinAuthor,
+  NO_JOB,
+  parseJob,
+  SEVERAL_JOBS,
+  splitAuthor,
+} from "./history/jobs.ts";
 export { ERASURE } from "./erasure.ts";
 export { checkFile, checkHistory, cleanFile } from "./file_reading.ts";
 export { withValue } from "./items/items.ts";

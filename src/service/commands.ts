@@ -21,9 +21,11 @@ import {
   type Command,
   commandBytes,
   type CommandRefusalReason,
+  joinAuthor,
   leasesNamedBy,
   type OriginalOutcome,
   type Outcome,
+  parseJob,
   type Revision,
   type Sender,
 } from "../kv/mod.ts";
@@ -116,8 +118,12 @@ export class Commands {
     return { ...options, timeoutMs: deadlineAt - this.#clock.now() };
   }
 
-  turnsOf(caller: Caller): Turns {
-    return this.scheduler.turnsOf(accountOf(caller));
+  /** With a timeout in `options`, searches of the history end when the caller no longer waits. */
+  turnsOf(caller: Caller, { timeoutMs }: RequestOptions = {}): Turns {
+    const turns = this.scheduler.turnsOf(accountOf(caller));
+    if (timeoutMs === undefined) return turns;
+    const goneAt = this.#clock.now() + timeoutMs;
+    return { ...turns, isCallerGone: () => this.#clock.now() > goneAt };
   }
 
   hasLevel(level: number): boolean {
@@ -157,6 +163,14 @@ export class Commands {
       const refused = checkIdempotencyKey(idempotencyKey);
       if (refused !== null) return err(refused);
       named = { ...command, request: callerScopedIdempotencyKey(caller, idempotencyKey) };
+    }
+    if (options.asJob !== undefined) {
+      const job = parseJob(options.asJob);
+      if (job === undefined) {
+        return err(refusal("parameterInvalid", "A job is eight hexadecimal digits."));
+      }
+      const author = joinAuthor(this.#authorOf(caller, command), job);
+      if (this.hasLevel(AUTHOR_FORMAT_LEVEL)) named = { ...named, author };
     }
     // Authentication may have been switched on while this node was down.
     if (!this.#hasCaughtUp && (caller.name !== null || this.#access.guarded)) {
@@ -237,7 +251,7 @@ export class Commands {
       // The check must see the very state that `sender.asOf` names.
       const denied = sender && check();
       if (denied) return err(denied);
-      const author = this.#authorOf(caller, command);
+      const author = command.author ?? this.#authorOf(caller, command);
       const signed = author === null ? command : { ...command, author };
       const executed = await this.#replica.execute(
         sender ? { ...signed, sender } : signed,

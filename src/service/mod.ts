@@ -73,7 +73,6 @@ export {
   type ReloadableNodeKeys,
 } from "./admin/key_ring.ts";
 export type { ListAnswer, ListEntry, ListRequest } from "./kv/list.ts";
-export { KEPT_REASONS } from "./history/differences.ts";
 export { CONFLICT_RULES } from "./history/revert.ts";
 export type { Version } from "./history/history_service.ts";
 export { MEMBER_EVENTS, MEMBER_ROLES } from "../members/mod.ts";
@@ -96,3 +95,4 @@ export { type ForeignUsers, type ImportedUsers, importUsers } from "./auth/impor
 export { WRONG_PASSWORD } from "./auth/passwords.ts";
 export type { RolePermission } from "./auth/role_rules.ts";
 export { USER_ERRORS, type Users } from "./auth/users.ts";
+export { parseJob } from "../kv/mod.ts";

@@ -409,7 +409,7 @@ export class Service {
       : this.turnsOf(caller).beginLongRead());
     const readable = this.#access.readable(caller, "read");
     if (!readable.ok) return readable;
-    const [{ state }, turns] = [this.#replica, this.turnsOf(caller)];
+    const [{ state }, turns] = [this.#replica, this.#commands.turnsOf(caller, options)];
     const revision = past.value ?? state.applied;
     const reader = new RangeReader(state, revision, turns);
     const page = await readPage(reader, request, { visible: readable.value.ranges() });

@@ -32,6 +32,8 @@ export type WriteConditions = {
 export type CommandOptions = RequestOptions & {
   /** A write with this key happens once, even if the caller sends it repeatedly. */
   readonly idempotencyKey?: string | undefined;
+  /** The job to which the write belongs, as the caller has written it. */
+  readonly asJob?: string | undefined;
 };
 
 export type WriteOptions = CommandOptions & { readonly conditions?: WriteConditions };

@@ -325,3 +325,16 @@ export type ClusterView = {
   readonly answeredBy: string;
   readonly members: readonly MemberView[];
 };
+
+/** Whether and how a write through this node could be undone. */
+export type HistoryRoom = {
+  readonly oldestRevision: number;
+  /** Whether all running nodes store the job of a write. */
+  readonly hasJobs: boolean;
+  /**
+   * The most that the history keeps, and how much of that is unused. Both are 0 on a nearly full
+   * disk, and absent with the default limit, which has room for all data.
+   */
+  readonly limitBytes?: number;
+  readonly freeBytes?: number;
+};

@@ -23,7 +23,7 @@ Deno.test("crash explorer: every recovery keeps what was confirmed", async () =>
 Deno.test("crash explorer: every recovery has the confirmed values, and their history", async () => {
   const missing = new Set([
     ...["starting", "appending", "cleaning", "receiving", "start from the older snapshot"],
-    ...["image", "checkpoint after an image", "checkpoint"],
+    ...["image", "checkpoint after an image", "checkpoint", "fetching history", "indexing"],
     ...["create", "write", "sync", "remove"].map((call) => `${call} of a value file`),
   ]);
   for (let seed = 1; missing.size > 0; seed++) {

@@ -7,7 +7,7 @@
 
 import assert from "node:assert/strict";
 import { CHECKPOINT_FORMAT_LEVEL } from "../../src/base/mod.ts";
-import { cleanFile, raiseLevelCommand } from "../../src/kv/mod.ts";
+import { cleanFile, finish, historySource, raiseLevelCommand } from "../../src/kv/mod.ts";
 import { snapshotName } from "../../src/storage/format/snapshot_file.ts";
 import { EveryRevision, ValueCommands } from "../kv/every_revision.ts";
 import { blocksOf } from "../kv/twins.ts";
@@ -27,6 +27,7 @@ const CALLS_MAX = 200;
 const ENDS = ["leave", "crash", "kill", "failedSync"] as const;
 const TINY = {
   historyBlockBytes: 400,
+  historyIndexFanout: 2,
   snapshotBlockBytes: 1_500,
   turnBytesMax: 512,
   walReserveBytes: 4_096,
@@ -142,6 +143,7 @@ class Exploration {
     const dice = this.#random.below(12);
     if (dice === 0) return await this.#receive(stored);
     if (dice > 7 || stored.state.applied === 0) return true;
+    await this.#extendHistory(stored);
     await this.#clean(stored);
     if (dice > 5) return true;
     const { snapshots } = stored.directory;
@@ -176,6 +178,20 @@ class Exploration {
       model.apply(raise || this.#commands.command(), 4_000 * model.applied);
     }
     return model.log[index - 1] as EveryRevision["log"][number];
+  }
+
+  async #extendHistory({ state }: StoredState): Promise<void> {
+    const { history } = state;
+    this.#activity = "fetching history";
+    const pause = () => Promise.resolve(true);
+    const backfill = state.backfill({ erasedUntil: 0, isExpired: () => false, pause });
+    const source = historySource(this.#model.state);
+    while (history.floorCause === "start" && await backfill.extend(source));
+    backfill.close();
+    await new VirtualClock().settle();
+    this.#activity = "indexing";
+    while (await finish(history.index.extend()));
+    await new VirtualClock().settle();
   }
 
   async #clean({ state }: StoredState): Promise<void> {

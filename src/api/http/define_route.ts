@@ -34,6 +34,7 @@ export type HeaderParameters = Readonly<
 /** The options for the service that come from `?timeout=` and from the declared headers. */
 type CallOptions = RequestOptions & {
   readonly idempotencyKey?: string;
+  readonly asJob?: string;
   readonly asOf?: string | undefined;
   readonly keepAdmin?: boolean;
 };

@@ -155,7 +155,7 @@ const TABLE = {
   revisionCompacted: row(
     410,
     "The revision is too old",
-    'Ask a node that reaches further, or get the data from a backup with "keva backup print".',
+    'Ask a node that reaches further, or use a backup with "keva revert --backup" or "keva backup print".',
   ),
   revisionFuture: row(400, "The revision is in the future", FIX),
   nodeElsewhere: row(

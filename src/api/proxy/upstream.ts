@@ -41,7 +41,14 @@ export type UpstreamOptions = {
  */
 const REQUEST_HEADERS = [
   ...["accept", "content-type", "content-encoding", "content-range", "if-match", "if-none-match"],
-  ...["idempotency-key", "keva-as-of", "keva-expires", "keva-keep-admin", "last-event-id"],
+  ...[
+    "idempotency-key",
+    "keva-as-of",
+    "keva-expires",
+    "keva-job",
+    "keva-keep-admin",
+    "last-event-id",
+  ],
 ];
 const RESPONSE_HEADERS =
   /^(keva-.*|content-type|etag|allow|retry-after|www-authenticate|idempotency-replayed)$/;

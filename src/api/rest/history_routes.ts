@@ -2,7 +2,7 @@
 
 import * as z from "zod";
 import { EMPTY, limits, ok, prefixEnd } from "../../base/mod.ts";
-import { CONFLICT_RULES, KEPT_REASONS, type KeyOrRange, type Version } from "../../service/mod.ts";
+import { CONFLICT_RULES, type KeyOrRange, parseJob, type Version } from "../../service/mod.ts";
 import { defineRoute, jsonRoute, type Parsed } from "../http/define_route.ts";
 import { encodeJsonWithLongArray } from "../http/json_bytes.ts";
 import { JSON_HEADERS } from "../http/response.ts";
@@ -33,6 +33,8 @@ import {
   REVISION_ERRORS,
   timeout,
 } from "./parameters.ts";
+import { jobHeader } from "../http/job.ts";
+import { KEPT_REASONS } from "../../wire/mod.ts";
 
 const count = z.int().min(0);
 const keyFields = { key: z.string().optional(), keyBase64: z.base64().optional() };
@@ -71,6 +73,16 @@ const next = optional(
   },
 );
 
+const job = optional(
+  textParameter("Only the writes with this Keva-Job.", "5e1f00d1"),
+  (text, name) => {
+    const job = parseJob(text);
+    return job === undefined
+      ? disallowedValueError(name, text, "eight hexadecimal digits")
+      : ok(job);
+  },
+);
+
 const changesRoute = defineRoute({
   method: "GET",
   path: "/v1/history",
@@ -94,6 +106,7 @@ const changesRoute = defineRoute({
             revision: count,
             timeMs: count,
             author: z.string().optional(),
+            job: z.string().optional(),
             cause: z.enum(["expiry", "leaseEnd"]).optional(),
           }),
         ),
@@ -136,6 +149,7 @@ const differencesRoute = defineRoute({
     ...keys,
     since: required(moment("The earlier moment"), "the moment to compare with"),
     until: moment("The later moment, by default now"),
+    job,
     ...afterKey,
     ...page,
   },
@@ -158,10 +172,10 @@ const differencesRoute = defineRoute({
   ),
   errors,
   async run({ service, caller, query, options }) {
-    const { since, until, after, limit = limits.listItemsMax, values, consistency } = query;
+    const { since, until, job, after, limit = limits.listItemsMax, values, consistency } = query;
     const keys = keysOf(query);
     if (!keys.ok) return keys;
-    const request = { keys: keys.value, since, until, after, limit, values };
+    const request = { keys: keys.value, since, until, job, after, limit, values };
     const answer = await service.history.differences(caller, request, { ...options, consistency });
     if (!answer.ok) return answer;
     const { differences, next, ...revisions } = answer.value;
@@ -192,12 +206,14 @@ const revertRoute = jsonRoute({
     ...keys,
     since: required(moment("The moment to go back to"), "the moment to go back to"),
     until: moment("The moment that the caller has seen, by default now"),
+    job,
     ...afterKey,
     in_parts: flag("If one transaction is not enough, write the first part, and return next64."),
     leased: flag("Also revert the keys that a diff shows as kept because they are leased."),
     conflicts: choice("What to do with keys that have changed after until.", CONFLICT_RULES),
     timeout,
   },
+  headers: jobHeader,
   answer: {
     description: "It is done, up to next64 if there is one.",
     schema: () =>
@@ -220,13 +236,13 @@ const revertRoute = jsonRoute({
     "quotaExceeded",
   ],
   async run({ service, caller, query, options }) {
-    const { since, until, after, in_parts: inParts, leased, conflicts } = query;
+    const { since, until, job, after, in_parts: inParts, leased, conflicts } = query;
     if (query.key === undefined && query.prefix === undefined) {
       return invalidParameter("key or prefix is missing; an empty prefix reverts all keys.");
     }
     const keys = keysOf(query);
     if (!keys.ok) return keys;
-    const request = { keys: keys.value, since, until, after, inParts, leased, conflicts };
+    const request = { keys: keys.value, since, until, job, after, inParts, leased, conflicts };
     const answer = await service.history.revert(caller, request, options);
     if (!answer.ok) return answer;
     const { next, skipped, ...counts } = answer.value;
@@ -234,7 +250,35 @@ const revertRoute = jsonRoute({
   },
 });
 
-export const historyRoutes: readonly Route[] = [changesRoute, differencesRoute, revertRoute];
+const roomRoute = jsonRoute({
+  method: "GET",
+  path: "/v1/history/room",
+  id: "historyRoom",
+  summary: "Whether a write could be undone",
+  description:
+    "`limitBytes` is the most that the node's history keeps, and `freeBytes` the unused " +
+    "part. They are absent if it has room for all data. `hasJobs` says that all nodes store Keva-Job.",
+  permission: "read",
+  answer: {
+    description: "The limits of this node.",
+    schema: () =>
+      z.strictObject({
+        oldestRevision: count,
+        hasJobs: z.boolean(),
+        limitBytes: count.optional(),
+        freeBytes: count.optional(),
+      }),
+  },
+  errors: [],
+  run: ({ service, caller }) => service.history.room(caller),
+});
+
+export const historyRoutes: readonly Route[] = [
+  changesRoute,
+  differencesRoute,
+  revertRoute,
+  roomRoute,
+];
 
 function keysOf(
   { key, prefix }: {

@@ -50,13 +50,14 @@ import {
   WRITE_ERRORS,
 } from "../http/route.ts";
 import { KEY_ROUTE_PATH, type Parameters, type Target } from "../http/target.ts";
+import { jobHeader, jobOf } from "../http/job.ts";
 
 const key = textParameter(
   "The rest of the path, percent-decoded to bytes; a slash need not be encoded.",
   "greeting",
 );
 const key64 = base64url("The key", "Z3JlZXRpbmc");
-const writeHeaders = { ...conditionHeaders, ...idempotencyHeader };
+const writeHeaders = { ...conditionHeaders, ...idempotencyHeader, ...jobHeader };
 const done = { done: z.literal("true"), revision: z.int().min(0) };
 const writeErrors = [
   ...[...KEY_ERRORS, ...IDEMPOTENCY_ERRORS, ...WRITE_ERRORS],
@@ -269,8 +270,8 @@ function writeOptions(
   const conditions = writeConditions(request);
   if (!conditions.ok) return conditions;
   const once = idempotencyKeyOf(request);
-  if (conditions.value === undefined) return ok({ ...timeout.value, ...once });
-  return ok({ ...timeout.value, ...once, conditions: conditions.value });
+  if (conditions.value === undefined) return ok({ ...timeout.value, ...once, ...jobOf(request) });
+  return ok({ ...timeout.value, ...once, ...jobOf(request), conditions: conditions.value });
 }
 
 /** Refuses Content-Range and Content-Encoding, because the body is stored as the whole value. */

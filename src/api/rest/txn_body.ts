@@ -48,6 +48,7 @@ const stepSchema = () =>
       ...value(),
       contentType: z.string().default(""),
       ttl: z.number().min(0.001).max(limits.ttlMsMax / 1000).optional(),
+      expiresMs: z.int().min(1).optional(),
       lease: z.string().optional(),
     }),
     z.strictObject({ op: z.literal("delete"), ...key() }),
@@ -160,7 +161,13 @@ function stepOf(step: JsonStep): StepRequest {
   }
 }
 
-function lifetimeOf({ ttl, lease }: Extract<JsonStep, { op: "put" }>): { lifetime?: Lifetime } {
+function lifetimeOf(
+  { ttl, lease, expiresMs }: Extract<JsonStep, { op: "put" }>,
+): { lifetime?: Lifetime } {
+  if (expiresMs !== undefined) {
+    if ((ttl ?? lease) === undefined) return { lifetime: { atMs: expiresMs } };
+    throw new InvalidField("expiresMs excludes ttl and lease.");
+  }
   if (lease === undefined) {
     return ttl === undefined ? {} : { lifetime: { afterMs: Math.round(ttl * 1000) } };
   }

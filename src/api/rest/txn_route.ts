@@ -23,6 +23,7 @@ import { checkContentHeaders } from "./key_routes.ts";
 import { LEASE_ERRORS } from "./lifetime.ts";
 import { timeout } from "./parameters.ts";
 import { parseTransactRequest, transactionSchema } from "./txn_body.ts";
+import { jobHeader } from "../http/job.ts";
 
 const count = z.int().min(0);
 
@@ -59,7 +60,7 @@ export const transactRoute: Route = defineRoute({
   permission: "write",
   check: checkContentHeaders,
   query: { timeout },
-  headers: idempotencyHeader,
+  headers: { ...idempotencyHeader, ...jobHeader },
   body: {
     schema: transactionSchema,
     example: {

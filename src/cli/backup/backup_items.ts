@@ -30,7 +30,7 @@ const KEPT = { bytesMax: 16 * 1024 * 1024, bytesPerItem: 400 };
 
 type Entry = readonly [key: Uint8Array, item: Item];
 
-export type BackupItem = ExportedItem & { readonly heldBy?: Lease };
+export type BackupItem = ExportedItem & { readonly revision: number; readonly heldBy?: Lease };
 
 export type BackupItemsRequest = {
   readonly stored: BackupReadOptions;
@@ -87,7 +87,7 @@ function copyOf(key: Uint8Array, item: Item): Entry {
 }
 
 function exported(
-  [key, { value, contentType, lease: id }]: Entry,
+  [key, { value, contentType, revision, lease: id }]: Entry,
   expiries: ReadonlyMap<string, number>,
   { leases }: CheckedBackup,
 ): BackupItem {
@@ -97,6 +97,7 @@ function exported(
     key,
     value,
     contentType,
+    revision,
     ...expiresMs !== undefined && { expiresMs },
     ...lease && { heldBy: lease },
   };

@@ -49,6 +49,8 @@ export type PlaceFlags = {
 
 export type BackupRequest = PlaceFlags & Pick<BackupReadOptions, "argument" | "config"> & {
   readonly signal: AbortSignal;
+  /** What messages call `at`. */
+  readonly atName?: string;
 };
 
 export type StoreListing = {
@@ -73,7 +75,7 @@ export function clusterIdOption() {
 /** The place that the argument names, or undefined if it names a file. */
 export async function findPlace(
   context: Context,
-  { argument, config, signal, at, clusterId }: BackupRequest,
+  { argument, config, signal, at, atName = "--at", clusterId }: BackupRequest,
 ): Promise<StoreListing | undefined> {
   const shown = printableText(argument);
   const name = argument.slice(argument.lastIndexOf("/") + 1);
@@ -99,7 +101,7 @@ export async function findPlace(
     }
   }
   if (at === undefined && clusterId === undefined) return undefined;
-  const flag = at === undefined ? "--cluster-id" : "--at";
+  const flag = at === undefined ? "--cluster-id" : atName;
   throw usageError(`${flag} needs the directory or bucket of the backups, and ${shown} is none`);
 }
 
@@ -250,7 +252,7 @@ export function verifyFiles(
     }));
 }
 
-async function withScratch<T>(
+export async function withScratch<T>(
   { ports, temporaryDirectory }: Context,
   given: string | undefined,
   use: (scratch: Scratch) => Promise<T>,

@@ -45,7 +45,7 @@ Examples:
   keva backup s3://backups/shop
   keva backup - | ssh store "cat > shop.snap"
   keva backup verify shop.snap
-  keva backup print shop.snap app/ | keva import`;
+  keva revert app/ --backup shop.snap`;
 
 const PRINT_EPILOGUE = `
 The lines are those of "keva export", so "keva import" stores them. Nothing is printed before the whole
@@ -53,7 +53,7 @@ file is verified. A large file is read twice for that; from a pipe, the printed 
 
 Examples:
   keva backup print shop.snap
-  keva backup print shop.snap app/ | keva import
+  keva backup print shop.snap app/ | keva import --endpoints test:3801
   keva backup print s3://backups/shop app/ --at "2026-03-01 14:02:10"`;
 
 const PRINTED_CHARACTERS = 64 * 1024;

@@ -17,6 +17,7 @@ import {
   ifRevisionOption,
   timeoutOption,
 } from "../io/options.ts";
+import { checkUndoFits, historyBytesOf, planUndo } from "../history/undo_plan.ts";
 
 const EPILOGUE = `
 Deleting a key that does not exist succeeds. With --prefix, all items are removed in one
@@ -57,6 +58,7 @@ export function deleteCommand(context: Context) {
           throw usageError("every key begins with an empty prefix; add --all to remove every item");
         }
         const client = await connect(context, options);
+        await checkUndo(context, client, prefix);
         if (options.dryRun) {
           const denied = await permissionError(client, { prefix });
           if (denied) warn(context, `the delete may fail, or remove more keys: ${denied.message}`);
@@ -76,6 +78,16 @@ export function deleteCommand(context: Context) {
       const words = answer.existed ? "deleted" : "there was nothing to delete";
       context.stdout.write(`${options.json ? JSON.stringify(answer) : words}\n`);
     });
+}
+
+async function checkUndo(context: Context, client: KevaClient, prefix: Uint8Array): Promise<void> {
+  const plan = await planUndo(context, client);
+  if (plan.limitBytes === undefined) return;
+  let bytes = 0;
+  for await (const item of client.list({ prefix })) {
+    if ((bytes += historyBytesOf(item.key, item.bytes)) > plan.limitBytes) break;
+  }
+  checkUndoFits(context, plan, bytes);
 }
 
 async function listKeys(

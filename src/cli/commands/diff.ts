@@ -1,10 +1,14 @@
 /** `keva diff`: what differs between two moments. */
 
+import type { Difference } from "../../client/mod.ts";
 import type { Context } from "../context.ts";
 import { connect } from "../connect/connect.ts";
 import { differenceJsonLine, differenceLines } from "../history/difference_lines.ts";
 import {
+  backupOption,
   exactOption,
+  jobOption,
+  missingMoment,
   MOMENT_HELP,
   parseSelection,
   prefixOption,
@@ -14,6 +18,10 @@ import {
 import { keyBase64Option, keyHexOption } from "../io/key_argument.ts";
 import { clientCommand, consistencyOption, momentOption, timeoutOption } from "../io/options.ts";
 import { staleOption } from "./list.ts";
+import { ageIdentityOption } from "../backup/age_keys.ts";
+import { clusterIdOption } from "../backup/backup_place.ts";
+import { compareWithBackup } from "../history/backup_differences.ts";
+import { runInterruptibly } from "../io/interruption.ts";
 
 const EPILOGUE = `
 ${SELECTION_HELP}
@@ -21,6 +29,9 @@ ${SELECTION_HELP}
 A line with - has the earlier value of a key, and one with + the later one. A line with ~ is followed
 by the changed lines of a longer text. Bytes that are not printable are escaped. Keys that have changed
 back, or that you may not read, are left out.
+
+With --backup, the earlier values come from there, and the later ones are those of the cluster now.
+--until then leaves out the keys that have changed only after that moment.
 
 ${MOMENT_HELP}
 
@@ -36,24 +47,40 @@ export function diffCommand(context: Context) {
     .addArgument(selectionArgument())
     .addOption(prefixOption())
     .addOption(exactOption())
-    .addOption(momentOption(context, "--since", "the earlier moment").makeOptionMandatory())
+    .addOption(momentOption(context, "--since", "the earlier moment"))
     .addOption(momentOption(context, "--until", "the later moment (default: now)"))
     .option("--json", "print a line of JSON for each key, with its items before and after")
     .addOption(consistencyOption())
     .addOption(staleOption())
+    .addOption(jobOption()).addOption(backupOption()).addOption(clusterIdOption()).addOption(
+      ageIdentityOption(),
+    )
     .addOption(keyBase64Option())
     .addOption(keyHexOption())
     .addOption(timeoutOption())
     .addHelpText("after", EPILOGUE)
     .action(async (text, options) => {
-      const { since, until, consistency, json } = options;
+      const { since, until, job, backup, consistency, json } = options;
+      if ((since ?? backup) === undefined) throw missingMoment("--since");
       const selection = parseSelection(text, options);
       const client = await connect(context, options);
       const zone = context.timeZone();
-      for await (
-        const one of client.diff({ ...selection, since, until, consistency, values: true })
-      ) {
+      const visit = async (one: Difference) => {
         await context.stdout.send(json ? differenceJsonLine(one) : differenceLines(one, zone));
+      };
+      if (backup === undefined) {
+        const span = { since: since ?? 0, until, job };
+        for await (const one of client.diff({ ...selection, ...span, consistency, values: true })) {
+          await visit(one);
+        }
+        return;
       }
+      const { clusterId, ageIdentity } = options;
+      const source = { ...selection, backup, clusterId, ageIdentity, since, until };
+      await runInterruptibly(
+        context,
+        "the output is incomplete",
+        (signal) => compareWithBackup(context, client, { ...source, signal, visit }),
+      );
     });
 }

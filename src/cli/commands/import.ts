@@ -10,7 +10,7 @@ import {
   shellPath,
   usageError,
 } from "../../base/mod.ts";
-import type { KevaClient } from "../../client/mod.ts";
+import { type KevaClient, KevaError } from "../../client/mod.ts";
 import type { Context } from "../context.ts";
 import { connect, type ConnectOptions } from "../connect/connect.ts";
 import { resolvePath } from "../formats/directory.ts";
@@ -37,6 +37,13 @@ import { parsePrefix } from "../io/key_argument.ts";
 import { readLines } from "../io/lines.ts";
 import { printNotice, warn } from "../io/messages.ts";
 import { clientCommand, timeoutOption, wholeNumberParser } from "../io/options.ts";
+import {
+  checkUndoFits,
+  checkUndoKept,
+  historyBytesOf,
+  planUndo,
+  type UndoPlan,
+} from "../history/undo_plan.ts";
 
 const EPILOGUE = `
 With --prefix, FILE is a directory or a file of .env, JSON, YAML or TOML. Nested names are joined by
@@ -46,7 +53,8 @@ only what differs is written: in one transaction, if it has at most ${limits.ope
 Without --prefix, FILE has items as "keva export" writes them: objects with key or key64, value or
 value64 (base64), contentType and expiresMs. The output of "keva list --values --json", "etcdctl get
 --prefix '' -w json" and "consul kv export" is accepted too. Items are stored one by one, over existing
-ones. One that has expired is deleted at once, so its key is gone. One that names a lease is left
+ones. One that has expired is deleted at once, so its key is gone. Neither it nor any other that expires
+replaces a key with a lease. One that names a lease is left
 out if that has ended.
 
 If an import fails, the message says what was stored. It is safe to run it again. The command that
@@ -167,6 +175,12 @@ async function importChanges(
   const deleted = changes.filter(({ item }) => item === undefined).length;
   const counts = `${prefix.length === 0 ? "" : `${printedKey(prefix)}: `}${added} added, ` +
     `${changes.length - added - deleted} changed, ${deleted} deleted, ${unchanged} unchanged`;
+  const plan = await planUndo(context, client);
+  checkUndoFits(
+    context,
+    plan,
+    changes.reduce((sum, one) => sum + historyBytesOf(one.key, one.replacedBytes), 0),
+  );
   if (dryRun) {
     const folder = prefix.length > 0 ? prefix : source.items.reduce<Uint8Array | undefined>(
       (shared, { key }) => sharedFolder(shared ?? key, key),
@@ -182,18 +196,22 @@ async function importChanges(
   }
   const revisions: number[] = [];
   const progress = { revisions, isInDoubt: false };
-  const target = { prefix, flags: options };
+  const { asJob } = plan;
+  const target = { prefix, flags: options, asJob };
+  const doubtful = () => inDoubt(writesAt(revisions), plan);
   await runInterruptibly(
     context,
     PARTLY_STORED,
-    (signal) => store(client, changes, { signal, progress }),
+    (signal) => store(client, changes, { signal, progress, asJob }),
+    { beforeExit: () => printUndo(context, target, doubtful()) },
   ).catch((error) => {
-    throw withUndo(error, target, { ...writesAt(revisions), isOpenEnded: progress.isInDoubt });
+    throw withUndo(error, target, progress.isInDoubt ? doubtful() : writesAt(revisions));
   });
   const parts = revisions.length > 1 ? `, in ${revisions.length} transactions` : "";
   const when = revisions.length === 0 ? "" : ` (revision ${revisions.at(-1)}${parts})`;
   stdout.write(`${counts}${when}\n`);
-  printUndo(context, target, writesAt(revisions));
+  const isPrefixDenied = await permissionError(client, { prefix }) !== undefined;
+  printUndo(context, target, { ...writesAt(revisions), isPrefixDenied });
 }
 
 async function importItems(context: Context, options: ImportOptions): Promise<void> {
@@ -216,14 +234,19 @@ async function importItems(context: Context, options: ImportOptions): Promise<vo
   const items: SourceItem[] = [];
   let written = writesAt([]);
   let folder: Uint8Array | undefined;
-  let [expired, leased] = [0, false];
+  let [expired, held, leased] = [0, 0, false];
+  let plan: UndoPlan = {};
+  let planning: Promise<UndoPlan> | undefined;
   const put = async ({ key, value, ...about }: ExportedItem, place: string) => {
+    // An export or a backup shows a lock or a registration as an item that expires.
+    if (about.expiresMs !== undefined && await hasLease(client, key)) return held++;
     const isExpired = (about.expiresMs ?? Infinity) <= context.ports.clock.wallTime();
     if (isExpired) expired++;
     if (dryRun) return items.push({ key, value, ...about, place, isExpired });
     folder = sharedFolder(folder ?? key, key);
     leased ||= about.lease !== undefined;
-    const { revision } = await client.put(key, value, about);
+    plan = await (planning ??= planUndo(context, client));
+    const { revision } = await client.put(key, value, { ...about, asJob: plan.asJob });
     const { first, last, count } = written;
     return written = {
       first: Math.min(first || revision, revision),
@@ -231,20 +254,31 @@ async function importItems(context: Context, options: ImportOptions): Promise<vo
       count: count + 1,
     };
   };
-  const undo = (): [Target, Writes] => [
-    { prefix: folder ?? EMPTY, leased, flags: options },
-    { ...written, isOpenEnded: expired > 0 || importer.doubtful > 0 },
-  ];
+  const target = (): Target => ({
+    prefix: folder ?? EMPTY,
+    leased,
+    flags: options,
+    asJob: plan.asJob,
+  });
+  const beforeExit = () => printUndo(context, target(), inDoubt(written, plan));
   const importer = new ItemImporter({ put, parallel, counter, reader, dryRun });
   try {
     await runInterruptibly(context, dryRun ? "nothing was stored" : PARTLY_STORED, (signal) => {
       const lines = readLines(abortableChunks(counter.count(chunks), signal), ITEM_LINE_BYTES_MAX);
       return importer.run(readJsonValues(lines, ITEM_LINE_BYTES_MAX), signal);
-    });
+    }, { beforeExit });
   } catch (error) {
     // A file of items may have any name, so the name counts only if the file has none.
     const isConfiguration = named === "env" || named === "yaml" || named === "toml";
-    throw isConfiguration && !importer.hasBegun ? notItems() : withUndo(error, ...undo());
+    if (isConfiguration && !importer.hasBegun) throw notItems();
+    const writes = { ...written, isPrefixDenied: true };
+    throw withUndo(error, target(), importer.doubtful > 0 ? inDoubt(writes, plan) : writes);
+  }
+  if (held > 0) {
+    warn(
+      context,
+      `left out, because a running program has the key in a lease: ${itemCountText(held)}`,
+    );
   }
   if (dryRun) {
     const hasSameType: ImportSource["hasSameType"] = (a, b) => a.contentType === b.contentType;
@@ -260,8 +294,26 @@ async function importItems(context: Context, options: ImportOptions): Promise<vo
       `expired, and so deleted with what their keys had before: ${itemCountText(expired)}`,
     );
   }
-  context.stdout.write(`stored ${itemCountText(counter.items)}\n`);
-  printUndo(context, ...undo());
+  context.stdout.write(`stored ${itemCountText(counter.items - held)}\n`);
+  await checkUndoKept(context, client, { plan, first: written.first });
+  const isPrefixDenied = written.count > 0 &&
+    await permissionError(client, { prefix: folder ?? EMPTY }) !== undefined;
+  printUndo(context, target(), { ...written, isPrefixDenied });
+}
+
+/** A write without an answer may have come before the first acknowledged one, or may yet come. */
+function inDoubt(writes: Writes, { before }: UndoPlan): Writes {
+  return { ...writes, doubtfulAfter: before ?? (writes.count > 0 ? writes.first - 1 : undefined) };
+}
+
+/** False also for a caller that may only write. */
+async function hasLease(client: KevaClient, key: Uint8Array): Promise<boolean> {
+  try {
+    return (await client.get(key))?.lease !== undefined;
+  } catch (error) {
+    if (error instanceof KevaError && error.status === 403) return false;
+    throw error;
+  }
 }
 
 async function withoutEndedLeases(

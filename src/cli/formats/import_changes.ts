@@ -37,6 +37,7 @@ export type Change = {
   readonly key: Uint8Array;
   readonly item?: SourceItem;
   readonly exists: boolean;
+  readonly replacedBytes?: number | undefined;
   /** Whether the key gets another lease or expiry time, or loses it. */
   readonly hasOtherEnd?: boolean;
   /** Only if the options ask for it. */
@@ -72,7 +73,12 @@ export async function compare(
     for await (const { key, value, contentType, lease, expiresMs } of range ? listed : []) {
       const name = latin1Text(key);
       const item = changes.get(name)?.item;
-      const change = { key, exists: true, before: dryRun ? value : undefined };
+      const change = {
+        key,
+        exists: true,
+        replacedBytes: value?.length,
+        before: dryRun ? value : undefined,
+      };
       if (item?.isExpired) changes.set(name, change);
       else if (item !== undefined) {
         const hasSameEnd = lease === item.lease &&
@@ -128,7 +134,11 @@ export type Progress = { readonly revisions: number[]; isInDoubt: boolean };
 export async function store(
   client: KevaClient,
   changes: readonly Change[],
-  { signal, progress }: { readonly signal: AbortSignal; readonly progress: Progress },
+  { signal, progress, asJob }: {
+    signal: AbortSignal;
+    progress: Progress;
+    asJob?: string | undefined;
+  },
 ): Promise<void> {
   // The longest value goes first, so that nothing is stored if the cluster refuses it. Deletions go
   // last, so that a renamed key is never missing.
@@ -140,7 +150,7 @@ export async function store(
     signal.throwIfAborted();
     const { batch, bytes } = nextBatch(queue, done, bytesMax);
     try {
-      progress.revisions.push(await storeBatch(client, batch));
+      progress.revisions.push(await storeBatch(client, batch, asJob));
       done += batch.length;
     } catch (error) {
       if (!(error instanceof KevaError)) throw error;
@@ -168,18 +178,23 @@ function nextBatch(
   return { batch, bytes };
 }
 
-async function storeBatch(client: KevaClient, batch: readonly Change[]): Promise<number> {
+async function storeBatch(
+  client: KevaClient,
+  batch: readonly Change[],
+  asJob?: string,
+): Promise<number> {
   const item = batch.length === 1 ? batch[0]?.item : undefined;
   // The longest values fit only into a request of their own, without base64.
   if (item) {
-    return (await client.put(item.key, item.value, { contentType: item.contentType })).revision;
+    return (await client.put(item.key, item.value, { contentType: item.contentType, asJob }))
+      .revision;
   }
   const then = batch.map(({ key, item }): TransactionStep =>
     item
       ? { op: "put", key, value: item.value, contentType: item.contentType }
       : { op: "delete", key }
   );
-  return (await client.txn({ then })).revision;
+  return (await client.txn({ then }, { asJob })).revision;
 }
 
 function failure(

@@ -2,6 +2,7 @@
 
 import { Argument, Option } from "@commander-js/extra-typings";
 import { type KeyEncodingFlags, parsePrefix } from "../io/key_argument.ts";
+import { usageError } from "../../base/mod.ts";
 
 export type Selection =
   | { readonly key: Uint8Array; readonly prefix?: undefined }
@@ -40,4 +41,20 @@ export function parseSelection(
 
 export function isFolder(key: Uint8Array): boolean {
   return key.length === 0 || key.at(-1) === SLASH;
+}
+
+export function backupOption() {
+  return new Option(
+    "--backup <place>",
+    "take the earlier items from a backup, or a place with backups",
+  );
+}
+
+export function jobOption() {
+  return new Option("--job <id>", "only the writes of this import or revert").conflicts("backup");
+}
+
+/** Only a backup can do without the moment. */
+export function missingMoment(flag: string): Error {
+  return usageError(`required option '${flag} <moment>' not specified`);
 }

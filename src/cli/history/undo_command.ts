@@ -1,7 +1,8 @@
 /** The `keva revert` command that undoes what another command has written. */
 
-import { CommandError, printedKey } from "../../base/mod.ts";
+import { CommandError, printedKey, shellWord } from "../../base/mod.ts";
 import type { RevertOptions } from "../../client/mod.ts";
+import type { PlaceFlags } from "../backup/backup_place.ts";
 import type { Context } from "../context.ts";
 import { type ConnectionFlags, connectionWords } from "../io/connection_flags.ts";
 import { isFolder, type Selection } from "./selection.ts";
@@ -11,23 +12,38 @@ export type Target = Selection & {
   readonly flags: ConnectionFlags;
   /** Whether the revert must also take keys out of leases that are alive. */
   readonly leased?: boolean | undefined;
+  /** The job with which the writes are marked. */
+  readonly asJob?: string | undefined;
+};
+
+export type RevertSpan = Pick<RevertOptions, "conflicts" | "job"> & Omit<PlaceFlags, "at"> & {
+  /** Undefined for a backup that is one file. */
+  readonly since: number | undefined;
+  readonly until?: number | undefined;
+  readonly backup?: string | undefined;
 };
 
 /** The command that undoes the changes after `since` up to `until`, or up to now. */
 export function revertCommandText(
   { key, prefix, leased, flags: connection }: Target,
-  { since, until, conflicts }: Pick<RevertOptions, "conflicts"> & {
-    readonly since: number;
-    readonly until?: number;
-  },
+  span: RevertSpan,
 ): string {
   const bytes = key ?? prefix;
   const kind = key ? (isFolder(key) ? " --exact" : "") : isFolder(bytes) ? "" : " --prefix";
   const name = bytes.length === 0 ? '""' : printedKey(bytes);
-  const from = until === undefined ? "" : ` --from ${until}`;
-  const rule = conflicts === undefined ? "" : ` --conflicts ${conflicts}`;
-  const span = `${kind} --to ${since}${from}${rule}${leased ? " --leased" : ""}`;
-  const flags = [span, ...connectionWords(connection)].join(" ");
+  const words = Object.entries({
+    "--backup": span.backup,
+    "--cluster-id": span.clusterId,
+    "--age-identity": span.ageIdentity,
+    "--to": span.since,
+    "--from": span.until,
+    "--job": span.job,
+    "--conflicts": span.conflicts,
+  }).flatMap(([flag, values]) =>
+    [values ?? []].flat().map((one) => `${flag} ${shellWord(`${one}`)}`)
+  );
+  const flags = [kind, ...words, ...leased ? ["--leased"] : [], ...connectionWords(connection)]
+    .join(" ");
   return name.startsWith("-") ? `keva revert${flags} -- ${name}` : `keva revert ${name}${flags}`;
 }
 
@@ -36,8 +52,10 @@ export type Writes = {
   readonly first: number;
   readonly last: number;
   readonly count: number;
-  /** Whether further changes may belong to them, so that the undo must include later ones. */
-  readonly isOpenEnded?: boolean;
+  /** Set if a write had no answer: a revision from before all of them. */
+  readonly doubtfulAfter?: number | undefined;
+  /** Whether the caller may lack a permission for other keys under the target's prefix. */
+  readonly isPrefixDenied?: boolean;
 };
 
 export function writesAt(revisions: readonly number[]): Writes {
@@ -46,28 +64,37 @@ export function writesAt(revisions: readonly number[]): Writes {
 
 /** Says how to undo `writes`, on standard error, because scripts read standard output. */
 export function printUndo({ stderr }: Context, target: Target, writes: Writes): void {
-  if (writes.count > 0) stderr.write(`${undoText(target, writes)}\n`);
+  if (mayHaveWritten(writes)) stderr.write(`${undoText(target, writes)}\n`);
 }
 
 /** Adds to the error of a command how to undo the `writes` that it has made before. */
 export function withUndo(error: unknown, target: Target, writes: Writes): unknown {
-  if (error instanceof CommandError && writes.count > 0) {
+  if (error instanceof CommandError && mayHaveWritten(writes)) {
     error.message += `\n${undoText(target, writes)}`;
   }
   return error;
 }
 
-function undoText(target: Target, { first, last, count, isOpenEnded }: Writes): string {
+function mayHaveWritten({ count, doubtfulAfter }: Writes): boolean {
+  return count > 0 || doubtfulAfter !== undefined;
+}
+
+function undoText(target: Target, writes: Writes): string {
+  const { first, last, count, doubtfulAfter, isPrefixDenied } = writes;
+  const isOpenEnded = doubtfulAfter !== undefined;
+  const isAlone = !isOpenEnded && count > last - first;
+  const job = isAlone && !isPrefixDenied ? undefined : target.asJob;
   const command = revertCommandText(target, {
-    since: first - 1,
-    ...!isOpenEnded && { until: last },
+    since: doubtfulAfter ?? first - 1,
+    until: isOpenEnded ? undefined : last,
+    job,
     conflicts: "skip",
   });
   const revisions = first === last ? `revision ${last}` : `revisions ${first} to ${last}`;
-  const others = isOpenEnded
-    ? " and all later changes there"
-    : count > last - first
+  const others = isAlone || job !== undefined
     ? ""
+    : isOpenEnded
+    ? " and all later changes there"
     : ", including what others changed there meanwhile, if anything";
-  return `to undo ${revisions}${others}: ${command}`;
+  return `to undo ${isOpenEnded ? "what it may have written" : revisions}${others}: ${command}`;
 }

@@ -33,16 +33,21 @@ export async function runInterruptibly<T>(
   context: Context,
   left: string,
   work: (signal: AbortSignal) => Promise<T>,
+  { beforeExit }: { readonly beforeExit?: () => void } = {},
 ): Promise<T> {
+  const exit = () => {
+    beforeExit?.();
+    context.exit(EXIT_FAILED);
+  };
   const controller = new AbortController();
   let timer: Timer | undefined;
   const stopListening = onSignals(context, ["SIGINT", "SIGTERM", "SIGHUP"], (name) => {
     if (name === "SIGHUP" && context.ignoresHangUp) return;
-    if (controller.signal.aborted) context.exit(EXIT_FAILED);
+    if (controller.signal.aborted) exit();
     controller.abort();
     timer = context.ports.clock.after(TIMEOUT_MS, () => {
       printNotice(context, "interrupted while waiting; unfinished files may be left");
-      context.exit(EXIT_FAILED);
+      exit();
     });
   });
   try {

@@ -28,6 +28,7 @@ import {
   writeStoredItem,
 } from "../items/item_codec.ts";
 import type { Attribution, KeyRange, Revision, StoredItem } from "../types.ts";
+import { type Job, jobInBytes, NO_JOB } from "./jobs.ts";
 
 /**
  * A position in the history, just after the change with number `position` of the log entry
@@ -43,6 +44,9 @@ export type StoredChange = Cursor & Attribution & {
   readonly previous: StoredItem | null;
 };
 
+/** What the index notes about all changes of one key in a run. */
+export type NetEffect = { readonly exists: boolean; readonly job: Job };
+
 /** What some changes add up to. */
 export type Totals = {
   /** The lowest revision of a replaced item, or Infinity if all keys are new. */
@@ -53,7 +57,7 @@ export type Totals = {
 
 const [REVISION_AT, POSITION_AT, TIME_AT, FLAGS_AT] = [4, 12, 16, 24];
 const [KEY_LENGTH_AT, KEY_AT] = [25, 27];
-const EXPIRY_BYTES = 8;
+const [EXPIRY_BYTES, TEXT_LENGTH_BYTES] = [8, 2];
 const EXISTS_AFTER = 128;
 const WRITTEN = { exists: 1, expires: 4 };
 const REPLACED = { exists: 2, expires: 8 };
@@ -126,14 +130,17 @@ export class ChangeBlock {
     return totals;
   }
 
-  /** Appends change `at` of `block` as the index has it: without the written item and the author. */
-  pushNet(block: ChangeBlock, at: number, existsAfter: boolean): void {
+  /**
+   * Appends change `at` of `block` as the index has it: without the written item and the author,
+   * with the revision 0, and with the job in place of the position.
+   */
+  pushNet(block: ChangeBlock, at: number, { exists, job }: NetEffect): void {
     const writer = this.#writer as ByteWriter;
     const [{ bytes }, from, start] = [block, block.#start(at), writer.length];
     const flags = block.#flags(at) & (REPLACED.exists | REPLACED.expires);
     this.#offsets.push(start);
     this.#bytes = null;
-    writer.u32(0).u64(0).u32(0).u64(0).u8(flags | (existsAfter ? EXISTS_AFTER : 0))
+    writer.u32(0).u64(0).u32(job).u64(0).u8(flags | (exists ? EXISTS_AFTER : 0))
       .raw(bytes.subarray(from + KEY_LENGTH_AT, from + KEY_AT + block.#keyBytes(at)));
     if (flags !== 0) {
       const itemAt = block.#replacedAt(at);
@@ -192,6 +199,16 @@ export class ChangeBlock {
 
   existsAfter(at: number): boolean {
     return (this.#flags(at) & (WRITTEN.exists | EXISTS_AFTER)) !== 0;
+  }
+
+  job(at: number): Job {
+    if (this.revision(at) === 0) return this.position(at);
+    const flags = this.#flags(at);
+    if (!(flags & HAS_AUTHOR)) return NO_JOB;
+    const { bytes } = this;
+    const itemAt = this.#replacedAt(at);
+    const authorAt = flags & REPLACED.exists ? storedItemEnd(bytes, itemAt) : itemAt;
+    return jobInBytes(bytes, authorAt + TEXT_LENGTH_BYTES, this.#offsets[at + 1] ?? bytes.length);
   }
 
   /** 1 if the change has created its key, -1 if it has deleted it, and otherwise 0. */

@@ -18,6 +18,7 @@ import { AuthorShares } from "./authors.ts";
 import { ChangeBlock, type Cursor, isAfter, type StoredChange } from "./change_block.ts";
 import { HistoryIndex } from "./index/runs.ts";
 import { awaited, type Steps } from "./steps.ts";
+import { splitAuthor } from "./jobs.ts";
 
 /** A stored block. As a cursor it is the end of the block, which may be within a log entry. */
 export type StoredBlock = Place & Cursor & {
@@ -160,7 +161,7 @@ export class History {
     const bytes = this.#open.push(change) + (previous?.length ?? 0);
     const { allowance } = this;
     allowance.peakDataBytes = Math.max(allowance.peakDataBytes, this.#data.usedBytes);
-    this.authors.add(change.author, bytes);
+    this.authors.add(splitAuthor(change.author).name, bytes);
     this.#openGrowthBytes += growthBytesOf(change);
     this.#openBytes += bytes;
     this.#sizeBytes += bytes;

@@ -14,6 +14,7 @@ import { type ChangeBlock, endOf, type Totals } from "./change_block.ts";
 import type { History } from "./history.ts";
 import { type Query, runQuery } from "./index/query.ts";
 import type { Steps } from "./steps.ts";
+import { commonJob, type Job } from "./jobs.ts";
 
 type Present = {
   readonly applied: Revision;
@@ -22,7 +23,12 @@ type Present = {
 };
 
 /** A key that has changed after the view's revision, with the item that it had until then. */
-export type ChangedKey = { readonly key: Uint8Array; readonly before: StoredItem | null };
+export type ChangedKey = {
+  readonly key: Uint8Array;
+  readonly before: StoredItem | null;
+  /** The job that all its changes have in common. */
+  job: Job;
+};
 
 /** The items of a key at the view's revision and now, and whether it has changed in between. */
 export type KeyPast = {
@@ -167,11 +173,13 @@ class FirstKeys implements Query {
 
   visit(block: ChangeBlock, selected: readonly number[]): void {
     const [{ found }, { reverse, countMax, replacedMax }] = [this, this.#options];
-    const added = new Map<string, number>();
+    const added = new Map<string, { readonly at: number; job: Job }>();
     for (const at of selected) {
       if (block.replacedRevision(at) > replacedMax) continue;
       const text = block.keyText(at);
-      if (!found.has(text) && !added.has(text)) added.set(text, at);
+      const known = found.get(text) ?? added.get(text);
+      if (known === undefined) added.set(text, { at, job: block.job(at) });
+      else known.job = commonJob(known.job, block.job(at));
     }
     if (found.size + added.size > countMax) {
       const sorted = [...found.keys(), ...added.keys()].sort();
@@ -179,10 +187,10 @@ class FirstKeys implements Query {
       this.range = partBefore(this.range, latin1Bytes(excess[0] as string), reverse);
       for (const text of excess) if (!added.delete(text)) found.delete(text);
     }
-    for (const [text, at] of added) {
+    for (const [text, { at, job }] of added) {
       // A part of the block would keep all of it in memory.
       const key = latin1Bytes(text);
-      found.set(text, { key, before: block.previous(at, key) });
+      found.set(text, { key, job, before: block.previous(at, key) });
     }
   }
 }

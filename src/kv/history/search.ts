@@ -11,6 +11,7 @@ import { type Cursor, endOf, isAfter, type StoredChange } from "./change_block.t
 import type { History } from "./history.ts";
 import { skipQuietRuns } from "./index/query.ts";
 import { finish } from "./steps.ts";
+import { type Job, splitAuthor } from "./jobs.ts";
 
 type State = {
   readonly history: History;
@@ -87,11 +88,46 @@ export async function lastRevisionOfItem(
     if (isWanted(change.previous)) last = change.revision - 1;
     return last === undefined;
   };
-  let from: Cursor | undefined;
-  while (true) {
-    const next = await searchChanges(state, { keys: key, from, since: revision, visit, pause });
-    if (last !== undefined || next === null || next === "unreadable") return last;
+  await searchAll(state, { keys: key, since: revision, visit, pause });
+  return last;
+}
+
+/** What the last consecutive changes of a key by one job have replaced and left. */
+export type JobEffect = {
+  readonly before: StoredItem | null;
+  readonly after: StoredItem | null;
+  readonly isFollowed: boolean;
+};
+
+/** For a key that others have changed too. Undefined if `job` has not, and null after a failure. */
+export async function effectOfJob(
+  state: State,
+  { key, job, until, ...search }: Pick<ChangeSearch, "since" | "pause"> & {
+    readonly key: Uint8Array;
+    readonly job: Job;
+    readonly until: Revision;
+  },
+): Promise<JobEffect | undefined | null> {
+  let effect: JobEffect | undefined;
+  let isFollowed = false;
+  const own = (item: StoredItem | null) => item && { ...item, key };
+  const visit = ({ author, item, previous }: StoredChange) => {
+    if (splitAuthor(author).job !== job) return isFollowed = effect === undefined;
+    effect = { after: own(item), isFollowed, ...effect, before: own(previous) };
+    return true;
+  };
+  const isRead = await searchAll(state, { ...search, keys: key, from: endOf(until), visit });
+  return isRead && search.since >= state.history.floor ? effect : null;
+}
+
+/** Searches until `visit` returns false or no change is left. False if the history is unreadable. */
+async function searchAll(state: State, search: ChangeSearch): Promise<boolean> {
+  let goesOn = true;
+  const visit = (change: StoredChange) => goesOn = search.visit(change);
+  for (let { from } = search;; await search.pause()) {
+    const next = await searchChanges(state, { ...search, from, visit });
+    if (next === "unreadable") return false;
+    if (next === null || !goesOn) return true;
     from = next;
-    await pause();
   }
 }

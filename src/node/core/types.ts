@@ -319,7 +319,7 @@ export type NodeMetrics = {
   readonly values: ValueMetrics;
   /**
    * Bytes in memory, by use. `items` excludes values, and `unused` is free space between items.
-   * `views` is old items kept for snapshots, backups and reads of earlier revisions. `unwritten`
+   * `views` is old items kept for snapshots and backups. `unwritten`
    * is data that has yet to reach the value files.
    */
   readonly memory: Readonly<

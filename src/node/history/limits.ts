@@ -46,7 +46,8 @@ export class HistoryLimits {
     this.apply();
     state().tidy(time.estimateMs, time.certainAgeMs);
     this.#recordIdleTime();
-    if (space.roomBytes >= wantedBytes) return;
+    const isShort = state().history.allowance.isDiskShort = space.roomBytes < wantedBytes;
+    if (!isShort) return;
     space.measure();
     const lackingBytes = wantedBytes - space.roomBytes - this.#releasedBytes;
     if (lackingBytes > 0) state().history.giveWay(lackingBytes, time.estimateMs);

@@ -1,16 +1,18 @@
 /** Finds the keys whose items differ between two revisions, in the order of the keys. */
 
-import { bytesEqual, latin1Text } from "../../base/mod.ts";
-import type {
-  Item,
-  KeyPast,
-  KeyRange,
-  KvState,
-  LeaseId,
-  Revision,
-  StoredItem,
+import { bytesEqual } from "../../base/mod.ts";
+import {
+  type ChangedKey,
+  type Item,
+  type Job,
+  type KeyPast,
+  type KeyRange,
+  type KvState,
+  SEVERAL_JOBS,
+  type StoredItem,
 } from "../../kv/mod.ts";
 import type { RangeReader } from "../kv/range_reader.ts";
+import { type KeptReason, keptReason } from "../../wire/mod.ts";
 
 /** The items of a key at the earlier and at the later revision. */
 export type Difference<One = Item> = {
@@ -21,10 +23,9 @@ export type Difference<One = Item> = {
   readonly kept?: KeptReason | undefined;
   /** Set if the key has changed after the later revision. `reverted` means to the earlier item. */
   readonly afterwards?: "changed" | "reverted" | undefined;
+  /** Whether the later item has gone by itself, with its lifetime or its lease. That is no conflict. */
+  readonly hasLapsed?: boolean;
 };
-
-export const KEPT_REASONS = ["lock", "leaseEnded", "leased", "expired"] as const;
-export type KeptReason = typeof KEPT_REASONS[number];
 
 export type Comparison = {
   readonly earlier: RangeReader;
@@ -32,6 +33,8 @@ export type Comparison = {
   readonly present: RangeReader;
   readonly state: KvState;
   readonly nowMs: number;
+  /** If set, only the changes of this job count, and those of others are later changes. */
+  readonly job?: Job | undefined;
 };
 
 /** Yields a key without items for each one that has changed back. After a failure, it yields null. */
@@ -39,22 +42,43 @@ export async function* differencesIn(
   ranges: readonly KeyRange[],
   comparison: Comparison,
 ): AsyncGenerator<Difference<StoredItem> | null, void> {
-  const { earlier, later, present } = comparison;
+  const { earlier, later } = comparison;
   for await (const changed of earlier.changes(ranges, later.revision)) {
     const found = changed && await later.lookUp(changed.map(({ key }) => key));
     if (changed === null || found === null) return yield null;
-    for (const [at, { key, before }] of changed.entries()) {
-      const { before: after, now, hasChanged } = found[at] as KeyPast;
-      const isSame = await areSame([earlier, before], [later, after]);
-      const isBack = !isSame && hasChanged && await areSame([earlier, before], [present, now]);
-      if (isSame === null || isBack === null) return yield null;
-      const difference = { key, before, after };
-      const afterwards = !hasChanged ? undefined : isBack ? "reverted" : "changed";
-      yield isSame
-        ? { key, before: null, after: null }
-        : { ...difference, kept: keptReason(difference, comparison), afterwards };
+    for (const [at, one] of changed.entries()) {
+      const difference = await differenceOf(one, found[at] as KeyPast, comparison);
+      yield difference;
+      if (difference === null) return;
     }
   }
+}
+
+/** Null if a reader has failed. */
+async function differenceOf(
+  changed: ChangedKey,
+  { now, ...atEnd }: KeyPast,
+  { earlier, later, present, state, nowMs, job }: Comparison,
+): Promise<Difference<StoredItem> | null> {
+  const { key } = changed;
+  const none = { key, before: null, after: null };
+  const effect = job === undefined || job === changed.job
+    ? { before: changed.before, after: atEnd.before, isFollowed: false }
+    : changed.job === SEVERAL_JOBS
+    ? await earlier.effectOf(job, key, later.revision)
+    : undefined;
+  if (!effect) return effect === null ? null : none;
+  const { before, after } = effect;
+  const isSame = await areSame([earlier, before], [later, after]);
+  if (isSame !== false) return isSame && none;
+  const hasChanged = atEnd.hasChanged || effect.isFollowed;
+  const isBack = hasChanged && await areSame([earlier, before], [present, now]);
+  if (isBack === null) return null;
+  const hasEnded = (side: "before" | "after") => hasLeaseEnded(effect[side], state);
+  const kept = keptReason({ key, before, after }, { nowMs, hasEnded });
+  const hasLapsed = now === null && (hasEnded("after") || (after?.expiresMs || Infinity) <= nowMs);
+  const afterwards = isBack ? "reverted" : hasChanged && !hasLapsed ? "changed" : undefined;
+  return { key, before, after, kept, afterwards, hasLapsed };
 }
 
 type Version = readonly [reader: RangeReader, stored: StoredItem | null];
@@ -70,28 +94,9 @@ async function areSame([first, a]: Version, [second, b]: Version): Promise<boole
   return one && other ? bytesEqual(one.item.value, other.item.value) : null;
 }
 
-/** Items with a lease stand for running programs, about which a revert must not mislead others. */
-function keptReason(
-  { key, before, after }: Difference<StoredItem>,
-  { earlier, later, state, nowMs }: Comparison,
-): KeptReason | undefined {
-  if (isLock(key, before?.lease) || isLock(key, after?.lease)) return "lock";
-  if (before?.lease !== undefined && hasEnded(before.lease, earlier.revision, state)) {
-    return "leaseEnded";
-  }
-  if (before?.expiresMs && before.expiresMs <= nowMs) return "expired";
-  // This reason comes last, because a caller can override it.
-  const isLeased = after?.lease !== undefined && !hasEnded(after.lease, later.revision, state);
-  return isLeased && after.lease !== before?.lease ? "leased" : undefined;
-}
-
-/** The key of a lock or of a candidate in an election ends with the id of its lease. */
-function isLock(key: Uint8Array, lease: LeaseId | undefined): boolean {
-  return lease !== undefined && latin1Text(key).endsWith(`/${lease.toString(16)}`);
-}
-
-/** A lease that was granted after `revision` only has the id of the one that ended. */
-function hasEnded(id: LeaseId, revision: Revision, { leases }: KvState): boolean {
-  const lease = leases.get(id);
-  return lease === undefined || (lease.owner?.revision ?? 0) > revision;
+/** A lease that was granted after the item was written only has the id of the one that ended. */
+function hasLeaseEnded(item: StoredItem | null, { leases }: KvState): boolean {
+  if (item?.lease === undefined) return false;
+  const lease = leases.get(item.lease);
+  return lease === undefined || (lease.owner?.revision ?? 0) > item.revision;
 }

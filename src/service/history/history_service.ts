@@ -1,15 +1,19 @@
 /** The changes of keys with their times and authors, differences between revisions, and reverts. */
 
-import { err, limits, type Moment, ok, successor } from "../../base/mod.ts";
+import { AUTHOR_FORMAT_LEVEL, err, limits, type Moment, ok, successor } from "../../base/mod.ts";
 import {
   type Attribution,
   type Cursor,
   type Item,
+  type Job,
+  jobText,
   type KeyOrRange,
   type KeyRange,
+  NO_JOB,
   rangeOfKeys,
   type Revision,
   searchChanges,
+  splitAuthor,
   type StoredChange,
   type StoredItem,
   withValue,
@@ -27,7 +31,7 @@ import { keyOnly } from "../kv/item_stream.ts";
 import type { LeaseService } from "../kv/leases.ts";
 import { RangeReader } from "../kv/range_reader.ts";
 import { linearize } from "../linearize.ts";
-import type { ReadOptions, RequestOptions } from "../types.ts";
+import type { CommandOptions, ReadOptions } from "../types.ts";
 import { checkKeys } from "../validation.ts";
 import { type Comparison, type Difference, differencesIn } from "./differences.ts";
 import { Moments, type MomentsOptions } from "./moments.ts";
@@ -38,6 +42,7 @@ import {
   planRevert,
   type RevertAnswer,
 } from "./revert.ts";
+import type { HistoryRoom } from "../../wire/mod.ts";
 
 type Options = MomentsOptions & { readonly access: Access; readonly leases: LeaseService };
 
@@ -56,6 +61,7 @@ export type PastChange = Attribution & {
   readonly key: Uint8Array;
   readonly revision: Revision;
   readonly timeMs: number;
+  readonly job?: string;
   /** Null for a deletion. */
   readonly item: Version | null;
 };
@@ -71,6 +77,7 @@ type Span = {
   readonly since: Moment;
   /** By default the newest revision. */
   readonly until?: Moment | undefined;
+  readonly job?: Job | undefined;
   /** The key after which the page begins. */
   readonly after?: Uint8Array | undefined;
 };
@@ -115,7 +122,9 @@ export class HistoryService {
     const permission = this.#readPermission(caller, keys);
     const refused = await this.#begin(permission, keys, options);
     if (refused !== null) return err(refused);
-    const since = request.since === undefined ? ok(0) : await this.moments.resolve(request.since);
+    const since = request.since === undefined
+      ? ok(0)
+      : await this.#resolve(caller, keys, request.since);
     const readable = access.readable(caller, "read");
     if (!since.ok) return since;
     if (!readable.ok) return readable;
@@ -146,7 +155,9 @@ export class HistoryService {
     let at = 0;
     const changes = found.map(({ key, revision, timeMs, author, cause, item }) => {
       const version = item && versionOf(item, values ? read.value[at++] : undefined);
-      return { key, revision, timeMs, author, cause, item: version };
+      const { name, job } = splitAuthor(author);
+      const mark = job === NO_JOB ? {} : { job: jobText(job) };
+      return { key, revision, timeMs, author: name, ...mark, cause, item: version };
     });
     return ok({ since: reached.value, changes, next });
   }
@@ -160,13 +171,21 @@ export class HistoryService {
     const permission = this.#readPermission(caller, request.keys);
     const refused = await this.#begin(permission, request.keys, options);
     if (refused !== null) return err(refused);
-    const answer = await this.#compare(caller, request, async (range, comparison) => {
-      const readable = this.#options.access.readable(caller, "read");
-      if (!readable.ok) return readable;
-      const page = await pageOf(intersection(range, readable.value.ranges()), comparison, request);
-      const { earlier, later } = comparison;
-      return page && ok({ since: earlier.revision, until: later.revision, ...page });
-    });
+    const answer = await this.#compare(
+      caller,
+      { ...request, options },
+      async (range, comparison) => {
+        const readable = this.#options.access.readable(caller, "read");
+        if (!readable.ok) return readable;
+        const page = await pageOf(
+          intersection(range, readable.value.ranges()),
+          comparison,
+          request,
+        );
+        const { earlier, later } = comparison;
+        return page && ok({ since: earlier.revision, until: later.revision, ...page });
+      },
+    );
     const denied = this.#recheck(permission, answer.ok ? answer.value.differences : []);
     return denied === null ? answer : err(denied);
   }
@@ -179,23 +198,56 @@ export class HistoryService {
   async revert(
     caller: Caller,
     request: RevertRequest,
-    options: RequestOptions,
+    options: CommandOptions,
   ): Answer<RevertAnswer> {
     const { access, commands } = this.#options;
     const { inParts, leased, conflicts = "fail" } = request;
     const deadlineAt = commands.deadline(options);
     const check = () => checkRevertAllowed(access, caller, request.keys);
-    const permission = new PermissionCheck(access, caller, check);
+    // The keys of a job may lie under several prefixes, so each of them is checked when it is written.
+    const permission = request.job === undefined
+      ? new PermissionCheck(access, caller, check)
+      : this.#readPermission(caller, request.keys);
     const consistency = "linearizable";
     const refused = await this.#begin(permission, request.keys, { ...options, consistency });
     if (refused !== null) return err(refused);
-    const plan = await this.#compare(caller, request, (range, comparison) => {
+    const plan = await this.#compare(caller, { ...request, options }, async (range, comparison) => {
+      const readable = access.readable(caller, "read");
+      if (!readable.ok) return readable;
+      const ranges = request.job === undefined
+        ? [range]
+        : intersection(range, readable.value.ranges());
       const isLate = () => this.#options.clock.now() >= deadlineAt;
-      return planRevert(range, { ...comparison, inParts, leased, conflicts, isLate });
+      return await planRevert(ranges, { ...comparison, inParts, leased, conflicts, isLate });
     });
     if (!plan.ok) return plan;
     const writing = { ...this.#options, permission, leased, conflicts, options, deadlineAt };
     return await executeRevert(plan.value, writing);
+  }
+
+  /** What a client needs to know before a write that it may want to undo. */
+  async room(caller: Caller): Answer<HistoryRoom> {
+    const { access, commands, clusterView, replica } = this.#options;
+    const readable = access.readable(caller, "read");
+    if (!readable.ok) return readable;
+    // Nodes before 0.4.0 ignore a job, and report no period.
+    const hasJobs = commands.hasLevel(AUTHOR_FORMAT_LEVEL) && (await clusterView()).members
+      .every(({ status }) => status === undefined || status.history?.periodMs !== undefined);
+    const { allowance, bytesMax, sizeBytes, floor: oldestRevision } = replica.state.history;
+    if (allowance.isSizeDefault && !allowance.isDiskShort) return ok({ oldestRevision, hasJobs });
+    const limitBytes = allowance.isDiskShort ? 0 : bytesMax;
+    return ok({
+      oldestRevision,
+      hasJobs,
+      limitBytes,
+      freeBytes: Math.max(0, limitBytes - sizeBytes),
+    });
+  }
+
+  #resolve(caller: Caller, keys: KeyOrRange, moment: Moment): Answer<Revision> {
+    return keys instanceof Uint8Array
+      ? this.moments.resolveForKey(moment, { caller, key: keys })
+      : this.moments.resolve(moment);
   }
 
   #readPermission(caller: Caller, keys: KeyOrRange): PermissionCheck {
@@ -237,13 +289,14 @@ export class HistoryService {
   /** Calls `use` with the readers of a comparison. It returns null if one of them has failed. */
   async #compare<T>(
     caller: Caller,
-    { keys, since, until, after }: Span & { readonly keys: KeyOrRange },
+    { keys, since, until, after, job, options }: Span & {
+      keys: KeyOrRange;
+      options: CommandOptions;
+    },
     use: (range: KeyRange, comparison: Comparison) => Promise<Awaited<Answer<T>> | null>,
   ): Answer<T> {
     const { commands, replica } = this.#options;
-    const first = keys instanceof Uint8Array
-      ? await this.moments.resolveForKey(since, { caller, key: keys })
-      : await this.moments.resolve(since);
+    const first = await this.#resolve(caller, keys, since);
     if (!first.ok) return first;
     const last = await this.moments.resolve(until ?? replica.state.applied);
     if (!last.ok) return last;
@@ -255,12 +308,12 @@ export class HistoryService {
     }
     const all = rangeOfKeys(keys);
     const range = after ? rangeBeyond(all, { start: after, end: successor(after) }, false) : all;
-    const [{ state, clusterTimeMs: nowMs }, turns] = [replica, commands.turnsOf(caller)];
+    const [{ state, clusterTimeMs: nowMs }, turns] = [replica, commands.turnsOf(caller, options)];
     const earlier = new RangeReader(state, Math.min(first.value, last.value), turns);
     const later = earlier.at(last.value);
     earlier.hold();
     const present = later.at(state.applied);
-    const answer = await use(range, { earlier, later, present, state, nowMs });
+    const answer = await use(range, { earlier, later, present, state, nowMs, job });
     if (answer === null) {
       const { failure } = [earlier, present].find(({ hasFailed }) => hasFailed) ?? later;
       return err(await this.moments.explain(failure));

@@ -25,7 +25,7 @@ import { type Access, type Caller, PermissionCheck } from "../access.ts";
 import type { Commands } from "../commands.ts";
 import { type Answer, refusal, type ServiceError } from "../errors.ts";
 import type { LeaseService } from "../kv/leases.ts";
-import type { RequestOptions } from "../types.ts";
+import type { CommandOptions } from "../types.ts";
 import { firstError } from "../validation.ts";
 import { linearize } from "../linearize.ts";
 import { type Comparison, type Difference, differencesIn } from "./differences.ts";
@@ -83,14 +83,14 @@ export function checkRevertAllowed(
 
 /** Null if one of the readers has failed. */
 export async function planRevert(
-  range: KeyRange,
+  ranges: readonly KeyRange[],
   planning: Planning,
 ): Promise<Result<Plan, ServiceError> | null> {
   const { earlier, later, present, inParts, conflicts } = planning;
   const wanted: Difference<StoredItem>[] = [];
   let [bytes, kept, skipped, examined] = [0, 0, 0, 0];
   let [last, next]: (Uint8Array | null)[] = [null, null];
-  for await (const one of differencesIn([range], planning)) {
+  for await (const one of differencesIn(ranges, planning)) {
     if (one === null) return null;
     if (planning.isLate()) return err(TOO_SLOW);
     const { key, before, after, afterwards } = one;
@@ -118,9 +118,9 @@ export async function planRevert(
     if (part === null) return null;
     loaded.push(...part.map(({ item }) => item));
   }
-  const writes = wanted.map(({ key, before, after }) => ({
+  const writes = wanted.map(({ key, before, after, hasLapsed }) => ({
     mutation: mutationOf(key, before ? loaded.shift() : undefined),
-    revision: after?.revision ?? 0,
+    revision: hasLapsed ? 0 : after?.revision ?? 0,
   }));
   const revisions = { since: earlier.revision, until: later.revision, revision: present.revision };
   return ok({ ...revisions, kept, skipped, next: next ?? null, writes });
@@ -132,7 +132,7 @@ type Writing = Pick<Planning, "conflicts" | "leased"> & {
   readonly leases: LeaseService;
   readonly access: Access;
   readonly permission: PermissionCheck;
-  readonly options: RequestOptions;
+  readonly options: CommandOptions;
   readonly deadlineAt: number;
 };
 
@@ -145,7 +145,8 @@ export async function executeRevert(
   const check = () =>
     checkKeys() ?? firstError(planned, ({ mutation }) => {
       const lease = leaseOf(mutation);
-      return lease === undefined ? null : leases.checkItems(caller, lease);
+      return checkRevertAllowed(access, caller, mutation.key) ??
+        (lease === undefined ? null : leases.checkItems(caller, lease));
     });
   const isOld = !commands.hasLevel(ETCD_API_FORMAT_LEVEL);
   const refused = check() ??

@@ -263,7 +263,7 @@ export class ActionService {
       const failed = await linearize(replica, deadlineAt);
       if (failed !== null && known > replica.state.applied) return err(failed);
     }
-    const turns = commands.turnsOf(caller);
+    const turns = commands.turnsOf(caller, options);
     if (storedBytesOf({ action: step }, replica.state) >= limits.longReadBytes) {
       await turns.beginLongRead();
     }

@@ -6,18 +6,27 @@
  */
 
 import { limits, type MaybePromise } from "../../base/mod.ts";
-import type {
-  ChangedKey,
-  KeyPast,
-  KeyRange,
-  KeyValue,
-  KvState,
-  Revision,
-  RevisionView,
-  Steps,
-  StoredItem,
+import {
+  type ChangedKey,
+  effectOfJob,
+  type Job,
+  type JobEffect,
+  type KeyPast,
+  type KeyRange,
+  type KeyValue,
+  type KvState,
+  type Revision,
+  type RevisionView,
+  type Steps,
+  type StoredItem,
 } from "../../kv/mod.ts";
-import { REFUSALS, type ServiceError, UNREADABLE_HISTORY, unreadableValue } from "../errors.ts";
+import {
+  refusal,
+  REFUSALS,
+  type ServiceError,
+  UNREADABLE_HISTORY,
+  unreadableValue,
+} from "../errors.ts";
 import {
   firstRangeAtOrAfter,
   intersection,
@@ -43,6 +52,7 @@ const CALL_WORK = 4;
 const PAGE_ITEMS_MIN = 16;
 /** Reading this many bytes of values costs as much as examining one item. */
 const BYTES_PER_WORK = 4096;
+const TOO_SLOW = refusal("timeout", "The history could not be read in time; allow more time.");
 
 export class RangeReader {
   readonly revision: Revision;
@@ -102,6 +112,20 @@ export class RangeReader {
     }
   }
 
+  /** What `job` has done to `key` after this revision, or undefined if nothing. */
+  async effectOf(
+    job: Job,
+    key: Uint8Array,
+    until: Revision,
+  ): Promise<JobEffect | undefined | null> {
+    const { pause, isCallerGone } = this.#turns;
+    if (isCallerGone?.()) return this.#fail(TOO_SLOW);
+    this.#work.items += PAGE_ITEMS_MIN;
+    await this.#pauseIfDue();
+    const effect = await effectOfJob(this.#state, { key, job, since: this.revision, until, pause });
+    return effect === null ? this.#fail() : effect;
+  }
+
   /** Reads the values of items of this revision. The caller limits their size. */
   load(items: readonly StoredItem[]): MaybePromise<KeyValue[] | null> {
     const bytes = valueBytesOf(items);
@@ -113,9 +137,9 @@ export class RangeReader {
       // Cleaning has moved a value since its item was found, and deleted the old file.
       if (!loaded.ok && loaded.error.kind === "deleted") {
         const moved: StoredItem[] = [];
-        for (const { key } of items) {
+        for (const { key, revision } of items) {
           const found = await this.find(key);
-          if (!found) return null;
+          if (found?.revision !== revision) return this.#fail();
           moved.push(found);
         }
         loaded = await this.#state.load(moved);
@@ -249,13 +273,14 @@ export class RangeReader {
         this.#work.items += CALL_WORK;
         return value === null ? this.#fail() : value;
       }
+      if (this.#turns.isCallerGone?.()) return this.#fail(TOO_SLOW);
       if (value instanceof Promise) return this.#turns.awaitDisk(value, 0).then(goOn);
       this.#work.items += value * limits.rangeItemsPerTurnMax / limits.rangeChangesPerTurnMax;
     }
   }
 
-  #fail(): null {
-    if (this.revision >= this.#state.history.floor) this.failure = UNREADABLE_HISTORY;
+  #fail(failure = UNREADABLE_HISTORY): null {
+    if (this.revision >= this.#state.history.floor) this.failure = failure;
     this.hasFailed = true;
     return null;
   }

@@ -13,6 +13,7 @@ import { type Demand, Throttle } from "./throttle.ts";
 
 /** How the long work of one caller takes turns with that of others. */
 export type Turns = {
+  readonly isCallerGone?: () => boolean;
   /** Waits between two parts of a long computation. */
   readonly pause: () => Promise<void>;
   /** Waits before a read whose answer may be long, so that only a few are built at a time. */

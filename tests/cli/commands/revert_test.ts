@@ -1,7 +1,7 @@
 /** `keva history`, `diff` and `revert`, and the commands that print how to undo them. */
 
 import assert from "node:assert/strict";
-import { utf8 } from "../../../src/base/mod.ts";
+import { concat, utf8 } from "../../../src/base/mod.ts";
 import { run } from "../../../src/cli/mod.ts";
 import type { Fetch, KevaClient } from "../../../src/mod.ts";
 import { clientOf, textOf } from "../../client/real_client.ts";
@@ -11,7 +11,7 @@ import { type Transcript, world } from "../fake_context.ts";
 import { withCluster } from "../machines.ts";
 
 type Options = {
-  readonly stdin?: string;
+  readonly stdin?: string | Uint8Array;
   /** Answers the questions. With it, there is a terminal. */
   readonly answer?: (prompt: string) => string | Promise<string>;
   readonly intercept?: (url: string) => Response | undefined | Promise<undefined>;
@@ -26,7 +26,7 @@ function withKeva(test: (keva: Keva, client: KevaClient) => Promise<void>): Prom
       const [name = "", ...rest] = line.split(" ").map((word) => word === '""' ? "" : word);
       const given = world({
         args: [name, "--endpoints", "n1:2", ...rest],
-        stdin: answer ? "terminal" : utf8(stdin),
+        stdin: answer ? "terminal" : typeof stdin === "string" ? utf8(stdin) : stdin,
         overrides: { fetch, ...answer && { readLine: async ({ prompt }) => await answer(prompt) } },
       });
       for (const output of [given.context.stdout, given.context.stderr]) {
@@ -145,6 +145,7 @@ Deno.test("a revert does not call an ended lease that of a running program", () 
     const { id: lease } = await client.grantLease(600_000);
     const leased = await client.put("a", "leased", { lease });
     await client.revokeLease(lease);
+    await client.put("a", "later");
     const { stderr } = await keva(`revert a --to ${revision} --from ${leased.revision} --yes`);
     assert.match(stderr, /has changed since .*\n.*\n.*later changes too: keva revert a --to \d+ /);
   }));
@@ -262,11 +263,15 @@ Deno.test("a revert in parts does not begin if a later change is in its way", ()
       assert.equal(await itemsOf(client), "app/e=later");
     })));
 
-Deno.test("the undo of an import says so if others have written meanwhile", () =>
+Deno.test("on an older node, the undo of an import says so if others have written meanwhile", () =>
   withKeva(async (keva, client) => {
     const stdin = '{"key":"a","value":"1"}\n{"key":"b","value":"1"}\n';
     const intercept = (url: string) =>
-      url.includes("/key/b") ? client.put("other", "1").then(() => undefined) : undefined;
+      url.includes("/room")
+        ? problem(404, "routeUnknown")
+        : url.includes("/key/b")
+        ? client.put("other", "1").then(() => undefined)
+        : undefined;
     const { stderr } = await keva("import --parallel 1", { stdin, intercept });
     assert.match(stderr, /^to undo revisions \d+ to \d+, including what others changed/);
   }));
@@ -299,9 +304,8 @@ Deno.test("the dry run of an import compares and shows lifetimes and leases", ()
     const end = "until 2200-01-01T00:00:00.000Z, without a lease";
     assert.deepEqual((await keva("import --dry-run", { stdin })).stdout.match(/^[+\d].*/gm), [
       `+ a 1 (as a/b, ${end})`,
-      `+ c 1 (as a/b, ${end})`,
       `+ d 1 (${end})`,
-      "1 added, 2 changed, 0 deleted, 1 unchanged (dry run; nothing was stored)",
+      "1 added, 1 changed, 0 deleted, 1 unchanged (dry run; nothing was stored)",
     ]);
   }));
 
@@ -409,3 +413,136 @@ Deno.test("a revert that overwrites is not sent again after its answer was lost"
     assert.equal(sent, 1);
     assert.match(stderr, /some keys may be reverted; to go on: /);
   }));
+
+function linesOf(keys: Iterable<string>, more = {}): string {
+  return Array.from(keys, (key) => JSON.stringify({ key: `app/${key}`, value: "wrong", ...more }))
+    .join("\n");
+}
+
+for (const historyBlockBytes of [1, 65_536]) {
+  Deno.test(`the undo of an import keeps what others wrote during it, in blocks of ${historyBlockBytes}`, () =>
+    withLimits(
+      { historyBlockBytes, historyIndexFanout: 2 },
+      () =>
+        withKeva(async (keva, client) => {
+          for (const key of "abcd") await client.put(`app/${key}`, "old");
+          const intercept = async (url: string) => {
+            if (!/key\/app(\/|%2F)c/.test(url)) return undefined;
+            for (const key of "adx") await client.put(`app/${key}`, "other");
+          };
+          const imported = await keva("import --parallel 1", {
+            stdin: linesOf("abcdeb"),
+            intercept,
+          });
+          assert.match((await keva("history app/e")).stdout, / - put app\/e wrong/);
+          const { stdout } = await keva(`${commandIn(imported)} --yes`);
+          assert.match(stdout, /^= app\/a .*Skipped 1 key.*Reverted 4 keys/s);
+          assert.equal(
+            await itemsOf(client),
+            "app/a=other app/b=old app/c=old app/d=other app/x=other",
+          );
+        }),
+    ));
+}
+
+Deno.test("an import whose only write is in doubt prints an undo that keeps later writes", () =>
+  withKeva(async (keva, client) => {
+    const intercept = (url: string) =>
+      url.includes("/key/") ? Promise.reject(new TypeError("connection reset")) : undefined;
+    const undo = commandIn(await keva("import --timeout 1", { stdin: linesOf("a"), intercept }));
+    await client.put("app/b", "other");
+    await client.put("app/a", "late", { asJob: /--job (\w+)/.exec(undo)?.[1] });
+    await keva(`${undo} --yes`);
+    assert.equal(await itemsOf(client), "app/b=other");
+  }));
+
+Deno.test("an import of expired items spares leased keys, and its undo keeps later writes", () =>
+  withKeva(async (keva, client) => {
+    await client.put("app/a", "up", { lease: (await client.grantLease(600_000)).id });
+    await client.put("app/b", "old");
+    const imported = await keva("import", { stdin: linesOf("ab", { expiresMs: 1 }) });
+    await until("the expiry", async () => await itemsOf(client) === "app/a=up");
+    await client.put("app/c", "other");
+    await keva(`${commandIn(imported)} --yes`);
+    assert.equal(await itemsOf(client), "app/a=up app/b=old app/c=other");
+  }));
+
+Deno.test("diff and revert take a prefix from a backup, and leave running programs alone", () =>
+  withKeva(async (keva, client) => {
+    const [{ id: lease }, { id: ended }] = [
+      await client.grantLease(600_000),
+      await client.grantLease(600_000),
+    ];
+    for (const key of ["app/a", "app/b", "app/same", "other"]) await client.put(key, "old");
+    await client.put("app/gone", "old", { lease: ended });
+    await client.put("app/held", "old", { lease });
+    await client.put("app/ttl", "old", { expiresMs: 4e12 });
+    const stdin = concat(
+      await Array.fromAsync((await client.backup()).chunks, (one) => one.slice()),
+    );
+    await client.revokeLease(ended);
+    await client.delete("app/a");
+    for (const key of ["app/b", "app/held", "app/new", "app/ttl", "other"]) {
+      await client.put(key, "new");
+    }
+    await client.put("app/up", "new", { lease });
+    const wrong = await itemsOf(client);
+    assert.equal(
+      (await keva("diff app/b --backup -", { stdin })).stdout,
+      "- app/b old\n+ app/b new\n",
+    );
+    const done = await keva("revert app/ --backup - --yes", { stdin });
+    assert.match(done.stdout, /= app\/gone .*= app\/up .*Reverted 5 keys at revision \d+\./s);
+    assert.equal(
+      await itemsOf(client),
+      "app/a=old app/b=old app/held=old app/same=old app/ttl=old app/up=new other=new",
+    );
+    assert.deepEqual([
+      (await client.get("app/held"))?.lease,
+      (await client.get("app/ttl"))?.expiresMs,
+    ], [lease, 4e12]);
+    assert.match(
+      (await keva("revert app/ --backup - --yes", { stdin })).stdout,
+      /nothing to revert/,
+    );
+    await keva(`${commandIn(done)} --yes`);
+    assert.equal(await itemsOf(client), wrong);
+    for (
+      const [rule, items] of [["fail", /^app.b=fail/], ["skip", /^app.a=old app.b=skip/], [
+        "overwrite",
+        /b=old/,
+      ]] as const
+    ) {
+      const intercept = async (url: string) =>
+        void (/txn|key\//.test(url) && await client.put("app/b", rule));
+      await keva(`revert app/ --backup - --yes --conflicts ${rule}`, { stdin, intercept });
+      assert.match(await itemsOf(client), items);
+    }
+  }));
+
+Deno.test("with a small history, commands warn, and a revert completes without the history", () =>
+  withLimits({ revertKeysMax: 2 }, () =>
+    withKeva(async (keva, client) => {
+      let hasWritten = false;
+      const intercept = (url: string) => {
+        if (url.includes("/room")) {
+          return Response.json({ oldestRevision: 0, limitBytes: 300, freeBytes: 0 });
+        }
+        if (hasWritten && url.includes("/history")) {
+          return problem(410, "revisionCompacted");
+        }
+        hasWritten ||= url.includes("in_parts");
+        return undefined;
+      };
+      for (const key of "abc") await client.put(`app/${key}`, "old");
+      const warning = /only a backup .* storage.history_bytes/;
+      assert.doesNotMatch(
+        (await keva("delete --prefix app/a --dry-run", { intercept })).stderr,
+        warning,
+      );
+      for (const line of ["delete --prefix app/ --dry-run", "import --dry-run"]) {
+        assert.match((await keva(line, { intercept, stdin: linesOf("abc") })).stderr, warning);
+      }
+      await keva(`${commandIn(await keva("delete --prefix app/"))} --yes`, { intercept });
+      assert.equal(await itemsOf(client), "app/a=old app/b=old app/c=old");
+    })));

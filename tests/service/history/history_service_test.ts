@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { parsePolicy } from "../../../src/access/mod.ts";
-import { EMPTY, latin1Text, type Moment, prefixEnd, utf8 } from "../../../src/base/mod.ts";
+import { EMPTY, latin1Text, type Moment, prefixEnd, sleep, utf8 } from "../../../src/base/mod.ts";
 import type { Cursor, KeyOrRange, Lifetime } from "../../../src/kv/mod.ts";
 import { nativeHash } from "../../../src/platform/mod.ts";
 import {
@@ -21,6 +21,7 @@ import { SimCluster, type SimClusterOptions } from "../../support/sim_cluster.ts
 import { StoredBackup } from "../../support/stored_backup.ts";
 import { valueOf } from "../../support/value_of.ts";
 import { withLimits } from "../../support/with_limits.ts";
+import { awaited } from "../../../src/kv/history/steps.ts";
 
 const READ = { consistency: "linearizable" } as const;
 const ALL = under("");
@@ -525,4 +526,25 @@ Deno.test("one key can be read from before the history, exactly if its item last
         }
       }
     }
+  }));
+
+Deno.test("a search of the history ends when its caller's timeout has passed", () =>
+  withLimits(TINY, async () => {
+    const site = await Site.started();
+    const since = await site.put("a", "old");
+    for (let count = 0; count < 40; count++) await site.put(`${count}`, "new");
+    const { history } = site.state;
+    const blockAfter = history.blockAfter.bind(history);
+    let reads = 0;
+    history.index.extend = function* () {
+      return yield* awaited(false);
+    };
+    history.index.clear();
+    history.blockAfter = (cursor) =>
+      sleep(site.cluster.clock, 100 + reads++).then(() => blockAfter(cursor));
+    const request = { keys: ALL, since, limit: 100, values: false };
+    const answer = await site.call((one) =>
+      one.history.differences(nobody, request, { ...READ, timeoutMs: 250 })
+    );
+    assert.deepEqual([answer.ok || answer.error.code, reads], ["timeout", 3]);
   }));

@@ -14,6 +14,7 @@ import { STORAGE_MUTANTS } from "./storage.ts";
 import { UNDO_MUTANTS } from "./undo.ts";
 import { VALUE_MUTANTS } from "./values.ts";
 import { WORST_DAY_MUTANTS } from "./worst_day.ts";
+import { HISTORY_MUTANTS } from "./history.ts";
 
 export const MUTANTS: readonly Mutant[] = [
   ...STORAGE_MUTANTS,
@@ -28,5 +29,6 @@ export const MUTANTS: readonly Mutant[] = [
   ...UNDO_MUTANTS,
   ...WORST_DAY_MUTANTS,
   ...AUTOPILOT_MUTANTS,
+  ...HISTORY_MUTANTS,
   ...REGRESSION_MUTANTS,
 ];

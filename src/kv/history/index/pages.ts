@@ -14,7 +14,7 @@ import { andThen, ByteReader, ByteWriter, limits, type MaybePromise } from "../.
 import { type Place, placeName, type Unreadable, type ValueFile } from "../../../values/mod.ts";
 import { readPlace, writePlace } from "../../items/item_codec.ts";
 import type { StateFiles } from "../../items/state_files.ts";
-import { ChangeBlock, type Totals } from "../change_block.ts";
+import { ChangeBlock, type NetEffect, type Totals } from "../change_block.ts";
 
 /** What a query knows about a page, and all pages below it, without reading them. */
 export type PageSummary = Totals & {
@@ -124,9 +124,9 @@ export class TreeWriter {
   }
 
   /** Adds the key whose first change is number `at` of `block`. */
-  add(block: ChangeBlock, at: number, existsAfter: boolean): void {
+  add(block: ChangeBlock, at: number, effect: NetEffect): void {
     if (this.#leaf.sizeBytes >= this.#pageBytes) this.#endLeaf();
-    this.#leaf.pushNet(block, at, existsAfter);
+    this.#leaf.pushNet(block, at, effect);
   }
 
   /** Returns the root. At least one key must have been added. */

@@ -14,6 +14,7 @@ import type { Revision } from "../../types.ts";
 import { ChangeBlock, type Cursor, endOf, isAfter } from "../change_block.ts";
 import { awaited, type Steps } from "../steps.ts";
 import { type Page, PageStore, type PageSummary, TreeWriter, type UsedFiles } from "./pages.ts";
+import { commonJob, type Job } from "../jobs.ts";
 
 /** It has the changes after `after`, up to and including `end`. */
 export type Run = {
@@ -147,7 +148,7 @@ export class HistoryIndex {
   }
 
   *#sort({ after, blocks }: Plan, writer: TreeWriter): Steps<boolean> {
-    type Net = { readonly block: ChangeBlock; readonly at: number; exists: boolean };
+    type Net = { readonly block: ChangeBlock; readonly at: number; exists: boolean; job: Job };
     const byKey = new Map<string, Net>();
     for (const end of blocks) {
       const { block } = (yield* awaited(this.#history.blockWith(end))) ?? {};
@@ -155,16 +156,20 @@ export class HistoryIndex {
       for (let at = block.firstAfter(after); at < block.length; at++) {
         const key = block.keyText(at);
         const known = byKey.get(key);
-        if (known === undefined) byKey.set(key, { block, at, exists: block.existsAfter(at) });
-        else known.exists = block.existsAfter(at);
+        const exists = block.existsAfter(at);
+        if (known === undefined) byKey.set(key, { block, at, exists, job: block.job(at) });
+        else {
+          known.exists = exists;
+          known.job = commonJob(known.job, block.job(at));
+        }
       }
       yield block.length;
     }
     let count = 0;
     for (const key of [...byKey.keys()].sort()) {
       if (count++ % STEP_KEYS === 0) yield STEP_KEYS;
-      const { block, at, exists } = byKey.get(key) as Net;
-      writer.add(block, at, exists);
+      const net = byKey.get(key) as Net;
+      writer.add(net.block, net.at, net);
     }
     return count > 0;
   }
@@ -182,15 +187,16 @@ export class HistoryIndex {
       }
       if (oldest === undefined) return true;
       const { leaf, at, key } = oldest;
-      let exists = false;
+      const effect = { exists: false, job: leaf.job(at) };
       for (const one of inputs) {
         if (one.key !== key) continue;
-        exists = one.leaf.existsAfter(one.at);
+        effect.exists = one.leaf.existsAfter(one.at);
+        effect.job = commonJob(effect.job, one.leaf.job(one.at));
         if (++one.at < one.leaf.length) one.key = one.leaf.keyText(one.at);
         else if (!(yield* this.#nextLeaf(one))) return false;
         if (++count % STEP_KEYS === 0) yield STEP_KEYS;
       }
-      writer.add(leaf, at, exists);
+      writer.add(leaf, at, effect);
     }
   }
 

@@ -1,0 +1,292 @@
+/** The course of `keva revert`: the preview, the question, the writes and the report. */
+
+import { CommandError, limits, printedKey } from "../../base/mod.ts";
+import {
+  type Difference,
+  type DiffOptions,
+  type KevaClient,
+  KevaError,
+  type Moment,
+  type RevertAnswer,
+  type RevertOptions,
+} from "../../client/mod.ts";
+import type { Context } from "../context.ts";
+import { describeError } from "../error.ts";
+import { ProgressCounter } from "../io/counter.ts";
+import { runInterruptibly } from "../io/interruption.ts";
+import { warn } from "../io/messages.ts";
+import { type BackupComparison, compareWithBackup } from "./backup_differences.ts";
+import type { HeldRevert } from "./held_revert.ts";
+import { hasEnded, RevertPreview } from "./revert_preview.ts";
+import {
+  printUndo,
+  revertCommandText,
+  type RevertSpan,
+  type Target,
+  writesAt,
+} from "./undo_command.ts";
+import { checkUndoFits, type UndoPlan } from "./undo_plan.ts";
+
+type Reverting = Pick<RevertOptions, "conflicts"> & {
+  readonly context: Context;
+  readonly client: KevaClient;
+  readonly target: Target;
+  readonly plan: UndoPlan;
+  readonly held: HeldRevert;
+  readonly dryRun: boolean;
+  readonly yes: boolean;
+  readonly isDenied: boolean;
+};
+
+/** A revert that has been shown. `revision` is the one to which it goes back. */
+type Shown = Reverting & {
+  readonly preview: RevertPreview;
+  readonly span: RevertSpan;
+  readonly revision: number;
+};
+
+type Writer = (
+  options: Pick<RevertOptions, "conflicts" | "leased" | "asJob" | "signal" | "onProgress">,
+) => Promise<RevertAnswer>;
+
+/** At most this many keys are shown before the question; `--dry-run` shows all. */
+const SHOWN_KEYS_MAX = 200;
+const DONE_ALREADY = "These keys have been reverted already.\n";
+
+export async function revertFromHistory(
+  how: Reverting,
+  { to, from, job }: { to: Moment; from: Moment | undefined; job: string | undefined },
+): Promise<void> {
+  const { context, client, target, conflicts, held, plan: { freeBytes = Infinity } } = how;
+  // The node may have the item of a single key at a revision from before its history.
+  const since = target.key && typeof to === "number" ? to : await client.revision({ at: to });
+  const span = { ...target, since, until: await client.revision({ at: from }), job, conflicts };
+  const preview = newPreview(how);
+  for await (const one of differences(how, span)) {
+    await preview.add(one);
+    if (preview.conflict !== undefined) break;
+  }
+  const shown = { ...how, preview, span, revision: since };
+  if (!hasWork(shown)) return;
+  let done: RevertAnswer | null = null;
+  if (preview.count <= limits.revertKeysMax) {
+    await ask(shown, { inParts: false });
+    // Only the node knows whether long values fit into one transaction.
+    done = await write(shown, (options) => client.revert({ ...span, ...options }));
+  }
+  // The files of the history, which count towards its limit too, can be twice as large.
+  if (done === null && 2 * preview.historyBytes > freeBytes) {
+    const again = newPreview(how, 0);
+    for await (const one of differences(how, span)) if (await again.add(one)) await held.add(one);
+    checkConflict({ ...shown, preview: again });
+    warn(
+      context,
+      "the history may drop the earlier items during this revert, so do not interrupt it",
+    );
+    return await writeHeld({ ...shown, preview: again });
+  }
+  if (done === null) {
+    await ask(shown, { inParts: true });
+    done = await write(
+      shown,
+      (options) => client.revert({ ...span, ...options, inParts: true }),
+    ) as RevertAnswer;
+  }
+  let missed = 0;
+  if (done.reverted < preview.count) {
+    missed = -preview.ended;
+    for await (const one of client.diff(span)) if (hasEnded(one)) missed++;
+  }
+  report(shown, done, missed);
+}
+
+export async function revertFromBackup(
+  how: Reverting,
+  source: Pick<BackupComparison, "backup" | "clusterId" | "ageIdentity" | "since" | "until">,
+): Promise<void> {
+  const { context, client, target, conflicts, held, dryRun } = how;
+  const preview = newPreview(how);
+  const visit = async (one: Difference) => {
+    if (await preview.add(one) && !dryRun) await held.add(one);
+  };
+  const { since, until, isPlace } = await runInterruptibly(
+    context,
+    "nothing was changed",
+    (signal) => compareWithBackup(context, client, { ...target, ...source, signal, visit }),
+  );
+  const span = { ...source, since: isPlace ? since : undefined, until, conflicts };
+  const shown = { ...how, preview, span, revision: since };
+  if (hasWork(shown)) await writeHeld(shown);
+}
+
+function newPreview(
+  { context, target: { leased }, conflicts, dryRun }: Reverting,
+  shownMax = dryRun ? Infinity : SHOWN_KEYS_MAX,
+): RevertPreview {
+  return new RevertPreview(context, { conflicts, leased, shownMax });
+}
+
+/** The differences, with the present item in place of a later one that will be overwritten. */
+async function* differences(
+  { client, conflicts }: Reverting,
+  span: DiffOptions,
+): AsyncGenerator<Difference> {
+  for await (const one of client.diff({ ...span, values: true })) {
+    if (one.afterwards !== "changed" || conflicts !== "overwrite") yield one;
+    else {
+      // Unlike `get`, a list shows when an item has no content type.
+      const [first] = await Array.fromAsync(
+        client.list({ prefix: one.key, limit: 1, values: true }),
+      );
+      yield { ...one, after: first?.key.length === one.key.length ? first : null };
+    }
+  }
+}
+
+/** A revert in parts would find a conflict only after writing its earlier parts. */
+function checkConflict(shown: Shown): void {
+  const { preview: { conflict }, span } = shown;
+  if (conflict === undefined) return;
+  const problem = `the key ${printedKey(conflict)} has changed ${sinceText(span)}`;
+  throw new CommandError(`${problem}\nnothing was changed; ${afterConflictText(shown)}`);
+}
+
+/** Ends the preview, and returns whether anything is to be written. */
+function hasWork(shown: Shown): boolean {
+  const { context, preview, target, span, plan, revision, dryRun, isDenied } = shown;
+  const { count, all, skipped, isPartlyDone, historyBytes } = preview;
+  checkConflict(shown);
+  preview.end();
+  if (count > 0) {
+    checkUndoFits(context, plan, historyBytes);
+    if (dryRun) context.stderr.write(`to do exactly this: ${revertCommandText(target, span)}\n`);
+    return !dryRun;
+  }
+  if (skipped > 0) reportSkipped(shown, skipped);
+  else if (isPartlyDone && all === 0) context.stdout.write(DONE_ALREADY);
+  else {
+    const hint = target.key && all === 0 ? " For all keys that begin with it, add --prefix." : "";
+    const among = isDenied ? " among the keys that you may read" : "";
+    context.stdout.write(`There is nothing to revert to revision ${revision}${among}.${hint}\n`);
+  }
+  return false;
+}
+
+async function ask(
+  { context, preview, revision, yes }: Shown,
+  { inParts }: { inParts: boolean },
+): Promise<void> {
+  const parts = inParts ? " in several transactions. Clients will see the states between them" : "";
+  const question = `Revert ${keyCountText(preview.count)} to revision ${revision}${parts}.`;
+  if (yes) return inParts ? context.stdout.write(`${question}\n`) : undefined;
+  const answer = await context.readLine({
+    prompt: `${question} Go on? [y/N] `,
+    history: [],
+    complete: () => [],
+  });
+  if (!/^y(es)?$/i.test(answer?.trim() ?? "")) throw new CommandError("nothing was changed");
+}
+
+async function writeHeld(shown: Shown): Promise<void> {
+  const { client, held, preview } = shown;
+  await ask(shown, { inParts: held.needsParts });
+  const done = await write(shown, (options) => held.write(client, options)) as RevertAnswer;
+  report(shown, { ...done, skipped: preview.skipped + (done.skipped ?? 0) }, done.kept);
+}
+
+/** Null if the revert needs several transactions, and `writer` does not allow them. */
+async function write(shown: Shown, writer: Writer): Promise<RevertAnswer | null> {
+  const { context, target, span, conflicts, preview, plan: { asJob } } = shown;
+  const again = `some keys may be reverted; to go on: ${revertCommandText(target, span)}`;
+  const counter = new ProgressCounter(context, { verb: "reverted" });
+  let reverted = 0;
+  const onProgress = (count: number) => {
+    const hasParts = reverted > 0 || preview.count > limits.revertKeysMax;
+    reverted = count;
+    if (hasParts && count < preview.count) counter.reach(count);
+  };
+  const printDoubtfulUndo = () => undo(shown, { revisions: [], isInDoubt: true });
+  return await runInterruptibly(context, again, async (signal) => {
+    try {
+      return await writer({ conflicts, leased: target.leased, asJob, onProgress, signal }).finally(
+        () => counter.clear(),
+      );
+    } catch (error) {
+      const isNone = error instanceof KevaError && error.effect === "none" && reverted === 0;
+      if (!isNone) printDoubtfulUndo();
+      if (!(error instanceof KevaError) || signal.aborted) throw error;
+      if (error.code === "stepFailed" && isNone) return null;
+      throw new CommandError(
+        error.code === "conditionFailed"
+          ? `${error.message}\n${isNone ? "nothing was changed" : "some keys may be reverted"}; ${
+            afterConflictText(shown)
+          }`
+          : `${describeError(error, false).text}\n${isNone ? "nothing was changed" : again}`,
+      );
+    }
+  }, { beforeExit: printDoubtfulUndo });
+}
+
+function afterConflictText({ target, span }: Shown): string {
+  if (span.conflicts === "skip" || span.conflicts === "overwrite") {
+    return "this node is too old for --conflicts, so upgrade it or revert fewer keys";
+  }
+  const command = (conflicts: RevertSpan["conflicts"]) =>
+    revertCommandText(target, { ...span, conflicts });
+  return `to leave such keys alone: ${command("skip")}\n` +
+    `to undo their later changes too: ${command("overwrite")}`;
+}
+
+/** `missed` counts the keys whose earlier item has ended since the preview. */
+function report(
+  shown: Shown,
+  { reverted, skipped = 0, revisions }: RevertAnswer,
+  missed: number,
+): void {
+  const { context: { stdout }, preview, plan } = shown;
+  if (skipped > 0) reportSkipped(shown, skipped);
+  if (reverted > 0) {
+    const parts = revisions.length > 1 ? `, in ${revisions.length} transactions` : "";
+    stdout.write(`Reverted ${keyCountText(reverted)} at revision ${revisions.at(-1)}${parts}.\n`);
+  } else if (missed === 0 && skipped === 0) stdout.write(DONE_ALREADY);
+  // A part that is sent again after a lost answer finds its keys reverted, and names no revision.
+  const unexplained = preview.count + preview.skipped - reverted - skipped - missed;
+  if (unexplained > 0 && reverted > 0) {
+    stdout.write(`${keyCountText(unexplained)} had been reverted already.\n`);
+  }
+  undo(shown, { revisions, isInDoubt: unexplained > 0 && plan.asJob !== undefined });
+  if (missed > 0) {
+    throw new CommandError(
+      "not reverted, because the earlier item has expired or lost its lease meanwhile: " +
+        `${keyCountText(missed)}; --dry-run shows which`,
+    );
+  }
+}
+
+function undo(
+  { context, target, preview, span, plan: { asJob, before } }: Shown,
+  { revisions, isInDoubt }: { revisions: readonly number[]; isInDoubt: boolean },
+): void {
+  printUndo(context, { ...target, asJob, leased: preview.givesLease }, {
+    ...writesAt(revisions),
+    doubtfulAfter: isInDoubt ? before : undefined,
+    isPrefixDenied: span.job !== undefined,
+  });
+}
+
+function reportSkipped({ context, conflicts, span }: Shown, count: number): void {
+  const flag = conflicts === "skip" ? "--conflicts overwrite" : "--leased";
+  context.stdout.write(
+    `Skipped ${keyCountText(count)} that changed ${
+      sinceText(span)
+    }; ${flag} reverts such keys too.\n`,
+  );
+}
+
+function sinceText({ until, job }: RevertSpan): string {
+  return until === undefined || job !== undefined ? "again" : `since revision ${until}`;
+}
+
+function keyCountText(count: number): string {
+  return count === 1 ? "1 key" : `${count} keys`;
+}

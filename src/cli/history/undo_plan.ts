@@ -1,0 +1,59 @@
+/** Finds out before a write whether and how it can be undone. */
+
+import { bytesText } from "../../base/mod.ts";
+import { type HistoryRoom, type KevaClient, KevaError } from "../../client/mod.ts";
+import type { Context } from "../context.ts";
+import { warn } from "../io/messages.ts";
+
+/** What a change takes in the history and its index, besides its key and the replaced value. */
+const CHANGE_BYTES = 130;
+
+export type UndoPlan = Partial<HistoryRoom> & {
+  /** A revision from before the writes. */
+  readonly before?: number;
+  /** The job with which to mark the writes, if all nodes can store it. */
+  readonly asJob?: string;
+};
+
+/** The plan lacks what an older node does not know, or what the caller may not read. */
+export async function planUndo({ ports }: Context, client: KevaClient): Promise<UndoPlan> {
+  let plan: UndoPlan = {};
+  try {
+    plan = { before: await client.revision() };
+    const room = await client.historyRoom();
+    // Neither all zeros nor all ones is a job.
+    const asJob = ports.random.bytes(4).map((byte, at) => at === 0 ? byte % 254 + 1 : byte).toHex();
+    return { ...plan, ...room, ...room.hasJobs && { asJob } };
+  } catch (error) {
+    if (error instanceof KevaError && (error.status === 403 || error.status === 404)) return plan;
+    throw error;
+  }
+}
+
+export function historyBytesOf(key: Uint8Array, replacedBytes = 0): number {
+  return CHANGE_BYTES + key.length + replacedBytes;
+}
+
+/** Warns if the history cannot keep changes of this size. */
+export function checkUndoFits(
+  context: Context,
+  { limitBytes = Infinity }: UndoPlan,
+  bytes: number,
+): void {
+  if (bytes <= limitBytes) return;
+  const cause = limitBytes === 0
+    ? "the node's disk is nearly full, so it is dropping its history"
+    : `it replaces more than the ${bytesText(limitBytes)} of storage.history_bytes`;
+  warn(context, `only a backup is sure to undo this, because ${cause}`);
+}
+
+/** Warns if the history has already dropped the write at revision `first`. */
+export async function checkUndoKept(
+  context: Context,
+  client: KevaClient,
+  { plan, first }: { plan: UndoPlan; first: number },
+): Promise<void> {
+  if (plan.limitBytes === undefined || first === 0) return;
+  const { oldestRevision = 0 } = await client.historyRoom().catch(() => plan);
+  checkUndoFits(context, plan, oldestRevision < first ? CHANGE_BYTES : Infinity);
+}
