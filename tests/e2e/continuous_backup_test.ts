@@ -57,7 +57,10 @@ clusterTest("the manual's commands for continuous and encrypted backups work", {
   const full = [...Deno.readDirSync(place)].find(({ name }) => name.endsWith(".snap.age"));
   const type = async (command: string, more = "") => {
     const line = command.replaceAll("/backup", place).replace("FILE.snap.age", full?.name ?? "")
-      .replace("2026-03-01 14:02:10", moment).replace("keva backup print", `$& ${more}`);
+      .replace("2026-03-01 14:02:10", moment).replace(
+        /keva (backup print|diff|revert)/,
+        `$& ${more}`,
+      );
     return (await admin.type(line)).stdout;
   };
   const key = "--age-identity backup.key";
@@ -65,7 +68,7 @@ clusterTest("the manual's commands for continuous and encrypted backups work", {
   assert.match(await type(page.next("Continuous backup"), key), /"right"/);
   assert.match(await type(page.next("Encryption")), /"wrong"/);
   assert.match(await type(page.next("Encryption")), /can be restored/);
-  for (const _ of ["print", "import"]) await type(guide.next("The history is too short"), key);
+  for (const _ of ["diff", "revert"]) await type(guide.next("The history is too short"), key);
   assert.equal((await admin.type("keva get app/a")).stdout, "right");
 
   // What `age` has decrypted is a place with plain backups.

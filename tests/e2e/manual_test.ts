@@ -237,8 +237,7 @@ async function undoDeletion(page: Page, { reader, nodes: [host1] }: Site): Promi
   );
 
   await host1.run("keva delete --prefix app/");
-  const fromFile = (line: string) =>
-    line.replace(/backup app\/ --at ".*"/, "backup/FILE.snap app/");
+  const fromFile = (line: string) => line.replace(/\/backup --\w+ ".*"/, "/backup/FILE.snap");
   await reader.follow(guide, "The history is too short", {
     fill: (line) => withBackupOf(host1)(fromFile(line)),
   });
