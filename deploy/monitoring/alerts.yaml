@@ -256,6 +256,23 @@ groups:
           action: '"keva usage" shows who uses it. Make that client use less, or revoke its credentials.'
           runbook: docs/sharing.md#who-uses-what
 
+      # The caller is no label of the alert, because each change of it would restart the wait.
+      - alert: KevaHistoryShort
+        expr: |
+          min by (cluster) (
+            keva_history_age_seconds{job="keva"} < 0.25 * keva_history_period_seconds{job="keva"}
+            and on (cluster, instance) keva_history_cut{job="keva"} == 1
+            unless on (cluster, instance) keva_history_fetching{job="keva"} == 1
+          )
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "The history of {{ $labels.cluster }} reaches back only {{ $value | humanizeDuration }}."
+          action: >-
+            Make {{ with printf "topk(1, keva_history_caller_ratio{job='keva', cluster=%q})" $labels.cluster | query }}{{ . | first | label "caller" }}{{ else }}the clients{{ end }}
+            overwrite and delete less, or give the history more room; "keva doctor" says how.
+          runbook: docs/runbooks.md#the-history-is-short
+
       - alert: KevaClockOff
         expr: abs(keva_clock_ahead_seconds{job="keva"}) >= 2
         for: 10m

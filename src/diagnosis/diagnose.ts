@@ -5,6 +5,7 @@ import { availabilityFindings } from "./availability.ts";
 import { backupFindings, backupState } from "./backups.ts";
 import { clientPortFindings } from "./client_ports.ts";
 import { clockFindings } from "./clocks.ts";
+import { historyFindings } from "./history.ts";
 import { memberFindings } from "./members.ts";
 import { quotaFindings, resourceFindings } from "./resources.ts";
 import { ClusterHealthView } from "./topology.ts";
@@ -24,6 +25,7 @@ export function diagnose(status: Cluster): Diagnosis {
     ...quotaFindings(members, leader),
     ...members.flatMap(resourceFindings),
     ...sharingFindings(members, leader),
+    ...historyFindings(members),
     ...clientPortFindings(members, leader),
     ...clockFindings(members),
     ...backupFindings(members, backup),

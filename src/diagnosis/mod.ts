@@ -9,6 +9,7 @@
  */
 
 export * from "./diagnose.ts";
+export { commonReach, type HistoryReach, historyReaches } from "./history.ts";
 export { expiredCertificatesFinding } from "./resources.ts";
 export { poolAmountText, poolUserText, prefixText } from "./sharing.ts";
 export { durationText, faultToleranceText, roleText } from "./text.ts";

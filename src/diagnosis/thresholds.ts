@@ -21,6 +21,8 @@ export const thresholds = {
   /** It also does if so many requests wait, and it holds this share of what is in use. */
   poolWaiting: 100,
   poolWaitingShare: 0.8,
+  /** A history that a limit has cut to less than this share of `storage.history` is short. */
+  historyShare: 0.25,
   /** Open files and connections, each as a share of its limit. */
   filesShare: 0.8,
   /** An open-file limit that allows fewer connections than this is a warning, not a hint. */

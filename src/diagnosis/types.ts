@@ -48,6 +48,8 @@ export type FindingKind =
   | "certificate"
   | "diskLow"
   | "erasure"
+  | "historyShort"
+  | "historyFetching"
   | "memory"
   | "quota"
   | "prefixQuota"

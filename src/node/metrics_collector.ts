@@ -24,7 +24,7 @@ import type { Drain } from "./departure/drain.ts";
 import type { StateDigestComparer } from "./integrity/digests.ts";
 import type { LogForkDetector } from "./integrity/forks.ts";
 import type { Cleaner } from "./maintenance/cleaner.ts";
-import type { HistoryFetcher } from "./history/fetcher.ts";
+import { historyStatus, type HistoryStatusContext } from "./history/status.ts";
 import type { Eraser } from "./maintenance/eraser.ts";
 import type { ValueRepair } from "./maintenance/repair.ts";
 import type { Scrubber } from "./maintenance/scrubber.ts";
@@ -37,7 +37,7 @@ import type { DiskSpace } from "./space/space.ts";
 import type { ClusterTime } from "./time/cluster_time.ts";
 import type { Writes } from "./writes/writes.ts";
 
-type Context = NodeContext & {
+type Context = NodeContext & HistoryStatusContext & {
   readonly tickMs: number;
   readonly applier: Applier;
   readonly writes: Writes;
@@ -46,7 +46,6 @@ type Context = NodeContext & {
   readonly intake: SnapshotIntake;
   readonly scrubber: Scrubber;
   readonly eraser: Eraser;
-  readonly historyFetcher: HistoryFetcher;
   readonly members: Members;
   readonly registry: LocalRegistry;
   readonly time: ClusterTime;
@@ -155,7 +154,7 @@ export class NodeMetricsCollector {
     const location = ownLocation(node);
     const fsyncP50Ms = this.#recentSyncMs.quantile(0.5, SYNCS_MIN);
     const { bytes: ownQuotaBytes, keyBytes: ownKeyQuotaBytes } = members.ownQuota.quota ?? {};
-    const { quotaBytes, keyQuotaBytes, usedKeyBytes, history, values } = applier.kv;
+    const { quotaBytes, keyQuotaBytes, usedKeyBytes, values } = applier.kv;
     const linkFailures = members.ids.flatMap((to) => {
       const reason = links.problemOf(to);
       return reason === null ? [] : [{ to, reason }];
@@ -176,17 +175,7 @@ export class NodeMetricsCollector {
       ...keyQuotaBytes < Infinity && { keyQuotaBytes },
       ...ownKeyQuotaBytes !== undefined && { ownKeyQuotaBytes },
       valueFileBytes: values.sizeBytes(),
-      ...!applier.kv.isClosed && {
-        history: {
-          oldestRevision: history.floor,
-          ...history.floorTimeMs > 0 && { sinceMs: history.floorTimeMs },
-          sizeBytes: history.sizeBytes,
-          limitBytes: Math.floor(Math.min(history.limitBytes, Number.MAX_SAFE_INTEGER)),
-          periodMs: history.ageMsMax,
-          endedBy: history.floorCause,
-          ...this.#context.historyFetcher.isFetching && { isFetching: true },
-        },
-      },
+      ...!applier.kv.isClosed && { history: historyStatus(this.#context) },
       ...this.#resources.status,
       ...this.clients?.(),
     };

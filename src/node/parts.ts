@@ -248,7 +248,7 @@ export function createParts(
       historyFetcher,
     },
   };
-  const collector = new NodeMetricsCollector(reported);
+  const collector = new NodeMetricsCollector({ ...reported, historyLimits });
   for (const { file } of [registry, starts]) directory.scrub.keep(file);
   return {
     ...reported,

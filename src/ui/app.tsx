@@ -5,6 +5,8 @@ import { useEffect, useMemo, useState } from "preact/hooks";
 import type { KevaClient } from "../client/mod.ts";
 import { Banner } from "./banner.tsx";
 import { mayDropDraft, rescueDraft } from "./common/draft.ts";
+import { ALL_PERMISSIONS, type KeyPermissions, NO_PERMISSIONS } from "./common/permissions.ts";
+import { usePoll } from "./common/poll.ts";
 import type { KeyReadContext } from "./common/reader.ts";
 import { linkTo, type Route, useRoute } from "./common/route.ts";
 import { useNodeHealth } from "./contact.ts";
@@ -13,13 +15,14 @@ import { Leases } from "./leases/leases.tsx";
 import { Login, LoginLinkPrompt } from "./login.tsx";
 import { Overview } from "./overview/overview.tsx";
 import { RescuedDraft } from "./rescued_draft.tsx";
-import { clientOf, type Session, storeSession } from "./session.ts";
+import { clientOf, readPermissions, type Session, storeSession } from "./session.ts";
 
 const TITLES: Readonly<Record<Route["view"], string>> = {
   cluster: "Cluster",
   keys: "Keys",
   leases: "Leases and locks",
 };
+const PERMISSIONS_POLL_MS = 10_000;
 const TOKEN_REFUSED = "The token is refused. It may have been revoked.";
 const CODE_REFUSED = "This link was already used, or has expired.";
 const PROXY_REFUSED = "The cluster refuses the credentials of keva ui. Start it again with others.";
@@ -95,8 +98,16 @@ function Views({ client, session, button }: ViewsProps): VNode {
   useEffect(() => {
     if (problem === null) setWantsStale(false);
   }, [problem === null]);
+  const { value: permissions = NO_PERMISSIONS } = usePoll<KeyPermissions>({
+    subject: "permissions",
+    isPaused: route.view !== "keys",
+    pauseMs: () => PERMISSIONS_POLL_MS,
+    // If they are unknown, a refusal is better than a missing button.
+    read: async (_, last) => await readPermissions(session) ?? last ?? ALL_PERMISSIONS,
+  });
   const reader: KeyReadContext = {
     client,
+    permissions,
     consistency: isStale ? "stale" : "linearizable",
     isPaused: problem !== null && !(isStale && problem.isAnswering),
   };

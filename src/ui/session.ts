@@ -1,6 +1,7 @@
 /** The visitor's token, and the client that sends it. The token lasts as long as the tab. */
 
 import { KevaClient } from "../client/mod.ts";
+import type { KeyPermissions } from "./common/permissions.ts";
 
 const STORED = "keva.session";
 const TIMEOUT_MS = 4_000;
@@ -43,6 +44,21 @@ export async function redeemLoginCode(code: string): Promise<Session | null> {
     return response.ok && typeof token === "string" ? { token, isProxied: true } : null;
   } catch {
     return null;
+  }
+}
+
+/** Undefined if the node does not tell, as an older one. The other requests report any failure. */
+export async function readPermissions({ token }: Session): Promise<KeyPermissions | undefined> {
+  try {
+    const response = await fetch("../v1/policy/own", {
+      headers: token === undefined ? {} : { authorization: `Bearer ${token}` },
+      cache: "no-store",
+      signal: AbortSignal.timeout(TIMEOUT_MS),
+    });
+    const answer = await response.json();
+    return response.ok ? answer : undefined;
+  } catch {
+    return undefined;
   }
 }
 

@@ -163,10 +163,12 @@ export type HistoryStatus = {
   /** The present limits on size and age. These and the next fields are absent before 0.4.0. */
   readonly limitBytes?: number;
   readonly periodMs?: number;
-  /** Why it reaches no further back. With `start`, the node has dropped nothing since its start. */
+  /** Why it reaches no further back. With `start`, the node knows of no limit that has cut it. */
   readonly endedBy?: "start" | "age" | "size" | "space" | "erasure" | "damage";
   /** Set while the node gets older changes from the others. */
   readonly isFetching?: true;
+  /** With `size` and `space`: the caller whose changes take most of it, if one stands out. */
+  readonly mainAuthor?: { readonly name: string; readonly share: number };
 };
 
 export type PoolStatus = {

@@ -56,6 +56,7 @@ testWith("page: in Chromium", [BROWSER], async (t) => {
       const client = clientOf([n1], Deno.readTextFileSync(`${n1.data}/operator.token`).trim());
       const stage = { browser, cluster, client, n1 };
       await t.step("a token for a prefix works until it is revoked", () => tokens(stage));
+      await t.step("only what the caller may do is offered", () => offers(stage));
       await client.close();
     });
   } finally {
@@ -399,6 +400,25 @@ async function joining({ browser, cluster, n1 }: Stage): Promise<void> {
   cluster.newcomer("n4").join(await member(cluster, n1, "invite", "n4"));
   await visit.sees(/n4(follower|learner)/, ".picture");
   await visit.check("joined");
+  await visit.close();
+}
+
+async function offers({ browser, client, n1 }: Stage): Promise<void> {
+  const { revision } = await client.put("theirs/a", "first");
+  await client.put("theirs/a", "second");
+  const { token } = await client.createToken("mine", [], { prefixes: ["mine/"] });
+  await client.addPolicy("p, mine, theirs/, read");
+  const visit = await Visit.open(browser, n1, "#/keys?prefix=mine/");
+  await visit.page.getByLabel("Token").fill(token);
+  await visit.page.keyboard.press("Enter");
+  await visit.sees("Revert…\nNew key", "button");
+  await visit.go("#/keys");
+  await visit.sees("Flat\nNew key", "button");
+  for (const [at, value] of [["", "second"], [`&at=${revision}`, "first"]] as const) {
+    await visit.go(`#/keys?prefix=theirs/&key=theirs/a${at}`);
+    await visit.sees(value, ".value pre");
+    assert.doesNotMatch(await visit.text("button"), /Revert|New key|Restore|Edit|Delete|Pause/);
+  }
   await visit.close();
 }
 

@@ -78,6 +78,14 @@ function syncs(seconds: number, minute: number): Metrics {
   };
 }
 
+function history(ageSeconds: number, cause?: string): Metrics {
+  return {
+    keva_history_age_seconds: ageSeconds,
+    keva_history_period_seconds: DAY_SECONDS,
+    [`keva_history_cut{cause="${cause ?? "size"}"}`]: Number(cause !== undefined),
+  };
+}
+
 const SCENARIOS: Record<string, Omit<Scenario, "name">> = {
   "all nodes are down": fires("KevaClusterDown", 2, () => DOWN),
   "a node is down": fires(`KevaNodeDown ${N2}`, 5, without([2])),
@@ -247,6 +255,17 @@ const SCENARIOS: Record<string, Omit<Scenario, "name">> = {
     { minutes: 10, values: [thresholds.filesShare * 1_000, thresholds.filesShare * 1_000 - 1] },
     onN2((open) => ({ keva_http_connections: open, keva_http_connections_max: 1_000 })),
   ),
+  ...threshold(
+    "KevaHistoryShort",
+    { minutes: 5, values: [thresholds.historyShare - 0.001, thresholds.historyShare] },
+    onN2((share) => history(share * DAY_SECONDS, "size")),
+  ),
+  "the history lacks space": fires("KevaHistoryShort", 5, () => history(60, "space")),
+  "a young, restored or erased history": quiet(10, () => history(60)),
+  "the history is being fetched": quiet(
+    10,
+    () => ({ ...history(60, "space"), keva_history_fetching: 1 }),
+  ),
   "a pool keeps refusing": fires(
     `KevaPoolRefusing pool=watches ${N2}`,
     11,
@@ -348,6 +367,52 @@ testWith("alerts fire at their thresholds, and not below them or for maintenance
     await Deno.remove(path);
   }
 });
+
+testWith(
+  "the alert about a short history names the caller of its own cluster",
+  [PROMTOOL],
+  async () => {
+    const series = (cluster: string, metrics: Metrics) =>
+      Object.entries(metrics).map(([name, value]) => ({
+        series: name.replace(
+          /(?:\{(.*)\})?$/,
+          `{job="keva",cluster="${cluster}",instance="n1",$1}`,
+        ),
+        values: `${value}x10`,
+      }));
+    const alert = (cluster: string, who: string) => ({
+      exp_labels: { cluster, severity: "warning" },
+      exp_annotations: {
+        summary: `The history of ${cluster} reaches back only 30s.`,
+        action:
+          `Make ${who} overwrite and delete less, or give the history more room; "keva doctor" says how.`,
+        runbook: "docs/runbooks.md#the-history-is-short",
+      },
+    });
+    const tests = [{
+      interval: "1m",
+      input_series: [
+        ...series("a", { ...history(30, "size"), 'keva_history_caller_ratio{caller="shop"}': 0.9 }),
+        ...series("b", history(30, "size")),
+      ],
+      alert_rule_test: [{
+        eval_time: "6m",
+        alertname: "KevaHistoryShort",
+        exp_alerts: [alert("a", "shop"), alert("b", "the clients")],
+      }],
+    }];
+    const path = await Deno.makeTempFile({ prefix: "keva-alerts-", suffix: ".json" });
+    try {
+      await Deno.writeTextFile(
+        path,
+        JSON.stringify({ rule_files: [`${MONITORING}/alerts.yaml`], tests }),
+      );
+      await promtool("test", "rules", path);
+    } finally {
+      await Deno.remove(path);
+    }
+  },
+);
 
 Deno.test("every alert has a scenario, a severity, a summary with its labels, and an action", () => {
   const fired = Object.values(SCENARIOS).flatMap(({ fires }) => fires);

@@ -217,7 +217,7 @@ function walFamilies({ wal }: NodeMetrics): Family[] {
 
 function valueFamilies({ status, values }: NodeMetrics): Family[] {
   const { history, clusterTimeMs } = status;
-  const sinceMs = history?.sinceMs;
+  const { sinceMs, periodMs, mainAuthor } = history ?? {};
   return [
     gauge(
       "keva_value_files_bytes",
@@ -257,6 +257,35 @@ function valueFamilies({ status, values }: NodeMetrics): Family[] {
       "keva_history_changes_bytes",
       "Size of the changes in the history, with their values.",
       history?.sizeBytes,
+    ),
+    gauge(
+      "keva_history_limit_bytes",
+      "The present limit on the size of the changes in the history.",
+      history?.limitBytes,
+    ),
+    gauge(
+      "keva_history_period_seconds",
+      "How far back the history should reach: `storage.history`.",
+      periodMs && periodMs / 1000,
+    ),
+    gauge(
+      "keva_history_cut",
+      "1 if the history reaches no further back because of its `size`, or of `space` on the disk.",
+      ["size", "space"].map((cause) => ({
+        labels: { cause },
+        value: flag(cause === history?.endedBy),
+      })),
+    ),
+    // There is at most one series, and its readers can see the name in the status too.
+    gauge(
+      "keva_history_caller_ratio",
+      "The share of the caller that fills most of the history. Only while that is cut, and from a third.",
+      mainAuthor && [{ labels: { caller: mainAuthor.name }, value: mainAuthor.share }],
+    ),
+    gauge(
+      "keva_history_fetching",
+      "Whether this node still gets older changes from the others.",
+      flag(history?.isFetching === true),
     ),
   ];
 }

@@ -114,6 +114,7 @@ const statusFields = () => ({
     periodMs: ms.optional(),
     endedBy: z.string().optional(),
     isFetching: z.boolean().optional(),
+    mainAuthor: z.looseObject({ name: text, share: z.number() }).optional(),
   })
     .optional(),
   acceptsDeletes: z.boolean().optional(),

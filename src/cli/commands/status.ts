@@ -4,11 +4,14 @@ import { CommandError, printableText, shellWord } from "../../base/mod.ts";
 import type { ClusterStatus, MemberStatus } from "../../client/mod.ts";
 import {
   type BackupState,
+  commonReach,
   diagnose,
   type Diagnosis,
   durationText,
   faultToleranceText,
   type FindingKind,
+  type HistoryReach,
+  historyReaches,
   roleText,
   upgradeState,
   versionOf,
@@ -129,6 +132,7 @@ export class ClusterHealthSummary {
       ...others.flatMap(({ brief, severity, problem }) =>
         brief ?? (severity === "hint" ? [] : `Warning: ${problem}. "keva doctor" says what to do.`)
       ),
+      ...historyNote(historyReaches(members)),
       ...backup === undefined ? [] : [backupNote(backup), ...lossNote(backup)],
     ].map(printableText);
   }
@@ -178,6 +182,22 @@ function outageNote({ id, status }: MemberStatus): string[] {
     return [`The data of ${id} was wrong at entry ${index}, ${durationText(agoMs)} ago.`];
   }
   return outage?.isPlanned && !drained ? [`${id} serves no clients: ${outage.reason}.`] : [];
+}
+
+function historyNote(reaches: readonly HistoryReach[]): string[] {
+  const [common, longest] = [commonReach(reaches), reaches.at(-1)];
+  if (common === undefined || longest === undefined) return [];
+  // Nodes drop their blocks at different times, so small differences are normal.
+  const isLonger = longest.oldestRevision < common.oldestRevision &&
+    (longest.ageMs ?? Infinity) > 1.25 * (common.ageMs ?? 0);
+  const more = isLonger ? `; on ${longest.id} ${reachText(longest)}` : "";
+  return [`The history reaches back ${reachText(common)}${more}.`];
+}
+
+function reachText({ oldestRevision, ageMs }: HistoryReach): string {
+  if (oldestRevision === 0) return "to the start of the cluster";
+  const age = ageMs === undefined ? "" : `about ${durationText(Math.max(ageMs, 2_000))}, `;
+  return `${age}to revision ${oldestRevision}`;
 }
 
 function lossNote({ continuous }: BackupState): string[] {

@@ -2,6 +2,7 @@
 
 import { printableText } from "../../base/mod.ts";
 import type { PastChange } from "../../client/mod.ts";
+import type { HistoryReach } from "../../diagnosis/mod.ts";
 
 const COUNT = new Intl.NumberFormat("en-US");
 const ROUNDED = new Intl.NumberFormat("en-US", { maximumSignificantDigits: 3 });
@@ -45,6 +46,17 @@ export function durationText(ms: number): string {
   if (seconds < 2 * 3_600) return `${Math.floor(seconds / 60)} min`;
   if (seconds < 2 * 86_400) return `${Math.floor(seconds / 3_600)} h`;
   return `${countText(Math.floor(seconds / 86_400))} days`;
+}
+
+/** How far back a history reaches. */
+export function reachText(reach: HistoryReach | undefined): string | undefined {
+  if (reach === undefined) return undefined;
+  const { ageMs, oldestRevision, isFetching } = reach;
+  if (oldestRevision === 0 && !isFetching) return "from the start";
+  const text = ageMs === undefined
+    ? `from revision ${oldestRevision}`
+    : `last ${durationText(ageMs)}`;
+  return isFetching ? `${text}, fetching` : text;
 }
 
 /** Capitalises the text, and adds a full stop if it has none. */

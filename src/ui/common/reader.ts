@@ -12,6 +12,7 @@ import type {
   ListOptions,
   PastChange,
 } from "../../client/mod.ts";
+import type { KeyPermissions } from "./permissions.ts";
 
 /** How often the key views poll. A tab that has a watch open shows changes sooner. */
 export const KEY_POLL_INTERVAL_MS = 5_000;
@@ -21,6 +22,7 @@ export type KeyReadContext = {
   readonly consistency: Consistency;
   /** True while the node cannot serve reads, which would hold connections until they time out. */
   readonly isPaused: boolean;
+  readonly permissions: KeyPermissions;
 };
 
 export function listAll(reader: KeyReadContext, options: ListOptions): Promise<Listed[]> {

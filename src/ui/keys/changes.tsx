@@ -7,6 +7,7 @@ import { useCounter, useIsVisible } from "../common/clock.ts";
 import { momentText } from "../common/format.ts";
 import { keyTextWithin, parseKeyInput } from "../common/key_text.ts";
 import { Card, ErrorNotice } from "../common/parts.tsx";
+import { overlapsPrefix } from "../common/permissions.ts";
 import { POLL_MS } from "../common/poll.ts";
 import { linkToKey, type Route } from "../common/route.ts";
 import { ChangeFeed, type Entry } from "./feed.ts";
@@ -27,7 +28,8 @@ export function Changes({ reader, route, onChange }: Props): VNode {
   const [isHeld, toggleHeld] = useReducer<boolean, unknown>((is) => !is, false);
   const feed = useMemo(() => new ChangeFeed(render), [prefix]);
   const canWatch = useIsVisible() && !reader.isPaused && reader.consistency !== "stale";
-  const turn = useWatchSlot(canWatch && !isHeld);
+  const mayWatch = overlapsPrefix(reader.permissions.watch, parseKeyInput(prefix));
+  const turn = useWatchSlot(canWatch && mayWatch && !isHeld);
   useEffect(() => {
     if (canWatch) feed.readPast(reader, parseKeyInput(prefix));
   }, [feed, canWatch]);
@@ -49,21 +51,26 @@ export function Changes({ reader, route, onChange }: Props): VNode {
     return () => clearTimeout(timer);
   }, [feed.entries[0]?.id, feed.isSampling]);
 
-  const isElsewhere = canWatch && !isHeld && !turn.isMine;
+  const isElsewhere = canWatch && mayWatch && !isHeld && !turn.isMine;
   const isLive = turn.isMine && feed.error === undefined;
   const state = !isLive ? "Paused" : feed.isSampling ? "Too many to show all" : "Live";
   return (
     <Card
       title="Changes"
       class="changes"
-      actions={
-        <>
-          <span class={`badge ${isLive ? "good" : ""}`}>{state}</span>
-          <button type="button" disabled={!canWatch} onClick={isElsewhere ? turn.take : toggleHeld}>
-            {isElsewhere ? "Follow here" : isHeld ? "Follow" : "Pause"}
-          </button>
-        </>
-      }
+      actions={mayWatch &&
+        (
+          <>
+            <span class={`badge ${isLive ? "good" : ""}`}>{state}</span>
+            <button
+              type="button"
+              disabled={!canWatch}
+              onClick={isElsewhere ? turn.take : toggleHeld}
+            >
+              {isElsewhere ? "Follow here" : isHeld ? "Follow" : "Pause"}
+            </button>
+          </>
+        )}
     >
       {turn.isMine && feed.error && <ErrorNotice error={feed.error} />}
       {isElsewhere && <p class="quiet">Other windows use the connections for live changes.</p>}

@@ -7,12 +7,13 @@ import type { KevaClient, KevaError, Listed } from "../../client/mod.ts";
 import { countText } from "../common/format.ts";
 import { keyText, parseKeyInput } from "../common/key_text.ts";
 import { Card, DefinitionList, ErrorNotice, Notice, useFocus } from "../common/parts.tsx";
+import { coversKey } from "../common/permissions.ts";
 import { asKevaError, usePoll } from "../common/poll.ts";
 import { linkTo, navigateInPlace, type Route } from "../common/route.ts";
 import { Editor } from "./editor.tsx";
 import { Differences } from "./differences.tsx";
 import { History, useVersions } from "./history.tsx";
-import { restoreVersion } from "./restore.ts";
+import { OVERTAKEN, restoreVersion } from "./restore.ts";
 import { KEY_POLL_INTERVAL_MS, type KeyReadContext, readMetadata } from "../common/reader.ts";
 import { Value } from "./value.tsx";
 
@@ -68,11 +69,15 @@ export function Item({ reader, route, changes, onWrite }: Props): VNode {
   const newest = now.value?.revision ?? versions.changes?.[0]?.revision;
   const at = isPast ? Number(route.at) : newest;
   const version = versions.changes?.find(({ revision }) => revision <= (at ?? 0));
-  const canRestore = isPast && shown && newest !== undefined && shown.revision < newest;
+  const mayWrite = coversKey(reader.permissions.write, key);
+  // A deletion is a version too, and restoring it deletes the key.
+  const canRestore = mayWrite && isPast && newest !== undefined &&
+    (shown ? shown.revision < newest : shown === null && !!now.value);
   const [refusal, setRefusal] = useState<string | KevaError | null>(null);
   useEffect(() => setRefusal(null), [route.at]);
-  const restore = async (since: number, until: number): Promise<void> => {
-    const problem = await restoreVersion(reader, { key, since, until }).catch(asKevaError);
+  const restore = async (seen: { until?: number }): Promise<void> => {
+    const span = { key, since: Number(route.at), ...seen };
+    const problem = await restoreVersion(reader, span).catch(asKevaError);
     setRefusal(problem);
     if (problem === null) navigateInPlace({ ...route, at: undefined });
     end();
@@ -90,19 +95,21 @@ export function Item({ reader, route, changes, onWrite }: Props): VNode {
               type="button"
               class="primary"
               disabled={!canWrite}
-              onClick={() => restore(Number(route.at), newest)}
+              onClick={() => restore({ until: newest })}
             >
-              Restore
+              {shown ? "Restore" : "Restore by deleting"}
             </button>
           )}
-          <button
-            type="button"
-            disabled={!canWrite || shown === undefined}
-            onClick={() => setMode("editing")}
-          >
-            {shown === null ? "Create" : "Edit"}
-          </button>
-          {now.value && !isPast && (
+          {mayWrite && (
+            <button
+              type="button"
+              disabled={!canWrite || shown === undefined}
+              onClick={() => setMode("editing")}
+            >
+              {shown === null ? "Create" : "Edit"}
+            </button>
+          )}
+          {mayWrite && now.value && !isPast && (
             <button
               type="button"
               disabled={!canWrite}
@@ -119,6 +126,14 @@ export function Item({ reader, route, changes, onWrite }: Props): VNode {
       {typeof refusal === "string"
         ? <Notice tone="bad">{refusal}</Notice>
         : refusal && <ErrorNotice error={refusal} />}
+      {/* A key that a program keeps writing could otherwise never be restored. */}
+      {canRestore && refusal === OVERTAKEN && (
+        <div class="actions">
+          <button type="button" class="danger" disabled={!canWrite} onClick={() => restore({})}>
+            Restore anyway
+          </button>
+        </div>
+      )}
       {mode === "editing" && (
         <Editor
           client={client}
@@ -244,7 +259,11 @@ async function read(
   if (item === null) return null;
   // `get` also reports octet-stream for an item without a content type, so read the stored type.
   const about = item.contentType === "application/octet-stream"
-    ? await readMetadata(reader, { key, ...options })
+    ? await readMetadata(reader, { key, ...options }).catch((error) => {
+      // Unlike `get`, a list refuses the revision of an item that is older than the history.
+      if ((error as KevaError).code === "revisionCompacted") return null;
+      throw error;
+    })
     : null;
   const { contentType } = about?.revision === item.revision ? about : item;
   return { ...item, key, contentType, bytes: item.value.length };

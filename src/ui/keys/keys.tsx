@@ -1,6 +1,7 @@
 /** The key browser: the list, the chosen key, and the latest changes. */
 
 import type { VNode } from "preact";
+import { useState } from "preact/hooks";
 import { EMPTY, printedKey } from "../../base/mod.ts";
 import { useCounter } from "../common/clock.ts";
 import { Card } from "../common/parts.tsx";
@@ -9,12 +10,15 @@ import { Changes } from "./changes.tsx";
 import { Editor } from "./editor.tsx";
 import { Item } from "./item.tsx";
 import { KeyList } from "./list.tsx";
+import { Revert } from "./revert.tsx";
 import type { KeyReadContext } from "../common/reader.ts";
 
 export function Keys(
   { reader, route }: { readonly reader: KeyReadContext; readonly route: Route },
 ): VNode {
   const [changes, noteChange] = useCounter();
+  // This is not in the route, so that looking at keys neither ends a revert nor changes its prefix.
+  const [reverting, setReverting] = useState<Uint8Array>();
   const { key } = route;
   const isCreating = !!route.create;
   const created = (stored?: Uint8Array): void => {
@@ -23,10 +27,24 @@ export function Keys(
     if (stored !== undefined) noteChange();
   };
   return (
-    <div class={`keys ${isCreating || key ? "chosen" : ""}`}>
+    <div class={`keys ${isCreating || key || reverting ? "chosen" : ""}`}>
       <h1 class="unseen">Keys</h1>
-      <KeyList reader={reader} route={route} changes={changes} />
+      <KeyList
+        reader={reader}
+        route={route}
+        changes={changes}
+        onRevert={reverting ? undefined : setReverting}
+      />
       <div class="stack">
+        {reverting && (
+          <Revert
+            reader={reader}
+            route={route}
+            prefix={reverting}
+            onWrite={noteChange}
+            onClose={() => setReverting(undefined)}
+          />
+        )}
         {isCreating && (
           <Card title="New key">
             <Editor

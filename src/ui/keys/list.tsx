@@ -6,6 +6,7 @@ import { bytesText, printedKey } from "../../base/mod.ts";
 import type { ListEntry } from "../../client/mod.ts";
 import { keyTextWithin, parseKeyInput } from "../common/key_text.ts";
 import { Card, ErrorNotice } from "../common/parts.tsx";
+import { coversPrefix, overlapsPrefix } from "../common/permissions.ts";
 import { usePoll } from "../common/poll.ts";
 import { linkToKey, navigate, navigateInPlace, type Route } from "../common/route.ts";
 import { Search } from "../common/search.tsx";
@@ -23,9 +24,11 @@ type Props = {
   readonly route: Route;
   /** A counter that rises when keys have changed, which triggers a new read. */
   readonly changes: number;
+  /** Undefined while a revert is open. */
+  readonly onRevert: ((prefix: Uint8Array) => void) | undefined;
 };
 
-export function KeyList({ reader, route, changes }: Props): VNode {
+export function KeyList({ reader, route, changes, onRevert }: Props): VNode {
   const { prefix = "", after } = route;
   const { folders, within, ...level } = placeOf(route);
   const range = { ...level, limit: PAGE_ITEMS + 1 };
@@ -48,6 +51,8 @@ export function KeyList({ reader, route, changes }: Props): VNode {
     const key = before[PAGE_ITEMS]?.key;
     navigate({ ...route, after: key && printedKey(key) });
   };
+  const { read, write } = reader.permissions;
+  const canWrite = !reader.isPaused && reader.consistency !== "stale";
   return (
     <Card
       title="Keys"
@@ -57,13 +62,24 @@ export function KeyList({ reader, route, changes }: Props): VNode {
       actions={
         <>
           <LayoutSwitch route={route} />
-          <button
-            type="button"
-            disabled={reader.isPaused || reader.consistency === "stale"}
-            onClick={() => navigate({ ...route, create: "1" })}
-          >
-            New key
-          </button>
+          {coversPrefix(read, level.prefix) && coversPrefix(write, level.prefix) && (
+            <button
+              type="button"
+              disabled={!canWrite || !onRevert}
+              onClick={() => onRevert?.(level.prefix)}
+            >
+              Revert…
+            </button>
+          )}
+          {overlapsPrefix(write, level.prefix) && (
+            <button
+              type="button"
+              disabled={!canWrite}
+              onClick={() => navigate({ ...route, create: "1" })}
+            >
+              New key
+            </button>
+          )}
         </>
       }
     >

@@ -2,7 +2,8 @@
 
 import type { ComponentChildren, VNode } from "preact";
 import { bytesText } from "../../base/mod.ts";
-import { countText, durationText, roundedText } from "../common/format.ts";
+import { historyReaches } from "../../diagnosis/mod.ts";
+import { countText, durationText, reachText, roundedText } from "../common/format.ts";
 import { StatusIcon, TableHead } from "../common/parts.tsx";
 import type { DisplayedMember } from "./members.ts";
 
@@ -19,6 +20,7 @@ const COLUMNS: Readonly<Record<string, (member: DisplayedMember) => ComponentChi
   "Entries behind": ({ lag }) => shown(lag ?? undefined, countText),
   Memory: ({ status }) => share(status?.residentBytes, status?.memoryLimitBytes),
   "Free disk": ({ status }) => share(status?.diskFreeBytes, status?.diskSizeBytes),
+  History: (member) => reachText(historyReaches([member])[0]),
   "Disk sync, p99": ({ status }) => shown(status?.fsyncP99Ms, (ms) => `${roundedText(ms)} ms`),
   Connections: ({ status }) => shown(status?.connections?.open, countText),
   Uptime: ({ status }) => shown(status?.uptimeMs, durationText),

@@ -1,8 +1,13 @@
 /** The health of the cluster, as a headline and a few figures. */
 
 import type { VNode } from "preact";
-import type { BackupState, Diagnosis } from "../../diagnosis/mod.ts";
-import { countText, durationText, pluralText } from "../common/format.ts";
+import {
+  type BackupState,
+  commonReach,
+  type Diagnosis,
+  historyReaches,
+} from "../../diagnosis/mod.ts";
+import { countText, durationText, pluralText, reachText } from "../common/format.ts";
 import { DefinitionList, StatusIcon, type Tone } from "../common/parts.tsx";
 import type { PollResult } from "../common/poll.ts";
 import type { DisplayedMember } from "./members.ts";
@@ -24,6 +29,7 @@ export function Summary({ source, members, diagnosis }: Props): VNode {
     Keys: newest?.items === undefined ? undefined : countText(newest.items),
     Revision: newest && countText(newest.applied),
     Version: [...new Set(statuses.map(({ version }) => version))].sort().join(", "),
+    History: reachText(commonReach(historyReaches(members))),
     "Last backup": backupText(diagnosis.backup),
   };
   return (

@@ -387,6 +387,11 @@ Deno.test("the history gives way before writes do, and no further than it must",
   await cluster.clock.advance(30_000);
   const { sizeBytes } = state.history;
   assert.ok(sizeBytes > DISK_BYTES / 4 && sizeBytes < DISK_BYTES, `${sizeBytes}`);
+  await cluster.dropLog("n1");
+  await cluster.stop("n1");
+  await cluster.start("n1");
+  await cluster.clock.advance(10_000);
+  assert.equal(cluster.node("n1").metrics().status.history?.endedBy, "space", "after a restart");
 });
 
 /** Overwrites all keys while n3 is down, until the log no longer has what it lacks. */

@@ -1,0 +1,75 @@
+/** Finds out what the revert of a folder would do. */
+
+import { err, type Moment, ok, parseMoment, type Result } from "../../base/mod.ts";
+import type { Difference, KevaClient } from "../../client/mod.ts";
+import { KEPT_TEXTS } from "./restore.ts";
+
+/** Further keys of a group are only counted. */
+const ROWS_MAX = 200;
+/** For each page and part, which may have megabytes of old values. */
+const TIMEOUT_MS = 60_000;
+
+export type RevertForm = {
+  readonly to: string;
+  /** Empty for now. */
+  readonly from: string;
+  readonly conflicts: "skip" | "overwrite";
+  readonly leased: boolean;
+};
+
+export type KeyGroup = { count: number; readonly rows: { key: Uint8Array; note: string }[] };
+
+export type RevertPlan = {
+  /** Its moments are revisions, so that the revert undoes only what the preview has shown. */
+  readonly job: Pick<RevertForm, "conflicts" | "leased"> & {
+    readonly prefix: Uint8Array;
+    readonly since: number;
+    readonly until: number;
+    readonly timeoutMs: number;
+  };
+  readonly changed: KeyGroup;
+  readonly kept: KeyGroup;
+};
+
+/** Returns a sentence if the form is filled in wrongly. Other failures are thrown. */
+export async function readRevertPlan(
+  client: KevaClient,
+  form: RevertForm & { readonly prefix: Uint8Array; readonly signal: AbortSignal },
+): Promise<RevertPlan | string> {
+  const { prefix, conflicts, leased, signal } = form;
+  const [to, from] = [momentOf(form.to), form.from.trim() ? momentOf(form.from) : ok(undefined)];
+  if (!to.ok) return `"${form.to}" ${to.error}.`;
+  if (!from.ok) return `"${form.from}" ${from.error}.`;
+  const since = await client.revision({ at: to.value, signal, timeoutMs: TIMEOUT_MS });
+  const until = await client.revision({ at: from.value, signal, timeoutMs: TIMEOUT_MS });
+  const job = { prefix, since, until, conflicts, leased, timeoutMs: TIMEOUT_MS };
+  const plan: RevertPlan = { job, changed: { count: 0, rows: [] }, kept: { count: 0, rows: [] } };
+  for await (const difference of client.diff({ ...job, signal })) {
+    if (difference.afterwards === "reverted") continue;
+    const reason = reasonToKeep(difference, form);
+    const group = reason === undefined ? plan.changed : plan.kept;
+    const row = { key: difference.key, note: reason ?? effectText(difference) };
+    if (group.count++ < ROWS_MAX) group.rows.push(row);
+  }
+  return plan;
+}
+
+function reasonToKeep({ kept, afterwards }: Difference, form: RevertForm): string | undefined {
+  if (kept !== undefined && !(kept === "leased" && form.leased)) return KEPT_TEXTS[kept];
+  return afterwards && form.conflicts === "skip" ? "this key has changed again" : undefined;
+}
+
+function effectText({ before, after, afterwards }: Difference): string {
+  const effect = before === null ? "delete" : after === null ? "create again" : "change back";
+  return afterwards ? `${effect}, and lose its later change` : effect;
+}
+
+function momentOf(text: string): Result<Moment, string> {
+  const [, date, time] = /^(\d{4}-\d\d-\d\d)[T ]?(.*)$/i.exec(text.trim()) ?? [];
+  if (date === undefined || "Temporal" in globalThis) {
+    return parseMoment(text, new Intl.DateTimeFormat().resolvedOptions().timeZone);
+  }
+  // `parseMoment` needs `Temporal` for times, which some browsers lack.
+  const timeMs = Date.parse(`${date}T${time || "00:00"}`);
+  return Number.isNaN(timeMs) ? err("is not a time such as 2026-03-01 14:02:10") : ok({ timeMs });
+}
