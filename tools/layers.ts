@@ -135,9 +135,10 @@ export const SUBFOLDERS: Readonly<Record<string, string[][]>> = {
   backup: [["format"], ["stores", "keep", "restore"]],
   cli: [
     ["io"],
-    ["formats", "history"],
+    ["formats"],
     ["connect"],
     ["backup", "programs", "completion"],
+    ["history"],
     [
       "commands",
     ],

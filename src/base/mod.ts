@@ -48,3 +48,4 @@ export * from "./turns.ts";
 export * from "./variables.ts";
 export * from "./deno_values.ts";
 export * from "./states.ts";
+export { jobFrom, KEPT_REASONS, type KeptReason, keptReason } from "./reverts.ts";

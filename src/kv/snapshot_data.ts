@@ -293,9 +293,9 @@ function writeFile(block: ByteWriter, { number, length, neededUntil }: FrozenFil
 }
 
 function writeHistoryBlock(block: ByteWriter, stored: StoredBlock): void {
-  const { revision, timeMs, position, changeBytes } = stored;
+  const { revision, timeMs, position, writtenBytes } = stored;
   writePlace(block, stored);
-  block.u64(revision).u64(timeMs).u32(position === Infinity ? 0 : position + 1).u64(changeBytes);
+  block.u64(revision).u64(timeMs).u32(position === Infinity ? 0 : position + 1).u64(writtenBytes);
 }
 
 function expiryBytes([text]: Expiry): number {

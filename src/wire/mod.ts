@@ -12,4 +12,3 @@ export type * from "./authority.ts";
 export type * from "./leases.ts";
 export type * from "./members.ts";
 export type * from "./status.ts";
-export { KEPT_REASONS, type KeptReason, keptReason } from "./kept_keys.ts";

@@ -331,6 +331,8 @@ export type ClusterView = {
 /** Whether and how a write through this node could be undone. */
 export type HistoryRoom = {
   readonly oldestRevision: number;
+  /** The newest revision that this node has applied. */
+  readonly revision: number;
   /** Whether all running nodes store the job of a write. */
   readonly hasJobs: boolean;
   /**

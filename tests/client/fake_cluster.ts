@@ -16,6 +16,10 @@ export type FakeCluster = { readonly fetch: typeof fetch; readonly calls: Call[]
 export function fakeCluster(...steps: Step[]): FakeCluster {
   const calls: Call[] = [];
   const fake: typeof fetch = (input, init) => {
+    // Like a node before 0.4.0, so that this question uses up no prepared response.
+    if (String(input).endsWith("/history/room")) {
+      return Promise.resolve(problem(404, { code: "routeUnknown" }));
+    }
     const body = init?.body instanceof Uint8Array ? init.body : null;
     const method = init?.method ?? "GET";
     calls.push({ method, url: String(input), headers: new Headers(init?.headers), body });

@@ -126,6 +126,7 @@ class Exploration {
     const opened = await StoredState.open(this.#disk, { segmentBytes: 3_000, values });
     if (!opened.ok && (this.#isPowerOff || opened.error.includes("injected"))) return;
     const stored = this.#running = value(opened);
+    await finish(stored.state.history.measure());
     await stored.replay();
     let isWorking = true;
     for (let left = this.#random.between(3, STEPS_MAX); left > 0 && isWorking; left--) {

@@ -9,6 +9,7 @@ import {
   checkFile,
   checkHistory,
   cleanFile,
+  finish,
   finishPaced,
   imageBlocks,
   type Item,
@@ -117,6 +118,7 @@ class World {
       : KvState.empty(hash, values);
     if (!beginsFirst) values.begin(assert.fail);
     this.#state.history.bytesMax = this.#historyBytes;
+    await finish(this.#state.history.measure());
     await this.#catchUp();
   }
 

@@ -109,7 +109,8 @@ Deno.test("the status says how far the history reaches, and the metrics count cl
   await cluster.clock.advance(1_000);
   const { status, values } = node.metrics();
   const { oldestRevision = 0, sinceMs = 0, sizeBytes = 0 } = status.history ?? {};
-  assert.equal(oldestRevision, status.applied - 4);
+  // One of the last five writes has replaced no value.
+  assert.equal(oldestRevision, status.applied - 5);
   assert.ok(sizeBytes > 40_000 && sizeBytes <= 50_000, `${sizeBytes}`);
   assert.ok(Math.abs((status.clusterTimeMs as number) - 1_000 - sinceMs) < 200);
   assert.ok(status.valueFileBytes as number >= 210_000);

@@ -255,7 +255,7 @@ function valueFamilies({ status, values }: NodeMetrics): Family[] {
     ),
     gauge(
       "keva_history_changes_bytes",
-      "Size of the changes in the history, with their values.",
+      "Size of the changes in the history, with the values that they replaced.",
       history?.sizeBytes,
     ),
     gauge(

@@ -1,7 +1,7 @@
 /** The routes under /v1/history that list changes, compare two revisions, and go back to one. */
 
 import * as z from "zod";
-import { EMPTY, limits, ok, prefixEnd } from "../../base/mod.ts";
+import { EMPTY, KEPT_REASONS, limits, ok, prefixEnd } from "../../base/mod.ts";
 import { CONFLICT_RULES, type KeyOrRange, parseJob, type Version } from "../../service/mod.ts";
 import { defineRoute, jsonRoute, type Parsed } from "../http/define_route.ts";
 import { encodeJsonWithLongArray } from "../http/json_bytes.ts";
@@ -34,7 +34,6 @@ import {
   timeout,
 } from "./parameters.ts";
 import { jobHeader } from "../http/job.ts";
-import { KEPT_REASONS } from "../../wire/mod.ts";
 
 const count = z.int().min(0);
 const keyFields = { key: z.string().optional(), keyBase64: z.base64().optional() };
@@ -264,6 +263,7 @@ const roomRoute = jsonRoute({
     schema: () =>
       z.strictObject({
         oldestRevision: count,
+        revision: count,
         hasJobs: z.boolean(),
         limitBytes: count.optional(),
         freeBytes: count.optional(),

@@ -302,7 +302,7 @@ async function importItems(context: Context, options: ImportOptions): Promise<vo
 }
 
 /** A write without an answer may have come before the first acknowledged one, or may yet come. */
-function inDoubt(writes: Writes, { before }: UndoPlan): Writes {
+function inDoubt(writes: Writes, { revision: before }: UndoPlan): Writes {
   return { ...writes, doubtfulAfter: before ?? (writes.count > 0 ? writes.first - 1 : undefined) };
 }
 

@@ -1,6 +1,13 @@
 /** Compares a moment in the backups with the running cluster, as a node compares two revisions. */
 
-import { bytesEqual, compareBytes, formatLeaseId, latin1Text, usageError } from "../../base/mod.ts";
+import {
+  bytesEqual,
+  compareBytes,
+  formatLeaseId,
+  keptReason,
+  latin1Text,
+  usageError,
+} from "../../base/mod.ts";
 import {
   type Difference,
   type KevaClient,
@@ -8,7 +15,6 @@ import {
   type Listed,
   type Version,
 } from "../../client/mod.ts";
-import { keptReason } from "../../wire/mod.ts";
 import { type BackupItem, readBackupItems } from "../backup/backup_items.ts";
 import { momentText, type PlaceFlags, withBackup } from "../backup/backup_place.ts";
 import type { Context } from "../context.ts";

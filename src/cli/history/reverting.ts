@@ -264,7 +264,7 @@ function report(
 }
 
 function undo(
-  { context, target, preview, span, plan: { asJob, before } }: Shown,
+  { context, target, preview, span, plan: { asJob, revision: before } }: Shown,
   { revisions, isInDoubt }: { revisions: readonly number[]; isInDoubt: boolean },
 ): void {
   printUndo(context, { ...target, asJob, leased: preview.givesLease }, {

@@ -1,6 +1,6 @@
 /** Finds out before a write whether and how it can be undone. */
 
-import { bytesText } from "../../base/mod.ts";
+import { bytesText, jobFrom } from "../../base/mod.ts";
 import { type HistoryRoom, type KevaClient, KevaError } from "../../client/mod.ts";
 import type { Context } from "../context.ts";
 import { warn } from "../io/messages.ts";
@@ -9,23 +9,18 @@ import { warn } from "../io/messages.ts";
 const CHANGE_BYTES = 130;
 
 export type UndoPlan = Partial<HistoryRoom> & {
-  /** A revision from before the writes. */
-  readonly before?: number;
   /** The job with which to mark the writes, if all nodes can store it. */
   readonly asJob?: string;
 };
 
-/** The plan lacks what an older node does not know, or what the caller may not read. */
+/** The plan is empty for an older node, and for a caller that may read nothing. */
 export async function planUndo({ ports }: Context, client: KevaClient): Promise<UndoPlan> {
-  let plan: UndoPlan = {};
   try {
-    plan = { before: await client.revision() };
     const room = await client.historyRoom();
-    // Neither all zeros nor all ones is a job.
-    const asJob = ports.random.bytes(4).map((byte, at) => at === 0 ? byte % 254 + 1 : byte).toHex();
-    return { ...plan, ...room, ...room.hasJobs && { asJob } };
+    const asJob = jobFrom(ports.random.bytes(4));
+    return { ...room, ...room.hasJobs && { asJob } };
   } catch (error) {
-    if (error instanceof KevaError && (error.status === 403 || error.status === 404)) return plan;
+    if (error instanceof KevaError && (error.status === 403 || error.status === 404)) return {};
     throw error;
   }
 }

@@ -1,5 +1,8 @@
 /** Estimates whose changes have filled the history lately, so that a warning can name the caller. */
 
+import type { ChangeBlock } from "./change_block.ts";
+import { splitAuthor } from "./jobs.ts";
+
 /** When there are more authors, the half with the fewest bytes is forgotten. */
 const AUTHORS_MAX = 256;
 
@@ -13,13 +16,22 @@ export class AuthorShares {
     return first && { name: first[0], share: Math.min(1, first[1].bytes / this.#totalBytes) };
   }
 
-  add(author: string | undefined, bytes: number): void {
+  add(signed: string | undefined, bytes: number): void {
+    const author = splitAuthor(signed).name;
     this.#totalBytes += bytes;
     if (author === undefined) return;
     const count = this.#counts.get(author);
     if (count !== undefined) count.bytes += bytes;
     else if (this.#counts.set(author, { bytes }).size > AUTHORS_MAX) {
       for (const [name] of this.#ranked().slice(AUTHORS_MAX / 2)) this.#counts.delete(name);
+    }
+  }
+
+  /** Counts loaded or fetched changes. Otherwise the next writer would get all the blame. */
+  addBlock(block: ChangeBlock): void {
+    for (let at = 0; at < block.length; at++) {
+      const { author, previous } = block.change(at);
+      this.add(author, block.sizeBytes / block.length + (previous?.length ?? 0));
     }
   }
 

@@ -112,6 +112,7 @@ export class Backfill {
         if (!history.hasRoomFor(bytes)) return history.refuseOlder("size");
         const block = await this.#copy(changes, { source, floor });
         if (block === null || !await pause()) return false;
+        history.authors.addBlock(block);
         blocks.push(this.#store(block, { ...end, timeMs }));
       }
       const isCut = isAfter(start, found.start);

@@ -18,15 +18,19 @@ import { AuthorShares } from "./authors.ts";
 import { ChangeBlock, type Cursor, isAfter, type StoredChange } from "./change_block.ts";
 import { HistoryIndex } from "./index/runs.ts";
 import { awaited, type Steps } from "./steps.ts";
-import { splitAuthor } from "./jobs.ts";
 
 /** A stored block. As a cursor it is the end of the block, which may be within a log entry. */
 export type StoredBlock = Place & Cursor & {
   /** The time of its last change, or of a later correction of the cluster's time. */
   timeMs: number;
-  /** The size of its changes, with the values that they replaced. */
+} & BlockSizes;
+
+/** A checkpoint has only `writtenBytes`, so `measure` finds out the others after a start. */
+type BlockSizes = {
+  /** The size of the changes with the values that they wrote, and with those that they replaced. */
+  writtenBytes: number;
   changeBytes: number;
-  /** By how much they made the data grow. A checkpoint lacks this, so `measure` finds it out. */
+  /** By how much they made the data grow. */
   growthBytes?: number;
 };
 
@@ -66,10 +70,9 @@ export class History {
   readonly #cached = new Map<StoredBlock, ChangeBlock>();
   #cachedBytes = 0;
   #open = new ChangeBlock();
-  /** The size of the changes in the open block, and the time of its first one. */
-  #openBytes = 0;
+  #openSizes = noSizes();
+  /** The time of the first change in the open block. */
   #openedMs = 0;
-  #openGrowthBytes = 0;
   #floorCause: FloorCause = "start";
   #isMeasured: boolean;
   #last: { revision: Revision; position: number; timeMs: number };
@@ -113,6 +116,7 @@ export class History {
     return this.allowance.size(this.bytesMax, 0);
   }
 
+  /** Until this is true, nothing is dropped for its size. */
   get isMeasured(): boolean {
     return this.#isMeasured;
   }
@@ -158,12 +162,12 @@ export class History {
       if (this.#isOpenFull || this.#isOpenOld(timeMs)) this.#seal();
     } else if (this.#open.sizeBytes >= 2 * limits.historyBlockBytes) this.#seal(position - 1);
     if (this.#open.length === 0) this.#openedMs = timeMs;
-    const bytes = this.#open.push(change) + (previous?.length ?? 0);
+    const ownBytes = this.#open.push(change);
+    const bytes = ownBytes + (previous?.length ?? 0);
     const { allowance } = this;
     allowance.peakDataBytes = Math.max(allowance.peakDataBytes, this.#data.usedBytes);
-    this.authors.add(splitAuthor(change.author).name, bytes);
-    this.#openGrowthBytes += growthBytesOf(change);
-    this.#openBytes += bytes;
+    this.authors.add(change.author, bytes);
+    addSizes(this.#openSizes, change, ownBytes);
     this.#sizeBytes += bytes;
     if (item !== null) this.#files.needUntil(item, revision);
     if (previous !== null) this.#files.needUntil(previous, revision);
@@ -221,11 +225,12 @@ export class History {
       const found = stored.revision > this.#floor ? yield* awaited(this.blockWith(stored)) : null;
       if (this.#blocks[this.#numberWith(stored)] !== stored) continue;
       if (found === null) return false;
-      // Version 0.3.0 counted the values that the changes wrote.
       this.#sizeBytes -= stored.changeBytes;
       this.#sizeBytes += Object.assign(stored, sizesOf(found.block)).changeBytes;
+      this.authors.addBlock(found.block);
       yield found.block.length;
     }
+    this.#findPeak();
     return this.#isMeasured = true;
   }
 
@@ -239,8 +244,8 @@ export class History {
     if (revision <= this.#floor) return;
     this.#floorCause = cause;
     if (revision >= this.#last.revision) {
-      this.#sizeBytes -= this.#openBytes;
-      [this.#open, this.#openBytes, this.#openGrowthBytes] = [new ChangeBlock(), 0, 0];
+      this.#sizeBytes -= this.#openSizes.changeBytes;
+      [this.#open, this.#openSizes] = [new ChangeBlock(), noSizes()];
     }
     this.#dropWhile(cause, (oldest) => oldest.revision <= revision);
     if (revision === this.#floor) return;
@@ -360,7 +365,7 @@ export class History {
   }
 
   #isTooLargeFor({ revision }: Cursor): boolean {
-    return this.#sizeBytes > this.allowance.size(this.bytesMax, revision);
+    return this.#isMeasured && this.#sizeBytes > this.allowance.size(this.bytesMax, revision);
   }
 
   /** A file may be kept for one of its values, so the files can be far larger than the changes. */
@@ -368,15 +373,16 @@ export class History {
     const { allowance } = this;
     // The index of a large delete must not push that delete out of a history with the default limit.
     const bytes = allowance.isSizeDefault ? this.#files.historyBytes : this.fileBytes;
-    return bytes > allowance.fileSize(this.bytesMax, revision) + this.#files.fileBytes;
+    return this.#isMeasured &&
+      bytes > allowance.fileSize(this.bytesMax, revision) + this.#files.fileBytes;
   }
 
-  /** Finds the largest size of the data. A block counts as all deletes until it is measured. */
+  /** Finds the largest size of the data. */
   #findPeak(): void {
-    let bytes = this.#data.usedBytes - this.#openGrowthBytes;
+    let bytes = this.#data.usedBytes - this.#openSizes.growthBytes;
     let peak = Math.max(bytes, this.#data.usedBytes);
     for (let at = this.#blocks.length - 1; at >= 0; at--) {
-      const { changeBytes, growthBytes = -changeBytes } = this.#blocks[at] as StoredBlock;
+      const { growthBytes = 0 } = this.#blocks[at] as StoredBlock;
       peak = Math.max(peak, bytes -= growthBytes);
     }
     this.allowance.peakDataBytes = peak;
@@ -397,7 +403,7 @@ export class History {
 
   get #isOpenFull(): boolean {
     return this.#open.sizeBytes >= limits.historyBlockBytes ||
-      this.#openBytes + Math.max(0, this.#openGrowthBytes) >=
+      Math.max(this.#openSizes.changeBytes, this.#openSizes.writtenBytes) >=
         Math.min(BLOCK_SHARE * this.bytesMax, BLOCK_CHANGE_BYTES_MAX);
   }
 
@@ -416,15 +422,14 @@ export class History {
       revision,
       historyBytes,
     });
-    const sizes = { changeBytes: this.#openBytes, growthBytes: this.#openGrowthBytes };
-    const stored = { file, offset, length, check, revision, position, timeMs, ...sizes };
+    const stored = { file, offset, length, check, revision, position, timeMs, ...this.#openSizes };
     this.#blocks.push(stored);
     this.#latestMs = Math.max(this.#latestMs, timeMs);
     // The blocks of one huge entry would pass through the cache, and pile up as old garbage.
     if (position === Infinity) this.#remember(stored, block);
     // A buffer that grew by doubling would take twice the memory, as a block ends just past 64 KiB.
     const expectedBytes = Math.ceil(Math.min(length, limits.historyBlockBytes) * 17 / 16);
-    [this.#open, this.#openBytes, this.#openGrowthBytes] = [new ChangeBlock(expectedBytes), 0, 0];
+    [this.#open, this.#openSizes] = [new ChangeBlock(expectedBytes), noSizes()];
   }
 
   #remember(stored: StoredBlock, block: ChangeBlock): ChangeBlock {
@@ -459,16 +464,25 @@ export class History {
   }
 }
 
-export function sizesOf(block: ChangeBlock): { changeBytes: number; growthBytes: number } {
-  const sizes = { changeBytes: block.sizeBytes, growthBytes: 0 };
+export function sizesOf(block: ChangeBlock): Required<BlockSizes> {
+  const sizes = noSizes();
   for (let at = 0; at < block.length; at++) {
-    const change = block.change(at);
-    sizes.changeBytes += change.previous?.length ?? 0;
-    sizes.growthBytes += growthBytesOf(change);
+    addSizes(sizes, block.change(at), at === 0 ? block.sizeBytes : 0);
   }
   return sizes;
 }
 
-function growthBytesOf({ item, previous }: StoredChange): number {
-  return (item ? itemQuotaBytes(item) : 0) - (previous ? itemQuotaBytes(previous) : 0);
+function noSizes(): Required<BlockSizes> {
+  return { writtenBytes: 0, changeBytes: 0, growthBytes: 0 };
+}
+
+function addSizes(
+  sizes: Required<BlockSizes>,
+  { item, previous }: StoredChange,
+  ownBytes: number,
+): void {
+  sizes.writtenBytes += ownBytes + (item?.length ?? 0);
+  sizes.changeBytes += ownBytes + (previous?.length ?? 0);
+  sizes.growthBytes += (item ? itemQuotaBytes(item) : 0) -
+    (previous ? itemQuotaBytes(previous) : 0);
 }

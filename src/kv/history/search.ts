@@ -4,8 +4,7 @@
  * them. Elsewhere the index tells which runs of blocks have none of the keys.
  */
 
-import { limits } from "../../base/mod.ts";
-import { rangeOfKeys } from "../commands/query.ts";
+import { limits, successor } from "../../base/mod.ts";
 import type { KeyOrRange, Revision, StoredItem } from "../types.ts";
 import { type Cursor, endOf, isAfter, type StoredChange } from "./change_block.ts";
 import type { History } from "./history.ts";
@@ -42,7 +41,7 @@ export async function searchChanges(
   const isOne = keys instanceof Uint8Array;
   const present = isOne && from === undefined ? state.find(keys) : undefined;
   let cursor = present ? endOf(present.revision) : from ?? state.now;
-  const range = rangeOfKeys(keys);
+  const range = isOne ? { start: keys, end: successor(keys) } : keys;
   const isLeft = () => cursor.revision > Math.max(since, history.floor);
   for (let [bytes, pausedAtBytes] = [0, 0]; isLeft();) {
     if (bytes >= limits.historySearchBytesMax) return cursor;

@@ -73,8 +73,18 @@ export class CheckpointReader {
     for (let left = reader.u32(); left > 0; left--) {
       const { file, offset, length, check } = readPlace(reader);
       const [revision, timeMs, next] = [reader.u64(), reader.u64(), reader.u32()];
-      const [position, changeBytes] = [next === 0 ? Infinity : next - 1, reader.u64()];
-      const block = { file, offset, length, check, revision, position, timeMs, changeBytes };
+      const [position, writtenBytes] = [next === 0 ? Infinity : next - 1, reader.u64()];
+      const block = {
+        file,
+        offset,
+        length,
+        check,
+        revision,
+        position,
+        timeMs,
+        writtenBytes,
+        changeBytes: writtenBytes,
+      };
       this.#checkPlace(block);
       const last = this.#blocks.at(-1);
       // A block whose file was released before it would make the next checkpoint unreadable.

@@ -312,8 +312,8 @@ export class Applier {
   }
 
   #replace(kv: KvState, ref: SnapshotRef): void {
-    const { checkpointBytes } = this.#kv;
     this.#options.hooks.onReplacing?.(this.#kv);
+    const { checkpointBytes } = this.#kv;
     this.#kv.close();
     this.#kv = kv;
     this.#ref = ref;

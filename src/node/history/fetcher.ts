@@ -72,7 +72,7 @@ export class HistoryFetcher {
 
   /** Called when a peer has connected, which may have what the others lack. */
   connected(): void {
-    [this.#roundsInVain, this.#dueAt] = [0, 0];
+    this.#dueAt = 0;
   }
 
   tick(): void {
@@ -81,7 +81,7 @@ export class HistoryFetcher {
     const isOver = !wantsMore || clock.now() > this.#progressAt + FORMER.idleMs;
     this.#dropFormers(({ history }) => isOver || history.floor >= state().history.floor);
     if (this.#isRunning || clock.now() < this.#dueAt || !replica.isCurrent) return;
-    if (!wantsMore && !this.#isUnsaved) return;
+    if ((!wantsMore && !this.#isUnsaved) || !state().history.isMeasured) return;
     this.#isRunning = true;
     void this.#round(state()).then(() => this.#isRunning = false);
   }

@@ -37,9 +37,10 @@ export class HistoryIndexer {
     const pauseToWrite = async () =>
       (await values.room({ waitsForSpace: false })).ok && await pause() &&
       historyLimits.hasRoomForIndex;
+    if (!history.isMeasured && !await finishPaced(history.measure(), pause)) return false;
     while (await pauseToWrite() && await finishPaced(index.extend(), pauseToWrite)) {
       if (index.roots.at(-1)?.level) MERGED();
     }
-    return await pause() && await finishPaced(history.measure(), pause) === true && !index.isBehind;
+    return !index.isBehind;
   }
 }

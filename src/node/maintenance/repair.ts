@@ -344,6 +344,8 @@ async function isLastOfItsEntry(
   const isWanted = (item: StoredItem | null | undefined) =>
     item?.file === wanted.file && item.offset === wanted.offset;
   if (isWanted(state.find(key))) return true;
+  // Fetched history has other places, so with a like value in the entry, `wanted` must be found there.
+  let [isFound, hasLikeValue] = [false, false];
   let cursor: Cursor | null = { revision: revision - 1, position: Infinity };
   while (cursor !== null) {
     if (state.isClosed) return false;
@@ -357,10 +359,13 @@ async function isLastOfItsEntry(
     }
     const { block, end } = found;
     for (let at = block.firstAfter(cursor); at < block.length; at++) {
-      if (block.revision(at) > revision) return true;
-      if (isWanted(block.change(at).previous)) return false;
+      if (block.revision(at) > revision) return isFound || !hasLikeValue;
+      const { item, previous } = block.change(at);
+      if (isWanted(previous)) return false;
+      isFound ||= isWanted(item);
+      hasLikeValue ||= previous?.revision === revision && previous.check === wanted.check;
     }
     cursor = end;
   }
-  return true;
+  return isFound || !hasLikeValue;
 }

@@ -1,6 +1,6 @@
 /** Finds the keys whose items differ between two revisions, in the order of the keys. */
 
-import { bytesEqual } from "../../base/mod.ts";
+import { bytesEqual, type KeptReason, keptReason } from "../../base/mod.ts";
 import {
   type ChangedKey,
   type Item,
@@ -12,7 +12,6 @@ import {
   type StoredItem,
 } from "../../kv/mod.ts";
 import type { RangeReader } from "../kv/range_reader.ts";
-import { type KeptReason, keptReason } from "../../wire/mod.ts";
 
 /** The items of a key at the earlier and at the later revision. */
 export type Difference<One = Item> = {

@@ -234,11 +234,11 @@ export class HistoryService {
     const hasJobs = commands.hasLevel(AUTHOR_FORMAT_LEVEL) && (await clusterView()).members
       .every(({ status }) => status === undefined || status.history?.periodMs !== undefined);
     const { allowance, bytesMax, sizeBytes, floor: oldestRevision } = replica.state.history;
-    if (allowance.isSizeDefault && !allowance.isDiskShort) return ok({ oldestRevision, hasJobs });
+    const known = { oldestRevision, revision: replica.state.applied, hasJobs };
+    if (allowance.isSizeDefault && !allowance.isDiskShort) return ok(known);
     const limitBytes = allowance.isDiskShort ? 0 : bytesMax;
     return ok({
-      oldestRevision,
-      hasJobs,
+      ...known,
       limitBytes,
       freeBytes: Math.max(0, limitBytes - sizeBytes),
     });

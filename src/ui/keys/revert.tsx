@@ -29,7 +29,7 @@ type State = {
   readonly inParts?: boolean;
   /** The number of keys so far, while the revert runs. */
   readonly progress?: number;
-  readonly done?: RevertAnswer;
+  readonly done?: RevertAnswer & Pick<RevertForm, "job">;
   readonly failure?: string | KevaError;
 };
 
@@ -62,8 +62,9 @@ export function Revert({ reader, route, prefix, onWrite, onClose }: Props): VNod
     addEventListener("beforeunload", askToStay);
     onProgress(0);
     try {
-      setState({ done: await reader.client.revert({ ...plan.job, inParts, onProgress }) });
-    } catch (thrown) {
+      const answer = await reader.client.revert({ ...plan.request, inParts, onProgress });
+ setState({ done: { ...answer, job: plan.request.asJob } });
+} catch (thrown) {
       const error = asKevaError(thrown);
       hasUnknownWrites.current ||= error.effect === "unknown";
       // Only the node knows whether long values fit into one transaction.
@@ -78,7 +79,7 @@ export function Revert({ reader, route, prefix, onWrite, onClose }: Props): VNod
     setState({ asked });
   };
   const edit = (fields: Partial<RevertForm>): void => {
-    setForm((old) => ({ ...old, ...fields }));
+    setForm((old) => ({ ...old, ...fields, ...(fields.to ?? fields.from) !== undefined && { job: undefined } }));
     setState({}); // The preview would no longer match the form.
   };
   return (
@@ -181,7 +182,7 @@ function Form({ form, isDisabled, onEdit, onSubmit }: FormProps): VNode {
 }
 
 function Preview({ plan, route }: { readonly plan: RevertPlan; readonly route: Route }): VNode {
-  const { job: { since }, changed, kept } = plan;
+  const { request: { since }, changed, kept } = plan;
   const list = ({ count, rows }: KeyGroup, fate: string) =>
     count > 0 && (
       <div class="group">
@@ -209,7 +210,7 @@ function Preview({ plan, route }: { readonly plan: RevertPlan; readonly route: R
 }
 
 type OutcomeProps = {
-  readonly done: RevertAnswer;
+  readonly done: RevertAnswer & Pick<RevertForm, "job">;
   readonly onUndo: ((form: RevertForm) => void) | null;
 };
 
@@ -228,7 +229,7 @@ function Outcome({ done, onUndo }: OutcomeProps): VNode {
         <div class="actions">
           <button
             type="button"
-            onClick={() => onUndo({ ...BLANK, to: `${first - 1}`, from: `${last}` })}
+            onClick={() => onUndo({ ...BLANK, job: done.job, to: `${first - 1}`, from: `${last}` })}
           >
             Undo this revert…
           </button>

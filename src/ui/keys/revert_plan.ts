@@ -1,6 +1,6 @@
 /** Finds out what the revert of a folder would do. */
 
-import { err, type Moment, ok, parseMoment, type Result } from "../../base/mod.ts";
+import { err, jobFrom, type Moment, ok, parseMoment, type Result } from "../../base/mod.ts";
 import type { Difference, KevaClient } from "../../client/mod.ts";
 import { KEPT_TEXTS } from "./restore.ts";
 
@@ -15,13 +15,16 @@ export type RevertForm = {
   readonly from: string;
   readonly conflicts: "skip" | "overwrite";
   readonly leased: boolean;
+  /** Set for the undo of a revert, so that it leaves out what others wrote between the parts. */
+  readonly job?: string | undefined;
 };
 
 export type KeyGroup = { count: number; readonly rows: { key: Uint8Array; note: string }[] };
 
 export type RevertPlan = {
   /** Its moments are revisions, so that the revert undoes only what the preview has shown. */
-  readonly job: Pick<RevertForm, "conflicts" | "leased"> & {
+  readonly request: Pick<RevertForm, "conflicts" | "leased" | "job"> & {
+    readonly asJob: string | undefined;
     readonly prefix: Uint8Array;
     readonly since: number;
     readonly until: number;
@@ -42,9 +45,24 @@ export async function readRevertPlan(
   if (!from.ok) return `"${form.from}" ${from.error}.`;
   const since = await client.revision({ at: to.value, signal, timeoutMs: TIMEOUT_MS });
   const until = await client.revision({ at: from.value, signal, timeoutMs: TIMEOUT_MS });
-  const job = { prefix, since, until, conflicts, leased, timeoutMs: TIMEOUT_MS };
-  const plan: RevertPlan = { job, changed: { count: 0, rows: [] }, kept: { count: 0, rows: [] } };
-  for await (const difference of client.diff({ ...job, signal })) {
+  const room = await client.historyRoom({ signal }).catch(() => undefined);
+  const asJob = room?.hasJobs ? jobFrom(crypto.getRandomValues(new Uint8Array(4))) : undefined;
+  const request = {
+    job: form.job,
+    asJob,
+    prefix,
+    since,
+    until,
+    conflicts,
+    leased,
+    timeoutMs: TIMEOUT_MS,
+  };
+  const plan: RevertPlan = {
+    request,
+    changed: { count: 0, rows: [] },
+    kept: { count: 0, rows: [] },
+  };
+  for await (const difference of client.diff({ ...request, signal })) {
     if (difference.afterwards === "reverted") continue;
     const reason = reasonToKeep(difference, form);
     const group = reason === undefined ? plan.changed : plan.kept;

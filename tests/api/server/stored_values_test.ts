@@ -296,34 +296,45 @@ diskTest("a history that cannot be opened is not called compacted", {}, async (c
   assert.match((await node.get("k1000", `?revision=${revision}`)).body, /^a0 /);
 });
 
-diskTest("a node that got a snapshot refuses older revisions", { nodes: 3 }, async (cluster) => {
-  const [leader, late] = [await cluster.leader(), await cluster.follower()];
-  const old = await write(cluster, [["a", "1"]], leader);
-  await cluster.converged();
-  cluster.kill(late);
-  const floor = await write(cluster, [["a", "2"], ["a", "3"], ["a", "4"]], leader);
-  valueOf(await cluster.wait(cluster.node(leader).parts.snapshots.upToDate())).close();
-  await write(cluster, [["a", "5"]], leader);
-  valueOf(await cluster.start(late));
-  await cluster.converged();
-  assert.equal(cluster.node(late).metrics().snapshots.received, 1);
-  for (const round of ["at once", "after a restart"]) {
-    const node = await ServedNode.of(cluster, late);
-    for (const revision of [old, floor - 1]) {
-      assert.equal((await node.get("a", `?revision=${revision}`)).fields[":status"], "410", round);
-      const range = node.open("KV/Range", { ...ALL_ITEMS, revision }).endRequest();
-      await node.complete(range.answer);
-      assert.match(`${range.status}`, /^11 .*compacted/);
+diskTest(
+  "a node that got a snapshot refuses older revisions until it has them",
+  { nodes: 3 },
+  async (cluster) => {
+    const [leader, late] = [await cluster.leader(), await cluster.follower()];
+    const old = await write(cluster, [["a", "1"]], leader);
+    await cluster.converged();
+    cluster.kill(late);
+    const floor = await write(cluster, [["a", "2"], ["a", "3"], ["a", "4"]], leader);
+    valueOf(await cluster.wait(cluster.node(leader).parts.snapshots.upToDate())).close();
+    await write(cluster, [["a", "5"]], leader);
+    for (const id of cluster.running) {
+      cluster.node(id).parts.historyFetcher.exchange.received = () => {};
     }
-    assert.equal((await node.get("a", `?revision=${floor}`)).body, "4");
-    assert.deepEqual(eventsOf(await node.complete(node.watch(`from=${floor}`))), ["reset"]);
-    const create_request = { ...ALL_ITEMS, start_revision: old };
-    const responses = await node.open("Watch/Watch", { create_request }).take();
-    assert.equal(responses.at(-1)?.compact_revision, floor + 1);
-    cluster.crash(late);
     valueOf(await cluster.start(late));
-    await cluster.ready();
-  }
-  const other = await ServedNode.of(cluster, leader);
-  assert.equal((await other.get("a", `?revision=${old}`)).body, "1");
-});
+    await cluster.converged();
+    assert.equal(cluster.node(late).metrics().snapshots.received, 1);
+    for (const round of ["at once", "after a restart"]) {
+      const node = await ServedNode.of(cluster, late);
+      for (const revision of [old, floor - 1]) {
+        assert.equal(
+          (await node.get("a", `?revision=${revision}`)).fields[":status"],
+          "410",
+          round,
+        );
+        const range = node.open("KV/Range", { ...ALL_ITEMS, revision }).endRequest();
+        await node.complete(range.answer);
+        assert.match(`${range.status}`, /^11 .*compacted/);
+      }
+      assert.equal((await node.get("a", `?revision=${floor}`)).body, "4");
+      assert.deepEqual(eventsOf(await node.complete(node.watch(`from=${floor}`))), ["reset"]);
+      const create_request = { ...ALL_ITEMS, start_revision: old };
+      const responses = await node.open("Watch/Watch", { create_request }).take();
+      assert.equal(responses.at(-1)?.compact_revision, floor + 1);
+      cluster.crash(late);
+      valueOf(await cluster.start(late));
+      await cluster.ready();
+    }
+    const other = await ServedNode.of(cluster, leader);
+    assert.equal((await other.get("a", `?revision=${old}`)).body, "1");
+  },
+);

@@ -82,3 +82,15 @@ Deno.test("the history of a restored cluster counts as cut only once it has drop
     assert.equal((await settled(cluster)).endedBy, endedBy);
   }
 });
+
+Deno.test("the first writer after a restart or a join is not blamed for the history", async () => {
+  const cluster = await SimCluster.started(OPTIONS);
+  await write(cluster, "shop", 160);
+  await restart(cluster);
+  await cluster.ready();
+  await cluster.grow("n2", "n1");
+  await write(cluster, "bank", 2);
+  for (const id of ["n1", "n2"]) {
+    assert.equal((await settled(cluster, id)).mainAuthor?.name, "shop", id);
+  }
+});

@@ -100,9 +100,9 @@ Deno.test("Service.list() does not scan the keys of a folder, readable or not", 
   state.at = (revision) => {
     const view = at(revision);
     const page = view.page.bind(view);
-    view.page = (...args) => {
-      const read = page(...args);
-      examined += read.items.length;
+    view.page = function* (...args) {
+      const read = yield* page(...args);
+      examined += read?.items.length ?? 0;
       return read;
     };
     return view;

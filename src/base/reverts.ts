@@ -1,6 +1,6 @@
-/** Which keys a revert leaves alone, whether it takes its items from the history or from a backup. */
+/** The rules of a revert that nodes, the command line and the web UI share. */
 
-import { latin1Text } from "../base/mod.ts";
+import { hex, latin1Text } from "./bytes.ts";
 
 export const KEPT_REASONS = ["lock", "leaseEnded", "leased", "expired"] as const;
 export type KeptReason = typeof KEPT_REASONS[number];
@@ -11,7 +11,7 @@ type Item = {
   readonly expiresMs?: number | undefined;
 };
 
-/** Items with a lease stand for running programs, about which a revert must not mislead others. */
+/** Why a revert leaves a key alone. Leases stand for running programs, and must not mislead others. */
 export function keptReason(
   { key, before, after }: { key: Uint8Array; before: Item | null; after: Item | null },
   { nowMs, hasEnded }: { nowMs: number; hasEnded: (leaseOf: "before" | "after") => boolean },
@@ -28,4 +28,9 @@ export function keptReason(
 function isLock(key: Uint8Array, lease: Item["lease"]): boolean {
   const id = typeof lease === "string" ? BigInt.asIntN(64, BigInt(`0x${lease}`)) : lease;
   return id !== undefined && latin1Text(key).endsWith(`/${id.toString(16)}`);
+}
+
+/** Makes a job from four random bytes. Neither all zeros nor all ones is a job. */
+export function jobFrom(random: Uint8Array): string {
+  return hex(random.map((byte, at) => at === 0 ? byte % 254 + 1 : byte));
 }
