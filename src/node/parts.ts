@@ -190,7 +190,14 @@ export function createParts(
   const historyLimits = new HistoryLimits({ ...context, time, space });
   const eraser = new Eraser({ ...context, space, time, snapshots, retention });
   const historyIndexer = new HistoryIndexer({ ...context, historyLimits });
-  const historyFetcher = new HistoryFetcher({ ...context, historyLimits, eraser, snapshots, time });
+  const historyFetcher = new HistoryFetcher({
+    ...context,
+    historyLimits,
+    eraser,
+    retention,
+    snapshots,
+    time,
+  });
   const replacedValues = new ReplacedValues({
     ...context,
     applier,

@@ -13,6 +13,7 @@ import { memberIds, type NodeId } from "../../raft/mod.ts";
 import type { NodeContext } from "../core/context.ts";
 import { pauseWhenBusy } from "../core/pace.ts";
 import type { Eraser } from "../maintenance/eraser.ts";
+import type { LogRetention } from "../snapshots/retention.ts";
 import type { Snapshots } from "../snapshots/snapshots.ts";
 import type { ClusterTime } from "../time/cluster_time.ts";
 import { HistoryExchange } from "./exchange.ts";
@@ -21,6 +22,7 @@ import type { HistoryLimits } from "./limits.ts";
 type Context = NodeContext & {
   readonly historyLimits: HistoryLimits;
   readonly eraser: Eraser;
+  readonly retention: LogRetention;
   readonly snapshots: Snapshots;
   readonly time: ClusterTime;
 };
@@ -46,6 +48,8 @@ export class HistoryFetcher {
   #isRunning = false;
   /** Whether fetched changes are in no checkpoint yet, so that a restart would lose them. */
   #isUnsaved = false;
+  /** The index of that checkpoint. It counts once the log refers to it. */
+  #savedAt = 0;
 
   constructor(context: Context) {
     this.#context = context;
@@ -53,7 +57,8 @@ export class HistoryFetcher {
   }
 
   get isFetching(): boolean {
-    return this.#isUnsaved || (this.#wantsMore && this.#roundsInVain < ROUNDS_MAX);
+    const isSaving = this.#isUnsaved || this.#context.retention.newestIndex < this.#savedAt;
+    return isSaving || (this.#wantsMore && this.#roundsInVain < ROUNDS_MAX);
   }
 
   get keepsFormer(): boolean {
@@ -103,7 +108,10 @@ export class HistoryFetcher {
     await this.#fetch(state);
     if (isStopped() || state.isClosed) return;
     if (state.history.floor < floor) log.info("history fetched", { oldest: state.history.floor });
-    if (this.#isUnsaved && await snapshots.renew(state.applied)) this.#isUnsaved = false;
+    const { applied } = state;
+    if (this.#isUnsaved && await snapshots.renew(applied)) {
+      [this.#isUnsaved, this.#savedAt] = [false, applied];
+    }
     const pauseMs = Math.min(RETRY_MS.max, RETRY_MS.min * 2 ** this.#roundsInVain++);
     this.#dueAt = Math.min(this.#dueAt, clock.now() + pauseMs);
   }

@@ -214,7 +214,11 @@ export class WatchStream<W extends RangeWatchRequest> {
     if (refused !== null) return err(refused);
     const { known } = commands;
     const after = request.from === 0 ? known : request.from - 1;
-    const start = request.from === 0 ? after : quietWatches.resume(spanIdOf(request), after);
+    // Whether the history has the revision is decided at the first read, as it may be fetched by then.
+    const unlessCompacted = request.from < this.#options.replica.state.compacted ? null : after;
+    const start = request.from === 0
+      ? after
+      : quietWatches.resume(spanIdOf(request), after) ?? unlessCompacted;
     const prefix = request.keys instanceof Uint8Array ? request.keys : commonPrefix(range);
     const watch: Watch<W> = {
       request,

@@ -45,6 +45,7 @@ export class PastReads {
     const { state } = cluster.node(id);
     const isReachable = (revision: number) =>
       cluster.isRunning(id) && cluster.node(id).state === state &&
+      !cluster.node(id).parts.isStopped() &&
       revision >= state.history.floor && revision <= state.applied;
     const revision = anyOf(random, [...this.#model.keys()].filter(isReachable));
     if (revision === undefined) return;

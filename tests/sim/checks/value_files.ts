@@ -97,6 +97,8 @@ export class ValueFiles {
       const diskMs = 2 * state.history.blocks.length * swarm.syncMsMax;
       return cluster.wait(historyOf(state, id), READING_MS + diskMs);
     };
+    // Fetched history is durable only with the next checkpoint, until which the node reports it.
+    await cluster.clock.until(() => !cluster.node(id).parts.historyFetcher.isFetching, 600_000);
     const before = await read();
     const hasCheckpoint = cluster.node(id).parts.directory.snapshots.valueFiles().size > 0;
     const { applied, history: { floor } } = cluster.node(id).state;
