@@ -55,6 +55,7 @@ export {
 export {
   type ChangeSearch,
   effectOfJob,
+  hasLapsed,
   type JobEffect,
   lastRevisionOfItem,
   searchChanges,
@@ -93,7 +94,8 @@ export {
 } from "./snapshot/loader.ts";
 export type { ItemVisitor } from "./snapshot/summary.ts";
 export { type SnapshotDataHead, SnapshotDataWriter } from "./snapshot/writer.ts";
-export { type FormerHistory, KvState } from "./store.ts";
+export { FormerHistory } from "./history/former.ts";
+export { KvState } from "./store.ts";
 export { checkCommandSupported, formatLevelSetByCommand, raiseLevelCommand } from "./level.ts";
 export { leaseIdOfLifetime } from "./items/leases.ts";
 export type { ChangedKey, KeyPast, RevisionView } from "./history/revision_view.ts";

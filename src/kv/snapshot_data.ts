@@ -47,11 +47,10 @@
 import { type Account, ByteWriter, latin1Text, lengthOf, limits } from "../base/mod.ts";
 import type { FileExtent, ValueFile } from "../values/mod.ts";
 import type { ElementBatch } from "./byte_queue.ts";
-import type { FrozenHistory, StoredBlock } from "./history/history.ts";
+import type { FrozenHistory } from "./history/history.ts";
 import type { FrozenFile, FrozenFiles } from "./items/state_files.ts";
 import {
   VERSION_AND_LEASE_BYTES_MAX,
-  writePlace,
   writeStoredItem,
   writeVersionAndLease,
 } from "./items/item_codec.ts";
@@ -59,6 +58,7 @@ import { LEASE_BYTES, writeLease, writeOwnedLease } from "./items/leases.ts";
 import { writeRecordName } from "./records.ts";
 import type { Item, Lease, StateRecord, StoredItem } from "./types.ts";
 import type { PointInTimeView } from "./items/views.ts";
+import { writeStoredBlock } from "./history/stored_block.ts";
 
 export const HEADER_BLOCK_TAG = 1;
 export const ITEMS_BLOCK_TAG = 2;
@@ -163,7 +163,7 @@ export class SnapshotData {
     yield* section(FILES_BLOCK_TAG, files.all, () => FILE_BYTES, writeFile);
     yield new ByteWriter().u8(HISTORY_FLOOR_BLOCK_TAG).u64(history.floor).u64(history.floorTimeMs)
       .pieces();
-    yield* section(HISTORY_BLOCK_TAG, history.blocks, () => HISTORY_BLOCK_BYTES, writeHistoryBlock);
+    yield* section(HISTORY_BLOCK_TAG, history.blocks, () => HISTORY_BLOCK_BYTES, writeStoredBlock);
     yield* leaseBlocks(leases);
     const expiries = new WaitingExpiries();
     const write = (block: ByteWriter, stored: StoredItem): void => {
@@ -290,12 +290,6 @@ function placedItemBytes({ key, typeBytes }: StoredItem): number {
 
 function writeFile(block: ByteWriter, { number, length, neededUntil }: FrozenFile): void {
   block.u32(number).u64(length).u64(neededUntil);
-}
-
-function writeHistoryBlock(block: ByteWriter, stored: StoredBlock): void {
-  const { revision, timeMs, position, writtenBytes } = stored;
-  writePlace(block, stored);
-  block.u64(revision).u64(timeMs).u32(position === Infinity ? 0 : position + 1).u64(writtenBytes);
 }
 
 function expiryBytes([text]: Expiry): number {

@@ -97,9 +97,7 @@ import type {
   Transaction,
   Write,
 } from "./types.ts";
-
-/** The history of a state that was replaced. It holds its files until it is closed. */
-export type FormerHistory = Pick<KvState, "history" | "values" | "applied" | "close">;
+import { FormerHistory } from "./history/former.ts";
 
 /** Carries out a command that was planned. */
 type Plan = () => OriginalOutcome;
@@ -431,9 +429,12 @@ export class KvState {
   /** Keeps the history readable after `close`, without the memory of the items. */
   keepHistory(): FormerHistory {
     const frozen = this.history.freeze();
-    const files = this.#data.files.copyForHistory(frozen.floor);
-    const history = new History({ files, usedBytes: 0 }, frozen);
-    return { history, values: files.store, applied: this.applied, close: files.close.bind(files) };
+    const files = this.#data.files.neededAfter(frozen.floor);
+    return new FormerHistory(this.#data.hash, this.values, {
+      ...frozen,
+      applied: this.applied,
+      files,
+    });
   }
 
   get isClosed(): boolean {

@@ -350,8 +350,8 @@ export class Loop implements LoopControl {
     const snapshotsClosed = Promise.all([intake.close(), snapshots.close(), retention.close()]);
     const backupsClosed = backups?.close();
     links.close();
-    const { scrubber, eraser, space, serving } = this.parts;
-    const filesClosed = [serving, scrubber, eraser, space, registry, starts].map((one) =>
+    const { scrubber, eraser, space, serving, formers } = this.parts;
+    const filesClosed = [serving, scrubber, eraser, space, registry, starts, formers].map((one) =>
       one.close()
     );
     try {

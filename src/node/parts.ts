@@ -30,6 +30,7 @@ import { LogForkDetector } from "./integrity/forks.ts";
 import { Cleaner } from "./maintenance/cleaner.ts";
 import { Eraser } from "./maintenance/eraser.ts";
 import { HistoryFetcher } from "./history/fetcher.ts";
+import type { FormerHistories } from "./history/formers.ts";
 import { HistoryIndexer } from "./history/indexer.ts";
 import { HistoryLimits } from "./history/limits.ts";
 import { ValueRepair } from "./maintenance/repair.ts";
@@ -60,6 +61,7 @@ export type OpenedNodeResources = {
   readonly links: Links;
   readonly starts: PeerBootRecordFile;
   readonly registry: LocalRegistry;
+  readonly formers: FormerHistories;
   readonly kv: KvState;
   readonly level: ClusterFormatLevel;
 };
@@ -75,7 +77,7 @@ export function createParts(
   loop: LoopControl & { schedule(): void },
 ) {
   const { self, ports: { clock, hash, log } } = node;
-  const { directory, links, registry, starts, level } = opened;
+  const { directory, links, registry, starts, formers, level } = opened;
   const tickMs = node.timing.electionTimeoutMs / ELECTION_TICKS;
   const halt: LoopControl["halt"] = (reason, how) => loop.halt(reason, how);
   const isStopped = () => loop.isStopped();
@@ -192,6 +194,7 @@ export function createParts(
   const historyIndexer = new HistoryIndexer({ ...context, historyLimits });
   const historyFetcher = new HistoryFetcher({
     ...context,
+    formers,
     historyLimits,
     eraser,
     retention,
@@ -261,7 +264,7 @@ export function createParts(
     ...reported,
     ...{ starts, memory, hangs, cluster, relay, fullDisk, room, timeCorrection, expirer },
     ...{ retention, transfers, largeDeletes, historyLimits, replacedValues, admission },
-    ...{ followerAdmission, historyIndexer, collector, onLevelRaised },
+    ...{ followerAdmission, formers, historyIndexer, collector, onLevelRaised },
   };
 }
 

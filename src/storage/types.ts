@@ -47,6 +47,8 @@ export type OpenOptions = {
    * one go, its snapshot is only verified, and all entries stay in memory.
    */
   readonly loader?: RecoveryLoader;
+  /** Called just before the value files that nothing holds are deleted. */
+  readonly holdValues?: (values: ValueStore) => void;
 };
 
 /** The progress of a start: the bytes just read, and the share that is done, from 0 to 1. */

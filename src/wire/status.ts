@@ -333,6 +333,8 @@ export type HistoryRoom = {
   readonly oldestRevision: number;
   /** The newest revision that this node has applied. */
   readonly revision: number;
+  /** How much can be written to the disk before the history gives way. */
+  readonly diskBytes: number;
   /** Whether all running nodes store the job of a write. */
   readonly hasJobs: boolean;
   /**

@@ -263,6 +263,7 @@ const roomRoute = jsonRoute({
     schema: () =>
       z.strictObject({
         oldestRevision: count,
+        diskBytes: count,
         revision: count,
         hasJobs: z.boolean(),
         limitBytes: count.optional(),

@@ -17,7 +17,7 @@ import {
   ifRevisionOption,
   timeoutOption,
 } from "../io/options.ts";
-import { checkUndoFits, historyBytesOf, planUndo } from "../history/undo_plan.ts";
+import { checkUndoFits, historyBytesOf, planUndo, type UndoPlan } from "../history/undo_plan.ts";
 
 const EPILOGUE = `
 Deleting a key that does not exist succeeds. With --prefix, all items are removed in one
@@ -58,17 +58,27 @@ export function deleteCommand(context: Context) {
           throw usageError("every key begins with an empty prefix; add --all to remove every item");
         }
         const client = await connect(context, options);
-        await checkUndo(context, client, prefix);
+        const plan = await planUndo(context, client);
+        const target = { prefix, flags: options, asJob: plan.asJob };
+        await checkUndo(context, client, { prefix, plan });
         if (options.dryRun) {
           const denied = await permissionError(client, { prefix });
           if (denied) warn(context, `the delete may fail, or remove more keys: ${denied.message}`);
           return await listKeys(context, client, { prefix, ...options.json && { json: true } });
         }
-        const { deleted, revisions } = await deleteAll(client, prefix);
+        const { deleted, revisions } = await deleteAll(client, prefix, plan.asJob).catch(
+          (error) => {
+            const isNone = error instanceof KevaError && error.effect === "none";
+            if (!isNone) {
+              printUndo(context, target, { ...writesAt([]), doubtfulAfter: plan.revision });
+            }
+            throw error;
+          },
+        );
         context.stdout.write(
           options.json ? `${JSON.stringify({ deleted })}\n` : `deleted ${itemCountText(deleted)}\n`,
         );
-        return printUndo(context, { prefix, flags: options }, writesAt(revisions));
+        return printUndo(context, target, writesAt(revisions));
       }
       if (options.dryRun) throw usageError("--dry-run needs --prefix");
       if (options.all) throw usageError("--all needs --prefix and an empty key");
@@ -80,8 +90,11 @@ export function deleteCommand(context: Context) {
     });
 }
 
-async function checkUndo(context: Context, client: KevaClient, prefix: Uint8Array): Promise<void> {
-  const plan = await planUndo(context, client);
+async function checkUndo(
+  context: Context,
+  client: KevaClient,
+  { prefix, plan }: { prefix: Uint8Array; plan: UndoPlan },
+): Promise<void> {
   if (plan.limitBytes === undefined) return;
   let bytes = 0;
   for await (const item of client.list({ prefix })) {
@@ -111,9 +124,9 @@ async function listKeys(
 type Deletion = { readonly deleted: number; readonly revisions: readonly number[] };
 
 /** Deletes all keys with `prefix`, in several transactions if they are too many for one. */
-async function deleteAll(keva: KevaClient, prefix: Uint8Array): Promise<Deletion> {
+async function deleteAll(keva: KevaClient, prefix: Uint8Array, asJob?: string): Promise<Deletion> {
   try {
-    return await deleteRange(keva, { prefix });
+    return await deleteRange(keva, { prefix }, asJob);
   } catch (error) {
     if (!(error instanceof KevaError) || error.code !== "stepFailed") throw error;
   }
@@ -121,7 +134,7 @@ async function deleteAll(keva: KevaClient, prefix: Uint8Array): Promise<Deletion
   for (let deleted = 0;;) {
     try {
       const end = await endOfPart(keva, prefix);
-      const part = await deleteRange(keva, { prefix, ...end && { end } });
+      const part = await deleteRange(keva, { prefix, ...end && { end } }, asJob);
       deleted += part.deleted;
       revisions.push(...part.revisions);
       if (end === null) return { deleted, revisions };
@@ -147,8 +160,11 @@ async function endOfPart(keva: KevaClient, prefix: Uint8Array): Promise<Uint8Arr
 async function deleteRange(
   keva: KevaClient,
   range: { readonly prefix: Uint8Array; readonly end?: Uint8Array },
+  asJob?: string,
 ): Promise<Deletion> {
-  const { results, revision } = await keva.txn({ then: [{ op: "delete-range", ...range }] });
+  const { results, revision } = await keva.txn({ then: [{ op: "delete-range", ...range }] }, {
+    asJob,
+  });
   const [result] = results;
   const deleted = result?.kind === "deleted" ? result.count : 0;
   return { deleted, revisions: deleted > 0 ? [revision] : [] };

@@ -95,7 +95,7 @@ export function revertCommand(context: Context) {
       const target = { ...selection, flags: options, leased };
       const plan = await planUndo(context, client);
       await withScratch(context, undefined, async (scratch) => {
-        const held = new HeldRevert(scratch, context.ports.hash);
+        const held = new HeldRevert(scratch, context.ports);
         const how = {
           context,
           client,

@@ -39,25 +39,28 @@ export async function compareWithBackup(
   options: BackupComparison,
 ): Promise<{ since: number; until: number | undefined; isPlace: boolean }> {
   const { key: only, prefix = only as Uint8Array, signal, visit } = options;
-  const revisionsAtEnd = new Map<string, number>();
+  const itemsAtEnd = new Map<string, Pick<BackupItem, "revision" | "expiresMs">>();
   const { revision: until } = options.until === undefined
     ? {}
     : await readMoment(context, options, {
       at: options.until,
-      take: ({ key, revision }) => void revisionsAtEnd.set(latin1Text(key), revision),
+      take: ({ key, revision, expiresMs = Infinity }) =>
+        void itemsAtEnd.set(latin1Text(key), { revision, expiresMs }),
     });
   const alive = new Map<string, boolean>();
   const compare = async (key: Uint8Array, before: Version | null, after: Version | null) => {
-    const atEnd = until === undefined ? null : revisionsAtEnd.get(latin1Text(key)) ?? 0;
+    const { revision = 0, expiresMs = Infinity } = itemsAtEnd.get(latin1Text(key)) ?? {};
+    const [atEnd, nowMs] = [until === undefined ? null : revision, context.ports.clock.wallTime()];
     if (areSame(before, after) || atEnd === (before?.revision ?? 0)) return;
     if (before?.lease !== undefined && !alive.has(before.lease)) {
       alive.set(before.lease, await isAlive(client, before.lease));
     }
     const kept = keptReason({ key, before, after }, {
-      nowMs: context.ports.clock.wallTime(),
+      nowMs,
       hasEnded: (side) => side === "before" && !alive.get(before?.lease ?? ""),
     });
-    const hasChanged = atEnd !== null && atEnd !== (after?.revision ?? 0);
+    const hasLapsed = after === null && expiresMs <= nowMs;
+    const hasChanged = !hasLapsed && atEnd !== null && atEnd !== (after?.revision ?? 0);
     await visit({
       key,
       before,

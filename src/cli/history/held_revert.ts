@@ -4,7 +4,15 @@
  */
 
 import type { Scratch } from "../../backup/mod.ts";
-import { CommandError, EMPTY, type Hash, limits, printedKey } from "../../base/mod.ts";
+import {
+  type Clock,
+  CommandError,
+  EMPTY,
+  type Hash,
+  limits,
+  printedKey,
+  sleep,
+} from "../../base/mod.ts";
 import {
   type Difference,
   type KevaClient,
@@ -14,6 +22,7 @@ import {
   type TransactionStep,
   type Version,
 } from "../../client/mod.ts";
+import { growthBytesOf } from "./revert_preview.ts";
 
 type Values = Scratch["values"];
 type Options = Pick<RevertOptions, "conflicts" | "leased" | "asJob" | "signal" | "onProgress">;
@@ -27,18 +36,24 @@ type Write = {
   revision: number | undefined;
   /** Whether the item to replace has a lifetime or a lease, and so may go by itself. */
   readonly mayLapse: boolean;
+  readonly grows: boolean;
 };
 
 /** Each key takes a check and a step. The bytes fit into a request with the default settings. */
 const PART = { keys: limits.operationsPerCommandMax / 2, bytes: 768 * 1024 };
+/** A node needs a moment to drop its history when these writes fill its disk. */
+const FULL_DISK = { waits: 60, waitMs: 500 };
 
 export class HeldRevert {
   readonly #scratch: Scratch;
   readonly #hash: Hash;
+  readonly #clock: Clock;
+  #waitsLeft = FULL_DISK.waits;
   readonly #file: ReturnType<Values["create"]>;
   readonly #writes: Write[] = [];
 
-  constructor(scratch: Scratch, hash: Hash) {
+  constructor(scratch: Scratch, { hash, clock }: { hash: Hash; clock: Clock }) {
+    this.#clock = clock;
     this.#scratch = scratch;
     this.#hash = hash;
     this.#file = scratch.values.create();
@@ -60,11 +75,20 @@ export class HeldRevert {
     };
     const item = before && { ...before, value: EMPTY };
     const mayLapse = (after?.expiresMs ?? after?.lease) !== undefined;
-    this.#writes.push({ mayLapse, key, item, place, revision: after?.revision ?? 0 });
+    this.#writes.push({
+      grows: growthBytesOf({ key, before, after }) > 0,
+      mayLapse,
+      key,
+      item,
+      place,
+      revision: after?.revision ?? 0,
+    });
     await this.#scratch.room();
   }
 
   async write(client: KevaClient, options: Options): Promise<RevertAnswer> {
+    // With the shrinking keys first, no part exceeds a quota into which the result fits.
+    this.#writes.sort((a, b) => Number(a.grows) - Number(b.grows));
     const done = { reverted: 0, kept: 0, skipped: 0, revisions: [] as number[] };
     for (let at = 0; at < this.#writes.length;) {
       const parts = [this.#partAt(at)];
@@ -124,6 +148,10 @@ export class HeldRevert {
       return failedCheck === null ? revision : checked[failedCheck] as Write;
     } catch (error) {
       if (!(error instanceof KevaError) || error.effect !== "none") throw error;
+      if (error.code === "diskFull" && this.#waitsLeft-- > 0) {
+        await sleep(this.#clock, FULL_DISK.waitMs);
+        return await this.#send(client, part, call);
+      }
       if (error.code === "conditionFailed") return first;
       if (error.code === "leaseMissing") return part.length > 1 ? "split" : "leaseEnded";
       // A node may have a lower limit, and one before 0.4.0 takes no expiry time in a transaction.

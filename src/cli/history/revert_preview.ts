@@ -17,6 +17,9 @@ export class RevertPreview {
   skipped = 0;
   /** What the revert adds to the history. */
   historyBytes = 0;
+  writtenBytes = 0;
+  /** By how much the data grows in the end, and at most if the keys are written in their order. */
+  readonly growth = { bytes: 0, peakBytes: 0 };
   /** Whether a key has its earlier item again already. It is neither shown nor counted. */
   isPartlyDone = false;
   /** Whether the revert puts a key into a lease. */
@@ -55,6 +58,9 @@ export class RevertPreview {
     if (kept === undefined) {
       this.count++;
       this.historyBytes += historyBytesOf(key, after?.bytes);
+      this.writtenBytes += historyBytesOf(key, before?.bytes);
+      this.growth.bytes += growthBytesOf(difference);
+      this.growth.peakBytes = Math.max(this.growth.peakBytes, this.growth.bytes);
       this.givesLease ||= before?.lease !== undefined && before.lease !== after?.lease;
     }
     if (this.all++ < shownMax) {
@@ -74,4 +80,10 @@ export class RevertPreview {
 
 export function hasEnded({ kept }: Difference): boolean {
   return kept === "expired" || kept === "leaseEnded";
+}
+
+/** About how much reverting this key adds to the data. */
+export function growthBytesOf({ key, before, after }: Difference): number {
+  return (before ? historyBytesOf(key, before.bytes) : 0) -
+    (after ? historyBytesOf(key, after.bytes) : 0);
 }

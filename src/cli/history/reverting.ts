@@ -51,13 +51,22 @@ type Writer = (
 
 /** At most this many keys are shown before the question; `--dry-run` shows all. */
 const SHOWN_KEYS_MAX = 200;
+/** A node writes parts in the order of the keys. If that needs more than this of a quota for a while, this process sorts them. */
+const PEAK_BYTES_MAX = 16 * 1024;
 const DONE_ALREADY = "These keys have been reverted already.\n";
 
 export async function revertFromHistory(
   how: Reverting,
   { to, from, job }: { to: Moment; from: Moment | undefined; job: string | undefined },
 ): Promise<void> {
-  const { context, client, target, conflicts, held, plan: { freeBytes = Infinity } } = how;
+  const {
+    context,
+    client,
+    target,
+    conflicts,
+    held,
+    plan: { freeBytes = Infinity, diskBytes = Infinity },
+  } = how;
   // The node may have the item of a single key at a revision from before its history.
   const since = target.key && typeof to === "number" ? to : await client.revision({ at: to });
   const span = { ...target, since, until: await client.revision({ at: from }), job, conflicts };
@@ -75,14 +84,20 @@ export async function revertFromHistory(
     done = await write(shown, (options) => client.revert({ ...span, ...options }));
   }
   // The files of the history, which count towards its limit too, can be twice as large.
-  if (done === null && 2 * preview.historyBytes > freeBytes) {
+  // A written value is in the log and in a value file, and cleaning may copy it.
+  const endangersSource = 2 * preview.historyBytes > freeBytes ||
+    3 * preview.writtenBytes > diskBytes;
+  const { bytes, peakBytes } = preview.growth;
+  if (done === null && (endangersSource || peakBytes > Math.max(0, bytes) + PEAK_BYTES_MAX)) {
     const again = newPreview(how, 0);
     for await (const one of differences(how, span)) if (await again.add(one)) await held.add(one);
     checkConflict({ ...shown, preview: again });
-    warn(
-      context,
-      "the history may drop the earlier items during this revert, so do not interrupt it",
-    );
+    if (endangersSource) {
+      warn(
+        context,
+        "the history may drop the earlier items during this revert, so do not interrupt it",
+      );
+    }
     return await writeHeld({ ...shown, preview: again });
   }
   if (done === null) {
@@ -159,7 +174,8 @@ function hasWork(shown: Shown): boolean {
   preview.end();
   if (count > 0) {
     checkUndoFits(context, plan, historyBytes);
-    if (dryRun) context.stderr.write(`to do exactly this: ${revertCommandText(target, span)}\n`);
+    const what = span.until === undefined ? "this, and undo later changes too" : "exactly this";
+    if (dryRun) context.stderr.write(`to do ${what}: ${revertCommandText(target, span)}\n`);
     return !dryRun;
   }
   if (skipped > 0) reportSkipped(shown, skipped);

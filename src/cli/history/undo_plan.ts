@@ -5,8 +5,10 @@ import { type HistoryRoom, type KevaClient, KevaError } from "../../client/mod.t
 import type { Context } from "../context.ts";
 import { warn } from "../io/messages.ts";
 
-/** What a change takes in the history and its index, besides its key and the replaced value. */
+/** What a change takes in the history, besides its key and the replaced value. */
 const CHANGE_BYTES = 130;
+/** The rest of the limit may go to the index. */
+const SURE_SHARE = 3 / 4;
 
 export type UndoPlan = Partial<HistoryRoom> & {
   /** The job with which to mark the writes, if all nodes can store it. */
@@ -35,10 +37,10 @@ export function checkUndoFits(
   { limitBytes = Infinity }: UndoPlan,
   bytes: number,
 ): void {
-  if (bytes <= limitBytes) return;
+  if (bytes <= SURE_SHARE * limitBytes) return;
   const cause = limitBytes === 0
     ? "the node's disk is nearly full, so it is dropping its history"
-    : `it replaces more than the ${bytesText(limitBytes)} of storage.history_bytes`;
+    : `it replaces too much for the ${bytesText(limitBytes)} of storage.history_bytes`;
   warn(context, `only a backup is sure to undo this, because ${cause}`);
 }
 

@@ -17,8 +17,8 @@ const HELD = { sizeFactor: 2, ageFactor: 17 / 16 };
 export class Allowance {
   isSizeDefault = false;
   isAgeDefault = false;
-  /** While this is set, the history gives way to new writes, whatever its limits are. */
-  isDiskShort = false;
+  /** How much may be written before the history gives way, whatever its limits are. */
+  spareDiskBytes = Infinity;
   peakDataBytes = 0;
   /** The oldest revision that was held in this period, and in the one before. */
   #held = { now: Infinity, before: Infinity, sinceMs: 0 };

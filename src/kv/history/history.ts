@@ -50,6 +50,8 @@ export type FoundBlock = { readonly block: ChangeBlock; readonly end: Cursor | n
 
 /** The history is dropped in whole blocks, so a block has at most this share of each limit. */
 const BLOCK_SHARE = 1 / 16;
+/** The index displaces changes from at most this share of a limit that was set. */
+const INDEX_SHARE = 1 / 4;
 const BLOCK_CHANGE_BYTES_MAX = 16 * 1024 * 1024;
 /** The watches of a node have this long to read a change, however much disk space it holds. */
 const READ_MS = 10_000;
@@ -129,6 +131,12 @@ export class History {
   /** The disk space that only the history and its index need. */
   get fileBytes(): number {
     return this.#files.historyBytes + this.index.sizeBytes;
+  }
+
+  get mayIndexGrow(): boolean {
+    const { allowance, bytesMax, index } = this;
+    return allowance.isSizeDefault ||
+      index.sizeBytes < Math.max(INDEX_SHARE * bytesMax, bytesMax - this.#sizeBytes);
   }
 
   get memoryBytes(): number {
@@ -371,8 +379,10 @@ export class History {
   /** A file may be kept for one of its values, so the files can be far larger than the changes. */
   #holdsTooMuchFor({ revision }: Cursor): boolean {
     const { allowance } = this;
-    // The index of a large delete must not push that delete out of a history with the default limit.
-    const bytes = allowance.isSizeDefault ? this.#files.historyBytes : this.fileBytes;
+    const indexBytes = allowance.isSizeDefault
+      ? 0
+      : Math.min(this.index.sizeBytes, INDEX_SHARE * this.bytesMax);
+    const bytes = this.#files.historyBytes + indexBytes;
     return this.#isMeasured &&
       bytes > allowance.fileSize(this.bytesMax, revision) + this.#files.fileBytes;
   }

@@ -119,6 +119,21 @@ export async function effectOfJob(
   return isRead && search.since >= state.history.floor ? effect : null;
 }
 
+/** Whether the last change of the item's key was the end of that item's lifetime or lease. */
+export async function hasLapsed(
+  state: State,
+  { key, revision }: StoredItem,
+  pause: ChangeSearch["pause"],
+): Promise<boolean> {
+  let last: StoredChange | undefined;
+  const visit = (change: StoredChange) => {
+    last = change;
+    return false;
+  };
+  await searchAll(state, { keys: key, since: revision, visit, pause });
+  return last?.cause !== undefined && last.previous?.revision === revision;
+}
+
 /** Searches until `visit` returns false or no change is left. False if the history is unreadable. */
 async function searchAll(state: State, search: ChangeSearch): Promise<boolean> {
   let goesOn = true;

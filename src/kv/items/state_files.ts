@@ -147,13 +147,11 @@ export class StateFiles {
     this.#uses.set(file.number, use);
   }
 
-  /** Holds the files that the changes after `floor` refer to once more, until the copy is closed. */
-  copyForHistory(floor: Revision): StateFiles {
-    const copy = new StateFiles(this.#hash, this.store);
-    for (const { file, neededUntil } of this.#uses.values()) {
-      if (neededUntil > floor) copy.adopt(file, neededUntil);
-    }
-    return copy;
+  /** The files that the changes after `floor` refer to. */
+  neededAfter(floor: Revision): number[] {
+    return this.#uses.values().filter(({ neededUntil }) => neededUntil > floor).map(({ file }) =>
+      file.number
+    ).toArray();
   }
 
   /** Releases the files that are not needed any more, given the floor of the history. */

@@ -5,10 +5,10 @@ import type { Place } from "../../values/mod.ts";
 import type { ReplicatedData } from "../data.ts";
 import { isAfter } from "../history/change_block.ts";
 import type { FrozenHistory, StoredBlock } from "../history/history.ts";
-import { readPlace } from "../items/item_codec.ts";
 import type { FrozenFile } from "../items/state_files.ts";
 import { FILES_BLOCK_TAG, HISTORY_BLOCK_TAG, HISTORY_FLOOR_BLOCK_TAG } from "../snapshot_data.ts";
 import type { StoredItem } from "../types.ts";
+import { readStoredBlock } from "../history/stored_block.ts";
 
 /**
  * New files get higher numbers, which must still fit into 32 bits. A node that makes a file every
@@ -71,20 +71,8 @@ export class CheckpointReader {
 
   #readBlocks(reader: ByteReader): void {
     for (let left = reader.u32(); left > 0; left--) {
-      const { file, offset, length, check } = readPlace(reader);
-      const [revision, timeMs, next] = [reader.u64(), reader.u64(), reader.u32()];
-      const [position, writtenBytes] = [next === 0 ? Infinity : next - 1, reader.u64()];
-      const block = {
-        file,
-        offset,
-        length,
-        check,
-        revision,
-        position,
-        timeMs,
-        writtenBytes,
-        changeBytes: writtenBytes,
-      };
+      const block = readStoredBlock(reader);
+      const { file, length, revision } = block;
       this.#checkPlace(block);
       const last = this.#blocks.at(-1);
       // A block whose file was released before it would make the next checkpoint unreadable.

@@ -32,12 +32,18 @@ const TURN_MS = 2;
  * like {@link Pacer}. Otherwise it only yields to the event loop now and then. To detect writes it
  * calls `writes`, which must return a number that changes with each write.
  */
-export function pauseWhenBusy(clock: Clock, writes: () => number): () => Promise<void> {
+export function pauseWhenBusy(
+  clock: Clock,
+  writes: () => number,
+  { hasTinySteps = false } = {},
+): () => Promise<void> {
   let seen = writes();
   let busyUntil = -Infinity;
   let resumedAt = clock.now();
   return async () => {
     const now = clock.now();
+    // A sleep takes a millisecond or more, which would make such steps many times slower.
+    if (hasTinySteps && now - resumedAt < TURN_MS) return;
     if (writes() !== seen) [seen, busyUntil] = [writes(), now + BUSY_MS];
     if (now < busyUntil) await rest(clock, now - resumedAt);
     else if (now - resumedAt >= TURN_MS) await clock.yield();

@@ -8,7 +8,7 @@
  */
 
 import { CHECKPOINT_FORMAT_LEVEL, rareBranch } from "../../base/mod.ts";
-import { ERASURE, type FormerHistory, historySource, type KvState } from "../../kv/mod.ts";
+import { ERASURE, historySource, type KvState } from "../../kv/mod.ts";
 import { memberIds, type NodeId } from "../../raft/mod.ts";
 import type { NodeContext } from "../core/context.ts";
 import { pauseWhenBusy } from "../core/pace.ts";
@@ -17,10 +17,12 @@ import type { LogRetention } from "../snapshots/retention.ts";
 import type { Snapshots } from "../snapshots/snapshots.ts";
 import type { ClusterTime } from "../time/cluster_time.ts";
 import { HistoryExchange } from "./exchange.ts";
+import type { FormerHistories } from "./formers.ts";
 import type { HistoryLimits } from "./limits.ts";
 
 type Context = NodeContext & {
   readonly historyLimits: HistoryLimits;
+  readonly formers: FormerHistories;
   readonly eraser: Eraser;
   readonly retention: LogRetention;
   readonly snapshots: Snapshots;
@@ -41,8 +43,8 @@ const FETCHED = {
 export class HistoryFetcher {
   readonly exchange: HistoryExchange;
   readonly #context: Context;
-  #formers: FormerHistory[] = [];
-  #progressAt = 0;
+  readonly #formers: FormerHistories;
+  #progressAt: number;
   #roundsInVain = 0;
   #dueAt = 0;
   #isRunning = false;
@@ -53,16 +55,13 @@ export class HistoryFetcher {
 
   constructor(context: Context) {
     this.#context = context;
+    this.#formers = context.formers;
+    this.#progressAt = context.clock.now();
     this.exchange = new HistoryExchange(context);
   }
 
   get isFetching(): boolean {
-    const isSaving = this.#isUnsaved || this.#context.retention.newestIndex < this.#savedAt;
-    return isSaving || (this.#wantsMore && this.#roundsInVain < ROUNDS_MAX);
-  }
-
-  get keepsFormer(): boolean {
-    return this.#formers.length > 0;
+    return this.#isSaving || (this.#wantsMore && this.#roundsInVain < ROUNDS_MAX);
   }
 
   /** Called just before a snapshot replaces `state`. */
@@ -70,9 +69,9 @@ export class HistoryFetcher {
     const { clock, replica } = this.#context;
     [this.#progressAt, this.#roundsInVain, this.#dueAt] = [clock.now(), 0, 0];
     // The history of a wrong state may be wrong too.
-    if (replica.needsRepair) return this.#dropFormers(() => true);
-    if (state.history.sizeBytes === 0 || this.#formers.length === FORMER.countMax) return;
-    this.#formers.push(state.keepHistory());
+    if (replica.needsRepair) return this.#formers.drop(() => true);
+    if (state.history.sizeBytes === 0 || this.#formers.all.length === FORMER.countMax) return;
+    if (state.level >= CHECKPOINT_FORMAT_LEVEL) this.#formers.add(state.keepHistory());
   }
 
   /** Called when a peer has connected, which may have what the others lack. */
@@ -83,21 +82,32 @@ export class HistoryFetcher {
   tick(): void {
     const { clock, state, replica } = this.#context;
     const wantsMore = this.#wantsMore;
-    const isOver = !wantsMore || clock.now() > this.#progressAt + FORMER.idleMs;
-    this.#dropFormers(({ history }) => isOver || history.floor >= state().history.floor);
+    const isOver = !this.#mayKeepMore || clock.now() > this.#progressAt + FORMER.idleMs;
+    this.#formers.drop(({ history }) =>
+      isOver || (!this.#isSaving && (!wantsMore || history.floor >= state().history.floor))
+    );
     if (this.#isRunning || clock.now() < this.#dueAt || !replica.isCurrent) return;
     if ((!wantsMore && !this.#isUnsaved) || !state().history.isMeasured) return;
     this.#isRunning = true;
     void this.#round(state()).then(() => this.#isRunning = false);
   }
 
+  get #isSaving(): boolean {
+    return this.#isUnsaved || this.#context.retention.newestIndex < this.#savedAt;
+  }
+
+  get #mayKeepMore(): boolean {
+    const { eraser, historyLimits } = this.#context;
+    return eraser.status?.step === undefined && historyLimits.hasRoomToFetch;
+  }
+
   get #wantsMore(): boolean {
-    const { eraser, historyLimits, time } = this.#context;
+    const { time } = this.#context;
     const state = this.#context.state();
     const { floor, floorCause, floorTimeMs, ageMsMax } = state.history;
     return floor > 0 && floorCause !== "age" && floorCause !== "size" && !state.isClosed &&
       state.level >= CHECKPOINT_FORMAT_LEVEL && floor > ERASURE.revision(state) &&
-      eraser.status?.step === undefined && historyLimits.hasRoomToFetch &&
+      this.#mayKeepMore &&
       time.certainAgeMs(floorTimeMs) <= ageMsMax;
   }
 
@@ -119,7 +129,7 @@ export class HistoryFetcher {
   async #fetch(state: KvState): Promise<void> {
     const { clock, time, replica, isStopped } = this.#context;
     const [{ history, values }, erasedUntil] = [state, ERASURE.revision(state)];
-    const rest = pauseWhenBusy(clock, () => state.applied);
+    const rest = pauseWhenBusy(clock, () => state.applied, { hasTinySteps: true });
     const pause = async () => {
       await rest();
       return (await values.room({ waitsForSpace: false })).ok && !isStopped() && !state.isClosed &&
@@ -129,7 +139,7 @@ export class HistoryFetcher {
     const backfill = state.backfill({ erasedUntil, isExpired, pause });
     const peers = this.#peers();
     while (await pause()) {
-      const former = this.#formers.find(({ applied, history: { floor } }) =>
+      const former = this.#formers.all.find(({ applied, history: { floor } }) =>
         floor < history.floor && history.floor <= applied
       );
       const source = former ? historySource(former) : peers[0] && this.exchange.sourceAt(peers[0]);
@@ -138,7 +148,7 @@ export class HistoryFetcher {
         FETCHED[former ? "former" : "peer"]();
         [this.#isUnsaved, this.#roundsInVain, this.#progressAt] = [true, 0, clock.now()];
       } else if (!former) peers.shift();
-      else if (!state.isClosed) this.#dropFormers((one) => one === former);
+      else if (await pause()) this.#formers.drop((one) => one === former);
     }
     backfill.close();
   }
@@ -148,12 +158,5 @@ export class HistoryFetcher {
     const { raft, links, self } = this.#context;
     return memberIds(raft.membership).filter((id) => id !== self && links.isConnected(id))
       .sort((a, b) => Number(a === raft.leader) - Number(b === raft.leader));
-  }
-
-  #dropFormers(isDue: (former: FormerHistory) => boolean): void {
-    for (const former of this.#formers.filter(isDue)) {
-      this.#formers = this.#formers.filter((one) => one !== former);
-      former.close();
-    }
   }
 }

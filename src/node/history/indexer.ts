@@ -32,7 +32,7 @@ export class HistoryIndexer {
   async #work(state: KvState): Promise<boolean> {
     const { clock, isStopped, historyLimits } = this.#context;
     const { history, history: { index }, values } = state;
-    const rest = pauseWhenBusy(clock, () => state.applied);
+    const rest = pauseWhenBusy(clock, () => state.applied, { hasTinySteps: true });
     const pause = () => rest().then(() => !isStopped() && !state.isClosed);
     const pauseToWrite = async () =>
       (await values.room({ waitsForSpace: false })).ok && await pause() &&

@@ -30,7 +30,7 @@ export class HistoryLimits {
 
   get hasRoomForIndex(): boolean {
     const { space } = this.#context;
-    return !space.isFull && !space.isTight && space.roomBytes > this.#wantedBytes / 2;
+    return !space.isFull && !space.isTight && space.roomBytes > this.#wantedBytes;
   }
 
   /** Fetching ends well before the history would have to give way, so that the two do not alternate. */
@@ -46,8 +46,8 @@ export class HistoryLimits {
     this.apply();
     state().tidy(time.estimateMs, time.certainAgeMs);
     this.#recordIdleTime();
-    const isShort = state().history.allowance.isDiskShort = space.roomBytes < wantedBytes;
-    if (!isShort) return;
+    state().history.allowance.spareDiskBytes = space.roomBytes - wantedBytes;
+    if (space.roomBytes >= wantedBytes) return;
     space.measure();
     const lackingBytes = wantedBytes - space.roomBytes - this.#releasedBytes;
     if (lackingBytes > 0) state().history.giveWay(lackingBytes, time.estimateMs);

@@ -39,6 +39,7 @@ import { Node } from "../node.ts";
 import type { OpenedNodeResources } from "../parts.ts";
 import { forbidStart } from "../serving/serving.ts";
 import { StateLoader } from "./state_loader.ts";
+import { FormerHistories } from "../history/formers.ts";
 
 /**
  * While the disk is full, values that cannot be written stay in memory, up to this share of the
@@ -60,6 +61,7 @@ export async function startNode(options: NodeOptions): Promise<Result<Node, Star
   // except that a storage error is kept in `failure` and fails the start.
   let node: Node | null = null;
   let failure: StorageError | undefined;
+  let formers!: FormerHistories;
   const loader = new StateLoader(options);
   const { segmentBytes, neverBlocks } = options.storage;
   const memoryBytes = memoryOf(options.storage, ports.process) ?? Infinity;
@@ -76,6 +78,7 @@ export async function startNode(options: NodeOptions): Promise<Result<Node, Star
     bootstrap: checkBootstrap(options) ?? bootstrapMembership(options.members),
     settings: { segmentBytes, values },
     loader,
+    holdValues: (values) => formers = new FormerHistories(options, values),
     events: {
       onStored: (writes) => node?.inbox.onStored(writes),
       onFailure: (error) => node === null ? failure = error : node.inbox.onStorageFailure(error),
@@ -139,7 +142,7 @@ export async function startNode(options: NodeOptions): Promise<Result<Node, Star
     await directory.release();
     return err({ reason: describeStorageError(failure) });
   }
-  node = new Node(options, { directory, links, starts, registry, kv, level });
+  node = new Node(options, { directory, links, starts, formers, registry, kv, level });
   return ok(node);
 }
 

@@ -32,6 +32,8 @@ export type Comparison = {
   readonly present: RangeReader;
   readonly state: KvState;
   readonly nowMs: number;
+  /** Whether a page should end now, so that it is answered in time. */
+  readonly shouldEnd: () => boolean;
   /** If set, only the changes of this job count, and those of others are later changes. */
   readonly job?: Job | undefined;
 };
@@ -75,7 +77,9 @@ async function differenceOf(
   if (isBack === null) return null;
   const hasEnded = (side: "before" | "after") => hasLeaseEnded(effect[side], state);
   const kept = keptReason({ key, before, after }, { nowMs, hasEnded });
-  const hasLapsed = now === null && (hasEnded("after") || (after?.expiresMs || Infinity) <= nowMs);
+  const mayHaveLapsed = now === null &&
+    (hasEnded("after") || (after?.expiresMs || Infinity) <= nowMs);
+  const hasLapsed = mayHaveLapsed && !isBack && await earlier.hasLapsed(after as StoredItem);
   const afterwards = isBack ? "reverted" : hasChanged && !hasLapsed ? "changed" : undefined;
   return { key, before, after, kept, afterwards, hasLapsed };
 }

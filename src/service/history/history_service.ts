@@ -234,9 +234,13 @@ export class HistoryService {
     const hasJobs = commands.hasLevel(AUTHOR_FORMAT_LEVEL) && (await clusterView()).members
       .every(({ status }) => status === undefined || status.history?.periodMs !== undefined);
     const { allowance, bytesMax, sizeBytes, floor: oldestRevision } = replica.state.history;
-    const known = { oldestRevision, revision: replica.state.applied, hasJobs };
-    if (allowance.isSizeDefault && !allowance.isDiskShort) return ok(known);
-    const limitBytes = allowance.isDiskShort ? 0 : bytesMax;
+    const isDiskShort = allowance.spareDiskBytes < 0;
+    const diskBytes = Math.floor(
+      Math.min(Math.max(0, allowance.spareDiskBytes), Number.MAX_SAFE_INTEGER),
+    );
+    const known = { diskBytes, oldestRevision, revision: replica.state.applied, hasJobs };
+    if (allowance.isSizeDefault && !isDiskShort) return ok(known);
+    const limitBytes = isDiskShort ? 0 : bytesMax;
     return ok({
       ...known,
       limitBytes,
@@ -313,7 +317,10 @@ export class HistoryService {
     const later = earlier.at(last.value);
     earlier.hold();
     const present = later.at(state.applied);
-    const answer = await use(range, { earlier, later, present, state, nowMs, job });
+    const { clock } = this.#options;
+    const halfTimeAt = (clock.now() + commands.deadline(options)) / 2;
+    const shouldEnd = () => clock.now() >= halfTimeAt;
+    const answer = await use(range, { shouldEnd, earlier, later, present, state, nowMs, job });
     if (answer === null) {
       const { failure } = [earlier, present].find(({ hasFailed }) => hasFailed) ?? later;
       return err(await this.moments.explain(failure));
@@ -336,7 +343,9 @@ async function pageOf(
     const differs = before !== null || after !== null;
     if (differs) bytes += key.length + (values ? (before?.length ?? 0) + (after?.length ?? 0) : 0);
     const isFull = found.length === limit || (found.length > 0 && bytes > limits.listBytesMax);
-    if ((differs && isFull) || examined++ === EXAMINED_KEYS_MAX) {
+    if (
+      (differs && isFull) || examined++ === EXAMINED_KEYS_MAX || (last && comparison.shouldEnd())
+    ) {
       next = last;
       break;
     }

@@ -103,7 +103,9 @@ export async function planRevert(
     const isFull = writes && wanted.length > 0 &&
       (wanted.length === limits.revertKeysMax || bytes + moreBytes > limits.revertBytesMax);
     if (isFull && !inParts) return err(TOO_LARGE);
-    if (isFull || (inParts && examined++ === EXAMINED_KEYS_MAX)) {
+    if (
+      isFull || (inParts && (examined++ === EXAMINED_KEYS_MAX || (last && planning.shouldEnd())))
+    ) {
       next = last;
       break;
     }

@@ -9,6 +9,7 @@ import { limits, type MaybePromise } from "../../base/mod.ts";
 import {
   type ChangedKey,
   effectOfJob,
+  hasLapsed,
   type Job,
   type JobEffect,
   type KeyPast,
@@ -110,6 +111,12 @@ export class RangeReader {
         yield part.keys;
       }
     }
+  }
+
+  async hasLapsed(item: StoredItem): Promise<boolean> {
+    this.#work.items += PAGE_ITEMS_MIN;
+    await this.#pauseIfDue();
+    return await hasLapsed(this.#state, item, this.#turns.pause);
   }
 
   /** What `job` has done to `key` after this revision, or undefined if nothing. */

@@ -90,6 +90,7 @@ export async function openDataDirectory(
     lock.release();
     return recorded;
   }
+  options.holdValues?.(values);
   values.begin((error) => {
     const remedy = "Start the node again; it gets missing values from its log and the other nodes.";
     wal.fail({ ...fromDiskError(error), ...error.code === "missing" && { remedy } });

@@ -71,7 +71,9 @@ export async function initialise(options: InitialiseOptions, start: LogState): P
   const { disk, hash, random, path, node, joined, epoch = NO_EPOCH } = options;
   makeFolders(disk, path);
   // Removes the small files that may be left from an earlier node whose data was deleted by hand.
-  for (const name of [...MARKER_FILES, "members", "peers", "authority", "synced", "erased"]) {
+  for (
+    const name of [...MARKER_FILES, "members", "peers", "authority", "synced", "erased", "former"]
+  ) {
     disk.remove(`${path}/${name}`);
   }
   for (const index of incompleteIndexes(options)) disk.remove(`${path}/incomplete-${index}`);

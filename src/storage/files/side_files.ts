@@ -6,6 +6,7 @@
  * - `peers`: the data directory and boot counter with which each other node last connected.
  * - `authority`: the newest certificate authority of the cluster that this node knows.
  * - `autopilot`: what a replica has promised, and whether it has seen its cluster.
+ * - `former`: the histories of states that a snapshot has replaced.
  * - `synced`: how far the log was durable; see `wal/synced_end.ts`.
  */
 
@@ -14,10 +15,12 @@ import { type StorageError, storageError, tryDisk } from "../format/errors.ts";
 import type { DirectoryRefWithHash } from "./directory_ref.ts";
 import { RepairableFile } from "./repairable_file.ts";
 
-type SideFileName = "members" | "peers" | "authority" | "autopilot" | "synced";
+type SideFileName = "members" | "peers" | "authority" | "autopilot" | "synced" | "former";
 
 const CHECK_BYTES = 4;
 const FILE_BYTES_MAX = 1024 * 1024;
+/** That file names each block of a history. */
+const FORMER_BYTES_MAX = 256 * FILE_BYTES_MAX;
 
 /** Returns the content of the file without its checksum, or undefined if there is no file. */
 export function readSideFile(
@@ -25,7 +28,9 @@ export function readSideFile(
   name: SideFileName,
 ): Result<Uint8Array | undefined, StorageError> {
   const file = `${path}/${name}`;
-  const read = tryDisk(() => disk.read(file, FILE_BYTES_MAX));
+  const read = tryDisk(() =>
+    disk.read(file, name === "former" ? FORMER_BYTES_MAX : FILE_BYTES_MAX)
+  );
   if (!read.ok) return read.error.code === "missing" ? ok(undefined) : read;
   const content = read.value.subarray(CHECK_BYTES);
   const isValid = content.length > 0 && hash.crc32(content) === u32At(read.value, 0);

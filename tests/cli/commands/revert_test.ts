@@ -25,7 +25,9 @@ function withKeva(test: (keva: Keva, client: KevaClient) => Promise<void>): Prom
         await intercept?.(String(url)) ?? await cluster.node("n1").fetch(url, init);
       const [name = "", ...rest] = line.split(" ").map((word) => word === '""' ? "" : word);
       const given = world({
-        args: [name, "--endpoints", "n1:2", ...rest],
+        args: name === "quota"
+          ? [name, ...rest, "--endpoints", "n1:2"]
+          : [name, "--endpoints", "n1:2", ...rest],
         stdin: answer ? "terminal" : typeof stdin === "string" ? utf8(stdin) : stdin,
         overrides: { fetch, ...answer && { readLine: async ({ prompt }) => await answer(prompt) } },
       });
@@ -44,7 +46,7 @@ async function itemsOf(client: KevaClient): Promise<string> {
 
 function problem(status: number, code: string, detail = "Refused."): Response {
   const headers = { "Content-Type": "application/problem+json" };
-  return Response.json({ code, detail }, { status, headers });
+  return Response.json({ code, detail, effect: "none" }, { status, headers });
 }
 
 /** The command that a message ends with. */
@@ -546,3 +548,48 @@ Deno.test("with a small history, commands warn, and a revert completes without t
       await keva(`${commandIn(await keva("delete --prefix app/"))} --yes`, { intercept });
       assert.equal(await itemsOf(client), "app/a=old app/b=old app/c=old");
     })));
+
+Deno.test("a revert in parts does not rely on a history that its own writes would push off the disk", () =>
+  withLimits({ revertKeysMax: 2 }, () =>
+    withKeva(async (keva, client) => {
+      let refusals = 1;
+      const intercept = (url: string) =>
+        url.includes("/room")
+          ? Response.json({ diskBytes: 500 })
+          : url.includes("in_parts")
+          ? problem(410, "revisionCompacted")
+          : url.includes("/txn") && refusals-- > 0
+          ? problem(507, "diskFull")
+          : undefined;
+      for (const key of "abc") await client.put(`app/${key}`, "old");
+      await keva(`${commandIn(await keva("delete --prefix app/"))} --yes`, { intercept });
+      assert.equal(await itemsOf(client), "app/a=old app/b=old app/c=old");
+    })));
+
+Deno.test("a revert in parts completes if its result fits the quota", () =>
+  withLimits({ revertKeysMax: 2 }, () =>
+    withKeva(async (keva, client) => {
+      assert.equal((await keva("quota set q/ 1500KiB")).exit, 0);
+      for (const key of "ab") await client.put(`q/a/${key}`, "v".repeat(500_000));
+      const revision = await client.revision();
+      await keva("delete --prefix q/");
+      for (const key of "ab") await client.put(`q/z/${key}`, "v".repeat(500_000));
+      assert.match((await keva(`revert q/ --to ${revision} --yes`)).stdout, /Reverted 4 keys/);
+    })));
+
+Deno.test("a key that was written and deleted after a wrong item has expired stays deleted", () =>
+  withKeva(async (keva, client) => {
+    await client.put("app/a", "old");
+    const imported = await keva("import", { stdin: linesOf("a", { expiresMs: 1 }) });
+    await client.put("app/a", "later");
+    await client.delete("app/a");
+    assert.match((await keva(`${commandIn(imported)} --yes`)).stdout, /Skipped 1 key/);
+  }));
+
+Deno.test("a delete whose answer is lost prints its undo", () =>
+  withKeva(async (keva) => {
+    const intercept = (url: string) =>
+      url.includes("/txn") ? Promise.reject(new TypeError("connection reset")) : undefined;
+    const { stderr } = await keva("delete --prefix app/ --timeout 1", { intercept });
+    assert.match(stderr, /to undo what it may have written: keva revert app\/ --to \d+ --job /);
+  }));

@@ -96,12 +96,15 @@ test("a node that was caught up by a snapshot gets the whole history, and keeps 
   assert.deepEqual(await changesOf(cluster, "n3"), wanted);
 });
 
-test("a rolling reboot that is quicker than the fetching loses no history", async (cluster) => {
+test("a rolling reboot that is quicker than the fetching loses no history, nor does a crash", async (cluster) => {
   const { prototype } = HistoryExchange;
   const [first, { received }] = [await changesOf(cluster, "n1"), prototype];
   prototype.received = () => {};
   try {
     for (const id of cluster.ids) await reboot(cluster, id);
+    await cluster.clock.advance(1_000);
+    for (const id of cluster.ids) cluster.crash(id);
+    for (const id of cluster.ids) await cluster.start(id);
   } finally {
     prototype.received = received;
   }

@@ -112,3 +112,19 @@ Deno.test("a hold keeps a revision for a while and up to a bound, but not beyond
       assert.ok(history.floor > revision, end);
     }
   }));
+
+Deno.test("the index of a delete does not push that delete out of a limited history", () =>
+  withLimits({ historyBlockBytes: 2_000, historyIndexFanout: 2 }, async () => {
+    const cluster = await SimCluster.started({
+      nodes: 1,
+      historyBytes: 200 * KIB,
+      segmentBytes: 8 * KIB,
+    });
+    for (let at = 0; at < 400; at++) await cluster.put("n1", `${at}`.padEnd(250), "");
+    const node = cluster.node("n1");
+    const { applied, history } = node.state;
+    const steps = [{ kind: "deleteRange", range: { start: new Uint8Array(), end: null } }] as const;
+    valueOf(await cluster.wait(node.execute({ checks: [], steps, elseSteps: [] }, Infinity)));
+    await cluster.clock.advance(60_000);
+    assert.ok(history.floor <= applied && history.fileBytes < 260 * KIB, `${history.fileBytes}`);
+  }));

@@ -2,7 +2,15 @@
 
 import assert from "node:assert/strict";
 import { parsePolicy } from "../../../src/access/mod.ts";
-import { EMPTY, latin1Text, type Moment, prefixEnd, sleep, utf8 } from "../../../src/base/mod.ts";
+import {
+  EMPTY,
+  latin1Text,
+  limits,
+  type Moment,
+  prefixEnd,
+  sleep,
+  utf8,
+} from "../../../src/base/mod.ts";
 import type { Cursor, KeyOrRange, Lifetime } from "../../../src/kv/mod.ts";
 import { nativeHash } from "../../../src/platform/mod.ts";
 import {
@@ -548,3 +556,14 @@ Deno.test("a search of the history ends when its caller's timeout has passed", (
     );
     assert.deepEqual([answer.ok || answer.error.code, reads], ["timeout", 3]);
   }));
+
+Deno.test("a slow revert in parts ends its part in time", async () => {
+  const site = await Site.started();
+  let since = 0;
+  for (const key of "abcdef") since = await site.put(key, "same");
+  for (const key of "abcdef") await site.put(key, "same");
+  const load = site.state.load.bind(site.state);
+  site.state.load = (items) =>
+    sleep(site.cluster.clock, limits.requestTimeoutMs / 10).then(() => load(items));
+  assert.notEqual(valueOf(await site.revert(ALL, { since, inParts: true })).next, null);
+});

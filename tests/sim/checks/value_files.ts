@@ -152,7 +152,7 @@ export class ValueFiles {
   #wasteOf(id: string): string | undefined {
     const { cluster, swarm } = this.#options;
     if (!cluster.isRunning(id)) return undefined;
-    const { state: { files, history }, parts: { directory, historyFetcher } } = cluster.node(id);
+    const { state: { files, history }, parts: { directory, formers } } = cluster.node(id);
     const [disk, held, live] = [cluster.disk(id), directory.snapshots.valueFiles(), files.live()];
     let [liveBytes, historyBytes] = [0, 0];
     let fileBytes = Math.min(swarm.segmentBytes, limits.valueFileBytesMax);
@@ -162,7 +162,10 @@ export class ValueFiles {
       fileBytes = Math.max(fileBytes, sizeBytes);
       if (live.includes(number)) liveBytes += sizeBytes;
       else if (files.uses(number) || history.index.uses(number)) historyBytes += sizeBytes;
-      else if (!held.has(number) && !historyFetcher.keepsFormer) return `nothing needs ${name}`;
+      else if (
+        !held.has(number) &&
+        !formers.all.some(({ files }) => files.some((one) => one.number === number))
+      ) return `nothing needs ${name}`;
     }
     const excessBytes = Math.max(0, liveBytes - 2 * files.liveBytes) +
       Math.max(0, historyBytes - history.bytesMax);

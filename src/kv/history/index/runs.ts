@@ -28,6 +28,7 @@ export type Run = {
 
 type Indexed = {
   readonly floor: Revision;
+  readonly mayIndexGrow: boolean;
   readonly blocks: readonly Cursor[];
   blockWith(cursor: Cursor): MaybePromise<{ readonly block: ChangeBlock } | null>;
 };
@@ -126,6 +127,7 @@ export class HistoryIndex {
   /** The next run to build. Fetched history grows backwards, so runs are added at both ends. */
   #plan(): Plan | undefined {
     const [{ roots }, { blocks, floor }] = [this, this.#history];
+    if (!this.#history.mayIndexGrow) return undefined;
     const count = limits.historyIndexFanout;
     for (let from = 0, to = 1; to <= roots.length; to++) {
       const { level, end } = roots[to - 1] as Run;
