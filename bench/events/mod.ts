@@ -20,6 +20,7 @@ import { many } from "./many.ts";
 import { joins, replacement } from "./members.ts";
 import { once } from "./once.ts";
 import { OVERWRITES } from "./overwrites.ts";
+import { oldRevisions } from "./past.ts";
 import { denoKv, http2 } from "./protocols.ts";
 import { restart } from "./restart.ts";
 import { slowDisk } from "./slow_disk.ts";
@@ -48,6 +49,7 @@ export const EXPERIMENTS: readonly Experiment[] = [
   largeBackups,
   continuousBackup,
   longHistory,
+  oldRevisions,
   replacement,
   joins,
   http2,

@@ -6,21 +6,23 @@
 import assert from "node:assert/strict";
 import { basename } from "node:path";
 import { parseMetrics } from "../../../bench/metrics.ts";
-import { ETCDCTL, program } from "../../support/needs.ts";
+import { ETCDCTL, program, SCRIPT } from "../../support/needs.ts";
 import { until } from "../../support/wait.ts";
 import { BINARY } from "../support/cluster.ts";
 import { ETCDCTL_TIMEOUTS } from "../support/etcd.ts";
 import { FAKETIME, fakeTimeVariables } from "../support/faketime.ts";
 import type { Machine } from "../support/machines.ts";
-import { BALANCER, DATA, NICE_OF_NODES, SHARED, type Site, VOLUME_MIB } from "./site.ts";
+import { BALANCER, DATA, NICE_OF_NODES, SHARED, type Site } from "./site.ts";
 import type { Account, Store } from "./store.ts";
 
-export const KEVA_STORE = [FAKETIME, ETCDCTL, program("age", "age-keygen", "--version")];
+export const KEVA_STORE = [FAKETIME, ETCDCTL, SCRIPT, program("age", "age-keygen", "--version")];
 
 const BACKUPS = `${SHARED}/backups`;
 const DROP_INS = "/etc/systemd/system/keva.service.d";
 const OLD_ITEMS = 2_000;
 const FILLER_BYTES = 256 * 1024;
+const CURL =
+  `curl -sS --fail --retry 9 --cacert ${DATA}/ca.pem --oauth2-bearer $(cat ${DATA}/operator.token)`;
 
 export class KevaStore implements Store {
   readonly name = "Keva";
@@ -108,6 +110,42 @@ export class KevaStore implements Store {
     await this.stop(node);
     await this.site.newVolume(node);
     await this.#join(node, await this.#run(`keva member invite ${node.name}`));
+  }
+
+  /** Keeps the node away until the others have deleted the log that it lacks. */
+  async reboot(node: Machine): Promise<void> {
+    await this.stop(node);
+    const others = this.site.nodes.filter((other) => other !== node);
+    const ofOthers = (name: string) => Promise.all(others.map((one) => this.metric(one, name)));
+    const last = Math.max(...await ofOthers("keva_raft_last_index"));
+    // The branch that is not taken fills the log but not the history. Enough real changes for three
+    // snapshots would exceed the history's share of these small volumes.
+    const key = btoa("filler");
+    this.site.write(
+      "txn.json",
+      JSON.stringify({
+        compare: [{ key, target: "VERSION", result: "GREATER", version: 0 }],
+        success: [{ request_put: { key } }],
+        failure: [{ request_put: { key, value: new Uint8Array(FILLER_BYTES).toBase64() } }],
+      }),
+    );
+    const writer = others[0] as Machine;
+    await until(`a log that begins after ${last}`, async () => {
+      await writer.run(
+        `${CURL} -d @${SHARED}/txn.json 'https://${writer.name}:3801/v3/kv/txn#[1-20]'`,
+      );
+      return Math.min(...await ofOthers("keva_raft_first_index")) > last + 1;
+    });
+    await this.start(node);
+    await this.healthy();
+    const received = await this.metric(node, "keva_snapshots_received_total");
+    assert.ok(received > 0, `${node.name} has caught up without a snapshot`);
+    this.site.log("operator", `bytes of history: ${await ofOthers("keva_history_changes_bytes")}`);
+  }
+
+  async metric(node: Machine, name: string): Promise<number> {
+    const metrics = parseMetrics(await node.run(`${CURL} https://${node.name}:3801/metrics`));
+    return metrics.get(name) ?? assert.fail(`${node.name} has no metric ${name}`);
   }
 
   async upgrade(node: Machine): Promise<void> {
@@ -204,18 +242,15 @@ export class KevaStore implements Store {
     return this.#provide(node.name, whole, node);
   }
 
-  /** The history may take a tenth of the volume. */
   async #fillHistory(): Promise<void> {
-    const count = Math.ceil(VOLUME_MIB * 2 ** 20 / 10 / FILLER_BYTES);
     const first = Number(/revision (\d+)/.exec(await this.#run("keva put filler first"))?.[1]);
     const node = this.site.nodes[0] as Machine;
-    const curl =
-      `curl -sS --fail --retry 9 --cacert ${DATA}/ca.pem --oauth2-bearer $(cat ${DATA}/operator.token)`;
-    await node.run(`head -c ${FILLER_BYTES} /dev/urandom > filler
-      ${curl} -X PUT --data-binary @filler 'https://host1:3801/v1/storage/key/filler#[1-${count}]'`);
+    await node.run(`head -c ${FILLER_BYTES} /dev/urandom > filler`);
     await until("a full history", async () => {
-      const metrics = parseMetrics(await node.run(`${curl} https://host1:3801/metrics`));
-      return (metrics.get("keva_history_oldest_revision") ?? 0) > first;
+      await node.run(
+        `${CURL} -X PUT --data-binary @filler 'https://host1:3801/v1/storage/key/filler#[1-20]'`,
+      );
+      return await this.metric(node, "keva_history_oldest_revision") > first;
     });
   }
 

@@ -5,6 +5,7 @@ import type { InUse } from "../in_use/in_use.ts";
 import { KevaStore } from "../in_use/keva_store.ts";
 import { PATRONI } from "../in_use/programs.ts";
 import { addressOf, type Machine } from "../support/machines.ts";
+import { Mistakes } from "./mistakes.ts";
 
 export type Event = {
   readonly name: string;
@@ -53,7 +54,7 @@ export const EVENTS: readonly Event[] = [
   UPGRADE,
   planned("long drain", eachNode(drained)),
   RESTART,
-  planned("replace nodes", (cluster) => inTurn(cluster, (node) => cluster.store.replace(node))),
+  planned("replace nodes", replace),
   planned("rotate CA", rotateCa),
   planned("rotate tokens", rotateTokens),
   planned("provision again", provideAgain),
@@ -65,6 +66,8 @@ export const EVENTS: readonly Event[] = [
   silence("failover, cut off", (cluster) => failOver(cluster, cutOff)),
   powerLoss("power loss", 0),
   powerLoss("power loss, one node first", ALONE_MS),
+  // The last, because it leaves much more data than etcd has.
+  planned("undo mistakes", undoMistakes),
 ];
 
 export const SHORT_EVENTS: readonly Event[] = [
@@ -119,6 +122,23 @@ function restart(cluster: InUse): Promise<void> {
     await cluster.store.stop(node);
     await cluster.store.start(node);
   });
+}
+
+function replace(cluster: InUse): Promise<void> {
+  return inTurn(cluster, (node) => cluster.store.replace(node));
+}
+
+/** When the mistakes are undone, no node is left that has seen them. etcd has no undo. */
+async function undoMistakes(cluster: InUse): Promise<void> {
+  const { store } = cluster;
+  if (!(store instanceof KevaStore)) return;
+  const mistakes = new Mistakes(store);
+  await mistakes.make();
+  await inTurn(cluster, (node) => store.reboot(node));
+  await settle(cluster);
+  await replace(cluster);
+  await settle(cluster);
+  await mistakes.undo();
 }
 
 async function upgrade(cluster: InUse): Promise<void> {
