@@ -150,13 +150,17 @@ function changeOf(fields: Fields): PastChange {
 
 function differenceOf(fields: Fields): Difference {
   const { before, after } = fields as { before?: Fields; after?: Fields };
-  const { kept, afterwards } = fields as Pick<Difference, "kept" | "afterwards">;
+  const { kept, afterwards, againAt } = fields as Pick<
+    Difference,
+    "againAt" | "kept" | "afterwards"
+  >;
   return {
     key: keyOf(fields),
     before: before ? versionOf(before) : null,
     after: after ? versionOf(after) : null,
     ...kept !== undefined && { kept },
     ...afterwards !== undefined && { afterwards },
+    ...againAt !== undefined && { againAt },
   };
 }
 

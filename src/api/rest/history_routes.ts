@@ -142,7 +142,8 @@ const differencesRoute = defineRoute({
   summary: "What differs between two moments",
   description: "The keys whose items differ between two moments, in pages. Send `since` and " +
     "`until` of the first page with the others. `kept` says why a revert leaves a key alone. " +
-    "`afterwards` is set if the key has changed after `until`; `reverted` means to the earlier item.",
+    "`afterwards` is set if the key has changed after `until`; `reverted` means to the earlier item. " +
+    "If it has the later item again, `againAt` is its revision now, and only `conflicts=fail` minds.",
   permission: "read",
   query: {
     ...keys,
@@ -163,6 +164,7 @@ const differencesRoute = defineRoute({
           ...keyFields,
           kept: z.enum(KEPT_REASONS).optional(),
           afterwards: z.enum(["changed", "reverted"]).optional(),
+          againAt: count.optional(),
           before: versionSchema().optional(),
           after: versionSchema().optional(),
         })),
@@ -178,10 +180,11 @@ const differencesRoute = defineRoute({
     const answer = await service.history.differences(caller, request, { ...options, consistency });
     if (!answer.ok) return answer;
     const { differences, next, ...revisions } = answer.value;
-    const objects = differences.map(({ key, kept, afterwards, before, after }) => ({
+    const objects = differences.map(({ key, kept, afterwards, againAt, before, after }) => ({
       key,
       kept,
       afterwards,
+      againAt,
       ...before && { before: new Map(Object.entries(versionFields(before, values))) },
       ...after && { after: new Map(Object.entries(versionFields(after, values))) },
     }));

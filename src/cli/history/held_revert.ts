@@ -64,7 +64,7 @@ export class HeldRevert {
   }
 
   /** Plans to give a key, which now has the item `after`, the item `before`. */
-  async add({ key, before, after }: Difference): Promise<void> {
+  async add({ key, before, after, againAt }: Difference): Promise<void> {
     const value = before?.value ?? EMPTY;
     const offset = this.#file.append(value);
     const place = {
@@ -81,7 +81,7 @@ export class HeldRevert {
       key,
       item,
       place,
-      revision: after?.revision ?? 0,
+      revision: againAt ?? after?.revision ?? 0,
     });
     await this.#scratch.room();
   }

@@ -42,7 +42,8 @@ export class RevertPreview {
     const { key, before, after } = difference;
     const reason = difference.kept === "leased" && leased ? undefined : difference.kept;
     if (hasEnded(difference)) this.ended++;
-    const later = reason === undefined ? difference.afterwards : undefined;
+    const isAsLeft = difference.againAt !== undefined && conflicts !== "fail";
+    const later = reason === undefined && !isAsLeft ? difference.afterwards : undefined;
     this.isPartlyDone ||= later === "reverted";
     if (later === "changed" && conflicts === "fail") this.conflict ??= key;
     if (later === "reverted" || this.conflict !== undefined) return false;

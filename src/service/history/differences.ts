@@ -8,6 +8,7 @@ import {
   type KeyPast,
   type KeyRange,
   type KvState,
+  type Revision,
   SEVERAL_JOBS,
   type StoredItem,
 } from "../../kv/mod.ts";
@@ -24,6 +25,11 @@ export type Difference<One = Item> = {
   readonly afterwards?: "changed" | "reverted" | undefined;
   /** Whether the later item has gone by itself, with its lifetime or its lease. That is no conflict. */
   readonly hasLapsed?: boolean;
+  /**
+   * Set if the key has changed, but has the later item again: its present revision, or 0 if it has none.
+   * That happens when a mistake is repeated, or a later one is undone.
+   */
+  readonly againAt?: Revision | undefined;
 };
 
 export type Comparison = {
@@ -81,7 +87,10 @@ async function differenceOf(
     (hasEnded("after") || (after?.expiresMs || Infinity) <= nowMs);
   const hasLapsed = mayHaveLapsed && !isBack && await earlier.hasLapsed(after as StoredItem);
   const afterwards = isBack ? "reverted" : hasChanged && !hasLapsed ? "changed" : undefined;
-  return { key, before, after, kept, afterwards, hasLapsed };
+  const isAgain = afterwards === "changed" && await areSame([later, after], [present, now]);
+  if (isAgain === null) return null;
+  const againAt = isAgain ? now?.revision ?? 0 : undefined;
+  return { key, before, after, kept, afterwards, hasLapsed, againAt };
 }
 
 type Version = readonly [reader: RangeReader, stored: StoredItem | null];

@@ -123,7 +123,7 @@ export class HistoryService {
     const refused = await this.#begin(permission, keys, options);
     if (refused !== null) return err(refused);
     const since = request.since === undefined
-      ? ok(0)
+      ? ok(this.moments.oldest)
       : await this.#resolve(caller, keys, request.since);
     const readable = access.readable(caller, "read");
     if (!since.ok) return since;
@@ -147,7 +147,7 @@ export class HistoryService {
     if (next === "unreadable" || !read.ok || state.isClosed) return err(UNREADABLE_HISTORY);
     // The history may have become shorter meanwhile.
     const reached = request.since === undefined
-      ? ok(state.history.floor)
+      ? ok(Math.max(since.value, this.moments.oldest))
       : await this.moments.resolve(since.value);
     const denied = this.#recheck(permission, found);
     if (denied !== null) return err(denied);

@@ -1,7 +1,13 @@
 /** Turns times and ages into revisions, and explains why a moment is out of reach. */
 
 import { type Clock, err, type Moment, ok, pollUntil, sleep, timeText } from "../../base/mod.ts";
-import { lastRevisionOfItem, type Revision, revisionAtTime, type TimeJump } from "../../kv/mod.ts";
+import {
+  ERASURE,
+  lastRevisionOfItem,
+  type Revision,
+  revisionAtTime,
+  type TimeJump,
+} from "../../kv/mod.ts";
 import type { Replica } from "../../node/mod.ts";
 import type { ClusterView, HistoryStatus } from "../../wire/mod.ts";
 import type { Caller } from "../access.ts";
@@ -35,12 +41,18 @@ export class Moments {
     this.#options = options;
   }
 
+  /** The history keeps erased changes for a moment, for running watches, but no read may see them. */
+  get oldest(): Revision {
+    const { state } = this.#options.replica;
+    return Math.max(state.history.floor, ERASURE.revision(state));
+  }
+
   /** The revision at `moment`. The state must be as current as the request needs it. */
   async resolve(moment: Moment): Answer<Revision> {
     const { replica } = this.#options;
     if (typeof moment === "number") {
       if (moment > replica.state.applied) return err(REFUSALS.futureRevision);
-      return moment < replica.state.history.floor ? err(await this.#tooOld()) : ok(moment);
+      return moment < this.oldest ? err(await this.#tooOld()) : ok(moment);
     }
     const nowMs = replica.clusterTimeMs;
     const isAge = "ageMs" in moment;
@@ -54,7 +66,7 @@ export class Moments {
     const failed = await this.#awaitWritesUntil(timeMs);
     if (failed !== null) return err(failed);
     const found = await revisionAtTime(replica.state, { timeMs, isAge });
-    if (found.ok) return found;
+    if (found.ok) return await this.resolve(found.value);
     if (found.error === "forgotten") return err(await this.#tooOld());
     return err(found.error === "unreadable" ? UNREADABLE_HISTORY : ambiguous(found.error));
   }
@@ -68,7 +80,7 @@ export class Moments {
     { caller, key }: { readonly caller: Caller; readonly key: Uint8Array },
   ): Answer<Revision> {
     const { commands, replica: { state } } = this.#options;
-    if (typeof moment !== "number" || moment >= state.history.floor) {
+    if (typeof moment !== "number" || moment >= this.oldest) {
       return await this.resolve(moment);
     }
     const { pause } = commands.turnsOf(caller);
@@ -104,7 +116,7 @@ export class Moments {
   async #tooOld(): Promise<ServiceError> {
     const { replica, clusterView } = this.#options;
     if (replica.state.isClosed) return REFUSALS.compacted;
-    const { floor, floorTimeMs } = replica.state.history;
+    const [floor, { floorTimeMs }] = [this.oldest, replica.state.history];
     if (floor === 0) {
       return refusal(
         "parameterInvalid",
@@ -112,8 +124,12 @@ export class Moments {
       );
     }
     const own: Reach = { oldestRevision: floor, ...floorTimeMs > 0 && { sinceMs: floorTimeMs } };
-    let [longest, other] = [own, ""];
+    let [longest, other, hint] = [own, "", ""];
     for (const { id, clientAddress, status } of (await clusterView()).members) {
+      if (id === replica.id && status?.history?.isFetching) {
+        hint = " It is still fetching more, so try again soon.";
+      }
+      if (floor === ERASURE.revision(replica.state)) break;
       if (
         status?.history === undefined || status.history.oldestRevision >= longest.oldestRevision
       ) {
@@ -122,7 +138,7 @@ export class Moments {
       longest = status.history;
       other = `, and that of ${id} at ${clientAddress} to ${reachText(longest)}`;
     }
-    const detail = `The history of ${replica.id} reaches back to ${reachText(own)}${other}.`;
+    const detail = `The history of ${replica.id} reaches back to ${reachText(own)}${other}.${hint}`;
     return refusal("revisionCompacted", detail);
   }
 }

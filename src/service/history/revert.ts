@@ -93,7 +93,10 @@ export async function planRevert(
   for await (const one of differencesIn(ranges, planning)) {
     if (one === null) return null;
     if (planning.isLate()) return err(TOO_SLOW);
-    const { key, before, after, afterwards } = one;
+    const { key, before, after } = one;
+    const afterwards = one.againAt !== undefined && conflicts !== "fail"
+      ? undefined
+      : one.afterwards;
     const isKept = one.kept !== undefined && !(one.kept === "leased" && planning.leased);
     const isWanted = !isKept && (before !== null || after !== null);
     const isConflict = isWanted && afterwards === "changed";
@@ -120,9 +123,9 @@ export async function planRevert(
     if (part === null) return null;
     loaded.push(...part.map(({ item }) => item));
   }
-  const writes = wanted.map(({ key, before, after, hasLapsed }) => ({
+  const writes = wanted.map(({ key, before, after, hasLapsed, againAt }) => ({
     mutation: mutationOf(key, before ? loaded.shift() : undefined),
-    revision: hasLapsed ? 0 : after?.revision ?? 0,
+    revision: hasLapsed ? 0 : againAt ?? after?.revision ?? 0,
   }));
   const revisions = { since: earlier.revision, until: later.revision, revision: present.revision };
   return ok({ ...revisions, kept, skipped, next: next ?? null, writes });

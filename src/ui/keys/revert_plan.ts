@@ -72,14 +72,19 @@ export async function readRevertPlan(
   return plan;
 }
 
-function reasonToKeep({ kept, afterwards }: Difference, form: RevertForm): string | undefined {
+function reasonToKeep(
+  { kept, afterwards, againAt }: Difference,
+  form: RevertForm,
+): string | undefined {
   if (kept !== undefined && !(kept === "leased" && form.leased)) return KEPT_TEXTS[kept];
-  return afterwards && form.conflicts === "skip" ? "this key has changed again" : undefined;
+  return afterwards && againAt === undefined && form.conflicts === "skip"
+    ? "this key has changed again"
+    : undefined;
 }
 
-function effectText({ before, after, afterwards }: Difference): string {
+function effectText({ before, after, afterwards, againAt }: Difference): string {
   const effect = before === null ? "delete" : after === null ? "create again" : "change back";
-  return afterwards ? `${effect}, and lose its later change` : effect;
+  return afterwards && againAt === undefined ? `${effect}, and lose its later change` : effect;
 }
 
 function momentOf(text: string): Result<Moment, string> {

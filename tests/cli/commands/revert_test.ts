@@ -593,3 +593,15 @@ Deno.test("a delete whose answer is lost prints its undo", () =>
     const { stderr } = await keva("delete --prefix app/ --timeout 1", { intercept });
     assert.match(stderr, /to undo what it may have written: keva revert app\/ --to \d+ --job /);
   }));
+
+Deno.test("printed undo commands take back several mistakes, also a repeated one", () =>
+  withKeva(async (keva, client) => {
+    for (const key of "ab") await client.put(`app/${key}`, "old");
+    const undos = [commandIn(await keva("delete --prefix app/"))];
+    for (const value of ["bad", "bad", "worse"]) {
+      undos.unshift(commandIn(await keva("import", { stdin: linesOf("ab", { value }) })));
+    }
+    await client.put("app/b", "later");
+    for (const undo of undos) await keva(`${undo} --yes`);
+    assert.equal(await itemsOf(client), "app/a=old app/b=later");
+  }));

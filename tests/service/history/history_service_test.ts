@@ -11,7 +11,7 @@ import {
   sleep,
   utf8,
 } from "../../../src/base/mod.ts";
-import type { Cursor, KeyOrRange, Lifetime } from "../../../src/kv/mod.ts";
+import { type Cursor, ERASURE, type KeyOrRange, type Lifetime } from "../../../src/kv/mod.ts";
 import { nativeHash } from "../../../src/platform/mod.ts";
 import {
   type Access,
@@ -566,4 +566,16 @@ Deno.test("a slow revert in parts ends its part in time", async () => {
   site.state.load = (items) =>
     sleep(site.cluster.clock, limits.requestTimeoutMs / 10).then(() => load(items));
   assert.notEqual(valueOf(await site.revert(ALL, { since, inParts: true })).next, null);
+});
+
+Deno.test("erased changes cannot be read while the node is still erasing them", async () => {
+  const site = await Site.started();
+  const [revision, node] = [await site.put("a", "secret"), site.cluster.node("n1")];
+  await site.put("a", "new");
+  valueOf(await site.cluster.wait(node.execute(ERASURE.update(node.state, null), Infinity)));
+  const read = await site.call((one) => one.read(nobody, utf8("a"), { ...READ, revision }));
+  const listed = await site.call((one) =>
+    one.history.changes(nobody, { keys: ALL, limit: 9, values: true }, READ)
+  );
+  assert.deepEqual([node.state.history.floor, read.ok, valueOf(listed).changes], [0, false, []]);
 });

@@ -90,7 +90,7 @@ export class Reverts {
     const { revision: until, items: after } = later[0]!;
     const items = Object.fromEntries(KEYS.flatMap((name) => {
       const isSkipped = conflicts === "skip" &&
-        later.some((one) => one.items[name] !== after[name]);
+        later.at(-1)!.items[name] !== after[name];
       const text = (isSkipped || before[name] === after[name] ? later.at(-1)!.items : before)[name];
       return text === undefined ? [] : [[name, text]];
     }));
