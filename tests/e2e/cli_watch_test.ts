@@ -23,6 +23,8 @@ clusterTest(
         const keys = Array.from({ length: 50 }, (_, i) => `w/${first + i}`);
         await client.txn({ then: keys.map((key) => ({ op: "put", key, value })) });
       }
+      // Only replaced values fill the history.
+      for (let left = 4; left > 0; left--) await client.put("other", "x".repeat(600_000));
       Deno.writeTextFileSync(`${cluster.directory}/go`, "");
       await watch.line(/^reset $/);
       await client.put("w/last", "");

@@ -22,9 +22,9 @@ export class FollowerAdmission {
   readonly #context: Context;
   /**
    * Set when this follower starts dropping entries while it frees disk space. The timeout
-   * `DEFER_MS_MAX` counts from `since`, and restarts whenever the cleaner finishes another file.
+   * `DEFER_MS_MAX` counts from `since`, and restarts with each cleaned file and each checkpoint.
    */
-  #deferring: { readonly since: number; readonly cleanedFiles: number } | null = null;
+  #deferring: { readonly since: number; readonly progress: number } | null = null;
   /**
    * Whether the next entries to append write values. This is remembered from the last message that
    * contained them, because the follower may have dropped that message.
@@ -51,7 +51,7 @@ export class FollowerAdmission {
    * entries while it frees disk space, to protect its reserve. The leader does not protect it,
    * because the leader accepts writes whenever a majority has room.
    *
-   * The follower accepts entries again if it has cleaned no file for `DEFER_MS_MAX`. This avoids a
+   * The follower accepts entries again if it has made no progress for `DEFER_MS_MAX`. This avoids a
    * deadlock: freeing space needs a checkpoint, which may be waiting for more entries to commit.
    */
   #defers({ previous, entries }: Append): boolean {
@@ -67,9 +67,9 @@ export class FollowerAdmission {
     const isAfterGap = this.#deferring !== null && previous.index > raft.status.last.index;
     if (!isAfterGap) this.#hasNextValues = entries.some(hasValues);
     if (!retention.canFreeLog && !this.#hasNextValues) return false;
-    const { cleanedFiles } = cleaner;
-    if (this.#deferring?.cleanedFiles !== cleanedFiles) {
-      this.#deferring = { since: clock.now(), cleanedFiles };
+    const progress = cleaner.cleanedFiles + retention.newestIndex;
+    if (this.#deferring?.progress !== progress) {
+      this.#deferring = { since: clock.now(), progress };
     }
     return clock.now() - this.#deferring.since < DEFER_MS_MAX;
   }

@@ -15,10 +15,14 @@ type Context = NodeContext & {
 
 /** A sender gives a transfer up after this many election timeouts without progress. */
 const TRANSFER_TIMEOUTS = 5;
+/** A follower with a full disk is offered a new snapshot when the data has shrunk to this share. */
+const SHRUNK_SHARE = 0.9;
 
 export class SnapshotTransfers {
   readonly sender: SnapshotSender;
   readonly #context: Context;
+  /** The last snapshot that was taken for a follower with a full disk, and the size of its data. */
+  #renewed = { index: 0, dataBytes: Infinity };
 
   constructor(context: Context) {
     const { node, clock, log, directory: { snapshots: store }, links, raft, input, onSuspect } =
@@ -45,6 +49,17 @@ export class SnapshotTransfers {
     const { raft, room, replica } = this.#context;
     if (!replica.needsRepair && room.needsSnapshot(message.to)) this.#send(message);
     else raft.lost(message.to);
+    if (room.fullPeers.has(message.to) && room.needsSnapshot(message.to)) {
+      void this.#renewIfShrunk(message);
+    }
+  }
+
+  /** Deletes can make the data fit again. They cause no snapshot while the history keeps their files. */
+  async #renewIfShrunk({ snapshot: { position } }: InstallSnapshotMessage): Promise<void> {
+    const { applied: index, dataBytes } = this.#context.state();
+    const offeredBytes = position.index <= this.#renewed.index ? this.#renewed.dataBytes : Infinity;
+    if (index <= position.index || dataBytes > SHRUNK_SHARE * offeredBytes) return;
+    if (await this.#context.snapshots.renew(index)) this.#renewed = { index, dataBytes };
   }
 
   /**

@@ -63,8 +63,8 @@ export function Revert({ reader, route, prefix, onWrite, onClose }: Props): VNod
     onProgress(0);
     try {
       const answer = await reader.client.revert({ ...plan.request, inParts, onProgress });
- setState({ done: { ...answer, job: plan.request.asJob } });
-} catch (thrown) {
+      setState({ done: { ...answer, job: plan.request.asJob } });
+    } catch (thrown) {
       const error = asKevaError(thrown);
       hasUnknownWrites.current ||= error.effect === "unknown";
       // Only the node knows whether long values fit into one transaction.
@@ -79,7 +79,11 @@ export function Revert({ reader, route, prefix, onWrite, onClose }: Props): VNod
     setState({ asked });
   };
   const edit = (fields: Partial<RevertForm>): void => {
-    setForm((old) => ({ ...old, ...fields, ...(fields.to ?? fields.from) !== undefined && { job: undefined } }));
+    setForm((old) => ({
+      ...old,
+      ...fields,
+      ...(fields.to ?? fields.from) !== undefined && { job: undefined },
+    }));
     setState({}); // The preview would no longer match the form.
   };
   return (

@@ -81,5 +81,7 @@ async function readEverything(state: KvState): Promise<string> {
   }
   await checkHistory(state, pause);
   const checks = state.files.live().map((file) => checkFile(state, file, pause));
-  return `${readiness} ${(await Promise.all(checks)).find((one) => one !== null)?.reason}`;
+  return `${page ? "ready" : "forgotten"} ${
+    (await Promise.all(checks)).find((one) => one !== null)?.reason
+  }`;
 }

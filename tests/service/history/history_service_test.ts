@@ -395,7 +395,7 @@ Deno.test("a moment before the history names its reach, and a node that has more
   site.state.history.dropUntil(second);
   const reach =
     `^revisionCompacted: The history of n1 reaches back to revision ${second} \\(.+\\), ` +
-    "and that of n2 at \\S+ to revision 0 \\(.+\\)\\.$";
+    "and that of n2 at \\S+ to revision 0 \\(.+\\)\\. It is still fetching";
   for (const moment of [first, { timeMs }, { ageMs: HOUR_MS }]) {
     assert.match(String(await site.resolve(moment)), RegExp(reach));
   }
