@@ -8,7 +8,7 @@ import { warn } from "../io/messages.ts";
 /** What a change takes in the history, besides its key and the replaced value. */
 const CHANGE_BYTES = 130;
 /** The rest of the limit may go to the index. */
-const SURE_SHARE = 3 / 4;
+const SURE_SHARE = 1 / 2;
 
 export type UndoPlan = Partial<HistoryRoom> & {
   /** The job with which to mark the writes, if all nodes can store it. */

@@ -50,7 +50,7 @@ export type FoundBlock = { readonly block: ChangeBlock; readonly end: Cursor | n
 
 /** The history is dropped in whole blocks, so a block has at most this share of each limit. */
 const BLOCK_SHARE = 1 / 16;
-/** The index displaces changes from at most this share of a limit that was set. */
+/** The index counts towards a limit that was set, and gets no further run beyond this share. */
 const INDEX_SHARE = 1 / 4;
 const BLOCK_CHANGE_BYTES_MAX = 16 * 1024 * 1024;
 /** The watches of a node have this long to read a change, however much disk space it holds. */
@@ -136,7 +136,7 @@ export class History {
   get mayIndexGrow(): boolean {
     const { allowance, bytesMax, index } = this;
     return allowance.isSizeDefault ||
-      index.sizeBytes < Math.max(INDEX_SHARE * bytesMax, bytesMax - this.#sizeBytes);
+      index.sizeBytes < INDEX_SHARE * bytesMax;
   }
 
   get memoryBytes(): number {
@@ -379,10 +379,8 @@ export class History {
   /** A file may be kept for one of its values, so the files can be far larger than the changes. */
   #holdsTooMuchFor({ revision }: Cursor): boolean {
     const { allowance } = this;
-    const indexBytes = allowance.isSizeDefault
-      ? 0
-      : Math.min(this.index.sizeBytes, INDEX_SHARE * this.bytesMax);
-    const bytes = this.#files.historyBytes + indexBytes;
+    // With the default limit, the index of a large delete must not push that delete out.
+    const bytes = allowance.isSizeDefault ? this.#files.historyBytes : this.fileBytes;
     return this.#isMeasured &&
       bytes > allowance.fileSize(this.bytesMax, revision) + this.#files.fileBytes;
   }

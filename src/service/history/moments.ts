@@ -43,8 +43,9 @@ export class Moments {
 
   /** The history keeps erased changes for a moment, for running watches, but no read may see them. */
   get oldest(): Revision {
-    const { state } = this.#options.replica;
-    return Math.max(state.history.floor, ERASURE.revision(state));
+    const { replica } = this.#options;
+    const [{ floor }, erased] = [replica.state.history, ERASURE.revision(replica.state)];
+    return floor < erased && replica.status().erasure?.step !== undefined ? erased : floor;
   }
 
   /** The revision at `moment`. The state must be as current as the request needs it. */
