@@ -51,7 +51,10 @@ type Writer = (
 
 /** At most this many keys are shown before the question; `--dry-run` shows all. */
 const SHOWN_KEYS_MAX = 200;
-/** A node writes parts in the order of the keys. If that needs more than this of a quota for a while, this process sorts them. */
+/**
+ * A node reverts keys in their order, so the data can grow half way and exceed a quota. If it
+ * would overshoot by more than this, the command writes the keys itself, the shrinking ones first.
+ */
 const PEAK_BYTES_MAX = 16 * 1024;
 const DONE_ALREADY = "These keys have been reverted already.\n";
 

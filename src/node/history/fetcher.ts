@@ -31,9 +31,15 @@ type Context = NodeContext & {
 
 /** The pause after all peers were asked doubles from `min` to `max` while none has more. */
 const RETRY_MS = { min: 500, max: 30_000 };
-/** So many rounds in vain show that nothing more is to come, and not merely that a peer lags. */
+/**
+ * After so many rounds without a result, the status stops saying that the node is fetching. One
+ * round is not enough, because a peer may only be lagging.
+ */
 const ROUNDS_MAX = 3;
-/** Former histories keep a copy of the data on the disk, so they wait only so long for the gap. */
+/**
+ * Former histories take much disk space. They are dropped if no peer supplies the changes that
+ * this node has missed within `idleMs`.
+ */
 const FORMER = { countMax: 3, idleMs: 3_600_000 };
 const FETCHED = {
   peer: rareBranch("history: fetched from a peer"),

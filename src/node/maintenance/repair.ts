@@ -344,7 +344,9 @@ async function isLastOfItsEntry(
   const isWanted = (item: StoredItem | null | undefined) =>
     item?.file === wanted.file && item.offset === wanted.offset;
   if (isWanted(state.find(key))) return true;
-  // Fetched history has other places, so with a like value in the entry, `wanted` must be found there.
+  // A fetch gives values new places, so a replaced `wanted` may not be recognised below. If the
+  // entry has replaced a value with the same checksum, `wanted` counts as last only if it is
+  // found.
   let [isFound, hasLikeValue] = [false, false];
   let cursor: Cursor | null = { revision: revision - 1, position: Infinity };
   while (cursor !== null) {

@@ -54,7 +54,10 @@ export class SnapshotTransfers {
     }
   }
 
-  /** Deletes can make the data fit again. They cause no snapshot while the history keeps their files. */
+  /**
+   * Takes a new snapshot after deletes, so that it may fit on the full follower. The schedule
+   * takes none, because the history still keeps the deleted values and no space would be freed.
+   */
   async #renewIfShrunk({ snapshot: { position } }: InstallSnapshotMessage): Promise<void> {
     const { applied: index, dataBytes } = this.#context.state();
     const offeredBytes = position.index <= this.#renewed.index ? this.#renewed.dataBytes : Infinity;

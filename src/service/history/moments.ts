@@ -41,7 +41,10 @@ export class Moments {
     this.#options = options;
   }
 
-  /** The history keeps erased changes for a moment, for running watches, but no read may see them. */
+  /**
+   * The oldest revision that may be read. During an erasure this is above the floor of the
+   * history, which keeps the erased changes for a moment so that running watches can read them.
+   */
   get oldest(): Revision {
     const { replica } = this.#options;
     const [{ floor }, erased] = [replica.state.history, ERASURE.revision(replica.state)];
