@@ -572,13 +572,17 @@ Deno.test("continuous backup: a backup whose maker has ended counts only when it
   assert.equal(fullBackups(disk.afterCrash("drop")), 1);
 });
 
-Deno.test("continuous backup: a leader that is short of space saves its log before it frees it", async () => {
+function startedOnSmallDisk(): ReturnType<typeof started> {
   const diskBytes = 32 * 1024 * 1024;
   const prepareDisk = (disk: SimDisk) => {
     disk.faults.capacityBytes = diskBytes;
     Object.assign(disk, { sizeBytes: () => diskBytes });
   };
-  const [cluster, disk] = await started({ nodes: 1, segmentBytes: diskBytes, prepareDisk });
+  return started({ nodes: 1, segmentBytes: diskBytes, prepareDisk });
+}
+
+Deno.test("continuous backup: a leader that is short of space saves its log before it frees it", async () => {
+  const [cluster, disk] = await startedOnSmallDisk();
   const overwrite = async () => {
     for (let count = 0; count < 1_000; count++) {
       valueOf(await cluster.put("n1", "key", "x".repeat(20_000)));
@@ -592,4 +596,13 @@ Deno.test("continuous backup: a leader that is short of space saves its log befo
   // A store that hangs must not make the writes fail.
   disk.hang(BACKUPS);
   await overwrite();
+});
+
+Deno.test("continuous backup: a slow store does not make a leader that is short of space refuse writes", async () => {
+  const [cluster, disk] = await startedOnSmallDisk();
+  disk.schedule = (complete) => void cluster.clock.after(1_000, complete);
+  for (let count = 0; count < 600; count++) {
+    valueOf(await cluster.put("n1", "key", "x".repeat(100_000)));
+    await cluster.clock.advance(20);
+  }
 });

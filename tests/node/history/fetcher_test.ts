@@ -2,11 +2,21 @@
 
 import assert from "node:assert/strict";
 import { latin1Text, utf8 } from "../../../src/base/mod.ts";
-import { type Command, type Cursor, ERASURE } from "../../../src/kv/mod.ts";
+import { type Command, type Cursor, ERASURE, type FormerHistory } from "../../../src/kv/mod.ts";
 import { HistoryExchange } from "../../../src/node/history/exchange.ts";
 import { SimCluster, type SimClusterOptions } from "../../support/sim_cluster.ts";
 import { valueOf } from "../../support/value_of.ts";
 import { withLimits } from "../../support/with_limits.ts";
+import { crashesOf } from "../../crash/crashes.ts";
+import { SeededRandom } from "../../support/seeded_random.ts";
+import { type SimDisk } from "../../support/sim_disk.ts";
+
+const TINY = {
+  logTailEntries: 1,
+  historyBlockBytes: 500,
+  historyIndexFanout: 3,
+  walReserveBytes: 4_096,
+};
 
 function test(
   name: string,
@@ -16,7 +26,7 @@ function test(
   Deno.test(
     name,
     () =>
-      withLimits({ logTailEntries: 1, historyBlockBytes: 500, historyIndexFanout: 3 }, async () => {
+      withLimits(TINY, async () => {
         const cluster = await SimCluster.started({ nodes: 3, ...options });
         await write(cluster);
         await run(cluster);
@@ -64,17 +74,22 @@ function settled(cluster: SimCluster): Promise<void> {
 }
 
 /** All stored changes, with their times and both values. */
-async function changesOf(cluster: SimCluster, id: string): Promise<string[]> {
-  const { history, values } = cluster.node(id).state;
+function changesOf(cluster: SimCluster, source: string | FormerHistory): Promise<string[]> {
+  return cluster.wait(
+    readChanges(typeof source === "string" ? cluster.node(source).state : source),
+  );
+}
+
+async function readChanges(
+  { history, values }: Pick<FormerHistory, "history" | "values">,
+): Promise<string[]> {
   const lines: string[] = [];
   for (let at: Cursor | null = { revision: history.floor, position: Infinity }; at !== null;) {
     const after: Cursor = at;
     const { block, end } = await history.blockAfter(after) ?? assert.fail();
     for (let number = 0; number < block.length; number++) {
       const { revision, position, timeMs, key, item, previous } = block.change(number);
-      const read = valueOf(
-        await cluster.wait(values.readAll([item ?? [], previous ?? []].flat(), "check")),
-      );
+      const read = valueOf(await values.readAll([item ?? [], previous ?? []].flat(), "check"));
       lines.push(
         [revision, position, timeMs, ...[key, ...read].map((one) => latin1Text(one))].join(),
       );
@@ -163,3 +178,38 @@ test("a node fetches no more than its own limit allows", async (cluster) => {
   const { sizeBytes } = cluster.node("n3").state.history;
   assert.ok(sizeBytes > 50_000 && sizeBytes <= 100_000, `${sizeBytes}`);
 }, { historyBytes: 100_000 });
+
+test("crash explorer: a node that is being caught up keeps only true history", async (cluster) => {
+  const first = await changesOf(cluster, "n3");
+  const [running, random, left] = [
+    cluster.disk("n3"),
+    new SeededRandom(1),
+    new Map<string, SimDisk>(),
+  ];
+  running.onOperation = () => {
+    for (const { content, disk } of crashesOf(running, random)) left.set(content, disk);
+  };
+  await reboot(cluster, "n3");
+  await settled(cluster);
+  await cluster.clock.advance(1_000);
+  running.onOperation = undefined;
+  const wanted = await changesOf(cluster, "n1");
+  for (const id of cluster.ids) cluster.crash(id);
+  let withFormer = 0;
+  for (const disk of left.values()) {
+    cluster.copyTo("n3", disk);
+    valueOf(await cluster.start("n3"));
+    const found = await changesOf(cluster, "n3");
+    const start = wanted.indexOf(found[0] ?? "");
+    assert.deepEqual(found, wanted.slice(start, start + found.length));
+    for (const former of cluster.node("n3").parts.formers.all) {
+      assert.deepEqual(
+        await changesOf(cluster, former),
+        first.filter((line) => parseInt(line) <= former.applied),
+      );
+      withFormer++;
+    }
+    cluster.crash("n3");
+  }
+  assert.ok(withFormer > 0, "no crash has left the file `former`");
+}, { cacheBytes: 0 });
