@@ -118,9 +118,10 @@ export class Commands {
     return { ...options, timeoutMs: deadlineAt - this.#clock.now() };
   }
 
-  /** With a timeout in `options`, searches of the history end when the caller no longer waits. */
-  turnsOf(caller: Caller, { timeoutMs }: RequestOptions = {}): Turns {
+  /** Searches of the history end when `call` is cancelled, or without one after the timeout. */
+  turnsOf(caller: Caller, { call, timeoutMs }: RequestOptions = {}): Turns {
     const turns = this.scheduler.turnsOf(accountOf(caller));
+    if (call) return { ...turns, isCallerGone: () => call.isCancelled === true };
     if (timeoutMs === undefined) return turns;
     const goneAt = this.#clock.now() + timeoutMs;
     return { ...turns, isCallerGone: () => this.#clock.now() > goneAt };

@@ -12,6 +12,8 @@ export type Consistency = "linearizable" | "stale";
 export type RequestOptions = {
   /** Replaces the configured timeout for this request. It is capped at the node's maximum. */
   readonly timeoutMs?: number;
+  /** Given if the protocol tells when the caller stops waiting. */
+  readonly call?: { readonly isCancelled?: boolean } | undefined;
 };
 
 export type ReadOptions = RequestOptions & { readonly consistency: Consistency };

@@ -37,7 +37,9 @@ export function readWithFailover<In, Out>(
     if (isStale?.(input)) return runStale(call, () => run(input, call));
     if (!isFromGoClient(call.request)) return run(input, call);
     const { timeoutMs = 0 } = call.options;
-    const options = timeoutMs > 2 * READ_MS_MIN ? { timeoutMs: timeoutMs / 2 } : call.options;
+    const options = timeoutMs > 2 * READ_MS_MIN
+      ? { ...call.options, timeoutMs: timeoutMs / 2 }
+      : call.options;
     return runIfLeaderReachable(call, () => run(input, { ...call, options }));
   };
 }

@@ -261,14 +261,14 @@ export function replyForMissingItems(error: unknown): Reply<never> {
 
 function optionsOf(request: Request): Reply<RequestOptions> {
   const timeout = request.header("grpc-timeout");
-  if (timeout === null) return ok({});
+  if (timeout === null) return ok({ call: request });
   const [, count, unit = ""] = /^(\d{1,8})([HMSmun])$/.exec(timeout) ?? [];
   if (count === undefined) {
     return err(
       refusal("malformedRequest", "grpc-timeout must be a number and a unit, such as 5S."),
     );
   }
-  return ok({ timeoutMs: Math.ceil(Number(count) * (UNIT_MS[unit] as number)) });
+  return ok({ call: request, timeoutMs: Math.ceil(Number(count) * (UNIT_MS[unit] as number)) });
 }
 
 /** Builds a "trailers-only" error response, the only form that gRPC clients retry on their own. */

@@ -27,6 +27,8 @@ export interface Request {
   /** Whether the request arrived over TLS. */
   readonly isSecure?: boolean;
   readonly isHttp2?: boolean;
+  /** Whether the stream has ended. HTTP/1 cannot tell, as a client that closes may still read. */
+  readonly isCancelled?: boolean;
   /** 0 for HTTP/1.0, and 1 for HTTP/1.1. */
   readonly minorVersion?: number;
   /** Returns the value of a header, or null. `name` must be in lower case. */

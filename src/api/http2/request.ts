@@ -41,6 +41,7 @@ export class Http2Request implements Request {
   anonymous: Caller | undefined;
   /** Whether the route of the request streams in both directions. */
   isDuplex = false;
+  isCancelled = false;
   bodyBytesMax: number;
   /** The value of Content-Length, or null if there is none. */
   bodyLength: number | null = null;

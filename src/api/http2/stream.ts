@@ -405,6 +405,7 @@ export class Stream implements SendingStream, UnsentAnswer {
   close(): void {
     if (this.#phase === "closed") return;
     this.#phase = "closed";
+    this.#request.isCancelled = true;
     this.unsent = EMPTY;
     this.#owner.sender.cancel(this);
     this.#countUnsent(0);

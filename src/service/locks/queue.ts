@@ -97,7 +97,8 @@ export class Queue {
 // --- Steps ---------------------------------------------------------------------------------------
 
 export function linearizable(options: RequestOptions) {
-  return { ...options, consistency: "linearizable" } as const;
+  // A waiter must still leave the queue after its call was cancelled.
+  return { ...options, call: undefined, consistency: "linearizable" } as const;
 }
 
 export function isAt({ key, created }: QueuedKey): ActionCheck {

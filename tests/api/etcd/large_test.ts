@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { checkBackup } from "../../../src/backup/mod.ts";
-import { concat, limits } from "../../../src/base/mod.ts";
+import { concat, limits, sleep } from "../../../src/base/mod.ts";
 import { nativeHash } from "../../../src/platform/mod.ts";
 import { valueOf } from "../../support/value_of.ts";
 import { withLimits } from "../../support/with_limits.ts";
@@ -133,3 +133,22 @@ etcdTest("HashKV depends on the items at its revision only", {}, async (etcd) =>
   assert.notEqual(await hashAt(), first);
   assert.equal(await hashAt(header.revision), first);
 });
+
+etcdTest(
+  "a search of the history ends when its call is cancelled",
+  {},
+  (etcd, harness) =>
+    withLimits({ historyBlockBytes: 200 }, async () => {
+      const { state } = harness.replica;
+      const [revision, blockAfter] = [state.applied, state.history.blockAfter.bind(state.history)];
+      fill(harness, 100);
+      let reads = 0;
+      state.history.blockAfter = (cursor) =>
+        sleep(harness.clock, 100 + reads++).then(() => blockAfter(cursor));
+      const call = etcd.open("KV/Range").send({ ...DIRECTORY, revision }).endRequest();
+      await call.take(250);
+      call.cancel();
+      await call.take(5_000);
+      assert.equal(reads, 3);
+    }),
+);
