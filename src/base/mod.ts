@@ -48,4 +48,13 @@ export * from "./turns.ts";
 export * from "./variables.ts";
 export * from "./deno_values.ts";
 export * from "./states.ts";
-export { jobFrom, KEPT_REASONS, type KeptReason, keptReason } from "./reverts.ts";
+export { growthBytesOf, historyBytesOf, RevertCost } from "./revert_cost.ts";
+export {
+  CONFLICT_RULES,
+  type ConflictRule,
+  jobFrom,
+  KEPT_REASONS,
+  type KeptReason,
+  keptReason,
+  revertActionOf,
+} from "./reverts.ts";

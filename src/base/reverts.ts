@@ -5,6 +5,10 @@ import { hex, latin1Text } from "./bytes.ts";
 export const KEPT_REASONS = ["lock", "leaseEnded", "leased", "expired"] as const;
 export type KeptReason = typeof KEPT_REASONS[number];
 
+/** What a revert does with a key that has changed again. The first is the default. */
+export const CONFLICT_RULES = ["fail", "skip", "overwrite"] as const;
+export type ConflictRule = typeof CONFLICT_RULES[number];
+
 /** A lease is given as a number, or in hexadecimal. */
 type Item = {
   readonly lease?: bigint | string | undefined;
@@ -22,6 +26,23 @@ export function keptReason(
   // This reason comes last, because a caller can override it.
   const isLeased = after?.lease !== undefined && !hasEnded("after");
   return isLeased && after.lease !== before?.lease ? "leased" : undefined;
+}
+
+/** What a revert does with a key that differs. For a conflict, the result is the caller's rule. */
+export function revertActionOf(
+  { kept, afterwards, againAt }: {
+    kept?: KeptReason | undefined;
+    afterwards?: "changed" | "reverted" | undefined;
+    againAt?: number | undefined;
+  },
+  { conflicts = "fail", leased }: {
+    conflicts?: ConflictRule | undefined;
+    leased?: boolean | undefined;
+  },
+): "write" | "keep" | "done" | ConflictRule {
+  if (kept !== undefined && !(kept === "leased" && leased)) return "keep";
+  if (afterwards === undefined || (againAt !== undefined && conflicts !== "fail")) return "write";
+  return afterwards === "reverted" ? "done" : conflicts;
 }
 
 /** The key of a lock or of a candidate in an election ends with the id of its lease. */

@@ -44,7 +44,7 @@ export { describeCommand } from "./commands/describe.ts";
 export type { NeededValues } from "./commands/needed_values.ts";
 export { type HistorySource, historySource } from "./history/backfill.ts";
 export { readPlace, writePlace } from "./items/item_codec.ts";
-export { ChangeBlock, type Cursor, type StoredChange } from "./history/change_block.ts";
+export { ChangeBlock, type Cursor, endOf, type StoredChange } from "./history/change_block.ts";
 export type { FoundBlock } from "./history/history.ts";
 export {
   misdatingStep,

@@ -73,7 +73,6 @@ export {
   type ReloadableNodeKeys,
 } from "./admin/key_ring.ts";
 export type { ListAnswer, ListEntry, ListRequest } from "./kv/list.ts";
-export { CONFLICT_RULES } from "./history/revert.ts";
 export type { Version } from "./history/history_service.ts";
 export { MEMBER_EVENTS, MEMBER_ROLES } from "../members/mod.ts";
 export { type ActionStepRequest, actionStepsMax } from "./kv/actions.ts";

@@ -97,9 +97,12 @@ clusterTest(
     await visit.button("Revert 600 keys in parts").click();
     await visit.sees("500 done");
     await visit.check("revert-parts");
+    await put(["between"], "others");
     seen.resolve();
     await visit.sees("Reverted 600 keys");
     assert.doesNotMatch(await items(""), /bad/);
+    await visit.button("Undo this revert…").click();
+    await visit.sees("600 keys will go back");
 
     const long = await put(keys.slice(0, 10), new Uint8Array(1_000_000));
     await put(keys.slice(0, 10), "bad");
@@ -152,6 +155,16 @@ clusterTest("web UI: a short history is shown, and each version is restored", {
   await visit.page.locator(".history .delete").click();
   await visit.button("Restore by deleting").click();
   await until("the key is gone", async () => await items("key") === "");
+
+  const many = Array.from({ length: 600 }, (_, at) => `many/${at}`);
+  const good = await put(many, "good");
+  await put(many, new Uint8Array(5_000));
+  await visit.go("#/keys?prefix=many/");
+  await visit.button("Revert…").click();
+  await preview(visit, good);
+  await visit.sees("The history has too little room");
+  await visit.missing("Revert 600 keys");
+  await visit.check("revert-unsafe");
   await visit.close();
   await client.close();
 });

@@ -1,6 +1,6 @@
 /** `keva delete`: removes one key, or all keys with a prefix. */
 
-import { CommandError, printedKey, usageError } from "../../base/mod.ts";
+import { CommandError, historyBytesOf, printedKey, usageError } from "../../base/mod.ts";
 import { type KevaClient, KevaError } from "../../client/mod.ts";
 import { connect } from "../connect/connect.ts";
 import type { Context } from "../context.ts";
@@ -17,7 +17,7 @@ import {
   ifRevisionOption,
   timeoutOption,
 } from "../io/options.ts";
-import { checkUndoFits, historyBytesOf, planUndo, type UndoPlan } from "../history/undo_plan.ts";
+import { checkUndoFits, planUndo, type UndoPlan } from "../history/undo_plan.ts";
 
 const EPILOGUE = `
 Deleting a key that does not exist succeeds. With --prefix, all items are removed in one

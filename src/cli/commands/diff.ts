@@ -22,6 +22,7 @@ import { ageIdentityOption } from "../backup/age_keys.ts";
 import { clusterIdOption } from "../backup/backup_place.ts";
 import { compareWithBackup } from "../history/backup_differences.ts";
 import { runInterruptibly } from "../io/interruption.ts";
+import { printNotice } from "../io/messages.ts";
 
 const EPILOGUE = `
 ${SELECTION_HELP}
@@ -52,9 +53,10 @@ export function diffCommand(context: Context) {
     .option("--json", "print a line of JSON for each key, with its items before and after")
     .addOption(consistencyOption())
     .addOption(staleOption())
-    .addOption(jobOption()).addOption(backupOption()).addOption(clusterIdOption()).addOption(
-      ageIdentityOption(),
-    )
+    .addOption(jobOption())
+    .addOption(backupOption())
+    .addOption(clusterIdOption())
+    .addOption(ageIdentityOption())
     .addOption(keyBase64Option())
     .addOption(keyHexOption())
     .addOption(timeoutOption())
@@ -65,7 +67,9 @@ export function diffCommand(context: Context) {
       const selection = parseSelection(text, options);
       const client = await connect(context, options);
       const zone = context.timeZone();
+      let isEmpty = true;
       const visit = async (one: Difference) => {
+        isEmpty = false;
         await context.stdout.send(json ? differenceJsonLine(one) : differenceLines(one, zone));
       };
       if (backup === undefined) {
@@ -73,14 +77,20 @@ export function diffCommand(context: Context) {
         for await (const one of client.diff({ ...selection, ...span, consistency, values: true })) {
           await visit(one);
         }
-        return;
+      } else {
+        const { clusterId, ageIdentity } = options;
+        const source = { ...selection, backup, clusterId, ageIdentity, since, until };
+        await runInterruptibly(
+          context,
+          "the output is incomplete",
+          (signal) => compareWithBackup(context, client, { ...source, signal, visit }),
+        );
       }
-      const { clusterId, ageIdentity } = options;
-      const source = { ...selection, backup, clusterId, ageIdentity, since, until };
-      await runInterruptibly(
-        context,
-        "the output is incomplete",
-        (signal) => compareWithBackup(context, client, { ...source, signal, visit }),
-      );
+      if (isEmpty && selection.key && !json) {
+        printNotice(
+          context,
+          "this key does not differ; for all keys that begin like this, add --prefix",
+        );
+      }
     });
 }

@@ -4,6 +4,7 @@ import { Option } from "@commander-js/extra-typings";
 import {
   CommandError,
   EMPTY,
+  historyBytesOf,
   limits,
   printedKey,
   readOrFail,
@@ -37,13 +38,7 @@ import { parsePrefix } from "../io/key_argument.ts";
 import { readLines } from "../io/lines.ts";
 import { printNotice, warn } from "../io/messages.ts";
 import { clientCommand, timeoutOption, wholeNumberParser } from "../io/options.ts";
-import {
-  checkUndoFits,
-  checkUndoKept,
-  historyBytesOf,
-  planUndo,
-  type UndoPlan,
-} from "../history/undo_plan.ts";
+import { checkUndoFits, checkUndoKept, planUndo, type UndoPlan } from "../history/undo_plan.ts";
 
 const EPILOGUE = `
 With --prefix, FILE is a directory or a file of .env, JSON, YAML or TOML. Nested names are joined by
@@ -53,9 +48,8 @@ only what differs is written: in one transaction, if it has at most ${limits.ope
 Without --prefix, FILE has items as "keva export" writes them: objects with key or key64, value or
 value64 (base64), contentType and expiresMs. The output of "keva list --values --json", "etcdctl get
 --prefix '' -w json" and "consul kv export" is accepted too. Items are stored one by one, over existing
-ones. One that has expired is deleted at once, so its key is gone. Neither it nor any other that expires
-replaces a key with a lease. One that names a lease is left
-out if that has ended.
+ones. One that has expired is deleted at once, so its key is gone. No item that expires replaces a key
+with a lease. One that names a lease is left out if that has ended.
 
 If an import fails, the message says what was stored. It is safe to run it again. The command that
 undoes the stored changes goes to standard error.

@@ -5,6 +5,7 @@ import {
   CommandError,
   concat,
   escapedValuePreview,
+  historyBytesOf,
   latin1Text,
   limits,
   printableText,
@@ -142,10 +143,11 @@ export async function store(
 ): Promise<void> {
   // The longest value goes first, so that nothing is stored if the cluster refuses it. Deletions go
   // last, so that a renamed key is never missing.
-  const queue = changes.toSorted((a, b) =>
+  let queue = changes.toSorted((a, b) =>
     (b.item?.value.length ?? -1) - (a.item?.value.length ?? -1)
   );
   let bytesMax: number = limits.valueBytesCeiling;
+  let isFreeingFirst = false;
   for (let done = 0; done < queue.length;) {
     signal.throwIfAborted();
     const { batch, bytes } = nextBatch(queue, done, bytesMax);
@@ -157,9 +159,25 @@ export async function store(
       progress.isInDoubt = error.effect === "unknown";
       // The size of a request is a setting of the node, which a client learns only from a refusal.
       if (error.status === 413 && batch.length > 1) bytesMax = bytes / 2;
-      else throw failure(error, { batch, done, total: queue.length });
+      else if (
+        error.code === "quotaExceeded" && !isFreeingFirst && growthOf(queue.slice(done)) <= 0
+      ) {
+        // The result fits the quota, but only if the deletions come before the other changes.
+        const rest = queue.slice(done).sort((a, b) => growthOf([a]) - growthOf([b]));
+        [queue, isFreeingFirst] = [queue.slice(0, done).concat(rest), true];
+      } else throw failure(error, { batch, done, total: queue.length });
     }
   }
+}
+
+/** About how many bytes these changes add to the data. */
+function growthOf(changes: readonly Change[]): number {
+  return changes.reduce(
+    (sum, { key, item, exists, replacedBytes }) =>
+      sum + (item ? historyBytesOf(key, item.value.length) : 0) -
+      (exists ? historyBytesOf(key, replacedBytes) : 0),
+    0,
+  );
 }
 
 function nextBatch(

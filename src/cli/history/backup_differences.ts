@@ -3,6 +3,7 @@
 import {
   bytesEqual,
   compareBytes,
+  EMPTY,
   formatLeaseId,
   keptReason,
   latin1Text,
@@ -39,19 +40,27 @@ export async function compareWithBackup(
   options: BackupComparison,
 ): Promise<{ since: number; until: number | undefined; isPlace: boolean }> {
   const { key: only, prefix = only as Uint8Array, signal, visit } = options;
-  const itemsAtEnd = new Map<string, Pick<BackupItem, "revision" | "expiresMs">>();
+  const itemsAtEnd = new Map<
+    string,
+    Pick<BackupItem, "revision" | "expiresMs"> & { digest: string }
+  >();
+  const digestOf = ({ value = EMPTY, contentType, lease, expiresMs }: Version) =>
+    [latin1Text(context.ports.hash.sha256(value)), lease ?? expiresMs, contentType].join();
   const { revision: until } = options.until === undefined
     ? {}
     : await readMoment(context, options, {
       at: options.until,
-      take: ({ key, revision, expiresMs = Infinity }) =>
-        void itemsAtEnd.set(latin1Text(key), { revision, expiresMs }),
+      take: (item) => {
+        const { key, revision, expiresMs = Infinity } = item;
+        itemsAtEnd.set(latin1Text(key), { revision, expiresMs, digest: digestOf(versionOf(item)) });
+      },
     });
   const alive = new Map<string, boolean>();
   const compare = async (key: Uint8Array, before: Version | null, after: Version | null) => {
-    const { revision = 0, expiresMs = Infinity } = itemsAtEnd.get(latin1Text(key)) ?? {};
+    const { revision = 0, expiresMs = Infinity, digest } = itemsAtEnd.get(latin1Text(key)) ?? {};
     const [atEnd, nowMs] = [until === undefined ? null : revision, context.ports.clock.wallTime()];
     if (areSame(before, after) || atEnd === (before?.revision ?? 0)) return;
+    if (digest !== undefined && before !== null && digest === digestOf(before)) return;
     if (before?.lease !== undefined && !alive.has(before.lease)) {
       alive.set(before.lease, await isAlive(client, before.lease));
     }
@@ -67,6 +76,7 @@ export async function compareWithBackup(
       after,
       ...kept && { kept },
       ...hasChanged && { afterwards: "changed" },
+      ...hasChanged && after && digest === digestOf(after) && { againAt: after.revision },
     });
   };
   const listed = client.list({ prefix, values: true, signal, ...only && { limit: 1 } });

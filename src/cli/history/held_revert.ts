@@ -8,6 +8,7 @@ import {
   type Clock,
   CommandError,
   EMPTY,
+  growthBytesOf,
   type Hash,
   limits,
   printedKey,
@@ -22,7 +23,6 @@ import {
   type TransactionStep,
   type Version,
 } from "../../client/mod.ts";
-import { growthBytesOf } from "./revert_preview.ts";
 
 type Values = Scratch["values"];
 type Options = Pick<RevertOptions, "conflicts" | "leased" | "asJob" | "signal" | "onProgress">;

@@ -1,9 +1,9 @@
 /** Prints what a revert will do with each key, and counts it. */
 
+import { revertActionOf, RevertCost } from "../../base/mod.ts";
 import type { Difference, RevertOptions } from "../../client/mod.ts";
 import type { Context } from "../context.ts";
 import { differenceLines, keptLine } from "./difference_lines.ts";
-import { historyBytesOf } from "./undo_plan.ts";
 
 type Options = Pick<RevertOptions, "conflicts" | "leased"> & { readonly shownMax: number };
 
@@ -15,11 +15,7 @@ export class RevertPreview {
   ended = 0;
   /** The number of keys that stay as they are because they have changed again. */
   skipped = 0;
-  /** What the revert adds to the history. */
-  historyBytes = 0;
-  writtenBytes = 0;
-  /** By how much the data grows in the end, and at most if the keys are written in their order. */
-  readonly growth = { bytes: 0, peakBytes: 0 };
+  readonly cost = new RevertCost();
   /** Whether a key has its earlier item again already. It is neither shown nor counted. */
   isPartlyDone = false;
   /** Whether the revert puts a key into a lease. */
@@ -38,30 +34,24 @@ export class RevertPreview {
 
   /** Returns whether the key will be written. To overwrite a key, `after` must be its present item. */
   async add(difference: Difference): Promise<boolean> {
-    const { conflicts = "fail", leased, shownMax } = this.#options;
+    const { leased, shownMax } = this.#options;
     const { key, before, after } = difference;
-    const reason = difference.kept === "leased" && leased ? undefined : difference.kept;
+    const action = revertActionOf(difference, this.#options);
     if (hasEnded(difference)) this.ended++;
-    const isAsLeft = difference.againAt !== undefined && conflicts !== "fail";
-    const later = reason === undefined && !isAsLeft ? difference.afterwards : undefined;
-    this.isPartlyDone ||= later === "reverted";
-    if (later === "changed" && conflicts === "fail") this.conflict ??= key;
-    if (later === "reverted" || this.conflict !== undefined) return false;
+    this.isPartlyDone ||= action === "done";
+    if (action === "fail") this.conflict ??= key;
+    if (action === "done" || this.conflict !== undefined) return false;
     const isLeased = !leased && after?.lease !== undefined && after.lease !== before?.lease;
-    const kept = !later
-      ? reason
-      : conflicts === "skip"
+    const skipped = action === "skip"
       ? "changed"
-      : isLeased
+      : action === "overwrite" && isLeased
       ? "leased"
       : undefined;
-    if (later && kept) this.skipped++;
+    const kept = action === "keep" ? difference.kept : skipped;
+    if (skipped) this.skipped++;
     if (kept === undefined) {
       this.count++;
-      this.historyBytes += historyBytesOf(key, after?.bytes);
-      this.writtenBytes += historyBytesOf(key, before?.bytes);
-      this.growth.bytes += growthBytesOf(difference);
-      this.growth.peakBytes = Math.max(this.growth.peakBytes, this.growth.bytes);
+      this.cost.add(difference);
       this.givesLease ||= before?.lease !== undefined && before.lease !== after?.lease;
     }
     if (this.all++ < shownMax) {
@@ -81,10 +71,4 @@ export class RevertPreview {
 
 export function hasEnded({ kept }: Difference): boolean {
   return kept === "expired" || kept === "leaseEnded";
-}
-
-/** About how much reverting this key adds to the data. */
-export function growthBytesOf({ key, before, after }: Difference): number {
-  return (before ? historyBytesOf(key, before.bytes) : 0) -
-    (after ? historyBytesOf(key, after.bytes) : 0);
 }

@@ -51,25 +51,13 @@ type Writer = (
 
 /** At most this many keys are shown before the question; `--dry-run` shows all. */
 const SHOWN_KEYS_MAX = 200;
-/**
- * A node reverts keys in their order, so the data can grow half way and exceed a quota. If it
- * would overshoot by more than this, the command writes the keys itself, the shrinking ones first.
- */
-const PEAK_BYTES_MAX = 16 * 1024;
 const DONE_ALREADY = "These keys have been reverted already.\n";
 
 export async function revertFromHistory(
   how: Reverting,
   { to, from, job }: { to: Moment; from: Moment | undefined; job: string | undefined },
 ): Promise<void> {
-  const {
-    context,
-    client,
-    target,
-    conflicts,
-    held,
-    plan: { freeBytes = Infinity, diskBytes = Infinity },
-  } = how;
+  const { context, client, target, conflicts, held, plan } = how;
   // The node may have the item of a single key at a revision from before its history.
   const since = target.key && typeof to === "number" ? to : await client.revision({ at: to });
   const span = { ...target, since, until: await client.revision({ at: from }), job, conflicts };
@@ -86,12 +74,8 @@ export async function revertFromHistory(
     // Only the node knows whether long values fit into one transaction.
     done = await write(shown, (options) => client.revert({ ...span, ...options }));
   }
-  // The files of the history, which count towards its limit too, can be twice as large.
-  // A written value is in the log and in a value file, and cleaning may copy it.
-  const endangersSource = 2 * preview.historyBytes > freeBytes ||
-    3 * preview.writtenBytes > diskBytes;
-  const { bytes, peakBytes } = preview.growth;
-  if (done === null && (endangersSource || peakBytes > Math.max(0, bytes) + PEAK_BYTES_MAX)) {
+  const endangersSource = preview.cost.endangersSource(plan);
+  if (done === null && (endangersSource || preview.cost.overshoots)) {
     const again = newPreview(how, 0);
     for await (const one of differences(how, span)) if (await again.add(one)) await held.add(one);
     checkConflict({ ...shown, preview: again });
@@ -172,11 +156,11 @@ function checkConflict(shown: Shown): void {
 /** Ends the preview, and returns whether anything is to be written. */
 function hasWork(shown: Shown): boolean {
   const { context, preview, target, span, plan, revision, dryRun, isDenied } = shown;
-  const { count, all, skipped, isPartlyDone, historyBytes } = preview;
+  const { count, all, skipped, isPartlyDone, cost } = preview;
   checkConflict(shown);
   preview.end();
   if (count > 0) {
-    checkUndoFits(context, plan, historyBytes);
+    checkUndoFits(context, plan, cost.historyBytes);
     const what = span.until === undefined ? "this, and undo later changes too" : "exactly this";
     if (dryRun) context.stderr.write(`to do ${what}: ${revertCommandText(target, span)}\n`);
     return !dryRun;

@@ -5,8 +5,6 @@ import { type HistoryRoom, type KevaClient, KevaError } from "../../client/mod.t
 import type { Context } from "../context.ts";
 import { warn } from "../io/messages.ts";
 
-/** What a change takes in the history, besides its key and the replaced value. */
-const CHANGE_BYTES = 130;
 /** The rest of the limit may go to the index. */
 const SURE_SHARE = 1 / 2;
 
@@ -25,10 +23,6 @@ export async function planUndo({ ports }: Context, client: KevaClient): Promise<
     if (error instanceof KevaError && (error.status === 403 || error.status === 404)) return {};
     throw error;
   }
-}
-
-export function historyBytesOf(key: Uint8Array, replacedBytes = 0): number {
-  return CHANGE_BYTES + key.length + replacedBytes;
 }
 
 /** Warns if the history cannot keep changes of this size. */
@@ -52,5 +46,5 @@ export async function checkUndoKept(
 ): Promise<void> {
   if (plan.limitBytes === undefined || first === 0) return;
   const { oldestRevision = 0 } = await client.historyRoom().catch(() => plan);
-  checkUndoFits(context, plan, oldestRevision < first ? CHANGE_BYTES : Infinity);
+  checkUndoFits(context, plan, oldestRevision < first ? 1 : Infinity);
 }

@@ -1,6 +1,14 @@
 /** The changes of keys with their times and authors, differences between revisions, and reverts. */
 
-import { AUTHOR_FORMAT_LEVEL, err, limits, type Moment, ok, successor } from "../../base/mod.ts";
+import {
+  AUTHOR_FORMAT_LEVEL,
+  type ConflictRule,
+  err,
+  limits,
+  type Moment,
+  ok,
+  successor,
+} from "../../base/mod.ts";
 import {
   type Attribution,
   type Cursor,
@@ -35,13 +43,7 @@ import type { CommandOptions, ReadOptions } from "../types.ts";
 import { checkKeys } from "../validation.ts";
 import { type Comparison, type Difference, differencesIn } from "./differences.ts";
 import { Moments, type MomentsOptions } from "./moments.ts";
-import {
-  checkRevertAllowed,
-  type ConflictRule,
-  executeRevert,
-  planRevert,
-  type RevertAnswer,
-} from "./revert.ts";
+import { checkRevertAllowed, executeRevert, planRevert, type RevertAnswer } from "./revert.ts";
 import type { HistoryRoom } from "../../wire/mod.ts";
 
 type Options = MomentsOptions & { readonly access: Access; readonly leases: LeaseService };

@@ -2,12 +2,14 @@
 
 import {
   assert,
+  type ConflictRule,
   err,
   ETCD_API_FORMAT_LEVEL,
   limits,
   ok,
   printedKey,
   type Result,
+  revertActionOf,
 } from "../../base/mod.ts";
 import {
   type Item,
@@ -29,10 +31,6 @@ import type { CommandOptions } from "../types.ts";
 import { firstError } from "../validation.ts";
 import { linearize } from "../linearize.ts";
 import { type Comparison, type Difference, differencesIn } from "./differences.ts";
-
-/** What a revert does with a key that has changed again after `until`. The first is the default. */
-export const CONFLICT_RULES = ["fail", "skip", "overwrite"] as const;
-export type ConflictRule = typeof CONFLICT_RULES[number];
 
 export type RevertAnswer = {
   /** The revisions that were compared. */
@@ -86,7 +84,7 @@ export async function planRevert(
   ranges: readonly KeyRange[],
   planning: Planning,
 ): Promise<Result<Plan, ServiceError> | null> {
-  const { earlier, later, present, inParts, conflicts } = planning;
+  const { earlier, later, present, inParts } = planning;
   const wanted: Difference<StoredItem>[] = [];
   let [bytes, kept, skipped, examined] = [0, 0, 0, 0];
   let [last, next]: (Uint8Array | null)[] = [null, null];
@@ -94,14 +92,9 @@ export async function planRevert(
     if (one === null) return null;
     if (planning.isLate()) return err(TOO_SLOW);
     const { key, before, after } = one;
-    const afterwards = one.againAt !== undefined && conflicts !== "fail"
-      ? undefined
-      : one.afterwards;
-    const isKept = one.kept !== undefined && !(one.kept === "leased" && planning.leased);
-    const isWanted = !isKept && (before !== null || after !== null);
-    const isConflict = isWanted && afterwards === "changed";
-    if (isConflict && conflicts === "fail") return err(changedSince(key, later.revision));
-    const writes = isConflict ? conflicts === "overwrite" : isWanted && afterwards === undefined;
+    const action = (before !== null || after !== null) && revertActionOf(one, planning);
+    if (action === "fail") return err(changedSince(key, later.revision));
+    const writes = action === "write" || action === "overwrite";
     const moreBytes = writes ? OVERHEAD_BYTES + 2 * key.length + (before?.length ?? 0) : 0;
     const isFull = writes && wanted.length > 0 &&
       (wanted.length === limits.revertKeysMax || bytes + moreBytes > limits.revertBytesMax);
@@ -112,9 +105,9 @@ export async function planRevert(
       next = last;
       break;
     }
-    if (isKept) kept++;
+    if (action === "keep") kept++;
     if (writes) wanted.push(one);
-    else if (isConflict) skipped++;
+    if (action === "skip") skipped++;
     bytes += moreBytes;
     last = key;
   }

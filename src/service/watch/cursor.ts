@@ -5,15 +5,11 @@
  * history.
  */
 
-import type { Cursor, Revision } from "../../kv/mod.ts";
+import { type Cursor, endOf, type Revision } from "../../kv/mod.ts";
 import type { Waker } from "./waker.ts";
 
 /** A position that is older than any history, so a watch at it is always reset or ended. */
-export const CURSOR_BEFORE_HISTORY = cursorAfterRevision(-1);
-
-export function cursorAfterRevision(revision: Revision): Cursor {
-  return { revision, position: Infinity };
-}
+export const CURSOR_BEFORE_HISTORY = endOf(-1);
 
 export class WatchCursor {
   readonly #waker: Waker;
@@ -46,7 +42,7 @@ export class WatchCursor {
 
   /** Advances to `revision`, but never back, because a watch may begin at a future revision. */
   skipTo(revision: Revision): void {
-    if (revision >= this.#position.revision) this.#position = cursorAfterRevision(revision);
+    if (revision >= this.#position.revision) this.#position = endOf(revision);
   }
 
   /**

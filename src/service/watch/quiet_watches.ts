@@ -1,9 +1,8 @@
 /** Decides when a node stores how long its watches have been quiet; see `quiet_spans.ts`. */
 
 import { type Account, type Clock, type Hash, untilDeadline } from "../../base/mod.ts";
-import type { Revision } from "../../kv/mod.ts";
+import { endOf, type Revision } from "../../kv/mod.ts";
 import type { Replica } from "../../node/mod.ts";
-import { cursorAfterRevision } from "./cursor.ts";
 import { type QuietSpan, QuietSpans } from "./quiet_spans.ts";
 
 type Options = {
@@ -56,7 +55,7 @@ export class QuietWatches {
     if (clock.now() < this.#dueAt || history.floor === 0 || !reachesLeader) return;
     this.#dueAt = clock.now() + INTERVAL_MS;
     const middle = (history.floor + applied) / 2;
-    const hasChanges = history.hasAnyAfter(cursorAfterRevision(this.#storedUpTo));
+    const hasChanges = history.hasAnyAfter(endOf(this.#storedUpTo));
     if (this.#storedUpTo > middle || !hasChanges) return;
     this.#storedUpTo = applied;
     void this.#store();

@@ -26,6 +26,7 @@ import {
 } from "../../base/mod.ts";
 import {
   type Change,
+  endOf,
   type KeyOrRange,
   type KeyRange,
   type LogEntryChangesBatch,
@@ -44,7 +45,7 @@ import {
   UNREADABLE_HISTORY,
 } from "../errors.ts";
 import { checkKeys } from "../validation.ts";
-import { CURSOR_BEFORE_HISTORY, cursorAfterRevision, WatchCursor } from "./cursor.ts";
+import { CURSOR_BEFORE_HISTORY, WatchCursor } from "./cursor.ts";
 import { WatchPermissions } from "./permissions.ts";
 import type { QuietSpan } from "./quiet_spans.ts";
 import { QuietWatches } from "./quiet_watches.ts";
@@ -227,7 +228,7 @@ export class WatchStream<W extends RangeWatchRequest> {
       cursor: new WatchCursor(
         waker,
         prefix,
-        start === null ? CURSOR_BEFORE_HISTORY : cursorAfterRevision(start),
+        start === null ? CURSOR_BEFORE_HISTORY : endOf(start),
       ),
       lastSent: after,
       quietAfter: after,
@@ -530,11 +531,11 @@ function isUntouchedAt(
   revision: Revision,
   { start, end }: KeyRange,
 ): boolean {
-  const before = cursorAfterRevision(revision - 1);
+  const before = endOf(revision - 1);
   const found = history.blockAtHand(before);
   if (!found || (found.end !== null && found.end.position !== Infinity)) return false;
   const { block } = found;
-  const [from, to] = [block.firstAfter(before), block.firstAfter(cursorAfterRevision(revision))];
+  const [from, to] = [block.firstAfter(before), block.firstAfter(endOf(revision))];
   if (to - from > EXAMINED_AT_START_MAX) return false;
   for (let at = from; at < to; at++) {
     const key = block.key(at);

@@ -39,6 +39,7 @@ export function Revert({ reader, route, prefix, onWrite, onClose }: Props): VNod
   // A failed attempt may have written at unknown revisions, which an undo would leave out.
   const hasUnknownWrites = useRef(false);
   const isRunning = progress !== undefined;
+  const isUnsafe = inParts && plan?.endangersSource === true;
   const isDisabled = isRunning || reader.isPaused || reader.consistency === "stale";
   useEffect(() => {
     if (asked === undefined) return;
@@ -98,13 +99,23 @@ export function Revert({ reader, route, prefix, onWrite, onClose }: Props): VNod
       {typeof failure === "string"
         ? <Notice tone="bad">{failure}</Notice>
         : failure && <ErrorNotice error={failure} />}
-      {inParts && (
+      {typeof failure === "object" && failure.code === "quotaExceeded" && inParts && (
+        <Notice tone="neutral">
+          If the result fits the quota, <code>keva revert</code> completes this, because it frees space first.
+        </Notice>
+      )}
+      {isUnsafe && (
+        <Notice tone="bad">
+          The history has too little room, so the first parts of this revert could push out the values for the others. Run <code>keva revert</code> instead, which copies all values first.
+        </Notice>
+      )}
+      {inParts && !isUnsafe && (
         <Notice tone="warning">
           This is too much for one transaction. Clients will see the states between the parts. Stay
           on this page until all are done.
         </Notice>
       )}
-      {plan && plan.changed.count > 0 && (
+      {plan && plan.changed.count > 0 && !isUnsafe && (
         <div class="actions">
           <button type="button" class="danger" disabled={isDisabled} onClick={() => run(plan)}>
             Revert {pluralText(plan.changed.count, "key")}

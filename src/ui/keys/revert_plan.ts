@@ -1,6 +1,15 @@
 /** Finds out what the revert of a folder would do. */
 
-import { err, jobFrom, type Moment, ok, parseMoment, type Result } from "../../base/mod.ts";
+import {
+  err,
+  jobFrom,
+  type Moment,
+  ok,
+  parseMoment,
+  type Result,
+  revertActionOf,
+  RevertCost,
+} from "../../base/mod.ts";
 import type { Difference, KevaClient } from "../../client/mod.ts";
 import { KEPT_TEXTS } from "./restore.ts";
 
@@ -32,6 +41,8 @@ export type RevertPlan = {
   };
   readonly changed: KeyGroup;
   readonly kept: KeyGroup;
+  /** Whether a revert in parts could push the earlier items out of the history. */
+  readonly endangersSource: boolean;
 };
 
 /** Returns a sentence if the form is filled in wrongly. Other failures are thrown. */
@@ -57,34 +68,27 @@ export async function readRevertPlan(
     leased,
     timeoutMs: TIMEOUT_MS,
   };
-  const plan: RevertPlan = {
-    request,
-    changed: { count: 0, rows: [] },
-    kept: { count: 0, rows: [] },
-  };
+  const [changed, kept]: [KeyGroup, KeyGroup] = [{ count: 0, rows: [] }, { count: 0, rows: [] }];
+  const cost = new RevertCost();
   for await (const difference of client.diff({ ...request, signal })) {
-    if (difference.afterwards === "reverted") continue;
-    const reason = reasonToKeep(difference, form);
-    const group = reason === undefined ? plan.changed : plan.kept;
-    const row = { key: difference.key, note: reason ?? effectText(difference) };
+    const action = revertActionOf(difference, form);
+    if (action === "done") continue;
+    const group = action === "keep" || action === "skip" ? kept : changed;
+    if (group === changed) cost.add(difference);
+    const row = { key: difference.key, note: noteOf(difference, action) };
     if (group.count++ < ROWS_MAX) group.rows.push(row);
   }
-  return plan;
+  return { request, changed, kept, endangersSource: cost.endangersSource(room ?? {}) };
 }
 
-function reasonToKeep(
-  { kept, afterwards, againAt }: Difference,
-  form: RevertForm,
-): string | undefined {
-  if (kept !== undefined && !(kept === "leased" && form.leased)) return KEPT_TEXTS[kept];
-  return afterwards && againAt === undefined && form.conflicts === "skip"
-    ? "this key has changed again"
-    : undefined;
-}
-
-function effectText({ before, after, afterwards, againAt }: Difference): string {
+function noteOf(
+  { before, after, kept }: Difference,
+  action: ReturnType<typeof revertActionOf>,
+): string {
+  if (action === "keep" && kept) return KEPT_TEXTS[kept];
+  if (action === "skip") return "this key has changed again";
   const effect = before === null ? "delete" : after === null ? "create again" : "change back";
-  return afterwards && againAt === undefined ? `${effect}, and lose its later change` : effect;
+  return action === "overwrite" ? `${effect}, and lose its later change` : effect;
 }
 
 function momentOf(text: string): Result<Moment, string> {

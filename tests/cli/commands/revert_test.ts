@@ -9,8 +9,11 @@ import { until } from "../../support/wait.ts";
 import { withLimits } from "../../support/with_limits.ts";
 import { type Transcript, world } from "../fake_context.ts";
 import { withCluster } from "../machines.ts";
+import { BACKUPS, SimCluster } from "../../support/sim_cluster.ts";
+import { SimDisk } from "../../support/sim_disk.ts";
 
 type Options = {
+  readonly disk?: SimDisk;
   readonly stdin?: string | Uint8Array;
   /** Answers the questions. With it, there is a terminal. */
   readonly answer?: (prompt: string) => string | Promise<string>;
@@ -20,11 +23,12 @@ type Keva = (line: string, options?: Options) => Promise<Transcript>;
 
 function withKeva(test: (keva: Keva, client: KevaClient) => Promise<void>): Promise<void> {
   return withCluster((cluster) =>
-    test(async (line, { stdin = "", answer, intercept } = {}) => {
+    test(async (line, { stdin = "", answer, intercept, disk } = {}) => {
       const fetch: Fetch = async (url, init) =>
         await intercept?.(String(url)) ?? await cluster.node("n1").fetch(url, init);
       const [name = "", ...rest] = line.split(" ").map((word) => word === '""' ? "" : word);
       const given = world({
+        ...disk && { disk },
         args: name === "quota"
           ? [name, ...rest, "--endpoints", "n1:2"]
           : [name, "--endpoints", "n1:2", ...rest],
@@ -604,4 +608,53 @@ Deno.test("printed undo commands take back several mistakes, also a repeated one
     await client.put("app/b", "later");
     for (const undo of undos) await keva(`${undo} --yes`);
     assert.equal(await itemsOf(client), "app/a=old app/b=later");
+  }));
+
+Deno.test("a revert from backups keeps later writes, but not a repetition of the mistake", () =>
+  withKeva(async (keva, client) => {
+    const disk = new SimDisk();
+    const backup = {
+      everyMs: 1e9,
+      keep: { allMs: 1e9, daysMs: 0, monthsMs: 0 },
+      isContinuous: true,
+    };
+    const saved = await SimCluster.started({ nodes: 1, backup, backupDisk: disk });
+    await saved.clock.advance(10_000);
+    const revisions = [];
+    for (const value of ["good", "bad"]) {
+      for (const key of "ab") await saved.put("n1", `app/${key}`, value);
+      revisions.push(saved.node("n1").state.applied);
+    }
+    await saved.stop("n1");
+    while ((await client.put("app/c", "later")).revision < revisions[1]!);
+    await client.put("app/a", "bad", { contentType: "" });
+    await client.put("app/b", "later");
+    await keva(
+      `revert app/ --backup ${BACKUPS} --to ${revisions[0]} --from ${
+        revisions[1]
+      } --conflicts skip --yes`,
+      { disk },
+    );
+    assert.equal(await itemsOf(client), "app/a=good app/b=later app/c=later");
+  }));
+
+Deno.test("an import that prunes completes if its result fits the quota, and otherwise deletes nothing", () =>
+  withKeva(async (keva, client) => {
+    await keva("quota set q/ 300KiB");
+    const exitOf = async (name: string, length: number) => {
+      const stdin = Array.from({ length }, (_, at) => `${name}${at}=${"v".repeat(600)}\n`).join("");
+      return (await keva("import --format env --prefix q/ --prune", { stdin })).exit;
+    };
+    assert.deepEqual([await exitOf("a", 300), await exitOf("b", 300), await exitOf("c", 900)], [
+      0,
+      0,
+      1,
+    ]);
+    assert.equal((await itemsOf(client)).match(/q.b/g)?.length, 300);
+  }));
+
+Deno.test("an empty diff of one key mentions --prefix", () =>
+  withKeva(async (keva, client) => {
+    await client.put("app/a", "new");
+    assert.match((await keva("diff app --since 1h")).stderr, /add --prefix/);
   }));

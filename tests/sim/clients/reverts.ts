@@ -4,9 +4,15 @@
  */
 
 import assert from "node:assert/strict";
-import { latin1Text, sleep, utf8 } from "../../../src/base/mod.ts";
+import {
+  AUTHOR_FORMAT_LEVEL,
+  CONFLICT_RULES,
+  latin1Text,
+  sleep,
+  utf8,
+} from "../../../src/base/mod.ts";
 import { prefixRange } from "../../../src/service/key_ranges.ts";
-import { CONFLICT_RULES, nobody } from "../../../src/service/mod.ts";
+import { nobody } from "../../../src/service/mod.ts";
 import type { SeededRandom } from "../../support/seeded_random.ts";
 import type { SimCluster } from "../../support/sim_cluster.ts";
 import { anyOf } from "../actor.ts";
@@ -21,7 +27,10 @@ export type RevertsOptions = {
 
 type Items = Readonly<Record<string, string>>;
 
+type Step = { readonly revision: number; readonly items: Items; readonly job?: string | undefined };
+
 const KEYS = ["a", "b", "c", "d"];
+const JOBS = ["0000000a", "0000000b"];
 const PAUSE_MS_MAX = 600;
 const REMEMBERED_MAX = 20;
 /** A node may lack the history, but nobody else writes these keys, and they are few. */
@@ -34,7 +43,7 @@ export class Reverts {
   #round = 0;
   #writes = 0;
   /** The items under the present prefix, after each write. */
-  #known: { readonly revision: number; readonly items: Items }[] = [];
+  #known: Step[] = [];
 
   constructor(options: RevertsOptions) {
     this.#options = options;
@@ -71,13 +80,18 @@ export class Reverts {
     const [key, text] = [utf8(this.#prefix + name), `v${this.#writes++}`];
     const { [name]: old, ...others } = this.#known.at(-1)?.items ?? {};
     const deletes = old !== undefined && random.chance(1, 3);
+    const { cluster } = this.#options;
+    const hasJobs = cluster.running.every((id) =>
+      cluster.node(id).state.level >= AUTHOR_FORMAT_LEVEL
+    );
+    const asJob = hasJobs ? anyOf(random, JOBS) : undefined;
     const answer = await this.#ask<{ revision: number }>((service) =>
       deletes
-        ? service.delete(nobody, key)
-        : service.put(nobody, { key, value: utf8(text), contentType: "" })
+        ? service.delete(nobody, key, { asJob })
+        : service.put(nobody, { key, value: utf8(text), contentType: "" }, { asJob })
     );
     if (answer?.ok) {
-      this.#note(answer.value.revision, deletes ? others : { ...others, [name]: text });
+      this.#note(answer.value.revision, deletes ? others : { ...others, [name]: text }, asJob);
     }
   }
 
@@ -86,16 +100,23 @@ export class Reverts {
     const conflicts = anyOf(random, CONFLICT_RULES);
     const steps = this.#known.slice(random.below(this.#known.length));
     const later = steps.slice(conflicts === "fail" ? -1 : random.below(steps.length));
-    const { revision: since, items: before } = steps[0]!;
-    const { revision: until, items: after } = later[0]!;
+    const [since, until] = [steps[0]!.revision, later[0]!.revision];
+    const job = conflicts !== "fail" && random.chance(1, 2) ? anyOf(random, JOBS) : undefined;
+    const span = steps.filter(({ revision }) => revision <= until);
     const items = Object.fromEntries(KEYS.flatMap((name) => {
-      const isSkipped = conflicts === "skip" &&
-        later.at(-1)!.items[name] !== after[name];
-      const text = (isSkipped || before[name] === after[name] ? later.at(-1)!.items : before)[name];
+      const [{ before, after }, now] = [effectOf(span, name, job), steps.at(-1)!.items[name]];
+      const text = before === after || (conflicts === "skip" && now !== after) ? now : before;
       return text === undefined ? [] : [[name, text]];
     }));
     const prefix = utf8(this.#prefix);
-    const request = { keys: prefixRange(prefix), since, until, conflicts, inParts: false };
+    const request = {
+      keys: prefixRange(prefix),
+      since,
+      until,
+      conflicts,
+      job: job ? parseInt(job, 16) : undefined,
+      inParts: false,
+    };
     const answer = await this.#ask((service) => service.history.revert(nobody, request, {}));
     if (!answer?.ok) return assert.match(answer?.error.code ?? "", NO_CONFLICT);
     this.#note(answer.value.revision, items);
@@ -111,9 +132,9 @@ export class Reverts {
     assert.deepEqual(Object.fromEntries(found), items, `a revert to ${since} gives other items`);
   }
 
-  #note(revision: number, items: Items): void {
+  #note(revision: number, items: Items, job?: string): void {
     this.#options.onAcknowledged(revision);
-    this.#known = [...this.#known, { revision, items }].slice(-REMEMBERED_MAX);
+    this.#known = [...this.#known, { revision, items, job }].slice(-REMEMBERED_MAX);
   }
 
   /** After a write that may have happened, the client goes on under another prefix. */
@@ -126,4 +147,16 @@ export class Reverts {
     }
     return answer;
   }
+}
+
+/** The values of a key around its last consecutive changes by `job`, or around all its changes. */
+function effectOf(steps: readonly Step[], name: string, job: string | undefined) {
+  const changes = steps.slice(1).map((step, at) => ({
+    before: steps[at]!.items[name],
+    after: step.items[name],
+    counts: job === undefined || step.job === job,
+  })).filter(({ before, after }) => before !== after);
+  const upToLast = changes.slice(0, changes.findLastIndex(({ counts }) => counts) + 1);
+  const first = upToLast[upToLast.findLastIndex(({ counts }) => !counts) + 1];
+  return { before: first?.before, after: upToLast.at(-1)?.after };
 }
