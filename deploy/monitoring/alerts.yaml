@@ -194,7 +194,9 @@ groups:
         expr: |
           (
             keva_disk_free_bytes{job="keva"} < clamp_max(0.1 * keva_disk_size_bytes{job="keva"}, 10 * 2 ^ 30)
-            or keva_disk_free_bytes{job="keva"} < keva_data_bytes{job="keva"}
+            or keva_disk_free_bytes{job="keva"} < (
+              keva_data_bytes{job="keva"} - keva_history_bytes{job="keva"} or keva_data_bytes{job="keva"}
+            )
             or (
               keva_disk_free_bytes{job="keva"}
               and predict_linear(keva_disk_free_bytes{job="keva"}[6h], 4 * 3600) < 0

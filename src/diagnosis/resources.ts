@@ -144,8 +144,10 @@ function diskLow(id: string, status: Status): Found | undefined {
   const { diskFreeBytes: free, diskSizeBytes: size, dataBytes = 0, diskFull } = status;
   if (free === undefined || size === undefined || diskFull) return;
   const wanted = Math.min(size * thresholds.diskFreeShare, thresholds.diskFreeBytesEnough);
-  if (free >= Math.max(wanted, dataBytes)) return;
-  const snapshot = free < dataBytes
+  // The history gives way to a snapshot by itself.
+  const lacksRoomForSnapshot = free + (status.history?.fileBytes ?? 0) < dataBytes;
+  if (free >= wanted && !lacksRoomForSnapshot) return;
+  const snapshot = lacksRoomForSnapshot
     ? `, and one snapshot from another node needs up to ${bytesText(dataBytes)}`
     : "";
   return {

@@ -209,7 +209,7 @@ export function createParts(
     snapshots,
     space,
   });
-  const cleaner = new Cleaner({ ...context, space, eraser, replacedValues });
+  const cleaner = new Cleaner({ ...context, space, eraser, historyLimits, replacedValues });
 
   const members = new Members({
     ...context,

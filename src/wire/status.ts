@@ -163,6 +163,8 @@ export type HistoryStatus = {
   /** The present limits on size and age. These and the next fields are absent before 0.4.0. */
   readonly limitBytes?: number;
   readonly periodMs?: number;
+  /** The disk space that only the history needs. */
+  readonly fileBytes?: number;
   /** Why it reaches no further back. With `start`, the node knows of no limit that has cut it. */
   readonly endedBy?: "start" | "age" | "size" | "space" | "erasure" | "damage";
   /** Set while the node gets older changes from the others. */

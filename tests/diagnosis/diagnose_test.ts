@@ -37,6 +37,10 @@ const LIMITS: readonly (readonly [finding: string, Change, harmless: Change])[] 
     diskFreeBytes: 10 * GIB,
   }],
   ["warning diskLow", { dataBytes: 40 * GIB + 1 }, { dataBytes: 40 * GIB }],
+  ["warning diskLow", { dataBytes: 41 * GIB }, {
+    dataBytes: 41 * GIB,
+    history: { oldestRevision: 0, sizeBytes: 0, fileBytes: GIB },
+  }],
   ["critical diskFull", { diskFull: true, diskFreeBytes: 0 }, {}],
   [
     "warning erasure",

@@ -225,6 +225,12 @@ const SCENARIOS: Record<string, Omit<Scenario, "name">> = {
     { minutes: 30, values: [50 * GIB + 1, 50 * GIB] },
     onN2((bytes) => ({ keva_disk_free_bytes: 50 * GIB, keva_data_bytes: bytes })),
   ),
+  "the history would give way to a snapshot": quiet(
+    31,
+    (node) =>
+      node === 2 &&
+      { keva_disk_free_bytes: 50 * GIB, keva_data_bytes: 60 * GIB, keva_history_bytes: 20 * GIB },
+  ),
   "a disk will be full within four hours": fires(
     `KevaDiskFilling ${N2}`,
     90,

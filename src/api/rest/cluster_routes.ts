@@ -112,6 +112,7 @@ const statusFields = () => ({
     sizeBytes: count,
     limitBytes: count.optional(),
     periodMs: ms.optional(),
+    fileBytes: count.optional(),
     endedBy: z.string().optional(),
     isFetching: z.boolean().optional(),
     mainAuthor: z.looseObject({ name: text, share: z.number() }).optional(),

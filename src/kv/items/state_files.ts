@@ -169,10 +169,13 @@ export class StateFiles {
     }
   }
 
-  /** The file to clean next among those that `mayClean` allows, or undefined if none is due. */
+  /**
+   * The file to clean next among those that `mayClean` allows, or undefined if none is due.
+   * `keptBytes` of deleted values count as live.
+   */
   nextToClean(
     mayClean: (file: ValueFile, liveBytes: number) => boolean,
-    { isDiskTight = false } = {},
+    { isDiskTight = false, keptBytes = 0 } = {},
   ): { readonly file: number; readonly liveBytes: number } | undefined {
     let [sizeBytes, liveBytes] = [0, 0];
     let emptiest: Use | undefined;
@@ -183,7 +186,7 @@ export class StateFiles {
       if (emptiest === undefined || liveShare(use) < liveShare(emptiest)) emptiest = use;
     }
     if (emptiest === undefined) return undefined;
-    const isDue = sizeBytes > SIZE_TO_LIVE_MAX * liveBytes + this.fileBytes ||
+    const isDue = sizeBytes > SIZE_TO_LIVE_MAX * (liveBytes + keptBytes) + this.fileBytes ||
       (isDiskTight && liveShare(emptiest) < LIVE_SHARE_WHEN_TIGHT);
     return isDue ? { file: emptiest.file.number, liveBytes: emptiest.liveBytes } : undefined;
   }

@@ -38,11 +38,20 @@ export class HistoryLimits {
     return this.hasRoomForIndex && this.#context.space.roomBytes > 1.5 * this.#wantedBytes;
   }
 
+  /**
+   * The size of the deleted data that the history keeps. Cleaning its files would free nothing, and
+   * the copies would push the deletes out of the history. It is 0 once writes need the space.
+   */
+  get deletedBytes(): number {
+    const { history: { allowance, isMeasured }, usedBytes } = this.#context.state();
+    if (!allowance.isSizeDefault || this.#isUrgent) return 0;
+    return isMeasured ? Math.max(0, allowance.peakDataBytes - usedBytes) : Infinity;
+  }
+
   tick(): void {
     const { clock, state, time, space } = this.#context;
     const wantedBytes = this.#wantedBytes;
-    const isUrgent = space.roomBytes < wantedBytes / 2;
-    if (clock.now() < this.#dueAt && !isUrgent) return;
+    if (clock.now() < this.#dueAt && !this.#isUrgent) return;
     this.apply();
     state().tidy(time.estimateMs, time.certainAgeMs);
     this.#recordIdleTime();
@@ -86,6 +95,10 @@ export class HistoryLimits {
     if (!isExpiryUnrecorded && !isDue) return;
     this.#idleWriteAt = clock.now() + Math.min(msMin, share * ageMsMax);
     void execute({ checks: [], mutations: [] }, clock.now() + limits.requestTimeoutMs);
+  }
+
+  get #isUrgent(): boolean {
+    return this.#context.space.roomBytes < this.#wantedBytes / 2;
   }
 
   get #wantedBytes(): number {

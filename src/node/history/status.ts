@@ -31,6 +31,7 @@ export function historyStatus(context: HistoryStatusContext): HistoryStatus {
     sizeBytes: history.sizeBytes,
     limitBytes: Math.floor(Math.min(history.limitBytes, Number.MAX_SAFE_INTEGER)),
     periodMs: history.ageMsMax,
+    fileBytes: history.fileBytes,
     endedBy,
     ...context.historyFetcher.isFetching && { isFetching: true },
     ...author && author.share >= AUTHOR_SHARE_MIN && { mainAuthor: author },

@@ -12,6 +12,7 @@ import type { ReplacedValues } from "./replaced_values.ts";
 
 type Context = NodeContext & {
   readonly space: DiskSpace;
+  readonly historyLimits: { readonly deletedBytes: number };
   readonly eraser: Eraser;
   readonly replacedValues: ReplacedValues;
 };
@@ -69,7 +70,7 @@ export class Cleaner {
   }
 
   #next({ files }: KvState): number | undefined {
-    const { eraser, replacedValues: { isMakingRoom }, space } = this.#context;
+    const { eraser, historyLimits, replacedValues: { isMakingRoom }, space } = this.#context;
     const bytesMax = space.copyableBytes();
     const isDiskTight = space.isTight || eraser.lacksSpace;
     if (isDiskTight) files.sealIfWasteful();
@@ -77,7 +78,7 @@ export class Cleaner {
       (file, liveBytes) =>
         !this.#isPostponed(file) &&
         (isMakingRoom || (liveBytes <= bytesMax && this.#freesSpace(file))),
-      { isDiskTight },
+      { isDiskTight, keptBytes: historyLimits.deletedBytes },
     );
     if (next === undefined) return undefined;
     const { file, liveBytes } = next;

@@ -4,6 +4,8 @@ import assert from "node:assert/strict";
 import { SimCluster } from "../../support/sim_cluster.ts";
 import { valueOf } from "../../support/value_of.ts";
 import { withLimits } from "../../support/with_limits.ts";
+import { utf8 } from "../../../src/base/mod.ts";
+import { SeededRandom } from "../../support/seeded_random.ts";
 
 const KIB = 1024;
 
@@ -127,4 +129,34 @@ Deno.test("the index of a delete does not push that delete out of a limited hist
     valueOf(await cluster.wait(node.execute({ checks: [], steps, elseSteps: [] }, Infinity)));
     await cluster.clock.advance(60_000);
     assert.ok(history.floor <= applied && history.fileBytes < 260 * KIB, `${history.fileBytes}`);
+  }));
+
+Deno.test("deleting used data key by key can be undone, and its space is freed after the period", () =>
+  withLimits({ historyBytes: 40 * KIB }, async () => {
+    const cluster = await SimCluster.started({
+      nodes: 1,
+      segmentBytes: 32 * KIB,
+      historyMs: 600_000,
+    });
+    const [random, node] = [new SeededRandom(1), () => cluster.node("n1")];
+    for (let at = 0; at < 900; at++) {
+      valueOf(await cluster.put("n1", `${at < 300 ? at : random.below(300)}`, "v".repeat(4 * KIB)));
+    }
+    await cluster.clock.advance(20_000);
+    const [good, { cleanedFiles }] = [node().state.applied, node().parts.cleaner];
+    for (let at = 0; at < 280; at++) {
+      const mutations = [{ kind: "delete", key: utf8(`${at * 7 % 300}`) }] as const;
+      valueOf(await cluster.wait(node().execute({ checks: [], mutations }, Infinity)));
+      await cluster.clock.advance(100);
+    }
+    assert.equal(node().parts.cleaner.cleanedFiles, cleanedFiles);
+    await cluster.dropLog("n1");
+    await cluster.stop("n1");
+    await cluster.start("n1");
+    await cluster.clock.advance(60_000);
+    assert.deepEqual([node().state.history.floor <= good, node().parts.cleaner.cleanedFiles], [
+      true,
+      0,
+    ]);
+    await cluster.clock.until(() => node().state.files.wasteBytes < 160 * KIB, 900_000);
   }));

@@ -587,7 +587,7 @@ Deno.test("a single node does not keep a log that needs values which nothing che
 });
 
 Deno.test("a single node does not keep a log that needs the old place of a moved value", async () => {
-  const cluster = await withData({ nodes: 1, snapshotEntries: 1_000 });
+  const cluster = await withData({ nodes: 1, snapshotEntries: 1_000, historyBytes: 32 * 2 ** 20 });
   const { state, parts } = cluster.node("n1");
   state.history.dropUntil(state.applied);
   assert.ok(await cluster.wait(parts.snapshots.renew(state.applied)));

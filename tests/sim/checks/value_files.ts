@@ -152,7 +152,8 @@ export class ValueFiles {
   #wasteOf(id: string): string | undefined {
     const { cluster, swarm } = this.#options;
     if (!cluster.isRunning(id)) return undefined;
-    const { state: { files, history }, parts: { directory, formers } } = cluster.node(id);
+    const { state: { files, history }, parts: { directory, formers, historyLimits } } = cluster
+      .node(id);
     const [disk, held, live] = [cluster.disk(id), directory.snapshots.valueFiles(), files.live()];
     let [liveBytes, historyBytes] = [0, 0];
     let fileBytes = Math.min(swarm.segmentBytes, limits.valueFileBytesMax);
@@ -167,7 +168,8 @@ export class ValueFiles {
         !formers.all.some(({ files }) => files.some((one) => one.number === number))
       ) return `nothing needs ${name}`;
     }
-    const excessBytes = Math.max(0, liveBytes - 2 * files.liveBytes) +
+    const excessBytes =
+      Math.max(0, liveBytes - 2 * (files.liveBytes + historyLimits.deletedBytes)) +
       Math.max(0, historyBytes - history.bytesMax);
     if (excessBytes <= SLACK_FILES * fileBytes) return undefined;
     return `${files.liveBytes} bytes of values take ${liveBytes}, and the history ${historyBytes}`;
