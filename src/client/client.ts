@@ -311,8 +311,11 @@ export class KevaClient {
   }
 
   /** Tells before a large write whether the history could keep it. It needs a node of 0.4.0. */
-  historyRoom(options: CallOptions = {}): Promise<HistoryRoom> {
-    return this.#json({ method: "GET", target: "/v1/history/room" }, options);
+  historyRoom(
+    options: CallOptions & { readonly prefix?: Bytes | undefined } = {},
+  ): Promise<HistoryRoom> {
+    const target = withParameters("/v1/history/room", bytesParameter("prefix", options.prefix));
+    return this.#json({ method: "GET", target }, options);
   }
 
   /**

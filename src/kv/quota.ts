@@ -63,7 +63,9 @@ const ITEM_BYTES = 64;
 const UTF8_BYTES_PER_UNIT_MAX = 3;
 
 /** The bytes that an item counts towards the quota. */
-export function itemQuotaBytes({ key, typeBytes, length }: StoredItem): number {
+export function itemQuotaBytes(
+  { key, typeBytes, length }: Pick<StoredItem, "key" | "typeBytes" | "length">,
+): number {
   return ITEM_BYTES + key.length + typeBytes + length;
 }
 

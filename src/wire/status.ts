@@ -345,4 +345,6 @@ export type HistoryRoom = {
    */
   readonly limitBytes?: number;
   readonly freeBytes?: number;
+  /** By how much the quotas let the data under the given prefix grow. */
+  readonly quotaFreeBytes?: number;
 };

@@ -259,8 +259,10 @@ const roomRoute = jsonRoute({
   summary: "Whether a write could be undone",
   description:
     "`limitBytes` is the most that the node's history keeps, and `freeBytes` the unused " +
-    "part. They are absent if it has room for all data. `hasJobs` says that all nodes store Keva-Job.",
+    "part. They are absent if it has room for all data. `hasJobs` says that all nodes store Keva-Job. " +
+    "`quotaFreeBytes` is how much the data under the prefix may grow, if you may write there.",
   permission: "read",
+  query: prefixParameters,
   answer: {
     description: "The limits of this node.",
     schema: () =>
@@ -271,10 +273,11 @@ const roomRoute = jsonRoute({
         hasJobs: z.boolean(),
         limitBytes: count.optional(),
         freeBytes: count.optional(),
+        quotaFreeBytes: count.optional(),
       }),
   },
   errors: [],
-  run: ({ service, caller }) => service.history.room(caller),
+  run: ({ service, caller, query }) => service.history.room(caller, query.prefix),
 });
 
 export const historyRoutes: readonly Route[] = [

@@ -253,6 +253,6 @@ class Replay {
       ? ""
       : `, and the next one is ${next.revision} (about ${timeText(next.atMs)})`;
     return `${targetText(target)} cannot be restored: ${cause}; the last revision before it that ` +
-      `can be is ${revision} (${timeText(timeMs)})${later}; give --at a revision`;
+      `can be is ${revision} (${timeText(timeMs)})${later}; give such a revision instead`;
   }
 }

@@ -2,6 +2,7 @@
 
 import { Option } from "@commander-js/extra-typings";
 import {
+  bytesText,
   CommandError,
   EMPTY,
   historyBytesOf,
@@ -17,7 +18,7 @@ import { connect, type ConnectOptions } from "../connect/connect.ts";
 import { resolvePath } from "../formats/directory.ts";
 import { asFolder } from "../formats/entry.ts";
 import { type Format, formatOfFile, formatOption } from "../formats/format_option.ts";
-import { changeLines, compare, store } from "../formats/import_changes.ts";
+import { changeLines, compare, quotaGrowthOf, store } from "../formats/import_changes.ts";
 import type { ImportSource, SourceItem } from "../formats/import_changes.ts";
 import { ItemImporter } from "../formats/item_importer.ts";
 import {
@@ -169,7 +170,10 @@ async function importChanges(
   const deleted = changes.filter(({ item }) => item === undefined).length;
   const counts = `${prefix.length === 0 ? "" : `${printedKey(prefix)}: `}${added} added, ` +
     `${changes.length - added - deleted} changed, ${deleted} deleted, ${unchanged} unchanged`;
-  const plan = await planUndo(context, client);
+  const plan = await planUndo(context, client, prefix);
+  const { asJob, quotaFreeBytes = Infinity } = plan;
+  const lackingBytes = quotaGrowthOf(changes) - quotaFreeBytes;
+  if (lackingBytes > 0) warn(context, `the result exceeds the quota by ${bytesText(lackingBytes)}`);
   checkUndoFits(
     context,
     plan,
@@ -190,13 +194,12 @@ async function importChanges(
   }
   const revisions: number[] = [];
   const progress = { revisions, isInDoubt: false };
-  const { asJob } = plan;
   const target = { prefix, flags: options, asJob };
   const doubtful = () => inDoubt(writesAt(revisions), plan);
   await runInterruptibly(
     context,
     PARTLY_STORED,
-    (signal) => store(client, changes, { signal, progress, asJob }),
+    (signal) => store(client, changes, { signal, progress, asJob, quotaFreeBytes }),
     { beforeExit: () => printUndo(context, target, doubtful()) },
   ).catch((error) => {
     throw withUndo(error, target, progress.isInDoubt ? doubtful() : writesAt(revisions));

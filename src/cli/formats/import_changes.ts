@@ -5,15 +5,16 @@ import {
   CommandError,
   concat,
   escapedValuePreview,
-  historyBytesOf,
   latin1Text,
   limits,
   printableText,
   printedKey,
   timeText,
+  utf8,
 } from "../../base/mod.ts";
 import { type KevaClient, KevaError, type TransactionStep } from "../../client/mod.ts";
 import { describeError } from "../error.ts";
+import { itemQuotaBytes } from "../../kv/mod.ts";
 
 type Stored = { readonly value: Uint8Array; readonly contentType: string };
 export type SourceItem = Stored & {
@@ -39,6 +40,7 @@ export type Change = {
   readonly item?: SourceItem;
   readonly exists: boolean;
   readonly replacedBytes?: number | undefined;
+  readonly replacedType?: string;
   /** Whether the key gets another lease or expiry time, or loses it. */
   readonly hasOtherEnd?: boolean;
   /** Only if the options ask for it. */
@@ -78,6 +80,7 @@ export async function compare(
         key,
         exists: true,
         replacedBytes: value?.length,
+        replacedType: contentType,
         before: dryRun ? value : undefined,
       };
       if (item?.isExpired) changes.set(name, change);
@@ -135,19 +138,15 @@ export type Progress = { readonly revisions: number[]; isInDoubt: boolean };
 export async function store(
   client: KevaClient,
   changes: readonly Change[],
-  { signal, progress, asJob }: {
+  { signal, progress, asJob, quotaFreeBytes = Infinity }: {
     signal: AbortSignal;
     progress: Progress;
     asJob?: string | undefined;
+    quotaFreeBytes?: number | undefined;
   },
 ): Promise<void> {
-  // The longest value goes first, so that nothing is stored if the cluster refuses it. Deletions go
-  // last, so that a renamed key is never missing.
-  let queue = changes.toSorted((a, b) =>
-    (b.item?.value.length ?? -1) - (a.item?.value.length ?? -1)
-  );
+  const queue = inOrderOfWriting(changes, quotaFreeBytes);
   let bytesMax: number = limits.valueBytesCeiling;
-  let isFreeingFirst = false;
   for (let done = 0; done < queue.length;) {
     signal.throwIfAborted();
     const { batch, bytes } = nextBatch(queue, done, bytesMax);
@@ -159,25 +158,43 @@ export async function store(
       progress.isInDoubt = error.effect === "unknown";
       // The size of a request is a setting of the node, which a client learns only from a refusal.
       if (error.status === 413 && batch.length > 1) bytesMax = bytes / 2;
-      else if (
-        error.code === "quotaExceeded" && !isFreeingFirst && growthOf(queue.slice(done)) <= 0
-      ) {
-        // The result fits the quota, but only if the deletions come before the other changes.
-        const rest = queue.slice(done).sort((a, b) => growthOf([a]) - growthOf([b]));
-        [queue, isFreeingFirst] = [queue.slice(0, done).concat(rest), true];
-      } else throw failure(error, { batch, done, total: queue.length });
+      else throw failure(error, { batch, done, total: queue.length });
     }
   }
 }
 
-/** About how many bytes these changes add to the data. */
-function growthOf(changes: readonly Change[]): number {
-  return changes.reduce(
-    (sum, { key, item, exists, replacedBytes }) =>
-      sum + (item ? historyBytesOf(key, item.value.length) : 0) -
-      (exists ? historyBytesOf(key, replacedBytes) : 0),
-    0,
+/** How much more of a quota is used after these changes. */
+export function quotaGrowthOf(changes: readonly Change[]): number {
+  return changes.reduce((sum, one) => sum + growthOf(one), 0);
+}
+
+function growthOf({ key, item, exists, replacedBytes = 0, replacedType = "" }: Change): number {
+  const bytesOf = (length: number, type: string) =>
+    itemQuotaBytes({ key, length, typeBytes: utf8(type).length });
+  return (item ? bytesOf(item.value.length, item.contentType) : 0) -
+    (exists ? bytesOf(replacedBytes, replacedType) : 0);
+}
+
+/**
+ * The longest value goes first, so that nothing is stored if the cluster refuses it. Deletions go
+ * last, so that a renamed key is never missing. But if the result fits the quota and that order does
+ * not, a change that frees space is moved ahead whenever its space is needed.
+ */
+function inOrderOfWriting(changes: readonly Change[], freeBytes: number): Change[] {
+  const usual = changes.toSorted((a, b) =>
+    (b.item?.value.length ?? -1) - (a.item?.value.length ?? -1)
   );
+  if (quotaGrowthOf(usual) > freeBytes) return usual;
+  const [ordered, freeing] = [new Set<Change>(), usual.values().filter((one) => growthOf(one) < 0)];
+  const add = (one: Change) => {
+    if (!ordered.has(one)) freeBytes -= growthOf(one);
+    ordered.add(one);
+  };
+  for (const one of usual) {
+    while (growthOf(one) > freeBytes) add(freeing.next().value as Change);
+    add(one);
+  }
+  return [...ordered];
 }
 
 function nextBatch(

@@ -14,9 +14,13 @@ export type UndoPlan = Partial<HistoryRoom> & {
 };
 
 /** The plan is empty for an older node, and for a caller that may read nothing. */
-export async function planUndo({ ports }: Context, client: KevaClient): Promise<UndoPlan> {
+export async function planUndo(
+  { ports }: Context,
+  client: KevaClient,
+  prefix?: Uint8Array,
+): Promise<UndoPlan> {
   try {
-    const room = await client.historyRoom();
+    const room = await client.historyRoom({ prefix });
     const asJob = jobFrom(ports.random.bytes(4));
     return { ...room, ...room.hasJobs && { asJob } };
   } catch (error) {

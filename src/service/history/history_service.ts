@@ -34,7 +34,7 @@ import {
   type ServiceError,
   UNREADABLE_HISTORY,
 } from "../errors.ts";
-import { intersection, rangeBeyond } from "../key_ranges.ts";
+import { intersection, prefixRange, rangeBeyond } from "../key_ranges.ts";
 import { keyOnly } from "../kv/item_stream.ts";
 import type { LeaseService } from "../kv/leases.ts";
 import { RangeReader } from "../kv/range_reader.ts";
@@ -228,7 +228,7 @@ export class HistoryService {
   }
 
   /** What a client needs to know before a write that it may want to undo. */
-  async room(caller: Caller): Answer<HistoryRoom> {
+  async room(caller: Caller, prefix?: Uint8Array): Answer<HistoryRoom> {
     const { access, commands, clusterView, replica } = this.#options;
     const readable = access.readable(caller, "read");
     if (!readable.ok) return readable;
@@ -240,7 +240,13 @@ export class HistoryService {
     const diskBytes = Math.floor(
       Math.min(Math.max(0, allowance.spareDiskBytes), Number.MAX_SAFE_INTEGER),
     );
-    const known = { diskBytes, oldestRevision, revision: replica.state.applied, hasJobs };
+    const known = {
+      diskBytes,
+      oldestRevision,
+      revision: replica.state.applied,
+      hasJobs,
+      ...prefix && this.#quotaRoom(caller, prefix),
+    };
     if (allowance.isSizeDefault && !isDiskShort) return ok(known);
     const limitBytes = isDiskShort ? 0 : bytesMax;
     return ok({
@@ -248,6 +254,15 @@ export class HistoryService {
       limitBytes,
       freeBytes: Math.max(0, limitBytes - sizeBytes),
     });
+  }
+
+  #quotaRoom(caller: Caller, prefix: Uint8Array): Pick<HistoryRoom, "quotaFreeBytes"> {
+    const { access, replica: { state } } = this.#options;
+    if (access.checkRange(caller, "write", prefixRange(prefix)) !== null) return {};
+    const ofCluster = access.check(caller, "inspect") === null ? [state] : [];
+    const quotas = [...state.prefixQuotas.covering(prefix), ...ofCluster];
+    const bytes = Math.min(...quotas.map(({ quotaBytes, usedBytes }) => quotaBytes - usedBytes));
+    return bytes < Infinity ? { quotaFreeBytes: Math.max(0, bytes) } : {};
   }
 
   #resolve(caller: Caller, keys: KeyOrRange, moment: Moment): Answer<Revision> {

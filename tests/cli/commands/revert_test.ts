@@ -636,6 +636,11 @@ Deno.test("a revert from backups keeps later writes, but not a repetition of the
       { disk },
     );
     assert.equal(await itemsOf(client), "app/a=good app/b=later app/c=later");
+    const late = await keva(
+      `revert app/ --backup ${BACKUPS} --to ${revisions[0]} --from 2020-01-01T01:00Z --yes`,
+      { disk },
+    );
+    assert.match(late.stderr, /give such a revision instead/);
   }));
 
 Deno.test("an import that prunes completes if its result fits the quota, and otherwise deletes nothing", () =>
@@ -645,12 +650,17 @@ Deno.test("an import that prunes completes if its result fits the quota, and oth
       const stdin = Array.from({ length }, (_, at) => `${name}${at}=${"v".repeat(600)}\n`).join("");
       return (await keva("import --format env --prefix q/ --prune", { stdin })).exit;
     };
-    assert.deepEqual([await exitOf("a", 300), await exitOf("b", 300), await exitOf("c", 900)], [
+    assert.deepEqual([await exitOf("a", 300), await exitOf("b", 430), await exitOf("c", 900)], [
       0,
       0,
       1,
     ]);
-    assert.equal((await itemsOf(client)).match(/q.b/g)?.length, 300);
+    assert.equal((await itemsOf(client)).match(/q.b/g)?.length, 430);
+    const stdin = `long=${"v".repeat(50_000)}`;
+    assert.match(
+      (await keva("import --format env --prefix q/ --dry-run", { stdin })).stderr,
+      /exceeds the quota by/,
+    );
   }));
 
 Deno.test("an empty diff of one key mentions --prefix", () =>

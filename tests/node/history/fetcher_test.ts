@@ -9,7 +9,7 @@ import { valueOf } from "../../support/value_of.ts";
 import { withLimits } from "../../support/with_limits.ts";
 import { crashesOf } from "../../crash/crashes.ts";
 import { SeededRandom } from "../../support/seeded_random.ts";
-import { type SimDisk } from "../../support/sim_disk.ts";
+import type { SimDisk } from "../../support/sim_disk.ts";
 
 const TINY = {
   logTailEntries: 1,
