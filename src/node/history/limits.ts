@@ -40,18 +40,19 @@ export class HistoryLimits {
 
   /**
    * The size of the deleted data that the history keeps. Cleaning its files would free nothing, and
-   * the copies would push the deletes out of the history. It is 0 once writes need the space.
+   * the copies would push the deletes out of the history. It is 0 once the disk needs the space.
    */
   get deletedBytes(): number {
     const { history: { allowance, isMeasured }, usedBytes } = this.#context.state();
-    if (!allowance.isSizeDefault || this.#isUrgent) return 0;
+    if (!allowance.isSizeDefault || this.#lacksRoomWithoutHistory) return 0;
     return isMeasured ? Math.max(0, allowance.peakDataBytes - usedBytes) : Infinity;
   }
 
   tick(): void {
     const { clock, state, time, space } = this.#context;
     const wantedBytes = this.#wantedBytes;
-    if (clock.now() < this.#dueAt && !this.#isUrgent) return;
+    const isUrgent = space.roomBytes < wantedBytes / 2;
+    if (clock.now() < this.#dueAt && !isUrgent) return;
     this.apply();
     state().tidy(time.estimateMs, time.certainAgeMs);
     this.#recordIdleTime();
@@ -97,8 +98,11 @@ export class HistoryLimits {
     void execute({ checks: [], mutations: [] }, clock.now() + limits.requestTimeoutMs);
   }
 
-  get #isUrgent(): boolean {
-    return this.#context.space.roomBytes < this.#wantedBytes / 2;
+  /** Whether too little room would be left even after dropping the files that have only history. */
+  get #lacksRoomWithoutHistory(): boolean {
+    const { space, state } = this.#context;
+    const lackingBytes = this.#wantedBytes - space.roomBytes;
+    return lackingBytes > 0 && lackingBytes > state().history.fileBytes + this.#releasedBytes;
   }
 
   get #wantedBytes(): number {

@@ -6,8 +6,8 @@
  * the **reserve**, and the spare file (`storage/files/spare.ts`) keeps other programs from taking
  * it. What is free beyond the reserve is the **room**. As the room shrinks:
  *
- * 1. Below `historyRoomBytes`, the oldest history is dropped (`history/limits.ts`). Below half of
- *    it, files are cleaned even if that is at the cost of undoing a delete.
+ * 1. Below `historyRoomBytes`, the oldest history is dropped (`history/limits.ts`). If that is not
+ *    enough, the files of deleted data are cleaned too, although that ends the undo of the delete.
  * 2. Below `REPORTED_ROOM_BYTES_MAX`, a follower reports its room at each tick, and the leader
  *    refuses a write for which no majority has room (`admission/leader.ts`).
  * 3. Below twice the size of the log, a checkpoint replaces the log and the previous snapshot. The

@@ -6,6 +6,7 @@ import { valueOf } from "../../support/value_of.ts";
 import { withLimits } from "../../support/with_limits.ts";
 import { utf8 } from "../../../src/base/mod.ts";
 import { SeededRandom } from "../../support/seeded_random.ts";
+import type { SimDisk } from "../../support/sim_disk.ts";
 
 const KIB = 1024;
 
@@ -160,3 +161,28 @@ Deno.test("deleting used data key by key can be undone, and its space is freed a
     ]);
     await cluster.clock.until(() => node().state.files.wasteBytes < 160 * KIB, 900_000);
   }));
+
+Deno.test("scattered deletes free space once the room for a burst is short", async () => {
+  const diskBytes = 200 * KIB * KIB;
+  const prepareDisk = (disk: SimDisk) => {
+    disk.faults.capacityBytes = diskBytes;
+    Object.assign(disk, { sizeBytes: () => diskBytes });
+  };
+  const cluster = await SimCluster.started({ nodes: 1, prepareDisk });
+  const node = cluster.node("n1");
+  for (let at = 0; at < 200; at++) valueOf(await cluster.put("n1", `${at}`, "v".repeat(100 * KIB)));
+  await cluster.dropLog("n1");
+  await cluster.clock.advance(20_000);
+  cluster.disk("n1").faults.capacityBytes -= node.parts.space.roomBytes - 0.08 * diskBytes;
+  for (let at = 0; at < 200; at++) {
+    const mutations = [{ kind: "delete", key: utf8(`${at}`) }] as const;
+    if (at % 5 > 0) valueOf(await cluster.wait(node.execute({ checks: [], mutations }, Infinity)));
+  }
+  await cluster.clock.advance(60_000);
+  await cluster.dropLog("n1");
+  await cluster.clock.advance(5_000);
+  assert.ok(
+    node.parts.space.roomBytes > 0.1 * diskBytes,
+    `${node.parts.space.roomBytes} bytes of room`,
+  );
+});
