@@ -136,16 +136,18 @@ export class ChangeBlock {
    */
   pushNet(block: ChangeBlock, at: number, { exists, job }: NetEffect): void {
     const writer = this.#writer as ByteWriter;
-    const [{ bytes }, from, start] = [block, block.#start(at), writer.length];
+    const { bytes } = block;
+    const start = writer.length;
     const flags = block.#flags(at) & (REPLACED.exists | REPLACED.expires);
     this.#offsets.push(start);
     this.#bytes = null;
     writer.u32(0).u64(0).u32(job).u64(0).u8(flags | (exists ? EXISTS_AFTER : 0))
-      .raw(bytes.subarray(from + KEY_LENGTH_AT, from + KEY_AT + block.#keyBytes(at)));
+      .u16(block.#keyBytes(at));
+    block.copyKey(at, writer);
     if (flags !== 0) {
       const itemAt = block.#replacedAt(at);
-      const expiryBytes = flags & REPLACED.expires ? EXPIRY_BYTES : 0;
-      writer.raw(bytes.subarray(itemAt - expiryBytes, storedItemEnd(bytes, itemAt)));
+      const from = flags & REPLACED.expires ? itemAt - EXPIRY_BYTES : itemAt;
+      writer.part(bytes, from, storedItemEnd(bytes, itemAt) - from);
     }
     writer.patchU32(start, writer.length - start);
   }
@@ -190,6 +192,10 @@ export class ChangeBlock {
   key(at: number): Uint8Array {
     const start = this.#start(at) + KEY_AT;
     return this.bytes.subarray(start, start + this.#keyBytes(at));
+  }
+
+  copyKey(at: number, writer: ByteWriter): void {
+    writer.part(this.bytes, this.#start(at) + KEY_AT, this.#keyBytes(at));
   }
 
   keyText(at: number): string {

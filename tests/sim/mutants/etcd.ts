@@ -32,7 +32,7 @@ export const ETCD_MUTANTS: readonly Mutant[] = [
     story: "A watch from a revision that its node has not reached begins at the present one.",
     ...of(WATCHES),
     find: "cursor.skipTo(batch.upTo);",
-    replace: "cursor.moveTo(cursorAfterRevision(batch.upTo));",
+    replace: "cursor.moveTo(endOf(batch.upTo));",
     expects: /gets an event of/,
   },
   {

@@ -16,8 +16,8 @@ export const HISTORY_MUTANTS: readonly Mutant[] = [
     story: "A merge of runs keeps the item that a key's last change replaced, and not its first.",
     file: "src/kv/history/index/runs.ts",
     ...INDEXED,
-    find: "one.key < (oldest",
-    replace: "one.key <= (oldest",
+    find: "of inputs) sorter.add(",
+    replace: "of inputs.toReversed()) sorter.add(",
     expects: /(reads|counts) other items/,
   },
   {

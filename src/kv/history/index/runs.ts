@@ -8,13 +8,19 @@
  * covers yet, so their results never depend on the index.
  */
 
-import { limits, type MaybePromise, partitionPoint } from "../../../base/mod.ts";
+import {
+  compareBytes,
+  limits,
+  type MaybePromise,
+  partitionPoint,
+  successor,
+} from "../../../base/mod.ts";
 import type { StateFiles } from "../../items/state_files.ts";
 import type { Revision } from "../../types.ts";
 import { ChangeBlock, type Cursor, endOf, isAfter } from "../change_block.ts";
 import { awaited, type Steps } from "../steps.ts";
 import { type Page, PageStore, type PageSummary, TreeWriter, type UsedFiles } from "./pages.ts";
-import { commonJob, type Job } from "../jobs.ts";
+import { ChangeSorter } from "./sorter.ts";
 
 /** It has the changes after `after`, up to and including `end`. */
 export type Run = {
@@ -35,11 +41,13 @@ type Indexed = {
 
 type Plan = Omit<Run, "root" | "files"> & { readonly blocks: readonly Cursor[] };
 
-/** One run in a merge: its present entry, and its unread pages with the next one last. */
-type Input = { leaf: ChangeBlock; at: number; key: string | null; readonly unread: PageSummary[] };
-
-/** A build pauses after so many keys. */
-const STEP_KEYS = 1_024;
+/** One run in a merge: the rest of its leaf, which ends with the key `last`, and its unread pages. */
+type Input = {
+  leaf: ChangeBlock;
+  at: number;
+  last: Uint8Array | null;
+  readonly unread: PageSummary[];
+};
 
 export class HistoryIndex {
   /** The runs without a parent, oldest first. The array is replaced, never changed. */
@@ -150,66 +158,43 @@ export class HistoryIndex {
   }
 
   *#sort({ after, blocks }: Plan, writer: TreeWriter): Steps<boolean> {
-    type Net = { readonly block: ChangeBlock; readonly at: number; exists: boolean; job: Job };
-    const byKey = new Map<string, Net>();
+    const sorter = new ChangeSorter();
     for (const end of blocks) {
       const { block } = (yield* awaited(this.#history.blockWith(end))) ?? {};
       if (block === undefined) return false;
-      for (let at = block.firstAfter(after); at < block.length; at++) {
-        const key = block.keyText(at);
-        const known = byKey.get(key);
-        const exists = block.existsAfter(at);
-        if (known === undefined) byKey.set(key, { block, at, exists, job: block.job(at) });
-        else {
-          known.exists = exists;
-          known.job = commonJob(known.job, block.job(at));
-        }
-      }
+      sorter.add(block, block.firstAfter(after), block.length);
       yield block.length;
     }
-    let count = 0;
-    for (const key of [...byKey.keys()].sort()) {
-      if (count++ % STEP_KEYS === 0) yield STEP_KEYS;
-      const net = byKey.get(key) as Net;
-      writer.add(net.block, net.at, net);
-    }
-    return count > 0;
+    if (sorter.isEmpty) return false;
+    yield* sorter.drainTo(writer);
+    return true;
   }
 
   *#merge(runs: readonly Run[], writer: TreeWriter): Steps<boolean> {
-    const leaf = new ChangeBlock();
-    const inputs = runs.map(({ root }): Input => ({ leaf, at: 0, key: null, unread: [root] }));
-    for (const input of inputs) if (!(yield* this.#nextLeaf(input))) return false;
-    for (let count = 0;;) {
-      let oldest: Input | undefined;
+    const [leaf, sorter] = [new ChangeBlock(), new ChangeSorter()];
+    const inputs = runs.map(({ root }): Input => ({ leaf, at: 0, last: null, unread: [root] }));
+    while (true) {
+      // All changes up to the lowest of the last keys are in the present leaves.
+      let lowest: Uint8Array | null = null;
       for (const one of inputs) {
-        if (one.key !== null && (oldest === undefined || one.key < (oldest.key as string))) {
-          oldest = one;
-        }
+        if (one.at === one.leaf.length && !(yield* this.#nextLeaf(one))) return false;
+        if (one.last && (lowest === null || compareBytes(one.last, lowest) < 0)) lowest = one.last;
       }
-      if (oldest === undefined) return true;
-      const { leaf, at, key } = oldest;
-      const effect = { exists: false, job: leaf.job(at) };
-      for (const one of inputs) {
-        if (one.key !== key) continue;
-        effect.exists = one.leaf.existsAfter(one.at);
-        effect.job = commonJob(effect.job, one.leaf.job(one.at));
-        if (++one.at < one.leaf.length) one.key = one.leaf.keyText(one.at);
-        else if (!(yield* this.#nextLeaf(one))) return false;
-        if (++count % STEP_KEYS === 0) yield STEP_KEYS;
-      }
-      writer.add(leaf, at, effect);
+      if (lowest === null) return true;
+      const end = successor(lowest);
+      for (const one of inputs) sorter.add(one.leaf, one.at, one.at = one.leaf.firstFrom(end));
+      yield* sorter.drainTo(writer);
     }
   }
 
   /** Moves `input` to its next leaf, or to its end. False if a page cannot be read. */
   *#nextLeaf(input: Input): Steps<boolean> {
-    input.key = null;
-    while (input.key === null && input.unread.length > 0) {
+    input.last = null;
+    while (input.last === null && input.unread.length > 0) {
       const page = yield* this.read(input.unread.pop() as PageSummary, true);
       if (page === null) return false;
       if (page instanceof ChangeBlock) {
-        [input.leaf, input.at, input.key] = [page, 0, page.keyText(0)];
+        [input.leaf, input.at, input.last] = [page, 0, page.key(page.length - 1)];
       } else input.unread.push(...page.toReversed());
     }
     return true;
