@@ -63,6 +63,8 @@ const WRITTEN = { exists: 1, expires: 4 };
 const REPLACED = { exists: 2, expires: 8 };
 const HAS_AUTHOR = 16;
 const CAUSES = { expiry: 32, leaseEnd: 64 };
+/** Sorting the keys of a block costs about as much as scanning them this many times. */
+const SEARCHES_BEFORE_SORTING = 16;
 
 /** The position after all changes of `revision`. */
 export function endOf(revision: Revision): Cursor {
@@ -82,6 +84,11 @@ export class ChangeBlock {
   readonly #offsets: number[] = [];
   /** The totals of the first `length` changes. */
   readonly #totals = { length: 0, oldestReplaced: Infinity, created: 0, deleted: 0 };
+
+  /** The numbers of the changes in the order of their keys, once the block is searched often. */
+  #byKey: number[] = [];
+  /** How often the block was searched since it last grew. */
+  #searches = 0;
 
   /** The block with these verified bytes, or an empty one that expects this many. */
   constructor(bytes: Uint8Array | number = 0) {
@@ -159,6 +166,7 @@ export class ChangeBlock {
     const start = writer.length;
     this.#offsets.push(start);
     this.#bytes = null;
+    this.#searches = 0;
     writer.u32(0).u64(revision).u32(position).u64(timeMs)
       .u8(flagsOf(item, WRITTEN) | flagsOf(previous, REPLACED) | attribution)
       .u16(key.length).raw(key);
@@ -254,9 +262,20 @@ export class ChangeBlock {
     return this.#compare(start, at) <= 0 && (end === null || this.#compare(end, at) > 0);
   }
 
-  hasAnyIn(range: KeyRange): boolean {
-    for (let at = 0; at < this.length; at++) if (this.isIn(at, range)) return true;
-    return false;
+  /** The numbers of the changes whose keys are in `range`. Those of one key are in ascending order. */
+  numbersIn(range: KeyRange): number[] {
+    if (this.#searches++ < SEARCHES_BEFORE_SORTING) {
+      const numbers: number[] = [];
+      for (let at = 0; at < this.length; at++) if (this.isIn(at, range)) numbers.push(at);
+      return numbers;
+    }
+    if (this.#byKey.length < this.length) {
+      const keys = this.#offsets.map((_, at) => this.key(at));
+      this.#byKey = [...keys.keys()].sort((a, b) => this.#compare(keys[a] as Uint8Array, b));
+    }
+    const firstFrom = (key: Uint8Array) =>
+      partitionPoint(0, this.length, (at) => this.#compare(key, this.#byKey[at] as number) > 0);
+    return this.#byKey.slice(firstFrom(range.start), range.end ? firstFrom(range.end) : undefined);
   }
 
   /** Compares from the end, because the keys of one application often begin alike. */

@@ -150,7 +150,7 @@ export class ChangeReader {
     start = yield* skipQuietRuns(history.index, start, { range });
     let found = yield* awaited(history.blockAfter(start));
     for (let left = limits.historyIndexFanout; found?.end && left > 0; left--) {
-      if (found.block.hasAnyIn(range)) break;
+      if (found.block.numbersIn(range).length > 0) break;
       const next = history.blockAtHand(found.end);
       if (!next) break;
       [start, found] = [found.end, next];

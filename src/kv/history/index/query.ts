@@ -102,7 +102,11 @@ function* readBlocks({ history, query }: Reading, { after, end }: Span): Steps<"
     if (found === null) return "lost";
     const { block } = found;
     if (query.needs?.(block.totals) !== false) {
-      visitSelected(block, query, [block.firstAfter(after), block.firstAfter(end)]);
+      const numbers = block.numbersIn(query.range);
+      if (numbers.length > 0) {
+        const [from, to] = [block.firstAfter(after), block.firstAfter(end)];
+        visitSelected(block, query, numbers.filter((at) => at >= from && at < to));
+      }
     }
     after = found.end ?? end;
     yield block.length;
@@ -130,7 +134,10 @@ function* readPages(
     if (page === null) return "again";
     if (page instanceof ChangeBlock) {
       const { start, end } = query.range;
-      visitSelected(page, query, [page.firstFrom(start), end ? page.firstFrom(end) : page.length]);
+      const numbers: number[] = [];
+      const to = end ? page.firstFrom(end) : page.length;
+      for (let at = page.firstFrom(start); at < to; at++) numbers.push(at);
+      visitSelected(page, query, numbers);
       yield PAGE_WORK;
     } else if (yield* readPages(index, page, query)) return "again";
   }
@@ -150,16 +157,9 @@ function* mayHave(index: HistoryIndex, run: Run, { range, keys }: Selection): St
   return isFound || failure !== null;
 }
 
-function visitSelected(block: ChangeBlock, query: Query, [from, to]: [number, number]): void {
-  const { range, keys } = query;
-  const only = keys?.length === 1 ? keys[0] : undefined;
-  const selected: number[] = [];
-  for (let at = from; at < to; at++) {
-    const isSelected = only
-      ? block.isOf(at, only)
-      : block.isIn(at, range) && (keys === undefined || block.numberAmong(at, keys) >= 0);
-    if (isSelected) selected.push(at);
-  }
+function visitSelected(block: ChangeBlock, query: Query, inRange: readonly number[]): void {
+  const { keys } = query;
+  const selected = keys ? inRange.filter((at) => block.numberAmong(at, keys) >= 0) : inRange;
   if (selected.length > 0) query.visit(block, selected);
 }
 
