@@ -101,12 +101,15 @@ export function Revert({ reader, route, prefix, onWrite, onClose }: Props): VNod
         : failure && <ErrorNotice error={failure} />}
       {typeof failure === "object" && failure.code === "quotaExceeded" && inParts && (
         <Notice tone="neutral">
-          If the result fits the quota, <code>keva revert</code> completes this, because it frees space first.
+          If the result fits the quota, <code>keva revert</code>{" "}
+          completes this, because it frees space first.
         </Notice>
       )}
       {isUnsafe && (
         <Notice tone="bad">
-          The history has too little room, so the first parts of this revert could push out the values for the others. Run <code>keva revert</code> instead, which copies all values first.
+          The history has too little room, so the first parts of this revert could push out the
+          values for the others. Run <code>keva revert</code>{" "}
+          instead, which copies all values first.
         </Notice>
       )}
       {inParts && !isUnsafe && (
