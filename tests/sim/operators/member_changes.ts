@@ -76,6 +76,7 @@ export class MemberChanges {
   readonly #usedInvitations = new Map<string, string>();
   readonly #memberships = new WeakMap<Node, Membership>();
   #active = true;
+  #hasLostDisk = false;
 
   constructor(options: MemberChangesOptions) {
     this.#options = options;
@@ -108,6 +109,11 @@ export class MemberChanges {
     if (!swarm.memberChanges || this.doing === null) return;
     for (const id of cluster.running) {
       const node = cluster.node(id);
+      // With one disk lost and another full, no majority is left that would let the full node delete
+      // its old values. So the operator adds space, as the refusal advises.
+      if (this.#hasLostDisk && !this.#active && swarm.hasSmallDisks && node.parts.space.isFull) {
+        cluster.disk(id).faults.capacityBytes = 2 * swarm.diskBytes;
+      }
       if (node.state.recordsVersion > this.#recordsVersion) this.#checkRegistry(node);
       const before = this.#memberships.get(node);
       if (before === node.membership) continue;
@@ -152,6 +158,7 @@ export class MemberChanges {
     });
     while (this.#active) {
       await this.#act();
+      this.#hasLostDisk = false;
       await this.#settle();
       const restsUntil = cluster.clock.now() + random.below(swarm.faultEveryMs);
       await this.#until("a rest", () => !this.#active || cluster.clock.now() >= restsUntil);
@@ -217,6 +224,7 @@ export class MemberChanges {
   async #replace(name: string): Promise<void> {
     const { cluster, nemesis, random, swarm, trace } = this.#options;
     trace.add("operator", `${name} loses its disk`);
+    this.#hasLostDisk = true;
     if (swarm.faults.includes("bitFlip")) {
       nemesis.flip(name);
       await sleep(cluster.clock, random.below(2 * swarm.electionTimeoutMs));
