@@ -173,7 +173,14 @@ async function importChanges(
   const plan = await planUndo(context, client, prefix);
   const { asJob, quotaFreeBytes = Infinity } = plan;
   const lackingBytes = quotaGrowthOf(changes) - quotaFreeBytes;
-  if (lackingBytes > 0) warn(context, `the result exceeds the quota by ${bytesText(lackingBytes)}`);
+  if (lackingBytes > 0) {
+    const problem = `the result exceeds the quota by ${bytesText(lackingBytes)}`;
+    // The node would refuse only a later transaction, and leave old and new settings mixed.
+    if (!dryRun) {
+      throw new CommandError(`${problem}; delete items or raise the quota\nnothing was stored`);
+    }
+    warn(context, problem);
+  }
   checkUndoFits(
     context,
     plan,

@@ -258,7 +258,7 @@ export class HistoryService {
 
   #quotaRoom(caller: Caller, prefix: Uint8Array): Pick<HistoryRoom, "quotaFreeBytes"> {
     const { access, replica: { state } } = this.#options;
-    if (access.checkRange(caller, "write", prefixRange(prefix)) !== null) return {};
+    if (checkRevertAllowed(access, caller, prefixRange(prefix)) !== null) return {};
     const ofCluster = access.check(caller, "inspect") === null ? [state] : [];
     const quotas = [...state.prefixQuotas.covering(prefix), ...ofCluster];
     const bytes = Math.min(...quotas.map(({ quotaBytes, usedBytes }) => quotaBytes - usedBytes));

@@ -643,13 +643,14 @@ Deno.test("a revert from backups keeps later writes, but not a repetition of the
     assert.match(late.stderr, /give such a revision instead/);
   }));
 
-Deno.test("an import that prunes completes if its result fits the quota, and otherwise deletes nothing", () =>
+Deno.test("an import that prunes completes if its result fits the quota, and otherwise changes nothing", () =>
   withKeva(async (keva, client) => {
     await keva("quota set q/ 300KiB");
     const exitOf = async (name: string, length: number) => {
       const stdin = Array.from({ length }, (_, at) => `${name}${at}=${"v".repeat(600)}\n`).join("");
       return (await keva("import --format env --prefix q/ --prune", { stdin })).exit;
     };
+    assert.deepEqual([await exitOf("a", 900), await itemsOf(client)], [1, ""]);
     assert.deepEqual([await exitOf("a", 300), await exitOf("b", 430), await exitOf("c", 900)], [
       0,
       0,
