@@ -48,7 +48,13 @@ export * from "./turns.ts";
 export * from "./variables.ts";
 export * from "./deno_values.ts";
 export * from "./states.ts";
-export { growthBytesOf, historyBytesOf, RevertCost } from "./revert_cost.ts";
+export {
+  growthBytesOf,
+  historyBytesOf,
+  ITEM_QUOTA_BYTES,
+  quotaBytesOf,
+  RevertCost,
+} from "./revert_cost.ts";
 export {
   CONFLICT_RULES,
   type ConflictRule,

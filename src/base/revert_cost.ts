@@ -1,8 +1,16 @@
 /** Estimates the space that a revert needs, to tell whether a node could fail half way through it. */
 
-type Sized = { readonly bytes: number } | null;
+import { utf8 } from "./bytes.ts";
+import { limits } from "./limits.ts";
+
+type Room = { readonly freeBytes?: number; readonly diskBytes?: number };
+type Sized = { readonly bytes: number; readonly contentType: string } | null;
 type Difference = { readonly key: Uint8Array; readonly before: Sized; readonly after: Sized };
 
+/** The overhead of an item in the quota. It is fixed, because all nodes must count alike. */
+export const ITEM_QUOTA_BYTES = 64;
+/** A written value is in the log and in a value file, and cleaning may copy it. */
+const COPIES = 3;
 /** What a change takes in the history, besides its key and the replaced value. */
 const CHANGE_BYTES = 130;
 /** A smaller overshoot is ignored, because hardly any quota is that tight. */
@@ -14,14 +22,29 @@ export class RevertCost {
   #writtenBytes = 0;
   #growthBytes = 0;
   #peakBytes = 0;
+  #keys = 0;
+
+  /** False if no revert that writes up to `bytes` can endanger its source. */
+  static mayEndangerSource({ freeBytes, diskBytes = Infinity }: Room, bytes: number): boolean {
+    return freeBytes !== undefined || COPIES * bytes > diskBytes;
+  }
 
   /** Counts a key that will be written. The keys must come in their order. */
   add(difference: Difference): void {
     const { key, before, after } = difference;
+    this.#keys++;
     this.historyBytes += historyBytesOf(key, after?.bytes);
     this.#writtenBytes += historyBytesOf(key, before?.bytes);
     this.#growthBytes += growthBytesOf(difference);
     this.#peakBytes = Math.max(this.#peakBytes, this.#growthBytes);
+  }
+
+  get needsParts(): boolean {
+    return this.#keys > limits.revertKeysMax || this.#writtenBytes > limits.revertBytesMax;
+  }
+
+  get fitsMemory(): boolean {
+    return this.#writtenBytes <= limits.heldRevertBytesMax;
   }
 
   /** Whether the data is larger half way than before and after, so that it could exceed a quota. */
@@ -31,11 +54,10 @@ export class RevertCost {
 
   /** Whether the first writes could push the items for the later ones out of the history. */
   endangersSource(
-    { freeBytes = Infinity, diskBytes = Infinity }: { freeBytes?: number; diskBytes?: number },
+    { freeBytes = Infinity, diskBytes = Infinity }: Room,
   ): boolean {
     // The files of the history, which count towards its limit too, can be twice as large.
-    // A written value is in the log and in a value file, and cleaning may copy it.
-    return 2 * this.historyBytes > freeBytes || 3 * this.#writtenBytes > diskBytes;
+    return 2 * this.historyBytes > freeBytes || COPIES * this.#writtenBytes > diskBytes;
   }
 }
 
@@ -43,8 +65,11 @@ export function historyBytesOf(key: Uint8Array, replacedBytes = 0): number {
   return CHANGE_BYTES + key.length + replacedBytes;
 }
 
-/** About how much reverting this key adds to the data. */
+/** How much more of a quota is used when a key goes from `after` to `before`. */
 export function growthBytesOf({ key, before, after }: Difference): number {
-  return (before ? historyBytesOf(key, before.bytes) : 0) -
-    (after ? historyBytesOf(key, after.bytes) : 0);
+  return quotaBytesOf(key, before) - quotaBytesOf(key, after);
+}
+
+export function quotaBytesOf(key: Uint8Array, item: Sized): number {
+  return item ? ITEM_QUOTA_BYTES + key.length + utf8(item.contentType).length + item.bytes : 0;
 }

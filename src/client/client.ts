@@ -11,7 +11,7 @@ import { requestDrain } from "./drain.ts";
 import { parseEndpoint, urlOf } from "./endpoint.ts";
 import { KevaError } from "./error.ts";
 import { json } from "./json_answer.ts";
-import { diff, history, revert } from "./history.ts";
+import { diff, history } from "./history.ts";
 import { Interruption } from "./interruption.ts";
 import { base64, bytesFromJsonField } from "./json_fields.ts";
 import { LeaseKeeper, Stopwatch } from "./kept_lease.ts";
@@ -19,6 +19,7 @@ import { bytesOf, bytesParameter, keyTarget, withParameters } from "./key_target
 import { list, type ListPageFetcher, queryParametersForRead, revisionAt } from "./list.ts";
 import { acquireLock, holder, watchHolder } from "./lock.ts";
 import { EndpointSelector } from "./node_order.ts";
+import { Revert } from "./revert.ts";
 import { awaitRemoval } from "./removal.ts";
 import {
   type Answer,
@@ -328,11 +329,8 @@ export class KevaClient {
     const [since, until] = [await resolve(options.since), await resolve(options.until)];
     // A second attempt to overwrite would also undo what others wrote after the first one.
     const isRepeatable = options.conflicts !== "overwrite";
-    return await revert(this.#historyRequests(options, { isRepeatable }), {
-      ...options,
-      since,
-      until,
-    });
+    const send = this.#historyRequests(options, { isRepeatable });
+    return await new Revert({ client: this, send }, { ...options, since, until }).run();
   }
 
   /**

@@ -15,7 +15,7 @@ import type {
 } from "./types.ts";
 
 type Fields = Record<string, unknown>;
-type Send = (method: "GET" | "POST", target: string) => Promise<Fields>;
+export type Send = (method: "GET" | "POST", target: string) => Promise<Fields>;
 
 const ROUTE = "/v1/history";
 const PAGE_ITEMS_MAX = 1_000;
@@ -45,8 +45,9 @@ export async function* history(
 export async function* diff(
   send: Send,
   options: DiffOptions,
+  after64?: string,
 ): AsyncGenerator<Difference, void, void> {
-  for (let rest = spanParameters(options);;) {
+  for (let rest = { ...spanParameters(options), ...after64 && { after64 } };;) {
     const target = withParameters(`${ROUTE}/diff`, {
       ...readParameters(options),
       ...options.job !== undefined && { job: options.job },
@@ -59,40 +60,27 @@ export async function* diff(
   }
 }
 
-/** `since` and `until` are revisions, so that a request which is sent again means the same. */
-export async function revert(
+/** Has the node revert, and yields the answer to each part. `after` is where the next one begins. */
+export async function* revertOnNode(
   send: Send,
-  options: RevertOptions & { readonly since: number; readonly until: number },
-): Promise<RevertAnswer> {
+  options: RevertOptions,
+): AsyncGenerator<RevertAnswer & { readonly after: string }, void, void> {
   const fixed = {
     ...keyParameters(options),
     ...options.job !== undefined && { job: options.job },
     ...options.inParts === true && { in_parts: "true" },
     ...options.leased === true && { leased: "true" },
   };
-  let done: RevertAnswer = { reverted: 0, kept: 0, revisions: [] };
   for (let rest = spanParameters(options);;) {
-    const part = await revertPart(send, { ...fixed, ...rest }, options).catch((error) => {
-      if (!(error instanceof KevaError) || done.reverted === 0) throw error;
-      const next =
-        `${done.reverted} keys were reverted before that; the same revert goes on with the rest.`;
-      throw new KevaError({
-        ...error,
-        message: error.message,
-        effect: "unknown",
-        next,
-        cause: error,
-      });
-    });
-    const skipped = (done.skipped ?? 0) + Number(part["skipped"] ?? 0);
-    done = {
-      reverted: done.reverted + Number(part["reverted"]),
-      kept: done.kept + Number(part["kept"]),
-      ...skipped > 0 && { skipped },
-      revisions: done.revisions.concat(part["reverted"] === 0 ? [] : Number(part["revision"])),
+    const part = await revertPart(send, { ...fixed, ...rest }, options);
+    yield {
+      reverted: Number(part["reverted"]),
+      kept: Number(part["kept"]),
+      skipped: Number(part["skipped"] ?? 0),
+      revisions: part["reverted"] === 0 ? [] : [Number(part["revision"])],
+      after: String(part["next64"]),
     };
-    options.onProgress?.(done.reverted);
-    if (part["next64"] === undefined) return done;
+    if (part["next64"] === undefined) return;
     rest = nextPage(part);
   }
 }

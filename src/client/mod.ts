@@ -14,5 +14,7 @@ export { type Fetch, KevaClient, type KevaClientOptions } from "./client.ts";
 export type { Credentials } from "./credentials.ts";
 export { type Effect, KevaError } from "./error.ts";
 export { type Endpoint, parseEndpoint, parseEndpoints, PORT_STANDARD, urlOf } from "./endpoint.ts";
+/** @internal For the command line. */
+export { HeldRevert, type ValueKeeper } from "./held_revert.ts";
 export { keyTarget } from "./key_target.ts";
 export type * from "./types.ts";

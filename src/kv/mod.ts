@@ -108,7 +108,7 @@ export {
   sortItems,
   valueBytesToCompare,
 } from "./commands/query.ts";
-export { itemQuotaBytes, type Quota, setQuotasCommand } from "./quota.ts";
+export { type Quota, setQuotasCommand } from "./quota.ts";
 export { RecordTable, SettingRecord, type WithRevision } from "./record_table.ts";
 export {
   correctTimeCommand,

@@ -13,7 +13,14 @@
  * are part of the state, so all nodes refuse the same commands, however much they really use.
  */
 
-import { type Account, latin1Text, limits, QUOTA_RECORDS_FORMAT_LEVEL, utf8 } from "../base/mod.ts";
+import {
+  type Account,
+  ITEM_QUOTA_BYTES,
+  latin1Text,
+  limits,
+  QUOTA_RECORDS_FORMAT_LEVEL,
+  utf8,
+} from "../base/mod.ts";
 import { leaseIdOfLifetime, type Leases } from "./items/leases.ts";
 import { RecordTable, SettingRecord } from "./record_table.ts";
 import type { KeyMutation, LeaseId, Mutation, RecordSource, StoredItem, Write } from "./types.ts";
@@ -58,15 +65,13 @@ const OWN = new RecordTable<{ readonly directory: string; readonly quota: Quota 
   ignoresMalformed: true,
 });
 
-/** The overhead of an item in the quota. It is fixed, because all nodes must count alike. */
-const ITEM_BYTES = 64;
 const UTF8_BYTES_PER_UNIT_MAX = 3;
 
 /** The bytes that an item counts towards the quota. */
 export function itemQuotaBytes(
   { key, typeBytes, length }: Pick<StoredItem, "key" | "typeBytes" | "length">,
 ): number {
-  return ITEM_BYTES + key.length + typeBytes + length;
+  return ITEM_QUOTA_BYTES + key.length + typeBytes + length;
 }
 
 /** The most that the puts among `mutations` can add. */
@@ -74,7 +79,7 @@ export function putBytesMax(mutations: readonly Mutation[]): number {
   let bytes = 0;
   for (const one of mutations) {
     if (one.kind !== "put") continue;
-    bytes += ITEM_BYTES + one.key.length + one.value.length +
+    bytes += ITEM_QUOTA_BYTES + one.key.length + one.value.length +
       UTF8_BYTES_PER_UNIT_MAX * one.contentType.length;
   }
   return bytes;
@@ -158,7 +163,7 @@ export function changesOf(data: Pick<Data, "find">, mutations: readonly Mutation
       changes.push({ key, bytes, keyBytes: bytes + stored.length, lease: stored.lease });
     }
     if (one.kind === "delete") continue;
-    const keyBytes = ITEM_BYTES + key.length + utf8(one.contentType).length;
+    const keyBytes = ITEM_QUOTA_BYTES + key.length + utf8(one.contentType).length;
     const bytes = keyBytes + one.value.length;
     changes.push({ key, bytes, keyBytes, lease: leaseIdOfLifetime(one.lifetime) });
   }

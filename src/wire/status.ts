@@ -345,6 +345,12 @@ export type HistoryRoom = {
    */
   readonly limitBytes?: number;
   readonly freeBytes?: number;
-  /** By how much the quotas let the data under the given prefix grow. */
-  readonly quotaFreeBytes?: number;
+  /** The quotas that apply to keys under the given prefix. */
+  readonly quotas?: readonly QuotaRoom[];
+};
+
+export type QuotaRoom = {
+  readonly prefix64: string;
+  /** Negative if the quota is exceeded. */
+  readonly freeBytes: number;
 };

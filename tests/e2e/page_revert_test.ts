@@ -162,9 +162,9 @@ clusterTest("web UI: a short history is shown, and each version is restored", {
   await visit.go("#/keys?prefix=many/");
   await visit.button("Revert…").click();
   await preview(visit, good);
-  await visit.sees("The history has too little room");
-  await visit.missing("Revert 600 keys");
-  await visit.check("revert-unsafe");
+  await visit.button("Revert 600 keys in parts").click();
+  await visit.sees("Reverted 600 keys");
+  assert.equal((await items("many/")).match(/=good/g)?.length, 600);
   await visit.close();
   await client.close();
 });

@@ -260,7 +260,7 @@ const roomRoute = jsonRoute({
   description:
     "`limitBytes` is the most that the node's history keeps, and `freeBytes` the unused " +
     "part. They are absent if it has room for all data. `hasJobs` says that all nodes store Keva-Job. " +
-    "`quotaFreeBytes` is how much the data under the prefix may grow, if you may read and write it.",
+    "`quotas` says how much the data in and below the prefix may grow, if you may read and write it.",
   permission: "read",
   query: prefixParameters,
   answer: {
@@ -273,7 +273,8 @@ const roomRoute = jsonRoute({
         hasJobs: z.boolean(),
         limitBytes: count.optional(),
         freeBytes: count.optional(),
-        quotaFreeBytes: count.optional(),
+        quotas: z.array(z.strictObject({ prefix64: z.string(), freeBytes: z.int() })).readonly()
+          .optional(),
       }),
   },
   errors: [],

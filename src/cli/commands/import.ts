@@ -18,7 +18,7 @@ import { connect, type ConnectOptions } from "../connect/connect.ts";
 import { resolvePath } from "../formats/directory.ts";
 import { asFolder } from "../formats/entry.ts";
 import { type Format, formatOfFile, formatOption } from "../formats/format_option.ts";
-import { changeLines, compare, quotaGrowthOf, store } from "../formats/import_changes.ts";
+import { changeLines, compare, exceededQuota, store } from "../formats/import_changes.ts";
 import type { ImportSource, SourceItem } from "../formats/import_changes.ts";
 import { ItemImporter } from "../formats/item_importer.ts";
 import {
@@ -171,10 +171,11 @@ async function importChanges(
   const counts = `${prefix.length === 0 ? "" : `${printedKey(prefix)}: `}${added} added, ` +
     `${changes.length - added - deleted} changed, ${deleted} deleted, ${unchanged} unchanged`;
   const plan = await planUndo(context, client, prefix);
-  const { asJob, quotaFreeBytes = Infinity } = plan;
-  const lackingBytes = quotaGrowthOf(changes) - quotaFreeBytes;
-  if (lackingBytes > 0) {
-    const problem = `the result exceeds the quota by ${bytesText(lackingBytes)}`;
+  const { asJob, quotas } = plan;
+  const exceeded = exceededQuota(changes, quotas);
+  if (exceeded) {
+    const part = exceeded.prefix.length > prefix.length ? ` of ${printedKey(exceeded.prefix)}` : "";
+    const problem = `the result exceeds the quota${part} by ${bytesText(exceeded.lackingBytes)}`;
     // The node would refuse only a later transaction, and leave old and new settings mixed.
     if (!dryRun) {
       throw new CommandError(`${problem}; delete items or raise the quota\nnothing was stored`);
@@ -206,7 +207,7 @@ async function importChanges(
   await runInterruptibly(
     context,
     PARTLY_STORED,
-    (signal) => store(client, changes, { signal, progress, asJob, quotaFreeBytes }),
+    (signal) => store(client, changes, { signal, progress, asJob, quotas }),
     { beforeExit: () => printUndo(context, target, doubtful()) },
   ).catch((error) => {
     throw withUndo(error, target, progress.isInDoubt ? doubtful() : writesAt(revisions));

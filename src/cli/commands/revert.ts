@@ -21,7 +21,8 @@ import { warn } from "../io/messages.ts";
 import { clientCommand, momentOption, timeoutOption } from "../io/options.ts";
 import { ageIdentityOption } from "../backup/age_keys.ts";
 import { clusterIdOption, withScratch } from "../backup/backup_place.ts";
-import { HeldRevert } from "../history/held_revert.ts";
+import { HeldRevert } from "../../client/mod.ts";
+import { keepInScratch } from "../history/scratch_values.ts";
 import { revertFromBackup, revertFromHistory } from "../history/reverting.ts";
 import { planUndo } from "../history/undo_plan.ts";
 
@@ -95,7 +96,7 @@ export function revertCommand(context: Context) {
       const target = { ...selection, flags: options, leased };
       const plan = await planUndo(context, client);
       await withScratch(context, undefined, async (scratch) => {
-        const held = new HeldRevert(scratch, context.ports);
+        const held = new HeldRevert(keepInScratch(scratch, context.ports.hash));
         const how = {
           context,
           client,

@@ -5,17 +5,23 @@ import {
   CommandError,
   concat,
   escapedValuePreview,
+  hasPrefix,
   latin1Text,
   limits,
   printableText,
   printedKey,
+  quotaBytesOf,
   timeText,
-  utf8,
 } from "../../base/mod.ts";
-import { type KevaClient, KevaError, type TransactionStep } from "../../client/mod.ts";
+import {
+  type HistoryRoom,
+  type KevaClient,
+  KevaError,
+  type TransactionStep,
+} from "../../client/mod.ts";
 import { describeError } from "../error.ts";
-import { itemQuotaBytes } from "../../kv/mod.ts";
 
+type Quotas = HistoryRoom["quotas"];
 type Stored = { readonly value: Uint8Array; readonly contentType: string };
 export type SourceItem = Stored & {
   readonly key: Uint8Array;
@@ -138,14 +144,14 @@ export type Progress = { readonly revisions: number[]; isInDoubt: boolean };
 export async function store(
   client: KevaClient,
   changes: readonly Change[],
-  { signal, progress, asJob, quotaFreeBytes = Infinity }: {
+  { signal, progress, asJob, quotas }: {
     signal: AbortSignal;
     progress: Progress;
     asJob?: string | undefined;
-    quotaFreeBytes?: number | undefined;
+    quotas: Quotas;
   },
 ): Promise<void> {
-  const queue = inOrderOfWriting(changes, quotaFreeBytes);
+  const queue = inOrderOfWriting(changes, quotas);
   let bytesMax: number = limits.valueBytesCeiling;
   for (let done = 0; done < queue.length;) {
     signal.throwIfAborted();
@@ -163,16 +169,37 @@ export async function store(
   }
 }
 
-/** How much more of a quota is used after these changes. */
-export function quotaGrowthOf(changes: readonly Change[]): number {
-  return changes.reduce((sum, one) => sum + growthOf(one), 0);
+/** Each quota with the changes under it, and with how much more of it they use. */
+function quotaUses(changes: readonly Change[], quotas: Quotas = []) {
+  return quotas.map(({ prefix64, freeBytes }) => {
+    const prefix = Uint8Array.fromBase64(prefix64);
+    const under = changes.filter(({ key }) => hasPrefix(key, prefix));
+    return {
+      prefix,
+      freeBytes,
+      under,
+      growthBytes: under.reduce((sum, one) => sum + growthOf(one), 0),
+    };
+  });
+}
+
+/** A quota that the changes would exceed. A node accepts changes that add nothing to a full one. */
+export function exceededQuota(
+  changes: readonly Change[],
+  quotas: Quotas,
+): { prefix: Uint8Array; lackingBytes: number } | undefined {
+  const use = quotaUses(changes, quotas).find((one) =>
+    one.growthBytes > Math.max(0, one.freeBytes)
+  );
+  return use && { prefix: use.prefix, lackingBytes: use.growthBytes - use.freeBytes };
 }
 
 function growthOf({ key, item, exists, replacedBytes = 0, replacedType = "" }: Change): number {
-  const bytesOf = (length: number, type: string) =>
-    itemQuotaBytes({ key, length, typeBytes: utf8(type).length });
-  return (item ? bytesOf(item.value.length, item.contentType) : 0) -
-    (exists ? bytesOf(replacedBytes, replacedType) : 0);
+  return quotaBytesOf(
+    key,
+    item ? { bytes: item.value.length, contentType: item.contentType } : null,
+  ) -
+    quotaBytesOf(key, exists ? { bytes: replacedBytes, contentType: replacedType } : null);
 }
 
 /**
@@ -180,18 +207,24 @@ function growthOf({ key, item, exists, replacedBytes = 0, replacedType = "" }: C
  * last, so that a renamed key is never missing. But if the result fits the quota and that order does
  * not, a change that frees space is moved ahead whenever its space is needed.
  */
-function inOrderOfWriting(changes: readonly Change[], freeBytes: number): Change[] {
+function inOrderOfWriting(changes: readonly Change[], quotas: Quotas): Change[] {
   const usual = changes.toSorted((a, b) =>
     (b.item?.value.length ?? -1) - (a.item?.value.length ?? -1)
   );
-  if (quotaGrowthOf(usual) > freeBytes) return usual;
-  const [ordered, freeing] = [new Set<Change>(), usual.values().filter((one) => growthOf(one) < 0)];
+  const rooms = quotaUses(usual, quotas).filter((use) =>
+    use.under.length > 0 && use.growthBytes <= use.freeBytes
+  )
+    .map((use) => ({ ...use, freeing: use.under.values().filter((one) => growthOf(one) < 0) }));
+  const roomsOf = ({ key }: Change) => rooms.filter(({ prefix }) => hasPrefix(key, prefix));
+  const ordered = new Set<Change>();
   const add = (one: Change) => {
-    if (!ordered.has(one)) freeBytes -= growthOf(one);
+    for (const room of ordered.has(one) ? [] : roomsOf(one)) room.freeBytes -= growthOf(one);
     ordered.add(one);
   };
   for (const one of usual) {
-    while (growthOf(one) > freeBytes) add(freeing.next().value as Change);
+    for (const room of growthOf(one) > 0 ? roomsOf(one) : []) {
+      while (growthOf(one) > room.freeBytes) add(room.freeing.next().value as Change);
+    }
     add(one);
   }
   return [...ordered];

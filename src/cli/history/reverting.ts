@@ -4,6 +4,7 @@ import { CommandError, limits, printedKey } from "../../base/mod.ts";
 import {
   type Difference,
   type DiffOptions,
+  type HeldRevert,
   type KevaClient,
   KevaError,
   type Moment,
@@ -16,7 +17,6 @@ import { ProgressCounter } from "../io/counter.ts";
 import { runInterruptibly } from "../io/interruption.ts";
 import { warn } from "../io/messages.ts";
 import { type BackupComparison, compareWithBackup } from "./backup_differences.ts";
-import type { HeldRevert } from "./held_revert.ts";
 import { hasEnded, RevertPreview } from "./revert_preview.ts";
 import {
   printUndo,
@@ -72,7 +72,9 @@ export async function revertFromHistory(
   if (preview.count <= limits.revertKeysMax) {
     await ask(shown, { inParts: false });
     // Only the node knows whether long values fit into one transaction.
-    done = await write(shown, (options) => client.revert({ ...span, ...options }));
+    done = await write(shown, (options) => client.revert({ ...span, ...options }), {
+      isAtomic: true,
+    });
   }
   const endangersSource = preview.cost.endangersSource(plan);
   if (done === null && (endangersSource || preview.cost.overshoots)) {
@@ -197,8 +199,12 @@ async function writeHeld(shown: Shown): Promise<void> {
   report(shown, { ...done, skipped: preview.skipped + (done.skipped ?? 0) }, done.kept);
 }
 
-/** Null if the revert needs several transactions, and `writer` does not allow them. */
-async function write(shown: Shown, writer: Writer): Promise<RevertAnswer | null> {
+/** Null if the revert needs several transactions, but is to be atomic. */
+async function write(
+  shown: Shown,
+  writer: Writer,
+  { isAtomic = false } = {},
+): Promise<RevertAnswer | null> {
   const { context, target, span, conflicts, preview, plan: { asJob } } = shown;
   const again = `some keys may be reverted; to go on: ${revertCommandText(target, span)}`;
   const counter = new ProgressCounter(context, { verb: "reverted" });
@@ -218,7 +224,7 @@ async function write(shown: Shown, writer: Writer): Promise<RevertAnswer | null>
       const isNone = error instanceof KevaError && error.effect === "none" && reverted === 0;
       if (!isNone) printDoubtfulUndo();
       if (!(error instanceof KevaError) || signal.aborted) throw error;
-      if (error.code === "stepFailed" && isNone) return null;
+      if (error.code === "stepFailed" && isNone && isAtomic) return null;
       throw new CommandError(
         error.code === "conditionFailed"
           ? `${error.message}\n${isNone ? "nothing was changed" : "some keys may be reverted"}; ${

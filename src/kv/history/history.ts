@@ -157,6 +157,13 @@ export class History {
     return revision > this.#floor || (revision === this.#floor && position === Infinity);
   }
 
+  /** Whether further changes of this size would certainly push `revision` out. */
+  wouldDrop(revision: Revision, bytes: number): boolean {
+    const older = this.#blocks.filter((block) => block.revision <= revision);
+    const laterBytes = older.reduce((left, { changeBytes }) => left - changeBytes, this.#sizeBytes);
+    return this.#isMeasured && !this.allowance.isSizeDefault && laterBytes + bytes > this.bytesMax;
+  }
+
   hasAnyAfter(cursor: Cursor): boolean {
     return isAfter(this.#last, cursor);
   }

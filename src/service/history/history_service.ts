@@ -34,7 +34,7 @@ import {
   type ServiceError,
   UNREADABLE_HISTORY,
 } from "../errors.ts";
-import { intersection, prefixRange, rangeBeyond } from "../key_ranges.ts";
+import { intersection, rangeBeyond } from "../key_ranges.ts";
 import { keyOnly } from "../kv/item_stream.ts";
 import type { LeaseService } from "../kv/leases.ts";
 import { RangeReader } from "../kv/range_reader.ts";
@@ -45,6 +45,7 @@ import { type Comparison, type Difference, differencesIn } from "./differences.t
 import { Moments, type MomentsOptions } from "./moments.ts";
 import { checkRevertAllowed, executeRevert, planRevert, type RevertAnswer } from "./revert.ts";
 import type { HistoryRoom } from "../../wire/mod.ts";
+import { quotaRooms } from "../kv/quota_room.ts";
 
 type Options = MomentsOptions & { readonly access: Access; readonly leases: LeaseService };
 
@@ -245,7 +246,7 @@ export class HistoryService {
       oldestRevision,
       revision: replica.state.applied,
       hasJobs,
-      ...prefix && this.#quotaRoom(caller, prefix),
+      ...prefix && { quotas: quotaRooms(this.#options, caller, prefix) },
     };
     if (allowance.isSizeDefault && !isDiskShort) return ok(known);
     const limitBytes = isDiskShort ? 0 : bytesMax;
@@ -254,15 +255,6 @@ export class HistoryService {
       limitBytes,
       freeBytes: Math.max(0, limitBytes - sizeBytes),
     });
-  }
-
-  #quotaRoom(caller: Caller, prefix: Uint8Array): Pick<HistoryRoom, "quotaFreeBytes"> {
-    const { access, replica: { state } } = this.#options;
-    if (checkRevertAllowed(access, caller, prefixRange(prefix)) !== null) return {};
-    const ofCluster = access.check(caller, "inspect") === null ? [state] : [];
-    const quotas = [...state.prefixQuotas.covering(prefix), ...ofCluster];
-    const bytes = Math.min(...quotas.map(({ quotaBytes, usedBytes }) => quotaBytes - usedBytes));
-    return bytes < Infinity ? { quotaFreeBytes: Math.max(0, bytes) } : {};
   }
 
   #resolve(caller: Caller, keys: KeyOrRange, moment: Moment): Answer<Revision> {

@@ -5,6 +5,7 @@ import {
   type ConflictRule,
   err,
   ETCD_API_FORMAT_LEVEL,
+  historyBytesOf,
   limits,
   ok,
   printedKey,
@@ -111,6 +112,13 @@ export async function planRevert(
     bytes += moreBytes;
     last = key;
   }
+  const historyBytes = wanted.reduce(
+    (sum, { key }) => sum + historyBytesOf(key, planning.state.find(key)?.length),
+    0,
+  );
+  if (
+    next && wanted.length > 0 && planning.state.history.wouldDrop(earlier.revision, historyBytes)
+  ) return err(DROPS_SOURCE);
   const loaded: Item[] = [];
   for await (const part of earlier.loadParts(wanted.flatMap(({ before }) => before ?? []))) {
     if (part === null) return null;
@@ -223,6 +231,12 @@ const TOO_LARGE = refusal(
   "stepFailed",
   `The revert changes more than ${limits.revertKeysMax} keys or ${limits.revertBytesMax} bytes, ` +
     "so it cannot be atomic; allow it in parts, or revert fewer keys.",
+);
+
+const DROPS_SOURCE = refusal(
+  "stepFailed",
+  "This part would push the values for the later ones out of storage.history_bytes; " +
+    'go on with "keva revert", which copies them first.',
 );
 
 const TOO_SLOW = refusal("timeout", "The keys could not be compared in time; allow more time.");

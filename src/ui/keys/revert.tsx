@@ -99,12 +99,6 @@ export function Revert({ reader, route, prefix, onWrite, onClose }: Props): VNod
       {typeof failure === "string"
         ? <Notice tone="bad">{failure}</Notice>
         : failure && <ErrorNotice error={failure} />}
-      {typeof failure === "object" && failure.code === "quotaExceeded" && inParts && (
-        <Notice tone="neutral">
-          If the result fits the quota, <code>keva revert</code>{" "}
-          completes this, because it frees space first.
-        </Notice>
-      )}
       {isUnsafe && (
         <Notice tone="bad">
           The history has too little room, so the first parts of this revert could push out the

@@ -41,7 +41,7 @@ export type RevertPlan = {
   };
   readonly changed: KeyGroup;
   readonly kept: KeyGroup;
-  /** Whether a revert in parts could push the earlier items out of the history. */
+  /** Whether the parts could push earlier items out of the history that are too large for memory. */
   readonly endangersSource: boolean;
 };
 
@@ -78,7 +78,12 @@ export async function readRevertPlan(
     const row = { key: difference.key, note: noteOf(difference, action) };
     if (group.count++ < ROWS_MAX) group.rows.push(row);
   }
-  return { request, changed, kept, endangersSource: cost.endangersSource(room ?? {}) };
+  return {
+    request,
+    changed,
+    kept,
+    endangersSource: !cost.fitsMemory && cost.endangersSource(room ?? {}),
+  };
 }
 
 function noteOf(

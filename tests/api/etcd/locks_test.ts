@@ -197,3 +197,41 @@ etcdTest(
     assert.deepEqual(queueOf(harness), ["job/1"]);
   },
 );
+
+etcdTest(
+  "a waiter that hangs up leaves a long queue that changes meanwhile",
+  {},
+  async (etcd, harness) => {
+    for (let part = 0; part < 40; part++) {
+      const success = Array.from(
+        { length: 100 },
+        (_, at) => ({ request_put: { key: bytes(`job/x${part}-${at}`) } }),
+      );
+      await etcd.call("KV/Txn", { success });
+    }
+    await lock(etcd, 1n);
+    const waiter = await lock(etcd, 2n);
+    const { replica } = harness;
+    const execute = replica.execute.bind(replica);
+    const write = (step: Step) => execute({ checks: [], steps: [step], elseSteps: [] }, Infinity);
+    // Its predecessor goes just before the waiter leaves, so it has to read the queue again.
+    replica.execute = async (command, deadlineAt) => {
+      await write({ kind: "delete", key: bytes("job/1") });
+      return await execute(command, deadlineAt);
+    };
+    // Others write during each pause of that read.
+    const { clock } = harness;
+    const [soon, keys] = [
+      clock.soon.bind(clock),
+      Array.from({ length: 50 }, (_, at) => `job/y${at}`),
+    ];
+    clock.soon = (run) => {
+      const key = keys.pop();
+      if (key === undefined) soon(run);
+      else void write(put(key, 100)).then(run);
+    };
+    waiter.cancel();
+    await waiter.take();
+    assert.ok(!queueOf(harness).includes("job/2"));
+  },
+);

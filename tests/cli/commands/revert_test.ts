@@ -643,26 +643,29 @@ Deno.test("a revert from backups keeps later writes, but not a repetition of the
     assert.match(late.stderr, /give such a revision instead/);
   }));
 
-Deno.test("an import that prunes completes if its result fits the quota, and otherwise changes nothing", () =>
-  withKeva(async (keva, client) => {
-    await keva("quota set q/ 300KiB");
-    const exitOf = async (name: string, length: number) => {
-      const stdin = Array.from({ length }, (_, at) => `${name}${at}=${"v".repeat(600)}\n`).join("");
-      return (await keva("import --format env --prefix q/ --prune", { stdin })).exit;
-    };
-    assert.deepEqual([await exitOf("a", 900), await itemsOf(client)], [1, ""]);
-    assert.deepEqual([await exitOf("a", 300), await exitOf("b", 430), await exitOf("c", 900)], [
-      0,
-      0,
-      1,
-    ]);
-    assert.equal((await itemsOf(client)).match(/q.b/g)?.length, 430);
-    const stdin = `long=${"v".repeat(50_000)}`;
-    assert.match(
-      (await keva("import --format env --prefix q/ --dry-run", { stdin })).stderr,
-      /exceeds the quota by/,
-    );
-  }));
+for (const quota of ["q/", "q/in_"]) {
+  Deno.test(`an import that prunes completes if it fits the quota of ${quota}, or changes nothing`, () =>
+    withKeva(async (keva, client) => {
+      await keva(`quota set ${quota} 300KiB`);
+      const exitOf = async (name: string, length: number) => {
+        const stdin = Array.from({ length }, (_, at) => `in_${name}${at}=${"v".repeat(600)}\n`)
+          .join("");
+        return (await keva("import --format env --prefix q/ --prune", { stdin })).exit;
+      };
+      assert.deepEqual([await exitOf("a", 900), await itemsOf(client)], [1, ""]);
+      assert.deepEqual([await exitOf("a", 300), await exitOf("b", 430), await exitOf("c", 900)], [
+        0,
+        0,
+        1,
+      ]);
+      assert.equal((await itemsOf(client)).match(/q.in_b/g)?.length, 430);
+      const stdin = `in_long=${"v".repeat(50_000)}`;
+      assert.match(
+        (await keva("import --format env --prefix q/ --dry-run", { stdin })).stderr,
+        /exceeds the quota (of q.in_ )?by/,
+      );
+    }));
+}
 
 Deno.test("an empty diff of one key mentions --prefix", () =>
   withKeva(async (keva, client) => {

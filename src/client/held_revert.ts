@@ -3,35 +3,31 @@
  * half way. It writes ordinary transactions, with the same checks as a revert on a node.
  */
 
-import type { Scratch } from "../../backup/mod.ts";
-import {
-  type Clock,
-  CommandError,
-  EMPTY,
-  growthBytesOf,
-  type Hash,
-  limits,
-  printedKey,
-  sleep,
-} from "../../base/mod.ts";
-import {
-  type Difference,
-  type KevaClient,
-  KevaError,
-  type RevertAnswer,
-  type RevertOptions,
-  type TransactionStep,
-  type Version,
-} from "../../client/mod.ts";
+import { EMPTY, growthBytesOf, limits, printedKey } from "../base/mod.ts";
+import { pause } from "./deadline.ts";
+import { KevaError } from "./error.ts";
+import type {
+  Difference,
+  KeyCalls,
+  RevertAnswer,
+  RevertOptions,
+  TransactionStep,
+  Version,
+} from "./types.ts";
 
-type Values = Scratch["values"];
-type Options = Pick<RevertOptions, "conflicts" | "leased" | "asJob" | "signal" | "onProgress">;
+/** Keeps a value, and returns the function that reads it again. */
+export type ValueKeeper = (value: Uint8Array) => Promise<() => Promise<Uint8Array>>;
+
+type Options = Pick<
+  RevertOptions,
+  "conflicts" | "leased" | "asJob" | "signal" | "timeoutMs" | "onProgress"
+>;
 
 type Write = {
   readonly key: Uint8Array;
-  /** The earlier item, without its value, which is at `place`. */
+  /** The earlier item, without its value. */
   readonly item: Version | null;
-  readonly place: Parameters<Values["readNow"]>[0];
+  readonly value: Uint8Array | (() => Promise<Uint8Array>);
   /** The revision that the key must have, where 0 means no item. Undefined requires nothing. */
   revision: number | undefined;
   /** Whether the item to replace has a lifetime or a lease, and so may go by itself. */
@@ -45,18 +41,13 @@ const PART = { keys: limits.operationsPerCommandMax / 2, bytes: 768 * 1024 };
 const FULL_DISK = { waits: 60, waitMs: 500 };
 
 export class HeldRevert {
-  readonly #scratch: Scratch;
-  readonly #hash: Hash;
-  readonly #clock: Clock;
+  readonly #keep: ValueKeeper | undefined;
   #waitsLeft = FULL_DISK.waits;
-  readonly #file: ReturnType<Values["create"]>;
   readonly #writes: Write[] = [];
 
-  constructor(scratch: Scratch, { hash, clock }: { hash: Hash; clock: Clock }) {
-    this.#clock = clock;
-    this.#scratch = scratch;
-    this.#hash = hash;
-    this.#file = scratch.values.create();
+  /** Without `keep`, the values stay in memory. */
+  constructor(keep?: ValueKeeper) {
+    this.#keep = keep;
   }
 
   get needsParts(): boolean {
@@ -66,13 +57,7 @@ export class HeldRevert {
   /** Plans to give a key, which now has the item `after`, the item `before`. */
   async add({ key, before, after, againAt }: Difference): Promise<void> {
     const value = before?.value ?? EMPTY;
-    const offset = this.#file.append(value);
-    const place = {
-      file: this.#file.number,
-      offset,
-      length: value.length,
-      check: this.#hash.crc32(value),
-    };
+    const read = await this.#keep?.(value);
     const item = before && { ...before, value: EMPTY };
     const mayLapse = (after?.expiresMs ?? after?.lease) !== undefined;
     this.#writes.push({
@@ -80,13 +65,12 @@ export class HeldRevert {
       mayLapse,
       key,
       item,
-      place,
+      value: read ?? value,
       revision: againAt ?? after?.revision ?? 0,
     });
-    await this.#scratch.room();
   }
 
-  async write(client: KevaClient, options: Options): Promise<RevertAnswer> {
+  async write(client: KeyCalls, options: Options): Promise<RevertAnswer> {
     // With the shrinking keys first, no part exceeds a quota into which the result fits.
     this.#writes.sort((a, b) => Number(a.grows) - Number(b.grows));
     const done = { reverted: 0, kept: 0, skipped: 0, revisions: [] as number[] };
@@ -118,22 +102,20 @@ export class HeldRevert {
 
   #partAt(start: number): Write[] {
     let bytes = 0;
-    return this.#writes.slice(start, start + PART.keys).filter(({ key, place }, at) =>
-      (bytes += 2 * key.length + place.length) <= PART.bytes || at === 0
+    return this.#writes.slice(start, start + PART.keys).filter(({ key, item }, at) =>
+      (bytes += 2 * key.length + (item?.bytes ?? 0)) <= PART.bytes || at === 0
     );
   }
 
   /** Returns the revision of the write, or the first key that has changed, or why it was refused. */
   async #send(
-    client: KevaClient,
+    client: KeyCalls,
     part: readonly Write[],
-    { asJob, signal }: Options,
+    { asJob, signal, timeoutMs }: Options,
   ): Promise<number | Write | "split" | "leaseEnded"> {
-    const read = await this.#scratch.values.readAll(part.map(({ place }) => place), "bulk");
-    if (!read.ok) throw new CommandError(`cannot read ${read.error.path}: ${read.error.reason}`);
-    const steps = part.map((one, at) => stepOf(one, read.value[at] as Uint8Array));
+    const steps = await Promise.all(part.map(stepOf));
     const [first, step] = [part[0] as Write, steps[0] as TransactionStep];
-    const call = { asJob, ...signal && { signal } };
+    const call = { asJob, ...signal && { signal }, ...timeoutMs && { timeoutMs } };
     try {
       // The longest values fit only into a request of their own, without base64.
       if (part.length === 1 && step.op === "put") {
@@ -149,7 +131,7 @@ export class HeldRevert {
     } catch (error) {
       if (!(error instanceof KevaError) || error.effect !== "none") throw error;
       if (error.code === "diskFull" && this.#waitsLeft-- > 0) {
-        await sleep(this.#clock, FULL_DISK.waitMs);
+        await pause(FULL_DISK.waitMs, signal);
         return await this.#send(client, part, call);
       }
       if (error.code === "conditionFailed") return first;
@@ -161,21 +143,22 @@ export class HeldRevert {
   }
 }
 
-function stepOf({ key, item }: Write, value: Uint8Array): TransactionStep {
+async function stepOf({ key, item, value: kept }: Write): Promise<TransactionStep> {
   if (item === null) return { op: "delete", key };
+  const value = kept instanceof Uint8Array ? kept : await kept();
   const { contentType, lease, expiresMs } = item;
   const lifetime = lease !== undefined ? { lease } : expiresMs !== undefined && { expiresMs };
   return { op: "put", key, value, contentType, ...lifetime };
 }
 
-/** Applies the rule for conflicts to a key that has changed since it was shown. */
+/** Applies the rule for conflicts to a key that has changed since it was compared. */
 async function mayOverwrite(
-  client: KevaClient,
+  client: KeyCalls,
   { key, item }: Write,
   { conflicts = "fail", leased }: Options,
 ): Promise<boolean> {
   if (conflicts === "fail") {
-    const message = `the key ${printedKey(key)} has changed since it was shown`;
+    const message = `the key ${printedKey(key)} has changed since it was compared`;
     throw new KevaError({ code: "conditionFailed", effect: "none", message, next: "" });
   }
   if (conflicts === "skip") return false;

@@ -1,0 +1,52 @@
+/** Reverts in parts that a node alone could not complete. */
+
+import assert from "node:assert/strict";
+import { KevaClient } from "../../src/client/mod.ts";
+import { clusterTest } from "./support/cluster.ts";
+
+const OPTIONS = { nodes: 1, settings: "[storage]\nhistory_bytes = 2000000\n" };
+
+async function fill(client: KevaClient, prefix: string, bytes: number): Promise<number> {
+  const value = "v".repeat(bytes);
+  for (let part = 0; part < 11; part++) {
+    const then = Array.from(
+      { length: 100 },
+      (_, at) => ({ op: "put", key: `${prefix}${part}/${at}`, value } as const),
+    );
+    await client.txn({ then });
+  }
+  return await client.revision();
+}
+
+async function sizesOf(client: KevaClient, prefix: string): Promise<number[]> {
+  return [...new Set(await Array.fromAsync(client.list({ prefix }), ({ bytes }) => bytes))];
+}
+
+clusterTest("a revert in parts keeps its source", OPTIONS, async ({ cluster }) => {
+  await cluster.start();
+  const { endpoint } = cluster.node("n1");
+  const client = new KevaClient({ endpoints: [endpoint], timeoutMs: 60_000 });
+  const since = await fill(client, "a/", 4);
+  await fill(client, "a/", 5_000);
+  const url = `http://${endpoint}/v1/history/revert?prefix=a/&since=${since}&in_parts=true`;
+  assert.match(await (await fetch(url, { method: "POST" })).text(), /would push the values/);
+  assert.equal((await client.revert({ prefix: "a/", since, inParts: true })).reverted, 1_100);
+  assert.deepEqual(await sizesOf(client, "a/"), [4]);
+  await client.close();
+});
+
+clusterTest(
+  "a revert in parts fits a quota that its result fits",
+  { nodes: 1 },
+  async ({ cluster }) => {
+    await cluster.start();
+    const client = new KevaClient({ endpoints: [cluster.node("n1").endpoint], timeoutMs: 60_000 });
+    const since = await fill(client, "q/a/", 1_000);
+    await client.txn({ then: [{ op: "delete-range", prefix: "q/" }] });
+    await fill(client, "q/b/", 999);
+    await client.setQuota("q/", 1_900_000);
+    assert.equal((await client.revert({ prefix: "q/", since, inParts: true })).reverted, 2_200);
+    assert.deepEqual(await sizesOf(client, "q/"), [1_000]);
+    await client.close();
+  },
+);
