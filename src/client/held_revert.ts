@@ -3,7 +3,7 @@
  * half way. It writes ordinary transactions, with the same checks as a revert on a node.
  */
 
-import { EMPTY, growthBytesOf, limits, printedKey } from "../base/mod.ts";
+import { bytesEqual, EMPTY, growthBytesOf, limits, printedKey } from "../base/mod.ts";
 import { pause } from "./deadline.ts";
 import { KevaError } from "./error.ts";
 import type {
@@ -32,7 +32,8 @@ type Write = {
   revision: number | undefined;
   /** Whether the item to replace has a lifetime or a lease, and so may go by itself. */
   readonly mayLapse: boolean;
-  readonly grows: boolean;
+  /** 1 if the write needs more space, -1 if not, and 0 if the present size is not known. */
+  readonly growth: number;
 };
 
 /** Each key takes a check and a step. The bytes fit into a request with the default settings. */
@@ -55,13 +56,17 @@ export class HeldRevert {
   }
 
   /** Plans to give a key, which now has the item `after`, the item `before`. */
-  async add({ key, before, after, againAt }: Difference): Promise<void> {
+  async add({ key, before, after, afterwards, againAt }: Difference): Promise<void> {
     const value = before?.value ?? EMPTY;
     const read = await this.#keep?.(value);
     const item = before && { ...before, value: EMPTY };
     const mayLapse = (after?.expiresMs ?? after?.lease) !== undefined;
     this.#writes.push({
-      grows: growthBytesOf({ key, before, after }) > 0,
+      growth: afterwards === "changed" && before
+        ? 0
+        : growthBytesOf({ key, before, after }) > 0
+        ? 1
+        : -1,
       mayLapse,
       key,
       item,
@@ -72,8 +77,9 @@ export class HeldRevert {
 
   async write(client: KeyCalls, options: Options): Promise<RevertAnswer> {
     // With the shrinking keys first, no part exceeds a quota into which the result fits.
-    this.#writes.sort((a, b) => Number(a.grows) - Number(b.grows));
+    this.#writes.sort((a, b) => a.growth - b.growth);
     const done = { reverted: 0, kept: 0, skipped: 0, revisions: [] as number[] };
+    let conflict: Write | undefined;
     for (let at = 0; at < this.#writes.length;) {
       const parts = [this.#partAt(at)];
       at += (parts[0] as Write[]).length;
@@ -92,11 +98,17 @@ export class HeldRevert {
           outcome.revision = undefined;
           parts.push(part);
         } else {
-          done.skipped++;
+          if (!await isReverted(client, outcome)) {
+            done.skipped++;
+            if ((options.conflicts ?? "fail") === "fail") conflict ??= outcome;
+          }
+          // After the first write, this may be the only copy, so the other keys are still reverted.
+          if (conflict && done.reverted === 0) throw conflictAt(conflict);
           if (part.length > 1) parts.push(part.filter((one) => one !== outcome));
         }
       }
     }
+    if (conflict) throw conflictAt(conflict, "; all keys without such a change were reverted");
     return done;
   }
 
@@ -155,13 +167,22 @@ async function stepOf({ key, item, value: kept }: Write): Promise<TransactionSte
 async function mayOverwrite(
   client: KeyCalls,
   { key, item }: Write,
-  { conflicts = "fail", leased }: Options,
+  { conflicts, leased }: Options,
 ): Promise<boolean> {
-  if (conflicts === "fail") {
-    const message = `the key ${printedKey(key)} has changed since it was compared`;
-    throw new KevaError({ code: "conditionFailed", effect: "none", message, next: "" });
-  }
-  if (conflicts === "skip") return false;
+  if (conflicts !== "overwrite") return false;
   const { lease } = await client.get(key) ?? {};
   return leased === true || lease === undefined || lease === item?.lease;
+}
+
+/** Whether somebody else has given the key its earlier value. */
+async function isReverted(client: KeyCalls, write: Write): Promise<boolean> {
+  const [step, item] = [await stepOf(write), await client.get(write.key)];
+  if (step.op !== "put") return item === null;
+  return item !== null && item.lease === step.lease &&
+    bytesEqual(item.value, step.value as Uint8Array);
+}
+
+function conflictAt({ key }: Write, more = ""): KevaError {
+  const message = `the key ${printedKey(key)} has changed since it was compared${more}`;
+  return new KevaError({ code: "conditionFailed", effect: "none", message, next: "" });
 }

@@ -38,8 +38,10 @@ export class Revert {
     } catch (cause) {
       const { reverted } = this.#done;
       if (!(cause instanceof KevaError) || reverted === 0) throw cause;
-      const next =
-        `${reverted} keys were reverted before that; the same revert goes on with the rest.`;
+      const rest = cause.code === "conditionFailed"
+        ? ""
+        : "; the same revert goes on with the rest";
+      const next = `${reverted} keys were reverted before that${rest}.`;
       throw new KevaError({ ...cause, message: cause.message, effect: "unknown", next, cause });
     }
     const { skipped, ...rest } = this.#done;
@@ -49,7 +51,8 @@ export class Revert {
   async #isSourceEndangered(): Promise<boolean> {
     const room = await this.#client.historyRoom({ ...this.#options, prefix: undefined }).catch(
       (error) => {
-        if (error instanceof KevaError && error.status === 404) return {};
+        // A node before 0.4.0 does not say how much room it has, and holds no revision.
+        if (error instanceof KevaError && error.status === 404) return { freeBytes: 0 };
         throw error;
       },
     );
@@ -69,7 +72,7 @@ export class Revert {
       const code = error instanceof KevaError && this.#options.inParts && error.code;
       if (code !== "quotaExceeded" && code !== "stepFailed") throw error;
       const cost = await this.#costOfRest();
-      const wouldHelp = code === "stepFailed" || (cost.needsParts && cost.overshoots);
+      const wouldHelp = code === "stepFailed" || cost.needsParts;
       if (!wouldHelp || !cost.fitsMemory) throw error;
       await this.#writeHere();
     }

@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { KevaClient } from "../../src/client/mod.ts";
 import { clusterTest } from "./support/cluster.ts";
+import { until } from "../support/wait.ts";
 
 const OPTIONS = { nodes: 1, settings: "[storage]\nhistory_bytes = 2000000\n" };
 
@@ -32,6 +33,29 @@ clusterTest("a revert in parts keeps its source", OPTIONS, async ({ cluster }) =
   assert.match(await (await fetch(url, { method: "POST" })).text(), /would push the values/);
   assert.equal((await client.revert({ prefix: "a/", since, inParts: true })).reverted, 1_100);
   assert.deepEqual(await sizesOf(client, "a/"), [4]);
+
+  // The node looks like an older one, and two keys change during the revert.
+  const good = await client.revision();
+  await fill(client, "a/", 5_000);
+  let parts = 0;
+  const disturbed = new KevaClient({
+    endpoints: [endpoint],
+    discover: false,
+    timeoutMs: 60_000,
+    async fetch(url, init) {
+      assert.doesNotMatch(String(url), /revert/);
+      if (String(url).includes("/txn") && ++parts === 2) {
+        await client.put("a/5/0", "vvvv");
+        await client.put("a/6/0", "later");
+      }
+      return await fetch(String(url).replace("/room", "/unknown"), init);
+    },
+  });
+  await assert.rejects(
+    disturbed.revert({ prefix: "a/", since: good, inParts: true }),
+    /a.6.0 has changed/,
+  );
+  assert.deepEqual(await sizesOf(client, "a/"), [4, 5]);
   await client.close();
 });
 
@@ -41,12 +65,40 @@ clusterTest(
   async ({ cluster }) => {
     await cluster.start();
     const client = new KevaClient({ endpoints: [cluster.node("n1").endpoint], timeoutMs: 60_000 });
-    const since = await fill(client, "q/a/", 1_000);
+    await fill(client, "q/out/", 1_000);
+    const since = await fill(client, "q/in/a/", 1_000);
     await client.txn({ then: [{ op: "delete-range", prefix: "q/" }] });
-    await fill(client, "q/b/", 999);
-    await client.setQuota("q/", 1_900_000);
-    assert.equal((await client.revert({ prefix: "q/", since, inParts: true })).reverted, 2_200);
+    await fill(client, "q/in/b/", 999);
+    await client.setQuota("q/in/", 1_900_000);
+    assert.equal((await client.revert({ prefix: "q/", since, inParts: true })).reverted, 3_300);
     assert.deepEqual(await sizesOf(client, "q/"), [1_000]);
     await client.close();
+  },
+);
+
+clusterTest(
+  "a token for a prefix learns how much the cluster's quota has left",
+  { nodes: 1 },
+  async ({ cluster }) => {
+    await cluster.start();
+    const options = {
+      endpoints: [cluster.node("n1").endpoint],
+      discover: false,
+      timeoutMs: 60_000,
+    };
+    const admin = new KevaClient(options);
+    const root = await admin.createToken("root");
+    await admin.addPolicy("p, root, *, admin");
+    const { token } = await new KevaClient({ ...options, token: root.token }).createToken(
+      "app",
+      [],
+      { prefixes: ["app/"] },
+    );
+    const app = new KevaClient({ ...options, token });
+    await until(
+      "the quota is known",
+      async () => (await app.historyRoom({ prefix: "app/" })).quotas?.length === 1,
+    );
+    assert.deepEqual((await app.historyRoom({ prefix: "other/" })).quotas, []);
   },
 );

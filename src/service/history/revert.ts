@@ -236,7 +236,7 @@ const TOO_LARGE = refusal(
 const DROPS_SOURCE = refusal(
   "stepFailed",
   "This part would push the values for the later ones out of storage.history_bytes; " +
-    'go on with "keva revert", which copies them first.',
+    'go on with "keva revert" of 0.4.0 or later, which copies them first.',
 );
 
 const TOO_SLOW = refusal("timeout", "The keys could not be compared in time; allow more time.");

@@ -12,8 +12,7 @@ export function quotaRooms(
   caller: Caller,
   prefix: Uint8Array,
 ): QuotaRoom[] {
-  const ofCluster = access.check(caller, "inspect") === null ? [state] : [];
-  const outer = [...state.prefixQuotas.covering(prefix), ...ofCluster]
+  const outer = [...state.prefixQuotas.covering(prefix), state]
     .map(({ quotaBytes, usedBytes }) => ({ prefix, quotaBytes, usedBytes }));
   const inner = state.prefixQuotas.all()
     .filter((one) => one.prefix.length > prefix.length && hasPrefix(one.prefix, prefix));
